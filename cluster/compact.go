@@ -82,13 +82,13 @@ func worthCompacting(before, now uint64) bool {
 	return before >= compactGain && now <= before-compactGain
 }
 
-// compact has the engine rewrite all tables, unless the disk is full.
+// compact has the engine merge all tables, unless the disk is full.
 func (c *compactor) compact(reason string) {
 	if c.disk.Usage() == worker.Full {
 		return
 	}
 	before, start := c.engine.DiskBytes(), time.Now()
-	failed, err := executor.Ask(c.ctx, c.executor, func(*worker.Worker) error { return c.engine.Exclusive(c.tables.Flush) })
+	failed, err := executor.Ask(c.ctx, c.executor, func(*worker.Worker) error { return c.engine.Sync() })
 	if err != nil {
 		return
 	}

@@ -86,7 +86,7 @@ type Config struct {
 
 	Logger *slog.Logger // Default: nothing is logged.
 
-	freeBytes func(dir string) (int64, error) // measures the disk. Default: diskspace.Free.
+	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// stallTimeout is transport.Config.StallTimeout. Default 30 s.

@@ -93,8 +93,8 @@ func (n *Node) finishRequests() {
 	n.peers.Drain(ctx)
 }
 
-// closeEngine closes the engine, unless the disk has failed or is full: closing writes the memtables into mapped files, and
-// that kills the process if there is no space. The next start reads the same data from the engine's log.
+// closeEngine closes the engine, unless the disk has failed or is full: closing writes the memtables to a table. The next start
+// applies the same entries from the raft log.
 func (n *Node) closeEngine() error {
 	if n.engine == nil {
 		return nil

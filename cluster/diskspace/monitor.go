@@ -1,6 +1,6 @@
 // Package diskspace measures the free space under a node's data directory.
 //
-// The engine maps its files, and a write to a mapped file on a full disk kills the process. So each node keeps a reserve, and
+// A node stops if a write fails, and deletions free space only after compactions, which need space. So each node keeps a reserve, and
 // restricts itself step by step once the free space falls below it (worker.DiskUsage). A step ends when an eighth of the reserve is
 // free beyond its bound, so that writes that are admitted again do not fill the disk at once.
 package diskspace
@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 // ErrFull is returned for writes that need space while the disk has too little. Nothing was written.
@@ -26,10 +27,10 @@ type Monitor struct {
 	usage   atomic.Uint32 // a worker.DiskUsage
 }
 
-// New measures the disk of dir. measure returns its free bytes; nil: Free.
+// New measures the disk of dir. measure returns its free bytes; nil: datasync.FreeBytes.
 func New(dir string, reserve int64, measure func(dir string) (int64, error)) (*Monitor, error) {
 	if measure == nil {
-		measure = Free
+		measure = datasync.FreeBytes
 	}
 	m := &Monitor{dir: dir, reserve: reserve, measure: measure}
 	return m, m.Measure()
@@ -82,7 +83,7 @@ func (m *Monitor) classify(free int64) worker.DiskUsage {
 	return worker.Normal
 }
 
-// engineBytes is what the engine writes at once when it opens or closes: two memtables.
+// engineBytes is the most that the engine writes when it opens: the two logs that a killed node of the first release can leave.
 const engineBytes = 128 << 20
 
 // EngineFits reports whether the engine has enough space to open or close.

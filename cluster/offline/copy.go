@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 // lockFiles are locked by a running node. The names are those of packages badgerdb and raftlog.
@@ -50,7 +50,7 @@ func closeAll(all []io.Closer) (err error) {
 	return err
 }
 
-// copier copies the files of a data directory. Hard links would be quicker, but Badger truncates a table before it removes it.
+// copier copies the files of a data directory. Hard links would be quicker, but opening a directory writes to its files.
 type copier struct {
 	ctx    context.Context
 	copied func(bytes int)
@@ -144,7 +144,7 @@ func checkRoom(dir, temp string) error {
 			return err
 		}
 	}
-	free, err := diskspace.Free(temp)
+	free, err := datasync.FreeBytes(temp)
 	if err == nil && free < need {
 		return fmt.Errorf("a copy of %s needs %d MiB, and %s has %d MiB free: name another directory with --temp-dir", dir, need>>20, temp, free>>20)
 	}

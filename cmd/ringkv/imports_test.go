@@ -65,7 +65,7 @@ var layers = []layer{
 	{
 		pkg:   "storage/badgerdb",
 		deps:  []string{"internal/codec", "storage/engine", "storage/datasync", "storage/filelock"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest"},
+		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback"},
 	},
 	{
 		pkg:   "storage/writeback",
@@ -124,7 +124,7 @@ var layers = []layer{
 
 	// The parts of a node. None knows another one but those in its list.
 	{pkg: "cluster/datadir", deps: []string{"internal/codec", "ring", "storage/datasync"}},
-	{pkg: "cluster/diskspace", deps: []string{"cluster/worker"}},
+	{pkg: "cluster/diskspace", deps: []string{"storage/datasync", "cluster/worker"}},
 	{
 		pkg:  "cluster/formation",
 		deps: []string{"storage/datasync", "cluster/gossip", "cluster/meta", "cluster/bootstrap", "cluster/datadir"},
@@ -160,7 +160,7 @@ var layers = []layer{
 		pkg: "cluster/offline",
 		deps: []string{
 			"ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot", "storage", "storage/badgerdb", "storage/raftlog",
-			"cluster/replica", "cluster/meta", "cluster/backup/backupfile", "cluster/datadir", "cluster/diskspace", "txn",
+			"cluster/replica", "cluster/meta", "cluster/backup/backupfile", "cluster/datadir", "storage/datasync", "txn",
 		},
 		tests: []string{"internal/feature", "storage/memdb", "storage/raftlog/memfs", "cluster/worker"},
 	},
@@ -267,7 +267,7 @@ var vendors = []vendor{
 	{"github.com/dgraph-io/ristretto/v2", []string{"storage/badgerdb"}}, // Badger's memory
 	{"github.com/google/btree", []string{"storage/memdb"}},
 	{"go.etcd.io/raft/v3", replicators},
-	{"google.golang.org/protobuf", replicators}, // raft's messages are protobuf's
+	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},

@@ -1,132 +1,114 @@
 package badgerdb
 
 import (
-	"encoding/binary"
-	"fmt"
+	"bytes"
+	"maps"
+	"slices"
 
-	"github.com/dgraph-io/badger/v4"
-
-	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// batch implements engine.Batch.
+// batch implements engine.Batch. Nodes do not use it: package writeback has their batches, and calls WriteAll.
 type batch struct {
-	reader
 	engine *Engine
+	view   *view // closed when the batch has ended
+	writes map[string]engine.Write
 	size   int
-	memory batchMemory
+}
+
+// Get implements engine.Reader.
+func (b *batch) Get(key []byte) ([]byte, error) {
+	w, written := b.writes[string(key)]
+	switch {
+	case !written:
+		return b.view.Get(key)
+	case w.Deleted:
+		return nil, engine.ErrNotFound
+	}
+	return w.Value, nil
+}
+
+// Scan implements engine.Reader.
+func (b *batch) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
+	own, more := b.writesIn(start, end), true
+	// visitOwn passes the first of the batch's remaining writes to fn.
+	visitOwn := func() (err error) {
+		w := own[0]
+		if own = own[1:]; keysOnly {
+			w.Value = nil
+		}
+		if !w.Deleted {
+			more, err = fn(w.Key, w.Value)
+		}
+		return err
+	}
+	err := b.view.Scan(start, end, keysOnly, func(key, value []byte) (_ bool, err error) {
+		for len(own) > 0 && bytes.Compare(own[0].Key, key) <= 0 {
+			replaced := bytes.Equal(own[0].Key, key)
+			if err := visitOwn(); err != nil || !more || replaced {
+				return more, err
+			}
+		}
+		more, err = fn(key, value)
+		return more, err
+	})
+	for err == nil && more && len(own) > 0 {
+		err = visitOwn()
+	}
+	return err
+}
+
+// writesIn returns the writes to keys in [start, end), sorted.
+func (b *batch) writesIn(start, end []byte) (writes []engine.Write) {
+	for _, w := range b.writes {
+		if bytes.Compare(w.Key, start) >= 0 && (end == nil || bytes.Compare(w.Key, end) < 0) {
+			writes = append(writes, w)
+		}
+	}
+	sortWrites(writes)
+	return writes
 }
 
 // Set implements engine.Batch.
-func (b *batch) Set(key, value []byte) error {
-	size, err := b.checkSize(key, value)
-	if err != nil {
-		return err
-	}
-	e := b.memory.entry()
-	own := append(b.memory.bytes(len(key)+len(value)+codec.ChecksumBytes), key...)
-	e.Key, e.Value = own[:len(key):len(key)], appendWithChecksum(own[len(key):], key, value)
-	if err := b.txn.SetEntry(e); err != nil {
-		return fmt.Errorf("set: %w", err)
-	}
-	b.size = size
-	return nil
-}
+func (b *batch) Set(key, value []byte) error { return b.add(engine.Write{Key: key, Value: value}) }
 
 // Create implements engine.Batch.
 func (b *batch) Create(key, value []byte) error { return b.Set(key, value) }
 
 // Delete implements engine.Batch.
-func (b *batch) Delete(key []byte) error {
-	size, err := b.checkSize(key, nil)
+func (b *batch) Delete(key []byte) error { return b.add(engine.Write{Key: key, Deleted: true}) }
+
+func (b *batch) add(w engine.Write) error {
+	if b.view.closed.Load() {
+		return engine.ErrClosed
+	}
+	size, err := engine.CheckWrite(b.size, maxBatchBytes, w.Key, w.Value)
 	if err != nil {
 		return err
 	}
-	if err := b.txn.Delete(append(b.memory.bytes(len(key)), key...)); err != nil {
-		return fmt.Errorf("delete: %w", err)
-	}
-	b.size = size
+	w.Key, w.Value = bytes.Clone(w.Key), append([]byte{}, w.Value...)
+	b.writes[string(w.Key)], b.size = w, size
 	return nil
 }
 
 // Size implements engine.Batch.
 func (b *batch) Size() int { return b.size }
 
-// Commit implements engine.Batch. It writes the commit's number with the batch, so that Open can find gaps.
+// Commit implements engine.Batch.
 func (b *batch) Commit() error {
-	if b.ended {
+	if b.view.closed.Load() {
 		return engine.ErrClosed
 	}
-	defer b.Discard()
-	e := b.engine
-	switch {
-	case e.failed.Load():
-		return engine.ErrFailed
-	case b.size == 0:
-		return nil
-	}
-	number := binary.BigEndian.AppendUint64(nil, e.lastCommit+1)
-	err := b.txn.Set([]byte(commitKey), withChecksum([]byte(commitKey), number))
-	if err == nil {
-		err = e.commitTxn(b.txn)
-	}
-	if err == nil {
-		err = e.checkNewLog(b.size)
-	}
-	if err != nil {
-		e.failed.Store(true)
-		return fmt.Errorf("commit %d: %w: %w", e.lastCommit+1, engine.ErrFailed, err)
-	}
-	e.lastCommit++
-	e.sincePageOut += b.size
-	if e.sinceStartWrite += b.size; e.sinceStartWrite >= startWriteBytes {
-		e.sinceStartWrite = 0
-		e.logs.startWrite()
-	}
-	return nil
-}
-
-// commitTxn commits a transaction. If the memtable may be full, Badger may allocate a new one first; reads then use a
-// fallbackReader.
-func (e *Engine) commitTxn(txn *badger.Txn) error {
-	if e.memTableUsed >= memTableBytes {
-		s := newFallbackReader(e.db)
-		e.fallback.Store(s)
-		defer func() {
-			e.fallback.Store(nil)
-			s.close()
-		}()
-	}
-	return txn.Commit()
-}
-
-// checkNewLog is called after a commit of size bytes. It finds out whether Badger has started a new log and memtable.
-func (e *Engine) checkNewLog(size int) error {
-	was := e.logs.newest
-	if err := e.logs.checkNew(); err != nil {
-		return err
-	}
-	if e.logs.newest != was {
-		e.memTableUsed = 0
-	}
-	e.memTableUsed += size
-	return nil
+	writes := slices.Collect(maps.Values(b.writes))
+	b.Discard()
+	return b.engine.WriteAll(writes)
 }
 
 // Discard implements engine.Batch.
 func (b *batch) Discard() {
-	if !b.ended {
-		b.ended = true
-		b.txn.Discard()
+	if !b.view.closed.Load() {
+		b.view.Close()
+		b.writes = nil
 		b.engine.batchOpen.Store(false)
 	}
-}
-
-// checkSize returns the size of the batch with another write, or an error if the write is not allowed.
-func (b *batch) checkSize(key, value []byte) (int, error) {
-	if b.ended {
-		return 0, engine.ErrClosed
-	}
-	return engine.CheckWrite(b.size, maxBatchBytes, key, value)
 }

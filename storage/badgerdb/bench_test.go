@@ -14,25 +14,27 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/writeback"
 )
 
 const benchKeys = 100_000
 
 func benchKey(n int) []byte { return fmt.Appendf(nil, "bench/%010d", n) }
 
-// putter applies puts to 64 partitions of an engine.
+// putter applies puts to 64 partitions of an engine with memtables, as a node has it.
 type putter struct {
 	b          *testing.B
-	e          *badgerdb.Engine
+	e          *writeback.Engine
 	partitions []*storage.Partition
 }
 
 func newPutter(b *testing.B, dir string) *putter {
 	b.Helper()
-	e, err := badgerdb.Open(badgerdb.Config{Dir: dir})
+	tables, err := badgerdb.Open(badgerdb.Config{Dir: dir})
 	if err != nil {
 		b.Fatal(err)
 	}
+	e := writeback.New(tables)
 	p := &putter{b: b, e: e}
 	v := e.View()
 	defer v.Close()
@@ -113,7 +115,7 @@ func BenchmarkPut(b *testing.B) {
 	}
 }
 
-// BenchmarkGet reads random keys out of 100,000, each with a new view.
+// BenchmarkGet reads random keys out of 100,000, each with a new view and without the cache.
 func BenchmarkGet(b *testing.B) {
 	dir := b.TempDir()
 	p := newPutter(b, dir)
@@ -126,7 +128,7 @@ func BenchmarkGet(b *testing.B) {
 	b.ResetTimer()
 	for range b.N {
 		n := rand.IntN(benchKeys)
-		v := p.e.View()
+		v := p.e.UncachedView()
 		if _, err := storage.Get(v, ring.PartitionID(n%64), benchKey(n)); err != nil {
 			b.Fatal(err)
 		}

@@ -29,7 +29,7 @@ type dirFiles struct {
 type contents struct {
 	lastCommit uint64 // it is durable
 	phase      phase  // phaseLarge: a large write has to be finished
-	longestLog int64  // bytes of commits in the longest log file
+	hasLogs    bool   // an older build has left log files
 }
 
 // checkAndRepair checks every file of the directory. It
@@ -66,7 +66,7 @@ func checkAndRepair(dir string) (contents, error) {
 	if st.phase == phaseLarge {
 		found.phase = phaseLarge
 	}
-	found.lastCommit, found.longestLog = logs.lastCommit, logs.longest
+	found.lastCommit, found.hasLogs = logs.lastCommit, len(logs.keep) > 0
 	return found, files.repair(&logs)
 }
 
@@ -95,7 +95,7 @@ func listFiles(dir string) (*dirFiles, error) {
 
 // fileNumber returns the number in a file's name, or 0 if the name is not a number. Badger refuses such names.
 func fileNumber(name string) uint64 {
-	n, err := strconv.ParseUint(strings.TrimSuffix(name, filepath.Ext(name)), 10, 32)
+	n, err := strconv.ParseUint(strings.TrimSuffix(name, filepath.Ext(name)), 10, 64)
 	if err != nil {
 		return 0
 	}

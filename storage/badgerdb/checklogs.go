@@ -10,7 +10,6 @@ type logsResult struct {
 	tornAt     int64    // the length to cut it to
 	drop       []string // files to remove: empty, already in tables, or after the end of the log
 	keep       []string // the other files
-	longest    int64    // bytes of commits in the longest kept file
 	ended      bool     // a commit is missing: later files do not count
 }
 
@@ -53,7 +52,7 @@ func (r *logsResult) addLog(path string, log *logSummary, later []logSummary) er
 	case log.first <= r.lastCommit:
 		return corrupt(path, 0, "begins with commit %d, the file before ends with %d", log.first, r.lastCommit)
 	}
-	r.lastCommit, r.longest = log.last, max(r.longest, log.end)
+	r.lastCommit = log.last
 	r.keep = append(r.keep, path)
 	if !log.trailingData {
 		return nil

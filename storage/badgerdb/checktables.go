@@ -4,29 +4,24 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 
-	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
 
 	"github.com/ringkv/ringkv/internal/codec"
 )
 
-const manifestName = badger.ManifestFilename
-
 // checkTables checks the manifest and all tables in it. It returns the number of the last commit in the tables.
 func checkTables(dir string) (uint64, error) {
-	ids, err := readManifest(filepath.Join(dir, manifestName))
+	listed, err := readManifest(dir)
 	if err != nil {
 		return 0, err
 	}
 	var last uint64
-	for _, id := range ids {
+	for _, id := range slices.Sorted(maps.Keys(listed)) {
 		commit, err := checkTable(tablePath(dir, id))
 		if err != nil {
 			return 0, err
@@ -34,71 +29,6 @@ func checkTables(dir string) (uint64, error) {
 		last = max(last, commit)
 	}
 	return last, nil
-}
-
-func tablePath(dir string, id uint64) string {
-	return filepath.Join(dir, fmt.Sprintf("%06d%s", id, tableSuffix))
-}
-
-// readManifest returns the IDs of the tables in the manifest, ascending.
-func readManifest(path string) ([]uint64, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkManifest(path, b); err != nil {
-		return nil, err
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(""))
-	if err != nil {
-		return nil, &CorruptError{Path: path, Reason: "not a manifest", Err: err}
-	}
-	return slices.Sorted(maps.Keys(m.Tables)), nil
-}
-
-// checkManifest checks the end of a manifest: [magic 8 bytes], then ([length u32 BE][CRC-32C u32 BE][changes])….
-//
-// If a length exceeds the file, Badger assumes a torn record, cuts it off, and deletes the tables that the rest does not list.
-// But the length itself may be damaged. So the record counts as torn only if no shorter length matches the checksum and no
-// intact record follows. Badger checks the other records.
-func checkManifest(path string, b []byte) error {
-	const head = 8
-	at := head
-	for at+head <= len(b) {
-		n := int(binary.BigEndian.Uint32(b[at:]))
-		if n > len(b)-at-head {
-			break
-		}
-		at += head + n
-	}
-	if at+head > len(b) {
-		return nil
-	}
-	rest := b[at+head:]
-	want := binary.BigEndian.Uint32(b[at+4:])
-	for n := range rest {
-		if codec.Checksum(rest[:n+1]) == want {
-			return corrupt(path, int64(at), "damaged length of a record")
-		}
-		if recordAt(rest[n:]) {
-			return corrupt(path, int64(at), "bad record with intact ones after it")
-		}
-	}
-	return nil
-}
-
-// recordAt reports whether b begins with an intact manifest record.
-func recordAt(b []byte) bool {
-	if len(b) <= 8 {
-		return false
-	}
-	n := int(binary.BigEndian.Uint32(b))
-	return n > 0 && n <= len(b)-8 && codec.Checksum(b[8:8+n]) == binary.BigEndian.Uint32(b[4:])
 }
 
 // checkTable checks every block of a table and returns the number of its last commit. A table consists of blocks and

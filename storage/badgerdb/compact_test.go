@@ -2,36 +2,28 @@ package badgerdb_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
 
 	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const compactKeys = 1000
 
 // writeKeys sets the keys, or deletes them if value is nil: all, or all but every tenth.
-func writeKeys(t *testing.T, e *badgerdb.Engine, value []byte, all bool) {
+func writeKeys(t *testing.T, e writer, value []byte, all bool) {
 	t.Helper()
 	for n := 0; n < compactKeys; {
-		b := e.Batch()
+		var writes []engine.Write
 		for range 50 {
-			key := fmt.Appendf(nil, "key-%04d", n)
-			var err error
-			switch {
-			case value != nil:
-				err = b.Set(key, value)
-			case all || n%10 != 0:
-				err = b.Delete(key)
-			}
-			if err != nil {
-				t.Fatal(err)
+			if value != nil || all || n%10 != 0 {
+				writes = append(writes, engine.Write{Key: fmt.Appendf(nil, "key-%04d", n), Value: value, Deleted: value == nil})
 			}
 			n++
 		}
-		if err := b.Commit(); err != nil {
+		if err := e.WriteAll(writes); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -48,26 +40,23 @@ func tableBytes(t *testing.T, e *badgerdb.Engine) int64 {
 
 func compact(t *testing.T, e *badgerdb.Engine) {
 	t.Helper()
-	if err := errors.Join(e.Flush(), e.Compact()); err != nil {
+	if err := e.Compact(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestCompact: Flush and Compact free the space of deleted keys, also if these were on the lowest level. The other keys are
-// still there, also after a crash, and the key that Flush writes is not visible.
+// TestCompact: Compact frees the space of deleted keys, also if these were on the last level. The other keys are
+// still there, also after a crash.
 func TestCompact(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "live")
 	e := mustOpen(t, dir)
 	value := bytes.Repeat([]byte("v"), 30<<10)
 	writeKeys(t, e, value, true)
 	compact(t, e)
-	if e.MergedTables() == 0 {
-		t.Error("no compaction could rest: does Badger still call Debugf after each table?")
-	}
 	full := tableBytes(t, e)
 	writeKeys(t, e, nil, false)
 	if got := tableBytes(t, e); got < full {
-		t.Fatalf("%d bytes in tables before the flush, %d with everything: nothing to show", got, full)
+		t.Fatalf("%d bytes in tables before the compaction, %d with everything: nothing to show", got, full)
 	}
 	compact(t, e)
 	if got := tableBytes(t, e); got > full/5 {

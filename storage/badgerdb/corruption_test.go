@@ -16,18 +16,18 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// crashed returns a directory as kill -9 leaves it: commits 1 to 40 are in two tables, 41 to 60 in the log. Commits up to
-// synced are synced.
+// crashed returns a directory as kill -9 of the first release leaves it: commits 1 to 40 are in two tables, 41 to 60 in the log. Commits
+// up to synced are synced.
 func crashed(t *testing.T, synced uint64) string {
 	t.Helper()
 	root := t.TempDir()
 	dir := filepath.Join(root, "live")
 	for n := uint64(1); n <= 40; n += 20 {
-		e := mustOpen(t, dir)
+		e := mustOpenOld(t, dir)
 		commitUpTo(t, e, n+19)
 		mustClose(t, e)
 	}
-	e := mustOpen(t, dir)
+	e := mustOpenOld(t, dir)
 	commitUpTo(t, e, synced)
 	if err := e.Sync(); err != nil {
 		t.Fatal(err)
@@ -41,7 +41,38 @@ func crashed(t *testing.T, synced uint64) string {
 	return to
 }
 
+// crashedToday returns a directory as kill -9 leaves it, with all commits synced. They are on several levels.
+func crashedToday(t *testing.T) string {
+	t.Helper()
+	dir, to := t.TempDir(), t.TempDir()
+	e := mustOpen(t, dir)
+	defer mustClose(t, e)
+	commitUpTo(t, e, crashedCommits-2)
+	compact(t, e)
+	commitUpTo(t, e, crashedCommits)
+	if err := errors.Join(e.Sync(), copyDir(dir, to)); err != nil {
+		t.Fatal(err)
+	}
+	return to
+}
+
 const crashedCommits = 60
+
+// writer is a badgerdb.Engine or a badgerdb.OldEngine.
+type writer interface {
+	Commits() uint64
+	WriteAll([]engine.Write) error
+	Close() error
+}
+
+func mustOpenOld(t *testing.T, dir string) *badgerdb.OldEngine {
+	t.Helper()
+	e, err := badgerdb.OpenOld(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
 
 func mustOpen(t *testing.T, dir string) *badgerdb.Engine {
 	t.Helper()
@@ -52,23 +83,21 @@ func mustOpen(t *testing.T, dir string) *badgerdb.Engine {
 	return e
 }
 
-func mustClose(t *testing.T, e *badgerdb.Engine) {
+func mustClose(t *testing.T, e writer) {
 	t.Helper()
 	if err := e.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func commitUpTo(t *testing.T, e *badgerdb.Engine, last uint64) {
+func commitUpTo(t *testing.T, e writer, last uint64) {
 	t.Helper()
 	for n := e.Commits() + 1; n <= last; n++ {
-		b := e.Batch()
+		var writes []engine.Write
 		for _, prefix := range []string{"first", "second", "third"} {
-			if err := b.Set(numbered(prefix, n), numbered("value", n)); err != nil {
-				t.Fatal(err)
-			}
+			writes = append(writes, engine.Write{Key: numbered(prefix, n), Value: numbered("value", n)})
 		}
-		if err := b.Commit(); err != nil {
+		if err := e.WriteAll(writes); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -186,16 +215,18 @@ func readContent(path string) ([]byte, error) {
 // TestFlippedBits flips single bits in every file of a crashed directory. Open must refuse the directory or find all synced
 // commits. Unsynced commits may be lost from the damaged one on.
 func TestFlippedBits(t *testing.T) {
-	t.Run("all synced", func(t *testing.T) {
-		flipBits(t, crashedCommits, "table refused", "manifest refused", "log refused", "log 60", "state refused")
+	t.Run("today", func(t *testing.T) {
+		flipBits(t, crashedToday(t), crashedCommits, "table refused", "manifest refused", "state refused")
 	})
-	t.Run("half synced", func(t *testing.T) {
-		flipBits(t, 50, "table refused", "manifest refused", "log refused", "log 60", "log 59", "log less", "state refused")
+	t.Run("first release, all synced", func(t *testing.T) {
+		flipBits(t, crashed(t, crashedCommits), crashedCommits, "table refused", "manifest refused", "log refused", "log 60", "state refused")
+	})
+	t.Run("first release, half synced", func(t *testing.T) {
+		flipBits(t, crashed(t, 50), 50, "table refused", "manifest refused", "log refused", "log 60", "log 59", "log less", "state refused")
 	})
 }
 
-func flipBits(t *testing.T, synced uint64, want ...string) {
-	from := crashed(t, synced)
+func flipBits(t *testing.T, from string, synced uint64, want ...string) {
 	v := newVictim(t, from)
 	rng := rand.New(rand.NewPCG(1, 2))
 	ns, err := names(from)
@@ -285,7 +316,11 @@ func classify(t *testing.T, kind, name string, at int64, got string, synced uint
 
 // TestMissingAndCutFiles removes and truncates each file.
 func TestMissingAndCutFiles(t *testing.T) {
-	from := crashed(t, crashedCommits)
+	t.Run("today", func(t *testing.T) { removeAndCut(t, crashedToday(t)) })
+	t.Run("first release", func(t *testing.T) { removeAndCut(t, crashed(t, crashedCommits)) })
+}
+
+func removeAndCut(t *testing.T, from string) {
 	v := newVictim(t, from)
 	ns, err := names(from)
 	if err != nil {
@@ -352,7 +387,7 @@ func TestOlderManifest(t *testing.T) {
 
 // TestDamageWhileOpen damages a table of an open engine. Reads and Scrub must report it.
 func TestDamageWhileOpen(t *testing.T) {
-	v := newVictim(t, crashed(t, crashedCommits))
+	v := newVictim(t, crashedToday(t))
 	e := mustOpen(t, v.dir)
 	defer e.Close()
 	if err := e.Scrub(t.Context(), nil); err != nil {
@@ -372,6 +407,26 @@ func TestDamageWhileOpen(t *testing.T) {
 	var ce *badgerdb.CorruptError
 	if err := e.Scrub(t.Context(), nil); !errors.As(err, &ce) || ce.Path != v.path(table) {
 		t.Errorf("scrub: %v, want a CorruptError of %s", err, table)
+	}
+}
+
+// TestCompactReplacesDamagedTable damages a block. No value is wrong, and no commit will ever touch the table.
+func TestCompactReplacesDamagedTable(t *testing.T) {
+	v := newVictim(t, crashedToday(t))
+	e := mustOpen(t, v.dir)
+	compact(t, e)
+	table, at := find(t, v.dir, string(numbered("value", 7)))
+	v.flip(table, at-1, 0) // the expiry time of the entry, which the engine ignores
+	if err := e.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
+		t.Fatalf("scrub before: %v", err)
+	}
+	compact(t, e)
+	if err := e.Scrub(t.Context(), nil); err != nil {
+		t.Errorf("scrub after: %v", err)
+	}
+	mustClose(t, e)
+	if got := v.outcome(table); got != "60" {
+		t.Errorf("commits: %s", got)
 	}
 }
 

@@ -1,28 +1,92 @@
 package badgerdb
 
 import (
+	"encoding/binary"
+	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/dgraph-io/badger/v4"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Commits returns the number of the last commit.
 func (e *Engine) Commits() uint64 { return e.lastCommit }
 
-// OpenFirst opens an engine with the memtables of the first release.
-func OpenFirst(dir string) (*Engine, error) {
-	return open(dir, logAdapter{slog.Default()}, firstMemTableBytes)
+// Freeze keeps the manifest and its tables as they are, until the returned function is called.
+func (e *Engine) Freeze() (thaw func()) {
+	e.tree.installing.Lock()
+	return e.tree.installing.Unlock
 }
 
-// BeginLarge is WriteLarge up to the given number of commits.
-func (e *Engine) BeginLarge(each func(write func(engine.Write) error) error, commits int) error {
-	content, err := e.storeLarge(each)
-	for d := codec.NewDecoder(content[len(largeMagic):]); err == nil && commits > 0; commits-- {
-		err = e.commitNext(&d)
+// smallPolicy fills several levels with some 100 KB.
+func smallPolicy() policy {
+	return policy{tableBytes: 2 << 10, levelZeroTables: 4, levelZeroBytes: 16 << 10, baseLevelBytes: 8 << 10}
+}
+
+// OpenSmall opens an engine that compacts after a few KB.
+func OpenSmall(dir string) (*Engine, error) {
+	return open(Config{Dir: dir}, smallPolicy(), datasync.FreeBytes)
+}
+
+// OldEngine writes a directory as the first release did: through a badger.DB, with its logs.
+type OldEngine struct {
+	dir   string
+	db    *badger.DB
+	state *stateFile
+	last  uint64
+}
+
+// OpenOld opens a directory as the first release did.
+func OpenOld(dir string) (*OldEngine, error) {
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, lockName), nil, 0o600)); err != nil {
+		return nil, err
 	}
-	return err
+	found, err := checkAndRepair(dir)
+	if err != nil {
+		return nil, err
+	}
+	e := &OldEngine{dir: dir, last: found.lastCommit}
+	if e.state, err = openStateFile(dir, state{phase: phaseOpen, commit: e.last}); err != nil {
+		return nil, err
+	}
+	e.db, err = badger.Open(badgerOptions(dir, slog.Default()))
+	return e, err
 }
 
-// MergedTables returns after how many tables a compaction could have rested.
-func (e *Engine) MergedTables() int64 { return e.pace.merged.Load() }
+func (e *OldEngine) Commits() uint64 { return e.last }
+
+func (e *OldEngine) WriteAll(writes []engine.Write) error {
+	e.last++
+	return e.db.Update(func(txn *badger.Txn) (err error) {
+		for _, w := range append(writes, engine.Write{Key: []byte(commitKey), Value: binary.BigEndian.AppendUint64(nil, e.last)}) {
+			if w.Deleted {
+				err = errors.Join(err, txn.Delete(w.Key))
+			} else {
+				err = errors.Join(err, txn.Set(w.Key, appendWithChecksum(nil, w.Key, w.Value)))
+			}
+		}
+		return err
+	})
+}
+
+// Sync only writes the state file: the tests copy the logs from the page cache.
+func (e *OldEngine) Sync() error { return e.state.write(state{phase: phaseOpen, commit: e.last}) }
+
+// BeginLarge stores a large batch and sets phaseLarge, as some older builds did before its first commit.
+func (e *OldEngine) BeginLarge(writes []engine.Write) error {
+	b := []byte(largeMagic)
+	for _, w := range writes {
+		b = codec.AppendBytes(codec.AppendBytes(append(b, codec.BoolByte(w.Deleted)), w.Key), w.Value)
+	}
+	err := os.WriteFile(filepath.Join(e.dir, largeName), binary.BigEndian.AppendUint32(b, codec.Checksum(b)), 0o600)
+	return errors.Join(err, e.state.write(state{phase: phaseLarge, commit: e.last}))
+}
+
+func (e *OldEngine) Close() error {
+	return errors.Join(e.state.write(state{phase: phaseClosed, commit: e.last}), e.db.Close(), e.state.close())
+}

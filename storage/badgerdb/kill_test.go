@@ -16,12 +16,9 @@ import (
 // childDir is an environment variable with a directory. If it is set, the test binary commits there until it is killed.
 const childDir = "RINGKV_TEST_BADGERDB_CHILD"
 
-// childFlushes is an environment variable. If it is set, that process flushes after every few commits.
-const childFlushes = "RINGKV_TEST_BADGERDB_FLUSH"
-
 // childMain continues the commits in dir. Each has a number and several keys. It prints the number after the commit.
 func childMain(dir string) {
-	e, err := badgerdb.Open(config(dir))
+	e, err := badgerdb.OpenSmall(dir)
 	if err != nil {
 		fmt.Println("error", err)
 		os.Exit(1)
@@ -39,12 +36,6 @@ func childMain(dir string) {
 			os.Exit(1)
 		}
 		fmt.Println(n)
-		if os.Getenv(childFlushes) != "" && n%4 == 0 {
-			if err := e.Flush(); err != nil {
-				fmt.Println("error", err)
-				os.Exit(1)
-			}
-		}
 	}
 }
 
@@ -68,17 +59,10 @@ func numbered(prefix string, n uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(prefix), n)
 }
 
-// TestKill kills a writing process several times. All commits that it printed must exist completely, and at most one more.
-func TestKill(t *testing.T) { killAgain(t, 6, 60) }
-
-// TestKillWhileFlushing is TestKill with a process that starts a new log after every few commits.
-func TestKillWhileFlushing(t *testing.T) {
-	t.Setenv(childFlushes, "1")
-	killAgain(t, 12, 16)
-}
-
-func killAgain(t *testing.T, times, most int) {
-	t.Helper()
+// TestKill kills a process that commits and compacts, several times. All commits that it printed must exist completely, and at most one
+// more.
+func TestKill(t *testing.T) {
+	const times, most = 18, 60
 	dir := t.TempDir()
 	var reported uint64
 	for range times {

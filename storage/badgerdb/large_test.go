@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -19,32 +20,28 @@ const (
 
 func largeKey(n int) []byte { return fmt.Appendf(nil, "key-%04d", n) }
 
-// largeWrite passes the writes of a large write on.
-func largeWrite(write func(engine.Write) error) error {
+// largeBatch returns the writes of a large batch.
+func largeBatch() (writes []engine.Write) {
 	value := bytes.Repeat([]byte("n"), engine.MaxValueBytes)
 	for n := range largeWrites {
 		w := engine.Write{Key: largeKey(n), Deleted: n >= largeSet}
 		if !w.Deleted {
 			w.Value = value
 		}
-		if err := write(w); err != nil {
-			return err
-		}
+		writes = append(writes, w)
 	}
-	return nil
+	return writes
 }
 
-// withOldKeys opens an engine in which every tenth key of the large write has an old value.
-func withOldKeys(t *testing.T, dir string) *badgerdb.Engine {
+// withOldKeys opens an older build's engine in which every tenth key of the large batch has an old value.
+func withOldKeys(t *testing.T, dir string) *badgerdb.OldEngine {
 	t.Helper()
-	e := mustOpen(t, dir)
-	b := e.Batch()
+	e := mustOpenOld(t, dir)
+	var writes []engine.Write
 	for n := 0; n < largeWrites; n += 10 {
-		if err := b.Set(largeKey(n), []byte("old")); err != nil {
-			t.Fatal(err)
-		}
+		writes = append(writes, engine.Write{Key: largeKey(n), Value: []byte("old")})
 	}
-	if err := b.Commit(); err != nil {
+	if err := e.WriteAll(writes); err != nil {
 		t.Fatal(err)
 	}
 	return e
@@ -82,13 +79,17 @@ func crashInto(t *testing.T, from, to string) *badgerdb.Engine {
 	return mustOpen(t, to)
 }
 
-// TestLargeWrite: a large write is there as a whole, whatever number of its commits a crash leaves.
+// TestLargeWrite: a large write of an older build is there as a whole, whatever number of its commits a crash leaves.
 func TestLargeWrite(t *testing.T) {
 	for commits := range 5 {
 		root := t.TempDir()
 		live := filepath.Join(root, "live")
 		e := withOldKeys(t, live)
-		if err := e.BeginLarge(largeWrite, commits); err != nil {
+		err := e.BeginLarge(largeBatch())
+		for part := range slices.Chunk(largeBatch()[:commits*largeWrites/4], largeWrites/4) {
+			err = errors.Join(err, e.WriteAll(part))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		again := crashInto(t, live, filepath.Join(root, "crashed"))
@@ -99,12 +100,6 @@ func TestLargeWrite(t *testing.T) {
 		mustClose(t, again)
 		mustClose(t, e)
 	}
-	e := withOldKeys(t, t.TempDir())
-	defer mustClose(t, e)
-	if err := e.WriteLarge(largeWrite); err != nil {
-		t.Fatal(err)
-	}
-	expectLarge(t, e, true)
 }
 
 // TestLargeWriteNotBegun: a file without the note in the state file does not count, and a note without the file is damage.
@@ -118,7 +113,7 @@ func TestLargeWriteNotBegun(t *testing.T) {
 	again := crashInto(t, live, crashed)
 	expectLarge(t, again, false)
 	mustClose(t, again)
-	if err := e.BeginLarge(largeWrite, 1); err != nil {
+	if err := e.BeginLarge(largeBatch()); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(copyDir(live, crashed), os.Remove(filepath.Join(crashed, "LARGE"))); err != nil {
@@ -130,14 +125,11 @@ func TestLargeWriteNotBegun(t *testing.T) {
 	mustClose(t, e)
 }
 
-// TestOpenFirstRelease opens what a killed node of the first release left: a log that is longer than a memtable is today.
+// TestOpenFirstRelease opens what a killed node of the first release left: a log of 36 MB.
 func TestOpenFirstRelease(t *testing.T) {
 	root := t.TempDir()
 	live := filepath.Join(root, "live")
-	e, err := badgerdb.OpenFirst(live)
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := mustOpenOld(t, live)
 	writeKeys(t, e, bytes.Repeat([]byte("v"), 18<<10), true)
 	writeKeys(t, e, bytes.Repeat([]byte("w"), 18<<10), true)
 	again := crashInto(t, live, filepath.Join(root, "killed"))

@@ -114,7 +114,7 @@ func TestReturnedLog(t *testing.T) {
 			e := mustOpen(t, v.dir) // writes commits 41 to 60 to a table
 			mustClose(t, e)
 			if !c.alone {
-				e = mustOpen(t, v.dir)
+				e := mustOpenOld(t, v.dir)
 				commitUpTo(t, e, 70)
 				to := filepath.Join(t.TempDir(), "crashed")
 				if err := errors.Join(e.Sync(), copyDir(v.dir, to), e.Close()); err != nil {

@@ -1,66 +1,125 @@
 package badgerdb
 
 import (
-	"strings"
+	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/dgraph-io/badger/v4"
-	"github.com/dgraph-io/ristretto/v2/z"
 )
 
-// pacedLogger makes compactions rest after each table that they build, of some MB. Without rests, up to five goroutines of a
-// compaction take all processors for seconds, and clients wait. Badger has no setting for that, but after each table it calls Debugf
-// in the goroutine that has merged it, with the time that this took as the last argument.
-type pacedLogger struct {
-	badger.Logger
-	db     atomic.Pointer[badger.DB] // nil while nothing may rest: Badger opens or closes, or the disk needs space soon
-	merged atomic.Int64              // number of tables built
+// The backlog is the size of level 0 to the size at which it is merged. It decides who gives way:
+//
+//	backlog             merges                                commits
+//	below 1             work a fifth of the time              go on
+//	1 to maxBacklog     rest less as it grows                 go on
+//	from maxBacklog     do not rest                           wait until merges have read a multiple of their size
+const (
+	maxBacklog  = 2.0
+	longestRest = 4.0 // times the duration of the work before it
+	// sliceBytes is how much a merge reads between two rests. That takes about a millisecond.
+	sliceBytes = 512 << 10
+	// mergedPerByte is the multiple at maxBacklog. It grows with the backlog, until merges keep up.
+	mergedPerByte = 8
+	// leastCommitBytes is what a smaller commit counts as, since its table slows reads as much as a large one.
+	leastCommitBytes = 256 << 10
+)
 
-	builders atomic.Pointer[z.AllocatorPool]
+var errStopped = errors.New("the engine is closed")
 
-	mu   sync.Mutex
-	next time.Time // when the next table may be begun
+// pacer shares the processors between merges and requests. Only the goroutine that merges calls begin, resume and advance.
+type pacer struct {
+	backlog  func() float64
+	stopped  chan struct{} // closed by stop
+	hurrying atomic.Int32  // callers of hurry
+
+	sliceBegan time.Time
+	sliceRead  int
+
+	mu       sync.Mutex // guards the fields below
+	progress sync.Cond  // is signaled when they change
+	merging  bool
+	read     int64 // bytes, by all merges
 }
 
-// mergedTable begins the message after which a goroutine may rest. It holds no lock then.
-const mergedTable = "[%d] LOG Compact. Added"
-
-// flushedTable begins the message that Badger writes when it begins a new memtable.
-const flushedTable = "Flushing memtable, "
-
-// Debugf implements badger.Logger.
-func (p *pacedLogger) Debugf(format string, args ...any) {
-	if strings.HasPrefix(format, mergedTable) || strings.HasPrefix(format, flushedTable) {
-		freeBuilders(p.builders.Load())
-	}
-	if len(args) > 0 && strings.HasPrefix(format, mergedTable) {
-		if took, ok := args[len(args)-1].(time.Duration); ok {
-			p.merged.Add(1)
-			if db := p.db.Load(); db != nil {
-				time.Sleep(p.rest(time.Now(), took, db.Levels()[0].NumTables))
-			}
-		}
-	}
-	p.Logger.Debugf(format, args...)
+func newPacer(backlog func() float64) *pacer {
+	p := &pacer{backlog: backlog, stopped: make(chan struct{})}
+	p.progress.L = &p.mu
+	return p
 }
 
-// longestRest is how often the time that a table took passes before the next one is begun, if level 0 has few tables.
-const longestRest = 6
-
-// rest returns how long a goroutine rests after a table that took it some time. All goroutines share the pace. The more tables wait at
-// level 0, the shorter the rests are, since with 2*levelZeroTables Badger accepts no writes.
-func (p *pacedLogger) rest(now time.Time, took time.Duration, levelZero int) time.Duration {
-	times := min(longestRest, (2*levelZeroTables-levelZero)/2-1)
-	if times <= 0 {
-		return 0
+// throttle delays a commit of size bytes while merges are far behind. It returns if none runs, for example for lack of space.
+func (p *pacer) throttle(size int) {
+	backlog := p.backlog()
+	if backlog < maxBacklog {
+		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.next.Before(now) {
-		p.next = now
+	goal := p.read + int64(mergedPerByte*(backlog-maxBacklog+1))*int64(max(size, leastCommitBytes))
+	for p.merging && p.read < goal {
+		p.progress.Wait()
 	}
-	p.next = p.next.Add(time.Duration(times) * took)
-	return p.next.Sub(now)
+}
+
+// begin and idle mark the times during which merges follow each other.
+func (p *pacer) begin() { p.report(true, 0) }
+func (p *pacer) idle()  { p.report(false, 0) }
+
+func (p *pacer) report(merging bool, read int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.merging = merging
+	p.read += int64(read)
+	p.progress.Broadcast()
+}
+
+// resume is called after a merge has waited for the disk, which earns no rest.
+func (p *pacer) resume() { p.sliceBegan = time.Now() }
+
+// advance counts bytes that a merge has read, and rests after each slice. It returns errStopped after stop.
+func (p *pacer) advance(read int) error {
+	if p.sliceRead += read; p.sliceRead < sliceBytes {
+		return nil
+	}
+	p.report(true, p.sliceRead)
+	p.sliceRead = 0
+	defer p.resume()
+	rest := time.Duration(0)
+	if p.hurrying.Load() == 0 {
+		rest = restAfter(time.Since(p.sliceBegan), p.backlog())
+	}
+	if rest > 0 {
+		time.Sleep(rest)
+	} else {
+		runtime.Gosched()
+	}
+	return p.err()
+}
+
+// maxSlice limits the work that earns a rest. A longer slice has waited for a processor or a page.
+const maxSlice = 5 * time.Millisecond
+
+// restAfter returns how long a merge rests after it has worked for some time.
+func restAfter(worked time.Duration, backlog float64) time.Duration {
+	share := min(max((maxBacklog-backlog)/(maxBacklog-1), 0), 1)
+	return time.Duration(longestRest * share * float64(min(worked, maxSlice)))
+}
+
+// hurry ends the rests until the returned function is called.
+func (p *pacer) hurry() (end func()) {
+	p.hurrying.Add(1)
+	return func() { p.hurrying.Add(-1) }
+}
+
+func (p *pacer) stop() { close(p.stopped) }
+
+// err returns errStopped after stop.
+func (p *pacer) err() error {
+	select {
+	case <-p.stopped:
+		return errStopped
+	default:
+		return nil
+	}
 }

@@ -3,6 +3,7 @@ package badgerdb_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -10,26 +11,27 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/storage/badgerdb"
-	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// watched records the contents of the log files at each sync.
-type watched struct {
-	*badgerdb.Engine
-	f *fixture
+// oldFixture is a directory that the first release writes. A crash continues with a copy that is taken while it is open.
+type oldFixture struct {
+	t       *testing.T
+	root    string
+	crashes int
+	durable map[string][]byte // the log files when they were last synced
+	rng     *rand.Rand
 }
 
-// Sync implements engine.Engine.
-func (w *watched) Sync() error {
-	err := w.Engine.Sync()
-	if err == nil {
-		err = w.f.remember()
-	}
-	return err
+func (f *oldFixture) dir() string { return filepath.Join(f.root, fmt.Sprint(f.crashes)) }
+
+func (f *oldFixture) crash(e *badgerdb.OldEngine) error {
+	from := f.dir()
+	f.crashes++
+	return errors.Join(copyDir(from, f.dir()), e.Close())
 }
 
 // remember records the contents of the log files, which are synced.
-func (f *fixture) remember() error {
+func (f *oldFixture) remember() error {
 	ns, err := names(f.dir())
 	if err != nil {
 		return err
@@ -52,11 +54,11 @@ func (f *fixture) remember() error {
 	return nil
 }
 
-// PowerCut copies the directory without some of the 512-byte sectors that were written to log files since their last sync.
+// powerCut copies the directory without some of the 512-byte sectors that were written to log files since their last sync.
 // Badger syncs tables, manifest and state whenever it writes them.
-func (f *fixture) PowerCut(e engine.Engine) error {
+func (f *oldFixture) powerCut(e *badgerdb.OldEngine) error {
 	durable := f.durable
-	if err := f.Crash(e); err != nil {
+	if err := f.crash(e); err != nil {
 		return err
 	}
 	ns, err := names(f.dir())
@@ -79,7 +81,7 @@ func (f *fixture) PowerCut(e engine.Engine) error {
 	return nil
 }
 
-func (f *fixture) tear(name string, durable map[string][]byte) error {
+func (f *oldFixture) tear(name string, durable map[string][]byte) error {
 	path := filepath.Join(f.dir(), name)
 	old, known := durable[name]
 	if !known && f.rng.IntN(3) == 0 {
@@ -113,35 +115,35 @@ func torn(rng *rand.Rand, old, now []byte) []byte {
 
 func padded(b []byte, size int) []byte { return append(bytes.Clone(b), make([]byte, size-len(b))...) }
 
-// TestPowerCuts commits, sometimes syncs, and cuts the power. The commits up to some number must remain, with all synced ones.
-func TestPowerCuts(t *testing.T) {
-	f := newFixture(t)
+// TestPowerCutsOfOldBuilds commits as the first release did, sometimes syncs, and cuts the power. Open must find the commits up to some
+// number, with all synced ones.
+func TestPowerCutsOfOldBuilds(t *testing.T) {
+	f := &oldFixture{t: t, root: t.TempDir(), rng: rand.New(rand.NewPCG(7, 8))}
 	var lost, kept uint64
 	last := uint64(0)
 	for round := range 15 {
-		e, err := f.Open()
-		if err != nil {
+		w := mustOpenOld(t, f.dir())
+		if err := f.remember(); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
-		w := e.(*watched)
 		synced := last
 		for range f.rng.IntN(12) {
-			commitUpTo(t, w.Engine, last+1+uint64(f.rng.IntN(9)))
+			commitUpTo(t, w, last+1+uint64(f.rng.IntN(9)))
 			last = w.Commits()
 			if f.rng.IntN(3) == 0 {
-				if err := w.Sync(); err != nil {
+				if err := errors.Join(w.Sync(), f.remember()); err != nil {
 					t.Fatal(err)
 				}
 				synced = last
 			}
 		}
 		if f.rng.IntN(4) == 0 { // the next Open writes the log to a table
-			if err := f.Crash(w); err != nil {
+			if err := f.crash(w); err != nil {
 				t.Fatal(err)
 			}
 			continue
 		}
-		if err := f.PowerCut(w); err != nil {
+		if err := f.powerCut(w); err != nil {
 			t.Fatal(err)
 		}
 		found := committed(t, f.dir())

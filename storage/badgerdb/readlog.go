@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 
@@ -20,16 +21,17 @@ const (
 	logHeaderBytes = 20
 	// logBytes is the least length with which Badger creates a log file. Only repair, and Badger when it replays the log, shorten a file,
 	// to the end of the last complete transaction.
-	logBytes = 2 * memTableBytes
-	// firstLogBytes is the length that builds of the first release expect, and firstMemTableBytes is the size of their memtables.
-	firstLogBytes      = 2 * firstMemTableBytes
-	firstMemTableBytes = 64 << 20
+	logBytes = 32 << 20
+	// flushKeyBytes is the length of a key that older builds wrote and dropped to make Badger start a new log.
+	flushKeyBytes = engine.MaxKeyBytes + 1
 
-	timestampBytes = 8
-	metaDelete     = 1 << 0
-	metaInTxn      = 1 << 6
-	metaEndTxn     = 1 << 7
+	metaInTxn  = 1 << 6
+	metaEndTxn = 1 << 7
 )
+
+func logPath(dir string, number uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%05d%s", number, logSuffix))
+}
 
 // logSummary is the result of reading one log file.
 type logSummary struct {

@@ -1,45 +1,46 @@
 package badgerdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"os"
 	"slices"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Scrub reads every table and returns a *CorruptError for the first damaged one. Badger does not report all damage (DESIGN.md).
+// Scrub reads every table and returns a *CorruptError for the first damaged one. Reads do not report all damage (DESIGN.md).
 // After each table Scrub calls pace, if it is not nil, with the number of bytes read, and returns its error. Scrub may be
 // called from any goroutine.
-func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) error {
-	for _, id := range e.tableIDs() {
+func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {
+	for _, t := range e.tables() {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		path := tablePath(e.dir, id)
-		info, _ := os.Stat(path)
-		_, err := checkTable(path)
-		if info != nil && pace != nil {
-			if err := pace(int(info.Size())); err != nil {
+		_, err := checkTable(tablePath(e.dir, t.ID()))
+		switch {
+		case err == nil, !slices.Contains(e.tables(), t): // a compaction has removed it
+		case errors.Is(err, engine.ErrCorrupt):
+			t.damaged.Store(true)
+			first = cmp.Or(first, err)
+		default:
+			return err
+		}
+		if pace != nil && first == nil {
+			if err := pace(int(t.Size())); err != nil {
 				return err
 			}
 		}
-		if _, gone := os.Stat(path); errors.Is(gone, os.ErrNotExist) && !slices.Contains(e.tableIDs(), id) {
-			continue // a compaction has removed it
-		}
-		if err != nil {
-			return err
-		}
 	}
-	return nil
+	return first
 }
 
-func (e *Engine) tableIDs() []uint64 {
-	if e.closed.Load() {
+// tables returns the current tables. Their contents must not be read: a compaction may unmap them.
+func (e *Engine) tables() []*tableFile {
+	l, err := e.tree.acquire()
+	if err != nil {
 		return nil
 	}
-	var ids []uint64
-	for _, t := range e.db.Tables() {
-		ids = append(ids, t.ID)
-	}
-	return ids
+	defer l.release()
+	return l.all()
 }

@@ -2,12 +2,7 @@
 
 package badgerdb
 
-import (
-	"os"
-)
+import "os"
 
-// These functions only save time, memory or trouble with full disks. Other systems than Linux go without.
-
+// dataEnd returns size: only on Linux are the holes of a file skipped.
 func dataEnd(_ *os.File, size int64) int64 { return size }
-func reserveLog(*os.File) error            { return nil }
-func pageOutLogs()                         {}

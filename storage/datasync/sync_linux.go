@@ -3,8 +3,6 @@ package datasync
 import (
 	"os"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // fdatasync does not write the inode if only the file's times have changed.
@@ -31,11 +29,4 @@ func syncBlocking(f *os.File) error {
 			return os.NewSyscallError("fdatasync", errno)
 		}
 	}
-}
-
-// syncMapped is a plain sync: on Linux mappings and files share their pages.
-func syncMapped(f *os.File) error { return syncYielding(f) }
-
-func startWrite(f *os.File) {
-	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // the next sync reports a failed write
 }

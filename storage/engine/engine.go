@@ -66,18 +66,15 @@ type Batch interface {
 	Discard()
 }
 
-// LargeWriter is an Engine that can write more at once than a Batch holds.
-type LargeWriter interface {
+// BulkWriter is an Engine that commits writes without copying them to a Batch first.
+type BulkWriter interface {
 	Engine
-	// MaxLargeBytes is the most that WriteLarge accepts, as Batch.Size counts it.
-	MaxLargeBytes() int
-	// WriteLarge writes what each passes to its argument: after a crash, all of that is there, or nothing. It is durable when WriteLarge
-	// returns. Only the writer may call it, without an open batch. No view may be opened meanwhile. After an error the engine must not be
-	// used again.
-	WriteLarge(each func(write func(Write) error) error) error
+	// WriteAll commits the writes as one Batch would, with the same limits. Each key may appear once. It may reorder the slice, and retains
+	// nothing. Only the writer may call it, without an open batch.
+	WriteAll(writes []Write) error
 }
 
-// Write is one write of a WriteLarge. It retains no slices.
+// Write sets or deletes a key.
 type Write struct {
 	Key, Value []byte
 	Deleted    bool // removes the key

@@ -96,12 +96,7 @@ func (e *Engine) Batch() engine.Batch {
 }
 
 // MaxBatchBytes implements engine.Engine.
-func (e *Engine) MaxBatchBytes() int {
-	if large, ok := e.inner.(engine.LargeWriter); ok {
-		return large.MaxLargeBytes()
-	}
-	return e.inner.MaxBatchBytes()
-}
+func (e *Engine) MaxBatchBytes() int { return e.inner.MaxBatchBytes() }
 
 // DiskBytes implements engine.Engine.
 func (e *Engine) DiskBytes() int64 { return e.inner.DiskBytes() }
@@ -198,20 +193,6 @@ func (e *Engine) StartSync() func() (bool, error) {
 		e.startFlush(true)
 		return false, nil
 	}
-}
-
-// Exclusive syncs and then calls fn, which may write to the inner engine. After an error the engine must not be used again.
-func (e *Engine) Exclusive(fn func() error) error {
-	if err := e.Sync(); err != nil {
-		return err
-	}
-	err := fn()
-	e.mu.Lock()
-	e.cache.reset()
-	e.filter.reset()
-	e.mu.Unlock()
-	e.endWrite(err)
-	return err
 }
 
 // Close implements engine.Engine.

@@ -203,31 +203,29 @@ func sortByKey(entries []entry) []entry {
 
 // writeTo writes the memtable to the inner engine at once, so a crash keeps all of it or nothing.
 func (m *memTable) writeTo(inner engine.Engine) error {
-	if large, ok := inner.(engine.LargeWriter); ok && m.bytes > inner.MaxBatchBytes() {
-		return large.WriteLarge(m.eachWrite)
+	writes := make([]engine.Write, 0, len(m.keys))
+	for _, r := range m.keys {
+		if e := m.arena.at(r); !e.deleted() || !e.created() {
+			writes = append(writes, engine.Write{Key: e.key(), Value: e.value(), Deleted: e.deleted()})
+		}
+	}
+	if bulk, ok := inner.(engine.BulkWriter); ok {
+		return bulk.WriteAll(writes)
 	}
 	b := inner.Batch()
 	defer b.Discard()
-	err := m.eachWrite(func(w engine.Write) error {
+	for _, w := range writes {
+		var err error
 		if w.Deleted {
-			return b.Delete(w.Key)
+			err = b.Delete(w.Key)
+		} else {
+			err = b.Set(w.Key, w.Value)
 		}
-		return b.Set(w.Key, w.Value)
-	})
-	if err != nil {
-		return err
+		if err != nil {
+			return err
+		}
 	}
 	return b.Commit()
-}
-
-// eachWrite calls write for what the inner engine needs of the memtable.
-func (m *memTable) eachWrite(write func(engine.Write) error) error {
-	return m.each(func(e entry) error {
-		if e.deleted() && e.created() {
-			return nil
-		}
-		return write(engine.Write{Key: e.key(), Value: e.value(), Deleted: e.deleted()})
-	})
 }
 
 // clear empties the memtable for reuse. shared says that somebody may still use slices of its arena.

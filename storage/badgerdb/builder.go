@@ -1,0 +1,82 @@
+package badgerdb
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/datasync"
+)
+
+const (
+	// blockBytes is the size of the blocks of a table. A read searches one, so it touches at most two pages.
+	blockBytes = 4 << 10
+	// blockTrailerBytes is more than a block with a single entry needs beside key and value.
+	blockTrailerBytes = 64
+	// builderBytes is half of the memory with which a builder starts.
+	builderBytes        = 4 << 20
+	bloomFalsePositives = 0.01
+)
+
+// builder builds one table in memory.
+type builder struct {
+	tree  *tree
+	table *table.Builder
+	bytes int64 // of the keys and values
+}
+
+func (t *tree) newBuilder() *builder {
+	options := table.Options{TableSize: builderBytes, BlockSize: blockBytes, BloomFalsePositive: bloomFalsePositives, AllocPool: t.builders}
+	return &builder{tree: t, table: table.NewTableBuilder(options)}
+}
+
+// add copies an entry, which must come after all earlier ones.
+func (b *builder) add(versioned []byte, value y.ValueStruct) {
+	size := len(versioned) + len(value.Value)
+	// An entry that exceeds its block would make the builder allocate the block three times.
+	b.table.Opts().BlockSize = max(blockBytes, size+blockTrailerBytes)
+	b.table.Add(versioned, value, 0)
+	b.bytes += int64(size)
+}
+
+// write writes the table to a new file, syncs and opens it. The builder must not be empty.
+func (b *builder) write() (*tableFile, error) {
+	id := b.tree.lastID.Add(1)
+	path := tablePath(b.tree.dir, id)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = b.writeTo(f); err == nil {
+		err = datasync.Sync(f)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, errors.Join(fmt.Errorf("write table: %w", err), os.Remove(path))
+	}
+	t, err := openTable(b.tree.dir, id)
+	if err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	return t, nil
+}
+
+// writeTo uses a system call where Badger writes through a mapping. That takes a page fault for every 4 KiB, and kills the process if
+// the disk is full.
+func (b *builder) writeTo(f *os.File) error {
+	buf, ok := b.tree.buffers.Get().(*[]byte)
+	if !ok {
+		buf = new([]byte)
+	}
+	defer b.tree.buffers.Put(buf)
+	built := b.table.Done()
+	*buf = slices.Grow((*buf)[:0], built.Size)[:built.Size]
+	built.Copy(*buf)
+	_, err := f.Write(*buf)
+	return err
+}
+
+func (b *builder) close() { b.table.Close() }

@@ -1,0 +1,133 @@
+package badgerdb
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+const (
+	// spareBytes is the disk space that merges leave to commits and the raft log.
+	spareBytes = 64 << 20
+	// retryAfter is the pause after a merge that failed or had no space.
+	retryAfter = 2 * time.Second
+)
+
+// compactor runs one merge at a time: in its goroutine those that the policy asks for, or those of compactAll.
+type compactor struct {
+	tree   *tree
+	free   func(dir string) (int64, error)
+	logger *slog.Logger
+	pacer  *pacer
+
+	woken chan struct{} // holds a token after a commit
+	done  chan struct{} // closed when the goroutine has ended
+
+	merging sync.Mutex // held during a merge; guards policy.lastMerged
+	policy  policy
+}
+
+func startCompactor(t *tree, p policy, free func(dir string) (int64, error), logger *slog.Logger) *compactor {
+	c := &compactor{tree: t, policy: p, free: free, logger: logger, woken: make(chan struct{}, 1), done: make(chan struct{})}
+	c.pacer = newPacer(c.backlog)
+	go c.run()
+	return c
+}
+
+// wake makes the goroutine look for work.
+func (c *compactor) wake() {
+	select {
+	case c.woken <- struct{}{}:
+	default:
+	}
+}
+
+// stop interrupts the current merge and waits for the goroutine.
+func (c *compactor) stop() {
+	c.pacer.stop()
+	<-c.done
+}
+
+func (c *compactor) run() {
+	defer close(c.done)
+	defer c.pacer.idle()
+	for failing := false; ; {
+		c.merging.Lock()
+		merged, err := c.mergeOnce(c.policy.next)
+		c.merging.Unlock()
+		woken, retry := c.woken, (<-chan time.Time)(nil)
+		switch {
+		case errors.Is(err, errStopped), errors.Is(err, engine.ErrFailed): // the next commit reports a failure
+			return
+		case err != nil:
+			if !failing {
+				c.logger.Warn("compaction failed and is repeated; reads get slower until it succeeds", "err", err)
+			}
+			woken, retry = nil, time.After(retryAfter)
+		}
+		if failing = err != nil; merged {
+			continue
+		}
+		c.pacer.idle()
+		select {
+		case <-c.pacer.stopped:
+			return
+		case <-woken:
+		case <-retry:
+		}
+	}
+}
+
+// compactAll merges all commits so far into the last level, without rests.
+func (c *compactor) compactAll() error {
+	defer c.pacer.hurry()()
+	c.merging.Lock()
+	defer c.merging.Unlock()
+	defer c.pacer.idle()
+	commit := c.tree.lastCommit()
+	for {
+		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit) })
+		if !merged {
+			return err
+		}
+	}
+}
+
+// mergeOnce runs the merge that next returns, if there is one and the disk has space for it. The caller must hold merging.
+func (c *compactor) mergeOnce(next func(l *levels, room int64) (merge, bool)) (merged bool, err error) {
+	if err := errors.Join(c.pacer.err(), c.tree.failure()); err != nil {
+		return false, err
+	}
+	l, err := c.tree.acquire()
+	if err != nil {
+		return false, err
+	}
+	free, err := c.free(c.tree.dir)
+	outputBytes := c.policy.outputBytes(l)
+	room := free - spareBytes - (stepTables+1)*outputBytes
+	m, needed := next(l, room)
+	l.release()
+	switch {
+	case err != nil || !needed:
+		return false, err
+	case totalBytes(m.tables) > room:
+		return false, fmt.Errorf("%w: %d MiB are free, a merge needs %d MiB", syscall.ENOSPC, free>>20, (free-room+totalBytes(m.tables))>>20+1)
+	}
+	c.pacer.begin()
+	err = (&merger{merge: m, tree: c.tree, outputBytes: outputBytes, oldestView: c.tree.oldestView(), pacer: c.pacer}).run()
+	return err == nil, err
+}
+
+func (c *compactor) backlog() float64 {
+	l, err := c.tree.acquire()
+	if err != nil {
+		return 0
+	}
+	defer l.release()
+	return c.policy.backlog(l)
+}

@@ -1,0 +1,43 @@
+package badgerdb
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// An entry of a table is one version of a key. Its key is [key][number of the commit, inverted, u64 BE], so that newer versions come
+// first. Its value is [value][CRC-32C u32 BE], or empty with the flag metaDelete.
+const (
+	timestampBytes = 8
+	metaDelete     = 1 << 0
+)
+
+// appendVersioned appends the key of an entry to dst.
+func appendVersioned(dst, key []byte, commit uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(dst, key...), ^commit)
+}
+
+// valueChecksum returns the checksum that is stored after every value. It covers the length of the key as u16 BE, key and value.
+func valueChecksum(key, value []byte) uint32 {
+	var n [2]byte
+	binary.BigEndian.PutUint16(n[:], uint16(len(key)))
+	sum := codec.UpdateChecksum(codec.Checksum(n[:]), key)
+	return codec.UpdateChecksum(sum, value)
+}
+
+// appendWithChecksum appends value and its checksum to dst.
+func appendWithChecksum(dst, key, value []byte) []byte {
+	return binary.BigEndian.AppendUint32(append(dst, value...), valueChecksum(key, value))
+}
+
+// verifyChecksum returns the value without its checksum. The result aliases stored.
+func verifyChecksum(key, stored []byte) ([]byte, error) {
+	n := len(stored) - codec.ChecksumBytes
+	if n < 0 || valueChecksum(key, stored[:n]) != binary.BigEndian.Uint32(stored[n:]) {
+		return nil, fmt.Errorf("%w: checksum of the value of key %x", engine.ErrCorrupt, key)
+	}
+	return stored[:n:n], nil
+}

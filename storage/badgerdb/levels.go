@@ -1,0 +1,146 @@
+package badgerdb
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
+)
+
+// lastLevel has most of the data. Badger knows no higher one.
+const lastLevel = 6
+
+// levels are the tables of the engine at one moment. They are never changed.
+type levels struct {
+	// Level 0 has the newest table first. The tables of each other level do not overlap, and are sorted by key.
+	tables [lastLevel + 1][]*tableFile
+	users  atomic.Int32
+}
+
+// edit replaces tables.
+type edit struct {
+	remove []*tableFile
+	add    []*tableFile
+	level  int // of the added tables
+}
+
+// newLevels sorts the tables. The caller must release the result.
+func newLevels(tables [lastLevel + 1][]*tableFile) *levels {
+	l := &levels{tables: tables}
+	l.users.Store(1)
+	slices.SortFunc(tables[0], func(a, b *tableFile) int { return cmp.Compare(b.MaxVersion(), a.MaxVersion()) })
+	for _, level := range tables[1:] {
+		slices.SortFunc(level, func(a, b *tableFile) int { return y.CompareKeys(a.Smallest(), b.Smallest()) })
+	}
+	for _, t := range l.all() {
+		t.users.Add(1)
+	}
+	return l
+}
+
+// with returns the levels after an edit. The caller must release them.
+func (l *levels) with(e edit) *levels {
+	var tables [lastLevel + 1][]*tableFile
+	for i, level := range l.tables {
+		tables[i] = slices.DeleteFunc(slices.Clone(level), func(t *tableFile) bool { return slices.Contains(e.remove, t) })
+	}
+	tables[e.level] = append(tables[e.level], e.add...)
+	return newLevels(tables)
+}
+
+func (l *levels) release() {
+	if l.users.Add(-1) > 0 {
+		return
+	}
+	for _, t := range l.all() {
+		t.release()
+	}
+}
+
+func (l *levels) all() []*tableFile { return slices.Concat(l.tables[:]...) }
+
+// lastCommit returns the number of the newest commit in the tables.
+func (l *levels) lastCommit() (last uint64) {
+	for _, t := range l.all() {
+		last = max(last, t.MaxVersion())
+	}
+	return last
+}
+
+// get returns the newest version of key up to a commit. The value is valid until the levels are released.
+func (l *levels) get(key []byte, commit uint64) (newest y.ValueStruct, ok bool) {
+	return l.getOutside(nil, key, commit)
+}
+
+// getOutside is get without some tables. It does not rely on newer versions being on lower levels: Badger's compactions within level 0
+// can mix old and new ones.
+func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (newest y.ValueStruct, ok bool) {
+	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
+	search := func(t *tableFile) {
+		if t.MaxVersion() <= newest.Version || slices.Contains(without, t) {
+			return
+		}
+		if v, found := t.get(versioned, hash); found && v.Version > newest.Version {
+			newest, ok = v, true
+		}
+	}
+	for _, t := range l.tables[0] {
+		search(t)
+	}
+	for _, level := range l.tables[1:] {
+		if rest := from(level, key); len(rest) > 0 {
+			search(rest[0])
+		}
+	}
+	return newest, ok
+}
+
+// from returns the tables of a level after 0 that do not end before key.
+func from(level []*tableFile, key []byte) []*tableFile {
+	return level[sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].lastKey(), key) >= 0 }):]
+}
+
+// iterator returns all versions in the tables that overlap [start, end). It must be closed before the levels are released.
+func (l *levels) iterator(start, end []byte, reverse bool) y.Iterator {
+	var runs [][]*tableFile
+	for i, t := range l.tables[0] {
+		if t.overlaps(start, end) {
+			runs = append(runs, l.tables[0][i:i+1])
+		}
+	}
+	for _, level := range l.tables[1:] {
+		level = from(level, start)
+		if n := sort.Search(len(level), func(i int) bool { return !level[i].overlaps(start, end) }); n > 0 {
+			runs = append(runs, level[:n])
+		}
+	}
+	return mergeRuns(runs, reverse)
+}
+
+// mergeRuns returns an iterator over several runs. The tables of a run are sorted and do not overlap.
+func mergeRuns(runs [][]*tableFile, reverse bool) y.Iterator {
+	options := 0
+	if reverse {
+		options = table.REVERSED
+	}
+	if len(runs) == 0 {
+		return table.NewConcatIterator(nil, options)
+	}
+	iterators := make([]y.Iterator, len(runs))
+	for i, run := range runs {
+		if len(run) == 1 {
+			iterators[i] = run[0].NewIterator(options)
+			continue
+		}
+		tables := make([]*table.Table, len(run))
+		for j, t := range run {
+			tables[j] = t.Table
+		}
+		iterators[i] = table.NewConcatIterator(tables, options)
+	}
+	return table.NewMergeIterator(iterators, reverse)
+}

@@ -1,0 +1,183 @@
+package badgerdb
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4/y"
+)
+
+// stepTables is how many tables of its target level a step of a merge replaces at most.
+const stepTables = 4
+
+// merger carries out a merge in steps, by ascending keys. Each step replaces some tables of the target level and is installed by itself.
+// The tables of the merge stay until the last step. Until then some versions are stored twice, which readers do not notice. So a merge
+// needs disk space only for its own tables and one step, and can end after any step.
+type merger struct {
+	merge
+	tree        *tree
+	outputBytes int64 // of a new table
+	oldestView  uint64
+	pacer       *pacer
+}
+
+func (m *merger) run() error {
+	start, more := m.keyFrom(nil)
+	if !more {
+		return m.tree.install(edit{remove: m.tables}) // they are damaged, and nothing can be read
+	}
+	for more {
+		// Each step acquires the levels again, so that the space of the tables that it has replaced is free after it.
+		l, err := m.tree.acquire()
+		if err != nil {
+			return err
+		}
+		s := m.nextStep(l, start)
+		if more = s.end != nil; more {
+			start, more = m.keyFrom(s.end)
+		}
+		err = m.runStep(s, !more)
+		l.release()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// step is the part of a merge with the keys in [start, end). A nil end means no upper bound.
+type step struct {
+	levels     *levels
+	start, end []byte
+	replaced   []*tableFile // the tables of the target level in that range
+	inputs     []*tableFile // those and the merge's tables
+}
+
+// nextStep returns the step that begins with a key of the merge's tables. Tables that get no new versions stay as they are.
+func (m *merger) nextStep(l *levels, start []byte) *step {
+	var below []*tableFile
+	if m.level > 0 {
+		below = slices.DeleteFunc(slices.Clone(from(l.tables[m.level], start)), func(t *tableFile) bool { return slices.Contains(m.tables, t) })
+	}
+	n := 0
+	for n < min(stepTables, len(below)) && m.hasKeysIn(below[n], start) {
+		n++
+	}
+	s := &step{levels: l, start: start, replaced: below[:n], inputs: slices.Concat(below[:n], m.tables)}
+	if n < len(below) {
+		s.end = below[n].firstKey()
+	}
+	if n > 0 && bytes.Compare(below[0].firstKey(), start) < 0 {
+		s.start = below[0].firstKey()
+	}
+	return s
+}
+
+// hasKeysIn reports whether the merge's tables have a key in the range of t that is not before start.
+func (m *merger) hasKeysIn(t *tableFile, start []byte) bool {
+	if bytes.Compare(t.firstKey(), start) > 0 {
+		start = t.firstKey()
+	}
+	key, ok := m.keyFrom(start)
+	return ok && bytes.Compare(key, t.lastKey()) <= 0
+}
+
+// keyFrom returns the first key of the merge's tables that is not before start.
+func (m *merger) keyFrom(start []byte) ([]byte, bool) {
+	it := m.iterator(nil, start)
+	defer it.Close()
+	if !it.Valid() {
+		return nil, false
+	}
+	return bytes.Clone(y.ParseKey(it.Key())), true
+}
+
+// iterator returns the versions in the merge's tables and in a run of others, from a key on.
+func (m *merger) iterator(run []*tableFile, start []byte) y.Iterator {
+	runs := slices.Collect(slices.Chunk(m.tables, 1))
+	if len(run) > 0 {
+		runs = append(runs, run)
+	}
+	it := mergeRuns(runs, false)
+	it.Seek(y.KeyWithTs(start, math.MaxUint64))
+	return it
+}
+
+func (m *merger) runStep(s *step, last bool) error {
+	written, err := m.write(s)
+	if err != nil {
+		return errors.Join(err, m.tree.discard(written))
+	}
+	e := edit{remove: s.replaced, add: written, level: m.level}
+	if last {
+		e.remove = s.inputs
+	}
+	return m.tree.install(e)
+}
+
+// write writes the tables of a step. After an error it returns those that are complete.
+func (m *merger) write(s *step) (written []*tableFile, err error) {
+	it := m.iterator(s.replaced, s.start)
+	defer it.Close()
+	for s.contains(it) {
+		t, err := m.writeTable(it, s)
+		if err != nil {
+			return written, err
+		}
+		if t != nil {
+			written = append(written, t)
+		}
+	}
+	return written, nil
+}
+
+// contains reports whether an iterator is at an entry of the step.
+func (s *step) contains(it y.Iterator) bool {
+	return it.Valid() && (s.end == nil || bytes.Compare(y.ParseKey(it.Key()), s.end) < 0)
+}
+
+// writeTable writes the next table of a step. It returns nil if no version is left for one.
+func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
+	b := m.tree.newBuilder()
+	defer b.close()
+	m.pacer.resume()
+	var key []byte
+	for s.contains(it) && (b.bytes < m.outputBytes || m.level == 0) {
+		key = append(key[:0], y.ParseKey(it.Key())...)
+		if err := m.pacer.advance(m.copyKey(b, it, key, s)); err != nil {
+			return nil, err
+		}
+	}
+	if b.bytes == 0 {
+		return nil, nil
+	}
+	return b.write()
+}
+
+// copyKey copies the versions of the iterator's key that a view may read, and moves on to the next key. It returns the bytes of all versions.
+func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size int) {
+	hidden := false // by a newer version, for all views
+	for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
+		commit, value := y.ParseTs(it.Key()), it.Value()
+		size += len(it.Key()) + len(value.Value)
+		if hidden {
+			continue
+		}
+		if hidden = commit <= m.oldestView; hidden && value.Meta&metaDelete != 0 && !s.needsDeletion(key, commit) {
+			continue
+		}
+		b.add(it.Key(), value)
+	}
+	return size
+}
+
+// needsDeletion reports whether a deletion hides a version that stays after the merge, or after this step.
+func (s *step) needsDeletion(key []byte, commit uint64) bool {
+	if _, ok := s.levels.getOutside(s.inputs, key, commit); ok {
+		return true
+	}
+	newest, ok := s.levels.getOutside(s.replaced, key, commit)
+	return ok && newest.Meta&metaDelete == 0
+}

@@ -1,0 +1,245 @@
+package badgerdb
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// version is an entry of a table that a test builds. An empty value is a deletion.
+type version struct {
+	key    int
+	commit uint64
+	value  string
+}
+
+func newTree(t *testing.T) *tree {
+	t.Helper()
+	tr, err := openTree(t.TempDir())
+	must(t, err)
+	t.Cleanup(tr.close)
+	return tr
+}
+
+func addTable(t *testing.T, tr *tree, level int, versions ...version) *tableFile {
+	t.Helper()
+	b := tr.newBuilder()
+	defer b.close()
+	for _, v := range versions {
+		key, value := []byte(modelKey(v.key)), y.ValueStruct{Meta: metaDelete}
+		if v.value != "" {
+			value = y.ValueStruct{Value: appendWithChecksum(nil, key, []byte(v.value))}
+		}
+		b.add(appendVersioned(nil, key, v.commit), value)
+	}
+	written, err := b.write()
+	must(t, err)
+	must(t, tr.install(edit{add: []*tableFile{written}, level: level}))
+	return written
+}
+
+func newMerger(tr *tree, level int, tables ...*tableFile) *merger {
+	return &merger{merge: merge{tables, level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer(func() float64 { return 0 })}
+}
+
+// values returns the values of all keys in order.
+func values(t *testing.T, tr *tree) string {
+	t.Helper()
+	v := &view{tree: tr, commit: tr.openView()}
+	defer v.Close()
+	var all []string
+	must(t, v.Scan(nil, nil, false, func(_, value []byte) (bool, error) {
+		all = append(all, string(value))
+		return true, nil
+	}))
+	return strings.Join(all, " ")
+}
+
+func entries(tr *tree) (n uint32) {
+	for _, t := range tr.current.all() {
+		n += t.KeyCount()
+	}
+	return n
+}
+
+// A deletion goes when the last version that it hides goes, and not before.
+func TestDeletionStaysWhileNeeded(t *testing.T) {
+	tr := newTree(t)
+	addTable(t, tr, 6, version{1, 1, "a"}, version{2, 1, "b"})
+	upper := addTable(t, tr, 4, version{1, 2, ""}, version{3, 2, ""})
+	must(t, newMerger(tr, 5, upper).run())
+	if got, n := values(t, tr), entries(tr); got != "b" || n != 3 {
+		t.Errorf("above the deleted value: %q in %d entries, want b in 3", got, n)
+	}
+	must(t, newMerger(tr, 6, tr.current.tables[5]...).run())
+	if got, n := values(t, tr), entries(tr); got != "b" || n != 1 {
+		t.Errorf("on the last level: %q in %d entries, want b in 1", got, n)
+	}
+}
+
+// Badger can leave an old version on level 0 that is older than a deletion in another table. The key stays deleted after every step,
+// whichever table is merged first.
+func TestOldVersionAboveItsDeletion(t *testing.T) {
+	tr := newTree(t)
+	mixed := addTable(t, tr, 0, version{1, 1, "old"}, version{9, 3, "new"})
+	deletion := addTable(t, tr, 0, version{1, 2, ""})
+	addTable(t, tr, 6, version{5, 1, "other"})
+	must(t, newMerger(tr, 6, deletion).run())
+	if got := values(t, tr); got != "other new" {
+		t.Fatalf("after the deletion was merged: %q", got)
+	}
+	m := newMerger(tr, 6, mixed)
+	l, err := tr.acquire()
+	must(t, err)
+	first := m.nextStep(l, []byte(modelKey(1)))
+	if first.end == nil {
+		t.Fatal("the merge has only one step")
+	}
+	must(t, m.runStep(first, false))
+	l.release()
+	if got := values(t, tr); got != "other new" {
+		t.Fatalf("after the first step: %q", got)
+	}
+	must(t, m.run())
+	if got := values(t, tr); got != "other new" {
+		t.Fatalf("at the end: %q", got)
+	}
+}
+
+// A merge rewrites only the tables that get new versions.
+func TestMergeLeavesOtherTables(t *testing.T) {
+	tr := newTree(t)
+	var below []*tableFile
+	for n := 10; n < 100; n += 10 {
+		below = append(below, addTable(t, tr, 6, version{n, 1, "o"}, version{n + 5, 1, "o"}))
+	}
+	must(t, newMerger(tr, 6, addTable(t, tr, 0, version{1, 2, "a"}, version{32, 2, "b"}, version{57, 2, "c"}, version{95, 2, "d"})).run())
+	if got, want := values(t, tr), "a o o o o o b o o o o o c o o o o o o o d"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	for i, old := range below {
+		_, err := os.Stat(tablePath(tr.dir, old.ID()))
+		if replaced := i == 2 || i == 8; replaced != errors.Is(err, fs.ErrNotExist) || replaced == slices.Contains(tr.current.tables[6], old) {
+			t.Errorf("table %d: want replaced %t; its file: %v", i, replaced, err)
+		}
+	}
+}
+
+// Without space for merges, commits and reads go on, and Compact says what is missing.
+func TestNoSpaceForMerges(t *testing.T) {
+	var free atomic.Int64
+	free.Store(spareBytes)
+	e, err := open(Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}, smallPolicy(), func(string) (int64, error) { return free.Load(), nil })
+	must(t, err)
+	defer e.Close()
+	rng, want := rand.New(rand.NewPCG(5, 6)), make(map[string]string)
+	const commits = 20 // far more than maxBacklog allows
+	for range commits {
+		must(t, e.WriteAll(randomWrites(rng, want)))
+	}
+	if err := e.Compact(); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("compact without space: %v", err)
+	}
+	if s, err := e.Stats(); err != nil || s.Level0Tables != commits {
+		t.Errorf("without space: %+v, %v", s, err)
+	}
+	free.Add(24 << 10) // for a part of level 0 at a time
+	must(t, e.Compact())
+	if s, err := e.Stats(); err != nil || s.Level0Tables != 0 {
+		t.Errorf("with little space: %+v, %v", s, err)
+	}
+	v := e.View()
+	defer v.Close()
+	expectView(t, rng, v, want)
+}
+
+// If the manifest cannot be written, the commit is not visible and the engine takes no other.
+func TestFailedCommit(t *testing.T) {
+	dir := t.TempDir()
+	e, err := Open(Config{Dir: dir})
+	must(t, err)
+	write := func(value string) error {
+		return e.WriteAll([]engine.Write{{Key: []byte(modelKey(1)), Value: []byte(value)}})
+	}
+	must(t, write("first"))
+	obstacle := dir + "/" + manifestName + ".tmp"
+	must(t, os.Mkdir(obstacle, 0o700))
+	failed := write("second")
+	must(t, os.Remove(obstacle))
+	for what, err := range map[string]error{"the commit": failed, "the next one": write("third"), "sync": e.Sync(), "compact": e.Compact()} {
+		if !errors.Is(err, engine.ErrFailed) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	before := values(t, e.tree)
+	must(t, e.Close())
+	e, err = Open(Config{Dir: dir})
+	must(t, err)
+	defer e.Close()
+	must(t, write("fourth"))
+	if after := values(t, e.tree); before != "first" || after != "fourth" {
+		t.Errorf("%q after the failure, %q after the next commit", before, after)
+	}
+}
+
+func TestRestAfter(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		worked  time.Duration
+		backlog float64
+		want    time.Duration
+	}{{ms, 0, 4 * ms}, {ms, 1, 4 * ms}, {ms, 1.5, 2 * ms}, {ms, 2, 0}, {ms, 5, 0}, {time.Second, 1, 20 * ms}} {
+		if got := restAfter(c.worked, c.backlog); got != c.want {
+			t.Errorf("after %v with a backlog of %v: %v, want %v", c.worked, c.backlog, got, c.want)
+		}
+	}
+}
+
+// A commit waits for merges only if they are far behind, and only while they run.
+func TestThrottle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backlog := 1.9
+		p := newPacer(func() float64 { return backlog })
+		p.begin()
+		waits := func() func() bool {
+			var done atomic.Bool
+			go func() {
+				p.throttle(1 << 20)
+				done.Store(true)
+			}()
+			synctest.Wait()
+			return func() bool {
+				synctest.Wait()
+				return !done.Load()
+			}
+		}
+		if waits()() {
+			t.Error("a commit waits below maxBacklog")
+		}
+		backlog = maxBacklog
+		waiting := waits()
+		must(t, p.advance(mergedPerByte<<20-sliceBytes))
+		early := !waiting()
+		must(t, p.advance(sliceBytes))
+		if late := waiting(); early || late {
+			t.Errorf("a commit goes on too early: %t, too late: %t", early, late)
+		}
+		waiting = waits()
+		if p.idle(); waiting() {
+			t.Error("a commit waits although nothing is merged")
+		}
+	})
+}

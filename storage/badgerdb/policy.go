@@ -1,0 +1,128 @@
+package badgerdb
+
+import (
+	"bytes"
+	"slices"
+)
+
+// policy decides which tables are merged next.
+type policy struct {
+	tableBytes      int64 // size of the tables that compactions write, while there are few
+	levelZeroTables int   // level 0 is merged into the base level when it has so many tables,
+	levelZeroBytes  int64 // or so many bytes; one merge takes no more
+	baseLevelBytes  int64 // the highest target size of the base level
+
+	lastMerged [lastLevel][]byte // by level: the last key of the table that was merged into the next level last
+}
+
+func defaultPolicy() policy {
+	return policy{tableBytes: 4 << 20, levelZeroTables: 16, levelZeroBytes: 64 << 20, baseLevelBytes: 128 << 20}
+}
+
+const (
+	// levelRatio is the size of a level to the target size of the one before. All other levels together are a fifth of the last.
+	levelRatio = 6
+	// smallTables is the least number of small tables on level 0 that are merged into one.
+	smallTables = 4
+	// With more than manyTables, new tables are larger, up to maxTableGrowth times. A process can map only some 65,000 files.
+	manyTables     = 8192
+	maxTableGrowth = 4
+)
+
+// merge moves tables to a level, together with the tables there that have their keys. With level 0, it makes one table of them.
+type merge struct {
+	tables []*tableFile
+	level  int
+}
+
+// outputBytes returns the size of the tables that a merge writes.
+func (p *policy) outputBytes(l *levels) int64 {
+	return min(max(p.tableBytes, totalBytes(l.tables[lastLevel])/manyTables), maxTableGrowth*p.tableBytes)
+}
+
+// backlog is the size of level 0 to the size at which it is merged.
+func (p *policy) backlog(l *levels) float64 {
+	return max(float64(len(l.tables[0]))/float64(p.levelZeroTables), float64(totalBytes(l.tables[0]))/float64(p.levelZeroBytes))
+}
+
+// next returns the merge that is needed most, or false if none is. A merge of level 0 takes tables of at most room bytes.
+func (p *policy) next(l *levels, room int64) (merge, bool) {
+	if small := p.smallNewTables(l); len(small) >= smallTables {
+		return merge{tables: small}, true
+	}
+	worst, score := 0, p.backlog(l)
+	target := totalBytes(l.tables[lastLevel])
+	for level := lastLevel - 1; level > 0; level-- {
+		target /= levelRatio
+		if s := float64(totalBytes(l.tables[level])) / float64(max(target, 1)); s > score {
+			worst, score = level, s
+		}
+	}
+	switch {
+	case score < 1:
+		return merge{}, false
+	case worst == 0:
+		return p.mergeLevelZero(l, room), true
+	}
+	return p.mergeLevel(l, worst), true
+}
+
+// nextOfAll returns the next merge that brings the commits up to a number to the last level, or false if they are there.
+func (p *policy) nextOfAll(l *levels, room int64, commit uint64) (merge, bool) {
+	if zero := l.tables[0]; len(zero) > 0 && zero[len(zero)-1].MaxVersion() <= commit {
+		return p.mergeLevelZero(l, room), true
+	}
+	for level := 1; level < lastLevel; level++ {
+		if len(l.tables[level]) > 0 {
+			return p.mergeLevel(l, level), true
+		}
+	}
+	if i := slices.IndexFunc(l.tables[lastLevel], func(t *tableFile) bool { return t.damaged.Load() }); i >= 0 {
+		return merge{l.tables[lastLevel][i : i+1], lastLevel}, true
+	}
+	return merge{}, false
+}
+
+// smallNewTables returns the newest tables of level 0 that fit into one. It leaves out those that are much larger than the newer ones
+// together, so that a byte is rewritten only when its table grows by half.
+func (p *policy) smallNewTables(l *levels) []*tableFile {
+	var sum int64
+	for i, t := range l.tables[0] {
+		if sum+t.Size() > p.tableBytes || i > 0 && t.Size() > 2*sum {
+			return l.tables[0][:i]
+		}
+		sum += t.Size()
+	}
+	return l.tables[0]
+}
+
+// mergeLevelZero takes the oldest tables of level 0, at least one.
+func (p *policy) mergeLevelZero(l *levels, room int64) merge {
+	tables := l.tables[0]
+	for len(tables) > 1 && totalBytes(tables) > min(room, p.levelZeroBytes) {
+		tables = tables[1:]
+	}
+	return merge{tables, p.baseLevel(l)}
+}
+
+// baseLevel returns the level into which level 0 is merged. The levels between the two are empty.
+func (p *policy) baseLevel(l *levels) int {
+	base := lastLevel
+	for target := totalBytes(l.tables[lastLevel]); target > p.baseLevelBytes && base > 1; target /= levelRatio {
+		base--
+	}
+	for level := 1; level < base; level++ {
+		if len(l.tables[level]) > 0 {
+			return level
+		}
+	}
+	return base
+}
+
+// mergeLevel takes one table of a level. It goes round the keys, so that it takes the range that has collected versions for longest.
+func (p *policy) mergeLevel(l *levels, level int) merge {
+	tables := l.tables[level]
+	i := max(0, slices.IndexFunc(tables, func(t *tableFile) bool { return bytes.Compare(t.firstKey(), p.lastMerged[level]) > 0 }))
+	p.lastMerged[level] = tables[i].lastKey()
+	return merge{tables[i : i+1], level + 1}
+}

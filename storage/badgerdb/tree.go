@@ -1,0 +1,174 @@
+package badgerdb
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dgraph-io/ristretto/v2/z"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// tree has the current levels, stores their changes, and knows the open views. Its methods may be called from any goroutine.
+type tree struct {
+	dir      string
+	lastID   atomic.Uint64    // of a table
+	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
+	buffers  sync.Pool        // of *[]byte, for the contents of files
+
+	installing sync.Mutex // held from reading current to replacing it; locked before mu
+
+	mu      sync.Mutex     // guards the fields below
+	current *levels        // nil after close
+	commit  uint64         // the last one in current
+	views   map[uint64]int // number of open views by their commit
+	failed  error          // why nothing may be written any more
+}
+
+// openTree opens the tables in the manifest of a checked directory. It removes the others, which a crash has left.
+func openTree(dir string) (*tree, error) {
+	files, err := listFiles(dir)
+	if err != nil {
+		return nil, err
+	}
+	if !files.manifest {
+		if err := writeManifest(dir, &levels{}); err != nil {
+			return nil, err
+		}
+	}
+	listed, err := readManifest(dir)
+	if err != nil {
+		return nil, err
+	}
+	var tables [lastLevel + 1][]*tableFile
+	for _, id := range files.tables {
+		level, ok := listed[id]
+		if !ok {
+			err = errors.Join(err, os.Remove(tablePath(dir, id)))
+		} else if t, failed := openTable(dir, id); failed != nil {
+			err = errors.Join(err, failed)
+		} else {
+			tables[level] = append(tables[level], t)
+		}
+	}
+	l := newLevels(tables)
+	if err != nil {
+		l.release()
+		return nil, err
+	}
+	t := &tree{dir: dir, builders: z.NewAllocatorPool(2), current: l, commit: l.lastCommit(), views: make(map[uint64]int)}
+	t.lastID.Store(slices.Max(append(files.tables, 0)))
+	return t, nil
+}
+
+// acquire returns the current levels, which the caller must release. It returns engine.ErrClosed after close.
+func (t *tree) acquire() (*levels, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil {
+		return nil, engine.ErrClosed
+	}
+	t.current.users.Add(1)
+	return t.current, nil
+}
+
+// install stores an edit in the manifest, makes it visible, and removes the files of the replaced tables. It owns the added tables.
+// If the manifest cannot be written the tree has failed, since it is unknown which tables the disk lists.
+func (t *tree) install(e edit) error {
+	t.installing.Lock()
+	defer t.installing.Unlock()
+	old, err := t.acquire()
+	if err != nil {
+		return err
+	}
+	defer old.release()
+	next := old.with(e)
+	if err = t.failure(); err == nil {
+		err = writeManifest(t.dir, next)
+	}
+	if err != nil {
+		next.release()
+		return t.fail(err)
+	}
+	commit := next.lastCommit()
+	t.mu.Lock()
+	t.current, t.commit = next, commit
+	t.mu.Unlock()
+	old.release() // for t.current
+	for _, removed := range e.remove {
+		err = errors.Join(err, os.Remove(tablePath(t.dir, removed.ID()))) // readers keep their mappings
+	}
+	return err
+}
+
+// discard removes tables that were written and not installed.
+func (t *tree) discard(tables []*tableFile) (err error) {
+	for _, unused := range tables {
+		unused.unmap()
+		err = errors.Join(err, os.Remove(tablePath(t.dir, unused.ID())))
+	}
+	return err
+}
+
+func (t *tree) lastCommit() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.commit
+}
+
+// openView returns the last commit. Compactions keep what it sees until closeView.
+func (t *tree) openView() (commit uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.views[t.commit]++
+	return t.commit
+}
+
+func (t *tree) closeView(commit uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.views[commit]--; t.views[commit] == 0 {
+		delete(t.views, commit)
+	}
+}
+
+// oldestView returns the oldest commit that a view reads or will read.
+func (t *tree) oldestView() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	oldest := t.commit
+	for commit := range t.views {
+		oldest = min(oldest, commit)
+	}
+	return oldest
+}
+
+// fail refuses all later writes. It returns the first cause, as an error that matches engine.ErrFailed.
+func (t *tree) fail(cause error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.failed == nil {
+		t.failed = fmt.Errorf("%w: %w", engine.ErrFailed, cause)
+	}
+	return t.failed
+}
+
+func (t *tree) failure() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failed
+}
+
+// close must not run beside a write or a compaction.
+func (t *tree) close() {
+	t.mu.Lock()
+	last := t.current
+	t.current = nil
+	t.mu.Unlock()
+	last.release()
+	t.builders.Release()
+}
