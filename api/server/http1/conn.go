@@ -42,22 +42,32 @@ type conn struct {
 	content    body // uses buf
 }
 
-// begin starts to serve a new connection.
-func (s *Server) begin(l *listener, sock socket) {
+func (s *Server) newConn(l *listener, sock socket) *conn {
 	c := &conn{server: s, listener: l, sock: sock, since: time.Now()}
 	c.response.conn, c.response.header = c, make(http.Header)
+	return c
+}
+
+// add adds a connection to those that are scanned. It returns false if the server is stopping.
+func (s *Server) add(c *conn) bool {
 	s.mu.Lock()
-	stopping := s.stopping.Load()
-	if !stopping {
-		s.conns[c] = struct{}{}
+	defer s.mu.Unlock()
+	if s.stopping.Load() {
+		return false
 	}
-	if !s.scanning {
+	s.conns[c] = struct{}{}
+	if busy := c.state.Load()&phaseMask != waiting; !s.scanning || busy && s.slowScan.Load() {
 		s.scanning = true
-		s.slowScan.Store(true)
+		s.slowScan.Store(!busy)
 		s.setTimer()
 	}
-	s.mu.Unlock()
-	if stopping {
+	return true
+}
+
+// begin starts to serve a new connection.
+func (s *Server) begin(l *listener, sock socket) {
+	c := s.newConn(l, sock)
+	if !s.add(c) {
 		sock.Close()
 		return
 	}
@@ -65,22 +75,35 @@ func (s *Server) begin(l *listener, sock socket) {
 	go c.serve()
 }
 
-// serve handles requests until the connection ends or is handed over.
+// serve serves a new connection.
 func (c *conn) serve() {
-	ctx := context.WithValue(c.listener.ctx, http.LocalAddrContextKey, c.sock.LocalAddr())
-	ctx, cancel := context.WithCancel(ctx)
-	c.cancel.Store(&cancel)
-	c.template = (&http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}).WithContext(ctx)
-	defer c.close(cancel)
+	defer c.close(c.open())
 	if !c.handshake() {
 		return
 	}
 	if client := c.sock.RemoteAddr(); client != nil {
 		c.template.RemoteAddr = client.String()
 	}
+	c.serveRequests(1)
+}
+
+// open creates the context of all requests, and returns the function that cancels it.
+func (c *conn) open() context.CancelFunc {
+	ctx := context.WithValue(c.listener.ctx, http.LocalAddrContextKey, c.sock.LocalAddr())
+	ctx, cancel := context.WithCancel(ctx)
+	c.cancel.Store(&cancel)
+	c.template = (&http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}).WithContext(ctx)
+	return cancel
+}
+
+// minRequestBytes is how much of a request must have arrived before it starts, as in net/http. The first request needs one byte.
+const minRequestBytes = 4
+
+// serveRequests handles requests until the connection ends or is handed over. The first one starts with least bytes.
+func (c *conn) serveRequests(least int) {
 	// Each request takes two read calls, because the first one usually finds no data. Waiting until the socket is readable does not
 	// save a call: RawConn forgets that the socket is readable when it starts to wait.
-	for least := 1; ; least = 4 { // like net/http, require four bytes for every request after the first
+	for ; ; least = minRequestBytes {
 		n := copy(c.buf[:], c.early)
 		c.early = nil
 		more, err := io.ReadAtLeast(c.sock, c.buf[n:], least-n)
@@ -89,16 +112,21 @@ func (c *conn) serve() {
 		}
 		r, n := c.request(c.dropNewlines(n + more))
 		if r == nil {
-			c.handOver(buffered(c.sock, c.buf[:n]))
+			c.handOver(c.buffered(c.buf[:n]))
 			return
 		}
-		c.complete.Store(true)
-		c.response.begin(r.Method)
-		c.server.http.Handler.ServeHTTP(&c.response, r)
-		if !c.response.finish() || !c.endRequest() {
+		if !c.respond(r) {
 			return
 		}
 	}
+}
+
+// respond answers a request that was read completely. It reports whether the connection can be used again.
+func (c *conn) respond(r *http.Request) bool {
+	c.complete.Store(true)
+	c.response.begin(r.Method)
+	c.server.http.Handler.ServeHTTP(&c.response, r)
+	return c.response.finish() && c.endRequest()
 }
 
 // dropNewlines removes up to four bytes of line ends before a request, and returns the remaining length. Old clients

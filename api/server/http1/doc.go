@@ -1,7 +1,8 @@
 // Package http1 serves simple HTTP/1.1 requests with about half the CPU time of net/http.
 //
 // A Server accepts the connections of an http.Server. It serves a connection itself as long as all requests on it are simple.
-// With the first other request, it passes the connection to net/http permanently, with all bytes that it has read. It never sends
+// With the first other request, it passes the connection to net/http, with all bytes that it has read. It takes the
+// connection back after some simple requests in a row, since clients keep connections in pools for hours. It never sends
 // error responses itself: net/http handles all malformed, unusual and slow requests, so that clients see a single HTTP
 // implementation. FuzzSameAsNetHTTP compares the responses of both.
 //

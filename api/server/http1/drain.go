@@ -2,7 +2,6 @@ package http1
 
 import (
 	"context"
-	"net/http"
 	"time"
 )
 
@@ -75,17 +74,4 @@ func (l *listener) stopAccepting() {
 		}
 	}
 	_ = l.closeOnce() // Close returns its error
-}
-
-// endConnections makes net/http close its connections after their responses while the server drains.
-func (s *Server) endConnections(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, own := w.(*responseWriter); !own {
-			s.idle.heard(r)
-			if s.draining.Load() {
-				w.Header().Set("Connection", "close")
-			}
-		}
-		next.ServeHTTP(w, r)
-	})
 }

@@ -187,6 +187,11 @@ func transcript(t testing.TB, n *node, first, text string) string {
 		method, _, _ := strings.Cut(first, " ")
 		send(t, conn, in, method, first)
 	}
+	return restOf(conn, in, text)
+}
+
+// restOf sends text, and returns all that the server sends until it closes the connection.
+func restOf(conn net.Conn, in io.Reader, text string) string {
 	// If a server closes the connection before it has read everything, the connection may be reset. This is not an error here.
 	_, _ = io.WriteString(conn, text)
 	_ = conn.(interface{ CloseWrite() error }).CloseWrite()

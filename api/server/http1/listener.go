@@ -152,7 +152,12 @@ func socketOf(conn net.Conn) socket {
 // bufferedConn is a connection that was handed over. Read first returns the bytes that were already read.
 type bufferedConn struct {
 	socket
-	read []byte
+	listener *listener
+	read     []byte
+
+	// Used only by the goroutine in which net/http calls the handler.
+	simpleRequests int // in a row
+	takenBack      bool
 }
 
 // Read implements net.Conn.

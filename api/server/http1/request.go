@@ -67,22 +67,21 @@ func (c *conn) request(n int) (*http.Request, int) {
 func parseRequestLine(line []byte) (method, target string, ok bool) {
 	verb, rest, _ := bytes.Cut(line, []byte(" "))
 	path, version, _ := bytes.Cut(rest, []byte(" "))
-	switch string(verb) {
-	case http.MethodGet:
-		method = http.MethodGet
-	case http.MethodPut:
-		method = http.MethodPut
-	case http.MethodPost:
-		method = http.MethodPost
-	case http.MethodDelete:
-		method = http.MethodDelete
-	case http.MethodHead:
-		method = http.MethodHead
-	}
+	method = simpleMethod(verb)
 	if method == "" || string(version) != "HTTP/1.1" || len(path) == 0 || path[0] != '/' {
 		return "", "", false
 	}
 	return method, string(path), true
+}
+
+// simpleMethod returns a method as a string without an allocation, or "" if no simple request has it.
+func simpleMethod(verb []byte) string {
+	for _, method := range [...]string{http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodHead} {
+		if string(verb) == method {
+			return method
+		}
+	}
+	return ""
 }
 
 // headerCache holds the last headers of a connection. Clients send the same few headers again and again, and comparing them costs
@@ -157,7 +156,8 @@ func (h *head) add(name string, value []string) bool {
 		if !strings.EqualFold(value[0], "keep-alive") {
 			return false
 		}
-	case "Transfer-Encoding", "Trailer", "Expect", "Upgrade", "Pragma":
+	}
+	if needsNetHTTP(name) {
 		return false
 	}
 	if h.fields[name] == nil {
@@ -166,6 +166,11 @@ func (h *head) add(name string, value []string) bool {
 		h.fields[name] = append(h.fields[name], value[0])
 	}
 	return true
+}
+
+// needsNetHTTP reports whether a field needs special handling, whatever its value.
+func needsNetHTTP(name string) bool {
+	return name == "Transfer-Encoding" || name == "Trailer" || name == "Expect" || name == "Upgrade" || name == "Pragma"
 }
 
 // isToken reports whether s is a valid field name (RFC 9110, 5.6.2).

@@ -17,10 +17,10 @@ func (c *secureBufferedConn) ConnectionState() tls.ConnectionState {
 	return c.secured.ConnectionState()
 }
 
-// buffered returns the connection to hand over after the bytes read were read from sock.
-func buffered(sock socket, read []byte) net.Conn {
-	conn := bufferedConn{socket: sock, read: append([]byte(nil), read...)}
-	if s, ok := sock.(*tls.Conn); ok {
+// buffered returns the connection to hand over after the bytes read were read from the socket.
+func (c *conn) buffered(read []byte) net.Conn {
+	conn := bufferedConn{socket: c.sock, listener: c.listener, read: append([]byte(nil), read...)}
+	if s, ok := c.sock.(*tls.Conn); ok {
 		return &secureBufferedConn{conn, s}
 	}
 	return &conn
@@ -29,13 +29,10 @@ func buffered(sock socket, read []byte) net.Conn {
 // wasHandedOver reports whether this package has served conn before net/http. A TLS connection is handed over as it is if the client
 // does not speak HTTP/1.1, or if its handshake has failed.
 func wasHandedOver(conn net.Conn) bool {
-	switch conn := conn.(type) {
-	case *bufferedConn, *secureBufferedConn:
-		return true
-	case *tls.Conn:
+	if _, secured := conn.(*tls.Conn); secured {
 		return socketOf(conn) != nil
 	}
-	return false
+	return handedOver(conn) != nil
 }
 
 // handshake does the handshake of a TLS connection. If it fails, it leaves the connection to net/http, which logs the reason and

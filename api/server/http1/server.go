@@ -43,16 +43,33 @@ func New(server *http.Server, simple func(method, target string) bool) *Server {
 	}
 	server.ConnState = s.reportState
 	server.ConnContext = withConn(server.ConnContext)
-	server.Handler = s.endConnections(server.Handler)
+	server.Handler = s.beforeNetHTTP(server.Handler)
 	server.RegisterOnShutdown(s.closeIdle)
 	return s
 }
 
+// beforeNetHTTP sees the requests that net/http has read before next does. It takes connections back, and makes net/http close them after
+// their responses while the server drains.
+func (s *Server) beforeNetHTTP(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, own := w.(*responseWriter); !own {
+			s.idle.heard(r)
+			if s.takeBack(w, r) {
+				return
+			}
+			if s.draining.Load() {
+				w.Header().Set("Connection", "close")
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // reportState calls the original ConnState for a connection that net/http serves. A connection that was handed over
-// is not new.
+// is not new, and one that is taken back has not ended.
 func (s *Server) reportState(conn net.Conn, state http.ConnState) {
 	s.idle.record(conn, state)
-	if state == http.StateNew && wasHandedOver(conn) {
+	if old := handedOver(conn); state == http.StateNew && wasHandedOver(conn) || old != nil && old.takenBack {
 		return
 	}
 	s.connState(conn, state)

@@ -1,0 +1,97 @@
+package http1
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/http"
+)
+
+// takeBackAfter is the number of simple requests in a row with which a connection returns from net/http. A client that alternates
+// between both kinds would otherwise pay for two changes each time.
+const takeBackAfter = 8
+
+// handedOver returns conn if this package has passed it to net/http with a request, and nil otherwise.
+func handedOver(conn net.Conn) *bufferedConn {
+	switch conn := conn.(type) {
+	case *bufferedConn:
+		return conn
+	case *secureBufferedConn:
+		return &conn.bufferedConn
+	}
+	return nil
+}
+
+// takeBack is called with each request that net/http has read. If it returns true, this package answers the request and serves the
+// connection again.
+func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
+	conn, _ := r.Context().Value(connKey{}).(net.Conn)
+	old := handedOver(conn)
+	if old == nil {
+		return false
+	}
+	if !s.isSimple(r) {
+		old.simpleRequests = 0
+		return false
+	}
+	if old.simpleRequests++; old.simpleRequests < takeBackAfter || s.draining.Load() || !readBody(r) {
+		return false
+	}
+	c := s.newConn(old.listener, old.socket)
+	c.state.Store(oneRequest + serving)
+	if !s.add(c) {
+		return false
+	}
+	old.takenBack = true
+	_, rest, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		old.takenBack = false
+		c.remove()
+		return false
+	}
+	early, _ := rest.Peek(rest.Reader.Buffered())
+	go c.resume(r, append(bytes.Clone(early), old.read...))
+	return true
+}
+
+// isSimple reports whether a request that net/http has read could be simple.
+func (s *Server) isSimple(r *http.Request) bool {
+	if r.Proto != "HTTP/1.1" || r.Close || r.ContentLength < 0 || r.ContentLength > bufferSize-maxHead {
+		return false
+	}
+	for name := range r.Header {
+		if needsNetHTTP(name) {
+			return false
+		}
+	}
+	return simpleMethod([]byte(r.Method)) != "" && s.simple(r.Method, r.RequestURI)
+}
+
+// readBody reads the body of r and replaces it by one with the same bytes and the same error. It reports whether the body is complete.
+func readBody(r *http.Request) bool {
+	if r.ContentLength == 0 {
+		return true
+	}
+	content, err := io.ReadAll(r.Body)
+	if err != nil {
+		r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(content), failingReader{err}))
+		return false
+	}
+	r.Body = &body{rest: content}
+	return true
+}
+
+type failingReader struct{ err error }
+
+func (f failingReader) Read([]byte) (int, error) { return 0, f.err }
+
+// resume answers the request with which a connection was taken back, and then serves it. early is what the client has sent after that.
+// It fits into buf: it is the rest of the buffer of net/http, which has 4 KiB, or of the bytes that were handed over.
+func (c *conn) resume(r *http.Request, early []byte) {
+	defer c.close(c.open())
+	c.template.TLS, c.template.RemoteAddr = r.TLS, r.RemoteAddr
+	if c.respond(r.WithContext(c.template.Context())) {
+		c.early = append(early, c.early...)
+		c.serveRequests(minRequestBytes)
+	}
+}
