@@ -23,7 +23,7 @@ func (e *Engine) WriteAll(writes []engine.Write) error {
 			return err
 		}
 	}
-	e.compactor.pacer.throttle(size)
+	e.compactor.pacer.throttle(size, e.compactor.backlog())
 	defer e.compactor.wake()
 	return e.commit(writes)
 }

@@ -33,8 +33,7 @@ type compactor struct {
 }
 
 func startCompactor(t *tree, p policy, free func(dir string) (int64, error), logger *slog.Logger) *compactor {
-	c := &compactor{tree: t, policy: p, free: free, logger: logger, woken: make(chan struct{}, 1), done: make(chan struct{})}
-	c.pacer = newPacer(c.backlog)
+	c := &compactor{tree: t, policy: p, free: free, logger: logger, pacer: newPacer(), woken: make(chan struct{}, 1), done: make(chan struct{})}
 	go c.run()
 	return c
 }

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/dgraph-io/badger/v4/y"
 
@@ -52,7 +50,7 @@ func addTable(t *testing.T, tr *tree, level int, versions ...version) *tableFile
 }
 
 func newMerger(tr *tree, level int, tables ...*tableFile) *merger {
-	return &merger{merge: merge{tables, level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer(func() float64 { return 0 })}
+	return &merger{merge: merge{tables, level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer()}
 }
 
 // values returns the values of all keys in order.
@@ -193,53 +191,4 @@ func TestFailedCommit(t *testing.T) {
 	if after := values(t, e.tree); before != "first" || after != "fourth" {
 		t.Errorf("%q after the failure, %q after the next commit", before, after)
 	}
-}
-
-func TestRestAfter(t *testing.T) {
-	const ms = time.Millisecond
-	for _, c := range []struct {
-		worked  time.Duration
-		backlog float64
-		want    time.Duration
-	}{{ms, 0, 4 * ms}, {ms, 1, 4 * ms}, {ms, 1.5, 2 * ms}, {ms, 2, 0}, {ms, 5, 0}, {time.Second, 1, 20 * ms}} {
-		if got := restAfter(c.worked, c.backlog); got != c.want {
-			t.Errorf("after %v with a backlog of %v: %v, want %v", c.worked, c.backlog, got, c.want)
-		}
-	}
-}
-
-// A commit waits for merges only if they are far behind, and only while they run.
-func TestThrottle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		backlog := 1.9
-		p := newPacer(func() float64 { return backlog })
-		p.begin()
-		waits := func() func() bool {
-			var done atomic.Bool
-			go func() {
-				p.throttle(1 << 20)
-				done.Store(true)
-			}()
-			synctest.Wait()
-			return func() bool {
-				synctest.Wait()
-				return !done.Load()
-			}
-		}
-		if waits()() {
-			t.Error("a commit waits below maxBacklog")
-		}
-		backlog = maxBacklog
-		waiting := waits()
-		must(t, p.advance(mergedPerByte<<20-sliceBytes))
-		early := !waiting()
-		must(t, p.advance(sliceBytes))
-		if late := waiting(); early || late {
-			t.Errorf("a commit goes on too early: %t, too late: %t", early, late)
-		}
-		waiting = waits()
-		if p.idle(); waiting() {
-			t.Error("a commit waits although nothing is merged")
-		}
-	})
 }

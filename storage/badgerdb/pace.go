@@ -8,70 +8,80 @@ import (
 	"time"
 )
 
-// The backlog is the size of level 0 to the size at which it is merged. It decides who gives way:
-//
-//	backlog             merges                                commits
-//	below 1             work a fifth of the time              go on
-//	1 to maxBacklog     rest less as it grows                 go on
-//	from maxBacklog     do not rest                           wait until merges have read a multiple of their size
+// Each commit adds to a debt: the bytes that merges should read for it. Merges pay it as they read, and it is void when nothing is left
+// to merge. The higher the debt, the shorter their rests. At maxDebt they do not rest, and commits wait. So merges run as fast as the
+// present writes demand, and work off what a burst has left without hurry.
 const (
-	maxBacklog  = 2.0
-	longestRest = 4.0 // times the duration of the work before it
-	// sliceBytes is how much a merge reads between two rests. That takes about a millisecond.
-	sliceBytes = 512 << 10
-	// mergedPerByte is the multiple at maxBacklog. It grows with the backlog, until merges keep up.
-	mergedPerByte = 8
+	maxDebt = 256 << 20
+	// debtPerByte is the debt for a byte of a commit with a backlog of 1. It grows with the backlog, until merges keep up.
+	debtPerByte = 6
 	// leastCommitBytes is what a smaller commit counts as, since its table slows reads as much as a large one.
 	leastCommitBytes = 256 << 10
+
+	// sliceBytes is how much a merge reads between two rests. That takes about a millisecond.
+	sliceBytes = 512 << 10
+	// maxSlice limits the work that earns a rest. A longer slice has waited for a processor or a page.
+	maxSlice    = 5 * time.Millisecond
+	longestRest = 8 // times the duration of the slice before it
 )
 
 var errStopped = errors.New("the engine is closed")
 
 // pacer shares the processors between merges and requests. Only the goroutine that merges calls begin, resume and advance.
 type pacer struct {
-	backlog  func() float64
 	stopped  chan struct{} // closed by stop
 	hurrying atomic.Int32  // callers of hurry
 
 	sliceBegan time.Time
 	sliceRead  int
 
-	mu       sync.Mutex // guards the fields below
-	progress sync.Cond  // is signaled when they change
-	merging  bool
-	read     int64 // bytes, by all merges
+	mu      sync.Mutex // guards the fields below
+	paid    sync.Cond  // is signaled when the debt falls
+	merging bool
+	debt    int64
 }
 
-func newPacer(backlog func() float64) *pacer {
-	p := &pacer{backlog: backlog, stopped: make(chan struct{})}
-	p.progress.L = &p.mu
+func newPacer() *pacer {
+	p := &pacer{stopped: make(chan struct{})}
+	p.paid.L = &p.mu
 	return p
 }
 
-// throttle delays a commit of size bytes while merges are far behind. It returns if none runs, for example for lack of space.
-func (p *pacer) throttle(size int) {
-	backlog := p.backlog()
-	if backlog < maxBacklog {
-		return
-	}
+// throttle adds the debt of a commit of size bytes, and waits while there is too much. It does not wait if no merge runs, for example for
+// lack of space.
+func (p *pacer) throttle(size int, backlog float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	goal := p.read + int64(mergedPerByte*(backlog-maxBacklog+1))*int64(max(size, leastCommitBytes))
-	for p.merging && p.read < goal {
-		p.progress.Wait()
+	if p.merging {
+		p.debt += int64(debtPerByte * backlog * float64(max(size, leastCommitBytes)))
+	}
+	for p.debt > maxDebt {
+		p.paid.Wait()
 	}
 }
 
-// begin and idle mark the times during which merges follow each other.
-func (p *pacer) begin() { p.report(true, 0) }
-func (p *pacer) idle()  { p.report(false, 0) }
-
-func (p *pacer) report(merging bool, read int) {
+// begin is called before each merge.
+func (p *pacer) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.merging = merging
-	p.read += int64(read)
-	p.progress.Broadcast()
+	p.merging = true
+}
+
+// idle is called when no merge follows the last one.
+func (p *pacer) idle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.merging, p.debt = false, 0
+	p.paid.Broadcast()
+}
+
+// pay lowers the debt and returns the rest of it.
+func (p *pacer) pay(read int) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.debt = max(0, p.debt-int64(read))
+	p.paid.Broadcast()
+	return p.debt
 }
 
 // resume is called after a merge has waited for the disk, which earns no rest.
@@ -82,28 +92,20 @@ func (p *pacer) advance(read int) error {
 	if p.sliceRead += read; p.sliceRead < sliceBytes {
 		return nil
 	}
-	p.report(true, p.sliceRead)
-	p.sliceRead = 0
-	defer p.resume()
-	rest := time.Duration(0)
-	if p.hurrying.Load() == 0 {
-		rest = restAfter(time.Since(p.sliceBegan), p.backlog())
-	}
-	if rest > 0 {
+	if rest := restAfter(time.Since(p.sliceBegan), p.pay(p.sliceRead)); rest > 0 && p.hurrying.Load() == 0 {
 		time.Sleep(rest)
 	} else {
 		runtime.Gosched()
 	}
+	p.sliceRead = 0
+	p.resume()
 	return p.err()
 }
 
-// maxSlice limits the work that earns a rest. A longer slice has waited for a processor or a page.
-const maxSlice = 5 * time.Millisecond
-
-// restAfter returns how long a merge rests after it has worked for some time.
-func restAfter(worked time.Duration, backlog float64) time.Duration {
-	share := min(max((maxBacklog-backlog)/(maxBacklog-1), 0), 1)
-	return time.Duration(longestRest * share * float64(min(worked, maxSlice)))
+// restAfter returns how long a merge rests after it has worked for some time. Rests end before commits have to wait.
+func restAfter(worked time.Duration, debt int64) time.Duration {
+	const noRests = maxDebt * 3 / 4
+	return time.Duration(int64(longestRest*min(worked, maxSlice)) * max(0, noRests-debt) / noRests)
 }
 
 // hurry ends the rests until the returned function is called.
