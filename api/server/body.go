@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -53,6 +54,9 @@ func readAll(body io.Reader, dst []byte, limit int) ([]byte, error) {
 			// If the length was known, the body ends here. Reading one more byte avoids growing dst for nothing.
 			var probe [1]byte
 			n, err := body.Read(probe[:])
+			if n > 0 {
+				dst = slices.Grow(dst, min(3*len(dst), limit+1-len(dst))) // append alone would copy a large body five times
+			}
 			if dst = append(dst, probe[:n]...); err != nil {
 				return finishRead(dst, err)
 			}

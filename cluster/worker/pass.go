@@ -113,16 +113,23 @@ func (w *Worker) send(g *group, m *raftpb.Message) {
 	}
 }
 
-// persist writes the entries and votes of all groups in one log record. A new commit index alone is not written. The next entry
-// or vote includes it.
+// recordBytes is the size from which on a log record takes no more groups, so that its buffer can be used again.
+const recordBytes = 1 << 20
+
+// persist writes the entries and votes of all groups to the log, with one fsync. Those of one group are in one record. A new commit
+// index alone is not written. The next entry or vote includes it.
 func (w *Worker) persist() error {
 	w.batch.Clear()
-	w.entries = w.entries[:0]
 	sync := false
 	for i := range w.pass {
 		r := &w.pass[i]
 		if !r.rd.MustSync {
 			continue
+		}
+		if w.batch.Size() >= recordBytes {
+			if err := w.writeRecord(false); err != nil {
+				return err
+			}
 		}
 		sync = true
 		if n := len(r.rd.Entries); n > 0 {
@@ -139,13 +146,21 @@ func (w *Worker) persist() error {
 	if !sync {
 		return nil
 	}
-	err := w.log.Write(&w.batch, true)
-	clear(w.entries) // release the values
-	if err != nil {
-		return fmt.Errorf("write raft log: %w", err)
+	if err := w.writeRecord(true); err != nil {
+		return err
 	}
 	for i := range w.pass {
 		w.pass[i].g.rep.Stable(&w.pass[i].rd)
+	}
+	return nil
+}
+
+func (w *Worker) writeRecord(sync bool) error {
+	err := w.log.Write(&w.batch, sync)
+	w.batch.Clear()
+	w.entries = reuse(w.entries) // releases the values
+	if err != nil {
+		return fmt.Errorf("write raft log: %w", err)
 	}
 	return nil
 }

@@ -1,5 +1,7 @@
 package raftlog
 
+import "slices"
+
 // Batch collects operations that Write writes as one record. They take effect in the order in which they were added. The zero
 // value is ready to use. A Batch copies all data that it is given.
 type Batch struct {
@@ -12,6 +14,11 @@ type Batch struct {
 // the first one above the compacted index and at most the last index plus one. Terms must not decrease.
 func (b *Batch) Append(g GroupID, entries []Entry) {
 	b.reserveHeader()
+	size := align // for the end of the record
+	for i := range entries {
+		size += entryHeaderBytes + len(entries[i].Data)
+	}
+	b.buf = slices.Grow(b.buf, size)
 	for i := range entries {
 		e := &entries[i]
 		b.addOp(op{kind: kindEntry, group: g, size: uint32(len(e.Data)), index: e.Index, term: e.Term})
