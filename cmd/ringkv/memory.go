@@ -12,7 +12,7 @@ import (
 // without pointers, which the collector does not have to scan. So a collection is cheap, and can run more often.
 const (
 	// heapHeadroom is how much a heap of at least this size may grow before a collection, in bytes.
-	heapHeadroom = 96 << 20
+	heapHeadroom = 64 << 20
 	// minPercent limits how often a large heap is collected. A memory limit has no such bound: if the live heap comes close to
 	// it, the collector runs all the time.
 	minPercent    = 20
