@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
 // boundedListener accepts connections as long as there is room for strangers.
@@ -78,8 +79,9 @@ func (l *boundedListener) Close() error {
 
 // track adds an accepted connection to the strangers.
 func (s *Server) track(accepted net.Conn) net.Conn {
+	accepted = rawsocket.Wrap(accepted)
 	tracked := trackedConn{s.places.add(accepted), s.places}
-	if tcp, ok := accepted.(*net.TCPConn); ok {
+	if tcp, ok := accepted.(*rawsocket.Conn); ok {
 		return &trackedTCP{tcp, tracked}
 	}
 	return &tracked
@@ -112,7 +114,7 @@ func (c trackedConn) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(),
 
 // trackedTCP has all methods of a TCP connection: http1 needs its socket, and net.Buffers writes several buffers at once.
 type trackedTCP struct {
-	*net.TCPConn
+	*rawsocket.Conn
 	tracked trackedConn
 }
 

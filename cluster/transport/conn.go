@@ -3,7 +3,6 @@ package transport
 import (
 	"net"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
@@ -40,11 +39,11 @@ func (c *streamConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// nonblockingConn writes without blocking.
+// nonblockingConn writes without blocking; a *rawsocket.Conn.
 type nonblockingConn interface {
-	// writeNonblocking writes as much of b as fits into the socket buffer and returns the number of bytes written. It does not
-	// report errors: the next blocking write returns them.
-	writeNonblocking(b []byte) int
+	// TryWrite writes as much of b as fits into the socket buffer and returns the number of bytes written. It does not report errors: the
+	// next blocking write returns them.
+	TryWrite(b []byte) int
 }
 
 // nonblocking returns conn's nonblockingConn. It is nil if conn has none: splitTLS returns the socket of a TLS connection.
@@ -52,36 +51,6 @@ func nonblocking(conn net.Conn) nonblockingConn {
 	if stream, ok := conn.(*streamConn); ok {
 		conn = stream.Conn
 	}
-	sc, ok := conn.(syscall.Conn)
-	if !ok || !canTryWrite {
-		return nil
-	}
-	raw, err := sc.SyscallConn()
-	if err != nil {
-		return nil // the connection is closed; the next write returns the error
-	}
-	s := &socket{raw: raw}
-	s.write = s.writeOnce
-	return s
-}
-
-// socket is the nonblockingConn of a TCP connection. Only one goroutine at a time may write.
-type socket struct {
-	raw   syscall.RawConn
-	write func(fd uintptr) bool // writeOnce; stored so that a write does not allocate a closure
-	b     []byte                // argument of writeOnce
-	n     int                   // result of writeOnce
-}
-
-func (s *socket) writeNonblocking(b []byte) int {
-	s.b, s.n = b, 0
-	_ = s.raw.Write(s.write)
-	s.b = nil
-	return s.n
-}
-
-// writeOnce always returns true, so that RawConn.Write does not wait until the socket is writable.
-func (s *socket) writeOnce(fd uintptr) bool {
-	s.n = tryWrite(fd, s.b)
-	return true
+	socket, _ := conn.(nonblockingConn)
+	return socket
 }

@@ -145,7 +145,7 @@ func (o *outbox) writeNow() bool {
 			return false
 		}
 	}
-	if n := o.conn.writeNonblocking(out); n < len(out) {
+	if n := o.conn.TryWrite(out); n < len(out) {
 		o.partial = out[n:]
 		return false
 	}

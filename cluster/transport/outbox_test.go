@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
 // fullConn accepts only room bytes of nonblocking writes, and everything of blocking ones.
@@ -19,7 +20,7 @@ type fullConn struct {
 	err    error // returned by blocking writes
 }
 
-func (c *fullConn) writeNonblocking(b []byte) int {
+func (c *fullConn) TryWrite(b []byte) int {
 	c.writes++
 	n := min(c.room, len(b))
 	c.room -= n
@@ -52,21 +53,18 @@ func TestNonblockingWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	conn := nonblocking(newStreamConn(out, time.Second, &counters{}))
-	if (conn != nil) != canTryWrite {
-		t.Fatalf("nonblockingConn is %v, supported on this system: %v", conn, canTryWrite)
-	}
+	conn := nonblocking(newStreamConn(rawsocket.Wrap(out), time.Second, &counters{}))
 	if conn == nil {
-		return
+		t.Fatal("a TCP connection has no nonblockingConn")
 	}
 	chunk := make([]byte, 1<<20)
-	sent := conn.writeNonblocking(chunk[:100])
+	sent := conn.TryWrite(chunk[:100])
 	if sent != 100 {
 		t.Fatalf("%d of 100 bytes taken by an empty connection", sent)
 	}
 	full := false
 	for range 1000 { // until the buffers of both ends are full
-		n := conn.writeNonblocking(chunk)
+		n := conn.TryWrite(chunk)
 		sent += n
 		if full = n == 0; full {
 			break
@@ -76,7 +74,7 @@ func TestNonblockingWrite(t *testing.T) {
 		t.Errorf("%d bytes taken by a connection that nobody reads", sent)
 	}
 	_ = out.Close()
-	if n := conn.writeNonblocking(chunk); n != 0 {
+	if n := conn.TryWrite(chunk); n != 0 {
 		t.Errorf("%d bytes taken by a closed connection", n)
 	}
 	if got, err := io.Copy(io.Discard, in); err != nil || got != int64(sent) {

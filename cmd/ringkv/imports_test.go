@@ -38,6 +38,7 @@ var layers = []layer{
 	{pkg: "internal/secret", tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},
 	{pkg: "internal/mixedtls"},
+	{pkg: "internal/rawsocket"},
 	{pkg: "ring"},
 
 	{pkg: "storage/engine"},
@@ -87,7 +88,7 @@ var layers = []layer{
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"ring"}},
 	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
+	{pkg: "cluster/transport", deps: []string{"internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
 	{
 		pkg:   "cluster/meta",
@@ -220,7 +221,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
-			"internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
+			"internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api", "api/server/http1", "api/web",
 		},
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
@@ -278,7 +279,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "txn/service", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"storage/raftlog", "storage/badgerdb", "storage/datasync", "cluster", "cmd/ringkv"}},
+	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output"}},
 }

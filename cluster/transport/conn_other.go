@@ -1,7 +1,0 @@
-//go:build !unix
-
-package transport
-
-const canTryWrite = false
-
-func tryWrite(uintptr, []byte) int { return 0 }
