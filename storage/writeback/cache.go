@@ -26,8 +26,8 @@ const (
 // entries that were not read since the last time are dropped, and the others are copied to a new block. Blocks are never
 // changed, since readers keep slices of them.
 //
-// A key that was only overwritten has an entry with the head of its value, so that the cache has room for far more keys. The first
-// read of the whole value completes the entry.
+// While the cache has room for the values of all keys, flushes add them. Otherwise a key that was only overwritten has an entry with the
+// head of its value, so that the cache has room for far more keys. The first read of the whole value completes the entry.
 type cache struct {
 	generation uint64 // newest generation
 	index      index
@@ -95,18 +95,24 @@ func (c *cache) add(t tag, key []byte, v version) {
 	}
 }
 
-// update adds a flushed version, or replaces the entry of its key. It keeps only the head of the value if the whole was not read
-// before, or is too long.
+// update adds a flushed version, or replaces the entry of its key. It keeps only the head of the value if that is too long, or if room is
+// scarce and the whole was not read before.
 func (c *cache) update(e entry) {
 	r := c.index.slots[c.find(e.tag(), e.key())].entry
 	if r == 0 && e.deleted() {
 		return
 	}
 	v := e.version()
-	if r == 0 || c.version(r).deleted || c.version(r).omitted > 0 || len(v.value) > maxCached {
+	unread := r == 0 || c.version(r).deleted || c.version(r).omitted > 0
+	if unread && !c.roomForAll(e.end()) || len(v.value) > maxCached {
 		v = v.head()
 	}
 	c.put(e.tag(), e.key(), v)
+}
+
+// roomForAll reports whether the cache could hold all of its keys with entries of this size.
+func (c *cache) roomForAll(entryBytes int) bool {
+	return (c.index.used+1)*entryBytes <= c.maxBlocks*blockBytes/8*7
 }
 
 // put adds or replaces the entry of key.

@@ -34,7 +34,7 @@ func (v *countingView) Get(key []byte) ([]byte, error) {
 	return v.View.Get(key)
 }
 
-// TestCacheHits: a key that was read once is served from the cache, also after a change was flushed. Long values are not cached.
+// TestCacheHits: a flushed key is served from the cache; if room is scarce, after it was read once. Long values are not cached.
 func TestCacheHits(t *testing.T) {
 	inner := &countingEngine{Engine: memdb.New()}
 	e := NewStepped(inner, 1<<20, func() {})
@@ -64,7 +64,7 @@ func TestCacheHits(t *testing.T) {
 	read("from the memtable", e.View, "ka", "1", 0)
 	mustSync(t, e)
 	read("after a flush", e.View, "ka", "1", 0)
-	read("first read of a flushed key", batch, "kb", medium, 1)
+	read("first read of a flushed key", batch, "kb", medium, 0)
 	read("second read of it", e.View, "kb", medium, 0)
 	read("first read of a flushed key with a short value", e.View, "kc", "1", 0)
 	read("uncached view", e.UncachedView, "kb", medium, 1)
@@ -72,6 +72,15 @@ func TestCacheHits(t *testing.T) {
 	mustSync(t, e)
 	read("value that is now too long", e.View, "ka", long, 1)
 	read("the same again", e.View, "ka", long, 1)
+
+	e.cache.maxBlocks = 1
+	for i := range 900 { // too many for values of medium length
+		put(t, e, fmt.Sprint("k", i), "1")
+	}
+	put(t, e, "kd", medium)
+	mustSync(t, e)
+	read("first read of a flushed key if room is scarce", e.View, "kd", medium, 1)
+	read("second read of that", e.View, "kd", medium, 0)
 }
 
 // batchView makes a view of a batch.
