@@ -80,7 +80,7 @@ var layers = []layer{
 	},
 	{
 		pkg:   "storage/changelog",
-		deps:  []string{"internal/codec", "ring", "storage/change"},
+		deps:  []string{"internal/codec", "ring", "storage/change", "storage/datasync"},
 		tests: []string{"storage/command", "storage", "storage/memdb"},
 	},
 	{pkg: "storage/raftlog/memfs", deps: []string{"storage/filelock", "storage/raftlog"}},

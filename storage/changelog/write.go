@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"github.com/ringkv/ringkv/storage/change"
+	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 // Write writes changes that are about to be committed. Readers see them after Publish. Write copies the changes' data. If the disk
@@ -30,6 +31,10 @@ func (l *Log) Write(changes []change.Batch) {
 // maxKeptBuffer is the largest buffer that is kept for the next write.
 const maxKeptBuffer = 1 << 20
 
+// writeBackBytes is how much of the log the disk is asked to write at a time. Linux would collect all of it for 30 s and then write it at
+// once, and the fsyncs of the raft log would wait for that.
+const writeBackBytes = 2 << 20
+
 // append writes the buffer to the active segment, and completes the locations of the staged records in it.
 func (l *Log) append(records []stagedRecord) error {
 	if l.active == nil || l.active.size >= l.opts.SegmentBytes {
@@ -48,7 +53,10 @@ func (l *Log) append(records []stagedRecord) error {
 			r.off += uint32(s.size)
 		}
 	}
-	s.size += int64(len(l.buf))
+	before := s.size
+	if s.size += int64(len(l.buf)); s.size/writeBackBytes > before/writeBackBytes {
+		datasync.StartWrite(s.file)
+	}
 	l.failing = false
 	l.mu.Lock()
 	l.bytes += int64(len(l.buf))

@@ -3,6 +3,8 @@ package datasync
 import (
 	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // fdatasync does not write the inode if only the file's times have changed.
@@ -30,3 +32,5 @@ func syncBlocking(f *os.File) error {
 		}
 	}
 }
+
+func startWrite(f *os.File) { _ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) }
