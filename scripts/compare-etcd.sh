@@ -5,8 +5,8 @@
 # measures both: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
 #
 #   operations   put, get and transaction; put with a million keys (default)
-#   sizes        100,000, 1 million and 10 million keys
-#   nodes        3, 5, 7 and 9 nodes
+#   sizes        puts and a mix with 100,000, 1 million and 10 million keys
+#   nodes        3, 5, 7 and 9 nodes, with 64 clients and with 64 for every three nodes
 #   values       64 KiB and 1 MiB
 #   connections  up to 5,000 clients with a connection each
 #   watchers     up to 2,000 watchers of one prefix

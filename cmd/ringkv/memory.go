@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// By default Go collects garbage when the heap has doubled. Most of a node's heap are memtables and values: hundreds of MiB
+// By default Go collects garbage when the heap has doubled. Most of a node's heap are memtables and values: some hundred MiB
 // without pointers, which the collector does not have to scan. So a collection is cheap, and can run more often.
 const (
 	// heapHeadroom is how much a heap of at least this size may grow before a collection, in bytes.

@@ -90,6 +90,7 @@ var (
 	p99           = column{"p99", func(r *result) float64 { return ms(r.p99) }, "%.1f ms"}
 	longest       = column{"longest", func(r *result) float64 { return ms(r.max) }, "%.0f ms"}
 	slowestSecond = column{"slowest second", func(r *result) float64 { return float64(r.slowestSecond) }, "%.0f"}
+	worstP99      = column{"highest p99 of a second", func(r *result) float64 { return ms(r.worstSecond) }, "%.0f ms"}
 	memory        = column{"memory of a node", func(r *result) float64 { return float64(r.memory) / 1e6 }, "%.0f MB"}
 	heap          = column{"heap of a node", func(r *result) float64 { return float64(r.heap) / 1e6 }, "%.0f MB"}
 	disk          = column{"disk of a node", func(r *result) float64 { return float64(r.disk) / 1e6 }, "%.0f MB"}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 )
 
@@ -16,7 +17,7 @@ const (
 
 // operations compares the basic operations.
 func operations(ctx context.Context, cfg *config) (*table, error) {
-	t := &table{about: "64 clients, 256-byte values", columns: []column{perSecond, nodesCPU, clientCPU, p50, p99, longest, slowestSecond, memory}}
+	t := &table{about: "64 clients, 256-byte values", columns: []column{perSecond, nodesCPU, clientCPU, p50, p99, longest, slowestSecond, worstP99, memory}}
 	return t, cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
 		s, err := c.system.open(c.addrs())
 		if err != nil {
@@ -56,21 +57,10 @@ func (l *load) into(ctx context.Context, t *table, what string, c *cluster, stor
 
 // sizes shows what grows with the number of keys.
 func sizes(ctx context.Context, cfg *config) (*table, error) {
-	t := &table{about: "half gets, half puts", columns: []column{perSecond, nodesCPU, p99, longest, slowestSecond, heap, memory, disk, restart}}
+	t := &table{about: "64 clients, 256-byte values", columns: []column{perSecond, nodesCPU, p99, longest, slowestSecond, worstP99, heap, disk, restart}}
 	for _, n := range cfg.sizes {
-		l := load{clients: clients, keys: n, valueBytes: valueBytes, warmup: warmup, duration: 4 * cfg.duration, step: getOrPut}
-		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
-			r, err := l.filled(ctx, c)
-			if err != nil {
-				return err
-			}
-			if r.disk, err = c.disk(); err != nil {
-				return err
-			}
-			r.restart, err = c.nodes[0].restart(ctx)
-			t.add(fmt.Sprintf("%d keys", n), c.system, r)
-			return err
-		})
+		l := load{clients: clients, keys: n, valueBytes: valueBytes, warmup: warmup, duration: 4 * cfg.duration}
+		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error { return l.measureSize(ctx, t, c) })
 		if err != nil {
 			return t, err
 		}
@@ -78,31 +68,62 @@ func sizes(ctx context.Context, cfg *config) (*table, error) {
 	return t, nil
 }
 
-// filled writes all keys and runs the load.
-func (l *load) filled(ctx context.Context, c *cluster) (*result, error) {
+// measureSize writes all keys, measures puts and a mix, and restarts a node.
+func (l *load) measureSize(ctx context.Context, t *table, c *cluster) error {
+	s, err := l.filled(ctx, c)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	var results [2]*result
+	for i, step := range []step{put, getOrPut} {
+		l.step = step
+		if results[i], err = l.run(ctx, c, []store{s}); err != nil {
+			return err
+		}
+		if results[i].disk, err = c.disk(); err != nil {
+			return err
+		}
+	}
+	restart, err := c.nodes[0].restart(ctx)
+	for i, what := range []string{"put", "half gets, half puts"} {
+		results[i].restart = restart
+		t.add(fmt.Sprintf("%d keys: %s", l.keys, what), c.system, results[i])
+	}
+	return err
+}
+
+// filled writes all keys, and returns the store that has written them. The caller must close it.
+func (l *load) filled(ctx context.Context, c *cluster) (store, error) {
 	s, err := c.system.open(c.addrs())
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
 	if err := l.fill(ctx, s, 0); err != nil {
+		s.close()
 		return nil, err
 	}
 	say(fmt.Sprintf("%s has %d keys", c.system.name(), l.keys))
-	return l.run(ctx, c, []store{s})
+	return s, nil
 }
 
-// nodes shows what a put costs in larger clusters.
+// nodes shows what a put costs in larger clusters: with the same clients, and with as many for each node as three nodes have.
 func nodes(ctx context.Context, cfg *config) (*table, error) {
 	t := &table{about: "put, 100,000 keys", columns: []column{nodesCPU, perSecond, p50, p99, longest}}
 	for _, n := range []int{3, 5, 7, 9} {
-		l := load{clients: clients, keys: keys, valueBytes: valueBytes, warmup: warmup, duration: cfg.duration, step: put}
+		l := load{keys: keys, valueBytes: valueBytes, warmup: warmup, duration: cfg.duration, step: put}
 		err := cfg.eachRound(ctx, n, func(ctx context.Context, c *cluster) error {
-			r, err := l.filled(ctx, c)
-			if err == nil {
-				t.add(fmt.Sprintf("%d nodes", n), c.system, r)
+			s, err := l.filled(ctx, c)
+			if err != nil {
+				return err
 			}
-			return err
+			defer s.close()
+			for _, l.clients = range slices.Compact([]int{clients, clients * n / localNodes}) {
+				if err := l.into(ctx, t, fmt.Sprintf("%d nodes, %d clients", n, l.clients), c, s); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 		if err != nil {
 			return t, err
