@@ -11,7 +11,9 @@ import (
 const supported = true
 
 func receive(fd uintptr, b []byte) (int, error) { return transfer(unix.SYS_RECVFROM, fd, b, 0) }
-func send(fd uintptr, b []byte) (int, error)    { return transfer(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL) }
+func send(fd uintptr, b []byte) (int, error) {
+	return transfer(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)
+}
 
 // transfer makes a system call with the bytes of b, which must not be empty.
 func transfer(call, fd uintptr, b []byte, flags uintptr) (int, error) {

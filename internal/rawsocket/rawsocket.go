@@ -74,10 +74,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return r.n, err
 }
 
-func (r *call) tryRead(fd uintptr) bool {
+func (c *call) tryRead(fd uintptr) bool {
 	for {
-		if r.n, r.err = receive(fd, r.b); !errors.Is(r.err, syscall.EINTR) {
-			return !errors.Is(r.err, syscall.EAGAIN)
+		if c.n, c.err = receive(fd, c.b); !errors.Is(c.err, syscall.EINTR) {
+			return !errors.Is(c.err, syscall.EAGAIN)
 		}
 	}
 }
@@ -107,14 +107,14 @@ func (c *Conn) send(b []byte, wait bool) (int, error) {
 	return w.n, err
 }
 
-func (w *call) tryWrite(fd uintptr) bool {
-	for w.n < len(w.b) {
-		n, err := send(fd, w.b[w.n:min(len(w.b), w.n+maxRawBytes)])
-		switch w.n += n; {
+func (c *call) tryWrite(fd uintptr) bool {
+	for c.n < len(c.b) {
+		n, err := send(fd, c.b[c.n:min(len(c.b), c.n+maxRawBytes)])
+		switch c.n += n; {
 		case errors.Is(err, syscall.EAGAIN):
-			return !w.wait
+			return !c.wait
 		case err != nil && !errors.Is(err, syscall.EINTR):
-			w.err = err
+			c.err = err
 			return true
 		}
 	}

@@ -42,8 +42,10 @@ func TestThrottle(t *testing.T) {
 			}
 		}
 		p.begin()
-		if commit()() || commit()() {
-			t.Fatal("a commit waits below maxDebt")
+		for range 2 {
+			if commit()() {
+				t.Fatal("a commit waits below maxDebt")
+			}
 		}
 		waits := commit()
 		if !waits() {
