@@ -60,8 +60,8 @@ var _ engine.BulkWriter = (*Engine)(nil)
 // Open checks every file of the directory and opens the engine. If a file is damaged or missing, it changes nothing and returns a
 // *CorruptError, which matches engine.ErrCorrupt. It returns filelock.ErrLocked if another Engine has the directory open.
 //
-// After a crash, the newest commits may be missing if they were not synced. The caller then finds an older applied index and
-// repeats the entries from the raft log. Everything that Open finds is durable when it returns.
+// If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
+// entries from the raft log. Everything that Open finds is durable when it returns.
 func Open(c Config) (*Engine, error) { return open(c, defaultPolicy(), datasync.FreeBytes) }
 
 func open(c Config, p policy, free func(dir string) (int64, error)) (*Engine, error) {
@@ -138,6 +138,9 @@ func (e *Engine) Batch() engine.Batch {
 
 // MaxBatchBytes implements engine.Engine.
 func (e *Engine) MaxBatchBytes() int { return maxBatchBytes }
+
+// DiskBytes implements engine.Engine. It may be called from any goroutine.
+func (e *Engine) DiskBytes() int64 { return totalBytes(e.tables()) }
 
 // Sync implements engine.Engine. Commits are durable when they return. Sync names the last one in the state file, so that Open
 // reports its loss.

@@ -36,10 +36,20 @@ func (t *tree) newBuilder() *builder {
 
 // add copies an entry, which must come after all earlier ones.
 func (b *builder) add(versioned []byte, value y.ValueStruct) {
+	b.makeRoom(versioned, value)
+	b.table.Add(versioned, value, 0)
+}
+
+// addStale is add for a deletion or an overwritten version. The table's index counts the bytes of such entries.
+func (b *builder) addStale(versioned []byte, value y.ValueStruct) {
+	b.makeRoom(versioned, value)
+	b.table.AddStaleKey(versioned, value, 0)
+}
+
+func (b *builder) makeRoom(versioned []byte, value y.ValueStruct) {
 	size := len(versioned) + len(value.Value)
 	// An entry that exceeds its block would make the builder allocate the block three times.
 	b.table.Opts().BlockSize = max(blockBytes, size+blockTrailerBytes)
-	b.table.Add(versioned, value, 0)
 	b.bytes += int64(size)
 }
 

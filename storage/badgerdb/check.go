@@ -22,7 +22,7 @@ type dirFiles struct {
 	manifest bool
 	logs     []uint64 // numbers of the log files, ascending
 	tables   []uint64 // numbers of the tables
-	unused   []string // names of files that the engine does not use and that Badger creates again
+	unused   []string // names of files that only a badger.DB uses, which creates them again
 }
 
 // contents describes the files of a directory after checkAndRepair.
@@ -123,7 +123,7 @@ func (files *dirFiles) checkState(st state, last uint64) error {
 	return nil
 }
 
-// repair prepares the directory for Badger and syncs the remaining log files. Removals must be durable as well, since new
+// repair removes what does not count and syncs the remaining log files. Removals must be durable as well, since new
 // commits reuse the numbers of dropped ones.
 func (files *dirFiles) repair(logs *logsResult) error {
 	if logs.tornPath != "" {

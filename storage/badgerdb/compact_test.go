@@ -29,15 +29,6 @@ func writeKeys(t *testing.T, e writer, value []byte, all bool) {
 	}
 }
 
-func tableBytes(t *testing.T, e *badgerdb.Engine) int64 {
-	t.Helper()
-	s, err := e.Stats()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.TableBytes
-}
-
 func compact(t *testing.T, e *badgerdb.Engine) {
 	t.Helper()
 	if err := e.Compact(); err != nil {
@@ -53,13 +44,13 @@ func TestCompact(t *testing.T) {
 	value := bytes.Repeat([]byte("v"), 30<<10)
 	writeKeys(t, e, value, true)
 	compact(t, e)
-	full := tableBytes(t, e)
+	full := e.DiskBytes()
 	writeKeys(t, e, nil, false)
-	if got := tableBytes(t, e); got < full {
+	if got := e.DiskBytes(); got < full {
 		t.Fatalf("%d bytes in tables before the compaction, %d with everything: nothing to show", got, full)
 	}
 	compact(t, e)
-	if got := tableBytes(t, e); got > full/5 {
+	if got := e.DiskBytes(); got > full/5 {
 		t.Errorf("%d bytes in tables with a tenth of the keys, %d with all", got, full)
 	}
 	to := filepath.Join(t.TempDir(), "killed")
@@ -76,6 +67,25 @@ func TestCompact(t *testing.T) {
 		writeKeys(t, e, nil, true)
 		compact(t, e)
 		mustClose(t, e)
+	}
+}
+
+// TestCompactAfterView: a compaction keeps what an open view reads, and the next one frees it, also after a restart.
+func TestCompactAfterView(t *testing.T) {
+	dir := t.TempDir()
+	e := mustOpen(t, dir)
+	writeKeys(t, e, bytes.Repeat([]byte("v"), 10<<10), true)
+	v := e.View()
+	writeKeys(t, e, nil, true)
+	compact(t, e)
+	kept := e.DiskBytes()
+	v.Close()
+	mustClose(t, e)
+	e = mustOpen(t, dir)
+	defer mustClose(t, e)
+	compact(t, e)
+	if left := e.DiskBytes(); kept < compactKeys*10<<10 || left > 1<<10 {
+		t.Errorf("%d bytes while the view was open, %d after it", kept, left)
 	}
 }
 

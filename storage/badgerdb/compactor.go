@@ -88,9 +88,13 @@ func (c *compactor) compactAll() error {
 	c.merging.Lock()
 	defer c.merging.Unlock()
 	defer c.pacer.idle()
-	commit := c.tree.lastCommit()
+	commit, lastID, oldestView := c.tree.lastCommit(), c.tree.lastID.Load(), c.tree.oldestView()
+	rewrite := func(t *tableFile) bool {
+		// A merge may have kept versions for a view that is closed now.
+		return t.damaged.Load() || t.ID() <= lastID && t.MaxVersion() <= oldestView && t.StaleDataSize() > 0
+	}
 	for {
-		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit) })
+		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit, rewrite) })
 		if !merged {
 			return err
 		}

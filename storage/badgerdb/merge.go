@@ -159,16 +159,21 @@ func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 // copyKey copies the versions of the iterator's key that a view may read, and moves on to the next key. It returns the bytes of all versions.
 func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size int) {
 	hidden := false // by a newer version, for all views
-	for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
+	for newest := true; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
 		commit, value := y.ParseTs(it.Key()), it.Value()
 		size += len(it.Key()) + len(value.Value)
 		if hidden {
 			continue
 		}
-		if hidden = commit <= m.oldestView; hidden && value.Meta&metaDelete != 0 && !s.needsDeletion(key, commit) {
-			continue
+		hidden = commit <= m.oldestView
+		switch deleted := value.Meta&metaDelete != 0; {
+		case deleted && hidden && !s.needsDeletion(key, commit):
+		case deleted || !newest:
+			b.addStale(it.Key(), value)
+		default:
+			b.add(it.Key(), value)
 		}
-		b.add(it.Key(), value)
+		newest = false
 	}
 	return size
 }

@@ -151,13 +151,13 @@ func TestNoSpaceForMerges(t *testing.T) {
 	if err := e.Compact(); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("compact without space: %v", err)
 	}
-	if s, err := e.Stats(); err != nil || s.Level0Tables != commits {
-		t.Errorf("without space: %+v, %v", s, err)
+	if n := len(e.tables()); n != commits {
+		t.Errorf("without space: %d tables", n)
 	}
 	free.Add(24 << 10) // for a part of level 0 at a time
 	must(t, e.Compact())
-	if s, err := e.Stats(); err != nil || s.Level0Tables != 0 {
-		t.Errorf("with little space: %+v, %v", s, err)
+	if n := usedLevels(t, e); n != 1 || e.compactor.backlog() > 0 {
+		t.Errorf("with little space: %d levels, backlog %v", n, e.compactor.backlog())
 	}
 	v := e.View()
 	defer v.Close()

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Each commit adds to a debt: the bytes that merges should read for it. Merges pay it as they read, and it is void when nothing is left
-// to merge. The higher the debt, the shorter their rests. At maxDebt they do not rest, and commits wait. So merges run as fast as the
-// present writes demand, and work off what a burst has left without hurry.
+// Each commit adds compaction debt: the bytes that merges should read for it. Merges pay the debt as they read, and it is reset when
+// nothing is left to merge. Merges sleep less as it grows. Above maxDebt, commits stall. So the speed of merges follows the present
+// writes, not the backlog of an earlier burst.
 const (
 	maxDebt = 256 << 20
 	// debtPerByte is the debt for a byte of a commit with a backlog of 1. It grows with the backlog, until merges keep up.

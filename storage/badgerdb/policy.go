@@ -20,7 +20,7 @@ func defaultPolicy() policy {
 }
 
 const (
-	// levelRatio is the size of a level to the target size of the one before. All other levels together are a fifth of the last.
+	// levelRatio is the ratio of the target sizes of two adjacent levels. All other levels together are a fifth of the last.
 	levelRatio = 6
 	// smallTables is the least number of small tables on level 0 that are merged into one.
 	smallTables = 4
@@ -40,7 +40,7 @@ func (p *policy) outputBytes(l *levels) int64 {
 	return min(max(p.tableBytes, totalBytes(l.tables[lastLevel])/manyTables), maxTableGrowth*p.tableBytes)
 }
 
-// backlog is the size of level 0 to the size at which it is merged.
+// backlog returns how full level 0 is. At 1 it is merged.
 func (p *policy) backlog(l *levels) float64 {
 	return max(float64(len(l.tables[0]))/float64(p.levelZeroTables), float64(totalBytes(l.tables[0]))/float64(p.levelZeroBytes))
 }
@@ -67,8 +67,9 @@ func (p *policy) next(l *levels, room int64) (merge, bool) {
 	return p.mergeLevel(l, worst), true
 }
 
-// nextOfAll returns the next merge that brings the commits up to a number to the last level, or false if they are there.
-func (p *policy) nextOfAll(l *levels, room int64, commit uint64) (merge, bool) {
+// nextOfAll returns the next merge that brings the commits up to a number to the last level, and then rewrites the tables there that
+// rewrite selects. It returns false if none is left.
+func (p *policy) nextOfAll(l *levels, room int64, commit uint64, rewrite func(*tableFile) bool) (merge, bool) {
 	if zero := l.tables[0]; len(zero) > 0 && zero[len(zero)-1].MaxVersion() <= commit {
 		return p.mergeLevelZero(l, room), true
 	}
@@ -77,7 +78,7 @@ func (p *policy) nextOfAll(l *levels, room int64, commit uint64) (merge, bool) {
 			return p.mergeLevel(l, level), true
 		}
 	}
-	if i := slices.IndexFunc(l.tables[lastLevel], func(t *tableFile) bool { return t.damaged.Load() }); i >= 0 {
+	if i := slices.IndexFunc(l.tables[lastLevel], rewrite); i >= 0 {
 		return merge{l.tables[lastLevel][i : i+1], lastLevel}, true
 	}
 	return merge{}, false

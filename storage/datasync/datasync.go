@@ -1,4 +1,4 @@
-// Package datasync writes files and directories durably to the disk.
+// Package datasync writes files and directories durably to the disk, and measures its free space.
 package datasync
 
 import (

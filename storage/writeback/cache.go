@@ -96,7 +96,7 @@ func (c *cache) add(t tag, key []byte, v version) {
 }
 
 // update adds a flushed version, or replaces the entry of its key. It keeps only the head of the value if that is too long, or if room is
-// scarce and the whole was not read before.
+// scarce and the full value was never read.
 func (c *cache) update(e entry) {
 	r := c.index.slots[c.find(e.tag(), e.key())].entry
 	if r == 0 && e.deleted() {
