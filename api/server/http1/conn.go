@@ -33,13 +33,14 @@ type conn struct {
 	ahead    *readAhead  // mu guards it; nil unless the client sends something during a slow request
 	early    []byte      // the beginning of the next request
 
-	cancel     atomic.Pointer[context.CancelFunc] // cancels the context of all requests
-	handedOver bool                               // net/http serves the connection now
-	template   *http.Request                      // the fields that all requests have in common
-	headers    headerCache
-	response   responseWriter
-	buf        [bufferSize]byte
-	content    body // uses buf
+	cancel         atomic.Pointer[context.CancelFunc] // cancels the context of all requests
+	handedOver     bool                               // net/http serves the connection now
+	takenBackAfter int                                // number of simple requests with which it returned from net/http; 0 if it is new
+	template       *http.Request                      // the fields that all requests have in common
+	headers        headerCache
+	response       responseWriter
+	buf            [bufferSize]byte
+	content        body // uses buf
 }
 
 func (s *Server) newConn(l *listener, sock socket) *conn {

@@ -157,6 +157,7 @@ type bufferedConn struct {
 
 	// Used only by the goroutine in which net/http calls the handler.
 	simpleRequests int // in a row
+	takeBackAfter  int // so many
 	takenBack      bool
 }
 

@@ -19,7 +19,7 @@ func (c *secureBufferedConn) ConnectionState() tls.ConnectionState {
 
 // buffered returns the connection to hand over after the bytes read were read from the socket.
 func (c *conn) buffered(read []byte) net.Conn {
-	conn := bufferedConn{socket: c.sock, listener: c.listener, read: append([]byte(nil), read...)}
+	conn := bufferedConn{socket: c.sock, listener: c.listener, takeBackAfter: c.nextTakeBackAfter(), read: append([]byte(nil), read...)}
 	if s, ok := c.sock.(*tls.Conn); ok {
 		return &secureBufferedConn{conn, s}
 	}
@@ -32,7 +32,7 @@ func wasHandedOver(conn net.Conn) bool {
 	if _, secured := conn.(*tls.Conn); secured {
 		return socketOf(conn) != nil
 	}
-	return handedOver(conn) != nil
+	return asBuffered(conn) != nil
 }
 
 // handshake does the handshake of a TLS connection. If it fails, it leaves the connection to net/http, which logs the reason and

@@ -69,7 +69,10 @@ func (s *Server) beforeNetHTTP(next http.Handler) http.Handler {
 // is not new, and one that is taken back has not ended.
 func (s *Server) reportState(conn net.Conn, state http.ConnState) {
 	s.idle.record(conn, state)
-	if old := handedOver(conn); state == http.StateNew && wasHandedOver(conn) || old != nil && old.takenBack {
+	if state == http.StateNew && wasHandedOver(conn) {
+		return
+	}
+	if old := asBuffered(conn); old != nil && old.takenBack {
 		return
 	}
 	s.connState(conn, state)

@@ -4,6 +4,7 @@ import "time"
 
 // The state of a connection consists of its phase in the lowest bits, and of the number of its requests so far. The goroutine of
 // the connection changes between waiting and serving. The scan changes to slow, and to ended if the connection is idle for too long.
+// A connection that is taken back from net/http starts in serving.
 //
 //	waiting ──► serving ──► waiting
 //	   │           └──► slow ──► waiting

@@ -7,12 +7,24 @@ import (
 	"net/http"
 )
 
-// takeBackAfter is the number of simple requests in a row with which a connection returns from net/http. A client that alternates
-// between both kinds would otherwise pay for two changes each time.
-const takeBackAfter = 8
+// A connection returns from net/http with the takeBackAfter-th simple request in a row. Otherwise it could be handed over and taken back
+// for every request. If the very next request is handed over again, the number doubles, up to maxTakeBackAfter: after net/http has parsed
+// a request, not all that makes it unusual can be seen.
+const (
+	takeBackAfter    = 8
+	maxTakeBackAfter = 1024
+)
 
-// handedOver returns conn if this package has passed it to net/http with a request, and nil otherwise.
-func handedOver(conn net.Conn) *bufferedConn {
+// nextTakeBackAfter returns the number of simple requests with which a connection that is handed over now returns.
+func (c *conn) nextTakeBackAfter() int {
+	if requests := c.state.Load() / oneRequest; requests == 2 && c.takenBackAfter > 0 {
+		return min(2*c.takenBackAfter, maxTakeBackAfter)
+	}
+	return takeBackAfter
+}
+
+// asBuffered returns conn if this package has passed it to net/http with a request, and nil otherwise.
+func asBuffered(conn net.Conn) *bufferedConn {
 	switch conn := conn.(type) {
 	case *bufferedConn:
 		return conn
@@ -26,7 +38,7 @@ func handedOver(conn net.Conn) *bufferedConn {
 // connection again.
 func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	old := handedOver(conn)
+	old := asBuffered(conn)
 	if old == nil {
 		return false
 	}
@@ -34,10 +46,11 @@ func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
 		old.simpleRequests = 0
 		return false
 	}
-	if old.simpleRequests++; old.simpleRequests < takeBackAfter || s.draining.Load() || !readBody(r) {
+	if old.simpleRequests++; old.simpleRequests < old.takeBackAfter || s.draining.Load() || !readBody(r) {
 		return false
 	}
 	c := s.newConn(old.listener, old.socket)
+	c.takenBackAfter = old.takeBackAfter
 	c.state.Store(oneRequest + serving)
 	if !s.add(c) {
 		return false
@@ -45,9 +58,8 @@ func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
 	old.takenBack = true
 	_, rest, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		old.takenBack = false
-		c.remove()
-		return false
+		c.close(func() {}) // net/http has given the connection up all the same
+		return true
 	}
 	early, _ := rest.Peek(rest.Reader.Buffered())
 	go c.resume(r, append(bytes.Clone(early), old.read...))
@@ -56,7 +68,7 @@ func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
 
 // isSimple reports whether a request that net/http has read could be simple.
 func (s *Server) isSimple(r *http.Request) bool {
-	if r.Proto != "HTTP/1.1" || r.Close || r.ContentLength < 0 || r.ContentLength > bufferSize-maxHead {
+	if r.Proto != "HTTP/1.1" || r.Close || r.ContentLength < 0 || r.ContentLength > bufferSize {
 		return false
 	}
 	for name := range r.Header {

@@ -2,9 +2,11 @@ package http1_test
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -101,5 +103,43 @@ func TestTakeBackSeesClientLeave(t *testing.T) {
 		}
 		conn.Close()
 		<-canceled
+	}
+}
+
+// TestTakeBackBacksOff: requests that look simple only after net/http has parsed them take a connection back ever more rarely.
+func TestTakeBackBacksOff(t *testing.T) {
+	n := startHTTP1(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, servedHere(w)) }, nil)
+	conn := n.dial(t)
+	in := bufio.NewReader(conn)
+	var back []int
+	for i := 1; i <= 130; i++ {
+		if _, here := send(t, conn, in, "GET", "GET /simple HTTP/1.1\r\nHost: x\r\nConnection: TE\r\n\r\n"); here == "true" {
+			back = append(back, i)
+		}
+	}
+	if want := []int{8, 24, 56, 120}; !slices.Equal(back, want) {
+		t.Errorf("taken back with the requests %v, want %v", back, want)
+	}
+}
+
+// TestShutdownDuringTakeBack: the request that takes a connection back is answered, and the connection ends after it.
+func TestShutdownDuringTakeBack(t *testing.T) {
+	waiting, stopped := make(chan bool), make(chan struct{})
+	n := startHTTP1(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodDelete {
+			waiting <- servedHere(w)
+			<-stopped
+		}
+	}, nil)
+	conn, in := almostBack(t, n)
+	go func() {
+		defer close(stopped)
+		if here, err := <-waiting, n.shutdown(t.Context()); !here || err != nil {
+			t.Errorf("taken back: %t, shutdown: %v", here, err)
+		}
+	}()
+	resp, _ := send(t, conn, in, "DELETE", "DELETE /simple HTTP/1.1\r\nHost: x\r\n\r\n")
+	if _, err := in.ReadByte(); resp.StatusCode != http.StatusOK || !resp.Close || err != io.EOF {
+		t.Errorf("status %d, Connection: close %t, then %v", resp.StatusCode, resp.Close, err)
 	}
 }
