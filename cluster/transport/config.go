@@ -77,7 +77,7 @@ type Config struct {
 	// Adopt is called when a peer names a higher feature level of the cluster. It returns nil after this node has stored the
 	// level durably and called SetClusterLevel; until then the peer is refused. A level above feature.Newest means that this
 	// build is too old for the cluster. Default: such peers are refused.
-	// It also runs on the reader of a stream, and must return well before ReadTimeout.
+	// It also runs on the reader of an open stream, which an error ends. So it must return well before ReadTimeout.
 	Adopt func(level feature.Level) error
 	// Logger logs new, lost and refused streams. Default: nothing is logged.
 	Logger *slog.Logger

@@ -109,20 +109,19 @@ func (p *peer) attempt() (lasted time.Duration, err error) {
 // announceLevel tells the other node the cluster level, before anything that is still queued. If its build does not understand
 // that, it closes the connection and returns false; run reconnects.
 func (p *peer) announceLevel() bool {
-	p.mu.Lock() // tryRenew replaces both
-	conn, s := p.conn.Load(), p.session.Load()
+	p.mu.Lock() // replaceStream replaces both, and callers must not overtake each other
+	conn, s, level := p.conn.Load(), p.session.Load(), p.t.levels.announced.Load()
+	known := conn == nil || conn.level.Load() >= level
+	if !known && conn.levelUpdates && s != nil {
+		s.out.addFirst(func(dst []byte) []byte { return wire.AppendLevel(dst, level) })
+		conn.level.Store(level)
+		known = true
+	}
 	p.mu.Unlock()
-	level := p.t.levels.announced.Load()
-	if conn == nil || conn.level.Load() >= level {
-		return true
-	}
-	if !conn.levelUpdates || s == nil {
+	if !known {
 		_ = conn.Close()
-		return false
 	}
-	s.out.addFirst(func(dst []byte) []byte { return wire.AppendLevel(dst, level) })
-	conn.level.Store(level)
-	return true
+	return known
 }
 
 // endSession removes the session and ends its calls.

@@ -1,8 +1,9 @@
 // Package transport connects the nodes of a cluster: it owns the peer port, one stream to every peer, and plain HTTP requests for
 // joining and snapshots. It does not interpret messages. SetPeers tells it the members.
 //
-// Every node dials every other one, so two nodes have two streams. The dialer sends raft messages, calls and announcements, the
-// acceptor only responses and pongs. A stream that ends therefore ends exactly the calls made on it.
+// Every node dials every other one, so two nodes have two streams. The dialer sends raft messages, calls, announcements of leaders,
+// and the feature level, which overtakes all others. The acceptor sends only responses and pongs. A stream that ends therefore
+// ends exactly the calls made on it.
 //
 //   - Raft messages and announcements arrive at most once. MsgApp, MsgSnap and MsgProp keep their order on a stream; others may
 //     overtake them.
