@@ -39,7 +39,7 @@ func (s *Server) getProfile(c echo.Context) error {
 	if seconds == 0 {
 		err = pprof.Lookup("heap").WriteTo(&profile, 0)
 	} else {
-		err = profileCPU(c.Request().Context(), &profile, time.Duration(seconds)*time.Second)
+		err = s.profileCPU(c.Request().Context(), &profile, time.Duration(seconds)*time.Second)
 	}
 	if err != nil {
 		return err
@@ -47,7 +47,8 @@ func (s *Server) getProfile(c echo.Context) error {
 	return c.Blob(http.StatusOK, api.TypeOctetStream, profile.Bytes())
 }
 
-func profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
+// profileCPU ends early if the server stops.
+func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
 	if err := pprof.StartCPUProfile(w); err != nil {
 		return fmt.Errorf("%w: this node is being profiled already: %w", api.ErrOverloaded, err)
 	}
@@ -55,9 +56,10 @@ func profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	case <-s.waitCtx.Done():
 	case <-time.After(d):
-		return nil
 	}
+	return nil
 }
 
 // getDiagnostics answers GET /v1/admin/diagnostics.
