@@ -4,6 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ $# -eq 0 ]; then
+	go test -count=1 ./internal/rawsocket # the race detector replaces its system calls
 	set -- ./cmd/ringkv/systemtest ./... # the longest first: the others run beside it
 fi
 # -vet=all does what go vet does, with the packages that the tests are built of; go vet would compile all of them without the

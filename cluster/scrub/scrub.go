@@ -32,7 +32,7 @@ type Config struct {
 
 	// Restore replaces this node's replica of p by a copy of the leader's.
 	Restore func(ctx context.Context, p ring.PartitionID) error
-	// Compact has the engine rewrite all tables.
+	// Compact has the engine merge all tables and replace the damaged ones.
 	Compact func()
 
 	Logger *slog.Logger
@@ -223,7 +223,7 @@ func (s *Scrubber) repair(ctx context.Context, partitions []ring.PartitionID) {
 	}
 }
 
-// replaceTables has the engine rewrite all tables, after the data in the damaged ones was restored.
+// replaceTables has the engine replace the damaged tables, after their data was restored.
 func (s *Scrubber) replaceTables(ctx context.Context) {
 	s.cfg.Compact()
 	err := s.cfg.Tables.Scrub(ctx, nil)

@@ -14,9 +14,9 @@ const (
 	firstElectionTicks = 2 // ticks that the first election may take; each later one may take twice as long
 )
 
-// leaderLost schedules campaigns in a group whose leader's node has disconnected, or whose leader has not reported since this node
-// started, so that it need not wait for the election timeout. The voters on other nodes campaign in turn. If a majority still hears the leader, PreVote makes the campaigns fail,
-// and nothing changes. The zero value means that no loss is known.
+// leaderLost schedules campaigns in a group whose leader's node has disconnected, or whose leader has sent nothing since this node
+// started. So the group need not wait for the election timeout. The voters on other nodes campaign in turn. If a majority still hears the
+// leader, PreVote makes the campaigns fail, and nothing changes. The zero value means that no loss is known.
 type leaderLost struct {
 	node          ring.NodeID // of the lost leader
 	reconnected   bool
@@ -55,7 +55,7 @@ func (l *leaderLost) campaigner(tick int, voters []uint64, placed []replica.ID) 
 // unknownNode is leaderLost.node after a start, when the leader is not known.
 const unknownNode ring.NodeID = math.MaxUint32
 
-// awaitLeaders is called when the node starts. If the leader of a group does not report within a heartbeat interval, the whole cluster
+// awaitLeaders is called when the node starts. If the leader of a group sends nothing within a heartbeat interval, the whole cluster
 // has probably restarted, and the voters campaign in turn. In a new cluster nobody leads, so they begin at once.
 func (w *Worker) awaitLeaders() {
 	for _, g := range w.sorted {

@@ -113,7 +113,7 @@ func (w *Worker) send(g *group, m *raftpb.Message) {
 	}
 }
 
-// recordBytes is the size from which on a log record takes no more groups, so that its buffer can be used again.
+// recordBytes is the size at which the next group starts a new log record, so that the buffer stays small enough to be reused.
 const recordBytes = 1 << 20
 
 // persist writes the entries and votes of all groups to the log, with one fsync. Those of one group are in one record. A new commit

@@ -8,8 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const supported = true
-
 func receive(fd uintptr, b []byte) (int, error) { return transfer(unix.SYS_RECVFROM, fd, b, 0) }
 func send(fd uintptr, b []byte) (int, error) {
 	return transfer(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)

@@ -1,10 +1,17 @@
-//go:build !unix
+//go:build !linux || race
 
 package rawsocket
 
-import "errors"
+import "syscall"
 
-const supported = false
+// Only Linux has raw system calls. The race detector needs the usual ones to know that a read follows its write.
 
-func receive(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
-func send(uintptr, []byte) (int, error)    { return 0, errors.ErrUnsupported }
+func receive(fd uintptr, b []byte) (int, error) {
+	n, err := syscall.Read(int(fd), b)
+	return max(n, 0), err
+}
+
+func send(fd uintptr, b []byte) (int, error) {
+	n, err := syscall.Write(int(fd), b)
+	return max(n, 0), err
+}

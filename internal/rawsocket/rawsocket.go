@@ -1,8 +1,8 @@
 // Package rawsocket reads and writes TCP connections with system calls that Go's scheduler does not see.
 //
-// The sockets never block, so nothing is lost by that. But a write often wakes its reader, and the kernel lets that run first. The
-// scheduler then takes the call for a slow one and hands the processor to another thread. Without these hand-overs a request takes some
-// 4 % less CPU time on a busy machine.
+// The sockets are nonblocking, so raw calls are safe. The kernel often runs a reader that a write has woken before the write returns.
+// With a usual call, Go's monitor thread then hands the processor (P) to another thread. Without these hand-overs a request takes some
+// 4 % less CPU time on a busy machine. The package is for Unix, as nodes are.
 package rawsocket
 
 import (
@@ -34,10 +34,10 @@ type call struct {
 	wait bool // of a write: for room in the socket's buffer
 }
 
-// Wrap returns a *Conn if conn is a *net.TCPConn on a system with such calls, and conn otherwise.
+// Wrap returns a *Conn if conn is a *net.TCPConn, and conn otherwise.
 func Wrap(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
-	if !ok || !supported {
+	if !ok {
 		return conn
 	}
 	raw, err := tcp.SyscallConn()
