@@ -26,8 +26,7 @@ type compactor struct {
 	disk     *diskspace.Monitor
 	executor *executor.Executor
 	engine   *writeback.Engine
-	tables   *badgerdb.Engine   // below engine
-	requests chan chan struct{} // each gets a compaction, and is closed after it
+	tables   *badgerdb.Engine // below engine
 }
 
 // run compacts until the node stops.
@@ -39,10 +38,6 @@ func (c *compactor) run() {
 		select {
 		case <-c.ctx.Done():
 			return
-		case done := <-c.requests:
-			c.compact("a file is damaged")
-			close(done)
-			continue
 		case <-ticker.C:
 		}
 		switch usage := c.disk.Usage(); {
@@ -58,22 +53,12 @@ func (c *compactor) run() {
 			continue
 		}
 		stored = now
-		c.compact("the disk is nearly full")
+		c.compact()
 		select {
 		case <-c.ctx.Done():
 			return
 		case <-time.After(compactPause):
 		}
-	}
-}
-
-// request has run compact, and returns after that or when the node stops.
-func (c *compactor) request() {
-	done := make(chan struct{})
-	select {
-	case c.requests <- done:
-		<-done
-	case <-c.ctx.Done():
 	}
 }
 
@@ -83,7 +68,7 @@ func worthCompacting(before, now uint64) bool {
 }
 
 // compact has the engine merge all tables, unless the disk is full.
-func (c *compactor) compact(reason string) {
+func (c *compactor) compact() {
 	if c.disk.Usage() == worker.Full {
 		return
 	}
@@ -100,6 +85,6 @@ func (c *compactor) compact(reason string) {
 		c.logger.Warn("compact storage", "err", err)
 		return
 	}
-	c.logger.Info("compacted storage", "reason", reason, "bytes_before", before, "bytes_after", c.engine.DiskBytes(),
+	c.logger.Info("compacted storage, since the disk is nearly full", "bytes_before", before, "bytes_after", c.engine.DiskBytes(),
 		"took", time.Since(start).Round(time.Millisecond))
 }

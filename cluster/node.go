@@ -175,12 +175,12 @@ func (n *Node) connect() (err error) {
 
 	n.disk = diskGuard{localNode: l, Monitor: n.space, router: n.router, executor: n.executor}
 	n.compactor = compactor{
-		localNode: l, disk: n.space, executor: n.executor, engine: n.engine, tables: n.tables, requests: make(chan chan struct{}),
+		localNode: l, disk: n.space, executor: n.executor, engine: n.engine, tables: n.tables,
 	}
 	n.restorer = restorer{l, n.router, n.executor, n.snapshots}
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
-		Restore: n.restorer.restore, Compact: n.compactor.request, Logger: n.logger,
+		Restore: n.restorer.restore, Logger: n.logger,
 	})
 	n.checker = selfcheck.New(selfcheck.Config{
 		Interval: n.cfg.ScrubInterval, Self: n.self, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,

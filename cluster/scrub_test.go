@@ -95,13 +95,13 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	n := c.nodes[2]
-	value := bytes.Repeat([]byte("unmistakable"), 200)
+	value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
 	for i := range 50 {
 		_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "key/%d", i), Value: value})
 		c.must("put", err)
 	}
 	c.wait("all of them here", func() bool { return c.get(2, "key/49", true) == nil })
-	n.compactor.compact("a test wants tables")
+	n.compactor.compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
 	damaged := n.scrubber.FindDamaged(c.t.Context())
 	if len(damaged) == 0 {
@@ -125,6 +125,27 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 		if err != nil || !bytes.Equal(it.Value, value) {
 			t.Errorf("key/%d: %d bytes, %v", i, len(it.Value), err)
 		}
+	}
+}
+
+// A compaction that meets a damaged key has the node repair itself, without a read or a scheduled pass.
+func TestCompactionFindsDamage(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3)
+	n := c.nodes[2]
+	for i := range 50 {
+		c.must("put", c.put(2, fmt.Sprintf("%d/unmistakable", i)))
+	}
+	c.wait("all of them here", func() bool { return c.get(2, "49/unmistakable", true) == nil })
+	n.compactor.compact()
+	flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
+	c.must("put", c.put(2, "another"))
+	n.compactor.compact()
+	c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
+	c.whole(2)
+	c.must("scrub", n.tables.Scrub(t.Context(), nil))
+	for i := range 50 {
+		c.must("get", c.get(2, fmt.Sprintf("%d/unmistakable", i), true))
 	}
 }
 

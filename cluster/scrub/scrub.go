@@ -32,8 +32,6 @@ type Config struct {
 
 	// Restore replaces this node's replica of p by a copy of the leader's.
 	Restore func(ctx context.Context, p ring.PartitionID) error
-	// Compact has the engine merge all tables and replace the damaged ones.
-	Compact func()
 
 	Logger *slog.Logger
 }
@@ -49,6 +47,10 @@ type Engine interface {
 type Tables interface {
 	// Scrub verifies all of them. It calls wait after every few bytes, unless wait is nil, and ends with its error.
 	Scrub(ctx context.Context, wait func(bytes int) error) error
+	// DamageFound holds a token after the engine itself has found a damaged one.
+	DamageFound() <-chan struct{}
+	// Salvage replaces the damaged ones by what can be read of them.
+	Salvage() error
 }
 
 // Scrubber finds damage and has it repaired.
@@ -114,6 +116,8 @@ func (s *Scrubber) Run(ctx context.Context) {
 			return
 		case p := <-s.reported:
 			s.repair(ctx, []ring.PartitionID{p})
+		case <-s.cfg.Tables.DamageFound():
+			s.pass(ctx, nil)
 		case <-s.nextPass():
 			s.Pass(ctx)
 		}
@@ -130,8 +134,10 @@ func (s *Scrubber) nextPass() <-chan time.Time {
 }
 
 // Pass reads all tables, verifies all partitions, and repairs what is damaged.
-func (s *Scrubber) Pass(ctx context.Context) {
-	limit := s.newRateLimiter(ctx)
+func (s *Scrubber) Pass(ctx context.Context) { s.pass(ctx, s.newRateLimiter(ctx)) }
+
+// pass is Pass, at full speed if limit is nil.
+func (s *Scrubber) pass(ctx context.Context, limit *rateLimiter) {
 	tables := s.cfg.Tables.Scrub(ctx, limit.wait)
 	if ctx.Err() != nil {
 		return
@@ -139,10 +145,13 @@ func (s *Scrubber) Pass(ctx context.Context) {
 	if tables != nil {
 		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", tables)
 		limit = nil
+		if err := s.cfg.Tables.Salvage(); err != nil { // first: restoring a replica reads it to delete it
+			s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "err", err)
+		}
 	}
 	s.repair(ctx, s.findDamaged(ctx, limit))
 	if tables != nil {
-		s.replaceTables(ctx)
+		s.checkRepair(ctx)
 	}
 	if ctx.Err() == nil {
 		s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
@@ -223,9 +232,8 @@ func (s *Scrubber) repair(ctx context.Context, partitions []ring.PartitionID) {
 	}
 }
 
-// replaceTables has the engine replace the damaged tables, after their data was restored.
-func (s *Scrubber) replaceTables(ctx context.Context) {
-	s.cfg.Compact()
+// checkRepair verifies all tables and partitions after a repair, and logs the result.
+func (s *Scrubber) checkRepair(ctx context.Context) {
 	err := s.cfg.Tables.Scrub(ctx, nil)
 	if ctx.Err() != nil {
 		return

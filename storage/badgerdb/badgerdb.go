@@ -162,9 +162,9 @@ func (e *Engine) usable() error {
 	return e.tree.failure()
 }
 
-// Compact merges all tables into the last level and replaces those that Scrub has found damaged. Deleted and overwritten values then
-// take no space, except for those that an open view may read. Compact may run concurrently with everything but Close. It does not rest
-// as other compactions do, since its callers need the space. It fails if the disk has less than about 100 MiB free.
+// Compact merges all tables into the last level. Deleted and overwritten values then take no space, except for those that an open view
+// may read. Compact may run concurrently with everything but Close. It does not rest as other compactions do, since its callers need
+// the space. It fails if the disk has less than about 100 MiB free.
 func (e *Engine) Compact() error {
 	if err := e.usable(); err != nil {
 		return err

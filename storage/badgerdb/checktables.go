@@ -43,7 +43,11 @@ func checkTable(path string) (uint64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	t := tableReader{f: f, path: path}
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	t := tableReader{f: f, path: path, size: info.Size()}
 	index, err := t.index()
 	if err != nil {
 		return 0, err
@@ -61,19 +65,20 @@ func checkTable(path string) (uint64, error) {
 	return root.MaxVersion(), nil
 }
 
+// readAhead is how much a tableReader reads at once, so that it needs no system call for each block.
+const readAhead = 256 << 10
+
 type tableReader struct {
-	f    *os.File
-	path string
-	buf  []byte
+	f      *os.File
+	path   string
+	size   int64
+	window []byte // a part of the file
+	at     int64  // where that begins
 }
 
 // index reads the table's index and verifies its checksum.
 func (t *tableReader) index() ([]byte, error) {
-	info, err := t.f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	sum, end, err := t.trailer(info.Size())
+	sum, end, err := t.trailer(t.size)
 	if err != nil {
 		return nil, err
 	}
@@ -94,6 +99,9 @@ func (t *tableReader) index() ([]byte, error) {
 
 // block verifies the checksum of a block.
 func (t *tableReader) block(offset, size int64) error {
+	if _, err := t.read(offset, size); err != nil { // moves the window to its start
+		return err
+	}
 	sum, end, err := t.trailer(offset + size)
 	if err != nil {
 		return err
@@ -132,28 +140,19 @@ func (t *tableReader) length(end int64) (int64, error) {
 
 // read returns bytes of the table. They are valid until the next call.
 func (t *tableReader) read(offset, size int64) ([]byte, error) {
-	const most = 1 << 30
-	if offset < 0 || size < 0 || size > most {
+	if offset < 0 || size < 0 || offset+size > t.size {
 		return nil, corrupt(t.path, max(offset, 0), "a length exceeds the file")
 	}
-	if int64(cap(t.buf)) < size {
-		info, err := t.f.Stat()
-		if err != nil {
+	if offset < t.at || offset+size > t.at+int64(len(t.window)) {
+		n := int(min(max(size, readAhead), t.size-offset))
+		t.window, t.at = slices.Grow(t.window[:0], n)[:n], offset
+		if _, err := t.f.ReadAt(t.window, offset); errors.Is(err, io.EOF) {
+			return nil, corrupt(t.path, offset, "the file is truncated")
+		} else if err != nil {
 			return nil, err
 		}
-		if size > info.Size() {
-			return nil, corrupt(t.path, offset, "a length exceeds the file")
-		}
-		t.buf = make([]byte, size)
 	}
-	b := t.buf[:size]
-	if _, err := t.f.ReadAt(b, offset); err != nil {
-		if errors.Is(err, io.EOF) {
-			return nil, corrupt(t.path, offset, "the file is truncated")
-		}
-		return nil, err
-	}
-	return b, nil
+	return t.window[offset-t.at:][:size], nil
 }
 
 // checksumMessage returns the checksum of b as Badger writes it: a protobuf message with the sum as field 2. Field 1, the

@@ -91,7 +91,7 @@ func (c *compactor) compactAll() error {
 	commit, lastID, oldestView := c.tree.lastCommit(), c.tree.lastID.Load(), c.tree.oldestView()
 	rewrite := func(t *tableFile) bool {
 		// A merge may have kept versions for a view that is closed now.
-		return t.damaged.Load() || t.ID() <= lastID && t.MaxVersion() <= oldestView && t.StaleDataSize() > 0
+		return t.ID() <= lastID && t.MaxVersion() <= oldestView && t.StaleDataSize() > 0
 	}
 	for {
 		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit, rewrite) })
@@ -99,6 +99,42 @@ func (c *compactor) compactAll() error {
 			return err
 		}
 	}
+}
+
+// salvageAll replaces the tables that are known to be damaged.
+func (c *compactor) salvageAll() error {
+	defer c.pacer.hurry()()
+	c.merging.Lock()
+	defer c.merging.Unlock()
+	l, err := c.tree.acquire()
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	for level, tables := range l.tables {
+		for _, t := range tables {
+			if !t.damaged.Load() {
+				continue
+			}
+			if err := c.checkSpace(t.Size()); err != nil {
+				return err
+			}
+			if err := c.tree.salvage(t, level); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkSpace returns an error if writing so many bytes would leave less than spareBytes. Others use the disk too, and scans keep the
+// space of replaced tables.
+func (c *compactor) checkSpace(bytes int64) error {
+	free, err := c.free(c.tree.dir)
+	if err == nil && free-bytes < spareBytes {
+		err = fmt.Errorf("%w: %d MiB are free, a merge needs %d MiB", syscall.ENOSPC, free>>20, (bytes+spareBytes)>>20+1)
+	}
+	return err
 }
 
 // mergeOnce runs the merge that next returns, if there is one and the disk has space for it. The caller must hold merging.
@@ -112,17 +148,18 @@ func (c *compactor) mergeOnce(next func(l *levels, room int64) (merge, bool)) (m
 	}
 	free, err := c.free(c.tree.dir)
 	outputBytes := c.policy.outputBytes(l)
-	room := free - spareBytes - (stepTables+1)*outputBytes
-	m, needed := next(l, room)
+	stepBytes := (stepTables + 1) * outputBytes
+	m, needed := next(l, free-spareBytes-stepBytes)
 	l.release()
-	switch {
-	case err != nil || !needed:
+	if err != nil || !needed {
 		return false, err
-	case totalBytes(m.tables) > room:
-		return false, fmt.Errorf("%w: %d MiB are free, a merge needs %d MiB", syscall.ENOSPC, free>>20, (free-room+totalBytes(m.tables))>>20+1)
+	}
+	if err := c.checkSpace(totalBytes(m.tables) + stepBytes); err != nil {
+		return false, err
 	}
 	c.pacer.begin()
-	err = (&merger{merge: m, tree: c.tree, outputBytes: outputBytes, oldestView: c.tree.oldestView(), pacer: c.pacer}).run()
+	steps := merger{merge: m, tree: c.tree, outputBytes: outputBytes, oldestView: c.tree.oldestView(), pacer: c.pacer, checkSpace: c.checkSpace}
+	err = steps.run()
 	return err == nil, err
 }
 

@@ -410,8 +410,8 @@ func TestDamageWhileOpen(t *testing.T) {
 	}
 }
 
-// TestCompactReplacesDamagedTable damages a block. No value is wrong, and no commit will ever touch the table.
-func TestCompactReplacesDamagedTable(t *testing.T) {
+// TestSalvageKeepsIntactEntries damages a block. No value is wrong, so nothing may be lost.
+func TestSalvageKeepsIntactEntries(t *testing.T) {
 	v := newVictim(t, crashedToday(t))
 	e := mustOpen(t, v.dir)
 	compact(t, e)
@@ -420,8 +420,7 @@ func TestCompactReplacesDamagedTable(t *testing.T) {
 	if err := e.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
 		t.Fatalf("scrub before: %v", err)
 	}
-	compact(t, e)
-	if err := e.Scrub(t.Context(), nil); err != nil {
+	if err := errors.Join(e.Salvage(), e.Scrub(t.Context(), nil)); err != nil {
 		t.Errorf("scrub after: %v", err)
 	}
 	mustClose(t, e)

@@ -30,12 +30,17 @@ type edit struct {
 
 // newLevels sorts the tables. The caller must release the result.
 func newLevels(tables [lastLevel + 1][]*tableFile) *levels {
-	l := &levels{tables: tables}
-	l.users.Store(1)
 	slices.SortFunc(tables[0], func(a, b *tableFile) int { return cmp.Compare(b.MaxVersion(), a.MaxVersion()) })
 	for _, level := range tables[1:] {
 		slices.SortFunc(level, func(a, b *tableFile) int { return y.CompareKeys(a.Smallest(), b.Smallest()) })
 	}
+	return hold(tables)
+}
+
+// hold returns levels of sorted tables, which stay mapped until they are released.
+func hold(tables [lastLevel + 1][]*tableFile) *levels {
+	l := &levels{tables: tables}
+	l.users.Store(1)
 	for _, t := range l.all() {
 		t.users.Add(1)
 	}
@@ -104,18 +109,27 @@ func from(level []*tableFile, key []byte) []*tableFile {
 	return level[sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].lastKey(), key) >= 0 }):]
 }
 
-// iterator returns all versions in the tables that overlap [start, end). It must be closed before the levels are released.
-func (l *levels) iterator(start, end []byte, reverse bool) y.Iterator {
-	var runs [][]*tableFile
-	for i, t := range l.tables[0] {
+// within returns the tables that overlap [start, end). The caller must release them.
+func (l *levels) within(start, end []byte) *levels {
+	var tables [lastLevel + 1][]*tableFile
+	for _, t := range l.tables[0] {
 		if t.overlaps(start, end) {
-			runs = append(runs, l.tables[0][i:i+1])
+			tables[0] = append(tables[0], t)
 		}
 	}
+	for i := 1; i <= lastLevel; i++ {
+		level := from(l.tables[i], start)
+		tables[i] = level[:sort.Search(len(level), func(i int) bool { return !level[i].overlaps(start, end) })]
+	}
+	return hold(tables)
+}
+
+// iterator returns all versions in the tables. It must be closed before the levels are released.
+func (l *levels) iterator(reverse bool) y.Iterator {
+	runs := slices.Collect(slices.Chunk(l.tables[0], 1))
 	for _, level := range l.tables[1:] {
-		level = from(level, start)
-		if n := sort.Search(len(level), func(i int) bool { return !level[i].overlaps(start, end) }); n > 0 {
-			runs = append(runs, level[:n])
+		if len(level) > 0 {
+			runs = append(runs, level)
 		}
 	}
 	return mergeRuns(runs, reverse)

@@ -21,14 +21,14 @@ type merger struct {
 	outputBytes int64 // of a new table
 	oldestView  uint64
 	pacer       *pacer
+	checkSpace  func(bytes int64) error // is called before a table is written
 }
 
 func (m *merger) run() error {
-	start, more := m.keyFrom(nil)
-	if !more {
-		return m.tree.install(edit{remove: m.tables}) // they are damaged, and nothing can be read
+	if err := m.verify(m.tables); err != nil {
+		return err
 	}
-	for more {
+	for start, more := m.keyFrom(nil); more; {
 		// Each step acquires the levels again, so that the space of the tables that it has replaced is free after it.
 		l, err := m.tree.acquire()
 		if err != nil {
@@ -41,6 +41,17 @@ func (m *merger) run() error {
 		err = m.runStep(s, !more)
 		l.release()
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verify is called for all tables before they are read. The tables that a merge writes have new checksums, which would hide damage.
+func (m *merger) verify(tables []*tableFile) error {
+	for _, t := range tables {
+		m.pacer.resume()
+		if err := errors.Join(m.tree.verify(t), m.pacer.advance(sliceBytes)); err != nil { // rests after each table
 			return err
 		}
 	}
@@ -106,6 +117,9 @@ func (m *merger) iterator(run []*tableFile, start []byte) y.Iterator {
 }
 
 func (m *merger) runStep(s *step, last bool) error {
+	if err := m.verify(s.replaced); err != nil {
+		return err
+	}
 	written, err := m.write(s)
 	if err != nil {
 		return errors.Join(err, m.tree.discard(written))
@@ -152,6 +166,9 @@ func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 	}
 	if b.bytes == 0 {
 		return nil, nil
+	}
+	if err := m.checkSpace(b.bytes); err != nil {
+		return nil, err
 	}
 	return b.write()
 }

@@ -50,7 +50,8 @@ func addTable(t *testing.T, tr *tree, level int, versions ...version) *tableFile
 }
 
 func newMerger(tr *tree, level int, tables ...*tableFile) *merger {
-	return &merger{merge: merge{tables, level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer()}
+	return &merger{merge: merge{tables, level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer(),
+		checkSpace: func(int64) error { return nil }}
 }
 
 // values returns the values of all keys in order.
@@ -162,6 +163,25 @@ func TestNoSpaceForMerges(t *testing.T) {
 	v := e.View()
 	defer v.Close()
 	expectView(t, rng, v, want)
+}
+
+// A merge stops when the disk fills while it runs, and leaves no table behind that is not in use.
+func TestDiskFillsDuringMerge(t *testing.T) {
+	tr := newTree(t)
+	addTable(t, tr, 6, version{1, 1, "a"}, version{3, 1, "c"})
+	m := newMerger(tr, 6, addTable(t, tr, 0, version{2, 2, "b"}))
+	room := 2
+	m.outputBytes, m.checkSpace = 1, func(int64) error {
+		if room--; room < 0 {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+	err := m.run()
+	files, _ := listFiles(tr.dir)
+	if got := values(t, tr); !errors.Is(err, syscall.ENOSPC) || got != "a b c" || len(files.tables) != 2 {
+		t.Errorf("%q in %d files after: %v", got, len(files.tables), err)
+	}
 }
 
 // If the manifest cannot be written, the commit is not visible and the engine takes no other.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ringkv/ringkv/storage/engine"
@@ -33,6 +34,18 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 		}
 	}
 	return first
+}
+
+// DamageFound holds a token after a compaction has found a damaged table. Compactions that need the table fail until Salvage has replaced it.
+func (e *Engine) DamageFound() <-chan struct{} { return e.tree.damageFound }
+
+// Salvage replaces the tables that Scrub or a compaction has found damaged. Entries may be missing afterwards, so the caller must verify
+// its data. Salvage may run concurrently with everything but Close.
+func (e *Engine) Salvage() error {
+	if err := e.compactor.salvageAll(); err != nil {
+		return fmt.Errorf("replace damaged tables: %w", err)
+	}
+	return nil
 }
 
 // tables returns the current tables. Their contents must not be read: a compaction may unmap them.

@@ -17,7 +17,7 @@ import (
 type tableFile struct {
 	*table.Table
 	users   atomic.Int32 // the levels that have it; the last one unmaps it
-	damaged atomic.Bool  // Scrub has found a wrong checksum
+	damaged atomic.Bool  // a merge or Scrub has found a wrong checksum
 }
 
 func tablePath(dir string, id uint64) string {

@@ -20,6 +20,8 @@ type tree struct {
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
 	buffers  sync.Pool        // of *[]byte, for the contents of files
 
+	damageFound chan struct{} // holds a token after a merge has found a damaged table
+
 	installing sync.Mutex // held from reading current to replacing it; locked before mu
 
 	mu      sync.Mutex     // guards the fields below
@@ -61,6 +63,7 @@ func openTree(dir string) (*tree, error) {
 		return nil, err
 	}
 	t := &tree{dir: dir, builders: z.NewAllocatorPool(2), current: l, commit: l.lastCommit(), views: make(map[uint64]int)}
+	t.damageFound = make(chan struct{}, 1)
 	t.lastID.Store(slices.Max(append(files.tables, 0)))
 	return t, nil
 }
@@ -96,11 +99,28 @@ func (t *tree) install(e edit) error {
 	}
 	commit := next.lastCommit()
 	t.mu.Lock()
-	t.current, t.commit = next, commit
+	t.current, t.commit = next, max(t.commit, commit)
 	t.mu.Unlock()
 	old.release() // for t.current
 	for _, removed := range e.remove {
 		err = errors.Join(err, os.Remove(tablePath(t.dir, removed.ID()))) // readers keep their mappings
+	}
+	return err
+}
+
+// verify checks all checksums of a table. If one is wrong, it marks the table and reports that once.
+func (t *tree) verify(table *tableFile) error {
+	path := tablePath(t.dir, table.ID())
+	if table.damaged.Load() {
+		return corrupt(path, 0, "the table is not replaced yet")
+	}
+	_, err := checkTable(path)
+	if errors.Is(err, engine.ErrCorrupt) {
+		table.damaged.Store(true)
+		select {
+		case t.damageFound <- struct{}{}:
+		default:
+		}
 	}
 	return err
 }

@@ -46,14 +46,24 @@ func (v *view) acquire() (*levels, error) {
 	return v.tree.acquire()
 }
 
+// acquireRange returns only the tables of a range, since a slow scan keeps the disk space of those that merges replace meanwhile.
+func (v *view) acquireRange(start, end []byte) (*levels, error) {
+	l, err := v.acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer l.release()
+	return l.within(start, end), nil
+}
+
 // Scan implements engine.Reader.
 func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	l, err := v.acquire()
+	l, err := v.acquireRange(start, end)
 	if err != nil {
 		return err
 	}
 	defer l.release()
-	it := l.iterator(start, end, false)
+	it := l.iterator(false)
 	defer it.Close()
 	var last []byte // the key whose visible version was found
 	for it.Seek(y.KeyWithTs(start, math.MaxUint64)); it.Valid(); it.Next() {
@@ -74,12 +84,12 @@ func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte)
 
 // ScanReverse implements engine.View.
 func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
-	l, err := v.acquire()
+	l, err := v.acquireRange(start, end)
 	if err != nil {
 		return err
 	}
 	defer l.release()
-	it := l.iterator(start, end, true)
+	it := l.iterator(true)
 	defer it.Close()
 	if end == nil {
 		it.Rewind()

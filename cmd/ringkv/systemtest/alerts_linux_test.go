@@ -133,7 +133,7 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 }
 
 // damagedValue is the value of storedValues keys, which is found in the tables of n1.
-var damagedValue = bytes.Repeat([]byte("unmistakable"), 200)
+var damagedValue = bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
 
 const storedValues = 50
 
