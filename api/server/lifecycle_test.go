@@ -273,8 +273,13 @@ func TestShutdownEndsWaitsForLocks(t *testing.T) {
 		}
 		synctest.Wait()
 		go func() { _ = s.Shutdown(t.Context()) }()
-		if answer, took := readUntilClosed(t, conn); took > 0 || !strings.HasPrefix(answer, "HTTP/1.1 50") { // on synctest's clock
-			t.Errorf("after %v: %q", took, answer)
+		// The connection may stay open after the answer, for as long as the server drains.
+		began, status := time.Now(), make([]byte, len("HTTP/1.1 50"))
+		if _, err := io.ReadFull(conn, status); err != nil || time.Since(began) > 0 || string(status) != "HTTP/1.1 50" { // on synctest's clock
+			t.Errorf("after %v: %q, %v", time.Since(began), status, err)
+		}
+		if rest, took := readUntilClosed(t, conn); took > time.Second {
+			t.Errorf("closed after %v: %q", took, rest)
 		}
 	})
 }
