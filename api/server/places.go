@@ -48,7 +48,8 @@ type openConn struct {
 }
 
 const (
-	maxStrangers = 1024
+	// maxStrangers is the length of Linux's queue of new connections. Thousands of clients connect at once after a node has restarted.
+	maxStrangers = 4096
 	// Strangers are closed after these times if there are too many: soon if they are silent, later if they have begun a TLS handshake or
 	// a request.
 	silentGrace = 100 * time.Millisecond

@@ -85,6 +85,29 @@ func TestStrangersLeaveRoom(t *testing.T) {
 	}
 }
 
+// TestManyClientsConnectAtOnce shows that thousands of new connections stay open until their first requests arrive.
+func TestManyClientsConnectAtOnce(t *testing.T) {
+	store := newFakeStore()
+	store.items["a"] = server.Item{Key: []byte("a"), Value: []byte{}, Version: 1}
+	bubble(t, server.Config{MaxConns: 10_000}, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
+		conns := make([]net.Conn, 2000)
+		for i := range conns {
+			conns[i] = l.dial()
+		}
+		time.Sleep(time.Second) // on synctest's clock
+		failed := 0
+		for _, conn := range conns {
+			if status(t, conn, accepted) != http.StatusOK {
+				failed++
+			}
+			conn.Close()
+		}
+		if failed > 0 {
+			t.Errorf("%d of %d clients got no answer", failed, len(conns))
+		}
+	})
+}
+
 // serverTLS returns the configuration of a node with a new secret.
 func serverTLS() *tls.Config {
 	return secret.NewKeys([]secret.Secret{secret.New()}, nil, time.Now).HTTPS()
