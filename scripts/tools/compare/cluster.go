@@ -29,6 +29,7 @@ type node struct {
 	name    string
 	addr    string // for clients, host:port
 	dir     string // its data
+	engine  string // the directory of its storage engine, below dir
 	command []string
 	process *exec.Cmd
 	log     string // file with its output
@@ -106,16 +107,23 @@ func (c *cluster) cpu() (total time.Duration, err error) {
 	return total, err
 }
 
-// disk returns the disk space of the fullest node, in bytes.
-func (c *cluster) disk() (most int64, err error) {
+// disk returns the most disk space that a node takes, in bytes: with its logs, and for its storage engine alone.
+func (c *cluster) disk() (all, engine int64, err error) {
 	for _, n := range c.nodes {
-		size, err := diskUsage(n.dir)
+		ofNode, err := diskUsage(n.dir)
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		most = max(most, size)
+		ofEngine, err := diskUsage(filepath.Join(n.dir, n.engine))
+		if err != nil {
+			return 0, 0, err
+		}
+		if ofEngine == 0 {
+			return 0, 0, fmt.Errorf("node %s has no files in %s", n.name, n.engine)
+		}
+		all, engine = max(all, ofNode), max(engine, ofEngine)
 	}
-	return most, nil
+	return all, engine, nil
 }
 
 // start starts the node's process. Linux ends it if this process dies.

@@ -37,7 +37,7 @@ func (e etcd) layout(ctx context.Context, n int, dir string) ([]*node, error) {
 		name := fmt.Sprintf("n%d", i+1)
 		client, peer := "http://"+addrs[i], "http://"+addrs[n+i]
 		data := filepath.Join(dir, "etcd-"+name)
-		nodes[i] = &node{name: name, addr: addrs[i], dir: data, log: data + ".log", command: []string{
+		nodes[i] = &node{name: name, addr: addrs[i], dir: data, engine: "member/snap", log: data + ".log", command: []string{
 			string(e), "--name", name, "--data-dir", data, "--log-level", "warn",
 			"--listen-client-urls", client, "--advertise-client-urls", client,
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,

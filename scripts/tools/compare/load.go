@@ -220,7 +220,7 @@ type result struct {
 	elapsed              time.Duration
 	clientCPU, serverCPU time.Duration // the latter of all nodes
 	memory, heap         int64         // highest of any node, bytes; memory is without mapped files
-	disk                 int64         // of the fullest node, bytes; only if the table has it
+	disk, engine         int64         // of the fullest node, bytes, with and without logs; only if the table has it
 	restart              time.Duration // of a node; only if the table has it
 	valueBytes           int
 

@@ -40,7 +40,7 @@ func (r ringkv) layout(ctx context.Context, n int, dir string) ([]*node, error) 
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		data := filepath.Join(dir, "ringkv-"+name)
-		nodes[i] = &node{name: name, addr: addrs[i], dir: data, log: data + ".log", command: []string{
+		nodes[i] = &node{name: name, addr: addrs[i], dir: data, engine: "data", log: data + ".log", command: []string{
 			string(r), "serve", "--name", name, "--data-dir", data, "--log-level", "warn",
 			"--http", addrs[i], "--peer", addrs[n+i], "--gossip", addrs[2*n+i],
 			"--join", strings.Join(addrs[2*n:], ","), "--expect", strconv.Itoa(n),

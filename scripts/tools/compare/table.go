@@ -94,6 +94,7 @@ var (
 	memory        = column{"memory of a node", func(r *result) float64 { return float64(r.memory) / 1e6 }, "%.0f MB"}
 	heap          = column{"heap of a node", func(r *result) float64 { return float64(r.heap) / 1e6 }, "%.0f MB"}
 	disk          = column{"disk of a node", func(r *result) float64 { return float64(r.disk) / 1e6 }, "%.0f MB"}
+	withoutLogs   = column{"without logs", func(r *result) float64 { return float64(r.engine) / 1e6 }, "%.0f MB"}
 	restart       = column{"restart", func(r *result) float64 { return r.restart.Seconds() }, "%.1f s"}
 	throughput    = column{"MB/s", func(r *result) float64 { return r.perSecond() * float64(r.valueBytes) / 1e6 }, "%.0f"}
 )

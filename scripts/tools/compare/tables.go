@@ -57,7 +57,7 @@ func (l *load) into(ctx context.Context, t *table, what string, c *cluster, stor
 
 // sizes shows what grows with the number of keys.
 func sizes(ctx context.Context, cfg *config) (*table, error) {
-	t := &table{about: "64 clients, 256-byte values", columns: []column{perSecond, nodesCPU, p99, longest, slowestSecond, worstP99, heap, disk, restart}}
+	t := &table{about: "64 clients, 256-byte values", columns: []column{perSecond, nodesCPU, p99, longest, slowestSecond, worstP99, heap, disk, withoutLogs, restart}}
 	for _, n := range cfg.sizes {
 		l := load{clients: clients, keys: n, valueBytes: valueBytes, warmup: warmup, duration: 4 * cfg.duration}
 		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error { return l.measureSize(ctx, t, c) })
@@ -81,7 +81,7 @@ func (l *load) measureSize(ctx context.Context, t *table, c *cluster) error {
 		if results[i], err = l.run(ctx, c, []store{s}); err != nil {
 			return err
 		}
-		if results[i].disk, err = c.disk(); err != nil {
+		if results[i].disk, results[i].engine, err = c.disk(); err != nil {
 			return err
 		}
 	}
