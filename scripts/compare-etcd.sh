@@ -11,9 +11,10 @@
 #   connections  up to 5,000 clients with a connection each
 #   watchers     up to 2,000 watchers of one prefix
 #
-# --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of a
-# million keys or more take four times as long). --keys replaces the numbers of keys of the table sizes: --keys 100000,1000000
-# leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
+# --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
+# sizes and the put with a million keys take four times as long). --keys replaces the numbers of keys of the table sizes: --keys
+# 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv. docs/performance.md explains
+# the columns.
 #
 # The first time it builds etcd, through the Go module proxy, and keeps the binary in DIR (default: ringkv-compare in
 # $XDG_CACHE_HOME or ~/.cache). Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.
@@ -135,6 +136,6 @@ if [ "$only" != etcd ]; then
 	systems+=(-ringkv "$work/ringkv")
 fi
 await go -C scripts/tools/compare build -o "$work/compare" .
-say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, data on $(stat -f -c %T "$work")"
+say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, data on $(df -PT "$work" | awk 'NR == 2 { print $2 }')"
 mkdir "$work/data"
 await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${systems[@]}" "${tables[@]}"

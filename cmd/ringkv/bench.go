@@ -61,7 +61,7 @@ than a put. With --hot 2, all clients use the same two keys.
 The results cover the measured time after the warm-up. Failed requests are
 counted by kind of error, and not as operations. With --server-pids, the result
 includes the servers' memory, and their CPU time per operation (Linux and
-macOS).
+macOS). The keys that a workload writes stay in the cluster.
 
 To find slow growth, use --every: it prints the servers' memory regularly, also
 during --idle. --rate limits the load.
