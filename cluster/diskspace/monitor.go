@@ -27,10 +27,13 @@ type Monitor struct {
 	usage   atomic.Uint32 // a worker.DiskUsage
 }
 
-// New measures the disk of dir. measure returns its free bytes; nil: datasync.FreeBytes.
+// Free returns the free bytes that a file system leaves to its ordinary users.
+func Free(dir string) (int64, error) { return datasync.FreeBytes(dir) }
+
+// New measures the disk of dir. measure returns its free bytes; nil: Free.
 func New(dir string, reserve int64, measure func(dir string) (int64, error)) (*Monitor, error) {
 	if measure == nil {
-		measure = datasync.FreeBytes
+		measure = Free
 	}
 	m := &Monitor{dir: dir, reserve: reserve, measure: measure}
 	return m, m.Measure()

@@ -22,7 +22,7 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval are required.
+// Config is what a Scrubber needs of its node. All fields but Interval and Compact are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	DataDir  string        // named in log messages
@@ -32,6 +32,8 @@ type Config struct {
 
 	// Restore replaces this node's replica of p by a copy of the leader's.
 	Restore func(ctx context.Context, p ring.PartitionID) error
+	// Compact has the engine rewrite all tables after a repair. Tables that are a Salvager do not need it.
+	Compact func()
 
 	Logger *slog.Logger
 }
@@ -47,7 +49,11 @@ type Engine interface {
 type Tables interface {
 	// Scrub verifies all of them. It calls wait after every few bytes, unless wait is nil, and ends with its error.
 	Scrub(ctx context.Context, wait func(bytes int) error) error
-	// DamageFound holds a token after the engine itself has found a damaged one.
+}
+
+// Salvager is implemented by Tables that find and replace damaged files themselves.
+type Salvager interface {
+	// DamageFound holds a token after the engine has found a damaged one.
 	DamageFound() <-chan struct{}
 	// Salvage replaces the damaged ones by what can be read of them.
 	Salvage() error
@@ -110,13 +116,17 @@ func (s *Scrubber) Report(p ring.PartitionID, err error) {
 
 // Run scrubs until ctx ends.
 func (s *Scrubber) Run(ctx context.Context) {
+	var damageFound <-chan struct{}
+	if salvager, ok := s.cfg.Tables.(Salvager); ok {
+		damageFound = salvager.DamageFound()
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case p := <-s.reported:
 			s.repair(ctx, []ring.PartitionID{p})
-		case <-s.cfg.Tables.DamageFound():
+		case <-damageFound:
 			s.pass(ctx, nil)
 		case <-s.nextPass():
 			s.Pass(ctx)
@@ -145,16 +155,25 @@ func (s *Scrubber) pass(ctx context.Context, limit *rateLimiter) {
 	if tables != nil {
 		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", tables)
 		limit = nil
-		if err := s.cfg.Tables.Salvage(); err != nil { // first: restoring a replica reads it to delete it
-			s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "err", err)
-		}
+		s.salvage() // first: restoring a replica reads it to delete it
 	}
 	s.repair(ctx, s.findDamaged(ctx, limit))
 	if tables != nil {
+		if s.cfg.Compact != nil {
+			s.cfg.Compact()
+		}
 		s.checkRepair(ctx)
 	}
 	if ctx.Err() == nil {
 		s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
+	}
+}
+
+func (s *Scrubber) salvage() {
+	if salvager, ok := s.cfg.Tables.(Salvager); ok {
+		if err := salvager.Salvage(); err != nil {
+			s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "err", err)
+		}
 	}
 }
 

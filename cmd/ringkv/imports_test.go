@@ -131,7 +131,11 @@ var layers = []layer{
 		deps: []string{"storage/datasync", "cluster/gossip", "cluster/meta", "cluster/bootstrap", "cluster/datadir"},
 	},
 	{pkg: "cluster/replicacheck", deps: []string{"ring", "storage"}},
-	{pkg: "cluster/scrub", deps: []string{"ring", "storage/engine", "storage/layout", "storage/snapshot", "storage"}},
+	{
+		pkg:   "cluster/scrub",
+		deps:  []string{"ring", "storage/engine", "storage/layout", "storage/snapshot", "storage"},
+		tests: []string{"storage/memdb", "storage/writeback"},
+	},
 	{
 		pkg: "cluster/transfer",
 		deps: []string{

@@ -41,5 +41,8 @@ func (s *Syncer) Sync(f *os.File) error {
 // Sync makes everything written to f durable. For a file that is synced many times a second, use a Syncer.
 func Sync(f *os.File) error { return syncYielding(f) }
 
+// SyncMapped makes everything written to f through memory mappings durable.
+func SyncMapped(f *os.File) error { return syncMapped(f) }
+
 // StartWrite asks the system to start writing f to the disk. It does not wait, and guarantees nothing.
 func StartWrite(f *os.File) { startWrite(f) }

@@ -33,4 +33,7 @@ func syncBlocking(f *os.File) error {
 	}
 }
 
+// syncMapped is a plain sync: on Linux mappings and files share their pages.
+func syncMapped(f *os.File) error { return syncYielding(f) }
+
 func startWrite(f *os.File) { _ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) }

@@ -41,6 +41,12 @@ func newCache() cache {
 	return cache{index: newIndex(), current: -1, maxBlocks: cacheBytes / blockBytes, maxEntries: cacheEntries}
 }
 
+// reset drops all entries and starts a new generation.
+func (c *cache) reset() {
+	c.generation++
+	c.index, c.blocks, c.current = newIndex(), nil, -1
+}
+
 func (c *cache) at(r ref) entry {
 	return c.blocks[r>>blockBits&(1<<(31-blockBits)-1)][r&(blockBytes-1):]
 }

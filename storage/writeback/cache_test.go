@@ -72,6 +72,10 @@ func TestCacheHits(t *testing.T) {
 	mustSync(t, e)
 	read("value that is now too long", e.View, "ka", long, 1)
 	read("the same again", e.View, "ka", long, 1)
+	if err := e.Exclusive(func() error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	read("after Exclusive", e.View, "kb", medium, 1)
 
 	e.cache.maxBlocks = 1
 	for i := range 900 { // too many for values of medium length
@@ -185,6 +189,20 @@ func (m *cacheMachine) Open(*rapid.T) {
 	m.views = append(m.views, &expectedView{View: m.engine.View(), want: m.now})
 }
 
+// WriteInner writes to the inner engine within Exclusive.
+func (m *cacheMachine) WriteInner(t *rapid.T) {
+	if rapid.IntRange(0, 9).Draw(t, "rarely") > 0 {
+		t.Skip()
+	}
+	key, value := cacheKey(t), m.value(t)
+	m.now = maps.Clone(m.now)
+	m.now[key] = value
+	m.must(t, m.engine.Exclusive(func() error {
+		b := m.inner.Batch()
+		return errors.Join(b.Set([]byte(key), []byte(value)), b.Commit())
+	}))
+}
+
 func (m *cacheMachine) Read(t *rapid.T) {
 	if len(m.views) == 0 {
 		t.Skip()
@@ -249,7 +267,7 @@ func TestCacheProperty(t *testing.T) {
 				m.engine.filter.maxKeys, m.engine.filter.step = c.filter.maxKeys, c.filter.step
 				t.Repeat(map[string]func(*rapid.T){
 					"commit": m.Commit, "commit again": m.Commit, "step": m.Step, "sync": m.Sync, "open": m.Open, "read": m.Read,
-					"read again": m.Read, "close": m.Close, "": m.Check,
+					"read again": m.Read, "close": m.Close, "write inner": m.WriteInner, "": m.Check,
 				})
 				for _, v := range m.views {
 					m.end(t, v)

@@ -195,6 +195,20 @@ func (e *Engine) StartSync() func() (bool, error) {
 	}
 }
 
+// Exclusive syncs and then calls fn, which may write to the inner engine. After an error the engine must not be used again.
+func (e *Engine) Exclusive(fn func() error) error {
+	if err := e.Sync(); err != nil {
+		return err
+	}
+	err := fn()
+	e.mu.Lock()
+	e.cache.reset()
+	e.filter.reset()
+	e.mu.Unlock()
+	e.endWrite(err)
+	return err
+}
+
 // Close implements engine.Engine.
 func (e *Engine) Close() error {
 	if e.closed {

@@ -13,7 +13,7 @@ const (
 )
 
 // filter finds keys that the inner engine surely does not have, so that a new key is written without a search for an old value.
-// It is a Bloom filter: each key sets three bits of one word. Engine.mu guards it; only flushes change it.
+// It is a Bloom filter: each key sets three bits of one word. Engine.mu guards it; only flushes and Exclusive change it.
 //
 // After a start it is incomplete, and not used. Flushes then read the keys of the inner engine, some at a time, and add those that
 // they write. A deleted key keeps its bits. So a filter with too many keys is emptied and filled again, unless the inner engine has

@@ -240,6 +240,9 @@ func TestFailure(t *testing.T) {
 			if err := errors.Join(b.Set([]byte("kb"), nil), b.Commit()); !errors.Is(err, engine.ErrFailed) {
 				t.Errorf("commit after it: %v, want ErrFailed", err)
 			}
+			if err := e.Exclusive(func() error { return nil }); !errors.Is(err, engine.ErrFailed) {
+				t.Errorf("exclusive after it: %v, want ErrFailed", err)
+			}
 			if err := e.Close(); !errors.Is(err, engine.ErrFailed) {
 				t.Errorf("close after it: %v, want ErrFailed", err)
 			}

@@ -1,0 +1,41 @@
+package scrub_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/scrub"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/memdb"
+	"github.com/ringkv/ringkv/storage/writeback"
+)
+
+// tables are no Salvager.
+type tables struct{ damage error }
+
+func (t *tables) Scrub(context.Context, func(int) error) error { return t.damage }
+
+func TestCompactReplacesTablesThatCannotSalvage(t *testing.T) {
+	inner, err := memdb.NewDisk().Open(memdb.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := writeback.New(inner)
+	files := &tables{damage: engine.ErrCorrupt}
+	cfg := scrub.Config{Engine: e, Tables: files, Logger: slog.New(slog.DiscardHandler)}
+	for _, c := range []struct {
+		compact func()
+		damaged int
+	}{{nil, 1}, {func() { files.damage = nil }, 0}} {
+		cfg.Compact = c.compact
+		s := scrub.New(cfg)
+		s.Pass(t.Context())
+		if got := s.Stats().Damaged; got != c.damaged {
+			t.Errorf("with Compact: %t, %d are damaged after a pass, want %d", c.compact != nil, got, c.damaged)
+		}
+	}
+	if err := e.Close(); err != nil {
+		t.Error(err)
+	}
+}
