@@ -13,8 +13,36 @@
 // Nothing acknowledged is lost while a majority of each configuration keeps its disks. If a member's disk was replaced by an older
 // copy, the next heartbeat of the same leader reveals it (RolledBackError). Another leader cannot notice.
 //
-// Parts of raft that are not used: its ReadIndex, which asks per group and waits for fsyncs (see package readindex); proposal
-// forwarding, which would leave the tag on another node; AsyncStorageWrites, since one fsync already covers all groups.
+// # Where ringkv goes around raft
+//
+// This list is complete. A change that alters, invents, holds back or replaces anything of raft's adds its reason here.
+//
+//   - A leader's messages leave before its fsync (leavesEarly). raft counts the leader's own copy of an entry only after the fsync, and
+//     the term of a leader is durable before it gets its votes.
+//   - A new commit index alone is not synced (addHardState), and InitialState raises it to the applied index. Only committed entries
+//     are applied, and a commit index that is too low is learned again.
+//   - A refused vote names the voter's last applied entry (explainRefusals). An applied entry is committed, and its term is the one
+//     that was applied.
+//   - The receiver turns that into a MsgApp (learnFromRefusal). raft commits only if its own log has that index and term. Its answer
+//     acknowledges a committed entry, or is a rejection, which at most makes a leader send entries again.
+//   - Step drops messages for other replica IDs, and the worker drops messages while it installs a snapshot or its disk is full. The
+//     worker also delays a MsgApp that only raises the commit index. raft tolerates loss and delay.
+//   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
+//   - Campaign and ForgetLeader start an election before the timeout. That ends raft's leader lease early, on which no read relies.
+//     Votes follow raft's rules.
+//   - Reconfigure proposes the end of a joint configuration that raft has not left (stuckInJointConfig). raft checks it like any
+//     other change.
+//   - Proposals are passed in as one MsgProp (propose), as RawNode.Propose does with a single one. They are never forwarded, which
+//     would leave the tag on another node.
+//   - The worker replaces the metadata of a MsgSnap by that of the present state. That state is applied, hence committed, and not
+//     older than the one raft asked for.
+//   - The worker resets the log to a snapshot whose installation a crash interrupted, and restores a damaged state machine from a
+//     copy. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
+//     copy's last entry, so that none of them after it can be committed.
+//   - Package readindex confirms reads instead of raft's ReadIndex, which asks per group and waits for fsyncs. Its DESIGN.md has
+//     the proof. Step drops raft's messages for it.
+//
+// AsyncStorageWrites is not used, since one fsync already covers all groups.
 package replica
 
 import (
