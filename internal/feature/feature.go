@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 4
+const Newest Level = 5
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -20,4 +20,5 @@ const (
 	ExactLockExpiry   Level = 3 // client locks expire by the command's clock, not by the partition clock, which may be ahead of it
 	LastAgents        Level = 3 // transactions that a contended group decides
 	ReplicaChecks     Level = 4 // replicas hash their state at one index, and the leader compares the hashes
+	UniformGC         Level = 5 // what KindGC removes does not depend on the batch that applies it
 )
