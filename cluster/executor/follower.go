@@ -14,8 +14,8 @@ import (
 // the call, as of a moment at which no transaction held one of the keys exclusively. The caller must close the view. clock is the
 // partition's clock at the leader.
 //
-// It returns false if the request must go to the leader: that one did not confirm the read, this replica is behind, or a transaction
-// may hold a key.
+// It returns false if the request must go to the leader: that one did not confirm the read, this replica is behind, a transaction
+// may hold a key, or a backup is being restored.
 func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (v engine.View, clock command.Millis, ok bool) {
 	r := e.newRequest(p, worker.Read)
 	r.confirmOnly, r.follower = true, true
@@ -32,8 +32,9 @@ func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ..
 		return nil, 0, false
 	}
 	v = e.engine.View()
+	restoring := p != ring.MetaPartition && e.ClientsWait()
 	// A single key needs no second look at the locks: no client can know the outcome of a transaction that locks it now.
-	if !replica.progress.Reached(index) || len(keys) > 1 && !replica.locks.UnchangedSince(since) {
+	if restoring || !replica.progress.Reached(index) || len(keys) > 1 && !replica.locks.UnchangedSince(since) {
 		v.Close()
 		return nil, 0, false
 	}

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// interruptRestore restores a backup whose last byte is missing, and waits until all nodes know of the restore.
+func (c *testCluster) interruptRestore(file []byte) {
+	c.t.Helper()
+	if _, err := c.nodes[0].Restore(c.t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
+		c.t.Fatalf("a backup that was cut off: %v", err)
+	}
+	for _, n := range c.nodes {
+		c.wait("all nodes know of the restore", n.Restoring)
+	}
+}
+
+func TestHalfRestoredClusterServesNothing(t *testing.T) {
+	c := newTestCluster(t, 3)
+	c.interruptRestore(c.backup(""))
+	for _, n := range c.nodes { // a follower that is behind leaves its reads to the leader
+		for p := range ring.PartitionID(n.router.State().Partitions) {
+			c.wait("every replica has begun the restore", func() bool {
+				v := n.engine.View()
+				defer v.Close()
+				m, err := layout.ReadMeta(v, p)
+				return err == nil && m.Restore.Loading
+			})
+		}
+	}
+
+	t.Run("reads at leaders and followers", func(t *testing.T) {
+		for i := range 120 {
+			n, key := c.nodes[i%3], fmt.Appendf(nil, "key/%d", i)
+			if _, err := n.Get(t.Context(), key, false); !errors.Is(err, ErrRestoring) {
+				t.Fatalf("get at node %d: %v", n.self(), err)
+			}
+			p, _ := n.Partition(key)
+			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, ErrRestoring) {
+				t.Fatalf("read-only transaction at node %d: %v", n.self(), err)
+			}
+		}
+	})
+}
