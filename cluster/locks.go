@@ -256,7 +256,9 @@ func (l *locks) applyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) 
 	if err := l.admit(p, cmd); err != nil {
 		return command.Result{}, err
 	}
-	if c.Kind != command.KindAcquireLease || c.Lease.Wait == 0 && !c.Lease.Retried {
+	// The leader must know of every acquisition whose waiter another request may have abandoned. Otherwise it would cancel a lock
+	// that this request reports.
+	if c.Kind != command.KindAcquireLease || c.Lease.Wait == 0 && !c.Lease.Retried && !c.Lease.Waiter.Shared() {
 		return l.executor.Apply(ctx, p, cmd)
 	}
 	if l.waiting.Add(1) > maxWaitingAcquires {
