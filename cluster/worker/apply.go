@@ -49,7 +49,7 @@ type result struct {
 	g     *group
 	op    *Op
 	event *command.LeaseEvent
-	term  uint64 // of the event's entry
+	term  uint64 // of the entry
 	res   command.Result
 	err   error
 }
@@ -99,7 +99,7 @@ func (a *applier) add(g *group, e *raftpb.Entry) error {
 		a.noteTxn(g, op, &res)
 	}
 	if asked {
-		a.answer(g, op, ours, res)
+		a.answer(g, op, e.GetTerm(), ours, res)
 	}
 	if res.Lease != nil {
 		for i := range res.Lease.Events {
@@ -170,8 +170,8 @@ func (a *applier) applyEntry(g *group, e *raftpb.Entry) (command.Result, error) 
 }
 
 // answer keeps the result of op until the batch is committed. ours is false if another leader's entry took the op's place.
-func (a *applier) answer(g *group, op *Op, ours bool, res command.Result) {
-	r := result{g: g, op: op, res: res.Clone()} // later commands of this batch reuse the memory
+func (a *applier) answer(g *group, op *Op, term uint64, ours bool, res command.Result) {
+	r := result{g: g, op: op, term: term, res: res.Clone()} // later commands of this batch reuse the memory
 	if !ours {
 		r.err = replica.ErrDropped
 	}
@@ -241,10 +241,12 @@ func (a *applier) deliver(r *result) {
 		return
 	}
 	if r.err == nil && isQueued(r.op, &r.res) {
-		a.w.waitForLease(r.g, r.op)
+		a.w.waitForLease(r.g, r.op, r.term)
 		return
 	}
-	a.w.noteGranted(r.g, r.op, &r.res)
+	if r.err == nil {
+		a.w.noteGranted(r.g, r.op, &r.res, r.term)
+	}
 	r.op.Result = r.res
 	a.w.finish(r.g, r.op, r.err)
 }

@@ -62,13 +62,18 @@ type PendingAcquire struct {
 	Canceled atomic.Bool
 }
 
-// waitForLease keeps an acquisition until its lock is granted. An earlier request of the same waiter is obsolete.
-func (w *Worker) waitForLease(g *group, op *Op) {
+// leadsTerm reports whether this replica is the present leader, and has been since it proposed an entry of that term. Otherwise
+// another leader may have told a holder, or canceled a waiter, in entries that are not applied here yet.
+func (g *group) leadsTerm(term uint64) bool { return g.rep.Leading() && g.rep.Term() == term }
+
+// waitForLease keeps an acquisition, whose entry has that term, until its lock is granted. An earlier request of the same waiter
+// is obsolete.
+func (w *Worker) waitForLease(g *group, op *Op, term uint64) {
 	id := op.Acquire.Waiter
 	switch {
 	case op.Acquire.Canceled.Load():
 		w.finish(g, op, replica.ErrDropped)
-	case !g.rep.Leading():
+	case !g.leadsTerm(term):
 		w.finish(g, op, &replica.NotLeaderError{Partition: g.id, Leader: g.rep.Leader()})
 	default:
 		if earlier := g.acquires.waiting[id]; earlier != nil {
@@ -105,7 +110,7 @@ func (w *Worker) answerWaiter(g *group, e *command.LeaseEvent, term uint64) {
 		delete(g.acquires.waiting, e.Waiter)
 		op.Result = command.Result{Status: command.StatusLease, Lease: e.Reply()}
 		w.finish(g, op, nil)
-	case e.Kind == command.LeaseGranted && g.rep.Leading() && g.rep.Term() == term:
+	case e.Kind == command.LeaseGranted && g.leadsTerm(term):
 		g.acquires.abandoned[e.Waiter] = abandonedWaiter{e.Name, w.now}
 	}
 }
@@ -149,8 +154,8 @@ func (w *Worker) expireLeases(g *group) {
 // cancelAbandoned proposes to cancel waiters that were abandoned for cancelAfter.
 //
 // This cannot cancel a lock whose client believes to hold it. An acquisition that follows the cancellation in the log finds its
-// waiter canceled. One that precedes it may be granted, so nothing is canceled while an acquisition is proposed. Grants of this
-// term are answered by this leader only, so it knows which holders were not told.
+// waiter canceled. One that precedes it may be granted, so nothing is canceled while an acquisition is proposed, or may wait
+// for the end of a hold. Grants of this term are answered by this leader only, so it knows which holders were not told.
 func (w *Worker) cancelAbandoned(g *group) {
 	if (w.ticks+int(g.id))%cancelInterval != 0 {
 		return
@@ -159,7 +164,7 @@ func (w *Worker) cancelAbandoned(g *group) {
 		g.acquires.seen(x.ID, x.Name, w.now)
 	}
 	abandoned := g.acquires.abandoned
-	if len(abandoned) == 0 || !g.rep.Serving() {
+	if len(abandoned) == 0 || !g.rep.Serving() || w.hold.id != 0 {
 		return
 	}
 	now := g.clock.Now(w.now)
@@ -183,8 +188,9 @@ func (g *group) acquiring(id command.WaiterID) bool {
 }
 
 // noteGranted tracks holders that have not been told. A holder whose request was canceled before the answer counts as
-// abandoned. If the lock was granted earlier, another request may have told the holder, and nothing changes.
-func (w *Worker) noteGranted(g *group, op *Op, res *command.Result) {
+// abandoned. If the lock was granted by an earlier entry, or in an earlier term, another request may have told the holder, and
+// nothing changes.
+func (w *Worker) noteGranted(g *group, op *Op, res *command.Result, term uint64) {
 	if op.Acquire == nil || res.Lease == nil || res.Lease.Kind != command.LeaseGranted {
 		return
 	}
@@ -192,11 +198,11 @@ func (w *Worker) noteGranted(g *group, op *Op, res *command.Result) {
 		delete(g.acquires.abandoned, op.Acquire.Waiter)
 		return
 	}
-	if res.Lease.AlreadyGranted {
+	if res.Lease.AlreadyGranted || !g.leadsTerm(term) {
 		return
 	}
 	c, err := command.Decode(op.Data)
-	if err == nil && c.Lease != nil && g.rep.Leading() {
+	if err == nil && c.Lease != nil {
 		g.acquires.abandoned[op.Acquire.Waiter] = abandonedWaiter{string(c.Lease.Name), w.now}
 	}
 }
