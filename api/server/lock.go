@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -30,7 +31,7 @@ type Locker interface {
 // and white space.
 const maxLockBody = 8 << 10
 
-// abandonedTimeout limits the release of a lock whose client disconnected before it was granted.
+// abandonedTimeout limits each step that follows the end of a wait for a lock: the check of the credential, and the release.
 const abandonedTimeout = 2 * time.Second
 
 func (s *Server) lockRoutes() []route {
@@ -74,32 +75,74 @@ func (s *Server) acquireLock(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(r.Context(), req.Wait+s.cfg.RequestTimeout)
 	defer cancel()
 	defer context.AfterFunc(s.waitCtx, cancel)()
+	if req.Wait > 0 {
+		defer s.whileValid(s.credential(r), cancel)()
+	}
+	lock, err := s.acquire(ctx, c, name, req)
+	if err == nil {
+		return s.writeLock(c, http.StatusCreated, lock)
+	}
+	if !errors.Is(mapContextError(err, true), api.ErrUnknownOutcome) && ctx.Err() != nil && s.revokedWhileWaiting(r, &req) {
+		err = errRevokedWait
+	}
+	if errors.Is(err, errRevokedWait) {
+		c.Response().Header().Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`)
+	}
+	return err
+}
+
+// acquire acquires a lock for the sender of a request.
+func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req api.LockRequest) (api.Lock, error) {
+	r := c.Request()
 	if r.Header[api.HeaderIdempotencyKey] != nil {
 		lock, err := s.acquireOnce(ctx, c, name, req)
 		switch {
 		case err == nil:
-			return s.writeLock(c, http.StatusCreated, lock)
+			return lock, nil
 		case !ignoresKey(err):
-			return repeatable(err)
+			return api.Lock{}, repeatable(err)
 		}
 	}
 	started := time.Now()
 	lock, err := s.store.AcquireLock(ctx, name, req, nil)
 	s.metrics.locks.observe(err, time.Since(started))
-	if err != nil {
-		return err
+	switch {
+	case err != nil:
+		return api.Lock{}, err
+	case s.revokedWhileWaiting(r, &req):
+		return api.Lock{}, s.withdraw(r, &lock, errRevokedWait)
+	case r.Context().Err() != nil: // a client that has closed only its sending direction still reads the response
+		return api.Lock{}, s.withdraw(r, &lock, errAbandoned)
 	}
-	if r.Context().Err() != nil {
-		s.releaseAbandoned(r, &lock)
-	}
-	return s.writeLock(c, http.StatusCreated, lock)
+	return lock, nil
 }
 
-// releaseAbandoned releases a lock whose client disconnected before it was granted.
-func (s *Server) releaseAbandoned(r *http.Request, lock *api.Lock) {
+var (
+	errRevokedWait = detailed{api.ErrUnauthorized, "the access token was revoked or has expired while the request waited for the lock"}
+	errAbandoned   = detailed{api.ErrUnavailable, "the client closed the connection before the response, so the lock was released again"}
+	errNotReleased = detailed{api.ErrUnknownOutcome, "the request has ended, but its lock may be held until the TTL is over"}
+)
+
+// revokedWhileWaiting reports whether r may have waited for a lock, and its credential is no longer valid.
+func (s *Server) revokedWhileWaiting(r *http.Request, req *api.LockRequest) bool {
+	credential := s.credential(r)
+	if req.Wait == 0 || credential == "" {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), abandonedTimeout)
 	defer cancel()
-	_ = s.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token)) // if it fails, the TTL ends the lock
+	_, err := s.authenticate(ctx, credential)
+	return errors.Is(err, api.ErrUnauthorized)
+}
+
+// withdraw releases a lock that its client is not told of. It returns why, or errNotReleased.
+func (s *Server) withdraw(r *http.Request, lock *api.Lock, why error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), abandonedTimeout)
+	defer cancel()
+	if err := s.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token)); err != nil && !errors.Is(err, api.ErrLockLost) {
+		return errNotReleased
+	}
+	return why
 }
 
 func readLockBody(r *http.Request) ([]byte, error) {

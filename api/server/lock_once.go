@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -39,7 +40,25 @@ func (s *Server) acquireOnce(ctx context.Context, c echo.Context, name []byte, r
 	if err != nil {
 		return api.Lock{}, err
 	}
+	if s.revokedWhileWaiting(c.Request(), &req) {
+		return api.Lock{}, s.withdrawOnce(c.Request(), &lock, key)
+	}
 	return s.storeToken(c, &lock, key)
+}
+
+// withdrawOnce releases a lock that was granted after its credential was revoked. Another request with the key may have told the client
+// before, or may be about to. So it first stores under the key that the lock is lost, and keeps the lock if its token is stored already.
+func (s *Server) withdrawOnce(r *http.Request, lock *api.Lock, key *command.IdempotencyKey) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout+responseGrace)
+	defer cancel()
+	out, err := s.txns.Transact(ctx, tokenRequest(&api.Lock{Name: lock.Name, Token: api.FencingToken(api.MaxVersion)}, key, s.cfg.RequestTimeout))
+	switch {
+	case err != nil && !errors.Is(err, txn.ErrIdempotencyKeyReused):
+		return errNotReleased
+	case err == nil && storedToken(out) == lock.Token:
+		return errRevokedWait
+	}
+	return s.withdraw(r, lock, errRevokedWait)
 }
 
 // lockKey returns the idempotency key of a request for a lock.
