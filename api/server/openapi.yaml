@@ -464,6 +464,10 @@ paths:
         disconnects loses its place. The TTL starts when the lock is granted, before the response arrives: renew the lock
         soon after a long wait.
 
+        A client that closes its sending direction counts as disconnected. If the lock was just granted, it is released, and the
+        status is 503. A wait ends with 401 within 5 s after its access token was revoked or has expired. With an
+        `Idempotency-Key` the status may be 504 instead: the request leaves the queue 5 s later, and its lock is released then.
+
         With an `Idempotency-Key`, the same request returns the same lock as long as it is held, with the time that is left. Once it
         was released or lost, the status is 410: take a new key to acquire it again. A 423 is not stored. If a request with the key
         is still waiting, the later one takes its place, and the earlier one gets 409.
