@@ -44,6 +44,8 @@ type Partition struct {
 	ring     *ring.Ring // the one that the last prepare was checked against
 	recorder change.Recorder
 
+	checkpoint checkpoint // set while a Batch has entries of the partition
+
 	// Reused memory.
 	buf         scratch
 	prepareBufs prepareBufs
@@ -149,8 +151,8 @@ func (p *Partition) Alarms() uint64 { return p.alarms }
 // Apply applies one log entry to b. index must be above the applied index, otherwise it returns ErrOrder. Empty data, or data
 // that is not a valid command, only raises the applied index; the latter gives StatusInvalid on every replica.
 //
-// The caller ensures that ApplyCost(data) fits into b, and ends the batch with Flush and Commit. The result is valid until the
-// next Apply; use Clone to keep it.
+// The caller ends the batch with Flush and Commit. If the entry does not fit into b, Apply fails with ErrTooLarge; Batch handles
+// that. The result is valid until the next Apply; use Clone to keep it.
 func (p *Partition) Apply(b engine.Batch, index, term uint64, data []byte) (command.Result, error) {
 	if err := p.advance(index, term); err != nil {
 		return command.Result{}, err

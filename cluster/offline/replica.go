@@ -198,8 +198,8 @@ func (m *member) catchUp(ctx context.Context) (uncertain int, err error) {
 	if first := m.node.Log.FirstIndex(m.id); first > m.part.Meta().Applied+1 {
 		return 0, engine.Corruptf("partition %d has applied entry %d, and its log begins with %d", m.id, m.part.Meta().Applied, first)
 	}
-	a := applier{m: m}
-	defer a.discard()
+	a := m.newApplier()
+	defer a.batch.Discard()
 	err = m.eachEntry(ctx, m.part.Meta().Applied+1, func(e *raftlog.Entry) error {
 		if e.Index > m.commit && len(e.Data) > 0 {
 			uncertain++
@@ -221,8 +221,8 @@ const entryNormal = 0
 
 // execute applies a command after the last entry.
 func (m *member) execute(kind command.Kind, t *command.Txn) (*command.TxnReply, error) {
-	a := applier{m: m}
-	defer a.discard()
+	a := m.newApplier()
+	defer a.batch.Discard()
 	at := m.part.Meta()
 	res, err := a.apply(at.Applied+1, at.AppliedTerm, command.Append(nil, &command.Command{Kind: kind, Clock: at.Clock, Txn: t}))
 	if err != nil {
@@ -236,41 +236,27 @@ func (m *member) execute(kind command.Kind, t *command.Txn) (*command.TxnReply, 
 
 // applier applies entries in batches.
 type applier struct {
-	m     *member
-	batch engine.Batch
+	part  *storage.Partition
+	batch *storage.Batch
 }
 
-func (a *applier) apply(index, term uint64, data []byte) (command.Result, error) {
-	e := a.m.node.Engine
-	if a.batch != nil && !a.m.part.Fits(data, e.MaxBatchBytes()-storage.FlushCost-a.batch.Size()) {
-		if err := a.commit(); err != nil {
-			return command.Result{}, err
-		}
+func (m *member) newApplier() applier { return applier{m.part, storage.NewBatch(m.node.Engine)} }
+
+func (a applier) apply(index, term uint64, data []byte) (command.Result, error) {
+	res, err := a.batch.Apply(a.part, index, term, data)
+	if !errors.Is(err, storage.ErrBatchFull) {
+		return res, err
 	}
-	if a.batch == nil {
-		a.batch = e.Batch()
+	if err := a.commit(); err != nil {
+		return command.Result{}, err
 	}
-	return a.m.part.Apply(a.batch, index, term, data)
+	return a.batch.Apply(a.part, index, term, data)
 }
 
-func (a *applier) commit() error {
-	if a.batch == nil {
-		return nil
-	}
-	b := a.batch
-	if err := a.m.part.Flush(b); err != nil {
+func (a applier) commit() error {
+	if err := a.batch.Commit(); err != nil {
 		return err
 	}
-	a.batch = nil
-	if err := b.Commit(); err != nil {
-		return err
-	}
-	a.m.part.Committed()
+	a.part.Committed()
 	return nil
-}
-
-func (a *applier) discard() {
-	if a.batch != nil {
-		a.batch.Discard()
-	}
 }

@@ -1,7 +1,9 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -10,12 +12,14 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // apply applies the committed entries of the pass. It uses one engine batch, or several if they do not fit.
 func (w *Worker) apply() error {
 	a := &w.applier
+	if a.batch == nil {
+		a.batch = storage.NewBatch(w.engine)
+	}
 	for i := range w.pass {
 		r := &w.pass[i]
 		for _, e := range r.rd.Committed {
@@ -35,7 +39,7 @@ func (w *Worker) apply() error {
 // applier fills engine batches. Between two batches it only keeps the memory of its slices.
 type applier struct {
 	w           *Worker
-	batch       engine.Batch
+	batch       *storage.Batch
 	startTime   time.Duration
 	touched     []*group
 	results     []result // to deliver once the batch is committed
@@ -56,42 +60,53 @@ type result struct {
 
 // fail ends the ops of a failed batch. It may or may not be durable.
 func (a *applier) fail() {
-	for _, r := range a.results {
-		if r.op == nil {
-			continue // Close ends the pending acquisitions
-		}
-		if r.err == nil {
-			r.err = replica.ErrOutcomeUnknown
-		}
-		a.w.finish(r.g, r.op, r.err)
+	a.batch.Discard()
+	for i := range a.results {
+		a.giveUp(&a.results[i])
 	}
 	a.results = nil
 }
 
-// commitBytes is the size from which on a batch gets no more entries. The engine writes much larger ones twice.
-const commitBytes = 1 << 20
+// giveUp ends the op of an entry that is committed in the log, but perhaps not in the engine.
+func (a *applier) giveUp(r *result) {
+	if r.op == nil {
+		return // pending acquisitions end with their group
+	}
+	if r.err == nil {
+		r.err = replica.ErrOutcomeUnknown
+	}
+	a.w.finish(r.g, r.op, r.err)
+}
 
-// add applies an entry within the present batch. It commits the batch first if that is large or the entry does not fit.
+// abandon ends the ops of a group whose state machine has failed. storage.Batch has dropped all its entries since the last commit,
+// and the applier can go on with the other groups. The group's state machine must not be used again.
+func (a *applier) abandon(g *group) {
+	isGroup := func(other *group) bool { return other == g }
+	a.touched, a.restored = slices.DeleteFunc(a.touched, isGroup), slices.DeleteFunc(a.restored, isGroup)
+	a.results = slices.DeleteFunc(a.results, func(r result) bool {
+		if r.g == g {
+			a.giveUp(&r)
+		}
+		return r.g == g
+	})
+	a.metaChanged = a.metaChanged && g.id != ring.MetaPartition
+}
+
+// add applies an entry within the present batch. It commits the batch first if the entry does not fit.
 func (a *applier) add(g *group, e *raftpb.Entry) error {
-	room := a.w.engine.MaxBatchBytes() - storage.FlushCost*(len(a.touched)+1)
-	if a.batch != nil && (a.batch.Size() > commitBytes || !g.part.Fits(e.GetData(), room-a.batch.Size())) {
+	res, err := a.applyEntry(g, e)
+	if errors.Is(err, storage.ErrBatchFull) {
 		if err := a.commit(); err != nil {
 			return err
 		}
+		res, err = a.applyEntry(g, e)
 	}
-	if a.batch == nil {
-		a.batch = a.w.engine.Batch()
-		if a.w.cfg.Now != nil {
-			a.startTime = a.w.cfg.Now()
-		}
+	if err != nil {
+		a.abandon(g)
+		return err
 	}
 	if n := len(a.touched); n == 0 || a.touched[n-1] != g {
 		a.touched = append(a.touched, g)
-	}
-	res, err := a.applyEntry(g, e)
-	if err != nil {
-		a.batch.Discard()
-		return err
 	}
 	tag, ours := g.rep.Applied(e.GetIndex(), e.GetTerm())
 	op, asked := tag.(*Op) // otherwise it is maintenance, or another leader's entry
@@ -136,21 +151,30 @@ func (a *applier) noteTxn(g *group, op *Op, res *command.Result) {
 	}
 }
 
-// applyEntry applies an entry to the state machine, or a configuration to raft.
+// applyEntry applies an entry to the state machine, or a configuration to raft. After storage.ErrBatchFull it has done nothing.
 func (a *applier) applyEntry(g *group, e *raftpb.Entry) (command.Result, error) {
+	if a.batch.Empty() && a.w.cfg.Now != nil {
+		a.startTime = a.w.cfg.Now()
+	}
 	if e.GetType() != raftpb.EntryNormal {
+		if !a.batch.Fits(g.part, nil) {
+			return command.Result{}, storage.ErrBatchFull
+		}
 		a.confChanged = true
 		conf, err := g.rep.ApplyConf(e)
 		if err != nil {
 			return command.Result{}, err
 		}
-		return command.Result{}, g.part.SetConf(e.GetIndex(), e.GetTerm(), conf)
+		return command.Result{}, a.batch.SetConf(g.part, e.GetIndex(), e.GetTerm(), conf)
 	}
 	if level := command.LevelOf(e.GetData()); level > a.w.Level() {
 		return command.Result{}, &EarlyCommandError{Partition: g.id, Index: e.GetIndex(), Level: level, Cluster: a.w.Level()}
 	}
 	before := g.part.Expirations()
-	res, err := g.part.Apply(a.batch, e.GetIndex(), e.GetTerm(), e.GetData())
+	res, err := a.batch.Apply(g.part, e.GetIndex(), e.GetTerm(), e.GetData())
+	if err != nil {
+		return res, err
+	}
 	if g.rep.Leading() {
 		a.w.expired += g.part.Expirations() - before
 	}
@@ -166,7 +190,7 @@ func (a *applier) applyEntry(g *group, e *raftpb.Entry) (command.Result, error) 
 	g.proposed.gcTxns = g.proposed.gcTxns && res.Status != command.StatusCollected
 	g.proposed.expireLeases = g.proposed.expireLeases && !(res.Lease != nil && res.Lease.Kind == command.LeasesExpired)
 	a.metaChanged = a.metaChanged || g.id == ring.MetaPartition && len(e.GetData()) > 0
-	return res, err
+	return res, nil
 }
 
 // answer keeps the result of op until the batch is committed. ours is false if another leader's entry took the op's place.
@@ -181,14 +205,8 @@ func (a *applier) answer(g *group, op *Op, term uint64, ours bool, res command.R
 // commit makes the batch visible, and then delivers the results. Their entries are durable on a majority. A new raft
 // configuration must be durable here before it is used: a node that forgot it could be elected by the members of the old one.
 func (a *applier) commit() error {
-	if a.batch == nil {
+	if a.batch.Empty() {
 		return nil
-	}
-	for _, g := range a.touched {
-		if err := g.part.Flush(a.batch); err != nil {
-			a.batch.Discard()
-			return err
-		}
 	}
 	a.writeChanges()
 	if err := a.batch.Commit(); err != nil {
@@ -217,7 +235,7 @@ func (a *applier) commit() error {
 		a.deliver(&a.results[i])
 	}
 	clear(a.results)
-	a.batch, a.touched, a.results = nil, reuse(a.touched), a.results[:0]
+	a.touched, a.results = reuse(a.touched), a.results[:0]
 	if a.metaChanged {
 		a.metaChanged = false
 		return a.w.readState()
