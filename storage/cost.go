@@ -67,17 +67,18 @@ func (p *Partition) commitCost(r *txnRecord, response int) int {
 	return min(cost+int(r.cost), engine.MaxApplyBytes+recordCost(participantCount(r), 0, 0))
 }
 
-// gcCostPerEntry is an upper bound of the GC beside an entry.
+// gcCostPerEntry is an upper bound of the GC beside an entry: all records that it may remove, or its budget and the last removal.
 func (p *Partition) gcCostPerEntry(n *nodeTxns, i *incarnation, watermark uint64) int {
 	if i == nil {
 		return 0
 	}
-	cost := 0
+	all, largest := 0, 0
 	end := max(n.limit(i), watermark)
-	for at := 0; at < len(i.records) && at < gcPerEntry && i.records[at].seq < end && cost < gcBytesPerEntry; at++ {
-		cost += recordCost(0, 0, int(i.records[at].body))
+	for at := 0; at < len(i.records) && at < gcPerEntry && i.records[at].seq < end; at++ {
+		one := recordCost(0, 0, int(i.records[at].body))
+		all, largest = all+one, max(largest, one)
 	}
-	return cost
+	return min(all, gcBytesPerEntry+largest)
 }
 
 // gcCost is an upper bound of KindGC: its budget, and the last removal, which may exceed the budget.
@@ -99,19 +100,20 @@ func (p *Partition) singleCost(data []byte, was int) int {
 	if err != nil {
 		return 0
 	}
-	vote := conditions*resultOverhead + 2*(command.MaxKeyBytes+resultOverhead)
-	cost := max(branches[0].cost, branches[1].cost) + recordCost(participants, vote, was) + idempotencyCost(participants)
+	vote := max(branches[0].results, branches[1].results) + conditions*resultOverhead + 2*(command.MaxKeyBytes+resultOverhead)
+	cost := max(branches[0].writes, branches[1].writes) + recordCost(participants, vote, was) + idempotencyCost(participants)
 	return min(cost, engine.MaxApplyBytes+recordCost(participants, 0, was))
 }
 
-// opsCost is an upper bound of what the operations of a branch write, and of their results, which are stored.
-type opsCost struct{ cost, longest int }
+// opsCost is an upper bound of what the operations of a branch write, and of their results, which are stored. Both sums
+// end at MaxApplyBytes, so they do not overflow 32 bits.
+type opsCost struct{ writes, results, longest int }
 
 func (c *opsCost) add(op *command.TxnOp, mostChunks int) {
 	c.longest = max(c.longest, len(op.Value)) // a later get may return it
-	c.cost += len(op.Key) + resultOverhead
+	c.results += len(op.Key) + resultOverhead + maxNumber
 	if op.Kind == command.OpGet {
-		c.cost += c.longest
+		c.results = min(c.results+c.longest, engine.MaxApplyBytes)
 		return
 	}
 	length := len(op.Value) + len(op.ContentType)
@@ -122,14 +124,14 @@ func (c *opsCost) add(op *command.TxnOp, mostChunks int) {
 		length = command.MaxContentTypeBytes + c.longest
 	}
 	writes := 5 + length/engine.MaxValueBytes + 1 + mostChunks
-	c.cost += layout.ItemFixedMax + length + writes*layout.WriteCost(len(op.Key))
+	c.writes = min(c.writes+layout.ItemFixedMax+length+writes*layout.WriteCost(len(op.Key)), engine.MaxApplyBytes)
 }
 
 // maxChunks is the number of chunks of the longest value.
 const maxChunks = (command.MaxValueBytes + engine.MaxValueBytes - 1) / engine.MaxValueBytes
 
 // fastPathRoom is more than any frequent command adds to a batch, with the GC beside it and the watermarks.
-const fastPathRoom = engine.MaxApplyBytes + 2*gcBytesPerEntry
+const fastPathRoom = engine.MaxApplyBytes + 3*gcBytesPerEntry
 
 // Fits reports whether the next entry fits into a batch that has room for so many bytes, in addition to Flush. Usually the
 // batch is so empty that the entry need not be decoded.
@@ -145,8 +147,7 @@ func (p *Partition) Fits(data []byte, room int) bool {
 }
 
 // ApplyCost is an upper bound of what applying an entry next adds to Batch.Size, without Flush. For a commit it depends on the
-// record. A leader refuses an entry if its cost and FlushCost exceed Engine.MaxBatchBytes. A worker commits its batch before an
-// entry that does not fit.
+// record. It is no part of the replicated state, and a Batch applies an entry that exceeds it all the same.
 func (p *Partition) ApplyCost(data []byte) int {
 	if len(data) > 1 && command.IsTxn(command.Kind(data[1])) {
 		return p.txnCost(data)
@@ -188,7 +189,7 @@ func (p *Partition) putCost(key, value int) int {
 const FlushCost = layout.MaxConfBytes + command.MaxKeyBytes + 256 + engine.WriteOverhead + maxDirty*incarnationCost
 
 // cost is an upper bound of what committing either branch adds to a batch, for a record with a body of this length. It does not
-// include the response for an idempotency key and the GC.
+// include the response for an idempotency key and the GC. It decides votes, so changing it or what it calls needs a feature level.
 func (e *evaluation) cost(body int) int {
 	most := 0
 	for _, o := range [...]*pendingWrites{&e.then, &e.otherwise} {
