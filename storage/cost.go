@@ -81,12 +81,13 @@ func (p *Partition) gcCostPerEntry(n *nodeTxns, i *incarnation, watermark uint64
 	return min(all, gcBytesPerEntry+largest)
 }
 
-// gcCost is an upper bound of KindGC: its budget, and the last removal, which may exceed the budget.
+// gcCost is an upper bound of KindGC: the dirty incarnations, its budget, and the last removal, which may exceed the budget.
 func (p *Partition) gcCost(limit int) int {
+	dirty := len(p.txns.dirty) * incarnationCost
 	if limit == 0 {
-		return 0
+		return dirty
 	}
-	return gcBytes + recordCost(0, 0, max(engine.MaxApplyBytes, command.MaxResponseBytes)) + 2*incarnationCost
+	return dirty + gcBytes + recordCost(0, 0, max(engine.MaxApplyBytes, command.MaxResponseBytes)) + 2*incarnationCost
 }
 
 // singleCost is an upper bound of a single, from its operations and the longest value in the partition. A single that exceeds

@@ -60,6 +60,10 @@ func (p *Partition) NextGC() (command.Millis, bool) {
 
 // gc removes forgotten transaction records, then past decisions, then idempotency keys, within its limits.
 func (p *Partition) gc(b engine.Batch, c *command.Command) (command.Result, error) {
+	// markDirty spends budget once maxDirty incarnations are dirty. Starting with none makes that the same in every batch.
+	if err := p.flushIncarnations(b); err != nil {
+		return command.Result{}, err
+	}
 	limit := int(min(c.Limit, MaxGC))
 	g := newBudget(b, limit, gcBytes)
 	for _, n := range p.txns.nodes {
