@@ -64,7 +64,8 @@ func backupError(err error) error {
 }
 
 // Write writes a backup of the keys with a prefix. Everything is as of one moment between the call and the first byte. start is
-// called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull, ErrUpgradePending, engine.ErrCorrupt.
+// called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull, ErrUpgradePending,
+// ErrRestoring, engine.ErrCorrupt.
 func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writer) error {
 	s := b.router.State()
 	if s == nil {
@@ -75,7 +76,13 @@ func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writ
 		return backupError(err)
 	}
 	defer t.close()
-	if err := t.settle(ctx); err != nil {
+	if b.txns.executor.ClientsWait() { // describe checks every view, but not on nodes of older builds
+		return ErrRestoring
+	}
+	switch err := t.settle(ctx); {
+	case errors.Is(err, ErrRestoring):
+		return ErrRestoring
+	case err != nil:
 		return fmt.Errorf("settle open transactions: %w", backupError(err))
 	}
 	h := backupfile.Header{ID: t.id, Cluster: s.ClusterID, Created: time.Now().UTC().Truncate(time.Second), Prefix: prefix}

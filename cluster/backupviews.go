@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -97,6 +98,7 @@ type backupView struct {
 	zstd    *backupfile.Compressor
 	err     error // why the view is closed
 	settled map[ring.PartitionID]engine.Reader
+	counted keyCount
 }
 
 var errNoView = errors.New("the node has no view for this backup any more")
@@ -268,12 +270,16 @@ func (v *backupView) touch() {
 	}
 }
 
+// describe refuses a view with a part of a restored backup: a backup of it would be valid, and lack keys.
 func (v *backupView) describe() ([]byte, error) {
 	out := make([]viewedPartition, len(v.led))
 	for i, l := range v.led {
 		m, err := layout.ReadMeta(v.view, l.Partition)
 		if err != nil {
 			return nil, err
+		}
+		if m.Restore.Loading {
+			return nil, ErrRestoring
 		}
 		o := viewedPartition{Partition: l.Partition, Revision: m.Revision}
 		o.Keys, o.Bytes = m.Live()
@@ -326,6 +332,9 @@ func (b *backupViews) read(ctx context.Context, v *backupView, r *backupRequest)
 		records, err = b.readResponses(ctx, reader, led, from, &out)
 	} else {
 		records, err = readItems(reader, led, from, &out)
+		if err == nil {
+			err = v.counted.add(reader, from, &out)
+		}
 	}
 	if err == nil && len(records) > 0 {
 		out.Compressed = v.zstd.Compress(records)
@@ -357,6 +366,36 @@ func readItems(r engine.Reader, led *worker.Led, from *backupPosition, out *back
 	}
 	out.next = next
 	return records, err
+}
+
+// keyCount counts the keys of the partition that a backup reads from a node. It reads one after the other.
+type keyCount struct {
+	partition   ring.PartitionID
+	next        []byte // where the next block must begin to be counted
+	keys, bytes uint64
+}
+
+// add counts a block. If the blocks so far cover the whole partition, it compares them with the partition's own counts: a scan that
+// misses keys must not become a valid backup. Nothing counts the keys of a prefix.
+func (c *keyCount) add(r engine.Reader, from *backupPosition, block *backupBlock) error {
+	if len(from.Key) == 0 {
+		*c = keyCount{partition: from.Partition}
+	}
+	if from.End != nil || from.Partition != c.partition || !bytes.Equal(from.Key, c.next) {
+		return nil
+	}
+	c.next, c.keys, c.bytes = block.next, c.keys+block.Keys, c.bytes+block.Bytes
+	if c.next != nil {
+		return nil
+	}
+	m, err := layout.ReadMeta(r, c.partition)
+	if err != nil {
+		return err
+	}
+	if keys, size := m.Live(); keys != c.keys || size != c.bytes {
+		return engine.Corruptf("partition %d: read %d keys of %d bytes, the bookkeeping says %d of %d", c.partition, c.keys, c.bytes, keys, size)
+	}
+	return nil
 }
 
 // readResponses reads idempotency keys. If the response of a transaction was not stored yet, the live cluster has it soon.

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -45,6 +47,21 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, ErrRestoring) {
 				t.Fatalf("read-only transaction at node %d: %v", n.self(), err)
 			}
+		}
+	})
+	t.Run("backups", func(t *testing.T) {
+		for _, prefix := range []string{"", "key/"} {
+			err := c.nodes[1].Backup(t.Context(), []byte(prefix), func() io.Writer { return io.Discard })
+			if !errors.Is(err, ErrRestoring) {
+				t.Errorf("prefix %q: %v, want ErrRestoring", prefix, err)
+			}
+		}
+	})
+	t.Run("backups at a node that does not know of the restore", func(t *testing.T) {
+		unaware := c.nodes[1].backups
+		unaware.txns = &txns{executor: new(executor.Executor)}
+		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
+			t.Errorf("got %v, want ErrRestoring", err)
 		}
 	})
 }
