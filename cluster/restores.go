@@ -29,9 +29,6 @@ var (
 )
 
 const (
-	// restoreGap is how far new versions and fencing tokens are above those of the backup, so that none given out after the backup
-	// comes again.
-	restoreGap = 1 << 40
 	// maxRestores is how many backups in a row may have the same ID, see restoreID.
 	maxRestores = 1 << 16
 	// loadBytes is about how many bytes of records one log entry has. Only a long value needs more.
@@ -88,16 +85,28 @@ func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error
 	} else if err != nil {
 		return Restored{}, err
 	}
+	floor, err := r.floor(file)
+	if err != nil {
+		return Restored{}, err
+	}
 	if err := r.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
 		return Restored{}, err
 	}
 	err = r.each(ctx, s.Partitions, func(ctx context.Context, p ring.PartitionID) error {
-		_, err := r.step(ctx, p, command.Restore{
-			Step: command.RestoreFinish, ID: id, Revision: command.Version(file.Manifest.HighestVersion) + restoreGap,
-		})
+		_, err := r.step(ctx, p, command.Restore{Step: command.RestoreFinish, ID: id, Revision: floor})
 		return err
 	})
 	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes}, err
+}
+
+// floor returns the number above which new versions begin, for a backup that was read to its end.
+func (r *restores) floor(file *backupfile.Reader) (command.Version, error) {
+	now, created := time.Now(), file.Header.Created
+	if created.Sub(now) > clockSlack {
+		r.logger.Warn("the backup is newer than this node's clock: another restore of it may repeat versions and fencing tokens",
+			"created", created, "clock", now.UTC())
+	}
+	return restoreFloor(file.Manifest.HighestVersion, created, now)
 }
 
 // badBackup keeps errors of the connection apart from those of the backup.
@@ -204,7 +213,11 @@ func (r *restores) each(ctx context.Context, partitions int, fn func(ctx context
 func (r *restores) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
-	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Restores, Restore: &step})
+	level := feature.Restores
+	if step.Step == command.RestoreUndo && r.peers.ClusterLevel() >= feature.CompleteUndo {
+		level = feature.CompleteUndo
+	}
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: level, Restore: &step})
 	res, err := router.Call(ctx, r.router, &r.methods.restore, p, router.Options{Repeatable: true}, cmd)
 	switch {
 	case err != nil:

@@ -258,7 +258,7 @@ func (p *Partition) dispatch(b engine.Batch, c *command.Command, buf *prepareBuf
 	case command.KindAcquireLease, command.KindCancelLease, command.KindRenewLease, command.KindReleaseLease:
 		return p.leases.Apply(b, c)
 	case command.KindRestore:
-		return p.restore(b, c.Restore)
+		return p.restore(b, c)
 	case command.KindCheck:
 		return command.Result{Status: command.StatusChecked, Version: command.Version(p.meta.Applied)}, nil
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -12,7 +13,8 @@ func (p *Partition) Restoring() bool { return p.meta.Restore.Loading }
 
 // restore applies a step of a restore. A step that was applied before succeeds again; Result.Count of a begin is 1 if this backup
 // was restored completely. StatusConditionFailed: the partition is not empty, or another backup is being restored.
-func (p *Partition) restore(b engine.Batch, r *command.Restore) (command.Result, error) {
+func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result, error) {
+	r := c.Restore
 	done := command.Result{Status: command.StatusRestored}
 	state := &p.meta.Restore
 	used := p.meta.Keys > 0 || len(p.txns.yes) > 0 // expired keys count until they are purged
@@ -57,7 +59,7 @@ func (p *Partition) restore(b engine.Batch, r *command.Restore) (command.Result,
 		state.Loading = false
 		return done, nil
 	case r.Step == command.RestoreUndo:
-		return p.undoRestore(b)
+		return p.undoRestore(b, c.Level)
 	}
 	return done, command.VisitRestored(r.Records, func(rec *command.RestoredRecord) error {
 		if rec.Item != nil {
@@ -100,13 +102,27 @@ func (p *Partition) restoreResponse(b engine.Batch, r *command.RestoredResponse)
 // maxUndo is how many keys one RestoreUndo deletes at most.
 const maxUndo = 64
 
-// undoRestore deletes some keys, or ends the restore when none is left. Idempotency keys stay until they expire: nobody will send
-// them again to an empty cluster.
-func (p *Partition) undoRestore(b engine.Batch) (command.Result, error) {
+// undoRestore deletes some keys, then some idempotency keys, and ends the restore when none is left. An entry of a level below
+// feature.CompleteUndo leaves idempotency keys until they expire.
+func (p *Partition) undoRestore(b engine.Batch, level feature.Level) (command.Result, error) {
+	deleted, err := p.undoItems(b)
+	if err == nil && deleted == 0 && level >= feature.CompleteUndo {
+		deleted, err = p.undoResponses(b)
+	}
+	if err != nil {
+		return command.Result{}, err
+	}
+	if deleted == 0 {
+		p.meta.Restore.Loading, p.meta.Restore.GivenUp = false, true
+	}
+	return command.Result{Status: command.StatusRestored, Count: uint32(deleted)}, nil
+}
+
+func (p *Partition) undoItems(b engine.Batch) (deleted int, err error) {
 	var keys [][]byte
 	size := 0
 	start, end := layout.BucketRange(p.id, layout.BucketItem)
-	err := b.Scan(start, end, false, func(k, value []byte) (bool, error) {
+	err = b.Scan(start, end, false, func(k, value []byte) (bool, error) {
 		rec, err := layout.DecodeItem(value)
 		if err != nil {
 			return false, err
@@ -119,26 +135,50 @@ func (p *Partition) undoRestore(b engine.Batch) (command.Result, error) {
 		return len(keys) < maxUndo && size < maxChunks, nil
 	})
 	if err != nil {
-		return command.Result{}, err
+		return 0, err
 	}
 	for _, key := range keys {
 		rec, err := p.lookupHead(b, key)
 		if err != nil {
-			return command.Result{}, err
+			return 0, err
 		}
 		if err := p.remove(b, key, &rec); err != nil {
-			return command.Result{}, err
+			return 0, err
 		}
 	}
-	if len(keys) == 0 {
-		p.meta.Restore.Loading, p.meta.Restore.GivenUp = false, true
+	return len(keys), nil
+}
+
+// undoResponses deletes some idempotency keys that came from a backup: they would answer "committed" for transactions whose writes
+// are gone. Only the keys of this cluster's own transactions name a transaction, and they stay.
+func (p *Partition) undoResponses(b engine.Batch) (deleted int, err error) {
+	var found []layout.IdempotencyExpiry
+	size := 0
+	start, end := layout.BucketRange(p.id, layout.BucketIdempotencyKey)
+	err = b.Scan(start, end, false, func(k, value []byte) (bool, error) {
+		var hash [16]byte
+		copy(hash[:], k[layout.PrefixBytes:])
+		rec, _, err := decodeIdempotency(hash, value)
+		if err == nil && rec.txn.IsZero() {
+			found = append(found, layout.IdempotencyExpiry{At: rec.expiresAt, Hash: hash})
+			size += int(rec.chunkCount())
+		}
+		return len(found) < maxUndo && size < maxChunks, err
+	})
+	if err != nil {
+		return 0, err
 	}
-	return command.Result{Status: command.StatusRestored, Count: uint32(len(keys))}, nil
+	for _, d := range found {
+		if err := p.removeIdempotency(b, d); err != nil {
+			return 0, err
+		}
+	}
+	return len(found), nil
 }
 
 // restoreCost is an upper bound of what a KindRestore adds to a batch.
 func (p *Partition) restoreCost(r *command.Restore) int {
-	if r.Step == command.RestoreUndo {
+	if r.Step == command.RestoreUndo { // idempotency keys cost less: they may have more chunks, but are short
 		return (2*maxUndo + 2*maxChunks) * layout.WriteCost(command.MaxKeyBytes)
 	}
 	cost := 0

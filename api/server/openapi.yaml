@@ -1029,7 +1029,7 @@ paths:
       summary: Back up the whole cluster as of one moment
       description: |
         The body is one stream, which ends with a manifest. Without it the backup was interrupted, and is refused by a restore.
-        The format is in docs/backup-format.md.
+        The format is in docs/backup-format.md. While a restore is incomplete, the answer is 503 `restoring`.
       parameters:
         - name: prefix
           in: query
@@ -1052,7 +1052,8 @@ paths:
       summary: Restore a backup into an empty cluster
       description: |
         Until the backup is complete and verified, requests for keys and locks get 503 `restoring`. After an interruption the same backup
-        may be sent again. Restored keys keep their versions. Those of later writes, and new fencing tokens, begin 2^40 higher.
+        may be sent again. Restored keys keep their versions. Those of later writes, and new fencing tokens, begin at least 2^40
+        above the backup's highest, plus the microseconds since the backup, so that a second restore of one file repeats none.
 
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
         backup is verified. Clients go on.

@@ -17,8 +17,10 @@ var timeless = []string{"ring", "txn",
 	"storage", "storage/change", "storage/command", "storage/layout", "storage/lease", "storage/locktable", "storage/memdb", "storage/snapshot",
 	"cluster/bootstrap", "cluster/hotkeys", "cluster/meta", "cluster/readindex", "cluster/replica", "cluster/worker", "cluster/worker/lockqueue"}
 
-// wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it.
+// wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
+// the one exception that docs/operations.md states.
 var wallClocks = map[string]string{
+	"cluster/restorefloor.go":           "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/transfer/file.go":          "a file's name",
 	"txn/service/coordinate.go":         "the age of a transaction: who waits for whom",
 	"api/server/collector.go":           "a metric",
@@ -32,9 +34,9 @@ var wallClocks = map[string]string{
 	"recipes/outbox/main.go":            "the approximate order of messages",
 }
 
-// TestNoWallClockDecides shows that no decision depends on the wall clock, so that a clock that is wrong by an hour does no
-// harm. time.Now also contains the monotonic clock, which Sub, Since, Until and Add use. The wall clock only matters when a
-// time is converted to a number.
+// TestNoWallClockDecides shows that no decision of a running cluster depends on the wall clock, so that a clock that is wrong by an
+// hour does no harm. time.Now also contains the monotonic clock, which Sub, Since, Until and Add use. The wall clock only
+// matters when a time is converted to a number.
 func TestNoWallClockDecides(t *testing.T) {
 	readers := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 	numbers := []string{"Unix", "UnixMilli", "UnixMicro", "UnixNano"}

@@ -54,10 +54,10 @@ var layers = []layer{
 	{
 		pkg: "storage",
 		deps: []string{
-			"internal/codec", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
+			"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/change", "storage/lease",
 		},
-		tests: []string{"internal/feature", "storage/snapshot", "storage/memdb", "storage/badgerdb"},
+		tests: []string{"storage/snapshot", "storage/memdb", "storage/badgerdb"},
 	},
 	{pkg: "storage/enginetest", deps: []string{"storage/engine"}},
 	{pkg: "storage/memdb", deps: []string{"storage/engine"}, tests: []string{"storage/enginetest"}},

@@ -21,4 +21,5 @@ const (
 	LastAgents        Level = 3 // transactions that a contended group decides
 	ReplicaChecks     Level = 4 // replicas hash their state at one index, and the leader compares the hashes
 	UniformGC         Level = 5 // what KindGC removes does not depend on the batch that applies it
+	CompleteUndo      Level = 5 // giving up a restore deletes its idempotency keys too
 )
