@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -33,6 +34,10 @@ const (
 // that it is that member; the stream's handshake confirms cluster and number. After an election every node commits its address
 // (incarnation.begin). One correct gossip address is enough, from the cluster state or from --join. Nodes of the first release
 // dial only committed addresses.
+//
+// A node also dials the members that gossip has and its cluster state has not: they joined while it was away. Raft answers travel
+// on the stream that the answering node dials. Without that stream this node could neither vote for such a member nor follow it,
+// and so might never apply the state that names it.
 type addresses struct {
 	*localNode
 	router     *router.Router
@@ -44,7 +49,8 @@ type addresses struct {
 	gossiped map[ring.NodeID]gossipedAddr
 }
 
-// gossipedAddr is an address from gossip that is used until the committed one changes.
+// gossipedAddr is an address from gossip that is used until the committed one changes. That is "" for a member that this node's
+// cluster state does not have yet.
 type gossipedAddr struct{ peer, committed string }
 
 // dialMembers has the transport dial all members, once this node may vote.
@@ -58,11 +64,12 @@ func (a *addresses) dialMembers() {
 	addrs := make(map[ring.NodeID]string)
 	for _, m := range s.Present() {
 		addrs[m.ID] = m.Peer
-		switch g, ok := a.gossiped[m.ID]; {
-		case ok && g.committed == m.Peer:
-			addrs[m.ID] = g.peer
-		case ok:
-			delete(a.gossiped, m.ID)
+	}
+	for id, g := range a.gossiped {
+		if committed, present := addrs[id]; id > s.LastNode || present && g.committed == committed {
+			addrs[id] = g.peer
+		} else {
+			delete(a.gossiped, id)
 		}
 	}
 	a.peers.SetPeers(addrs)
@@ -98,7 +105,7 @@ func (a *addresses) gossipAddrs() []string {
 	return out
 }
 
-// watch follows members that move, until the node stops. It logs what helps if no member is found.
+// watch follows members that join or move, until the node stops. It logs what helps if no member is found.
 func (a *addresses) watch() {
 	ticker := time.NewTicker(addressPoll)
 	defer ticker.Stop()
@@ -134,19 +141,20 @@ func isOtherMember(id *datadir.Identity, m *gossip.Member) bool {
 	return m.Alive && m.Node != 0 && m.Node != id.Node && m.Cluster == parseUUID(id.ClusterID)
 }
 
-// followMoves dials members without a stream at the addresses that gossip has, unless this node hears the leader of the
-// metadata group, which sends it the committed addresses.
+// followMoves dials the members that are newer than s. It also dials members without a stream at the addresses that gossip has,
+// unless this node hears the leader of the metadata group, which sends it the committed addresses.
 func (a *addresses) followMoves(s *meta.State) {
 	peers := make(map[ring.NodeID]transport.PeerStatus)
 	for _, p := range a.peers.Peers() {
 		peers[p.ID] = p
 	}
-	changed := a.dropUnreachable(peers)
+	dropped := a.dropUnreachable(peers)
+	id, heard := a.identity.Load(), a.gossip.Members()
+	moves := findNewMembers(id, s, heard, peers)
 	if leader := ring.NodeID(a.metaLeader.Load()); leader == 0 || leader != a.self() && !peers[leader].Connected {
-		moves := findMoves(a.identity.Load(), s, a.gossip.Members(), peers)
-		changed = a.confirmMoves(moves) || changed
+		moves = append(moves, findMoves(id, s, heard, peers)...)
 	}
-	if changed {
+	if a.confirmMoves(moves) || dropped {
 		a.dialMembers()
 	}
 }
@@ -175,6 +183,17 @@ func findMoves(id *datadir.Identity, s *meta.State, heard []gossip.Member, peers
 		m, ok := s.Node(g.Node)
 		if ok && isOtherMember(id, &g) && g.UUID == parseUUID(m.UUID) && !peers[m.ID].Connected && peers[m.ID].Addr != g.Peer {
 			moves = append(moves, move{m, g.Peer})
+		}
+	}
+	return moves
+}
+
+// findNewMembers returns the members that joined after s and are not dialed where gossip has them. id is this node.
+func findNewMembers(id *datadir.Identity, s *meta.State, heard []gossip.Member, peers map[ring.NodeID]transport.PeerStatus) []move {
+	var moves []move
+	for _, g := range heard {
+		if p := peers[g.Node]; g.Node > s.LastNode && isOtherMember(id, &g) && !p.Connected && p.Addr != g.Peer {
+			moves = append(moves, move{meta.Node{ID: g.Node, UUID: uuid.UUID(g.UUID).String()}, g.Peer})
 		}
 	}
 	return moves

@@ -229,7 +229,7 @@ func (n *Node) connect() (err error) {
 	}
 	n.readiness = readiness{
 		localNode: l, router: n.router, executor: n.executor, engine: n.engine, clusterState: &n.clusterState, watches: &n.watches,
-		duplicates: &n.duplicates,
+		duplicates: &n.duplicates, incarnation: &n.incarnation,
 	}
 
 	n.formation.Handle(n.peers.Handle)

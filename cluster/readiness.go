@@ -27,8 +27,8 @@ const (
 )
 
 // readiness is whether this node has caught up since its start: whether each replica that was placed on it then has applied
-// what its leader had committed. Replicas that arrive later do not count. Otherwise all nodes that receive replicas would seem
-// to be down during a drain.
+// what its leader had committed. That includes its replica of the metadata group, which has the access tokens. Replicas that arrive
+// later do not count. Otherwise all nodes that receive replicas would seem to be down during a drain.
 type readiness struct {
 	*localNode
 	router       *router.Router
@@ -37,6 +37,7 @@ type readiness struct {
 	clusterState *clusterState
 	watches      *watchSource
 	duplicates   *duplicates
+	incarnation  *incarnation
 
 	caughtUp atomic.Bool
 	behind   atomic.Int64 // replicas that have not caught up; 0 also before they are counted
@@ -79,7 +80,7 @@ func (r *readiness) reachesLeader(s *meta.State) bool {
 
 // catchUp waits until this node has caught up with the leaders of its replicas. It asks each leader once for its index.
 func (r *readiness) catchUp() {
-	s := r.firstState()
+	s, current := r.firstState()
 	if s == nil {
 		return // the node stops
 	}
@@ -89,13 +90,20 @@ func (r *readiness) catchUp() {
 			own = append(own, ring.PartitionID(p))
 		}
 	}
+	if current {
+		own = append(own, ring.MetaPartition)
+	}
 	r.behind.Store(int64(len(own)))
 	deadline := time.Now().Add(leaderlessTimeout)
 	var g errgroup.Group
 	g.SetLimit(maxCatchUps)
 	for _, p := range own {
 		g.Go(func() error {
-			r.catchUpWith(p, deadline)
+			if p == ring.MetaPartition {
+				r.catchUpWithMetadata(s.Epoch, deadline)
+			} else {
+				r.catchUpWith(p, deadline)
+			}
 			r.behind.Add(-1)
 			return nil
 		})
@@ -108,24 +116,24 @@ func (r *readiness) catchUp() {
 }
 
 // firstState returns the cluster state as it is now. If the metadata group has no leader, but partitions have, it returns the
-// one that this node has applied. While this node reaches no leader it waits: the other nodes have yet to start.
-func (r *readiness) firstState() *meta.State {
+// one that this node has applied, and current is false. While this node reaches no leader it waits: the other nodes have yet to start.
+func (r *readiness) firstState() (s *meta.State, current bool) {
 	for r.ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(r.ctx, leaderlessTimeout)
 		s, _, err := r.clusterState.read(ctx)
 		cancel()
 		if err == nil {
-			return s
+			return s, true
 		}
 		if s := r.router.State(); s != nil && r.reachesLeader(s) {
-			return s
+			return s, false
 		}
 		select {
 		case <-r.ctx.Done():
 		case <-time.After(router.MaxPause):
 		}
 	}
-	return nil
+	return nil, false
 }
 
 func placedOn(s *meta.State, p ring.PartitionID, node ring.NodeID) bool {
@@ -142,16 +150,37 @@ func (r *readiness) catchUpWith(p ring.PartitionID, deadline time.Time) {
 		r.logger.Debug("partition without a leader", "partition", p, "err", err)
 		return
 	}
+	r.await(func() bool {
+		s := r.router.State()
+		return r.hasApplied(p, index) || s != nil && !placedOn(s, p, r.self()) // or it was placed elsewhere meanwhile
+	})
+}
+
+// catchUpWithMetadata waits until this node has applied the State of an epoch, and the one that gave it its incarnation: that entry
+// follows all that were committed before this start. If the node gets no incarnation until deadline, the epoch is enough.
+func (r *readiness) catchUpWithMetadata(epoch uint32, deadline time.Time) {
+	ctx, cancel := context.WithTimeout(r.ctx, max(time.Until(deadline), minIndexTimeout))
+	number, _ := r.incarnation.wait(ctx) // 0 after an error
+	cancel()
+	r.await(func() bool {
+		s := r.router.State()
+		if s == nil {
+			return false
+		}
+		me, _ := s.Node(r.self())
+		return s.Epoch >= epoch && me.Incarnation >= number
+	})
+}
+
+// await waits until done returns true, or the node stops.
+func (r *readiness) await(done func() bool) {
 	ticker := time.NewTicker(catchUpPoll)
 	defer ticker.Stop()
-	for !r.hasApplied(p, index) {
+	for !done() {
 		select {
 		case <-r.ctx.Done():
 			return
 		case <-ticker.C:
-		}
-		if s := r.router.State(); s != nil && !placedOn(s, p, r.self()) {
-			return // it was placed elsewhere meanwhile
 		}
 	}
 }

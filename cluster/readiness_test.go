@@ -58,3 +58,27 @@ func TestReadyAfterCatchingUp(t *testing.T) {
 	alone(false)
 	c.wait("ready again", func() bool { return back.Ready(t.Context()) == nil })
 }
+
+// A node without partitions is not ready before its replica of the metadata group has caught up: it would accept revoked tokens. It
+// can ask the leader, but applies nothing, since its disk is nearly full.
+func TestReadyAfterMetadataHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	r := newRoster(t, 2, func(_ int, c *Config) { c.Replicas, c.Partitions = 1, 1 })
+	s := r.firstState(2)
+	place(s, 0, 1)
+	r.found(s)
+	r.start(2)
+	n2 := r.running[2]
+	setUsage := func(u worker.DiskUsage) {
+		r.must("tell the worker", n2.executor.Wait(t.Context(), func(w *worker.Worker) { w.SetDiskUsage(u, nil) }))
+	}
+	setUsage(worker.Tight)
+	r.start(1)
+	r.wait("n2 has an incarnation", func() bool { return n2.Incarnation() != 0 })
+	r.wait("n2 has asked the leaders", func() bool { return n2.readiness.behind.Load() > 0 || n2.readiness.caughtUp.Load() })
+	if n2.readiness.caughtUp.Load() {
+		t.Errorf("n2 counts as caught up at epoch %d of %d", n2.router.State().Epoch, r.state(1).Epoch)
+	}
+	setUsage(worker.Normal)
+	r.awaitReady()
+}
