@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -239,11 +240,14 @@ func (c *controller) setDown(m meta.Node, down bool) {
 	c.change("rebalance replicas", func(s *meta.State) (*meta.State, error) { return s.SetDown(m.ID, down) })
 }
 
-// finishRemove ends the membership of a node that was removed and has stopped, once no group has a replica on it. So a dead
-// node whose partitions have lost their majority stays a member, and can come back.
+// finishRemove ends the membership of a node that was removed and has stopped, once no partition has a replica on it and
+// it has no vote in the metadata group. So a dead node that a group still needs stays a member, and can come back.
 func (c *controller) finishRemove(s *meta.State, m meta.Node) {
 	ctx, cancel := context.WithTimeout(c.ctx, changeTimeout)
 	defer cancel()
+	if c.mayVoteOnMetadata(ctx, m.ID) {
+		return
+	}
 	for p := range s.Placement {
 		members, err := c.groups.members(ctx, ring.PartitionID(p))
 		if err != nil || members.HasNode(m.ID) {
@@ -252,6 +256,15 @@ func (c *controller) finishRemove(s *meta.State, m meta.Node) {
 	}
 	c.logger.Info("node has left", "node", m.Name)
 	c.change("remove node", func(s *meta.State) (*meta.State, error) { return s.Leave(m.ID) })
+}
+
+// mayVoteOnMetadata reports false if this node leads the metadata group, and id has no vote there. The group's replica on id says
+// nothing: every member has one.
+func (c *controller) mayVoteOnMetadata(ctx context.Context, id ring.NodeID) bool {
+	groups, err := executor.Ask(ctx, c.executor, (*worker.Worker).GroupMembers)
+	return err != nil || !slices.ContainsFunc(groups, func(g worker.GroupMembers) bool {
+		return g.Partition == ring.MetaPartition && g.Leads && !votes(&g, id)
+	})
 }
 
 // gcReplicas destroys replicas of this node that the placement does not have, each only after the leader of its group has

@@ -78,6 +78,11 @@ func nodeNames(s *meta.State, ids []replica.ID) []string {
 	return slices.Compact(out)
 }
 
+// votes reports whether a node has a vote in a group, if only until a change of its members has ended.
+func votes(g *worker.GroupMembers, id ring.NodeID) bool {
+	return slices.Contains(g.Voters, id) || slices.Contains(g.Outgoing, id)
+}
+
 // members asks the leader of a group which replicas it has.
 func (g *groups) members(ctx context.Context, p ring.PartitionID) (worker.Members, error) {
 	return router.Call(ctx, g.router, &g.methods.members, p, router.Options{Repeatable: true}, struct{}{})
