@@ -42,6 +42,7 @@ const (
 	CodeOldBuilds    Code = "old_builds"
 
 	CodeUpgradePending Code = "upgrade_pending"
+	CodeWrongCluster   Code = "wrong_cluster"
 
 	CodeRestoring Code = "restoring"
 	CodeNotEmpty  Code = "not_empty"
@@ -103,6 +104,7 @@ var codeTable = [...]codeInfo{
 	{CodeRequestTimeout, http.StatusRequestTimeout, "Request not received in time", true, Aborted, ErrRequestTimeout},
 	{CodeNoRoute, http.StatusNotFound, "No such route", false, Aborted, ErrNoRoute},
 	{CodeMethod, http.StatusMethodNotAllowed, "Method not allowed", false, Aborted, ErrMethod},
+	{CodeWrongCluster, http.StatusMisdirectedRequest, "Another cluster", false, Aborted, ErrWrongCluster},
 	{CodeUnauthorized, http.StatusUnauthorized, "No valid access token", false, Aborted, ErrUnauthorized},
 	{CodeForbidden, http.StatusForbidden, "Not allowed", false, Aborted, ErrForbidden},
 }

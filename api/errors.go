@@ -72,6 +72,8 @@ var (
 	ErrNotReady = errors.New("not ready")
 	// ErrUnknownOutcome is returned if a write may have taken effect, or may do so later.
 	ErrUnknownOutcome = errors.New("outcome unknown")
+	// ErrWrongCluster is returned if the request is for another cluster than that of the node.
+	ErrWrongCluster = errors.New("the node belongs to another cluster")
 	// ErrDiskFull is returned if a write is refused because disks are nearly full. Reads still work.
 	ErrDiskFull = errors.New("out of disk space")
 	// ErrCorrupt is returned if data on the node's disk failed its checksum. The data is not served. The outcome of a

@@ -43,6 +43,10 @@ const (
 	HeaderTTLMs           = "Ringkv-Ttl-Ms"    // remaining TTL in milliseconds, decimal; absent if the key does not expire
 	HeaderExisted         = "Ringkv-Existed"   // after a DELETE: "true" or "false"; nodes of the first release omit it
 
+	// HeaderCluster is the cluster's id, in every response of a member; older builds omit it. A request with another id gets
+	// CodeWrongCluster.
+	HeaderCluster = "Ringkv-Cluster"
+
 	HeaderLastEventID = "Last-Event-Id" // cursor after which a watch continues
 
 	HeaderIdempotencyKey      = "Idempotency-Key"      // 1 to 256 bytes; repeated transactions with the same key run once

@@ -31,11 +31,19 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // handle answers a request on c, which is nil in tests without a connection.
 func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *openConn) {
+	cluster := s.clusterHeader()
+	if cluster != nil {
+		w.Header()[api.HeaderCluster] = cluster
+	}
 	if err := s.origins.check(r); err != nil {
 		s.refuse(w, r, err)
 		return
 	}
 	if s.origins.allowCrossOrigin(w, r) {
+		return
+	}
+	if err := s.checkCluster(r, cluster); err != nil { // first, because a token of another cluster is no wrong guess
+		s.refuse(w, r, err)
 		return
 	}
 	if s.needsCredential(r) && r.URL.Path != api.PathHealth && r.URL.Path != api.PathReady {

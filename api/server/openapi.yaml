@@ -15,6 +15,10 @@ info:
     that a path does not support returns 405 with `Allow`. For malformed HTTP, the response may be plain text with status
     400, or 431 if the header exceeds 32 KiB.
 
+    Every response of a member has the header `Ringkv-Cluster`, the `cluster_id` of `/v1/cluster`. Any request may have this header
+    too. If it names another cluster, the response is 421 with code `wrong_cluster`, and nothing happens. A node that is no member
+    yet answers such a request with 503. Older builds neither send nor check the header.
+
     A node that runs with `--secret-file` serves HTTPS only. Every request but those to `/healthz` and `/readyz` then needs an
     access token. Without a valid one the response is 401 with code `unauthorized`; if the token lacks a right, it is 403 with
     code `forbidden`, and `detail` names the right. An address that sends more than 10 wrong tokens a second gets 429 in place of 401.
@@ -2372,6 +2376,7 @@ components:
             - forbidden
             - old_builds
             - upgrade_pending
+            - wrong_cluster
             - restoring
             - not_empty
             - cursor_too_old

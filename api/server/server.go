@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/labstack/echo/v4"
 
@@ -29,10 +30,11 @@ type Server struct {
 	auditLog   auditLog
 	metrics    *metrics
 	fixed      fixedHeaders
-	buffers    sync.Pool              // of *[]byte, for responses
-	bodies     budget                 // for the bodies of large transactions
-	backups    Backups                // nil without WithBackups
-	diagnose   func() api.Diagnostics // nil without WithDiagnostics
+	clusterID  atomic.Pointer[[]string] // see clusterHeader
+	buffers    sync.Pool                // of *[]byte, for responses
+	bodies     budget                   // for the bodies of large transactions
+	backups    Backups                  // nil without WithBackups
+	diagnose   func() api.Diagnostics   // nil without WithDiagnostics
 	httpServer *http1.Server
 
 	ctx         context.Context //nolint:containedctx // base context of all requests; ends when the context of Shutdown does

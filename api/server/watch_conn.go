@@ -22,7 +22,7 @@ type watchConn struct {
 	s       *Server
 	conn    net.Conn
 	chunked bool   // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
-	origin  string // header lines for a page of an allowed origin
+	origin  string // see originLines
 }
 
 // hijack takes a request's connection from net/http. The caller must close it, and then call connEnded.
@@ -37,10 +37,10 @@ func (s *Server) hijack(c echo.Context) (*watchConn, error) {
 	return &watchConn{s: s, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
 }
 
-// originLines returns the header lines that allowCrossOrigin has set.
+// originLines returns the header lines that Server.handle has set: those for CORS, and the cluster.
 func originLines(h http.Header) string {
 	var lines strings.Builder
-	for _, name := range [...]string{headerVary, headerAllowOrigin, headerExposeHeaders} {
+	for _, name := range [...]string{headerVary, headerAllowOrigin, headerExposeHeaders, api.HeaderCluster} {
 		if value := h.Get(name); value != "" {
 			lines.WriteString(name + ": " + value + "\r\n")
 		}

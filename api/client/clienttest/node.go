@@ -26,7 +26,8 @@ type Cluster struct {
 
 	hash *ring.Ring
 
-	mu       sync.Mutex                // guards what follows
+	mu       sync.Mutex // guards what follows
+	id       string
 	now      time.Duration             // since New, moved by Advance
 	answers  map[string]storedResponse // by idempotency key
 	revision api.Version
@@ -57,7 +58,7 @@ func New(n int) *Cluster {
 	if err != nil {
 		panic(err) // Partitions is a power of two
 	}
-	c := &Cluster{hash: hash, items: make(map[string]item), leaders: make([]int, Partitions), epoch: 1}
+	c := &Cluster{id: "c0ffee", hash: hash, items: make(map[string]item), leaders: make([]int, Partitions), epoch: 1}
 	c.txns.states, c.answers = make(map[string]api.TxnState), make(map[string]storedResponse)
 	c.locks = make(map[string]*lock)
 	c.watches = newWatches()
@@ -86,6 +87,13 @@ func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
 		n.Close()
 	}
+}
+
+// SetID changes the cluster's id, which is "c0ffee" at first. Clients tell clusters apart by it.
+func (c *Cluster) SetID(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.id = id
 }
 
 // Addrs returns the addresses of all nodes as host:port.
@@ -119,7 +127,7 @@ func (n *Node) Addr() string { return n.URL[len("http://"):] }
 
 // Intercept passes every request to fn first. If fn returns true, it has sent the response; otherwise the node
 // responds. A nil fn ends this. fn does not get GET /healthz, which clients use to check whether the node is alive;
-// Requests omits it too.
+// Requests omits it too. The same holds for requests that name another cluster.
 func (n *Node) Intercept(fn func(w http.ResponseWriter, r *http.Request) (handled bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -138,6 +146,14 @@ func (n *Node) Requests() []string {
 // ServeHTTP implements http.Handler.
 func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.whileFrozen(r)
+	n.cluster.mu.Lock()
+	id := n.cluster.id
+	n.cluster.mu.Unlock()
+	w.Header().Set(api.HeaderCluster, id)
+	if named := r.Header.Get(api.HeaderCluster); named != "" && named != id {
+		WriteProblem(w, r, api.ErrWrongCluster)
+		return
+	}
 	if r.URL.Path == api.PathHealth {
 		w.WriteHeader(http.StatusOK)
 		return

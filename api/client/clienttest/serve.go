@@ -131,7 +131,7 @@ func (n *Node) serveCluster(w http.ResponseWriter) {
 	c := n.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := api.Cluster{ClusterID: "c0ffee", Epoch: c.epoch, Partitions: Partitions, Replication: len(c.Nodes), Upgrade: &api.Upgrade{Level: 2}}
+	v := api.Cluster{ClusterID: c.id, Epoch: c.epoch, Partitions: Partitions, Replication: len(c.Nodes), Upgrade: &api.Upgrade{Level: 2}}
 	for i, node := range c.Nodes {
 		leads := 0
 		for _, leader := range c.leaders {

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// member is a Store that knows its cluster. With other Stores, the server neither sends nor checks api.HeaderCluster.
+type member interface {
+	// ClusterID returns "" until the node is a member. After that the result never changes.
+	ClusterID() string
+}
+
+func (s nodeStore) ClusterID() string { return s.n.ClusterID() }
+
+// clusterHeader returns the value of api.HeaderCluster, nil until the node is a member. It must not be modified.
+func (s *Server) clusterHeader() []string {
+	if known := s.clusterID.Load(); known != nil {
+		return *known
+	}
+	m, ok := s.store.(member)
+	if !ok || m.ClusterID() == "" {
+		return nil
+	}
+	value := []string{m.ClusterID()}
+	s.clusterID.Store(&value)
+	return value
+}
+
+// checkCluster refuses a request that names a cluster, unless this node is a member of it. own is the result of clusterHeader.
+func (s *Server) checkCluster(r *http.Request, own []string) error {
+	for _, named := range r.Header[api.HeaderCluster] {
+		if named == "" || own != nil && named == own[0] {
+			continue
+		}
+		if own != nil {
+			return fmt.Errorf("%w: the request is for cluster %.64q, and this node is a member of %q", api.ErrWrongCluster, named, own[0])
+		}
+		if _, ok := s.store.(member); ok { // the node could join another cluster while the request runs
+			return detailed{api.ErrNotReady, "this node is not a member of a cluster yet"}
+		}
+	}
+	return nil
+}

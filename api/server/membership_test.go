@@ -1,0 +1,93 @@
+package server_test
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+)
+
+// memberStore is the Store of a node that may be a member of the cluster c1.
+type memberStore struct {
+	*fakeStore
+	joining atomic.Bool
+}
+
+func (m *memberStore) ClusterID() string {
+	if m.joining.Load() {
+		return ""
+	}
+	return "c1"
+}
+
+func TestEveryResponseNamesTheCluster(t *testing.T) {
+	addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}))
+	for _, c := range []call{
+		{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}},
+		{method: "GET", target: "/v1/kv/a"},
+		{method: "GET", target: "/v1/kv/a", header: []string{"If-None-Match: *"}},
+		{method: "GET", target: "/v1/kv/absent"},
+		{method: "GET", target: "/v1/kv", header: []string{"Accept: application/x-ndjson"}},
+		{method: "PUT", target: "/v1/kv/a", header: []string{"Origin: https://other.test"}},
+		{method: "GET", target: "/healthz"},
+		{method: "GET", target: "/metrics"},
+		{method: "GET", target: "/nothing"},
+	} {
+		resp, _ := ask(t, addr, c)
+		if got := resp.Header.Get("Ringkv-Cluster"); got != "c1" || resp.StatusCode == http.StatusMisdirectedRequest {
+			t.Errorf("%v: status %d of cluster %q", c, resp.StatusCode, got)
+		}
+	}
+}
+
+func TestWatchNamesTheCluster(t *testing.T) {
+	addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}, server.WithWatches(&fakeWatches{})))
+	resp, err := http.Get("http://" + addr + api.PathWatch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK || resp.Header.Get("Ringkv-Cluster") != "c1" {
+		t.Errorf("%d %v", resp.StatusCode, resp.Header)
+	}
+}
+
+func TestRequestForAnotherClusterDoesNothing(t *testing.T) {
+	store := &memberStore{fakeStore: newFakeStore()}
+	const page = "https://shop.test"
+	s := newServer(t, server.Config{AllowedOrigins: []string{page}, Authenticate: func(token string) bool { return token == "right" }}, store)
+	for _, header := range [][]string{
+		{"Ringkv-Cluster: c2", "Authorization: Bearer right"},
+		{"Ringkv-Cluster: c2", "Authorization: Bearer of-c2"},
+		{"Ringkv-Cluster: c1", "Ringkv-Cluster: c2", "Authorization: Bearer right"},
+	} {
+		w := do(t, s, call{method: "PUT", target: "/v1/kv/a", body: "1", header: append(header, "Origin: "+page)})
+		if p := problem(t, "PUT", w); w.Code != 421 || p.Code != "wrong_cluster" || p.Outcome != api.Aborted {
+			t.Errorf("%q: %+v", header, p)
+		}
+		if h := w.Header(); h.Get("Ringkv-Cluster") != "c1" || !strings.Contains(h.Get("Access-Control-Expose-Headers"), "Ringkv-Cluster") {
+			t.Errorf("%q: response header %v", header, h)
+		}
+	}
+	if keys := store.keys(); len(keys) > 0 {
+		t.Errorf("stored %q", keys)
+	}
+}
+
+// A node that is no member could join another cluster while the request runs.
+func TestRequestThatNamesAClusterNeedsAMember(t *testing.T) {
+	store := &memberStore{fakeStore: newFakeStore()}
+	store.joining.Store(true)
+	s := newServer(t, server.Config{}, store)
+	c := call{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}}
+	if w := do(t, s, c); w.Code != http.StatusServiceUnavailable || w.Header()["Ringkv-Cluster"] != nil || len(store.keys()) > 0 {
+		t.Errorf("before the admission: %d %v, keys %q", w.Code, w.Header(), store.keys())
+	}
+	store.joining.Store(false)
+	if w := do(t, s, c); w.Code != http.StatusCreated || w.Header().Get("Ringkv-Cluster") != "c1" {
+		t.Errorf("after the admission: %d %v", w.Code, w.Header())
+	}
+}
