@@ -95,6 +95,9 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 	resp, sent, err := c.exchange(ctx, cl, e, otherNodes)
 	if err == nil {
 		e.markAlive()
+		if e.clusterID() == "" {
+			c.followGiven(resp.cluster)
+		}
 		if cl.allowed(resp.status) {
 			return attemptResult{resp: resp}
 		}

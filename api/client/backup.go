@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
+	"sync/atomic"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -99,8 +99,9 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 		unwatch()
 		cancel(nil)
 	}
+	source := &callersBody{r: body}
 	if body != nil {
-		body = io.NopCloser(body) // the caller's
+		body = source
 	}
 	req, err := http.NewRequestWithContext(ctx, method, e.scheme+"://"+e.addr+target, body)
 	if err != nil {
@@ -115,19 +116,10 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 		req.Header.Set(api.HeaderContentType, api.TypeBackup)
 		req.Header.Set("Expect", "100-continue") // a refusal would be lost if the node closed the connection while the body is sent
 	}
-	if c.cfg.Token != "" {
-		req.Header.Set(headerAuthorization, bearer(c.cfg.Token))
-	}
-	connected := make(chan struct{}, 1)
-	resp, err := c.streams().Do(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
-		select {
-		case connected <- struct{}{}:
-		default:
-		}
-	}})))
+	resp, sent, err := c.streaming.doOwn(e, req, true)
 	if err != nil {
 		end()
-		if len(connected) == 0 {
+		if !sent && !source.touched.Load() {
 			return nil, &unreachableError{err}
 		}
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -140,6 +132,18 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 	answer := responseFrom(resp)
 	answer.body, _ = readBody(resp) // only for the error text
 	return nil, (&call{op: op}).classify(answer).err
+}
+
+// callersBody is the body of a request. It hides the Close of r. Once it was read, the request cannot be repeated.
+type callersBody struct {
+	r       io.Reader
+	touched atomic.Bool
+}
+
+// Read implements io.Reader.
+func (b *callersBody) Read(p []byte) (int, error) {
+	b.touched.Store(true)
+	return b.r.Read(p)
 }
 
 // streamBody is the body of a response that ends its request when it is closed.

@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +16,7 @@ import (
 type Client struct {
 	cfg        Config
 	trans      transport
-	streaming  *http.Client             // for watches, unless Config.HTTPClient is set
+	streaming  *httpTransport           // for watches and other streams
 	topo       atomic.Pointer[topology] // never nil
 	rotation   atomic.Uint32            // spreads calls over nodes that are equally good
 	waitQueues waitQueues               // for contended keys
@@ -50,7 +52,7 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	c.trans = newTransport(cfg)
-	c.streaming = newStreamingClient(cfg)
+	c.streaming = newHTTPTransport(cfg, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
 	c.topo.Store(&topology{seeds: seeds, nodes: seeds})
 	c.lifetime, c.cancel = context.WithCancelCause(context.Background())
 	return c, nil
@@ -58,15 +60,15 @@ func New(cfg Config) (*Client, error) {
 
 func newTransport(cfg Config) transport {
 	if cfg.HTTPClient != nil {
-		return &httpTransport{client: cfg.HTTPClient, token: cfg.Token}
+		return newHTTPTransport(cfg, cfg.HTTPClient)
 	}
 	return newLeanTransport(cfg)
 }
 
-// newStreamingClient returns a client for watches: one connection for each response, closed with it.
 // expectContinueTimeout is how long a large body waits for the node to accept the request. Then it is sent all the same.
 const expectContinueTimeout = 2 * time.Second
 
+// newStreamingClient returns a client for streams: one connection for each response, closed with it.
 func newStreamingClient(cfg Config) *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DialContext:            (&net.Dialer{Timeout: cfg.DialTimeout}).DialContext,
@@ -102,14 +104,17 @@ func (c *Client) background(fn func()) bool {
 	return !c.closed
 }
 
-// endpointAt returns the endpoint of addr. The same address always gives the same endpoint.
-func (c *Client) endpointAt(addr string) *endpoint {
+// endpointAt returns the endpoint of an address that a cluster has named. The same address always gives the same endpoint.
+func (c *Client) endpointAt(addr, cluster string) *endpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.known[addr]
 	if e == nil {
 		e = newEndpoint(c.scheme(), addr)
 		c.known[addr] = e
+	}
+	if !slices.Contains(c.topo.Load().seeds, e) {
+		e.learnedFrom(cluster)
 	}
 	return e
 }

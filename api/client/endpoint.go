@@ -1,9 +1,12 @@
 package client
 
 import (
+	"errors"
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // probeDelay is the time between a failed attempt and the next probe of the node. It doubles with each failure in a
@@ -20,6 +23,9 @@ type endpoint struct {
 	addr   string // host:port
 	born   time.Time
 
+	cluster atomic.Pointer[string] // id of the cluster that has named this address; nil for an address of Config.Nodes
+	foreign atomic.Bool            // the address has led to another cluster, and not to its own since
+
 	respondedAt atomic.Int64 // time of the last response; 0 if none came since the last failure
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
@@ -30,6 +36,32 @@ func newEndpoint(scheme, addr string) *endpoint {
 }
 
 func (e *endpoint) now() int64 { return max(1, int64(time.Since(e.born))) }
+
+// clusterID returns the cluster that e must lead to, "" for an address of Config.Nodes.
+func (e *endpoint) clusterID() string {
+	if id := e.cluster.Load(); id != nil {
+		return *id
+	}
+	return ""
+}
+
+// learnedFrom records that the cluster id names e as one of its nodes. What was known of e in another cluster no longer counts.
+func (e *endpoint) learnedFrom(id string) {
+	if old := e.cluster.Swap(&id); old != nil && *old != id {
+		e.respondedAt.Store(0)
+		e.failures.Store(0)
+		e.foreign.Store(false)
+	}
+}
+
+// noteCluster marks e as foreign if err says so, and returns err.
+func (e *endpoint) noteCluster(err error) error {
+	if errors.Is(err, api.ErrWrongCluster) {
+		e.foreign.Store(true)
+		e.respondedAt.Store(0)
+	}
+	return err
+}
 
 // markFailed records that e did not respond.
 func (e *endpoint) markFailed() {
@@ -43,6 +75,7 @@ func (e *endpoint) markAlive() {
 	e.respondedAt.Store(e.now())
 	if e.failures.Load() != 0 {
 		e.failures.Store(0)
+		e.foreign.Store(false)
 	}
 }
 

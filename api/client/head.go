@@ -12,7 +12,7 @@ import (
 type response struct {
 	status int
 	etag, contentType, contentEncoding, partition, ttlMs,
-	retryAfter, replayed, existed string
+	retryAfter, replayed, existed, cluster string
 	body []byte
 }
 
@@ -35,6 +35,8 @@ func (r *response) field(name string) *string {
 		return &r.retryAfter
 	case strings.EqualFold(name, api.HeaderIdempotencyReplayed):
 		return &r.replayed
+	case strings.EqualFold(name, api.HeaderCluster):
+		return &r.cluster
 	default:
 		return nil
 	}
@@ -45,7 +47,7 @@ func responseFrom(hresp *http.Response) *response {
 	r := &response{status: hresp.StatusCode}
 	for _, name := range []string{
 		api.HeaderETag, api.HeaderContentType, api.HeaderPartition, api.HeaderTTLMs, api.HeaderRetryAfter,
-		api.HeaderIdempotencyReplayed, api.HeaderContentEncoding, api.HeaderExisted,
+		api.HeaderIdempotencyReplayed, api.HeaderContentEncoding, api.HeaderExisted, api.HeaderCluster,
 	} {
 		*r.field(name) = hresp.Header.Get(name)
 	}

@@ -108,6 +108,9 @@ func (c *Client) probeFailed(nodes []*endpoint) {
 		c.background(func() {
 			if c.ping(c.lifetime, e) != nil && c.lifetime.Err() == nil {
 				e.markFailed()
+				if e.foreign.Load() {
+					c.refreshSoon()
+				}
 			}
 		})
 	}

@@ -44,11 +44,17 @@ func (c *Client) refresh() {
 	defer cancel()
 	old := c.topo.Load()
 	r := route{nodes: old.nodes, start: int(c.rotation.Add(1))}
+	etag := old.etag
+	if old.hasForeign() { // the cluster may have been rebuilt, with an equal ring
+		r.first, etag = old.seeds, ""
+	}
 	for range old.nodes {
-		e := r.next()
-		next, err := c.learn(ctx, e, old)
+		next, err := c.learn(ctx, r.next(), old, etag)
 		if err == nil {
-			c.topo.Store(next)
+			if old.cluster != "" && next.cluster != old.cluster {
+				c.upgraded.Store(false)
+			}
+			c.topo.CompareAndSwap(old, next) // fails after followGiven
 			return
 		}
 		if ctx.Err() != nil {
@@ -57,12 +63,12 @@ func (c *Client) refresh() {
 	}
 }
 
-// learn reads the ring from e and, if it has changed, the nodes' addresses.
-func (c *Client) learn(ctx context.Context, e *endpoint, old *topology) (*topology, error) {
+// learn reads the ring from e and, unless it has the tag etag, the nodes' addresses.
+func (c *Client) learn(ctx context.Context, e *endpoint, old *topology, etag string) (*topology, error) {
 	var wire api.Ring
 	header := http.Header{}
-	if old.etag != "" {
-		header[api.HeaderIfNoneMatch] = []string{old.etag}
+	if etag != "" {
+		header[api.HeaderIfNoneMatch] = []string{etag}
 	}
 	resp, err := c.ask(ctx, e, "ring", api.PathRing, header, &wire)
 	if err != nil {
@@ -78,13 +84,16 @@ func (c *Client) learn(ctx context.Context, e *endpoint, old *topology) (*topolo
 	if _, err := c.ask(ctx, e, "cluster", api.PathCluster, nil, &cluster); err != nil {
 		return nil, err
 	}
+	if !plainText([]byte(cluster.ClusterID)) { // it goes into a header
+		return nil, fmt.Errorf("%w: cluster id %.64q", errMalformed, cluster.ClusterID)
+	}
 	names := make(map[string]*endpoint, len(cluster.Nodes))
 	for _, n := range cluster.Nodes {
 		if n.State != api.NodeLeft && dialable(n.HTTP) {
-			names[n.Name] = c.endpointAt(n.HTTP)
+			names[n.Name] = c.endpointAt(n.HTTP, cluster.ClusterID)
 		}
 	}
-	return old.withRing(&wire, resp.etag, names, time.Now())
+	return old.withRing(&wire, cluster.ClusterID, resp.etag, names, time.Now())
 }
 
 // ask sends one GET to e, without retries, and decodes a 200 into v.

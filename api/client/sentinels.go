@@ -55,6 +55,9 @@ var (
 	ErrUnauthorized = api.ErrUnauthorized
 	// ErrForbidden is returned when the access token does not permit the call.
 	ErrForbidden = api.ErrForbidden
+	// ErrWrongCluster is returned, together with ErrUnavailable, when a discovered address leads to another cluster, and no other node
+	// responds.
+	ErrWrongCluster = api.ErrWrongCluster
 
 	// ErrDiskFull is returned when a write is refused because disks are nearly full. Reads still work.
 	ErrDiskFull = api.ErrDiskFull

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -13,6 +14,7 @@ type topology struct {
 	seeds []*endpoint // configured nodes, in order
 	nodes []*endpoint // seeds and discovered nodes, without duplicates
 
+	cluster     string               // id of the cluster that has named the discovered nodes; "" before the first refresh
 	ring        *ring.Ring           // nil before the first refresh
 	etag        string               // of the ring; "" before the first refresh
 	leaders     []*endpoint          // by partition; nil if unknown
@@ -22,13 +24,13 @@ type topology struct {
 }
 
 // withRing returns t with a new ring and new nodes. It fails if the number of partitions is invalid.
-func (t *topology) withRing(r *api.Ring, etag string, names map[string]*endpoint, now time.Time) (*topology, error) {
+func (t *topology) withRing(r *api.Ring, cluster, etag string, names map[string]*endpoint, now time.Time) (*topology, error) {
 	hash, err := ring.New(len(r.Partitions))
 	if err != nil {
 		return nil, err
 	}
 	next := &topology{
-		seeds: t.seeds, nodes: mergeNodes(t.seeds, names), ring: hash, etag: etag, names: names, confirmedAt: now,
+		seeds: t.seeds, nodes: mergeNodes(t.seeds, names), cluster: cluster, ring: hash, etag: etag, names: names, confirmedAt: now,
 		leaders:  make([]*endpoint, len(r.Partitions)),
 		replicas: make([][]*endpoint, len(r.Partitions)),
 	}
@@ -46,6 +48,11 @@ func (t *topology) confirmed(now time.Time) *topology {
 	next := *t
 	next.confirmedAt = now
 	return &next
+}
+
+// hasForeign reports whether a discovered address leads to another cluster.
+func (t *topology) hasForeign() bool {
+	return slices.ContainsFunc(t.nodes, func(e *endpoint) bool { return e.foreign.Load() })
 }
 
 // mergeNodes returns seeds and the endpoints in names without duplicates.

@@ -34,7 +34,7 @@ type request struct {
 // transport sends one request to one node. It is safe for concurrent use.
 type transport interface {
 	// roundTrip sends req to e and reads the whole response, until deadline or the end of ctx. If sent is false, no
-	// byte of req has left this process, and err is set.
+	// byte of req has left this process, or a node of another cluster has refused it; err is then set.
 	roundTrip(ctx context.Context, e *endpoint, req *request, deadline time.Time) (resp *response, sent bool, err error)
 	// closeIdle closes idle connections.
 	closeIdle()

@@ -5,13 +5,19 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 )
 
-// httpTransport sends requests with the caller's http.Client.
+// httpTransport sends requests with an http.Client.
 type httpTransport struct {
-	client *http.Client
-	token  string // "" for none
+	client        *http.Client
+	token         string // "" for none
+	verifyTimeout time.Duration
+}
+
+func newHTTPTransport(cfg Config, client *http.Client) *httpTransport {
+	return &httpTransport{client: client, token: cfg.Token, verifyTimeout: cfg.DialTimeout}
 }
 
 func (t *httpTransport) roundTrip(
@@ -21,30 +27,53 @@ func (t *httpTransport) roundTrip(
 	defer stop()
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	connected := make(chan struct{}, 8) // gets a token for each connection; redirects may use several
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
-		select {
-		case connected <- struct{}{}:
-		default:
-		}
-	}})
 	hreq, err := newHTTPRequest(ctx, e, req)
 	if err != nil {
 		return nil, false, err
 	}
-	if t.token != "" {
-		hreq.Header.Set(headerAuthorization, bearer(t.token))
-	}
-	hresp, err := t.client.Do(hreq)
+	hresp, sent, err := t.doOwn(e, hreq, e.sinceResponse() >= aliveFor)
 	if err != nil {
-		return nil, len(connected) > 0, err
+		return nil, sent, err
 	}
+	resp, err := readResponse(hresp)
+	return resp, true, err
+}
+
+// The connections that a request may have used.
+const (
+	noConn int32 = iota
+	oldConn
+	newConn
+)
+
+// do sends req with the token, and reports which kind of connection it got.
+func (t *httpTransport) do(req *http.Request) (resp *http.Response, used int32, err error) {
+	if t.token != "" {
+		req.Header.Set(headerAuthorization, bearer(t.token))
+	}
+	var got atomic.Int32
+	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+		if info.Reused {
+			got.Store(oldConn)
+		} else {
+			got.Store(newConn)
+		}
+	}}
+	resp, err = t.client.Do(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
+	if err == nil {
+		got.CompareAndSwap(noConn, newConn) // a RoundTripper that calls no trace
+	}
+	return resp, got.Load(), err
+}
+
+// readResponse reads and closes hresp.
+func readResponse(hresp *http.Response) (resp *response, err error) {
 	defer func() { _ = hresp.Body.Close() }()
-	resp := responseFrom(hresp)
+	resp = responseFrom(hresp)
 	if resp.body, err = readBody(hresp); err != nil {
-		return nil, true, err
+		return nil, err
 	}
-	return resp, true, nil
+	return resp, nil
 }
 
 // prolonged returns a context that ends d after ctx. The caller must call stop.

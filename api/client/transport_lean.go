@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 const (
@@ -68,7 +70,8 @@ type leanConn struct {
 	limited io.LimitedReader // of Conn; N is how many more bytes the response may have
 	br      *bufio.Reader    // of limited
 	out     []byte           // buffer for the request
-	auth    string           // header line, or ""
+	lines   string           // of the header of every request: the token and the cluster
+	cluster string           // that the other end belongs to; "" for an address of Config.Nodes
 	idleAt  time.Time
 }
 
@@ -77,19 +80,30 @@ func (t *leanTransport) roundTrip(
 ) (*response, bool, error) {
 	c, err := t.take(ctx, e, deadline)
 	if err != nil {
-		return nil, false, err
+		return nil, false, e.noteCluster(err)
 	}
-	stop := interruptible(ctx, c, req.partingWait)
-	resp, sent, reusable, err := c.exchange(e, req)
-	if !stop() { // cancelled, perhaps right now: the deadline of c may change at any time
-		reusable = false
+	resp, sent, reusable, err := c.roundTrip(ctx, e, req)
+	if err == nil && resp.status == http.StatusMisdirectedRequest && c.cluster != "" {
+		_ = c.Close()
+		return nil, false, e.noteCluster(wrongCluster(c.cluster, resp.cluster))
 	}
 	if reusable {
 		t.put(e, c)
-	} else {
-		_ = c.Close()
 	}
 	return resp, sent, err
+}
+
+// roundTrip is an exchange that ends with ctx. It closes c unless it is reusable.
+func (c *leanConn) roundTrip(ctx context.Context, e *endpoint, req *request) (resp *response, sent, reusable bool, err error) {
+	stop := interruptible(ctx, c, req.partingWait)
+	resp, sent, reusable, err = c.exchange(e, req)
+	if !stop() { // cancelled, perhaps right now: the deadline of c may change at any time
+		reusable = false
+	}
+	if !reusable {
+		_ = c.Close()
+	}
+	return resp, sent, reusable, err
 }
 
 // interruptible makes the end of ctx interrupt reads and writes on c, until stop is called. stop reports false if ctx
@@ -110,16 +124,21 @@ func interruptible(ctx context.Context, c *leanConn, partingWait time.Duration) 
 
 // take returns a connection to e with the deadline set: an idle one that is still open, or a new one.
 func (t *leanTransport) take(ctx context.Context, e *endpoint, deadline time.Time) (*leanConn, error) {
+	cluster := e.clusterID()
 	for c := t.pop(e); c != nil; c = t.pop(e) {
-		if c.SetDeadline(deadline) == nil && time.Since(c.idleAt) < maxIdleTime && stillOpen(c.Conn) {
+		if c.cluster == cluster && !e.foreign.Load() && c.SetDeadline(deadline) == nil && time.Since(c.idleAt) < maxIdleTime && stillOpen(c.Conn) {
 			return c, nil
 		}
 		_ = c.Close()
 	}
-	return t.dial(ctx, e, deadline)
+	if cluster != "" {
+		return t.dialOwn(ctx, e, cluster, deadline)
+	}
+	return t.dial(ctx, e, "", deadline)
 }
 
-func (t *leanTransport) dial(ctx context.Context, e *endpoint, deadline time.Time) (*leanConn, error) {
+// dial opens a connection whose requests name cluster, unless that is "".
+func (t *leanTransport) dial(ctx context.Context, e *endpoint, cluster string, deadline time.Time) (*leanConn, error) {
 	d := t.dialer
 	d.Deadline = deadline
 	conn, err := d.DialContext(ctx, "tcp", e.addr)
@@ -132,7 +151,10 @@ func (t *leanTransport) dial(ctx context.Context, e *endpoint, deadline time.Tim
 			return nil, err
 		}
 	}
-	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, auth: t.auth}
+	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, lines: t.auth, cluster: cluster}
+	if cluster != "" {
+		c.lines += api.HeaderCluster + ": " + cluster + "\r\n"
+	}
 	c.br = bufio.NewReader(&c.limited)
 	return c, c.SetDeadline(deadline)
 }
@@ -241,7 +263,7 @@ func (c *leanConn) exchange(e *endpoint, req *request) (resp *response, sent, re
 
 // write sends req and returns the number of bytes written.
 func (c *leanConn) write(e *endpoint, req *request) (int64, error) {
-	c.out = appendRequestHead(c.out[:0], e, c.auth, req)
+	c.out = appendRequestHead(c.out[:0], e, c.lines, req)
 	if len(req.body) <= inlineBody {
 		c.out = append(c.out, req.body...)
 		n, err := c.Write(c.out)
@@ -251,15 +273,15 @@ func (c *leanConn) write(e *endpoint, req *request) (int64, error) {
 	return buffers.WriteTo(c.Conn)
 }
 
-// appendRequestHead appends the request line and headers of req, with the final empty line. auth is a header line or "".
-func appendRequestHead(dst []byte, e *endpoint, auth string, req *request) []byte {
+// appendRequestHead appends the request line and headers of req, with the final empty line. lines are further header lines, or "".
+func appendRequestHead(dst []byte, e *endpoint, lines string, req *request) []byte {
 	dst = append(dst, req.method...)
 	dst = append(dst, ' ')
 	dst = append(dst, req.target...)
 	dst = append(dst, " HTTP/1.1\r\nHost: "...)
 	dst = append(dst, e.addr...)
 	dst = append(dst, "\r\n"...)
-	dst = append(dst, auth...)
+	dst = append(dst, lines...)
 	for name, values := range req.header {
 		for _, value := range values {
 			dst = append(dst, name...)

@@ -52,7 +52,6 @@ type Watcher struct {
 	prefix string
 	cursor string
 	route  route
-	client *http.Client
 
 	failures int   // attempts in a row without an event
 	last     error // of the last of them
@@ -77,7 +76,7 @@ const (
 // has returned; with WatchFrom, every change after the cursor. ctx applies to the call of Watch only. Close the
 // Watcher. Errors: *Error, with ErrCursorTooOld.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) (*Watcher, error) {
-	w := &Watcher{c: c, prefix: prefix, client: c.streams()}
+	w := &Watcher{c: c, prefix: prefix}
 	for _, o := range opts {
 		o.forWatch(w)
 	}
@@ -87,14 +86,6 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 		return nil, err
 	}
 	return w, nil
-}
-
-// streams returns the HTTP client for watches.
-func (c *Client) streams() *http.Client {
-	if c.cfg.HTTPClient != nil {
-		return c.cfg.HTTPClient
-	}
-	return c.streaming
 }
 
 // Close ends the watch. Later calls of Next return ErrClosed.
@@ -234,15 +225,12 @@ func (w *Watcher) request(ctx context.Context, e *endpoint) (*eventStream, error
 	}
 	req.Header.Set(api.HeaderAccept, api.TypeEventStream)
 	req.Header.Set("Accept-Encoding", "identity") // compression would delay events
-	if token := w.c.cfg.Token; token != "" {
-		req.Header.Set(headerAuthorization, bearer(token))
-	}
 	if w.cursor != "" {
 		req.Header[api.HeaderLastEventID] = []string{w.cursor}
 	}
 	s := &eventStream{node: e, life: life, cancel: abort, silenceTimer: time.AfterFunc(watchSilence, abort)}
 	s.watchLiveness(w.c, w.c.cfg.ReadTimeout)
-	resp, err := w.client.Do(req) //nolint:bodyclose // the stream's
+	resp, _, err := w.c.streaming.doOwn(e, req, true) //nolint:bodyclose // the stream's
 	if err != nil {
 		s.end()
 		return nil, err

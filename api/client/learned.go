@@ -1,0 +1,132 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// The addresses in Config.Nodes define which cluster is the client's. An address that the client has learned from a node may lead to
+// another cluster: loopback behind a tunnel, or an IP address that was reused. So requests to learned addresses name the cluster, and
+// nodes of other clusters refuse them. Older builds ignore that name, so the client also asks who is there before it uses a connection.
+
+// verifyCluster returns nil if get reaches a node of the cluster id, and an api.ErrWrongCluster if it reaches one of another cluster.
+func verifyCluster(id string, get func(target string) (*response, error)) error {
+	resp, err := get(api.PathHealth) // costs the node less than the list of members
+	if err != nil {
+		return err
+	}
+	found := resp.cluster
+	if found == "" { // an older build, or no member yet
+		if resp, err = get(api.PathCluster); err != nil {
+			return err
+		}
+		var cluster api.Cluster
+		if resp.status != http.StatusOK || json.Unmarshal(resp.body, &cluster) != nil {
+			return fmt.Errorf("the node does not name its cluster: status %d", resp.status)
+		}
+		found = cluster.ClusterID
+	}
+	if found != id {
+		return wrongCluster(id, found)
+	}
+	return nil
+}
+
+func wrongCluster(own, found string) error {
+	return fmt.Errorf("%w: %.64q instead of %q", api.ErrWrongCluster, found, own)
+}
+
+// dialOwn is dial for a learned address. It returns a connection on which a node of the cluster id has just responded.
+func (t *leanTransport) dialOwn(ctx context.Context, e *endpoint, id string, deadline time.Time) (c *leanConn, err error) {
+	limit := time.Now().Add(t.dialer.Timeout)
+	if deadline.Before(limit) {
+		limit = deadline
+	}
+	err = verifyCluster(id, func(target string) (resp *response, err error) {
+		if c == nil {
+			if c, err = t.dial(ctx, e, id, limit); err != nil {
+				return nil, err
+			}
+		}
+		resp, _, reusable, err := c.roundTrip(ctx, e, &request{method: http.MethodGet, target: target})
+		if !reusable {
+			c = nil
+		}
+		return resp, err
+	})
+	if err == nil && c == nil { // a proxy that closes every connection after one response
+		return t.dial(ctx, e, id, deadline)
+	}
+	if err == nil {
+		err = c.SetDeadline(deadline)
+	}
+	if err != nil && c != nil {
+		_ = c.Close()
+	}
+	return c, err
+}
+
+// doOwn is do for any address. An http.Client chooses the connection itself, so a learned address is verified on any connection: before
+// the request if verify is set, and after a response without a cluster that came on a new connection.
+func (t *httpTransport) doOwn(e *endpoint, req *http.Request, verify bool) (resp *http.Response, sent bool, err error) {
+	id := e.clusterID()
+	if id == "" {
+		resp, used, err := t.do(req)
+		return resp, used != noConn, err
+	}
+	if verify {
+		if err := t.verify(req.Context(), e, id); err != nil {
+			return nil, false, err
+		}
+	}
+	req.Header[api.HeaderCluster] = []string{id}
+	resp, used, err := t.do(req)
+	if err != nil {
+		return nil, used != noConn, err
+	}
+	switch found := resp.Header.Get(api.HeaderCluster); {
+	case resp.StatusCode == http.StatusMisdirectedRequest:
+		used, err = noConn, e.noteCluster(wrongCluster(id, found))
+	case found == "" && used == newConn && !verify:
+		err = t.verify(req.Context(), e, id)
+	}
+	if err != nil {
+		_ = resp.Body.Close()
+		return nil, used != noConn, err
+	}
+	return resp, true, nil
+}
+
+// verify is verifyCluster at e.
+func (t *httpTransport) verify(ctx context.Context, e *endpoint, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, t.verifyTimeout)
+	defer cancel()
+	return e.noteCluster(verifyCluster(id, func(target string) (*response, error) {
+		req, err := newHTTPRequest(ctx, e, &request{method: http.MethodGet, target: target})
+		if err != nil {
+			return nil, err
+		}
+		resp, _, err := t.do(req)
+		if err != nil {
+			return nil, err
+		}
+		return readResponse(resp)
+	}))
+}
+
+// followGiven drops all learned addresses if a given one has responded for another cluster than theirs, as after a restore into new nodes.
+func (c *Client) followGiven(found string) {
+	t := c.topo.Load()
+	if found == "" || t.cluster == "" || found == t.cluster {
+		return
+	}
+	if c.topo.CompareAndSwap(t, &topology{seeds: t.seeds, nodes: t.seeds}) {
+		c.upgraded.Store(false)
+		c.refreshSoon()
+	}
+}
