@@ -273,8 +273,8 @@ class Client:
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
     nodes are any nodes of the cluster, as "host:port"; the client asks the next one when one does not answer, and learns
-    the others by itself. Without nodes it uses RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts
-    on this machine.
+    the others by itself. It uses a learned address only while that leads to the cluster of nodes. Without nodes it uses
+    RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on this machine.
 
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
     RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted.
@@ -305,7 +305,9 @@ class Client:
         self._known = {node.address: node for node in (_Node(name, self._tls) for name in names)}
         self._named = random.sample(list(self._known.values()), len(self._known))  # clients spread over the nodes
         self._nodes = self._named
+        self._cluster = ""  # the id of the cluster that has named the learned nodes
         self._learn_at = 0.0
+        self._relearn = False  # a learned address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
 
     def __enter__(self) -> Client:
@@ -496,8 +498,12 @@ class Client:
             pass  # it is being replaced; the error of the request says enough
         return self._token != old
 
-    def _authorization(self) -> Dict[str, str]:
-        return {"Authorization": f"Bearer {self._token}"} if self._token else {}
+    def _headers(self, node: _Node) -> Dict[str, str]:
+        """The headers of every request to a node."""
+        headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
+        if self._token:
+            headers["Authorization"] = f"Bearer {self._token}"
+        return headers
 
     def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
         """Sends a request to one node after the other, until one answers it for good or the time is over."""
@@ -505,13 +511,16 @@ class Client:
         while True:
             node = self._choose(call.tried)
             call.tried.add(node)
-            headers = {**request.headers, **self._authorization()}
+            own = self._headers(node)
+            headers = {**request.headers, **own}
             try:
-                connection = node.connect(call.deadline)
+                connection = node.connect(call.deadline, own)
             except OSError as e:
                 node.failed()
+                if isinstance(e, _WrongCluster):
+                    self._drop(node)
                 call.not_reached(node, e)
-                if len(call.tried) < len(self._nodes):
+                if not call.tried.issuperset(self._nodes):
                     continue
             else:
                 try:
@@ -524,12 +533,17 @@ class Client:
                     connection.close()
                     raise
                 else:
+                    if answer.status == 421 and node.cluster:
+                        node.failed()
+                        self._drop(node)
+                        call.not_reached(node, _WrongCluster())
+                        continue
                     node.answered()
                     self._met = True
                     if answer.status == 401 and self._has_new_token():
                         continue
                     if call.finished(node, answer):
-                        self._learn(node)
+                        self._learn(node, answer.headers.get("Ringkv-Cluster", self._cluster))
                         return answer
             call.pause(self._met, [n.address for n in self._nodes])
 
@@ -542,21 +556,39 @@ class Client:
         now = time.monotonic()
         return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
 
-    def _learn(self, node: _Node) -> None:
-        """Asks for the other nodes from time to time. They are used when none of the named ones answers."""
+    def _drop(self, node: _Node) -> None:
+        """Gives up a learned address that leads to another cluster."""
+        self._nodes = [n for n in self._nodes if n is not node]
+        self._relearn = True
+
+    def _learn(self, node: _Node, cluster: str) -> None:
+        """Asks for the other nodes from time to time. They are used when none of the named ones answers.
+
+        node has just answered for cluster. The named nodes decide which cluster is the client's: it may have been rebuilt.
+        """
         now = time.monotonic()
-        if now < self._learn_at:
+        if not node.cluster and (self._relearn or cluster != self._cluster):
+            if cluster != self._cluster:
+                self._nodes, self._cluster = self._named, cluster
+            self._relearn = False
+        elif now < self._learn_at or node.cluster not in ("", self._cluster):
             return
         self._learn_at = now + _LEARN
-        request = _Request("cluster", "GET", "/v1/cluster")
+        request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node)
         try:
-            answer = _exchange(node.connect(now + _CONNECT), node, request, self._authorization(), now + _CONNECT)
-            members = answer.json()["nodes"] if answer.status == 200 else []
-            found = [_Node(m["http"], self._tls) for m in members if m["state"] != "left"]
+            answer = _exchange(node.connect(now + _CONNECT, headers), node, request, headers, now + _CONNECT)
+            if answer.status != 200:
+                return
+            described = answer.json()
+            cluster = described["cluster_id"]
+            found = [_Node(m["http"], self._tls) for m in described["nodes"] if m["state"] != "left"]
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
             return  # the next call works without, and a later one asks again
         others = [self._known.setdefault(n.address, n) for n in found if not n.unspecified()]
-        self._nodes = self._named + [n for n in others if n not in self._named]
+        others = [n for n in others if n not in self._named]
+        for other in others:
+            other.belongs_to(cluster)
+        self._nodes, self._cluster = self._named + others, cluster
 
 
 # ---------------------------------------------------------------------------------------------------------- transactions
@@ -1156,6 +1188,13 @@ class _TLS:
         self.server = "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
 
 
+class _WrongCluster(OSError):
+    """A learned address leads to another cluster: loopback behind a tunnel, or an IP address that was reused."""
+
+    def __init__(self) -> None:
+        super().__init__("the node there belongs to another cluster")
+
+
 class _Connection(http.client.HTTPConnection):
     """A kept connection to one node."""
 
@@ -1164,6 +1203,7 @@ class _Connection(http.client.HTTPConnection):
         self._tls = tls
         self._process = os.getpid()
         self.used = 0.0  # when the last answer came
+        self.cluster = ""  # that the other end has named to verify
 
     def connect(self) -> None:
         super().connect()
@@ -1187,18 +1227,36 @@ class _Connection(http.client.HTTPConnection):
 
     def ping(self, timeout: float) -> None:
         """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
+        self._get("/healthz", {}, timeout)
+
+    def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
+        """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
+        found = self._get("/healthz", headers, timeout).headers.get("Ringkv-Cluster")
+        if found is None:
+            answer = self._get("/v1/cluster", headers, timeout)
+            try:
+                found = json.loads(answer.body)["cluster_id"]
+            except (ValueError, KeyError, TypeError):
+                raise OSError(f"it does not name its cluster: status {answer.status}") from None
+        if found != cluster:
+            raise _WrongCluster()
+        self.cluster = cluster
+
+    def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
         if self.sock is None:
             self.timeout = timeout
             self.connect()
         assert self.sock
         self.sock.settimeout(timeout)
-        self.request("GET", "/healthz")
+        self.request("GET", target, headers=headers)
         try:
-            self.getresponse().read()
+            response = self.getresponse()
+            answer = _Answer(response.status, response.headers, response.read())
         except http.client.HTTPException as e:
             raise OSError(f"it does not speak HTTP: {e!r}") from None
         if self.sock is None:  # a proxy has closed it
             self.connect()
+        return answer
 
 
 class _Node:
@@ -1215,6 +1273,7 @@ class _Node:
             raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
         self.host, self.port, self._tls = url.hostname, url.port, tls
         self.address = url.netloc
+        self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
         self.idle: List[_Connection] = []
         self.failures = 0  # in a row
         self.retry_at = 0.0  # until then, others are asked first
@@ -1226,22 +1285,34 @@ class _Node:
         except ValueError:
             return False
 
+    def belongs_to(self, cluster: str) -> None:
+        """Notes that a cluster has named this address. Failures in another cluster do not count."""
+        if cluster != self.cluster:
+            self.cluster = cluster
+            self.answered()
+
     def new(self) -> _Connection:
         return _Connection(self.host, self.port, self._tls)
 
-    def connect(self, deadline: float) -> _Connection:
-        """Returns a connection to the node, which has answered on it if it did not do so last time."""
+    def connect(self, deadline: float, headers: Dict[str, str]) -> _Connection:
+        """Returns a connection for requests with these headers.
+
+        The node has answered on it if it did not do so last time, or if the headers name a cluster.
+        """
+        cluster = headers.get("Ringkv-Cluster", "")
         while self.idle:
             try:
                 connection = self.idle.pop()
             except IndexError:
                 break
-            if connection.usable():
+            if connection.cluster == cluster and connection.usable():
                 return connection
             connection.close()
         connection = self.new()
         connection.timeout = timeout = max(0.001, min(_CONNECT, deadline - time.monotonic()))
-        if self.failures:
+        if cluster:
+            connection.verify(cluster, headers, timeout)
+        elif self.failures:
             connection.ping(timeout)
         else:
             connection.connect()

@@ -1,0 +1,103 @@
+"""Tests that the client stays with its own cluster, against small servers."""
+
+import http.server
+import socket
+import threading
+import unittest
+from typing import Any, List, Optional
+
+import ringkv
+from test_failures import say
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """Answers as a node whose keys all have the cluster's id as their value."""
+
+    protocol_version = "HTTP/1.1"
+    server: "Member"
+
+    def do_GET(self) -> None:
+        node, named = self.server, self.headers.get("Ringkv-Cluster")
+        node.connections.append(self.connection)
+        if node.down:
+            self.close_connection = True
+            return None
+        own = {} if node.released else {"Ringkv_Cluster": node.cluster}
+        if named and named != node.cluster and not node.released:
+            return say(421, {"code": "wrong_cluster", "retryable": False}, **own)(self)
+        if self.path in ("/healthz", "/v1/cluster"):
+            return say(200, {"cluster_id": node.cluster, "nodes": [{"http": node.advertised, "state": "active"}]}, **own)(self)
+        node.served.append(named)
+        return say(200, node.cluster, ETag='"1"', **own)(self)
+
+    def log_message(self, *args: Any) -> None:
+        pass
+
+
+class Member(http.server.ThreadingHTTPServer):
+    """A node of a cluster. A released one does not know the header Ringkv-Cluster."""
+
+    def __init__(self, test: unittest.TestCase, cluster: str, released: bool, advertised: str = "") -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.address = f"127.0.0.1:{self.server_port}"
+        self.cluster, self.released, self.advertised, self.down = cluster, released, advertised or self.address, False
+        self.served: List[Optional[str]] = []  # the cluster that each request for a key has named
+        self.connections: List[socket.socket] = []
+        thread = threading.Thread(target=self.serve_forever, args=(0.01,))
+        thread.start()
+        test.addCleanup(self.server_close)
+        test.addCleanup(thread.join)
+        test.addCleanup(self.shutdown)
+
+    def disconnect(self) -> None:
+        for connection in self.connections:
+            if connection.fileno() >= 0:
+                connection.shutdown(socket.SHUT_RDWR)
+        self.connections.clear()
+
+
+class TestOwnCluster(unittest.TestCase):
+    def connect(self, learned: Member) -> ringkv.Client:
+        """Returns a client that has learned an address from self.given, which is down since."""
+        self.given = Member(self, "own", learned.released, learned.address)
+        kv = ringkv.Client(self.given.address)
+        self.addCleanup(kv.close)
+        self.assertEqual(self.answering(kv), "own")
+        self.assertEqual(self.given.served, [None])
+        self.given.down = True
+        return kv
+
+    def answering(self, kv: ringkv.Client) -> Any:
+        item = kv.get("k")
+        assert item
+        return item.json()
+
+    def test_learned_address_of_another_cluster_is_not_used(self) -> None:
+        for released in (False, True):
+            with self.subTest(released=released):
+                other = Member(self, "other", released)
+                kv = self.connect(other)
+                self.assertRaises(ringkv.UnavailableError, kv.get, "k", timeout=0.3)
+                self.assertEqual(other.served, [])
+
+    def test_learned_address_is_checked_after_a_reconnect(self) -> None:
+        for released in (False, True):
+            with self.subTest(released=released):
+                learned = Member(self, "own", released)
+                kv = self.connect(learned)
+                self.assertEqual(self.answering(kv), "own")
+                learned.cluster = "other"
+                learned.disconnect()
+                self.assertRaises(ringkv.UnavailableError, kv.get, "k", timeout=0.3)
+                self.assertEqual(learned.served, ["own"])
+
+    def test_client_follows_a_rebuilt_cluster(self) -> None:
+        learned = Member(self, "own", False)
+        kv = self.connect(learned)
+        self.assertEqual(self.answering(kv), "own")
+        learned.cluster = self.given.cluster = "rebuilt"
+        self.given.down = False
+        self.assertEqual(self.answering(kv), "rebuilt")
+        self.given.down = True
+        self.assertEqual(self.answering(kv), "rebuilt")
+        self.assertEqual(learned.served, ["own", "rebuilt"])
