@@ -1,11 +1,11 @@
 // Package badgerdb implements engine.Engine with Badger's sorted tables, in a directory that Badger can open. It is the only importer
 // of Badger.
 //
-// Badger's package table builds, searches and merges the tables. This package decides when: each commit writes one table, and one
-// goroutine compacts. It runs a badger.DB only to replay the logs that older builds wrote.
+// Badger's package table builds the tables. This package reads them, and decides when they are written: each commit writes one table,
+// and one goroutine compacts. It runs a badger.DB only to replay the logs that older builds wrote.
 //
-// Badger does not report all damage. So Open checks every file, every value has its own checksum, and commits are numbered without
-// gaps. DESIGN.md has the reasons, the details and the remaining risks.
+// Damage is never served. Open checks every file, every read verifies the bytes that it uses, and the keys of blocks that are lost stay
+// unreadable until the caller has replaced them. DESIGN.md has the reasons, the details and the remaining risks.
 package badgerdb
 
 import (
@@ -37,6 +37,8 @@ type Config struct {
 	Dir string
 	// Logger gets warnings and errors. Default: slog.Default.
 	Logger *slog.Logger
+	// Salvage has Open replace damaged tables as Engine.Salvage does, instead of refusing the directory. The caller must check Engine.Lost.
+	Salvage bool
 }
 
 // Engine implements engine.Engine.
@@ -58,7 +60,7 @@ type Engine struct {
 var _ engine.BulkWriter = (*Engine)(nil)
 
 // Open checks every file of the directory and opens the engine. If a file is damaged or missing, it changes nothing and returns a
-// *CorruptError, which matches engine.ErrCorrupt. It returns filelock.ErrLocked if another Engine has the directory open.
+// *CorruptError, which matches engine.ErrCorrupt; but see Config.Salvage. It returns filelock.ErrLocked if another Engine has the directory open.
 //
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
@@ -76,15 +78,20 @@ func open(c Config, p policy, free func(dir string) (int64, error)) (*Engine, er
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
 	e := &Engine{dir: c.Dir, lock: lock}
-	if err := e.openFiles(c.Logger); err != nil {
+	if err := e.openFiles(c.Logger, c.Salvage); err != nil {
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), e.closeFiles())
 	}
 	e.compactor = startCompactor(e.tree, p, free, c.Logger)
 	return e, nil
 }
 
-func (e *Engine) openFiles(logger *slog.Logger) error {
+func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
 	found, err := checkAndRepair(e.dir)
+	if salvage && errors.Is(err, engine.ErrCorrupt) {
+		if err = salvageDir(e.dir, logger); err == nil {
+			found, err = checkAndRepair(e.dir)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -126,7 +133,7 @@ func (e *Engine) checkCommit(want uint64) error {
 // View implements engine.Engine.
 func (e *Engine) View() engine.View { return e.view() }
 
-func (e *Engine) view() *view { return &view{tree: e.tree, commit: e.tree.openView()} }
+func (e *Engine) view() *view { return e.tree.openView() }
 
 // Batch implements engine.Engine. It panics if another batch is open.
 func (e *Engine) Batch() engine.Batch {

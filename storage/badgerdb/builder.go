@@ -61,22 +61,6 @@ func (b *builder) write() (*tableFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = b.writeTo(f); err == nil {
-		err = datasync.Sync(f)
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return nil, errors.Join(fmt.Errorf("write table: %w", err), os.Remove(path))
-	}
-	t, err := openTable(b.tree.dir, id)
-	if err != nil {
-		return nil, errors.Join(err, os.Remove(path))
-	}
-	return t, nil
-}
-
-// writeTo uses a system call where Badger writes through a mapping. That takes a page fault for every 4 KiB, and kills the process if
-// the disk is full.
-func (b *builder) writeTo(f *os.File) error {
 	buf, ok := b.tree.buffers.Get().(*[]byte)
 	if !ok {
 		buf = new([]byte)
@@ -85,8 +69,18 @@ func (b *builder) writeTo(f *os.File) error {
 	built := b.table.Done()
 	*buf = slices.Grow((*buf)[:0], built.Size)[:built.Size]
 	built.Copy(*buf)
-	_, err := f.Write(*buf)
-	return err
+	// Badger would write through a mapping. That takes a page fault for every 4 KiB, and kills the process if the disk is full.
+	if _, err = f.Write(*buf); err == nil {
+		err = datasync.Sync(f)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, errors.Join(fmt.Errorf("write table: %w", err), os.Remove(path))
+	}
+	t, err := b.tree.openTable(id, *buf)
+	if err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	return t, nil
 }
 
 func (b *builder) close() { b.table.Close() }

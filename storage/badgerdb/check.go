@@ -52,6 +52,9 @@ func checkAndRepair(dir string) (contents, error) {
 	if isNew {
 		return found, files.repair(&logsResult{})
 	}
+	if _, err := readLosses(dir); err != nil {
+		return found, err
+	}
 	tables, err := checkTables(dir)
 	if err != nil {
 		return found, err

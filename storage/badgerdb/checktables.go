@@ -1,17 +1,16 @@
 package badgerdb
 
 import (
-	"bytes"
-	"encoding/binary"
+	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
+	"syscall"
 
-	"github.com/dgraph-io/badger/v4/fb"
-
-	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // checkTables checks the manifest and all tables in it. It returns the number of the last commit in the tables.
@@ -20,147 +19,130 @@ func checkTables(dir string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var last uint64
+	var (
+		last  uint64
+		files fileReader
+	)
+	defer files.close()
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
-		commit, err := checkTable(tablePath(dir, id))
+		t, err := files.check(tablePath(dir, id))
 		if err != nil {
 			return 0, err
 		}
-		last = max(last, commit)
+		last = max(last, t.maxVersion)
 	}
 	return last, nil
 }
 
-// checkTable checks every block of a table and returns the number of its last commit. A table consists of blocks and
-// [index][length u32 BE][checksum][length u32 BE]. A block ends with [checksum][length u32 BE] as well. A checksum is a
-// protobuf message with the CRC-32C of the bytes before it.
-func checkTable(path string) (uint64, error) {
-	f, err := os.Open(path)
+const (
+	// alignment is a multiple of the sector size of all disks. Reads that bypass the page cache must be aligned to it.
+	alignment = 4 << 10
+	// readBytes is how much a fileReader reads at once, so that it does not hold up the other users of the disk.
+	readBytes = 256 << 10
+)
+
+// fileReader reads whole tables with system calls, one at a time. Its buffer is an anonymous mapping, which is aligned and is given back
+// at once by close.
+type fileReader struct {
+	direct bool // bypass the page cache where the file system can
+	buffer []byte
+}
+
+func (r *fileReader) close() {
+	_ = syscall.Munmap(r.buffer) // fails only if there is none
+	r.buffer = nil
+}
+
+// check verifies every checksum of a table. The contents of the result are valid until r is used again.
+func (r *fileReader) check(path string) (*tableFile, error) {
+	data, err := r.read(path)
+	t := &tableFile{path: path, data: data}
+	if err == nil {
+		err = t.loadIndex()
+	}
+	if err == nil {
+		err = t.verifyBlocks()
+	}
+	return t, err
+}
+
+// read returns the contents of a file, which are valid until r is used again. If sectors are unreadable, it returns zeros for them, and a
+// *CorruptError.
+func (r *fileReader) read(path string) ([]byte, error) {
+	if r.direct {
+		data, err := r.readWith(openDirect, path)
+		if err == nil || errors.Is(err, engine.ErrCorrupt) {
+			return data, err
+		} // the file system may refuse direct reads
+	}
+	return r.readWith(os.Open, path)
+}
+
+func (r *fileReader) readWith(open func(string) (*os.File, error), path string) ([]byte, error) {
+	f, err := open(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, corrupt(path, 0, "the file is missing")
+	}
 	if err != nil {
-		if errors.Is(err, os.ErrNotExist) {
-			return 0, corrupt(path, 0, "the file is missing")
-		}
-		return 0, err
+		return nil, asDamage(path, 0, err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return 0, err
+		return nil, asDamage(path, 0, err)
 	}
-	t := tableReader{f: f, path: path, size: info.Size()}
-	index, err := t.index()
-	if err != nil {
-		return 0, err
-	}
-	root := fb.GetRootAsTableIndex(index, 0)
-	var block fb.BlockOffset
-	for i := range root.OffsetsLength() {
-		if !root.Offsets(&block, i) {
-			return 0, corrupt(path, 0, "block %d is missing in the index", i)
-		}
-		if err := t.block(int64(block.Offset()), int64(block.Len())); err != nil {
-			return 0, err
+	size := int(info.Size())
+	aligned := (size + alignment - 1) / alignment * alignment
+	if aligned > len(r.buffer) {
+		r.close()
+		if r.buffer, err = syscall.Mmap(-1, 0, aligned, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE); err != nil {
+			return nil, fmt.Errorf("allocate %d bytes to read %s: %w", aligned, path, err)
 		}
 	}
-	return root.MaxVersion(), nil
+	return r.buffer[:size], readParts(descriptor(f.Fd()), path, r.buffer[:aligned], 0, size, readBytes)
 }
 
-// readAhead is how much a tableReader reads at once, so that it needs no system call for each block.
-const readAhead = 256 << 10
+// descriptor reads with one system call. os.File would continue after the end of the file, at an offset that is not aligned.
+type descriptor int
 
-type tableReader struct {
-	f      *os.File
-	path   string
-	size   int64
-	window []byte // a part of the file
-	at     int64  // where that begins
-}
-
-// index reads the table's index and verifies its checksum.
-func (t *tableReader) index() ([]byte, error) {
-	sum, end, err := t.trailer(t.size)
-	if err != nil {
-		return nil, err
-	}
-	size, err := t.length(end)
-	if err != nil {
-		return nil, err
-	}
-	start := end - 4 - size
-	index, err := t.read(start, size)
-	if err != nil {
-		return nil, err
-	}
-	if !bytes.Equal(sum, checksumMessage(index)) {
-		return nil, corrupt(t.path, start, "checksum of the index")
-	}
-	return bytes.Clone(index), nil
-}
-
-// block verifies the checksum of a block.
-func (t *tableReader) block(offset, size int64) error {
-	if _, err := t.read(offset, size); err != nil { // moves the window to its start
-		return err
-	}
-	sum, end, err := t.trailer(offset + size)
-	if err != nil {
-		return err
-	}
-	if end < offset {
-		return corrupt(t.path, offset, "length of a block's checksum")
-	}
-	data, err := t.read(offset, end-offset)
-	if err != nil {
-		return err
-	}
-	if !bytes.Equal(sum, checksumMessage(data)) {
-		return corrupt(t.path, offset, "checksum of a block")
-	}
-	return nil
-}
-
-// trailer reads the checksum message and length that end at an offset. It returns the message and where it starts.
-func (t *tableReader) trailer(end int64) (sum []byte, start int64, err error) {
-	size, err := t.length(end)
-	if err != nil {
-		return nil, 0, err
-	}
-	start = end - 4 - size
-	sum, err = t.read(start, size)
-	return bytes.Clone(sum), start, err
-}
-
-func (t *tableReader) length(end int64) (int64, error) {
-	b, err := t.read(end-4, 4)
-	if err != nil {
-		return 0, err
-	}
-	return int64(binary.BigEndian.Uint32(b)), nil
-}
-
-// read returns bytes of the table. They are valid until the next call.
-func (t *tableReader) read(offset, size int64) ([]byte, error) {
-	if offset < 0 || size < 0 || offset+size > t.size {
-		return nil, corrupt(t.path, max(offset, 0), "a length exceeds the file")
-	}
-	if offset < t.at || offset+size > t.at+int64(len(t.window)) {
-		n := int(min(max(size, readAhead), t.size-offset))
-		t.window, t.at = slices.Grow(t.window[:0], n)[:n], offset
-		if _, err := t.f.ReadAt(t.window, offset); errors.Is(err, io.EOF) {
-			return nil, corrupt(t.path, offset, "the file is truncated")
-		} else if err != nil {
-			return nil, err
+func (d descriptor) ReadAt(b []byte, at int64) (int, error) {
+	for {
+		if n, err := syscall.Pread(int(d), b, at); !errors.Is(err, syscall.EINTR) {
+			return max(n, 0), err
 		}
 	}
-	return t.window[offset-t.at:][:size], nil
 }
 
-// checksumMessage returns the checksum of b as Badger writes it: a protobuf message with the sum as field 2. Field 1, the
-// algorithm, is 0 and therefore omitted.
-func checksumMessage(b []byte) []byte {
-	sum := codec.Checksum(b)
-	if sum == 0 {
-		return nil
+// readParts reads [from, to) of a file to the same place in buffer, part bytes at a time. It repeats a failed read in small parts, so that
+// a bad sector costs no more than its page.
+func readParts(f io.ReaderAt, path string, buffer []byte, from, to, part int) (damage error) {
+	for at := from; at < to; at += part {
+		dst, end := buffer[at:min(at+part, len(buffer))], min(at+part, to)
+		n, err := f.ReadAt(dst, int64(at))
+		switch {
+		case at+n >= end:
+			continue
+		case part > alignment:
+			err = readParts(f, path, buffer, at, end, alignment)
+		case err == nil:
+			err = corrupt(path, int64(at+n), "the file is truncated")
+			clear(dst[n:])
+		default:
+			err = asDamage(path, at, err)
+			clear(dst)
+		}
+		if err != nil && !errors.Is(err, engine.ErrCorrupt) {
+			return err
+		}
+		damage = cmp.Or(damage, err)
 	}
-	return binary.AppendUvarint([]byte{0x10}, uint64(sum))
+	return damage
+}
+
+// asDamage turns the errors with which a disk or a file system reports lost data into a *CorruptError.
+func asDamage(path string, at int, err error) error {
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) {
+		return &CorruptError{Path: path, Offset: int64(at), Reason: "the disk cannot read it", Err: err}
+	}
+	return fmt.Errorf("read %s: %w", path, err)
 }

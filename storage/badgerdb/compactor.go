@@ -91,7 +91,7 @@ func (c *compactor) compactAll() error {
 	commit, lastID, oldestView := c.tree.lastCommit(), c.tree.lastID.Load(), c.tree.oldestView()
 	rewrite := func(t *tableFile) bool {
 		// A merge may have kept versions for a view that is closed now.
-		return t.ID() <= lastID && t.MaxVersion() <= oldestView && t.StaleDataSize() > 0
+		return t.id <= lastID && t.maxVersion <= oldestView && t.staleBytes > 0
 	}
 	for {
 		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit, rewrite) })
@@ -116,10 +116,10 @@ func (c *compactor) salvageAll() error {
 			if !t.damaged.Load() {
 				continue
 			}
-			if err := c.checkSpace(t.Size()); err != nil {
+			if err := c.checkSpace(t.size()); err != nil {
 				return err
 			}
-			if err := c.tree.salvage(t, level); err != nil {
+			if err := c.tree.salvage(t, level, t.end(level, tables)); err != nil {
 				return err
 			}
 		}

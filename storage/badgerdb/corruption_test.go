@@ -410,25 +410,6 @@ func TestDamageWhileOpen(t *testing.T) {
 	}
 }
 
-// TestSalvageKeepsIntactEntries damages a block. No value is wrong, so nothing may be lost.
-func TestSalvageKeepsIntactEntries(t *testing.T) {
-	v := newVictim(t, crashedToday(t))
-	e := mustOpen(t, v.dir)
-	compact(t, e)
-	table, at := find(t, v.dir, string(numbered("value", 7)))
-	v.flip(table, at-1, 0) // the expiry time of the entry, which the engine ignores
-	if err := e.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
-		t.Fatalf("scrub before: %v", err)
-	}
-	if err := errors.Join(e.Salvage(), e.Scrub(t.Context(), nil)); err != nil {
-		t.Errorf("scrub after: %v", err)
-	}
-	mustClose(t, e)
-	if got := v.outcome(table); got != "60" {
-		t.Errorf("commits: %s", got)
-	}
-}
-
 // find returns the table that contains a value, and its offset there.
 func find(t *testing.T, dir, value string) (name string, at int64) {
 	t.Helper()

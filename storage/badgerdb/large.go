@@ -1,7 +1,6 @@
 package badgerdb
 
 import (
-	"encoding/binary"
 	"errors"
 	"os"
 	"path/filepath"
@@ -41,13 +40,10 @@ func (e *Engine) finishLarge() error {
 }
 
 func decodeLarge(b []byte) (writes []engine.Write, ok bool) {
-	end := len(b) - codec.ChecksumBytes
-	if end < len(largeMagic) || string(b[:len(largeMagic)]) != largeMagic || codec.Checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
-		return nil, false
-	}
-	d := codec.NewDecoder(b[len(largeMagic):end])
+	body, ok := unseal(b, largeMagic)
+	d := codec.NewDecoder(body)
 	for len(d.Rest) > 0 && d.Err == nil {
 		writes = append(writes, engine.Write{Deleted: d.Bool(), Key: d.Bytes(), Value: d.Bytes()})
 	}
-	return writes, d.Err == nil
+	return writes, ok && d.Err == nil
 }

@@ -7,7 +7,6 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 )
 
@@ -30,9 +29,9 @@ type edit struct {
 
 // newLevels sorts the tables. The caller must release the result.
 func newLevels(tables [lastLevel + 1][]*tableFile) *levels {
-	slices.SortFunc(tables[0], func(a, b *tableFile) int { return cmp.Compare(b.MaxVersion(), a.MaxVersion()) })
+	slices.SortFunc(tables[0], func(a, b *tableFile) int { return cmp.Compare(b.maxVersion, a.maxVersion) })
 	for _, level := range tables[1:] {
-		slices.SortFunc(level, func(a, b *tableFile) int { return y.CompareKeys(a.Smallest(), b.Smallest()) })
+		slices.SortFunc(level, func(a, b *tableFile) int { return bytes.Compare(a.firstKey(), b.firstKey()) })
 	}
 	return hold(tables)
 }
@@ -71,37 +70,55 @@ func (l *levels) all() []*tableFile { return slices.Concat(l.tables[:]...) }
 // lastCommit returns the number of the newest commit in the tables.
 func (l *levels) lastCommit() (last uint64) {
 	for _, t := range l.all() {
-		last = max(last, t.MaxVersion())
+		last = max(last, t.maxVersion)
 	}
 	return last
 }
 
-// get returns the newest version of key up to a commit. The value is valid until the levels are released.
-func (l *levels) get(key []byte, commit uint64) (newest y.ValueStruct, ok bool) {
+// get returns the newest version of key up to a commit, with a copy of its value. Its Version is 0 if there is none.
+func (l *levels) get(key []byte, commit uint64) (y.ValueStruct, error) {
 	return l.getOutside(nil, key, commit)
 }
 
 // getOutside is get without some tables. It does not rely on newer versions being on lower levels: Badger's compactions within level 0
 // can mix old and new ones.
-func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (newest y.ValueStruct, ok bool) {
+func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (newest y.ValueStruct, err error) {
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
-	search := func(t *tableFile) {
-		if t.MaxVersion() <= newest.Version || slices.Contains(without, t) {
+	var (
+		c      *cursor
+		unread uint64 // the newest version that a damaged table may have
+	)
+	search := func(run []*tableFile) {
+		t := run[0]
+		if t.maxVersion <= newest.Version || bytes.Compare(key, t.firstKey()) < 0 || slices.Contains(without, t) {
 			return
 		}
-		if v, found := t.get(versioned, hash); found && v.Version > newest.Version {
-			newest, ok = v, true
+		if c == nil {
+			c = newCursor(run, false, nil)
+		}
+		found, failed := c.find(run, versioned, hash)
+		switch {
+		case failed != nil:
+			err, unread = failed, max(unread, t.maxVersion)
+		case found && y.ParseTs(c.key) > newest.Version:
+			newest = y.ValueStruct{Meta: c.value.Meta, Value: bytes.Clone(c.value.Value), Version: y.ParseTs(c.key)}
 		}
 	}
-	for _, t := range l.tables[0] {
-		search(t)
+	for i := range l.tables[0] {
+		search(l.tables[0][i : i+1])
 	}
 	for _, level := range l.tables[1:] {
 		if rest := from(level, key); len(rest) > 0 {
-			search(rest[0])
+			search(rest[:1])
 		}
 	}
-	return newest, ok
+	if c != nil {
+		c.release()
+	}
+	if unread > newest.Version {
+		return y.ValueStruct{}, err
+	}
+	return newest, nil
 }
 
 // from returns the tables of a level after 0 that do not end before key.
@@ -125,36 +142,12 @@ func (l *levels) within(start, end []byte) *levels {
 }
 
 // iterator returns all versions in the tables. It must be closed before the levels are released.
-func (l *levels) iterator(reverse bool) y.Iterator {
+func (l *levels) iterator(reverse bool, err *error) iterator {
 	runs := slices.Collect(slices.Chunk(l.tables[0], 1))
 	for _, level := range l.tables[1:] {
 		if len(level) > 0 {
 			runs = append(runs, level)
 		}
 	}
-	return mergeRuns(runs, reverse)
-}
-
-// mergeRuns returns an iterator over several runs. The tables of a run are sorted and do not overlap.
-func mergeRuns(runs [][]*tableFile, reverse bool) y.Iterator {
-	options := 0
-	if reverse {
-		options = table.REVERSED
-	}
-	if len(runs) == 0 {
-		return table.NewConcatIterator(nil, options)
-	}
-	iterators := make([]y.Iterator, len(runs))
-	for i, run := range runs {
-		if len(run) == 1 {
-			iterators[i] = run[0].NewIterator(options)
-			continue
-		}
-		tables := make([]*table.Table, len(run))
-		for j, t := range run {
-			tables[j] = t.Table
-		}
-		iterators[i] = table.NewConcatIterator(tables, options)
-	}
-	return table.NewMergeIterator(iterators, reverse)
+	return mergeRuns(runs, reverse, err)
 }

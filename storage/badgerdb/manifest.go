@@ -23,7 +23,7 @@ func writeManifest(dir string, l *levels) error {
 	var set pb.ManifestChangeSet
 	for level, tables := range l.tables {
 		for _, t := range tables {
-			set.Changes = append(set.Changes, &pb.ManifestChange{Id: t.ID(), Op: pb.ManifestChange_CREATE, Level: uint32(level)})
+			set.Changes = append(set.Changes, &pb.ManifestChange{Id: t.id, Op: pb.ManifestChange_CREATE, Level: uint32(level)})
 		}
 	}
 	changes, err := proto.Marshal(&set)

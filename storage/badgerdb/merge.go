@@ -22,10 +22,11 @@ type merger struct {
 	oldestView  uint64
 	pacer       *pacer
 	checkSpace  func(bytes int64) error // is called before a table is written
+	readErr     error                   // of all its iterators; nothing is installed after one
 }
 
 func (m *merger) run() error {
-	if err := m.verify(m.tables); err != nil {
+	if err := m.admit(m.tables); err != nil {
 		return err
 	}
 	for start, more := m.keyFrom(nil); more; {
@@ -44,14 +45,14 @@ func (m *merger) run() error {
 			return err
 		}
 	}
-	return nil
+	return m.readErr
 }
 
-// verify is called for all tables before they are read. The tables that a merge writes have new checksums, which would hide damage.
-func (m *merger) verify(tables []*tableFile) error {
+// admit is called for all tables before they are read. It refuses those that are known to be damaged, so that a repeated merge fails early.
+func (m *merger) admit(tables []*tableFile) error {
 	for _, t := range tables {
 		m.pacer.resume()
-		if err := errors.Join(m.tree.verify(t), m.pacer.advance(sliceBytes)); err != nil { // rests after each table
+		if err := errors.Join(t.usable(), m.pacer.advance(sliceBytes)); err != nil { // small tables pay debt too
 			return err
 		}
 	}
@@ -61,6 +62,7 @@ func (m *merger) verify(tables []*tableFile) error {
 // step is the part of a merge with the keys in [start, end). A nil end means no upper bound.
 type step struct {
 	levels     *levels
+	losses     losses
 	start, end []byte
 	replaced   []*tableFile // the tables of the target level in that range
 	inputs     []*tableFile // those and the merge's tables
@@ -76,7 +78,7 @@ func (m *merger) nextStep(l *levels, start []byte) *step {
 	for n < min(stepTables, len(below)) && m.hasKeysIn(below[n], start) {
 		n++
 	}
-	s := &step{levels: l, start: start, replaced: below[:n], inputs: slices.Concat(below[:n], m.tables)}
+	s := &step{levels: l, losses: m.tree.currentLosses(), start: start, replaced: below[:n], inputs: slices.Concat(below[:n], m.tables)}
 	if n < len(below) {
 		s.end = below[n].firstKey()
 	}
@@ -111,13 +113,13 @@ func (m *merger) iterator(run []*tableFile, start []byte) y.Iterator {
 	if len(run) > 0 {
 		runs = append(runs, run)
 	}
-	it := mergeRuns(runs, false)
+	it := mergeRuns(runs, false, &m.readErr)
 	it.Seek(y.KeyWithTs(start, math.MaxUint64))
 	return it
 }
 
 func (m *merger) runStep(s *step, last bool) error {
-	if err := m.verify(s.replaced); err != nil {
+	if err := m.admit(s.replaced); err != nil {
 		return err
 	}
 	written, err := m.write(s)
@@ -144,7 +146,7 @@ func (m *merger) write(s *step) (written []*tableFile, err error) {
 			written = append(written, t)
 		}
 	}
-	return written, nil
+	return written, m.readErr
 }
 
 // contains reports whether an iterator is at an entry of the step.
@@ -164,8 +166,8 @@ func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 			return nil, err
 		}
 	}
-	if b.bytes == 0 {
-		return nil, nil
+	if b.bytes == 0 || m.readErr != nil {
+		return nil, m.readErr
 	}
 	if err := m.checkSpace(b.bytes); err != nil {
 		return nil, err
@@ -195,11 +197,15 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 	return size
 }
 
-// needsDeletion reports whether a deletion hides a version that stays after the merge, or after this step.
+// needsDeletion reports whether a deletion may hide a version that stays after the merge, or after this step. In a lost range it also
+// tells a deleted key from a lost one.
 func (s *step) needsDeletion(key []byte, commit uint64) bool {
-	if _, ok := s.levels.getOutside(s.inputs, key, commit); ok {
+	if s.losses.hiding(key, 0) != nil {
 		return true
 	}
-	newest, ok := s.levels.getOutside(s.replaced, key, commit)
-	return ok && newest.Meta&metaDelete == 0
+	if outside, err := s.levels.getOutside(s.inputs, key, commit); err != nil || outside.Version > 0 {
+		return true
+	}
+	newest, err := s.levels.getOutside(s.replaced, key, commit)
+	return err != nil || newest.Version > 0 && newest.Meta&metaDelete == 0
 }

@@ -57,7 +57,7 @@ func newMerger(tr *tree, level int, tables ...*tableFile) *merger {
 // values returns the values of all keys in order.
 func values(t *testing.T, tr *tree) string {
 	t.Helper()
-	v := &view{tree: tr, commit: tr.openView()}
+	v := tr.openView()
 	defer v.Close()
 	var all []string
 	must(t, v.Scan(nil, nil, false, func(_, value []byte) (bool, error) {
@@ -67,10 +67,15 @@ func values(t *testing.T, tr *tree) string {
 	return strings.Join(all, " ")
 }
 
-func entries(tr *tree) (n uint32) {
-	for _, t := range tr.current.all() {
-		n += t.KeyCount()
+func entries(t *testing.T, tr *tree) (n int) {
+	t.Helper()
+	var err error
+	it := tr.current.iterator(false, &err)
+	defer it.Close()
+	for it.Rewind(); it.Valid(); it.Next() {
+		n++
 	}
+	must(t, err)
 	return n
 }
 
@@ -80,11 +85,11 @@ func TestDeletionStaysWhileNeeded(t *testing.T) {
 	addTable(t, tr, 6, version{1, 1, "a"}, version{2, 1, "b"})
 	upper := addTable(t, tr, 4, version{1, 2, ""}, version{3, 2, ""})
 	must(t, newMerger(tr, 5, upper).run())
-	if got, n := values(t, tr), entries(tr); got != "b" || n != 3 {
+	if got, n := values(t, tr), entries(t, tr); got != "b" || n != 3 {
 		t.Errorf("above the deleted value: %q in %d entries, want b in 3", got, n)
 	}
 	must(t, newMerger(tr, 6, tr.current.tables[5]...).run())
-	if got, n := values(t, tr), entries(tr); got != "b" || n != 1 {
+	if got, n := values(t, tr), entries(t, tr); got != "b" || n != 1 {
 		t.Errorf("on the last level: %q in %d entries, want b in 1", got, n)
 	}
 }
@@ -130,7 +135,7 @@ func TestMergeLeavesOtherTables(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	for i, old := range below {
-		_, err := os.Stat(tablePath(tr.dir, old.ID()))
+		_, err := os.Stat(tablePath(tr.dir, old.id))
 		if replaced := i == 2 || i == 8; replaced != errors.Is(err, fs.ErrNotExist) || replaced == slices.Contains(tr.current.tables[6], old) {
 			t.Errorf("table %d: want replaced %t; its file: %v", i, replaced, err)
 		}

@@ -112,7 +112,7 @@ func usedLevels(t *testing.T, e *Engine) (used int) {
 		used += min(len(tables), 1)
 		for i := 1; level > 0 && i < len(tables); i++ {
 			if bytes.Compare(tables[i-1].lastKey(), tables[i].firstKey()) >= 0 {
-				t.Fatalf("tables %d and %d of level %d overlap", tables[i-1].ID(), tables[i].ID(), level)
+				t.Fatalf("tables %d and %d of level %d overlap", tables[i-1].id, tables[i].id, level)
 			}
 		}
 	}

@@ -70,7 +70,7 @@ func (p *policy) next(l *levels, room int64) (merge, bool) {
 // nextOfAll returns the next merge that brings the commits up to a number to the last level, and then rewrites the tables there that
 // rewrite selects. It returns false if none is left.
 func (p *policy) nextOfAll(l *levels, room int64, commit uint64, rewrite func(*tableFile) bool) (merge, bool) {
-	if zero := l.tables[0]; len(zero) > 0 && zero[len(zero)-1].MaxVersion() <= commit {
+	if zero := l.tables[0]; len(zero) > 0 && zero[len(zero)-1].maxVersion <= commit {
 		return p.mergeLevelZero(l, room), true
 	}
 	for level := 1; level < lastLevel; level++ {
@@ -89,10 +89,10 @@ func (p *policy) nextOfAll(l *levels, room int64, commit uint64, rewrite func(*t
 func (p *policy) smallNewTables(l *levels) []*tableFile {
 	var sum int64
 	for i, t := range l.tables[0] {
-		if sum+t.Size() > p.tableBytes || i > 0 && t.Size() > 2*sum {
+		if sum+t.size() > p.tableBytes || i > 0 && t.size() > 2*sum {
 			return l.tables[0][:i]
 		}
-		sum += t.Size()
+		sum += t.size()
 	}
 	return l.tables[0]
 }

@@ -2,30 +2,50 @@ package badgerdb
 
 import (
 	"bytes"
-	"math"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"log/slog"
+	"maps"
 	"slices"
-	"sort"
 
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// tableEntry is an entry of a table. Its value points into the mapping.
-type tableEntry struct {
-	key   []byte // with the version
-	value y.ValueStruct
+// remnant is a block of a damaged table, or all that follows its last intact block.
+type remnant struct {
+	first []byte // no entry is before this key with a version; nil if unknown
+	block *block // nil if it is lost
 }
 
-// salvage replaces a damaged table of a level by one with the entries that can still be read. So the damage stays within its block: a merge
-// would end at that block, or copy keys out of order. Damaged values keep their wrong checksums.
-func (t *tree) salvage(damaged *tableFile, level int) error {
+// salvage replaces a damaged table by one with its intact blocks, after it has recorded the keys of the others as lost. All keys of the
+// table are before end, unless that is nil.
+func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
+	disk := fileReader{direct: true}
+	defer disk.close()
+	remnants, err := damaged.remnants(&disk)
+	if err != nil {
+		return err
+	}
 	b := t.newBuilder()
 	defer b.close()
-	for _, e := range longestAscending(readableEntries(damaged)) {
-		if e.value.Meta&metaDelete != 0 {
-			b.addStale(e.key, e.value)
-		} else {
-			b.add(e.key, e.value)
+	if first := remnants[0]; first.block == nil && (first.first == nil || level == 0 || string(y.ParseKey(first.first)) == commitKey) {
+		// Open needs the number of the last commit, and that may have been here.
+		number := binary.BigEndian.AppendUint64(nil, damaged.maxVersion)
+		b.add(y.KeyWithTs([]byte(commitKey), damaged.maxVersion), y.ValueStruct{Value: appendWithChecksum(nil, []byte(commitKey), number)})
+		if first.first == nil {
+			level = 0 // another table of its level may start with commitKey
 		}
+	}
+	for _, r := range remnants {
+		if r.block != nil {
+			r.block.each(b.addSalvaged)
+		}
+	}
+	if err := t.recordLost(damaged.maxVersion, lostRanges(remnants, damaged.maxVersion, end)...); err != nil {
+		return err
 	}
 	replace := edit{remove: []*tableFile{damaged}, level: level}
 	if b.bytes > 0 {
@@ -38,84 +58,212 @@ func (t *tree) salvage(damaged *tableFile, level int) error {
 	return t.install(replace)
 }
 
-// readableEntries returns the entries of a damaged table. Some may be out of order or repeated.
-func readableEntries(t *tableFile) []tableEntry {
-	entries := readFrom(t, nil, nil)
-	if len(entries) == int(t.KeyCount()) {
-		return entries
+func (b *builder) addSalvaged(versioned []byte, value y.ValueStruct) {
+	if value.Meta&metaDelete != 0 {
+		b.addStale(versioned, value)
+	} else {
+		b.add(versioned, value)
 	}
-	var blocks []string // the first key of each
-	ignorePanic(func() { blocks = t.KeySplits(math.MaxInt, nil) })
-	starts := make(map[string]bool, len(blocks))
-	for _, first := range blocks {
-		starts[first] = true
-	}
-	for _, first := range blocks {
-		entries = append(entries, readFrom(t, []byte(first), starts)...)
-	}
-	return entries
 }
 
-// readFrom reads from the key start, or from the beginning if that is nil, until reading fails or another key is in ends.
-func readFrom(t *tableFile, start []byte, ends map[string]bool) (entries []tableEntry) {
-	it := t.NewIterator(0) // not closed: after a panic that could end the process, and it holds only a counter
-	ignorePanic(func() {
-		if start == nil {
-			it.Rewind()
-		} else {
-			it.Seek(start)
+// lostRanges returns the keys that the lost ones among the blocks of a table may have had.
+func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine.KeyRange {
+	var lost losses
+	for i, r := range remnants {
+		if r.block != nil {
+			continue
 		}
-		for ; it.Valid() && (!ends[string(it.Key())] || bytes.Equal(it.Key(), start)); it.Next() {
-			if e, ok := plausible(t, tableEntry{bytes.Clone(it.Key()), it.Value()}); ok {
-				entries = append(entries, e)
+		end := tableEnd
+		if i+1 < len(remnants) {
+			next := remnants[i+1].first
+			if end = y.ParseKey(next); y.ParseTs(next) < maxVersion {
+				end = keyAfter(end) // its newer versions come before it
 			}
 		}
-	})
-	return entries
+		lost = append(lost, loss{KeyRange: engine.KeyRange{Start: y.ParseKey(r.first), End: end}})
+	}
+	return lost.ranges()
 }
 
-// plausible returns false for an entry whose key cannot be in t. An impossible version would hide all later writes of its key. Such an
-// entry gets the table's newest version and an empty value, which reads report as damaged.
-func plausible(t *tableFile, e tableEntry) (tableEntry, bool) {
-	if len(e.key) <= timestampBytes {
-		return e, false
-	}
-	key := y.ParseKey(e.key)
-	if _, err := verifyChecksum(key, e.value.Value); err != nil && e.value.Meta&metaDelete == 0 && t.DoesNotHave(y.Hash(key)) {
-		return e, false // the damage is in the key, which was never written
-	}
-	if commit := y.ParseTs(e.key); commit == 0 || commit > t.MaxVersion() {
-		e = tableEntry{key: y.KeyWithTs(key, t.MaxVersion())}
-	}
-	return e, bytes.Compare(key, t.firstKey()) >= 0 && bytes.Compare(key, t.lastKey()) <= 0
-}
+// keyAfter returns the smallest key after key.
+func keyAfter(key []byte) []byte { return append(slices.Clip(key), 0) }
 
-// ignorePanic calls fn. Badger trusts the contents of a table, so reading a damaged one may panic.
-func ignorePanic(fn func()) {
-	defer func() { _ = recover() }()
-	fn()
-}
-
-// longestAscending returns as many of the entries as possible, in their order, such that the keys ascend strictly.
-func longestAscending(entries []tableEntry) (longest []tableEntry) {
-	var lasts []int                     // lasts[n] is the entry with the lowest key that ends a sequence of n+1
-	before := make([]int, len(entries)) // the entry before each one in its sequence, or -1
-	for i, e := range entries {
-		n := sort.Search(len(lasts), func(n int) bool { return y.CompareKeys(entries[lasts[n]].key, e.key) >= 0 })
-		if before[i] = -1; n > 0 {
-			before[i] = lasts[n-1]
+// remnants returns the blocks of a damaged table in order, at least one. They are valid until disk is used again. They come from the disk
+// if only the page cache is damaged, and the other way round.
+func (t *tableFile) remnants(disk *fileReader) ([]remnant, error) {
+	onDisk, err := disk.check(t.path)
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
+		return nil, err
+	}
+	image := onDisk.data
+	if err != nil && t.data != nil {
+		image = make([]byte, len(t.data))
+		for at := 0; at < len(image); at += alignment {
+			_ = t.read(image[at:min(at+alignment, len(image))], at) // the checksums show what is missing
 		}
-		if n == len(lasts) {
-			lasts = append(lasts, i)
+	}
+	if remnants, ok := indexedBlocks(image); ok {
+		return remnants, nil
+	}
+	remnants, last, end := leadingBlocks(image)
+	indexAt := t.index.at
+	if indexAt == 0 {
+		indexAt, _, _, _ = locateIndex(image, len(image))
+	}
+	switch {
+	case end == 0:
+		return []remnant{{first: t.smallest}}, nil
+	case end != indexAt:
+		remnants = append(remnants, remnant{first: last})
+	}
+	return remnants, nil
+}
+
+// indexedBlocks returns the blocks in a private copy of a table, or false if its index is damaged.
+func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
+	t := &tableFile{data: image}
+	if t.loadIndex() != nil {
+		return nil, false
+	}
+	r := indexReader{table: t}
+	for n := range t.index.blocks {
+		first := bytes.Clone(r.firstKey(n))
+		at, size := r.place(n)
+		if r.err != nil {
+			return nil, false
 		}
-		lasts[n] = i
+		b, _, _ := intactBlock(image[at : at+size])
+		remnants = append(remnants, remnant{first, b})
 	}
-	if len(lasts) == 0 {
-		return nil
+	return remnants, true
+}
+
+// intactBlock returns a block and its first and last key, or nil if data is not an intact block.
+func intactBlock(data []byte) (_ *block, first, last []byte) {
+	b, ok := parseBlock(data)
+	if !ok || !b.each(func([]byte, y.ValueStruct) {}) {
+		return nil, nil, nil
 	}
-	for i := lasts[len(lasts)-1]; i >= 0; i = before[i] {
-		longest = append(longest, entries[i])
+	first, _, _ = b.entry(nil, 0)
+	last, _, _ = b.entry(nil, b.len()-1)
+	return &b, first, last
+}
+
+// leadingBlocks finds blocks without the index, up to the first damaged one: a block ends where its checksum follows. It also returns
+// their last key, and where they end.
+func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
+	const longestBlock = 1<<20 + 64<<10 // Badger keeps no longer entry in a table
+	for end := lengthBytes; end <= min(len(image), start+longestBlock); end++ {
+		n := binary.BigEndian.Uint32(image[end-lengthBytes:])
+		if n == 0 || n > maxChecksumBytes || end-lengthBytes-int(n) < start || image[end-lengthBytes-int(n)] != checksumTag {
+			continue
+		}
+		if b, first, lastOfBlock := intactBlock(image[start:end]); b != nil {
+			remnants, last, start = append(remnants, remnant{first, b}), lastOfBlock, end
+		}
 	}
-	slices.Reverse(longest)
-	return longest
+	return remnants, last, start
+}
+
+// salvageDir salvages the tables of a directory that Open has refused. It changes nothing if a table is missing, or if the manifest, the
+// state file or the list of losses is damaged.
+func salvageDir(dir string, logger *slog.Logger) error {
+	files, err := listFiles(dir)
+	if err != nil {
+		return err
+	}
+	st, known, err := readState(dir)
+	if err != nil {
+		return err
+	}
+	if isNew, err := files.isNew(st, known); err != nil || isNew {
+		return err
+	}
+	t, err := newEmptyTree(files)
+	if err != nil {
+		return err
+	}
+	defer t.close()
+	if err := t.openDamaged(files, st.commit, logger); err != nil {
+		return err
+	}
+	for level, tables := range t.current.tables {
+		for _, table := range tables {
+			if !table.damaged.Load() {
+				continue
+			}
+			if err := t.salvage(table, level, table.end(level, tables)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// end returns a key after all keys of a table, or nil if none is known. all are the sorted tables of its level.
+func (t *tableFile) end(level int, all []*tableFile) []byte {
+	switch next := slices.Index(all, t) + 1; {
+	case t.biggest != nil:
+		return keyAfter(t.lastKey())
+	case level > 0 && t.smallest != nil && next < len(all):
+		return all[next].firstKey()
+	}
+	return nil
+}
+
+// openDamaged gives an empty tree the tables in the manifest. The damaged ones are marked and not mapped, and have only those bounds that
+// can be verified. So the tree serves only to salvage them. synced is the commit in the state file.
+func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) error {
+	listed, err := readManifest(t.dir)
+	if err != nil {
+		return err
+	}
+	var (
+		tables    [lastLevel + 1][]*tableFile
+		unindexed []*tableFile
+		disk      fileReader
+	)
+	defer disk.close()
+	newest := synced
+	for _, id := range slices.Sorted(maps.Keys(listed)) {
+		table := t.newTable(id)
+		found, damage := disk.check(table.path)
+		indexed := found.load() == nil || found.smallest != nil
+		// Without the index it is not known where the commits in the tables end, and those in the logs of an older build must begin.
+		if damage != nil && (!errors.Is(damage, engine.ErrCorrupt) || !slices.Contains(files.tables, id) || !indexed && len(files.logs) > 0) {
+			return damage
+		}
+		if damage != nil {
+			logger.Error("a table is damaged; keeping its intact blocks", "file", table.path, "reason", reasonOf(damage))
+		}
+		if !indexed {
+			found.describeLeadingBlocks()
+			unindexed = append(unindexed, table)
+		}
+		table.smallest, table.biggest, table.maxVersion = found.smallest, found.biggest, found.maxVersion
+		table.damaged.Store(damage != nil)
+		tables[listed[id]], newest = append(tables[listed[id]], table), max(newest, table.maxVersion)
+	}
+	for _, table := range unindexed {
+		table.maxVersion = newest
+	}
+	t.current = newLevels(tables)
+	return nil
+}
+
+// describeLeadingBlocks sets the first key and the newest version of a table without an index, as far as its blocks show them.
+func (t *tableFile) describeLeadingBlocks() {
+	remnants, _, _ := leadingBlocks(t.data)
+	for _, r := range remnants {
+		r.block.each(func(key []byte, _ y.ValueStruct) { t.maxVersion = max(t.maxVersion, y.ParseTs(key)) })
+	}
+	if len(remnants) > 0 {
+		t.smallest = remnants[0].first
+	}
+}
+
+// reasonOf leaves out the advice of a *CorruptError to empty the directory.
+func reasonOf(err error) string {
+	damage, _ := errors.AsType[*CorruptError](err)
+	return cmp.Or(damage, &CorruptError{Reason: err.Error()}).Reason
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Scrub reads every table and returns a *CorruptError for the first damaged one. Reads do not report all damage (DESIGN.md).
-// After each table Scrub calls pace, if it is not nil, with the number of bytes read, and returns its error. Scrub may be
-// called from any goroutine.
+// Scrub verifies every table on the disk and in the page cache. It marks the damaged ones for Salvage, and returns a *CorruptError for the
+// first. It does not report lost ranges. After each table Scrub calls pace, if it is not nil, with the table's size, and returns its
+// error. Scrub may be called from any goroutine.
 func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {
 	for _, t := range e.tables() {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		_, err := checkTable(tablePath(e.dir, t.ID()))
+		err := e.scrubTable(t)
 		switch {
 		case err == nil, !slices.Contains(e.tables(), t): // a compaction has removed it
 		case errors.Is(err, engine.ErrCorrupt):
@@ -28,7 +28,7 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 			return err
 		}
 		if pace != nil && first == nil {
-			if err := pace(int(t.Size())); err != nil {
+			if err := pace(int(t.size())); err != nil {
 				return err
 			}
 		}
@@ -36,11 +36,32 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 	return first
 }
 
-// DamageFound holds a token after a compaction has found a damaged table. Compactions that need the table fail until Salvage has replaced it.
+func (e *Engine) scrubTable(t *tableFile) error {
+	l, err := e.tree.acquire()
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	if !slices.Contains(l.all(), t) {
+		return nil
+	}
+	disk := fileReader{direct: true}
+	defer disk.close()
+	if _, err := disk.check(t.path); err != nil {
+		return err
+	}
+	if err := t.verify(); err != nil {
+		return err
+	}
+	return t.usable() // a read may have met damage that is gone; merges refuse the table until Salvage has replaced it
+}
+
+// DamageFound holds a token after a read or a compaction has met a damaged table. Compactions that need the table fail until Salvage has
+// replaced it. Reads of lost ranges add no token.
 func (e *Engine) DamageFound() <-chan struct{} { return e.tree.damageFound }
 
-// Salvage replaces the tables that Scrub or a compaction has found damaged. Entries may be missing afterwards, so the caller must verify
-// its data. Salvage may run concurrently with everything but Close.
+// Salvage replaces each table that was found damaged by one with its intact blocks. Before that it records the keys of the other blocks as
+// lost; see Lost. Salvage may run concurrently with everything but Close.
 func (e *Engine) Salvage() error {
 	if err := e.compactor.salvageAll(); err != nil {
 		return fmt.Errorf("replace damaged tables: %w", err)

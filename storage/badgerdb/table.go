@@ -6,27 +6,60 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
-	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 )
 
 // tableFile is a table whose file is mapped for reading. It takes no file descriptor.
 type tableFile struct {
-	*table.Table
-	users   atomic.Int32 // the levels that have it; the last one unmaps it
-	damaged atomic.Bool  // a merge or Scrub has found a wrong checksum
+	id   uint64
+	path string
+	// data is the file. Its bytes may change or become unreadable at any time. So only read touches them, and callers verify their copy.
+	data  []byte
+	index index
+
+	smallest, biggest []byte // keys with their versions
+	maxVersion        uint64
+	staleBytes        int // of deletions and overwritten versions
+
+	users       atomic.Int32    // the levels that have it; the last one unmaps it
+	damaged     atomic.Bool     // see markDamaged
+	damageFound chan<- struct{} // of the tree; nil for a private copy
+	cursors     *sync.Pool      // likewise
 }
 
 func tablePath(dir string, id uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%06d%s", id, tableSuffix))
 }
 
-// openTable maps a table that was checked or has just been written.
-func openTable(dir string, id uint64) (*tableFile, error) {
-	f, err := os.Open(tablePath(dir, id))
+// newTable returns a table of the tree without contents.
+func (t *tree) newTable(id uint64) *tableFile {
+	return &tableFile{id: id, path: tablePath(t.dir, id), damageFound: t.damageFound, cursors: &t.cursors}
+}
+
+// openTable maps a table. written is the contents of a file that has just been written, or nil.
+func (t *tree) openTable(id uint64, written []byte) (*tableFile, error) {
+	table := t.newTable(id)
+	mapped, err := mapFile(table.path)
+	if err != nil {
+		return nil, err
+	}
+	if table.data = written; written == nil {
+		table.data = mapped
+	}
+	if err := table.load(); err != nil {
+		return nil, errors.Join(err, syscall.Munmap(mapped))
+	}
+	table.data = mapped
+	return table, nil
+}
+
+func mapFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -37,15 +70,70 @@ func openTable(dir string, id uint64) (*tableFile, error) {
 	}
 	data, err := syscall.Mmap(int(f.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_SHARED)
 	if err != nil {
-		return nil, fmt.Errorf("map %s: %w", f.Name(), err)
+		return nil, fmt.Errorf("map %s: %w", path, err)
 	}
-	// Badger treats a block with a wrong checksum as empty. So it must not verify checksums: Open verifies all blocks, and reads verify
-	// values.
-	t, err := table.OpenInMemoryTable(data, id, &table.Options{})
-	if err != nil {
-		return nil, errors.Join(&CorruptError{Path: f.Name(), Reason: "not a table", Err: err}, syscall.Munmap(data))
+	return data, nil
+}
+
+// load reads the index and the last key from t.data.
+func (t *tableFile) load() (err error) {
+	if err := t.loadIndex(); err != nil {
+		return err
 	}
-	return &tableFile{Table: t}, nil
+	c := newCursor([]*tableFile{t}, true, &err)
+	defer c.release()
+	if c.Rewind(); c.Valid() {
+		t.biggest = bytes.Clone(c.Key())
+	}
+	return err
+}
+
+// read copies bytes of the file to dst. The kernel answers an access to a page that it cannot read, or that is no longer in the file, with
+// SIGBUS.
+func (t *tableFile) read(dst []byte, at int) (err error) {
+	old := debug.SetPanicOnFault(true)
+	defer func() {
+		if debug.SetPanicOnFault(old); recover() != nil {
+			err = corrupt(t.path, int64(at), "the disk cannot read this part, or the file is truncated")
+		}
+	}()
+	copy(dst, t.data[at:at+len(dst)])
+	return nil
+}
+
+// verify checks all checksums of t.data.
+func (t *tableFile) verify() error {
+	again := &tableFile{path: t.path, data: t.data}
+	if err := again.loadIndex(); err != nil {
+		return err
+	}
+	return again.verifyBlocks()
+}
+
+func (t *tableFile) verifyBlocks() (err error) {
+	c := newCursor([]*tableFile{t}, false, &err)
+	defer c.release()
+	for n := 0; n < t.index.blocks && err == nil; n++ {
+		c.loadBlock(0, n)
+	}
+	return err
+}
+
+// usable returns an error if the table is marked as damaged.
+func (t *tableFile) usable() error {
+	if t.damaged.Load() {
+		return corrupt(t.path, 0, "the table was found damaged and is not replaced yet")
+	}
+	return nil
+}
+
+// markDamaged has Salvage replace the table, and tells the owner of the engine.
+func (t *tableFile) markDamaged() {
+	t.damaged.Store(true)
+	select {
+	case t.damageFound <- struct{}{}:
+	default:
+	}
 }
 
 func (t *tableFile) release() {
@@ -54,34 +142,20 @@ func (t *tableFile) release() {
 	}
 }
 
-func (t *tableFile) unmap() { _ = syscall.Munmap(t.Data) } // fails only for an address that is not mapped
+func (t *tableFile) unmap() { _ = syscall.Munmap(t.data) } // fails only for an address that is not mapped
 
-func (t *tableFile) firstKey() []byte { return y.ParseKey(t.Smallest()) }
-func (t *tableFile) lastKey() []byte  { return y.ParseKey(t.Biggest()) }
+func (t *tableFile) size() int64      { return int64(len(t.data)) }
+func (t *tableFile) firstKey() []byte { return y.ParseKey(t.smallest) }
+func (t *tableFile) lastKey() []byte  { return y.ParseKey(t.biggest) }
 
 // overlaps reports whether the table may have keys in [start, end). A nil end means no upper bound.
 func (t *tableFile) overlaps(start, end []byte) bool {
 	return bytes.Compare(t.lastKey(), start) >= 0 && (end == nil || bytes.Compare(t.firstKey(), end) < 0)
 }
 
-// get returns the newest version of a key up to the one in versioned. hash is that of the key. The value points into the mapping.
-func (t *tableFile) get(versioned []byte, hash uint32) (y.ValueStruct, bool) {
-	if t.DoesNotHave(hash) {
-		return y.ValueStruct{}, false
-	}
-	it := t.NewIterator(0)
-	defer it.Close()
-	if it.Seek(versioned); !it.Valid() || !y.SameKey(it.Key(), versioned) {
-		return y.ValueStruct{}, false
-	}
-	found := it.Value()
-	found.Version = y.ParseTs(it.Key())
-	return found, true
-}
-
 func totalBytes(tables []*tableFile) (sum int64) {
 	for _, t := range tables {
-		sum += t.Size()
+		sum += t.size()
 	}
 	return sum
 }

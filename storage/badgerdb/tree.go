@@ -19,16 +19,34 @@ type tree struct {
 	lastID   atomic.Uint64    // of a table
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
 	buffers  sync.Pool        // of *[]byte, for the contents of files
+	cursors  sync.Pool        // of *cursor
 
-	damageFound chan struct{} // holds a token after a merge has found a damaged table
+	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
 
 	installing sync.Mutex // held from reading current to replacing it; locked before mu
+	recording  sync.Mutex // held from reading losses to replacing them; locked before mu
 
 	mu      sync.Mutex     // guards the fields below
 	current *levels        // nil after close
 	commit  uint64         // the last one in current
 	views   map[uint64]int // number of open views by their commit
 	failed  error          // why nothing may be written any more
+	losses  losses         // as in the file LOST
+	era     *era           // the current one
+}
+
+// newEmptyTree returns a tree with the losses of a directory, and without its tables.
+func newEmptyTree(files *dirFiles) (*tree, error) {
+	lost, err := readLosses(files.dir)
+	if err != nil {
+		return nil, err
+	}
+	t := &tree{
+		dir: files.dir, builders: z.NewAllocatorPool(2), damageFound: make(chan struct{}, 1),
+		current: newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
+	}
+	t.lastID.Store(slices.Max(append(files.tables, 0)))
+	return t, nil
 }
 
 // openTree opens the tables in the manifest of a checked directory. It removes the others, which a crash has left.
@@ -46,25 +64,27 @@ func openTree(dir string) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
+	t, err := newEmptyTree(files)
+	if err != nil {
+		return nil, err
+	}
 	var tables [lastLevel + 1][]*tableFile
 	for _, id := range files.tables {
 		level, ok := listed[id]
 		if !ok {
 			err = errors.Join(err, os.Remove(tablePath(dir, id)))
-		} else if t, failed := openTable(dir, id); failed != nil {
+		} else if table, failed := t.openTable(id, nil); failed != nil {
 			err = errors.Join(err, failed)
 		} else {
-			tables[level] = append(tables[level], t)
+			tables[level] = append(tables[level], table)
 		}
 	}
-	l := newLevels(tables)
+	t.current = newLevels(tables)
 	if err != nil {
-		l.release()
+		t.close()
 		return nil, err
 	}
-	t := &tree{dir: dir, builders: z.NewAllocatorPool(2), current: l, commit: l.lastCommit(), views: make(map[uint64]int)}
-	t.damageFound = make(chan struct{}, 1)
-	t.lastID.Store(slices.Max(append(files.tables, 0)))
+	t.commit = t.current.lastCommit()
 	return t, nil
 }
 
@@ -103,24 +123,7 @@ func (t *tree) install(e edit) error {
 	t.mu.Unlock()
 	old.release() // for t.current
 	for _, removed := range e.remove {
-		err = errors.Join(err, os.Remove(tablePath(t.dir, removed.ID()))) // readers keep their mappings
-	}
-	return err
-}
-
-// verify checks all checksums of a table. If one is wrong, it marks the table and reports that once.
-func (t *tree) verify(table *tableFile) error {
-	path := tablePath(t.dir, table.ID())
-	if table.damaged.Load() {
-		return corrupt(path, 0, "the table is not replaced yet")
-	}
-	_, err := checkTable(path)
-	if errors.Is(err, engine.ErrCorrupt) {
-		table.damaged.Store(true)
-		select {
-		case t.damageFound <- struct{}{}:
-		default:
-		}
+		err = errors.Join(err, removeIfThere(removed.path)) // readers keep their mappings
 	}
 	return err
 }
@@ -129,7 +132,7 @@ func (t *tree) verify(table *tableFile) error {
 func (t *tree) discard(tables []*tableFile) (err error) {
 	for _, unused := range tables {
 		unused.unmap()
-		err = errors.Join(err, os.Remove(tablePath(t.dir, unused.ID())))
+		err = errors.Join(err, os.Remove(unused.path))
 	}
 	return err
 }
@@ -140,12 +143,12 @@ func (t *tree) lastCommit() uint64 {
 	return t.commit
 }
 
-// openView returns the last commit. Compactions keep what it sees until closeView.
-func (t *tree) openView() (commit uint64) {
+// openView returns a view of the last commit. Compactions keep what it sees until closeView.
+func (t *tree) openView() *view {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.views[t.commit]++
-	return t.commit
+	return &view{tree: t, commit: t.commit, era: t.era}
 }
 
 func (t *tree) closeView(commit uint64) {

@@ -15,6 +15,7 @@ import (
 type view struct {
 	tree   *tree
 	commit uint64
+	era    *era
 	closed atomic.Bool
 }
 
@@ -32,11 +33,17 @@ func (v *view) get(key []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer l.release()
-	found, ok := l.get(key, v.commit)
-	if !ok || found.Meta&metaDelete != 0 {
+	found, err := l.get(key, v.commit)
+	if err != nil {
+		return nil, err
+	}
+	if lost := v.tree.lossesSince(v.era).hiding(key, found.Version); lost != nil {
+		return nil, lost.err()
+	}
+	if found.Version == 0 || found.Meta&metaDelete != 0 {
 		return nil, engine.ErrNotFound
 	}
-	return verifyChecksum(key, bytes.Clone(found.Value))
+	return verifyChecksum(key, found.Value)
 }
 
 func (v *view) acquire() (*levels, error) {
@@ -46,70 +53,76 @@ func (v *view) acquire() (*levels, error) {
 	return v.tree.acquire()
 }
 
-// acquireRange returns only the tables of a range, since a slow scan keeps the disk space of those that merges replace meanwhile.
-func (v *view) acquireRange(start, end []byte) (*levels, error) {
-	l, err := v.acquire()
-	if err != nil {
-		return nil, err
-	}
-	defer l.release()
-	return l.within(start, end), nil
-}
-
 // Scan implements engine.Reader.
 func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	l, err := v.acquireRange(start, end)
-	if err != nil {
-		return err
-	}
-	defer l.release()
-	it := l.iterator(false)
-	defer it.Close()
-	var last []byte // the key whose visible version was found
-	for it.Seek(y.KeyWithTs(start, math.MaxUint64)); it.Valid(); it.Next() {
-		key := y.ParseKey(it.Key())
-		if end != nil && bytes.Compare(key, end) >= 0 {
-			return nil
+	return v.scan(engine.KeyRange{Start: start, End: end}, false, func(it iterator, r engine.KeyRange) (bool, error) {
+		var last []byte // the key whose visible version was found
+		for it.Seek(y.KeyWithTs(r.Start, math.MaxUint64)); it.Valid(); it.Next() {
+			key := y.ParseKey(it.Key())
+			if r.End != nil && bytes.Compare(key, r.End) >= 0 {
+				break
+			}
+			if y.ParseTs(it.Key()) > v.commit || bytes.Equal(key, last) {
+				continue
+			}
+			last = append(last[:0], key...)
+			if more, err := visit(last, it.Value(), keysOnly, fn); err != nil || !more {
+				return false, err
+			}
 		}
-		if y.ParseTs(it.Key()) > v.commit || bytes.Equal(key, last) {
-			continue
-		}
-		last = append(last[:0], key...)
-		if more, err := visit(last, it.Value(), keysOnly, fn); err != nil || !more {
-			return err
-		}
-	}
-	return nil
+		return true, *it.err
+	})
 }
 
 // ScanReverse implements engine.View.
 func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
-	l, err := v.acquireRange(start, end)
+	return v.scan(engine.KeyRange{Start: start, End: end}, true, func(it iterator, r engine.KeyRange) (bool, error) {
+		if r.End == nil {
+			it.Rewind()
+		} else {
+			it.Seek(y.KeyWithTs(r.End, math.MaxUint64)) // no entry has that version, so this finds the key before the end
+		}
+		var (
+			key     []byte
+			visible y.ValueStruct // a copy: the iterator moves on, and may reuse the memory of its block
+		)
+		for it.Valid() && bytes.Compare(y.ParseKey(it.Key()), r.Start) >= 0 {
+			key, visible.Meta = append(key[:0], y.ParseKey(it.Key())...), metaDelete
+			for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() { // the oldest version comes first
+				if y.ParseTs(it.Key()) <= v.commit {
+					visible.Meta, visible.Value = it.Value().Meta, append(visible.Value[:0], it.Value().Value...)
+				}
+			}
+			if *it.err != nil { // a newer version may be in the damaged block
+				break
+			}
+			if more, err := visit(key, visible, false, fn); err != nil || !more {
+				return false, err
+			}
+		}
+		return true, *it.err
+	})
+}
+
+// scan calls walk for the part of a range before the first lost key. walk reports whether it has reached the end of that part.
+func (v *view) scan(r engine.KeyRange, reverse bool, walk func(it iterator, r engine.KeyRange) (bool, error)) error {
+	all, err := v.acquire()
 	if err != nil {
 		return err
 	}
+	r, lost := v.tree.lossesSince(v.era).readable(r, reverse)
+	l := all.within(r.Start, r.End) // a slow scan keeps the disk space of the tables that it holds
+	all.release()
 	defer l.release()
-	it := l.iterator(true)
+	if !r.Contains(r.Start) {
+		return lost
+	}
+	it := l.iterator(reverse, new(error))
 	defer it.Close()
-	if end == nil {
-		it.Rewind()
-	} else {
-		it.Seek(y.KeyWithTs(end, math.MaxUint64)) // no entry has that version, so this finds the key before end
+	if reachedEnd, err := walk(it, r); err != nil || !reachedEnd {
+		return err
 	}
-	var key []byte
-	for it.Valid() && bytes.Compare(y.ParseKey(it.Key()), start) >= 0 {
-		key = append(key[:0], y.ParseKey(it.Key())...)
-		visible := y.ValueStruct{Meta: metaDelete}
-		for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() { // the oldest version comes first
-			if y.ParseTs(it.Key()) <= v.commit {
-				visible = it.Value()
-			}
-		}
-		if more, err := visit(key, visible, false, fn); err != nil || !more {
-			return err
-		}
-	}
-	return nil
+	return lost
 }
 
 // visit passes a version to fn, unless it is a deletion or belongs to a key of the engine itself.

@@ -209,6 +209,11 @@ func (e *Engine) Exclusive(fn func() error) error {
 	return err
 }
 
+// ResetCache syncs, and then forgets all that memory knows of the inner engine. The writer must call it, without an open batch, after the
+// contents of the inner engine have changed other than by a flush: for example when its lost ranges were forgotten, and older versions
+// are back. If the sync fails, the next call of the writer returns the error.
+func (e *Engine) ResetCache() { _ = e.Exclusive(func() error { return nil }) }
+
 // Close implements engine.Engine.
 func (e *Engine) Close() error {
 	if e.closed {

@@ -1,7 +1,10 @@
 package writeback
 
 import (
+	"errors"
 	"slices"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
@@ -85,11 +88,12 @@ func (e *Engine) fillFilter() error {
 	return e.addInnerKeys()
 }
 
-// addInnerKeys adds the next keys of the inner engine to the filter.
+// addInnerKeys adds the next keys of the inner engine to the filter. Damage does not fail the flush. It keeps the filter incomplete, and
+// each flush tries again from there.
 func (e *Engine) addInnerKeys() error {
 	f := &e.filter
 	tags, next, err := e.scanTags(f.next, f.step)
-	if err != nil {
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
 	for part := range slices.Chunk(tags, tagsAtOnce) {
@@ -101,23 +105,27 @@ func (e *Engine) addInnerKeys() error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if f.next = next; next == nil {
+	if f.next = next; next == nil && err == nil {
 		f.complete = e.cache.generation
 	}
 	return nil
 }
 
-// scanTags returns the tags of some keys of the inner engine, and the key after them, nil at the end.
+// scanTags returns the tags of some keys of the inner engine, and the key after them, nil at the end. After an error, next is the
+// last key that it has read, or from.
 func (e *Engine) scanTags(from []byte, limit int) (tags []tag, next []byte, err error) {
 	v := e.inner.View()
 	defer v.Close()
+	next, more := slices.Clone(from), false
 	err = v.Scan(from, nil, true, func(key, _ []byte) (bool, error) {
-		if len(tags) == limit {
-			next = slices.Clone(key)
-			return false, nil
+		next = append(next[:0], key...)
+		if more = len(tags) == limit; !more {
+			tags = append(tags, e.tag(key))
 		}
-		tags = append(tags, e.tag(key))
-		return true, nil
+		return !more, nil
 	})
+	if err == nil && !more {
+		next = nil
+	}
 	return tags, next, err
 }

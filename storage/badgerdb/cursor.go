@@ -1,0 +1,215 @@
+package badgerdb
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
+)
+
+// cursor reads a run of tables, which are sorted and do not overlap. It copies each block and verifies the copy. If it meets damage, it
+// marks the table, stores the error and ends. It implements y.Iterator, for Badger's merging iterator.
+type cursor struct {
+	run     []*tableFile
+	reverse bool
+	err     *error
+	findErr error // what err points to during find
+
+	index  indexReader
+	buffer []byte // of block
+	block  block
+
+	inRun, inTable, inBlock int // the position: numbers of the table, the block and the entry
+	valid                   bool
+	key                     []byte
+	value                   y.ValueStruct
+}
+
+// newCursor returns a cursor without a position. The caller must release or close it.
+func newCursor(run []*tableFile, reverse bool, err *error) *cursor {
+	var c *cursor
+	if len(run) > 0 && run[0].cursors != nil {
+		c, _ = run[0].cursors.Get().(*cursor)
+	}
+	if c == nil {
+		c = new(cursor)
+	}
+	c.run, c.reverse, c.err = run, reverse, err
+	return c
+}
+
+// release keeps the cursor's buffers for another one.
+func (c *cursor) release() {
+	if len(c.run) > 0 && c.run[0].cursors != nil {
+		pool := c.run[0].cursors
+		c.run, c.err, c.valid = nil, nil, false
+		c.index.reset(nil)
+		pool.Put(c)
+	}
+}
+
+func (c *cursor) Valid() bool          { return c.valid }
+func (c *cursor) Key() []byte          { return c.key }
+func (c *cursor) Value() y.ValueStruct { return c.value }
+
+func (c *cursor) Close() error {
+	c.release()
+	return nil
+}
+
+// Rewind moves to the first entry in the cursor's direction.
+func (c *cursor) Rewind() {
+	if c.reverse {
+		c.enterTable(len(c.run) - 1)
+	} else {
+		c.enterTable(0)
+	}
+}
+
+// Seek moves to the first entry, in the cursor's direction, that is not before a key with a version.
+func (c *cursor) Seek(versioned []byte) {
+	c.valid = false
+	if len(c.run) == 0 {
+		return
+	}
+	n := sort.Search(len(c.run)-1, func(i int) bool { return y.CompareKeys(c.run[i+1].smallest, versioned) > 0 })
+	if !c.reverse && y.CompareKeys(c.run[n].biggest, versioned) < 0 {
+		c.enterTable(n + 1)
+		return
+	}
+	c.useTable(n)
+	if !c.loadBlock(n, c.index.search(versioned)) {
+		return
+	}
+	intact := true
+	after := sort.Search(c.block.len(), func(i int) bool {
+		if intact = intact && c.loadEntry(i); !intact {
+			return true
+		}
+		order := y.CompareKeys(c.key, versioned)
+		return order > 0 || order == 0 && !c.reverse
+	})
+	if c.reverse {
+		after--
+	}
+	if intact {
+		c.moveTo(after)
+	}
+}
+
+func (c *cursor) Next() { c.moveTo(c.inBlock + c.step()) }
+
+func (c *cursor) step() int {
+	if c.reverse {
+		return -1
+	}
+	return 1
+}
+
+// first returns the number of the first of n things in the cursor's direction.
+func (c *cursor) first(n int) int {
+	if c.reverse {
+		return n - 1
+	}
+	return 0
+}
+
+// moveTo moves to an entry of the block, or to the next block if there is no such entry.
+func (c *cursor) moveTo(entry int) {
+	switch next := c.inTable + c.step(); {
+	case entry >= 0 && entry < c.block.len():
+		c.loadEntry(entry)
+	case next >= 0 && next < c.run[c.inRun].index.blocks:
+		c.enterBlock(c.inRun, next)
+	default:
+		c.enterTable(c.inRun + c.step())
+	}
+}
+
+func (c *cursor) enterTable(n int) {
+	if c.valid = false; n >= 0 && n < len(c.run) {
+		c.enterBlock(n, c.first(c.run[n].index.blocks))
+	}
+}
+
+func (c *cursor) enterBlock(inRun, inTable int) {
+	if c.loadBlock(inRun, inTable) {
+		c.loadEntry(c.first(c.block.len()))
+	}
+}
+
+func (c *cursor) useTable(n int) {
+	if c.inRun = n; c.index.table != c.run[n] {
+		c.index.reset(c.run[n])
+	}
+}
+
+func (c *cursor) loadBlock(inRun, inTable int) (ok bool) {
+	c.useTable(inRun)
+	t := c.run[inRun]
+	at, size := c.index.place(inTable)
+	if c.index.err != nil {
+		return c.fail(c.index.err)
+	}
+	c.inTable, c.buffer = inTable, slices.Grow(c.buffer[:0], size)[:size]
+	if err := t.read(c.buffer, at); err != nil {
+		return c.fail(err)
+	}
+	if c.block, ok = parseBlock(c.buffer); !ok {
+		return c.fail(corrupt(t.path, int64(at), "checksum of a block"))
+	}
+	return true
+}
+
+func (c *cursor) loadEntry(n int) bool {
+	c.inBlock = n
+	if c.key, c.value, c.valid = c.block.entry(c.key[:0], n); !c.valid {
+		return c.fail(corrupt(c.run[c.inRun].path, 0, "a length in block %d is impossible", c.inTable))
+	}
+	return true
+}
+
+// fail ends the cursor, and returns false.
+func (c *cursor) fail(err error) bool {
+	c.run[c.inRun].markDamaged()
+	if c.valid = false; *c.err == nil {
+		*c.err = err
+	}
+	return false
+}
+
+// find moves a forward cursor to the newest version of a key up to the one in versioned, in another run of one table. hash is that of the
+// key.
+func (c *cursor) find(run []*tableFile, versioned []byte, hash uint32) (found bool, err error) {
+	c.run, c.err, c.findErr, c.valid = run, &c.findErr, nil, false
+	c.useTable(0)
+	switch mayHave := c.index.mayHave(hash); {
+	case c.index.err != nil:
+		c.fail(c.index.err)
+	case mayHave:
+		c.Seek(versioned)
+	}
+	return c.valid && y.SameKey(c.key, versioned), c.findErr
+}
+
+// iterator returns the versions in several runs in order. It ends as soon as one of them meets damage, since the others would go on with
+// versions that the damaged block may hide. So the end of the iterator means nothing until the caller has checked the error.
+type iterator struct {
+	y.Iterator
+	err *error
+}
+
+// mergeRuns returns an iterator that stores its first error in err. It must be closed before the tables are released.
+func mergeRuns(runs [][]*tableFile, reverse bool, err *error) iterator {
+	if len(runs) == 0 {
+		return iterator{newCursor(nil, reverse, err), err}
+	}
+	cursors := make([]y.Iterator, len(runs))
+	for i, run := range runs {
+		cursors[i] = newCursor(run, reverse, err)
+	}
+	return iterator{table.NewMergeIterator(cursors, reverse), err}
+}
+
+func (it iterator) Valid() bool { return *it.err == nil && it.Iterator.Valid() }

@@ -1,0 +1,251 @@
+package badgerdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// The file LOST is [magic], then for each loss [version uvarint][length uvarint][start][length uvarint][end], then the CRC-32C of that as
+// u32 BE. An empty end means no upper bound. The file exists only while something is lost.
+const (
+	lostName  = "LOST"
+	lostMagic = "RKVLST01"
+)
+
+// firstCallerKey is the smallest key that callers can use. Lost ranges do not start before it: Salvage restores commitKey.
+const firstCallerKey = "\x00\x00"
+
+// Lost returns the ranges in which versions may be missing, sorted and disjoint. There a Get returns engine.ErrCorrupt unless the key was
+// written or deleted after the loss. A scan returns engine.ErrCorrupt when it reaches such a range. The caller must not change the keys.
+// Lost may be called from any goroutine.
+func (e *Engine) Lost() []engine.KeyRange { return e.tree.currentLosses().ranges() }
+
+// RecordLost declares lost what all commits so far have written in a range. That is durable when it returns, and holds for open views too.
+// It may run concurrently with everything but Close.
+func (e *Engine) RecordLost(r engine.KeyRange) error {
+	if err := e.tree.recordLost(e.tree.lastCommit(), r); err != nil {
+		return fmt.Errorf("record lost keys: %w", err)
+	}
+	return nil
+}
+
+// ForgetLost subtracts a range from the lost ones. That is durable when it returns. Views that are opened afterwards read what is left
+// there, which includes overwritten and deleted values, so the caller must replace all of it. Views that are open keep failing.
+// ForgetLost may run concurrently with everything but Close.
+func (e *Engine) ForgetLost(r engine.KeyRange) error {
+	if err := e.tree.forgetLost(r); err != nil {
+		return fmt.Errorf("forget lost keys: %w", err)
+	}
+	return nil
+}
+
+// loss says that versions up to a commit may be missing in a range.
+type loss struct {
+	engine.KeyRange
+	version uint64
+}
+
+func (l *loss) err() error {
+	end := "the last one"
+	if l.End != nil {
+		end = fmt.Sprintf("%x", l.End)
+	}
+	return engine.Corruptf("the keys from %x to %s were lost with a damaged table", l.Start, end)
+}
+
+// losses may overlap. They are never changed.
+type losses []loss
+
+// hiding returns a loss that may have taken a version of key after the one that was found, or nil. found is 0 if there is none.
+func (ls losses) hiding(key []byte, found uint64) *loss {
+	for i := range ls {
+		if ls[i].version >= found && ls[i].Contains(key) {
+			return &ls[i]
+		}
+	}
+	return nil
+}
+
+// readable returns the part of r that a scan reads before it reaches a loss, and the error for that loss.
+func (ls losses) readable(r engine.KeyRange, reverse bool) (_ engine.KeyRange, err error) {
+	for i := range ls {
+		switch l := &ls[i]; {
+		case !l.Overlaps(r):
+		case !reverse:
+			r.End, err = l.Start, l.err()
+		case l.End == nil:
+			r.End, err = []byte{}, l.err()
+		default:
+			r.Start, err = l.End, l.err()
+		}
+	}
+	return r, err
+}
+
+// without subtracts a range from the losses up to a version.
+func (ls losses) without(r engine.KeyRange, version uint64) (rest losses) {
+	for _, l := range ls {
+		if l.version > version || !l.Overlaps(r) {
+			rest = append(rest, l)
+			continue
+		}
+		if bytes.Compare(l.Start, r.Start) < 0 {
+			rest = append(rest, loss{engine.KeyRange{Start: l.Start, End: bytes.Clone(r.Start)}, l.version})
+		}
+		if r.End != nil && l.Contains(r.End) {
+			rest = append(rest, loss{engine.KeyRange{Start: bytes.Clone(r.End), End: l.End}, l.version})
+		}
+	}
+	return rest
+}
+
+// ranges returns the union of the losses.
+func (ls losses) ranges() (union []engine.KeyRange) {
+	sorted := slices.Clone(ls)
+	slices.SortFunc(sorted, func(a, b loss) int { return bytes.Compare(a.Start, b.Start) })
+	for _, l := range sorted {
+		last := len(union) - 1
+		switch {
+		case last < 0, union[last].End != nil && bytes.Compare(union[last].End, l.Start) < 0:
+			union = append(union, l.KeyRange)
+		case union[last].End != nil && l.Contains(union[last].End):
+			union[last].End = l.End
+		}
+	}
+	return union
+}
+
+// era is the time between two calls of ForgetLost. A view keeps the era in which it was opened, and so all losses that were forgotten
+// since. tree.mu guards the fields, which are set when the era ends.
+type era struct {
+	losses losses // at its end
+	next   *era
+}
+
+func (t *tree) currentLosses() losses {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.losses
+}
+
+// lossesSince returns the losses that hold for a view of an era. A read must call it after it has acquired its tables: Salvage records a
+// loss before it replaces the table.
+func (t *tree) lossesSince(e *era) losses {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := t.losses
+	for ; e.next != nil; e = e.next {
+		all = slices.Concat(all, e.losses)
+	}
+	return all
+}
+
+func (t *tree) recordLost(version uint64, ranges ...engine.KeyRange) error {
+	t.recording.Lock()
+	defer t.recording.Unlock()
+	next, changed := t.currentLosses(), false
+	for _, r := range ranges {
+		r = engine.KeyRange{Start: []byte(max(string(r.Start), firstCallerKey)), End: bytes.Clone(r.End)}
+		if r.Contains(r.Start) {
+			next, changed = append(next.without(r, version), loss{r, version}), true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	if err := t.writeLosses(next); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.losses = next
+	return nil
+}
+
+func (t *tree) forgetLost(r engine.KeyRange) error {
+	t.recording.Lock()
+	defer t.recording.Unlock()
+	old := t.currentLosses()
+	if !slices.ContainsFunc(old, func(l loss) bool { return l.Overlaps(r) }) {
+		return nil
+	}
+	next := old.without(r, ^uint64(0))
+	if err := t.writeLosses(next); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.era.losses, t.era.next = old, new(era)
+	t.losses, t.era = next, t.era.next
+	return nil
+}
+
+// writeLosses replaces the file. After an error it has the old or the new losses.
+func (t *tree) writeLosses(ls losses) error {
+	l, err := t.acquire() // a closed engine no longer has the directory's lock
+	if err != nil {
+		return err
+	}
+	l.release()
+	path := filepath.Join(t.dir, lostName)
+	if len(ls) == 0 {
+		if err := removeIfThere(path); err != nil {
+			return err
+		}
+		return datasync.SyncDir(t.dir)
+	}
+	b := []byte(lostMagic)
+	for _, l := range ls {
+		b = codec.AppendBytes(codec.AppendBytes(binary.AppendUvarint(b, l.version), l.Start), l.End)
+	}
+	return datasync.ReplaceFile(path, binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
+}
+
+func readLosses(dir string) (ls losses, err error) {
+	path := filepath.Join(dir, lostName)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	body, ok := unseal(b, lostMagic)
+	d := codec.NewDecoder(body)
+	for len(d.Rest) > 0 && d.Err == nil {
+		l := loss{version: d.Uvarint(), KeyRange: engine.KeyRange{Start: d.Bytes(), End: d.Bytes()}}
+		if len(l.End) == 0 {
+			l.End = nil
+		}
+		ls = append(ls, l)
+	}
+	if !ok || d.Err != nil {
+		return nil, corrupt(path, 0, "wrong checksum")
+	}
+	return ls, nil
+}
+
+// unseal returns the body of [magic][body][CRC-32C of both u32 BE], or false if b is damaged.
+func unseal(b []byte, magic string) (body []byte, ok bool) {
+	end := len(b) - codec.ChecksumBytes
+	if end < len(magic) || string(b[:len(magic)]) != magic || codec.Checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
+		return nil, false
+	}
+	return b[len(magic):end], true
+}
+
+func removeIfThere(path string) error {
+	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
