@@ -30,6 +30,9 @@ type Config struct {
 	// Expect is how many nodes form a new cluster together, if they find none to join. Then Join must name all nodes, and be the
 	// same on each; Expect must be more than half of them. 0: this node forms no cluster with others.
 	Expect int
+	// ForceReplace is the UUID of a dead member with this node's name. If the data directory is empty, this node replaces that member
+	// even if partitions lose their majority for good. Default: the node waits while a partition needs that member.
+	ForceReplace string
 
 	// PeerTLS returns the TLS configuration of the next connection to or from another node. Default: no TLS.
 	PeerTLS func() (*tls.Config, error)

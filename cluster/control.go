@@ -111,7 +111,7 @@ func (c *controller) updateEntry(s *meta.State) {
 	if !c.admitted && c.incarnation.current() != 0 { // before it has a number, another process may be the right one
 		ctx, cancel := context.WithTimeout(c.ctx, changeTimeout)
 		defer cancel()
-		_, err := c.joiner.admit(ctx, c.joinRequest())
+		_, err := c.joiner.admit(ctx, c.joinRequest(), "")
 		switch {
 		case endsMembership(err):
 			c.fail(err)

@@ -2,16 +2,19 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -26,6 +29,8 @@ const (
 	// refused its old name until the others have noticed that its former process is gone.
 	joinRefusedFor = 30 * time.Second
 	maxJoinBytes   = 1 << 20
+	// forceParameter has Config.ForceReplace in the query. Released builds refuse a body with unknown fields.
+	forceParameter = "force_replace"
 )
 
 // joinResponse is what an admitted node needs to begin.
@@ -40,6 +45,7 @@ type joiner struct {
 	*localNode
 	clusterState *clusterState
 	members      *members
+	groups       *groups
 	formation    *formation.Formation
 }
 
@@ -55,9 +61,10 @@ func (l *localNode) joinRequest() meta.JoinRequest {
 
 // join asks any member to be admitted until one agrees, or with Config.Expect forms a cluster with other nodes. It returns how this
 // node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has ended. A refusal that
-// lasts for joinRefusedFor is an error.
+// lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
 func (j *joiner) join(ctx context.Context) (admitted *joinResponse, formed *meta.State, err error) {
-	var refusedSince, warned time.Time
+	var refusedSince time.Time
+	var warned joinWarning
 	start := time.Now()
 	wake := j.formation.Formed()
 	for {
@@ -80,11 +87,8 @@ func (j *joiner) join(ctx context.Context) (admitted *joinResponse, formed *meta
 		case time.Since(refusedSince) > joinRefusedFor:
 			return nil, nil, fmt.Errorf("join cluster: %w", err)
 		}
-		waitsToForm := j.cfg.Expect > 0 && j.formation.KnownCluster() == ""
-		if !waitsToForm && time.Since(start) > joinWarnAfter && time.Since(warned) > joinWarnInterval {
-			j.logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
-				"join", j.cfg.Join, "reason", err)
-			warned = time.Now()
+		if time.Since(start) > joinWarnAfter {
+			j.warn(err, &warned)
 		}
 		select {
 		case <-ctx.Done():
@@ -94,6 +98,27 @@ func (j *joiner) join(ctx context.Context) (admitted *joinResponse, formed *meta
 		case <-time.After(joinPause):
 		}
 	}
+}
+
+// joinWarning is the last warning of a node that is not admitted.
+type joinWarning struct {
+	at     time.Time
+	reason string
+}
+
+// warn logs why this node is not admitted: every joinWarnInterval, and at once if other groups than before need its former disk.
+func (j *joiner) warn(err error, last *joinWarning) {
+	var waits *postponedJoinError
+	switch due := time.Since(last.at) > joinWarnInterval; {
+	case errors.As(err, &waits) && (due || last.reason != waits.reason):
+		j.logger.Warn("this node has an empty data directory, and waits: the cluster needs its former disk", "data_dir", j.cfg.DataDir, "reason", err)
+	case due && (j.cfg.Expect == 0 || j.formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
+		j.logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
+			"join", j.cfg.Join, "reason", err)
+	default:
+		return
+	}
+	*last = joinWarning{time.Now(), err.Error()}
 }
 
 // notMember says what a node waits for that belongs to no cluster.
@@ -109,6 +134,12 @@ type refusedJoinError struct{ reason string }
 
 func (e *refusedJoinError) Error() string { return "refused: " + e.reason }
 
+// postponedJoinError is a member's diskNeededError.
+type postponedJoinError struct{ reason string }
+
+func (e *postponedJoinError) Error() string { return e.reason }
+
+// askAll asks one member after the other until one decides. Its refusal counts: the next member may know less.
 func (j *joiner) askAll(ctx context.Context) (*joinResponse, error) {
 	err := errors.New("no member of a cluster found by gossip")
 	for _, m := range j.gossip.Members() {
@@ -116,8 +147,9 @@ func (j *joiner) askAll(ctx context.Context) (*joinResponse, error) {
 			continue
 		}
 		var resp *joinResponse
-		if resp, err = j.ask(ctx, m.Peer); err == nil {
-			return resp, nil
+		resp, err = j.ask(ctx, m.Peer)
+		if err == nil || errors.As(err, new(*refusedJoinError)) || errors.As(err, new(*postponedJoinError)) {
+			return resp, err
 		}
 	}
 	return nil, err
@@ -130,7 +162,11 @@ func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+peer+joinPath, bytes.NewReader(body))
+	target := "http://" + peer + joinPath
+	if j.cfg.ForceReplace != "" {
+		target += "?" + url.Values{forceParameter: {j.cfg.ForceReplace}}.Encode()
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +188,8 @@ func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
 		return &admitted, nil
 	case http.StatusConflict:
 		return nil, &refusedJoinError{string(bytes.TrimSpace(b))}
+	case http.StatusLocked:
+		return nil, &postponedJoinError{string(bytes.TrimSpace(b))}
 	}
 	return nil, fmt.Errorf("%s: %s: %s", peer, resp.Status, bytes.TrimSpace(b))
 }
@@ -167,8 +205,10 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
 	defer cancel()
-	resp, err := j.admit(ctx, a)
+	resp, err := j.admit(ctx, a, r.URL.Query().Get(forceParameter))
 	switch {
+	case errors.As(err, new(*diskNeededError)):
+		http.Error(w, err.Error(), http.StatusLocked)
 	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
 		http.Error(w, err.Error(), http.StatusConflict)
 	case err != nil:
@@ -179,13 +219,20 @@ func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit makes a node a member, or updates its addresses if it is one.
-func (j *joiner) admit(ctx context.Context, a meta.JoinRequest) (*joinResponse, error) {
+// admit makes a node a member, or updates its addresses if it is one. force is the node's Config.ForceReplace.
+func (j *joiner) admit(ctx context.Context, a meta.JoinRequest, force string) (*joinResponse, error) {
 	var node meta.Node
 	s, err := j.clusterState.change(ctx, func(s *meta.State) (next *meta.State, err error) {
-		next, node, err = s.Admit(a, j.members.alive)
-		return next, err
+		if next, node, err = s.Admit(a, j.runs); err != nil {
+			return nil, err
+		}
+		return next, j.checkReplacement(ctx, s, a, force) // again if another node is admitted meanwhile
 	})
+	if s := j.members.router.State(); errors.Is(err, router.ErrNoMajority) && s != nil {
+		if _, _, refused := s.Admit(a, j.runs); refused == nil {
+			err = cmp.Or(j.checkReplacement(ctx, s, a, force), err) // it names the groups and the remedy
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -206,7 +206,7 @@ func (n *Node) connect() (err error) {
 
 	n.clusterState = clusterState{&n.store}
 	n.members = members{localNode: l, router: n.router, clusterState: &n.clusterState}
-	n.joiner = joiner{l, &n.clusterState, &n.members, n.formation}
+	n.joiner = joiner{l, &n.clusterState, &n.members, &n.groups, n.formation}
 	n.addresses = addresses{localNode: l, router: n.router, duplicates: &n.duplicates}
 	n.duplicates = duplicates{
 		localNode: l, router: n.router, executor: n.executor, clusterState: &n.clusterState, dialMembers: n.addresses.dialMembers,

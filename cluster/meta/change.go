@@ -64,7 +64,7 @@ type JoinRequest struct {
 
 // Admit adds a node, or updates the addresses, zone and weight of a member. If another member has the node's name, the node is
 // refused while that member is alive. If it is dead, the new node replaces it: a machine that returns with an empty disk is a new
-// node with the old name.
+// node with the old name. The caller must check that no group needs the dead member.
 func (s *State) Admit(a JoinRequest, alive func(ring.NodeID) bool) (*State, Node, error) {
 	if a.ClusterID != "" && a.ClusterID != s.ClusterID {
 		return nil, Node{}, fmt.Errorf("%w: it has cluster id %s, this one is %s; start it with an empty data directory to make it a new node",

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -42,6 +43,24 @@ func (m *Monitor) Moves(ctx context.Context, s *meta.State) (moves []Move, unkno
 		}
 	}
 	return movesOf(s, answers), unknown
+}
+
+// Groups returns the members of each group as its leader reports them, or else as its other replicas do. A group is missing if none of
+// its replicas answers, or if its leader's build has no reports.
+func (m *Monitor) Groups(ctx context.Context, s *meta.State) map[ring.PartitionID][]worker.GroupMembers {
+	led, all := make(map[ring.PartitionID][]worker.GroupMembers), make(map[ring.PartitionID][]worker.GroupMembers)
+	for _, a := range m.ask(ctx, s, query{Health: true}) {
+		for _, g := range a.groups() {
+			switch {
+			case g.Leads:
+				led[g.Partition] = append(led[g.Partition], g)
+			case len(g.Voters) > 0: // a replica without a snapshot knows none
+				all[g.Partition] = append(all[g.Partition], g)
+			}
+		}
+	}
+	maps.Copy(all, led)
+	return all
 }
 
 func (a *answer) groups() []worker.GroupMembers {

@@ -30,6 +30,7 @@ type serveConfig struct {
 	Advertise     string   // host under which other nodes reach this one; empty: the hosts of the three addresses above
 	Join          []string // gossip addresses of members, host:port
 	Expect        int      // number of nodes that form a new cluster together; 0: the node does not wait for others
+	ForceReplace  string   // UUID of a dead member that this node replaces even if partitions need it
 	Partitions    int
 	Replicas      int
 	Zone          string
@@ -65,6 +66,7 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Advertise, "advertise", "", "host name or IP under which others reach this node (default: the hosts it listens on)")
 	fs.StringSliceVar(&c.Join, "join", nil, "gossip host:port of a cluster member to join; repeatable")
 	fs.IntVar(&c.Expect, "expect", 0, "number of nodes that form a new cluster together, if there is none to join; --join must name all of them, in the same way on each node")
+	fs.StringVar(&c.ForceReplace, "force-replace", "", "UUID of the dead member with this name, from the log: with an empty data directory, replace it even if partitions lose their majority for good")
 	fs.IntVar(&c.Partitions, "partitions", 64, "number of partitions, a power of two up to 4096; cannot be changed later")
 	fs.IntVar(&c.Replicas, "replicas", 3, "number of replicas of each partition; cannot be changed later")
 	fs.StringVar(&c.Zone, "zone", "", "failure zone; the replicas of a partition are placed in different zones")

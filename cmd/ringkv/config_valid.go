@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -41,6 +42,9 @@ func (c *serveConfig) checkIdentity() error {
 		if err := checkLabel("--zone", c.Zone); err != nil {
 			return err
 		}
+	}
+	if c.ForceReplace != "" && !regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`).MatchString(c.ForceReplace) {
+		return fmt.Errorf("--force-replace %q: want the UUID that the log of the waiting node names", c.ForceReplace)
 	}
 	if c.DataDir == "" {
 		return fmt.Errorf("--data-dir must not be empty")

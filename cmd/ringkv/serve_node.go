@@ -58,7 +58,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 	clusterConfig := cluster.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir,
 		HTTP: ln.Addr().String(), Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
-		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight),
+		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
 		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
 		OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn, Version: readVersion().Version,
 		Logger: log,
