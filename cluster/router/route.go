@@ -10,7 +10,9 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // The pause between two attempts doubles from MinPause to MaxPause. An election takes seconds, a leadership transfer milliseconds.
@@ -26,7 +28,7 @@ const patience = 800 * time.Millisecond
 // Options say how a request is routed.
 type Options struct {
 	Repeatable bool // retry also if an earlier attempt may have had an effect: reads, and commands that may be applied twice
-	Stale      bool // any replica can answer, this node's own first
+	Stale      bool // any replica can answer, this node's own first; if one fails, the others are asked
 	Patient    bool // wait for a majority until ctx ends
 }
 
@@ -35,12 +37,15 @@ type Options struct {
 func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try func(ctx context.Context, to ring.NodeID) error) error {
 	pause, begin := MinPause, time.Time{}
 	for attempt := 0; ; attempt++ {
-		to := r.Pick(p, o.Stale, attempt)
-		err := ErrNotMember
-		if to != 0 {
-			if err = try(ctx, to); err == nil || !r.ShouldRetry(p, to, o, err) {
-				return err
-			}
+		err, retry := ErrNotMember, true
+		if o.Stale {
+			retry, err = r.tryReplicas(ctx, p, o, try)
+		} else if to := r.Pick(p, false, attempt); to != 0 {
+			err = try(ctx, to)
+			retry = err != nil && r.ShouldRetry(p, to, o, err)
+		}
+		if !retry {
+			return err
 		}
 		switch {
 		case attempt == 0:
@@ -60,6 +65,49 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 	}
 }
 
+// tryReplicas is one attempt of a stale read: it asks the nodes that may have a replica until one answers. A replica that fails, for
+// example because it is damaged, says nothing about the others. Its error is final if none of them answers.
+func (r *Router) tryReplicas(ctx context.Context, p ring.PartitionID, o Options, try func(context.Context, ring.NodeID) error) (retry bool, err error) {
+	var failure error
+	err = ErrNotMember
+	for _, to := range r.staleSources(p) {
+		switch err = try(ctx, to); {
+		case err == nil, errors.Is(err, engine.ErrNotFound), errors.Is(err, worker.ErrRestoring):
+			return false, err
+		case !r.ShouldRetry(p, to, o, err) && failure == nil:
+			failure = err
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if failure != nil {
+		return false, failure
+	}
+	return true, err
+}
+
+// staleSources returns the nodes that may have a replica of p, the preferred one first. While replicas move, the nodes of the placement
+// may have none yet; then the leader has one, and maybe this node. Outside of the placement this node's may be old, so it comes last.
+func (r *Router) staleSources(p ring.PartitionID) []ring.NodeID {
+	placed := r.candidates(p)
+	nodes := make([]ring.NodeID, 0, len(placed)+2)
+	add := func(id ring.NodeID) {
+		if id != 0 && !slices.Contains(nodes, id) {
+			nodes = append(nodes, id)
+		}
+	}
+	if slices.Contains(placed, r.self()) {
+		add(r.self())
+	}
+	add(r.Leader(p))
+	for _, id := range placed {
+		add(id)
+	}
+	add(r.self())
+	return nodes
+}
+
 func (r *Router) lostMajority(p ring.PartitionID) bool {
 	return r.hasMajority != nil && !r.hasMajority(p)
 }
@@ -69,19 +117,25 @@ func (r *Router) Pick(p ring.PartitionID, stale bool, attempt int) ring.NodeID {
 	if to := r.Leader(p); to != 0 && !stale {
 		return to
 	}
-	nodes := r.ReplicaNodes(p)
-	if stale && attempt == 0 && slices.Contains(nodes, r.self()) {
-		return r.self()
-	}
-	if len(nodes) == 0 && p == ring.MetaPartition { // without a State: any member names the leader
-		for _, m := range r.peers.Peers() {
-			nodes = append(nodes, m.ID)
-		}
+	nodes := r.candidates(p)
+	if stale {
+		nodes = r.staleSources(p)
 	}
 	if len(nodes) == 0 {
 		return 0
 	}
 	return nodes[attempt%len(nodes)]
+}
+
+// candidates returns the nodes to ask if the leader of p is not known.
+func (r *Router) candidates(p ring.PartitionID) []ring.NodeID {
+	nodes := r.ReplicaNodes(p)
+	if len(nodes) == 0 && p == ring.MetaPartition { // without a State: any member names the leader
+		for _, m := range r.peers.Peers() {
+			nodes = append(nodes, m.ID)
+		}
+	}
+	return nodes
 }
 
 // ShouldRetry reports whether another attempt is allowed and may succeed, after one at the node to. It notes if that node does not
