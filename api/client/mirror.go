@@ -18,7 +18,7 @@ import (
 // cluster with a short delay. The versions of each key ascend, but two keys may be from different moments. So let a
 // transaction with conditions decide what must be right, and use the copy to look things up.
 //
-// If nodes fail, the copy stays readable as it is, and continues as soon as any node responds. If too many changes were
+// If nodes fail, the copy stays readable as it is, and continues at any node that reaches the cluster. If too many changes were
 // missed, the Mirror lists the keys anew in the background.
 type Mirror struct {
 	c      *Client
@@ -137,13 +137,14 @@ const recheckAfter = 250 * time.Millisecond
 //
 // Errors: *Error, with the error of ctx, or with that of Err if the Mirror has ended.
 func (m *Mirror) Wait(ctx context.Context, key string, version api.Version) error {
+	recheck := time.NewTicker(recheckAfter) // changes of other keys must not postpone it
+	defer recheck.Stop()
 	for {
 		changed := m.Changed()
 		item, exists := m.Get(key)
 		if exists && item.Version >= version {
 			return nil
 		}
-		recheck := time.NewTimer(recheckAfter)
 		select {
 		case <-changed:
 		case <-recheck.C:
@@ -158,6 +159,5 @@ func (m *Mirror) Wait(ctx context.Context, key string, version api.Version) erro
 		case <-m.done:
 			return m.err
 		}
-		recheck.Stop()
 	}
 }
