@@ -73,7 +73,7 @@ func (c *testCluster) wait(what string, ok func() bool) {
 func (c *testCluster) settled() bool {
 	s := c.nodes[0].router.State()
 	for p, ids := range s.Placement {
-		if len(ids) != len(c.nodes) || c.nodes[0].router.Leader(ring.PartitionID(p)) != ids[0].Node() {
+		if len(ids) != min(len(c.nodes), s.Replicas) || c.nodes[0].router.Leader(ring.PartitionID(p)) != ids[0].Node() {
 			return false
 		}
 	}

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -118,6 +121,32 @@ func (s *watchSource) keepsUp(p ring.PartitionID) bool {
 	return slices.Contains(s.router.ReplicaNodes(p), s.self()) && (leader == 0 || s.router.RelayTo(leader) == 0)
 }
 
+// CutOff returns an error if this node may miss changes that other nodes get: it reaches no leader, or it lacks one and reaches less
+// than half of the members. If it reaches more, a partition whose leader it lacks most likely has none, and thus no changes.
+func (s *watchSource) CutOff() error {
+	state := s.router.State()
+	if state == nil {
+		return ErrNotMember
+	}
+	members := state.Present()
+	reached, led := 0, 0
+	for _, m := range members {
+		if s.router.Reaches(m.ID) {
+			reached++
+		}
+	}
+	for p := range ring.PartitionID(state.Partitions) {
+		if leader := s.router.Leader(p); leader != 0 && s.router.Reaches(leader) {
+			led++
+		}
+	}
+	if led == 0 || led < state.Partitions && 2*reached < len(members) {
+		return fmt.Errorf("%w: this node reaches %d of %d members and the leaders of %d of %d partitions; watch at another node",
+			ErrUnavailable, reached, len(members), led, state.Partitions)
+	}
+	return nil
+}
+
 // The most that another node may ask for.
 const (
 	maxHistoryWait  = 30 * time.Second
@@ -133,6 +162,9 @@ func (s *watchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, q.Wait+historyGrace)
 		defer cancel()
+		if s.router.Level(node) < feature.WatchPrefixes {
+			q.Prefix = nil
+		}
 	}
 	return router.CallNode(ctx, s.router, node, &s.methods.history, 0, q)
 }
@@ -164,7 +196,7 @@ func (s *watchSource) answerAll(q watch.Query) ([]watch.Answer, error) {
 	var answers []watch.Answer
 	left := q.MaxBytes
 	for _, want := range q.Wants {
-		a, ok, err := s.answer(want, left, q.MaxBytes == 0)
+		a, ok, err := s.answer(want, q.Prefix, left, q.MaxBytes == 0)
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +216,7 @@ func (s *watchSource) answerAll(q watch.Query) ([]watch.Answer, error) {
 
 // answer answers for one partition; ok is false if there are no changes. With check it only checks that the change log still
 // has all changes behind want.After.
-func (s *watchSource) answer(want watch.Want, maxBytes int, check bool) (a watch.Answer, ok bool, err error) {
+func (s *watchSource) answer(want watch.Want, prefix []byte, maxBytes int, check bool) (a watch.Answer, ok bool, err error) {
 	a = watch.Answer{Partition: want.Partition}
 	switch {
 	case !s.keepsUp(want.Partition):
@@ -202,22 +234,32 @@ func (s *watchSource) answer(want watch.Want, maxBytes int, check bool) (a watch
 	case errors.Is(err, changelog.ErrCompacted):
 		a.Status, err = watch.Compacted, nil
 	case err == nil:
-		err = s.findValues(want.Partition, a.Changes)
+		err = s.findValues(&a, prefix, maxBytes)
 	}
 	return a, a.Status != watch.Found || !check, err
 }
 
-// findValues adds the values that are too long for the change log, unless they were replaced since.
-func (s *watchSource) findValues(p ring.PartitionID, changes []change.Change) error {
-	missing := func(c change.Change) bool { return c.Kind == change.Put && c.Value == nil }
-	if !slices.ContainsFunc(changes, missing) {
+// findValues adds the values under a prefix that are too long for the change log, unless they were replaced since. It shortens the
+// answer to the entry with which it reaches maxBytes. The limits of a transaction bound one entry.
+func (s *watchSource) findValues(a *watch.Answer, prefix []byte, maxBytes int) error {
+	missing := func(c change.Change) bool {
+		return c.Kind == change.Put && c.Value == nil && bytes.HasPrefix(c.Key, prefix)
+	}
+	if !slices.ContainsFunc(a.Changes, missing) {
 		return nil
 	}
 	v := s.engine.View()
 	defer v.Close()
-	for i := range changes {
-		if err := storage.ReadChangeValue(v, p, &changes[i]); err != nil {
-			return err
+	for i := range a.Changes {
+		c := &a.Changes[i]
+		if missing(*c) {
+			if err := storage.ReadChangeValue(v, a.Partition, c); err != nil {
+				return err
+			}
+		}
+		if maxBytes -= c.Size(); maxBytes <= 0 && i+1 < len(a.Changes) && a.Changes[i+1].Index != c.Index {
+			a.Changes, a.Through = a.Changes[:i+1], c.Index
+			break
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 )
 
 // encodeHistoryQuery encodes, behind two unused bytes: the wait in ms, the bytes, the number of wants, and of each the
-// partition and the index. All are uvarints.
+// partition and the index. All are uvarints. Since level 5 a prefix may follow with its length.
 func encodeHistoryQuery(p ring.PartitionID, q watch.Query) []byte {
 	dst := router.AppendPartition(nil, p)
 	dst = binary.AppendUvarint(dst, uint64(q.Wait/time.Millisecond))
@@ -22,6 +22,9 @@ func encodeHistoryQuery(p ring.PartitionID, q watch.Query) []byte {
 	for _, w := range q.Wants {
 		dst = binary.AppendUvarint(dst, uint64(w.Partition))
 		dst = binary.AppendUvarint(dst, w.After)
+	}
+	if len(q.Prefix) > 0 {
+		dst = codec.AppendBytes(dst, q.Prefix)
 	}
 	return dst
 }
@@ -35,6 +38,9 @@ func decodeHistoryQuery(b []byte) (watch.Query, error) {
 	}
 	for n := r.UpTo(MaxPartitions); n > 0 && r.Err == nil; n-- {
 		q.Wants = append(q.Wants, watch.Want{Partition: ring.PartitionID(r.UpTo(math.MaxUint16)), After: r.Uvarint()})
+	}
+	if r.Err == nil && len(r.Rest) > 0 {
+		q.Prefix = r.Bytes()
 	}
 	if r.Finish() != nil {
 		return watch.Query{}, router.ErrMalformed

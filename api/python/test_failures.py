@@ -198,6 +198,13 @@ class TestFailures(unittest.TestCase):
             self.assertEqual(list(watch), [])
         self.assertEqual([r[2].get("Last-Event-ID") for r in second.requests], ["c2", "c3"])
 
+    def test_watch_leaves_a_node_that_is_cut_off(self) -> None:
+        cut_off = Fake(self, events(*READY, ": ", "id: c1", ""), problem(503, "unavailable", "", retryable=True))
+        other = Fake(self, events(*READY, *put_event(2), then=freeze))
+        with self.client(cut_off, other).watch("k") as watch:
+            self.assertEqual(next(watch).version, 2)
+        self.assertEqual([r[2].get("Last-Event-ID") for r in other.requests], ["c1"])
+
     def test_watch_with_old_cursor(self) -> None:
         server = Fake(self, events(*READY), problem(410, "cursor_too_old", ""))
         with self.client(server).watch() as watch, self.assertRaises(ringkv.CursorTooOldError):

@@ -611,7 +611,7 @@ paths:
         recent while nothing changes. Nodes store the last 128 MiB of changes; older cursors return 410.
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
-        also ends when the node stops.
+        also ends when the node stops, or is cut off from the cluster for 5 s. Continue at another node then.
       parameters:
         - name: prefix
           in: query

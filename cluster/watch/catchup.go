@@ -76,20 +76,21 @@ func (w *Watcher) nextRound() error {
 	return nil
 }
 
-// checkKept returns ErrTooOld if all sources of a partition have compacted changes after the cursor. It waits for sources that
-// cannot be reached, since they may still have the changes.
+// checkKept returns ErrTooOld if all sources of a partition have compacted changes after the cursor. It waits up to sourcePatience
+// for sources that cannot answer, since they may still have the changes.
 func (w *Watcher) checkKept(ctx context.Context) error {
 	var wants []Want
+	searches := make(map[ring.PartitionID]*search)
 	for p, index := range w.pos.through {
 		if index < w.catch.target[p] {
 			wants = append(wants, Want{ring.PartitionID(p), index})
+			searches[ring.PartitionID(p)] = &search{hub: w.hub, partition: ring.PartitionID(p)}
 		}
 	}
-	compacted := make(map[ring.PartitionID]nodeSet)
 	for attempt := 0; len(wants) > 0; attempt++ {
-		left := w.hub.checkOnce(ctx, wants, attempt, compacted)
+		left := w.hub.checkOnce(ctx, wants, attempt, searches)
 		for _, want := range left {
-			if compacted[want.Partition].hasAll(w.hub.cluster.Sources(want.Partition)) {
+			if searches[want.Partition].failed() {
 				return ErrTooOld
 			}
 		}
@@ -105,18 +106,9 @@ func (w *Watcher) checkKept(ctx context.Context) error {
 	return nil
 }
 
-// nodeSet holds the sources of a partition that have compacted the wanted changes.
-type nodeSet map[ring.NodeID]bool
-
-// hasAll returns false for an empty list.
-func (s nodeSet) hasAll(nodes []ring.NodeID) bool {
-	missing := func(node ring.NodeID) bool { return !s[node] }
-	return len(nodes) > 0 && !slices.ContainsFunc(nodes, missing)
-}
-
 // checkOnce asks one source of each wanted partition; attempt selects it. It returns the wants that this source cannot serve, and
-// adds sources that have compacted the changes to compacted.
-func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, compacted map[ring.PartitionID]nodeSet) (left []Want) {
+// notes the answers in searches.
+func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, searches map[ring.PartitionID]*search) (left []Want) {
 	byNode := make(map[ring.NodeID][]Want)
 	for _, want := range wants {
 		node := ring.NodeID(0)
@@ -133,14 +125,17 @@ func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, compacte
 		answers, err := h.cluster.Read(ctx, node, Query{Wants: wants})
 		for _, want := range wants {
 			i := slices.IndexFunc(answers, func(a Answer) bool { return a.Partition == want.Partition })
+			status := Found
 			switch {
-			case err != nil, i >= 0 && answers[i].Status == NoReplica:
-				left = append(left, want)
-			case i >= 0 && answers[i].Status == Compacted:
-				if compacted[want.Partition] == nil {
-					compacted[want.Partition] = make(nodeSet)
-				}
-				compacted[want.Partition][node] = true
+			case err != nil:
+				status = NoReplica
+			case i >= 0:
+				status = answers[i].Status
+			}
+			if ctx.Err() == nil { // else the source is not to blame
+				searches[want.Partition].note(node, status)
+			}
+			if status != Found {
 				left = append(left, want)
 			}
 		}
@@ -154,7 +149,7 @@ func (w *Watcher) pause(ctx context.Context) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return nil
+		return w.closeErr()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-w.hub.ctx.Done():
@@ -220,25 +215,28 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	return nil
 }
 
-// readOne asks the sources of a partition in turn until one has the changes. If all have compacted them, it closes the watcher.
+// readOne asks the sources of a partition in turn until one has the changes. If none keeps them, it closes the watcher.
 func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want) (*Answer, error) {
-	compacted := make(nodeSet)
+	s := search{hub: h, partition: want.Partition}
+	q := Query{Wants: []Want{want}, Wait: h.cfg.Poll, MaxBytes: catchUpBytes, Prefix: w.prefix}
 	for attempt := 0; ; attempt++ {
-		nodes := h.cluster.Sources(want.Partition)
-		if compacted.hasAll(nodes) {
+		if nodes := h.cluster.Sources(want.Partition); len(nodes) > 0 {
+			node := nodes[attempt%len(nodes)]
+			answers, err := h.cluster.Read(ctx, node, q)
+			switch {
+			case err == nil && len(answers) == 1:
+				a := &answers[0]
+				s.note(node, a.Status)
+				if a.Status == Found && a.Through > want.After {
+					return a, nil
+				}
+			case ctx.Err() == nil:
+				s.note(node, NoReplica)
+			}
+		}
+		if s.failed() {
 			w.closeWith(ErrLagged)
 			return nil, ErrLagged
-		}
-		if len(nodes) > 0 {
-			node := nodes[attempt%len(nodes)]
-			answers, err := h.cluster.Read(ctx, node, Query{Wants: []Want{want}, Wait: h.cfg.Poll, MaxBytes: catchUpBytes})
-			switch {
-			case err != nil || len(answers) != 1 || answers[0].Status == NoReplica:
-			case answers[0].Status == Compacted:
-				compacted[node] = true
-			case answers[0].Through > want.After:
-				return &answers[0], nil
-			}
 		}
 		if err := w.pause(ctx); err != nil {
 			return nil, fmt.Errorf("read change log of partition %d: %w", want.Partition, err)

@@ -28,6 +28,7 @@ type Query struct {
 	Wants    []Want
 	Wait     time.Duration // how long to wait if there are no new changes
 	MaxBytes int           // approximate limit of all changes together; 0: report only Compacted and NoReplica
+	Prefix   []byte        // changes of other keys may come without their values
 }
 
 // Want requests the changes of a partition after an index.

@@ -5,6 +5,7 @@
 //   - No change after a cursor is skipped or repeated. A new watch starts after all changes acknowledged before the request.
 //   - The versions of a key ascend. There is no order between partitions.
 //   - Writers never wait for watchers. One that is too slow gets ErrLagged and can resume from its cursor.
+//   - A node that is cut off from the cluster closes its watchers with ErrClosed, so that they resume at another node.
 package watch
 
 import (
@@ -70,6 +71,7 @@ type Hub struct {
 	tasks   sync.WaitGroup
 	slots   chan struct{} // holds a token for each watcher that is catching up
 	indexes indexReader
+	outages outages
 
 	queuedBytes atomic.Int64 // of all queues, see Config.TotalQueueBytes
 	events      atomic.Uint64
@@ -80,12 +82,15 @@ type Hub struct {
 	closed   bool
 	watchers int
 	feed     *feed // nil without watchers
+
+	cutOffSince time.Time // zero if the node was not cut off at the last check
 }
 
 // New returns a Hub. It reads nothing until the first call of Watch.
 func New(cfg Config) *Hub {
 	cfg = cfg.withDefaults()
 	h := &Hub{cfg: cfg, cluster: cfg.Cluster, slots: make(chan struct{}, cfg.MaxCatchUps)}
+	h.outages.since = make(map[outage]time.Time)
 	h.ctx, h.cancel = context.WithCancelCause(context.Background())
 	return h
 }
@@ -125,7 +130,8 @@ func (h *Hub) Stats() Stats {
 // Watch starts watching the keys with a prefix, which may be empty. It starts after the given cursor, or now if the cursor is
 // empty. The caller must close the Watcher. ctx applies to this call only.
 //
-// Errors: ErrBadCursor, ErrTooOld, *LimitError, ErrClosed, and errors of Cluster.AppliedIndexes if a partition is unavailable.
+// Errors: ErrBadCursor, ErrTooOld, *LimitError, ErrClosed, and errors of Cluster.AppliedIndexes if a partition is unavailable
+// or the node is cut off.
 func (h *Hub) Watch(ctx context.Context, prefix []byte, cursor string) (*Watcher, error) {
 	w := &Watcher{hub: h, prefix: slices.Clone(prefix), cursors: newCursorCodec(h.cluster.ID(), prefix), wake: make(chan struct{}, 1)}
 	if cursor != "" {
@@ -149,7 +155,7 @@ func (h *Hub) Watch(ctx context.Context, prefix []byte, cursor string) (*Watcher
 	return w, nil
 }
 
-// admit adds a watcher to the count, if the limit allows it.
+// admit adds a watcher to the count, if the limit allows it and the node is not cut off.
 func (h *Hub) admit() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,6 +164,9 @@ func (h *Hub) admit() error {
 		return ErrClosed
 	case h.watchers >= h.cfg.MaxWatchers:
 		return &LimitError{What: "watches on this node", Limit: h.cfg.MaxWatchers}
+	}
+	if err := h.checkCutOff(); err != nil {
+		return err
 	}
 	h.watchers++
 	return nil
@@ -199,7 +208,7 @@ func (h *Hub) startNow(ctx context.Context, w *Watcher) error {
 func (h *Hub) join(ctx context.Context, w *Watcher) error {
 	for {
 		var indexes []uint64
-		if !h.hasFeed() {
+		if !h.hasLiveFeed() {
 			var err error
 			if indexes, err = h.indexes.read(ctx, h); err != nil {
 				return err
@@ -211,13 +220,14 @@ func (h *Hub) join(ctx context.Context, w *Watcher) error {
 	}
 }
 
-func (h *Hub) hasFeed() bool {
+// hasLiveFeed reports whether a watcher may join the feed without asking the leaders.
+func (h *Hub) hasLiveFeed() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.feed != nil
+	return h.feed != nil && h.cutOffSince.IsZero()
 }
 
-// joinAt returns false if the feed has ended since hasFeed: the caller must then read the indexes to start a new one.
+// joinAt returns false if the feed has ended since hasLiveFeed: the caller must then read the indexes to start a new one.
 func (h *Hub) joinAt(indexes []uint64, w *Watcher) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 	preferredRetry = 3 * time.Second
 )
 
-// manageSources chooses sources until the feed is closed. It closes the feed if it is idle.
+// manageSources chooses sources until the feed is closed. It closes the feed if it is idle, or if the node is cut off.
 func (f *feed) manageSources() {
 	defer f.cancel()
 	tick := time.NewTicker(f.hub.cfg.Retry)
@@ -46,6 +46,12 @@ func (f *feed) chooseSources(review bool) (closed bool) {
 	defer f.hub.mu.Unlock()
 	if !f.closed && len(f.watchers) == 0 && time.Since(f.idleSince) > f.hub.cfg.IdleTimeout {
 		f.close(ErrLagged)
+	}
+	if review && !f.closed {
+		if err := f.hub.checkCutOff(); err != nil {
+			f.hub.cfg.Logger.Warn("watchers closed: this node is cut off from the cluster", "watchers", len(f.watchers), "err", err)
+			f.close(ErrClosed)
+		}
 	}
 	if f.closed {
 		return true

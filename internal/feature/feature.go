@@ -22,4 +22,5 @@ const (
 	ReplicaChecks     Level = 4 // replicas hash their state at one index, and the leader compares the hashes
 	UniformGC         Level = 5 // what KindGC removes does not depend on the batch that applies it
 	CompleteUndo      Level = 5 // giving up a restore deletes its idempotency keys too
+	WatchPrefixes     Level = 5 // reads of change logs that name the prefix whose long values they need
 )
