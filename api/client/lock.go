@@ -62,6 +62,10 @@ type Lock struct {
 	cancel context.CancelFunc // ends renewLoop
 	done   chan struct{}      // closed when renewLoop has ended
 	once   sync.Once
+
+	mu      sync.Mutex // guards what follows
+	until   time.Time
+	renewed chan struct{} // closed when until changes
 }
 
 // Lock waits for the lock called name until it is free, ctx ends or LockWait is over. Waiting requests get the lock
@@ -225,7 +229,7 @@ func (c *Client) startRenewal(ctx context.Context, name string, got api.Lock, se
 		}
 	}
 	life, cancel := context.WithCancel(c.lifetime)
-	l.cancel = cancel
+	l.cancel, l.until, l.renewed = cancel, until, make(chan struct{})
 	if !c.background(func() { l.renewLoop(life, until) }) {
 		cancel()
 		return nil, &Error{Op: "lock", Key: name, Outcome: api.Unknown, Err: ErrClosed}
@@ -257,6 +261,22 @@ func (l *Lock) Token() api.FencingToken { return l.token }
 // Lost returns a channel that is closed as soon as another process may hold the lock: when the lock was taken away,
 // could not be renewed in time, or the client was closed. Unlock does not close it.
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
+
+// ValidUntil returns when the lock counts as lost unless it is renewed, and a channel that is closed at the next
+// renewal. Lost reports only that this time has come. Work that takes a while to stop must begin to stop before it.
+func (l *Lock) ValidUntil() (until time.Time, renewed <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.until, l.renewed
+}
+
+// extend publishes the expiry after a renewal.
+func (l *Lock) extend(until time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.renewed)
+	l.until, l.renewed = until, make(chan struct{})
+}
 
 // Unlock releases the lock and stops its renewal, even if it returns an error. Further calls do nothing. Errors:
 // *Error; api.ErrLockLost if the lock was lost before; ErrUnknownOutcome or ErrUnavailable, after which the lock
@@ -308,6 +328,7 @@ func (l *Lock) renewLoop(life context.Context, until time.Time) {
 		switch {
 		case err == nil:
 			until, pause = next, l.ttl/3
+			l.extend(until)
 		case errors.Is(err, api.ErrLockLost), !time.Now().Before(until):
 			close(l.lost)
 			return
