@@ -234,6 +234,7 @@ var layers = []layer{
 	{pkg: "cmd/ringkv/demo", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output"},
 	{pkg: "cmd/ringkv/process"},
+	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/bench", deps: []string{"ring", "cluster/backup/backupfile", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/importfile", deps: []string{"api", "api/client"}},
@@ -241,7 +242,7 @@ var layers = []layer{
 		pkg: "cmd/ringkv",
 		deps: []string{
 			"internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "txn/service", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
-			"cmd/ringkv/process", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile",
+			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
@@ -283,9 +284,9 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "txn/service", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv"}},
+	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
-	{"golang.org/x/term", []string{"cmd/ringkv/output"}},
+	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }
 
 // testVendors may be imported by all _test.go files, and by the named packages, which are test support themselves.
@@ -295,6 +296,7 @@ var testVendors = []vendor{
 	{"go.uber.org/goleak", nil},
 	{"github.com/chromedp", []string{"internal/browser"}},
 	{"github.com/cockroachdb/datadriven", nil},
+	{"github.com/creack/pty", nil},
 	{"github.com/rogpeppe/go-internal", nil},
 	{"go.yaml.in/yaml/v3", nil}, // reads the OpenAPI document
 }

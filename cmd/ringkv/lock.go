@@ -1,22 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
-	"github.com/ringkv/ringkv/cmd/ringkv/process"
 )
 
 // Environment variables that lock sets for COMMAND.
@@ -26,8 +24,6 @@ const (
 )
 
 const (
-	// lockKillAfter is how long COMMAND may take to end after its lock is lost, before it is killed.
-	lockKillAfter = 3 * time.Second
 	// lockAnswerTimeout is how much longer than --wait the response may take.
 	lockAnswerTimeout = 10 * time.Second
 	// unlockTimeout is the time limit for releasing the lock after COMMAND has ended.
@@ -61,8 +57,22 @@ RINGKV_LOCK_TOKEN. With these, "ringkv txn --if-lock NAME@TOKEN" writes only
 while the lock is held.
 
 COMMAND runs in its own process group, and signals are forwarded to that group.
-If the lock is lost, the group gets SIGTERM, and SIGKILL after 3 s. If ringkv
-itself is killed, COMMAND gets SIGTERM (only on Linux).
+A watchdog process ends the whole group before the lock is free:
+
+  COMMAND has exited, or      SIGTERM, and SIGKILL after 3 s or before the lock
+  ringkv is killed            can expire
+  the lock is not renewed:    SIGTERM, and SIGKILL before the lock can expire;
+  no node answers, or ringkv  between the two is a tenth of the TTL, at most 3 s
+  is stopped
+  the lock was taken away     SIGKILL, as soon as a renewal shows it
+
+COMMAND can use the terminal. Ctrl-Z stops COMMAND and the renewals; continue it
+within half of the TTL, or it may be ended.
+
+Processes that leave the group (daemons, setsid, jobs of an interactive shell)
+are not ended, nor are those of other users. The group also survives if ringkv
+and its watchdog are both killed or stopped. On Windows only COMMAND itself is
+ended, and only while ringkv runs.
 
 The exit code is that of COMMAND, 128 plus the signal that ended it, or 127 if
 it could not be started. It is 7 if the lock was not acquired within --wait, or
@@ -132,13 +142,17 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	if err != nil {
 		return explain(err, f.target.addrs(a))
 	}
-	ended := a.runLocked(l, argv)
+	result, err := a.runLocked(l, cmp.Or(f.ttl, api.DefaultLockTTL), argv)
+	ended := exitOf(name, result, err)
+	if result.Survivors {
+		_, _ = fmt.Fprintln(a.stderr, "ringkv: SIGKILL has not ended all processes of the command. End them: the lock is not released, but expires after its TTL")
+		return ended
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
 	defer cancel()
 	err = l.Unlock(ctx)
-	var lost *codedError
 	switch {
-	case errors.As(ended, &lost) && lost.code == exitLock:
+	case result.Lost:
 		return ended
 	case errors.Is(err, api.ErrLockLost):
 		return &codedError{code: exitLock, err: err}
@@ -167,58 +181,35 @@ func acquireLock(cmd *cobra.Command, c *client.Client, f *lockFlags, name string
 	return l, err
 }
 
-// runLocked runs argv, and ends it if the lock is lost. The error is a commandExit with its exit code, or a *codedError if it
-// could not be started or the lock was lost.
-func (a *app) runLocked(l *client.Lock, argv []string) error {
+// runLocked runs argv until its process group has ended. It ends the group before a lock with this TTL can expire.
+func (a *app) runLocked(l *client.Lock, ttl time.Duration, argv []string) (watchdog.Result, error) {
 	//nolint:gosec,noctx // the user chooses the command; signals end it
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = a.stdin, output.Unguarded(a.stdout), output.Unguarded(a.stderr), process.Attributes()
+	if cmd.Err != nil {
+		return watchdog.Result{}, cmd.Err
+	}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, output.Unguarded(a.stdout), output.Unguarded(a.stderr)
 	cmd.Env = append(append([]string(nil), a.env...), lockNameVariable+"="+l.Name(), lockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, process.ForwardedSignals()...)
-	defer signal.Stop(signals)
-	if err := cmd.Start(); err != nil {
+	return watchdog.Run(cmd, l, min(ttl/10, watchdog.MaxGrace))
+}
+
+// exitOf converts the results of runLocked to a commandExit, or to a *codedError if the command could not be started or the lock was
+// lost. It returns nil for success.
+func exitOf(name string, r watchdog.Result, err error) error {
+	switch {
+	case err != nil:
 		return &codedError{code: exitNotStarted, err: err}
+	case r.Lost:
+		return &codedError{code: exitLock, err: fmt.Errorf("lock %q was lost or not renewed in time, so the command was ended: %w", name, api.ErrLockLost)}
+	case r.Signal != 0:
+		return commandExit(exitSignal + r.Signal)
+	case r.Code != 0:
+		return commandExit(r.Code)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	var kill <-chan time.Time
-	lost := l.Lost()
-	for {
-		select {
-		case s := <-signals:
-			process.SignalGroup(cmd.Process, s)
-		case <-lost:
-			lost, kill = nil, time.After(lockKillAfter)
-			process.SignalGroup(cmd.Process, process.StopSignal())
-		case <-kill:
-			process.SignalGroup(cmd.Process, syscall.SIGKILL)
-		case err := <-ended:
-			if lost == nil {
-				process.SignalGroup(cmd.Process, syscall.SIGKILL) // the rest of the group
-				return &codedError{code: exitLock, err: fmt.Errorf("lock %q was lost, so the command was ended: %w", l.Name(), api.ErrLockLost)}
-			}
-			return exitOf(err)
-		}
-	}
+	return nil
 }
 
 // commandExit is the exit code of COMMAND. No error message is printed for it.
 type commandExit int
 
 func (e commandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
-
-// exitOf converts the result of exec.Cmd.Wait to a commandExit, or nil for success.
-func exitOf(err error) error {
-	var failed *exec.ExitError
-	switch {
-	case err == nil:
-		return nil
-	case !errors.As(err, &failed):
-		return err
-	}
-	if status, ok := failed.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return commandExit(exitSignal + int(status.Signal()))
-	}
-	return commandExit(failed.ExitCode())
-}

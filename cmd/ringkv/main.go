@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
@@ -39,6 +40,9 @@ type app struct {
 // main runs the command line args, and returns the exit code. The first SIGINT or SIGTERM cancels the command; the second one
 // ends the process immediately.
 func (a *app) main(args []string) int {
+	if len(args) > 0 && args[0] == watchdog.Command {
+		return a.report(watchdog.Main(args[1:]), false)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // restores the default effect of the next signal

@@ -1,5 +1,5 @@
-// Package process starts, signals and measures child processes. All code of ringkv's command line that depends on the
-// operating system's processes is here.
+// Package process starts, signals and measures child processes. It hides from ringkv's command line how operating
+// systems differ in that.
 package process
 
 import "time"
