@@ -28,7 +28,10 @@ const (
 	// joinRefusedFor is for how long a refused node repeats its request: a machine that comes back with an empty disk is
 	// refused its old name until the others have noticed that its former process is gone.
 	joinRefusedFor = 30 * time.Second
-	maxJoinBytes   = 1 << 20
+	// firstStateTimeout is for how long a first member asks for the first State before it joins without. All nodes that knew it
+	// may have been replaced; then its groups have had leaders without it.
+	firstStateTimeout = 30 * time.Second
+	maxJoinBytes      = 1 << 20
 	// forceParameter has Config.ForceReplace in the query. Released builds refuse a body with unknown fields.
 	forceParameter = "force_replace"
 )
@@ -39,6 +42,15 @@ type joinResponse struct {
 	Node      ring.NodeID `json:"node"`
 	State     *meta.State `json:"state"`
 }
+
+// isNewFounder reports whether the node is one of the first members and has never begun. It must create its replicas from the first
+// State, as the others did: otherwise only a leader creates them, and groups that need their votes never elect one.
+func (r *joinResponse) isNewFounder() bool {
+	me, _ := r.State.Node(r.Node)
+	return me.Meta.Epoch() == 1 && me.Incarnation == 0
+}
+
+var errNoFirstState = errors.New("this node is one of the first members, and no other has told it how the cluster was formed")
 
 // joiner has this node admitted to a cluster, or forms one with other nodes, and admits nodes to its own cluster.
 type joiner struct {
@@ -63,18 +75,21 @@ func (l *localNode) joinRequest() meta.JoinRequest {
 // node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has ended. A refusal that
 // lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
 func (j *joiner) join(ctx context.Context) (admitted *joinResponse, formed *meta.State, err error) {
-	var refusedSince time.Time
+	var refusedSince, founderSince time.Time
 	var warned joinWarning
 	start := time.Now()
 	wake := j.formation.Formed()
 	for {
-		if j.cfg.Expect > 0 {
-			if s := j.formation.Step(ctx); s != nil {
-				return nil, s, nil
-			}
+		if s := j.formation.Step(ctx); s != nil {
+			return nil, s, nil
 		}
 		var refused *refusedJoinError
 		resp, err := j.askAll(ctx)
+		if err == nil && resp.isNewFounder() {
+			if founderSince = cmp.Or(founderSince, time.Now()); time.Since(founderSince) < firstStateTimeout {
+				err = errNoFirstState
+			}
+		}
 		switch {
 		case err == nil:
 			return resp, nil, nil

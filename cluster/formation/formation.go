@@ -58,6 +58,8 @@ type Formation struct {
 	formed  atomic.Pointer[meta.State] // the cluster that this node knows to have been formed
 	known   chan struct{}              // closed when formed is set
 
+	promised bool // before this start the node has promised a proposer something, so it may be a first member
+
 	node     atomic.Pointer[bootstrap.Node] // how this node takes part; nil: not known yet
 	record   bootstrap.Record               // of Run only, once that runs
 	voteLogs logLimit                       // of Run only
@@ -77,7 +79,7 @@ func New(c Config, member bool) (*Formation, error) {
 		c.Logger.Warn("the record of how the cluster was formed is unreadable; nothing depends on it any more", "err", err)
 		return f, nil
 	}
-	f.record = r
+	f.record, f.promised = r, r.Promised != bootstrap.Ballot{}
 	f.publish()
 	return f, nil
 }

@@ -39,9 +39,17 @@ type proposer struct {
 
 // Step does what is next on the way to a new cluster. It returns the State of the new cluster once that is formed with this node as
 // one of the first members, else nil. Only one goroutine may call it.
+//
+// Without Config.Expect the node proposes nothing. It may still be a first member, if it had Expect at an earlier start.
 func (f *Formation) Step(ctx context.Context) *meta.State {
 	if s := f.own(); s != nil {
 		return s
+	}
+	if f.cfg.Expect == 0 {
+		if f.promised && f.KnownCluster() != "" {
+			f.askFormed(ctx)
+		}
+		return f.own()
 	}
 	if !f.proposer.located {
 		me, sure := f.locate(ctx)
