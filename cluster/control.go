@@ -29,7 +29,7 @@ const (
 
 // controller does a member's periodic work: it keeps the node's own entry in the cluster state up to date and removes replicas
 // that the placement does not have. On the leader of the metadata group it also marks members as down or up, ends the
-// membership of removed ones, and raises the feature level.
+// membership of removed ones, spreads the group's voters over the zones, and raises the feature level.
 type controller struct {
 	*localNode
 	router       *router.Router
@@ -81,6 +81,7 @@ func (c *controller) round(round int) {
 	c.watchLeaders(s)
 	if c.router.Leader(ring.MetaPartition) == c.self() {
 		c.watchMembers(s)
+		c.spreadMetaVoters(s)
 		if round%upgradeRounds == 0 {
 			if err := c.upgrades.advance(s); err != nil && c.ctx.Err() == nil {
 				c.logger.Debug("look at the builds of the members", "err", err)
@@ -238,6 +239,14 @@ func (c *controller) setDown(m meta.Node, down bool) {
 		c.logger.Info("node is back: it gets replicas again", "node", m.Name)
 	}
 	c.change("rebalance replicas", func(s *meta.State) (*meta.State, error) { return s.SetDown(m.ID, down) })
+}
+
+// spreadMetaVoters corrects voters of the metadata group that a released build has chosen.
+func (c *controller) spreadMetaVoters(s *meta.State) {
+	if _, err := s.SpreadMetaVoters(); err == nil {
+		c.logger.Info("spreading the voters of the metadata group over the zones")
+		c.change("spread metadata voters", (*meta.State).SpreadMetaVoters)
+	}
 }
 
 // finishRemove ends the membership of a node that was removed and has stopped, once no partition has a replica on it and

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
 )
 
 // n3 is dead and removed, and has no partition. It votes in the metadata group until n4, which is down too, takes over.
@@ -25,4 +26,17 @@ func TestRemovedNodeStaysMemberWhileItVotesOnMetadata(t *testing.T) {
 	}
 	r.start(4)
 	r.wait("n3 has left", func() bool { n3, _ := r.state(1).Node(3); return n3.State == meta.Left })
+}
+
+// A released build has chosen two of the three voters in zone a. Once they are spread, the cluster can change without that zone.
+func TestMetaVotersOfAnExistingClusterAreSpreadOverZones(t *testing.T) {
+	t.Parallel()
+	r := newRoster(t, 4, func(i int, c *Config) { c.Zone = "aabc"[i-1 : i] })
+	s := r.firstState(4)
+	s.MetaVoters = []replica.ID{s.Nodes[0].Meta, s.Nodes[1].Meta, s.Nodes[2].Meta}
+	r.found(s)
+	r.start(1, 2, 3, 4)
+	r.awaitMetaVoters(1, 3, 4)
+	r.stop(1, 2)
+	r.change(3, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
 }

@@ -120,6 +120,7 @@ func (h *history) checkPlacement(t *rapid.T, old *meta.State) {
 }
 
 // checkMeta checks that the metadata group has a replica on every member, and N voters if there are N members that do not drain.
+// Choosing the voters again changes nothing.
 func (h *history) checkMeta(t *rapid.T) {
 	target := h.s.MetaTarget()
 	have := slices.Sorted(slices.Values(append(slices.Clone(target.Voters), target.Learners...)))
@@ -132,6 +133,9 @@ func (h *history) checkMeta(t *rapid.T) {
 	}
 	if stay := h.staying(); len(target.Voters) != min(h.s.Replicas, len(stay)) {
 		t.Fatalf("%d metadata voters of %d members, N %d", len(target.Voters), len(stay), h.s.Replicas)
+	}
+	if next, err := h.s.SpreadMetaVoters(); !errors.Is(err, meta.ErrNoChange) {
+		t.Fatalf("metadata voters %v are not settled: %+v, %v", target.Voters, next, err)
 	}
 }
 

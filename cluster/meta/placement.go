@@ -66,31 +66,29 @@ func (s *State) ringMembers() []ring.Member {
 	return out
 }
 
-// placeMeta chooses the voters of the metadata group: first current voters that are up, then other nodes that are up, then nodes
-// that are down, in order of node ID.
+// placeMeta chooses the voters of the metadata group one by one. It prefers nodes that are up, then the zone with the fewest voters so
+// far, then current voters, then the lowest node ID. So nodes that are up keep the zone limit of ring.Place.
 func (s *State) placeMeta() {
-	var up, down []replica.ID
-	for _, n := range s.Nodes {
-		switch {
-		case !n.acceptsReplicas():
-		case n.Down:
-			down = append(down, n.Meta)
-		default:
-			up = append(up, n.Meta)
-		}
+	candidates := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return !n.acceptsReplicas() })
+	inZone := make(map[string]int)
+	rank := func(n Node) []int {
+		return []int{oneIf(n.Down), inZone[n.Zone], oneIf(!slices.Contains(s.MetaVoters, n.Meta))}
 	}
-	rank := func(id replica.ID) int {
-		switch {
-		case slices.Contains(up, id) && slices.Contains(s.MetaVoters, id):
-			return 0
-		case slices.Contains(up, id):
-			return 1
-		}
-		return 2
+	var voters []replica.ID
+	for len(voters) < s.Replicas && len(candidates) > 0 {
+		best := slices.MinFunc(candidates, func(a, b Node) int { return slices.Compare(rank(a), rank(b)) }) // the first of equals
+		voters = append(voters, best.Meta)
+		inZone[best.Zone]++
+		candidates = slices.DeleteFunc(candidates, func(n Node) bool { return n.ID == best.ID })
 	}
-	all := slices.Concat(up, down)
-	slices.SortStableFunc(all, func(a, b replica.ID) int { return rank(a) - rank(b) })
-	s.MetaVoters = all[:min(len(all), s.Replicas)]
+	s.MetaVoters = voters
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 // acceptsReplicas reports whether replicas may be placed on a member.

@@ -1,6 +1,7 @@
 // Package meta defines the cluster metadata: the members and the placement of all replicas. State is an immutable value, and every
 // change is a function that returns a new State. The metadata group stores it as JSON under one key and replaces it by
-// compare-and-set, so concurrent changes cannot overwrite each other. Every node has a replica of that group; N of them are voters.
+// compare-and-set, so concurrent changes cannot overwrite each other. Every node has a replica of that group; N of them are voters,
+// spread over the zones.
 //
 //	Admit ──► joining ──Activate──► active ──Drain, Remove──► draining ──Leave, after Remove──► left
 //	             ▲                                               │
