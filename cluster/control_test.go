@@ -40,3 +40,23 @@ func TestMetaVotersOfAnExistingClusterAreSpreadOverZones(t *testing.T) {
 	r.stop(1, 2)
 	r.change(3, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
 }
+
+// The only voter of the metadata group is down. The partition is not affected.
+func TestHealthReportsMetadataGroupWithoutMajority(t *testing.T) {
+	t.Parallel()
+	r := newRoster(t, 2, func(_ int, c *Config) { c.Replicas, c.Partitions = 1, 1 })
+	s := r.firstState(2)
+	place(s, 0, 2)
+	r.found(s)
+	r.start(2)
+	n2 := r.running[2]
+	reports := func(lost bool) func() bool {
+		return func() bool {
+			h, err := n2.Health(t.Context())
+			return err == nil && (h.Summary == "The metadata group has no majority.") == lost && n2.monitor.Local(t.Context()).MetadataQuorumless == lost
+		}
+	}
+	r.wait("health and metrics report it", reports(true))
+	r.start(1)
+	r.wait("the report ends", reports(false))
+}

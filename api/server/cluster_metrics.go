@@ -14,7 +14,7 @@ type clusterCollector struct {
 
 	build, up, partitions, replicas, reserve *prometheus.Desc
 	leaderless, quorumless, full, short      *prometheus.Desc
-	copies, received, restoring              *prometheus.Desc
+	copies, received, restoring, metadata    *prometheus.Desc
 }
 
 func newClusterCollector(m Monitor) *clusterCollector {
@@ -31,6 +31,7 @@ func newClusterCollector(m Monitor) *clusterCollector {
 		copies:     desc("copies_running", "Replicas that this node is receiving from other nodes."),
 		received:   desc("copied_bytes_total", "Received bytes of such replicas."),
 		restoring:  desc("restoring", "1 while a backup is being restored, also after an interruption: keys and locks cannot be used."),
+		metadata:   desc("metadata_without_quorum", "1 while too few voters of the metadata group run to elect a leader: members and access tokens cannot change."),
 		leaderless: desc("partitions_without_leader", "Partitions of the cluster for which this node knows no running leader. Their keys are unavailable if all nodes say so."),
 		quorumless: desc("partitions_without_quorum", "Those among partitions_without_leader of which too few replicas run to elect a leader."),
 		full:       desc("partitions_without_space", "Partitions of the cluster that take no puts, because too few of their replicas have disk space."),
@@ -42,6 +43,7 @@ func newClusterCollector(m Monitor) *clusterCollector {
 func (c *clusterCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		c.build, c.up, c.partitions, c.replicas, c.reserve, c.leaderless, c.quorumless, c.full, c.short, c.copies, c.received, c.restoring,
+		c.metadata,
 	} {
 		ch <- d
 	}
@@ -63,6 +65,7 @@ func (c *clusterCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(ch, c.up, oneIf(m.Up), m.Name)
 	}
 	gauge(ch, c.restoring, oneIf(l.Restoring))
+	gauge(ch, c.metadata, oneIf(l.MetadataQuorumless))
 	gauge(ch, c.partitions, float64(l.Partitions))
 	gauge(ch, c.replicas, float64(l.Replicas))
 	gauge(ch, c.leaderless, float64(l.Leaderless))

@@ -25,7 +25,7 @@ func (f *fakeMonitor) Recorder() *history.Recorder { return &f.recorder }
 func (f *fakeMonitor) Local(context.Context) monitor.Local {
 	return monitor.Local{
 		Version: "v1.2.3", Reserve: 512, Name: "n1", Partitions: 64, Replicas: 3, Members: []monitor.LocalMember{{Name: "n1", Up: true}, {Name: "n2"}},
-		Leaderless: 5, Quorumless: 4, Short: 6, Full: 3, Copies: 2, Received: 1000, Restoring: true,
+		Leaderless: 5, Quorumless: 4, Short: 6, Full: 3, Copies: 2, Received: 1000, Restoring: true, MetadataQuorumless: true,
 	}
 }
 
@@ -149,6 +149,7 @@ func TestClusterMetrics(t *testing.T) {
 		`ringkv_cluster_replicas`:                         "3",
 		`ringkv_partitions_without_leader`:                "5",
 		`ringkv_partitions_without_quorum`:                "4",
+		`ringkv_metadata_without_quorum`:                  "1",
 		`ringkv_restoring`:                                "1",
 		`ringkv_partitions_without_space`:                 "3",
 		`ringkv_partitions_with_missing_replicas`:         "6",

@@ -2017,8 +2017,8 @@ components:
               code:
                 type: string
                 description: >-
-                  no_quorum, no_leader, restoring, node_down, node_silent, few_replicas, unequal_replicas, damaged_replicas, disk_space,
-                  slow_fsync, refused_writes, certificate, mixed_versions; later versions may have more.
+                  no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
+                  damaged_replicas, disk_space, slow_fsync, refused_writes, certificate, mixed_versions; later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

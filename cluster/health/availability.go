@@ -171,8 +171,8 @@ func (f *Facts) nodesDown(down []int) Problem {
 			count(n, "partition"), have(n), count(left, "replica"), either(left == 1, "needs it", either(n == 1, "needs all of them", "need all of them")))})
 	}
 	p.Steps = append(p.Steps, Step{Text: f.findOutWhy(down)})
-	if slices.ContainsFunc(f.Partitions, func(p Partition) bool { return f.LostMajority(&p) }) {
-		return p // checkLeaders has said not to remove them
+	if f.metadataLost() || slices.ContainsFunc(f.Partitions, func(p Partition) bool { return f.LostMajority(&p) }) {
+		return p // checkMetadata or checkLeaders has said that they are needed
 	}
 	for _, i := range down[:min(len(down), maxNames)] {
 		name := f.Nodes[i].Name
@@ -219,7 +219,7 @@ func (f *Facts) rebuilding(down []int) string {
 		return fmt.Sprintf("%s replicas are being rebuilt on other nodes: %s %s to come%s.", its, fmt.Sprint(moved), are(moved), f.timeLeft())
 	}
 	text := fmt.Sprintf("%s %s missing until %s back.", count(missing, "replica"), are(missing), either(len(down) == 1, "it is", "they are"))
-	if f.takers() >= f.Replicas {
+	if f.takers() >= f.Replicas && !f.metadataLost() {
 		text += " If that takes minutes, other nodes replace them."
 	}
 	return text

@@ -18,23 +18,12 @@ func Unavailable(f *Facts) string {
 		p := f.noQuorum(lost)
 		return join(p.Summary, p.Steps[0].Text, salvage(len(f.downVoters(lost))))
 	}
-	if !f.LostMajority(&f.Metadata) {
+	if !f.metadataLost() {
 		return ""
 	}
-	lost = []*Partition{&f.Metadata}
-	down := f.downVoters(lost)
-	var enough []string
-	for _, i := range down {
-		if 2*(f.running(f.Metadata.Voters)+1) > len(f.Metadata.Voters) {
-			enough = append(enough, f.Nodes[i].Name)
-		}
-	}
-	start := "Start " + list(f.names(down), "and") + "."
-	if len(enough) > 1 {
-		start = "Start " + list(enough, "or") + "."
-	}
+	down := f.downVoters([]*Partition{&f.Metadata})
 	return join(fmt.Sprintf("Nodes can't be added, drained or removed, because %s %s down.", list(f.names(down), "and"), are(len(down))),
-		start, salvage(len(down)))
+		f.startMetadataVoters(down), salvage(len(down)))
 }
 
 // salvage says what to do if nodes that are down never return.

@@ -15,6 +15,7 @@ import (
 // problemOf names the problem on the dashboard that each alert of deploy/prometheus is about.
 var problemOf = map[string]string{
 	"RingkvNoQuorum":           "no_quorum",
+	"RingkvNoMetadataQuorum":   "no_metadata_quorum",
 	"RingkvNoLeader":           "no_leader",
 	"RingkvRestoring":          "restoring",
 	"RingkvNodeDown":           "node_down",
@@ -80,6 +81,7 @@ func TestSeveritiesAgree(t *testing.T) {
 var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { stop(f, 2) },
 	func(f *health.Facts) { stop(f, 1, 2) },
+	func(f *health.Facts) { f.Metadata.Voters = []int{2}; stop(f, 2) },
 	func(f *health.Facts) { f.Partitions[0].Leader = -1 },
 	func(f *health.Facts) { f.Nodes[1].Figures.Restoring = true },
 	func(f *health.Facts) { f.Nodes[1].Answers = false },

@@ -31,6 +31,8 @@ type Local struct {
 	Quorumless int // those among them of which too few voters run to elect one
 	Full       int // partitions of the cluster that take no puts, because too few of their replicas have space
 	Short      int // partitions that this node leads, and that have fewer complete replicas than they should
+
+	MetadataQuorumless bool // too few voters of the metadata group run to elect a leader
 }
 
 // LocalMember is a member that is missed if it does not run.
@@ -66,6 +68,10 @@ func (m *Monitor) Local(ctx context.Context) Local {
 			l.Short++
 		}
 	}
+	if len(voters[ring.MetaPartition]) == 0 {
+		voters[ring.MetaPartition] = nodesOf(s.MetaVoters)
+	}
+	l.MetadataQuorumless = !hasQuorum(voters[ring.MetaPartition], up)
 	low := m.lowDisk()
 	for p, target := range s.Placement {
 		id := ring.PartitionID(p)

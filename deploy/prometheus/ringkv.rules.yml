@@ -30,6 +30,16 @@ groups:
             {{ if eq (len $down) 1 }}is{{ else }}are{{ end }} down.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
 
+      # A node that is cut off says so too, so all nodes must agree.
+      - alert: RingkvNoMetadataQuorum
+        expr: min by (job) (ringkv_metadata_without_quorum) > 0
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: The metadata group has no majority.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-metadata-group-has-no-majority
+
       - alert: RingkvNoLeader
         expr: |
           min by (job) (ringkv_partitions_without_leader) > 0

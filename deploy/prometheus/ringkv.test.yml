@@ -59,6 +59,22 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
       - {alertname: RingkvNoLeader, eval_time: 2m, exp_alerts: []}
 
+  - name: the metadata group of one cluster has no majority; in the other cluster one node is cut off
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_metadata_without_quorum{job="ringkv", instance="a"}', values: 1x20}
+      - {series: 'ringkv_metadata_without_quorum{job="ringkv", instance="b"}', values: 1x20}
+      - {series: 'ringkv_metadata_without_quorum{job="other-ringkv", instance="c"}', values: 1x20}
+      - {series: 'ringkv_metadata_without_quorum{job="other-ringkv", instance="d"}', values: 0x20}
+    alert_rule_test:
+      - alertname: RingkvNoMetadataQuorum
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: critical}
+            exp_annotations:
+              summary: The metadata group has no majority.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-metadata-group-has-no-majority
+
   - name: one node of two clusters is down, and seen by nodes that Prometheus reaches
     interval: 15s
     input_series:

@@ -271,6 +271,7 @@ func (w *alertWatch) stopNodes() {
 		}
 	}
 	w.wantsSame("RingkvNoQuorum")
+	w.wantsSame("RingkvNoMetadataQuorum")
 	w.refusedWrite()
 	w.damageTables(f.clientOf(0))
 
