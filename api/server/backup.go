@@ -67,17 +67,18 @@ func (s *Server) backup(c echo.Context) error {
 	case s.backups == nil:
 		return api.ErrNotReady
 	}
-	out := stallingWriter{w: c.Response(), conn: http.NewResponseController(c.Response().Writer)}
-	err = s.backups.Backup(r.Context(), []byte(q.get(api.QueryPrefix)), func() io.Writer {
+	ctx, long := s.beginLong(c)
+	err = s.backups.Backup(ctx, []byte(q.get(api.QueryPrefix)), func() io.Writer {
 		h := c.Response().Header()
 		h.Set(api.HeaderContentType, api.TypeBackup)
 		h.Set("Content-Disposition", `attachment; filename="ringkv.backup"`)
 		c.Response().WriteHeader(http.StatusOK)
-		return out
+		return stallingWriter{c.Response(), long}
 	})
+	err = long.end(err)
 	if err != nil && c.Response().Committed {
 		s.cfg.Logger.Warn("backup ended early", slog.String("error", redact(err.Error())))
-		_ = out.conn.Flush() // the stream says why at its end
+		_ = long.conn.Flush() // the stream says why at its end
 	}
 	return err
 }
@@ -85,14 +86,14 @@ func (s *Server) backup(c echo.Context) error {
 // stallingWriter ends the response if the client takes nothing for backupStall.
 type stallingWriter struct {
 	w    io.Writer
-	conn *http.ResponseController
+	long *longRequest
 }
 
 // Write implements io.Writer.
 func (w stallingWriter) Write(p []byte) (int, error) {
 	const step = 64 << 10
 	for written := 0; ; {
-		_ = w.conn.SetWriteDeadline(time.Now().Add(backupStall)) // fails only for the ResponseWriters of tests
+		w.long.allowWrite(backupStall)
 		n, err := w.w.Write(p[written:min(len(p), written+step)])
 		if written += n; err != nil || written == len(p) {
 			return written, err
@@ -103,12 +104,14 @@ func (w stallingWriter) Write(p []byte) (int, error) {
 // stallingReader ends the request if the client sends nothing for backupStall.
 type stallingReader struct {
 	r    io.Reader
-	conn *http.ResponseController
+	long *longRequest
 }
 
 // Read implements io.Reader.
 func (r stallingReader) Read(p []byte) (int, error) {
-	_ = r.conn.SetReadDeadline(time.Now().Add(backupStall)) // fails only for the ResponseWriters of tests
+	if err := r.long.allowRead(backupStall); err != nil {
+		return 0, err
+	}
 	return r.r.Read(p)
 }
 
@@ -121,14 +124,15 @@ func (s *Server) restore(c echo.Context) error {
 	case s.backups == nil:
 		return api.ErrNotReady
 	}
-	conn := http.NewResponseController(c.Response().Writer)
-	body := stallingReader{r.Body, conn}
+	ctx, long := s.beginLong(c)
+	conn, body := long.conn, stallingReader{r.Body, long}
 	var done api.Restored
 	if prefix, into := q.get(api.QueryPrefix), q.get(api.QueryInto); prefix != "" || into != "" {
-		done, err = s.backups.Import(r.Context(), body, []byte(prefix), []byte(cmp.Or(into, prefix)))
+		done, err = s.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
 	} else {
-		done, err = s.backups.Restore(r.Context(), body)
+		done, err = s.backups.Restore(ctx, body)
 	}
+	err = long.end(err)
 	_ = conn.SetWriteDeadline(time.Now().Add(backupStall))
 	if err == nil {
 		return s.writeJSON(c, &done)
@@ -150,7 +154,8 @@ func (s *Server) giveUpRestore(c echo.Context) error {
 		return api.ErrNotReady
 	}
 	_ = http.NewResponseController(c.Response().Writer).SetWriteDeadline(time.Time{}) // deleting many keys takes long
-	if err := s.backups.GiveUpRestore(r.Context()); err != nil {
+	ctx, long := s.beginLong(c)
+	if err := long.end(s.backups.GiveUpRestore(ctx)); err != nil {
 		return err
 	}
 	return c.NoContent(http.StatusNoContent)

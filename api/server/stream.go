@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -15,8 +14,12 @@ import (
 // complete, so that errors until then are problem documents. After a later error it closes the connection; the client
 // notices that the end line is missing.
 func (s *Server) stream(c echo.Context, l *listing) error {
+	_, long := s.beginLong(c) // a page has its own time limit
+	return long.end(s.streamPages(c, l, long))
+}
+
+func (s *Server) streamPages(c echo.Context, l *listing, long *longRequest) error {
 	r := c.Request()
-	out := http.NewResponseController(c.Response().Writer)
 	buf := s.buffer()
 	defer s.release(buf)
 	credential := s.credential(r)
@@ -36,8 +39,8 @@ func (s *Server) stream(c echo.Context, l *listing) error {
 		if last {
 			*buf = appendEnd(*buf, count)
 		}
-		_ = out.SetWriteDeadline(time.Now().Add(s.cfg.WriteTimeout)) // fails only for the ResponseWriters of tests
-		if err := s.writeChunk(c, out, *buf); err != nil || last {
+		long.allowWrite(s.cfg.WriteTimeout)
+		if err := s.writeChunk(c, long.conn, *buf); err != nil || last {
 			return err
 		}
 	}

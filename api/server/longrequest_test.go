@@ -1,0 +1,61 @@
+package server_test
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+)
+
+// The client reads slowly, or sends nothing more: the request would last for at least a minute.
+func TestRevokedTokenEndsLongRequests(t *testing.T) {
+	const header = " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer admin\r\n"
+	for name, c := range map[string]struct {
+		request string
+		status  int
+	}{
+		"backup":  {"POST /v1/admin/backup" + header + "Content-Length: 0\r\n\r\n", http.StatusOK},
+		"listing": {"GET /v1/kv" + header + "Accept: " + api.TypeNDJSON + "\r\n\r\n", http.StatusOK},
+		"restore": {"POST /v1/admin/restore" + header + "Content-Length: 100\r\n\r\nringkv", http.StatusUnauthorized},
+		"import":  {"POST /v1/admin/restore?into=a" + header + "Content-Length: 100\r\n\r\nringkv", http.StatusUnauthorized},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tokens := &memoryTokens{byKey: map[[32]byte]api.Token{sha256.Sum256([]byte("admin")): {ID: "1", Name: "admin", Admin: true}}}
+			store := newFakeStore()
+			filler := newServer(t, server.Config{}, store)
+			for i := range 4 {
+				do(t, filler, call{method: http.MethodPut, target: fmt.Sprint("/v1/kv/k", i), body: string(make([]byte, 200<<10))})
+			}
+			cfg := server.Config{Authenticate: func(string) bool { return false }}
+			bubble(t, cfg, store, func(t *testing.T, _ *server.Server, l *pipeListener) {
+				conn := l.dial()
+				defer conn.Close()
+				if _, err := io.WriteString(conn, c.request); err != nil {
+					t.Fatal(err)
+				}
+				const valid = 10*time.Second + time.Millisecond
+				began := time.Now()
+				time.AfterFunc(valid, func() { _ = tokens.RevokeToken(t.Context(), "1") })
+				resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer resp.Body.Close()
+				for err == nil && time.Since(began) < 2*time.Minute {
+					time.Sleep(100 * time.Millisecond) // on synctest's clock
+					_, err = io.CopyN(io.Discard, resp.Body, 4<<10)
+				}
+				if after := time.Since(began) - valid; resp.StatusCode != c.status || after < 0 || after > 5*time.Second {
+					t.Errorf("status %d, ended %v after the revocation; want %d within 5 s", resp.StatusCode, after, c.status)
+				}
+				_ = conn.Close() // before the body, which would be read to its end
+			}, server.WithBackups(newFakeBackups()), server.WithTokens(tokens))
+		})
+	}
+}
