@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,8 +28,9 @@ func (a *app) backupCommand() *cobra.Command {
 keys, idempotency keys and access tokens. The backup shows one moment, in the
 order of transactions. Clients go on meanwhile.
 
-FILE is replaced only when the backup is complete. If the command fails while it
-writes to standard output, do not use what was written.`,
+FILE is replaced only when the backup is complete. Symbolic links are followed.
+If the command fails while it writes to standard output, a pipe or a device, do
+not use what was written.`,
 		Example: examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -80,31 +80,23 @@ func (a *app) withStream(cmd *cobra.Command, t *target, fn func(context.Context,
 
 // backup writes a backup to a file, and verifies it on the way.
 func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string) error {
-	in, err := c.Backup(ctx, prefix)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }()
-	if name == stream {
-		_, _, err := a.checkBackup(io.TeeReader(in, a.stdout), "written")
+	var m backupfile.Manifest
+	write := func(out io.Writer) error {
+		in, err := c.Backup(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+		_, m, err = a.checkBackup(io.TeeReader(in, out), "written")
 		return cutStream(err)
 	}
-	partial := name + ".incomplete"
-	out, err := os.OpenFile(partial, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600) // it has everybody's data
-	if err != nil {
-		return err
+	if name == stream || a.isStdout(name) {
+		return write(a.stdout)
 	}
-	_, m, err := a.checkBackup(io.TeeReader(in, out), "written")
-	if err == nil {
-		err = out.Sync()
+	if err := toFile(ctx, name, write); err != nil {
+		return fmt.Errorf("no backup was written: %w", err)
 	}
-	if err = errors.Join(err, out.Close()); err == nil {
-		err = os.Rename(partial, name)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("no backup was written: %w", cutStream(err)), os.Remove(partial))
-	}
-	_, err = fmt.Fprintf(a.stdout, "%s: %s\n", name, contents(m.Keys, m.Bytes))
+	_, err := fmt.Fprintf(a.stdout, "%s: %s\n", name, contents(m.Keys, m.Bytes))
 	return err
 }
 

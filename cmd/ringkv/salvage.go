@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -30,10 +29,18 @@ as much free space as the data.`,
 		Args:              usageArgs(cobra.MinimumNArgs(1)),
 		ValidArgsFunction: completeFiles,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			if out == "" && output.IsTerminal(a.stdout) {
+			toStdout := out == "" || a.isStdout(out)
+			if toStdout && output.IsTerminal(a.stdout) {
 				return usageError(cmd, errors.New("a backup is not for a terminal: name a file with --output"))
 			}
-			return a.toFile(out, func(w io.Writer) error { return a.salvage(cmd.Context(), dirs, temp, w) })
+			write := func(w io.Writer) error { return a.salvage(cmd.Context(), dirs, temp, w) }
+			if toStdout {
+				return write(a.stdout)
+			}
+			if err := toFile(cmd.Context(), out, write); err != nil {
+				return fmt.Errorf("no backup was written: %w", err)
+			}
+			return nil
 		},
 	}
 	cmd.Flags().StringVarP(&out, "output", "o", "", "file to write (default: standard output)")
@@ -45,26 +52,4 @@ as much free space as the data.`,
 func tempFlag(cmd *cobra.Command, temp *string) {
 	cmd.Flags().StringVar(temp, "temp-dir", "", "where to copy the directories to (default: TMPDIR, or /tmp)")
 	fileFlags(cmd, "temp-dir")
-}
-
-// toFile has a file written, and replaces the one that was there only if it is complete. An empty name is standard output.
-func (a *app) toFile(name string, write func(w io.Writer) error) error {
-	if name == "" {
-		return write(a.stdout)
-	}
-	partial := name + ".incomplete"
-	f, err := os.OpenFile(partial, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600) // it has everybody's data
-	if err != nil {
-		return err
-	}
-	if err = write(f); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(partial, name)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("no backup was written: %w", err), os.Remove(partial))
-	}
-	return nil
 }

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/output"
+)
+
+// isStdout reports whether a file name leads to standard output, as /dev/stdout does.
+func (a *app) isStdout(name string) bool {
+	stdout, ok := output.Unguarded(a.stdout).(*os.File)
+	if !ok {
+		return false
+	}
+	own, err := stdout.Stat()
+	return err == nil && isFile(name, own)
+}
+
+func isFile(name string, want fs.FileInfo) bool {
+	info, err := os.Stat(name)
+	return err == nil && os.SameFile(info, want)
+}
+
+// toFile has write fill the file with a name. It follows symbolic links. A regular file is replaced only once the new one is
+// complete and durable; a pipe or a device gets the bytes as they come.
+func toFile(ctx context.Context, name string, write func(io.Writer) error) error {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return replaceFile(followLinks(name), write)
+	case err != nil:
+		return err
+	}
+	// A link in /proc may lead to a regular file that has no path.
+	if path := followLinks(name); info.Mode().IsRegular() && isFile(path, info) {
+		return replaceFile(path, write)
+	}
+	return writeInPlace(ctx, name, info.Mode(), write)
+}
+
+// followLinks returns the path that a symbolic link leads to. Unlike filepath.EvalSymlinks it accepts one that does not exist yet.
+func followLinks(path string) string {
+	const maxLinks = 255 // more than any system follows
+	for range maxLinks {
+		target, err := os.Readlink(path)
+		if err != nil {
+			break
+		}
+		if !filepath.IsAbs(target) {
+			dir, _ := filepath.Split(path)
+			target = dir + target // Join would resolve ".." without regard to links
+		}
+		path = target
+	}
+	return path
+}
+
+// replaceFile writes a temporary file that only its owner can read, and renames it. Its name is unique, so of several jobs with one
+// path each leaves a complete file.
+func replaceFile(path string, write func(io.Writer) error) error {
+	dir, base := filepath.Split(path)
+	dir = cmp.Or(dir, ".")
+	f, err := os.CreateTemp(dir, base+".*.incomplete")
+	if err != nil {
+		return err
+	}
+	if err = write(f); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	// This makes the rename durable. Windows and some file systems cannot sync a directory; a crash then leaves the former file.
+	if d, err := os.Open(dir); err == nil {
+		_ = d.Sync()
+		_ = d.Close()
+	}
+	return nil
+}
+
+func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func(io.Writer) error) error {
+	f, err := openForWriting(ctx, name)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = f.Close() }) // ends a write to a pipe that nobody reads
+	err = write(f)
+	if !stop() {
+		return context.Cause(ctx)
+	}
+	if onDisk := mode&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0; err == nil && onDisk {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// openForWriting returns when ctx ends, although opening a pipe blocks until it has a reader.
+func openForWriting(ctx context.Context, name string) (*os.File, error) {
+	type result struct {
+		f   *os.File
+		err error
+	}
+	opened := make(chan result, 1)
+	go func() { // if ctx ends first, so does the process
+		f, err := os.OpenFile(name, os.O_WRONLY|os.O_TRUNC, 0)
+		opened <- result{f, err}
+	}()
+	select {
+	case r := <-opened:
+		return r.f, r.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
