@@ -75,11 +75,16 @@ func TestEveryCallThatCanFail(t *testing.T) {
 
 // After any failed call, the next process on the machine writes several segments, and then the power fails. Records that it
 // found only in the page cache, such as the one that names the next segment, must be durable.
-func TestPowerFailsAfterTheNextProcess(t *testing.T) {
+func TestPowerFailsAfterTheNextProcess(t *testing.T) { powerFailsAfterTheNextProcess(t, false) }
+
+// The same holds if the failed call was an fsync, after which the kernel takes the pages for written.
+func TestRecordsOfAFailedSyncAreWrittenAgain(t *testing.T) { powerFailsAfterTheNextProcess(t, true) }
+
+func powerFailsAfterTheNextProcess(t *testing.T, forgetFailedSyncs bool) {
 	for k, err := 0, errInjected; err != nil; k++ {
 		for seed := range uint64(8) {
 			fs := newFS()
-			fs.Fail = failAfter(k)
+			fs.Fail, fs.ForgetFailedSyncs = failAfter(k), forgetFailedSyncs
 			_, err = scenario(fs)
 			fs.Fail = nil
 			fs.Kill()

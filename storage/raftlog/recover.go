@@ -14,6 +14,14 @@ type recovery struct {
 	oldest      uint64 // the oldest segment that is needed, from the last trim
 	clean       bool   // the segment before the last has only zeros after its last record
 	torn        bool   // the active segment has other bytes than zeros after its last record
+
+	unsynced []placedRecord // the last records of the current segment: no later record says that they were synced
+	nextAt   int64          // offset of the last record that names a next segment
+}
+
+type placedRecord struct {
+	seq uint64
+	off int64
 }
 
 // recover rebuilds the index from the segments and prepares the active one for writing.
@@ -92,7 +100,7 @@ func (r *recovery) readSegment(number uint32, after int) error {
 		return fmt.Errorf("open segment: %w", err)
 	}
 	s := openSegment(path, file)
-	r.l.segments = append(r.l.segments, s)
+	r.l.segments, r.unsynced = append(r.l.segments, s), nil
 	if r.content, err = s.content(r.content); err != nil {
 		return err
 	}
@@ -153,6 +161,10 @@ func (r *recovery) replayRecords(s *segment) error {
 		if err := r.replay(s, body); err != nil {
 			return s.corrupt(s.end, "record %d: %v", info.seq, err)
 		}
+		for len(r.unsynced) > 0 && r.unsynced[0].seq <= info.durable {
+			r.unsynced = r.unsynced[1:]
+		}
+		r.unsynced = append(r.unsynced, placedRecord{info.seq, s.end})
 		s.end += int64(info.size())
 		if !s.hasNext {
 			r.l.seq = info.seq
@@ -173,7 +185,7 @@ func (r *recovery) replay(s *segment, body []byte) error {
 		return r.applyCheckpoint()
 	}
 	if len(r.ops) == 1 && r.ops[0].kind == kindNextSegment && r.ops[0].index == uint64(s.info.number)+1 {
-		s.hasNext = true
+		s.hasNext, r.nextAt = true, s.end
 		return nil
 	}
 	for i := range r.ops {
@@ -303,6 +315,9 @@ func (r *recovery) finish() error {
 		}
 		active.size = active.end
 	}
+	if err := r.writeAgain(active); err != nil {
+		return err
+	}
 	if err := active.file.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", active.path, err)
 	}
@@ -310,20 +325,31 @@ func (r *recovery) finish() error {
 	return r.closePrevious(active)
 }
 
+// writeAgain writes the records that may not be synced. If their fsync failed, Linux keeps them in the page cache and takes them
+// for written, so another fsync alone would store nothing. There are none if the last segment was dropped: the one before it was
+// synced first.
+func (r *recovery) writeAgain(active *segment) error {
+	if len(r.unsynced) == 0 {
+		return nil
+	}
+	from := r.unsynced[0].off
+	if _, err := active.file.WriteAt(r.content[from:active.end], from); err != nil {
+		return fmt.Errorf("write %s: %w", active.path, err)
+	}
+	return nil
+}
+
 // closePrevious makes sure that the segment before the active one durably names its next segment. A crash may have prevented
-// that record or its sync, and it must exist once there is another segment.
+// that record, and its sync may have failed. It must exist once there is another segment, so it is written in any case.
 func (r *recovery) closePrevious(active *segment) error {
 	if len(r.l.segments) == 1 {
 		return nil
 	}
 	before := r.l.segments[len(r.l.segments)-2]
-	if !before.hasNext {
-		return before.close(active.info)
+	if before.hasNext {
+		before.end = r.nextAt
 	}
-	if err := before.file.Sync(); err != nil {
-		return fmt.Errorf("sync %s: %w", before.path, err)
-	}
-	return nil
+	return before.close(active.info)
 }
 
 // dropStale deletes segments below oldest, which a crash has restored.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"math/rand/v2"
+	"slices"
 )
 
 const sector = 512
@@ -150,6 +151,9 @@ func (h *handle) Truncate(size int64) error {
 
 func (h *handle) Sync() error {
 	if err := h.use(OpSync); err != nil {
+		if h.fs.ForgetFailedSyncs && h.epoch == h.fs.epoch {
+			h.node.changes = slices.DeleteFunc(h.node.changes, func(c change) bool { return c.data != nil })
+		}
 		return err
 	}
 	h.node.sync()

@@ -41,6 +41,9 @@ const (
 type FS struct {
 	// Fail, if set, is called before every call. If it returns an error, the call fails with it and changes nothing.
 	Fail func(op Op, path string) error
+	// ForgetFailedSyncs makes a Sync that fails mark the unsynced writes of its file as clean, as ext4 and XFS do. Reads return
+	// them until the next Crash, but no later Sync stores them.
+	ForgetFailedSyncs bool
 
 	names       map[string]*inode // current files
 	synced      map[string]*inode // durable files
