@@ -4,6 +4,5 @@ package datasync
 
 import "os"
 
-func syncYielding(f *os.File) error { return f.Sync() }
-func syncBlocking(f *os.File) error { return f.Sync() }
-func startWrite(*os.File)           {}
+func syncData(f *os.File) error { return f.Sync() }
+func startWrite(*os.File)       {}

@@ -13,10 +13,7 @@ func OS() FS { return osFS{} }
 
 type osFS struct{}
 
-type osFile struct {
-	*os.File
-	syncer *datasync.Syncer
-}
+type osFile struct{ *os.File }
 
 func (osFS) MkdirAll(dir string) error { return datasync.MkdirAll(dir, 0o700) }
 
@@ -37,7 +34,7 @@ func (osFS) Create(path string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f, new(datasync.Syncer)}, nil
+	return osFile{f}, nil
 }
 
 func (osFS) Open(path string) (File, error) {
@@ -45,7 +42,7 @@ func (osFS) Open(path string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f, new(datasync.Syncer)}, nil
+	return osFile{f}, nil
 }
 
 func (osFS) Remove(path string) error { return os.Remove(path) }
@@ -54,7 +51,7 @@ func (osFS) SyncDir(dir string) error { return datasync.SyncDir(dir) }
 
 func (osFS) Lock(path string) (io.Closer, error) { return filelock.Lock(path) }
 
-func (f osFile) Sync() error { return f.syncer.Sync(f.File) }
+func (f osFile) Sync() error { return datasync.Sync(f.File) }
 
 func (f osFile) Size() (int64, error) {
 	info, err := f.Stat()
