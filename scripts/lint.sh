@@ -40,4 +40,4 @@ go -C scripts/grafana test .
 go -C scripts/tools/compare test .
 
 # Programs that use the Go packages of released builds still compile.
-go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released" ./api ./api/client ./api/client/clienttest
+go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Keeps what users of a released commit rely on as test data: data directories that its build wrote, its command line and its
-# HTTP API. The tests compare every later build with it.
+# Keeps what users of a released commit rely on as test data: data directories that its build wrote, its command line, its
+# HTTP API and the Go packages that it promises. The tests compare every later build with it.
 #   scripts/snapshot-release.sh COMMIT
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -12,6 +12,7 @@ trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
 mkdir -p "$dir"
 cp "$source/api/server/openapi.yaml" "$dir/"
+echo ./... >"$dir/packages.txt"
 cp cmd/ringkv/released_commands_test.go "$source/cmd/ringkv/"
 go -C "$source" test ./cmd/ringkv -count=1 -run 'TestWriteReleasedCommands$' -write-released-commands "$dir/commands.txt"
 go test ./cmd/ringkv/systemtest -count=1 -run 'TestWriteReleasedData$' -write-released-data -released "$commit"

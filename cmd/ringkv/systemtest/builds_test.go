@@ -1,8 +1,10 @@
 package systemtest
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,32 +13,51 @@ import (
 	"testing"
 )
 
-var releasedCommit = flag.String("released", "8608a3a", "commit of this repository whose build serves beside today's")
+// firstRelease has no TLS, and is at feature level 0.
+const firstRelease = "8608a3a"
 
-// releasedBinary is the build of releasedCommit. It is built on first use.
-type releasedBinary struct {
-	once sync.Once
-	path string
-	err  error
-}
+var releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: "+
+	"the first release, in TestUpgrade every release")
 
-var releasedBuild releasedBinary
+// commitBuilds has a function for each commit that builds it on first use.
+var commitBuilds sync.Map
 
-// released returns the path of the released build.
+// released returns the path of the released build that serves in mixed clusters.
 func released(t *testing.T) string {
 	t.Helper()
 	if *securedFlag {
 		t.Skip("the released build has no TLS")
 	}
-	b := &releasedBuild
-	b.once.Do(func() {
-		b.path = filepath.Join(filepath.Dir(binary), "ringkv-released")
-		b.err = buildCommit(*releasedCommit, b.path)
-	})
-	if b.err != nil {
-		t.Fatalf("build commit %s: %v\nThe test needs the history of the repository: git fetch --unshallow gets it.", *releasedCommit, b.err)
+	return buildOf(t, cmp.Or(*releasedCommit, firstRelease))
+}
+
+// buildOf returns the path of the build of a commit.
+func buildOf(t *testing.T, commit string) string {
+	t.Helper()
+	path := filepath.Join(filepath.Dir(binary), "ringkv-"+url.PathEscape(commit))
+	once, _ := commitBuilds.LoadOrStore(commit, sync.OnceValue(func() error { return buildCommit(commit, path) }))
+	if err := once.(func() error)(); err != nil {
+		t.Fatalf("build commit %s: %v\nThe test needs the history of the repository: git fetch --unshallow gets it.", commit, err)
 	}
-	return b.path
+	return path
+}
+
+// releases returns the commit of -released, or else all released commits.
+func releases(t *testing.T) (commits []string) {
+	t.Helper()
+	if *releasedCommit != "" {
+		return []string{*releasedCommit}
+	}
+	entries, err := os.ReadDir(releasedDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		if e.IsDir() {
+			commits = append(commits, e.Name())
+		}
+	}
+	return commits
 }
 
 // buildCommit builds ringkv from a commit, without changing the working tree.
@@ -57,15 +78,14 @@ func buildCommit(commit, path string) error {
 	if out, err := exec.Command("tar", "-x", "-C", src, "-f", archive).CombinedOutput(); err != nil {
 		return fmt.Errorf("unpack: %w: %s", err, out)
 	}
-	return build(src, path, "-trimpath") // the build cache knows the commit's packages again, whatever directory they are in
+	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in. Without the race detector
+	// they are those that scripts/lint.sh has compiled.
+	return build(src, path, "-trimpath", "-race=false")
 }
 
-// build builds the ringkv in dir, with the race detector if the tests use that.
+// build builds the ringkv in dir, with the race detector if the tests use that and flags do not turn it off.
 func build(dir, path string, flags ...string) error {
-	args := append([]string{"build", "-o", path}, flags...)
-	if raceEnabled {
-		args = append(args, "-race")
-	}
+	args := append([]string{"build", "-o", path, fmt.Sprint("-race=", raceEnabled)}, flags...)
 	cmd := exec.Command("go", append(args, "github.com/ringkv/ringkv/cmd/ringkv")...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,7 +31,7 @@ func TestWriteReleasedData(t *testing.T) {
 	if !*writeReleased {
 		t.Skip("only with -write-released-data")
 	}
-	dir := filepath.Join(releasedDir, *releasedCommit)
+	dir := filepath.Join(releasedDir, cmp.Or(*releasedCommit, firstRelease))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

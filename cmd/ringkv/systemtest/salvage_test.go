@@ -144,7 +144,7 @@ func TestStoppedDirectories(t *testing.T) {
 		"bad-table": func(dir string) error { return flip(filepath.Join(dir, "data", "000002.sst"), 20000) },
 		"no-name":   func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
 	} {
-		unpack(t, archives[1], at(name)) // stopped, so it has a table
+		unpack(t, filepath.Join(releasedDir, firstRelease, "stopped.tar.gz"), at(name)) // it has a table
 		if err := change(at(name)); err != nil {
 			t.Fatal(err)
 		}
@@ -153,13 +153,17 @@ func TestStoppedDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	running, _ := startCluster(t, 1)
-	for _, c := range []struct {
+	type run struct {
 		args string
 		code int
 		want string
-	}{
-		{"salvage released0 -o a", 0, "Nothing is missing."},
-		{"salvage released1 -o a", 0, "Nothing is missing."},
+	}
+	var intact []run
+	for i := range archives {
+		intact = append(intact, run{fmt.Sprintf("salvage released%d -o a", i), 0, "Nothing is missing."},
+			run{fmt.Sprintf("check released%d", i), 0, "no damage in 4 partitions"})
+	}
+	for _, c := range append(intact, []run{
 		{"salvage released0 released1 -o a", 1, "salvage each cluster by itself"},
 		{"salvage released0 released0 -o a", 1, "are both of node n1: leave out"},
 		{"salvage released0/data -o a", 1, "name the directory that serve got as --data-dir"},
@@ -169,13 +173,11 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage bad-log -o a", 0, "The newest writes of n1"},
 		{"salvage no-name -o a", 0, "Nothing is missing."},
 		{"salvage bad-table -o a", 1, "000002.sst is damaged at offset"},
-		{"check released0", 0, "no damage in 4 partitions"},
-		{"check released1", 0, "no damage in 4 partitions"},
 		{"check bad-log", 1, "empty the directory and start the"},
 		{"check bad-table", 1, "000002.sst is damaged at offset"},
 		{"check no-name", 1, "node.json is damaged"},
 		{"check " + running.nodes[0].dir, 1, "stop it first"},
-	} {
+	}...) {
 		cmd := exec.Command(binary, strings.Fields(c.args)...)
 		cmd.Dir = dir
 		out, _ := cmd.CombinedOutput()

@@ -11,13 +11,25 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-// TestUpgrade replaces the released build by today's build on one node at a time, goes back, and upgrades again,
+// TestUpgrade replaces each released build by today's build on one node at a time, goes back, and upgrades again,
 // while clients transfer money. It shows that every request gets a response, that no money is lost, and that all
-// replicas are the same. Only a node of the released build may stop without a response, and only for requests without
+// replicas are the same. Only a node of the first release may stop without a response, and only for requests without
 // an idempotency key. After the feature level has risen, the released build must not start any more.
 func TestUpgrade(t *testing.T) {
+	for _, commit := range releases(t) {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel() // with each other only
+			if strings.HasPrefix(commit, firstRelease) {
+				upgradeFrom(t, released(t), true)
+				return
+			}
+			inTurn(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, today, secured)
+		})
+	}
+}
+
+func upgradeFrom(t *testing.T, old string, first bool) {
 	f := newFleet(t, 3)
-	old := released(t)
 	f.use(old, 0, 1, 2)
 	f.start(0)
 	f.ready(0)
@@ -35,7 +47,7 @@ func TestUpgrade(t *testing.T) {
 	wg.Go(func() { b.audit(ctx) })
 	for _, path := range []string{binary, old, binary} {
 		for i := range f.nodes {
-			b.releasedStops.Store(f.nodes[i].binary == old)
+			b.releasedStops.Store(first && f.nodes[i].binary == old)
 			f.replace(i, path)
 		}
 	}

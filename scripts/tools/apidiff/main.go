@@ -1,9 +1,10 @@
 // Command apidiff compares the exported Go API of packages with that of released commits, and fails if a program that uses a
 // released one would no longer compile. It needs the history of the repository.
 //
-//	apidiff -released DIR [-root DIR] PACKAGE...
+//	apidiff -released DIR [-root DIR]
 //
-// DIR of -released has a directory for each released commit, and corrections.txt with the differences that are meant.
+// DIR of -released has a directory for each released commit, and corrections.txt with the differences that are meant. packages.txt in
+// the directory of a commit has the patterns of the packages that it promises. Commands and internal packages are left out.
 package main
 
 import (
@@ -15,6 +16,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,7 +30,7 @@ func main() {
 	root := flag.String("root", ".", "directory of the repository")
 	released := flag.String("released", "", "directory with the snapshots of the released commits")
 	flag.Parse()
-	breaks, err := compareAll(*root, *released, flag.Args())
+	breaks, err := compareAll(*root, *released)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(1)
@@ -44,12 +46,12 @@ func main() {
 }
 
 // compareAll returns what the packages in root lack of any released commit.
-func compareAll(root, released string, packages []string) (breaks []string, err error) {
+func compareAll(root, released string) (breaks []string, err error) {
 	corrections, err := readCorrections(filepath.Join(released, "corrections.txt"))
 	if err != nil {
 		return nil, err
 	}
-	today, err := load(root, packages)
+	today, err := load(root, []string{"./..."})
 	if err != nil {
 		return nil, err
 	}
@@ -61,20 +63,37 @@ func compareAll(root, released string, packages []string) (breaks []string, err 
 		if !commit.IsDir() {
 			continue
 		}
-		before, err := loadCommit(root, commit.Name(), packages)
+		patterns, err := os.ReadFile(filepath.Join(released, commit.Name(), "packages.txt"))
 		if err != nil {
 			return nil, err
 		}
-		for path, old := range before {
-			for _, change := range apidiff.Changes(old, today[path]).Changes {
-				line := "go " + path + " " + change.Message
-				if !change.Compatible && !slices.ContainsFunc(corrections, func(c string) bool { return strings.HasPrefix(line, c) }) {
+		before, err := loadCommit(root, commit.Name(), strings.Fields(string(patterns)))
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range slices.Sorted(maps.Keys(before)) {
+			for _, change := range incompatible(before[path], today[path]) {
+				line := "go " + path + " " + change
+				if !slices.ContainsFunc(corrections, func(c string) bool { return strings.HasPrefix(line, c) }) {
 					breaks = append(breaks, fmt.Sprintf("%s (since %s)", line, commit.Name()))
 				}
 			}
 		}
 	}
 	return breaks, nil
+}
+
+// incompatible returns the changes of a package that break programs. today is nil if the package is gone.
+func incompatible(old, today *types.Package) (changes []string) {
+	if today == nil {
+		return []string{"is gone"}
+	}
+	for _, change := range apidiff.Changes(old, today).Changes {
+		if !change.Compatible {
+			changes = append(changes, change.Message)
+		}
+	}
+	return changes
 }
 
 // readCorrections returns how the differences begin that are meant: the lines of a file, each without its reason behind " # ".
@@ -110,10 +129,10 @@ func loadCommit(root, commit string, packages []string) (map[string]*types.Packa
 	return load(dir, packages)
 }
 
-// load returns the packages in root by import path.
+// load returns the packages in root that other modules can import, by import path.
 func load(root string, packages []string) (map[string]*types.Package, error) {
 	// -trimpath: the build cache knows the packages of a commit again, whatever directory they are in.
-	cmd := exec.Command("go", append([]string{"list", "-trimpath", "-export", "-deps", "-json=ImportPath,Export,DepOnly"}, packages...)...)
+	cmd := exec.Command("go", append([]string{"list", "-trimpath", "-export", "-deps", "-json=ImportPath,Name,Export,DepOnly"}, packages...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -123,8 +142,8 @@ func load(root string, packages []string) (map[string]*types.Package, error) {
 	var paths []string
 	for list := json.NewDecoder(strings.NewReader(string(out))); ; {
 		var p struct {
-			ImportPath, Export string
-			DepOnly            bool
+			ImportPath, Name, Export string
+			DepOnly                  bool
 		}
 		if err := list.Decode(&p); errors.Is(err, io.EOF) {
 			break
@@ -132,7 +151,7 @@ func load(root string, packages []string) (map[string]*types.Package, error) {
 			return nil, err
 		}
 		exports[p.ImportPath] = p.Export
-		if !p.DepOnly {
+		if !p.DepOnly && p.Name != "main" && p.Export != "" && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
 			paths = append(paths, p.ImportPath)
 		}
 	}
