@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 	"strings"
 	"time"
 )
@@ -21,14 +22,10 @@ const (
 	liveHeapBytes = "/gc/heap/live:bytes" // the live heap at the last collection
 )
 
-// memoryIsSet reports whether the user has set one of Go's variables for memory.
-func memoryIsSet(environ []string) bool {
-	for _, v := range environ {
-		if strings.HasPrefix(v, "GOGC=") || strings.HasPrefix(v, "GOMEMLIMIT=") {
-			return true
-		}
-	}
-	return false
+// gcPercentIsSet reports whether the user has set what tuneGC adjusts. GOMEMLIMIT does not count: Go collects at that limit or
+// after the percentage, whichever comes first.
+func gcPercentIsSet(environ []string) bool {
+	return slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "GOGC=") })
 }
 
 // tuneGC adjusts the garbage collector until ctx ends, so that the heap grows by about heapHeadroom between collections.

@@ -15,9 +15,9 @@ func TestGCPercent(t *testing.T) {
 	}
 }
 
-func TestMemoryIsSet(t *testing.T) {
-	for env, want := range map[string]bool{"GOGC=50": true, "GOMEMLIMIT=1GiB": true, "GOGCX=1": false, "PATH=GOGC=": false} {
-		if got := memoryIsSet([]string{"HOME=/", env}); got != want {
+func TestOnlyGOGCTurnsTheTunerOff(t *testing.T) {
+	for env, want := range map[string]bool{"GOGC=50": true, "GOMEMLIMIT=1GiB": false, "GOGCX=1": false, "PATH=GOGC=": false} {
+		if got := gcPercentIsSet([]string{"HOME=/", env}); got != want {
 			t.Errorf("%s: %t", env, got)
 		}
 	}

@@ -92,7 +92,7 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 		}
 		return fmt.Errorf("serve: %w", err)
 	}
-	if !memoryIsSet(a.env) {
+	if !gcPercentIsSet(a.env) {
 		tunerCtx, stopTuner := context.WithCancel(ctx)
 		tuned := make(chan struct{})
 		go func() {
