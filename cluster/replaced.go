@@ -34,11 +34,11 @@ func (n *Node) replaceReplica(ctx context.Context, p ring.PartitionID, from []ri
 
 func (n *Node) keepReplica(p ring.PartitionID) (path string, err error) {
 	dir := datadir.Replaced(n.cfg.DataDir)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	path = filepath.Join(dir, fmt.Sprintf("partition-%d.snap", p))
-	f, err := os.Create(path + ".new")
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return "", err
 	}

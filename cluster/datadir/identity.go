@@ -42,7 +42,7 @@ func (id Identity) sum() (string, error) {
 // Load reads the identity of the node called name. It creates a missing directory, and gives an empty one a new identity. A
 // directory with data but without an identity is refused.
 func Load(dir, name string) (Identity, error) {
-	if err := datasync.MkdirAll(dir, 0o755); err != nil {
+	if err := datasync.MkdirAll(dir, 0o700); err != nil {
 		return Identity{}, fmt.Errorf("create data directory: %w", err)
 	}
 	b, err := os.ReadFile(filepath.Join(dir, identityFile))

@@ -92,7 +92,7 @@ func (d *Dir) create(p ring.PartitionID) (*partialFile, error) {
 	f := &partialFile{dir: d, max: maxUsage(p)}
 	f.path = filepath.Join(d.path, fmt.Sprintf("%d-%d-%d.snap", p, time.Now().UnixNano(), d.next.Add(1)))
 	var err error
-	f.w, err = os.Create(f.path)
+	f.w, err = os.OpenFile(f.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	return f, err
 }
 

@@ -82,7 +82,7 @@ func Open(dir string, o Options) (*Log, error) {
 		dir: dir, opts: o.withDefaults(),
 		partitions: make(map[ring.PartitionID]*partitionRecords), listeners: make(map[*Listener]struct{}),
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open change log: %w", err)
 	}
 	numbers, err := segmentNumbers(dir)

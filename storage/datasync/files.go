@@ -35,10 +35,10 @@ func mkdirAll(dir string, perm fs.FileMode, syncDir func(string) error) error {
 	return syncDir(parent)
 }
 
-// ReplaceFile writes a file durably. A crash leaves the old or the new content.
+// ReplaceFile writes a file durably, for its owner only. A crash leaves the old or the new content.
 func ReplaceFile(path string, content []byte) error {
 	tmp := path + ".tmp"
-	f, err := os.Create(tmp)
+	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
