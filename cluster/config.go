@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/formation"
+	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -89,6 +91,9 @@ type Config struct {
 
 	Logger *slog.Logger // Default: nothing is logged.
 
+	// Machine is for tests of this module. Other modules cannot set it.
+	Machine machine.Machine
+
 	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -111,6 +116,13 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.ElectionTicks, 15)
 	setDefault(&c.HeartbeatTicks, 5)
 	setDefault(&c.stallTimeout, 30*time.Second)
+	parts := machine.PartsOf(c.Machine)
+	if parts.FreeBytes != nil {
+		c.freeBytes = parts.FreeBytes
+	}
+	if network.SocketsOf(parts.Network) != nil {
+		c.dial = network.Dialer(parts.Network, net.Dialer{})
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

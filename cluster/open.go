@@ -18,6 +18,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
@@ -64,7 +66,7 @@ func (n *Node) openLog(id datadir.Identity) error {
 	if err != nil {
 		return fmt.Errorf("open raft log: %w", err)
 	}
-	n.log, err = raftlog.Open(raftlog.OS(), datadir.RaftLog(n.cfg.DataDir), raftlog.Options{
+	n.log, err = raftlog.Open(machine.PartsOf(n.cfg.Machine).LogFS, datadir.RaftLog(n.cfg.DataDir), raftlog.Options{
 		SegmentBytes: n.cfg.logSegment(), MustExist: id.Member(), MinRecord: record, OnSync: n.observeFsync,
 	})
 	return err
@@ -79,7 +81,7 @@ func inUse(err error, dir string) error {
 
 // openPeers listens for other nodes. Their requests are served once peers.Start is called.
 func (n *Node) openPeers() error {
-	ln, err := net.Listen("tcp", n.cfg.Peer)
+	ln, err := network.Listen(machine.PartsOf(n.cfg.Machine).Network, n.cfg.Peer)
 	if err != nil {
 		return fmt.Errorf("listen for other nodes (--peer): %w", err)
 	}
@@ -182,6 +184,7 @@ func (n *Node) openGossip() error {
 		Join:       n.cfg.Join,
 		KnownAddrs: n.addresses.gossipAddrs,
 		Meta:       n.gossipMeta,
+		Network:    machine.PartsOf(n.cfg.Machine).Network,
 		Logger:     n.logger,
 	})
 	if err != nil {

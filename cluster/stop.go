@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -104,5 +105,6 @@ func (n *Node) closeEngine() error {
 		return n.engine.Close()
 	}
 	n.logger.Warn("did not close the storage engine: the disk is full or has failed")
+	machine.PartsOf(n.cfg.Machine).Abandon(n.engine)
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // Client sends requests to one cluster. Create it with New and close it with Close. It is safe for concurrent use.
@@ -71,7 +73,7 @@ const expectContinueTimeout = 2 * time.Second
 // newStreamingClient returns a client for streams: one connection for each response, closed with it.
 func newStreamingClient(cfg Config) *http.Client {
 	return &http.Client{Transport: &http.Transport{
-		DialContext:            (&net.Dialer{Timeout: cfg.DialTimeout}).DialContext,
+		DialContext:            network.Dialer(cfg.Network, net.Dialer{Timeout: cfg.DialTimeout}),
 		TLSClientConfig:        cfg.TLS,
 		TLSHandshakeTimeout:    cfg.DialTimeout,
 		ExpectContinueTimeout:  expectContinueTimeout,

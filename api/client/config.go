@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // Config selects the cluster and sets limits. Zero fields take their defaults.
@@ -55,6 +57,9 @@ type Config struct {
 	// HTTPClient, if set, sends all requests in place of the client's own HTTP/1.1 transport. Use it for proxies, TLS
 	// or instrumentation. It needs two to three times the CPU. Its Timeout and CheckRedirect apply.
 	HTTPClient *http.Client
+
+	// Network is for tests of this module. Other modules cannot set it.
+	Network network.Network
 }
 
 func (cfg Config) withDefaults() Config {

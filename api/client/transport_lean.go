@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 const (
@@ -42,9 +43,10 @@ const (
 // No goroutine watches idle connections. A connection is checked for an end of stream when it is reused, so that no
 // request is written to one that the node has closed.
 type leanTransport struct {
-	dialer net.Dialer
-	tls    *tls.Config // nil: no TLS
-	auth   string      // header line with the access token; "" for none
+	network network.Network
+	dialer  net.Dialer
+	tls     *tls.Config // nil: no TLS
+	auth    string      // header line with the access token; "" for none
 
 	mu     sync.Mutex                // guards what follows
 	idle   map[*endpoint][]*leanConn // the most recently used at the end
@@ -53,7 +55,7 @@ type leanTransport struct {
 }
 
 func newLeanTransport(cfg Config) *leanTransport {
-	t := &leanTransport{dialer: net.Dialer{Timeout: cfg.DialTimeout}, idle: make(map[*endpoint][]*leanConn)}
+	t := &leanTransport{network: cfg.Network, dialer: net.Dialer{Timeout: cfg.DialTimeout}, idle: make(map[*endpoint][]*leanConn)}
 	if cfg.TLS != nil {
 		t.tls = cfg.TLS.Clone()
 		t.tls.DynamicRecordSizingDisabled = true // otherwise the first requests are split, and each part costs a system call
@@ -141,7 +143,7 @@ func (t *leanTransport) take(ctx context.Context, e *endpoint, deadline time.Tim
 func (t *leanTransport) dial(ctx context.Context, e *endpoint, cluster string, deadline time.Time) (*leanConn, error) {
 	d := t.dialer
 	d.Deadline = deadline
-	conn, err := d.DialContext(ctx, "tcp", e.addr)
+	conn, err := network.Dialer(t.network, d)(ctx, "tcp", e.addr)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // Config configures a Gossip. Zero fields get their defaults.
@@ -30,6 +32,8 @@ type Config struct {
 	AcceptPlain, SendPlain bool
 	// Resolver looks up host names. Default: net.DefaultResolver.
 	Resolver *net.Resolver
+	// Network is for tests of this module. Other modules cannot set it.
+	Network network.Network
 	// Logger logs refused nodes and errors of memberlist. Default: nothing is logged.
 	Logger *slog.Logger
 

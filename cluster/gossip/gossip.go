@@ -85,7 +85,7 @@ func Start(cfg Config) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	sockets, err := listen(ml, cfg.StreamTimeout)
+	sockets, err := listen(cfg.Network, ml, cfg.StreamTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // Anyone who reaches the port can open streams, and memberlist stores up to 20 MiB of each before it decrypts them.
@@ -21,7 +23,7 @@ var errStreamTooLong = errors.New("gossip stream exceeds 2 MiB")
 
 // limitedTransport is memberlist's transport with limits for streams.
 type limitedTransport struct {
-	*memberlist.NetTransport
+	memberlist.NodeAwareTransport
 	life    time.Duration
 	streams chan net.Conn // accepted ones
 	done    chan struct{}
@@ -32,7 +34,23 @@ type limitedTransport struct {
 }
 
 // listen opens the sockets for ml, and sets its ports if it names none.
-func listen(ml *memberlist.Config, timeout time.Duration) (*limitedTransport, error) {
+func listen(n network.Network, ml *memberlist.Config, timeout time.Duration) (*limitedTransport, error) {
+	sockets, err := openSockets(n, ml)
+	if err != nil {
+		return nil, err
+	}
+	t := &limitedTransport{
+		NodeAwareTransport: sockets, life: streamLife * timeout,
+		streams: make(chan net.Conn), done: make(chan struct{}), open: make(map[string]int),
+	}
+	t.wg.Go(t.accept)
+	return t, nil
+}
+
+func openSockets(n network.Network, ml *memberlist.Config) (memberlist.NodeAwareTransport, error) {
+	if s := network.SocketsOf(n); s != nil {
+		return newSocketTransport(s, ml.BindAddr, ml.BindPort)
+	}
 	tries := 1
 	if ml.BindPort == 0 {
 		tries = 10 // the port that TCP gets may be in use with UDP
@@ -54,19 +72,14 @@ func listen(ml *memberlist.Config, timeout time.Duration) (*limitedTransport, er
 		ml.BindPort = sockets.GetAutoBindPort()
 		ml.AdvertisePort = ml.BindPort
 	}
-	t := &limitedTransport{
-		NetTransport: sockets, life: streamLife * timeout,
-		streams: make(chan net.Conn), done: make(chan struct{}), open: make(map[string]int),
-	}
-	t.wg.Go(t.accept)
-	return t, nil
+	return sockets, nil
 }
 
 // accept passes streams on, and closes those above maxStreams.
 func (t *limitedTransport) accept() {
 	for {
 		select {
-		case conn := <-t.NetTransport.StreamCh():
+		case conn := <-t.NodeAwareTransport.StreamCh():
 			s := t.admit(conn)
 			if s == nil {
 				_ = conn.Close()
@@ -113,7 +126,7 @@ func (t *limitedTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *limitedTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	conn, err := t.NetTransport.DialAddressTimeout(a, timeout)
+	conn, err := t.NodeAwareTransport.DialAddressTimeout(a, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +135,7 @@ func (t *limitedTransport) DialAddressTimeout(a memberlist.Address, timeout time
 
 // Shutdown implements memberlist.Transport.
 func (t *limitedTransport) Shutdown() error {
-	err := t.NetTransport.Shutdown() // needs accept until it returns
+	err := t.NodeAwareTransport.Shutdown() // needs accept until it returns
 	select {
 	case <-t.done:
 	default:

@@ -39,6 +39,7 @@ var layers = []layer{
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/rawsocket"},
+	{pkg: "internal/network"},
 	{pkg: "ring"},
 
 	{pkg: "storage/engine"},
@@ -84,9 +85,10 @@ var layers = []layer{
 		tests: []string{"storage/command", "storage", "storage/memdb"},
 	},
 	{pkg: "storage/raftlog/memfs", deps: []string{"storage/filelock", "storage/raftlog"}},
+	{pkg: "internal/machine", deps: []string{"internal/network", "storage/raftlog"}},
 
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
-	{pkg: "cluster/gossip", deps: []string{"ring"}},
+	{pkg: "cluster/gossip", deps: []string{"internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
 	{pkg: "cluster/transport", deps: []string{"internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
@@ -192,7 +194,7 @@ var layers = []layer{
 			"storage/change", "storage/lease", "storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
 			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
-			"cluster/backup", "cluster/backup/backupfile",
+			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
 			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
 			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
 		},
@@ -217,7 +219,7 @@ var layers = []layer{
 	{pkg: "api/internal/mediatype"},
 	{pkg: "api/internal/strictjson"},
 	{pkg: "api", deps: []string{"ring", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
-	{pkg: "api/client", deps: []string{"internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
+	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
 	{pkg: "api/server/http1"},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only

@@ -1,0 +1,36 @@
+// Package machine lets tests replace the network and the disk of a node. It is internal, so other modules cannot.
+package machine
+
+import (
+	"io"
+
+	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/storage/raftlog"
+)
+
+// Parts are what a test replaces. Zero fields are those of the operating system.
+type Parts struct {
+	Network   network.Network
+	LogFS     raftlog.FS                      // holds the raft log
+	FreeBytes func(dir string) (int64, error) // measures the disk
+	// Abandon gets what a node leaves open after a fault of its disk, for the end of the process to release.
+	Abandon func(io.Closer)
+}
+
+// Machine is what a node runs on. The zero value is the real machine.
+type Machine struct{ parts Parts }
+
+// Of returns a machine with these parts.
+func Of(p Parts) Machine { return Machine{p} }
+
+// PartsOf returns the parts of m. LogFS and Abandon are never nil.
+func PartsOf(m Machine) Parts {
+	p := m.parts
+	if p.LogFS == nil {
+		p.LogFS = raftlog.OS()
+	}
+	if p.Abandon == nil {
+		p.Abandon = func(io.Closer) {}
+	}
+	return p
+}
