@@ -74,7 +74,11 @@ func (t *Transport) register(in *inbound) bool {
 	if t.closed || t.Level(in.from) < t.announcedLevel() { // the cluster level may have risen since the handshake
 		return false
 	}
+	if t.tlsChanges.Load() > 0 && t.verify(in.conn.Conn) != nil { // RenewTLS may have run since refuseUntrusted
+		return false
+	}
 	if old := t.inbound[in.from]; old != nil {
+		t.replaced[old] = struct{}{}
 		endReplaced(old, in)
 	}
 	t.inbound[in.from] = in
@@ -89,6 +93,7 @@ func (t *Transport) register(in *inbound) bool {
 func (t *Transport) unregister(in *inbound) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.replaced, in)
 	if t.inbound[in.from] == in {
 		delete(t.inbound, in.from)
 	}

@@ -46,10 +46,17 @@ func (t *Transport) RenewTLS() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, in := range t.inbound {
-		if err := t.verify(in.conn.Conn); err != nil {
-			t.cfg.Logger.Warn("closed a peer's stream", "node", in.from, "error", err)
-			in.cancel(err)
-		}
+		in.endIfUntrusted()
+	}
+	for in := range t.replaced {
+		in.endIfUntrusted()
+	}
+}
+
+func (in *inbound) endIfUntrusted() {
+	if err := in.t.verify(in.conn.Conn); err != nil {
+		in.t.cfg.Logger.Warn("closed a peer's stream", "node", in.from, "error", err)
+		in.cancel(err)
 	}
 }
 
@@ -128,8 +135,9 @@ func (p *peer) replaceStream(s *session, next *renewal) (*streamConn, *bufio.Rea
 	return conn, r, nil
 }
 
-// retire closes a replaced stream when its last call has ended.
+// retire closes a replaced stream when its last call has ended, or the other node's certificate is no longer trusted.
 func (p *peer) retire(s *session, conn *streamConn) {
+	verified := conn.tlsChanges
 	for end := time.Now().Add(renewWait); time.Now().Before(end); {
 		select {
 		case <-p.ctx.Done():
@@ -138,6 +146,11 @@ func (p *peer) retire(s *session, conn *streamConn) {
 		}
 		if s.closeIdle() {
 			break
+		}
+		if changes := p.t.tlsChanges.Load(); changes != verified {
+			if verified = changes; p.t.verify(conn.Conn) != nil {
+				break
+			}
 		}
 	}
 	_ = conn.Close()

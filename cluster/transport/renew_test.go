@@ -89,7 +89,8 @@ func TestRenewTLS(t *testing.T) {
 
 	ctx, stop := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
-	callers.Go(func() { call(0, 2, 2) })
+	var long sync.WaitGroup
+	long.Go(func() { call(0, 2, 2) })
 	<-begun
 	for range 4 {
 		callers.Go(func() {
@@ -108,6 +109,7 @@ func TestRenewTLS(t *testing.T) {
 	renewed := func(from int, to ring.NodeID) bool { return nodes[from].PeerCertificate(to).Equal(next.Leaf) }
 	eventually(t, func() bool { return renewed(0, 2) && renewed(1, 1) })
 	close(release)
+	long.Wait() // its stream has the old certificate
 	if code, _, err := get(t, nodes[2], "http://"+addrs[1]+"/x"); err != nil || code != http.StatusNotFound {
 		t.Errorf("request of the third node before its certificate is refused: %d, %v", code, err)
 	}

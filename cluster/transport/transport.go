@@ -52,6 +52,7 @@ type Transport struct {
 	started  bool
 	closed   bool
 	inbound  map[ring.NodeID]*inbound // the latest stream of each node
+	replaced map[*inbound]struct{}    // earlier streams that have not ended yet
 	refusals map[refusal]struct{}     // already logged
 	wg       sync.WaitGroup           // all goroutines; Add only while closed is false
 }
@@ -66,6 +67,7 @@ func New(cfg Config) (*Transport, error) {
 		cfg:      cfg,
 		mux:      http.NewServeMux(),
 		inbound:  make(map[ring.NodeID]*inbound),
+		replaced: make(map[*inbound]struct{}),
 		refusals: make(map[refusal]struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
