@@ -275,11 +275,11 @@ func (n *Node) CreateToken(ctx context.Context, hash [32]byte, t TokenRights, tt
 
 // FindToken returns the access token with this hash, as this node knows it. Errors: ErrNotFound.
 func (n *Node) FindToken(ctx context.Context, hash [32]byte) (Token, error) {
-	return n.tokens.find(ctx, hash)
+	return n.tokens.find(ctx, hash, time.Now())
 }
 
 // Tokens returns all access tokens, as this node knows them.
-func (n *Node) Tokens() ([]Token, error) { return n.tokens.list() }
+func (n *Node) Tokens() ([]Token, error) { return n.tokens.list(time.Now()) }
 
 // RevokeToken deletes an access token. Errors: ErrNotFound, and as Write.
 func (n *Node) RevokeToken(ctx context.Context, id string) error { return n.tokens.revoke(ctx, id) }

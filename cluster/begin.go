@@ -121,6 +121,7 @@ func (n *Node) serve() error {
 	close(n.member)
 	n.tasks.Go(n.incarnation.begin)
 	n.tasks.Go(n.readiness.catchUp)
+	n.tasks.Go(n.dateTokens)
 	return nil
 }
 

@@ -1,13 +1,17 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -31,9 +35,46 @@ type Token struct {
 // up there, so requests need no other node.
 type tokens struct{ store *store }
 
+// storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
+// has the end of the token by the wall clock, which every node can check alone. The earlier end counts.
+type storedToken struct {
+	TokenRights
+	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; older builds neither write nor read it
+
+	item Item
+}
+
+func decodeToken(item Item) (storedToken, error) {
+	t := storedToken{item: item}
+	if err := json.Unmarshal(item.Value, &t); err != nil {
+		return t, fmt.Errorf("decode access token: %w", err)
+	}
+	return t, nil
+}
+
+// encodeToken returns the record of a token that has ttl left, 0 if it does not expire.
+func encodeToken(rights TokenRights, ttl time.Duration) ([]byte, error) {
+	t := storedToken{TokenRights: rights}
+	if ttl > 0 {
+		t.ExpiresAt = time.Now().Add(ttl).UnixMilli() + 1
+	}
+	return json.Marshal(&t)
+}
+
+// at returns the token at a time, and false if it has expired.
+func (t *storedToken) at(now time.Time) (Token, bool) {
+	token := Token{TokenRights: t.TokenRights, ID: tokenID(string(t.item.Key)), TTL: t.item.TTL}
+	if t.ExpiresAt == 0 {
+		return token, true
+	}
+	left := time.UnixMilli(t.ExpiresAt).Sub(now)
+	token.TTL = min(cmp.Or(token.TTL, left), left)
+	return token, left > 0
+}
+
 // create stores a token. ttl 0 means that it does not expire.
 func (t *tokens) create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
-	value, err := token.Encode()
+	value, err := encodeToken(token, ttl)
 	if err != nil {
 		return Token{}, err
 	}
@@ -45,27 +86,45 @@ func (t *tokens) create(ctx context.Context, hash [32]byte, token TokenRights, t
 }
 
 // find returns the token with this hash as this node knows it. Errors: ErrNotFound.
-func (t *tokens) find(ctx context.Context, hash [32]byte) (Token, error) {
+func (t *tokens) find(ctx context.Context, hash [32]byte, now time.Time) (Token, error) {
 	key := meta.TokenPrefix + hex.EncodeToString(hash[:])
 	item, err := t.store.getLocal(ctx, ring.MetaPartition, getRequest{key: []byte(key), stale: true})
 	if err != nil {
 		return Token{}, err
 	}
-	return newToken(key, item)
+	item.Key = []byte(key)
+	stored, err := decodeToken(item)
+	if err != nil {
+		return Token{}, err
+	}
+	if token, valid := stored.at(now); valid {
+		return token, nil
+	}
+	return Token{}, ErrNotFound
 }
 
-// list returns all tokens as this node knows them.
-func (t *tokens) list() ([]Token, error) { return t.withPrefix("") }
+// list returns all valid tokens as this node knows them.
+func (t *tokens) list(now time.Time) ([]Token, error) {
+	all, err := t.all()
+	var list []Token
+	for i := range all {
+		if token, valid := all[i].at(now); valid {
+			list = append(list, token)
+		}
+	}
+	return list, err
+}
 
-func (t *tokens) withPrefix(id string) ([]Token, error) {
+// all returns the records in this node's replica.
+func (t *tokens) all() ([]storedToken, error) {
 	v := t.store.engine.View()
 	defer v.Close()
 	m, err := layout.ReadMeta(v, ring.MetaPartition)
 	if err != nil {
 		return nil, err
 	}
-	start := meta.TokenPrefix + id
-	var list []Token
+	const start = meta.TokenPrefix
+	var list []storedToken
 	for next := []byte(start); next != nil; {
 		var items []storage.Item
 		o := storage.ScanOptions{Start: next, End: []byte(start + "g"), Limit: 1000, MaxBytes: 1 << 20} // g follows the digits of hex
@@ -73,7 +132,7 @@ func (t *tokens) withPrefix(id string) ([]Token, error) {
 			return nil, fmt.Errorf("list access tokens: %w", err)
 		}
 		for _, it := range items {
-			token, err := newToken(string(it.Key), newItem(it, m.Clock))
+			token, err := decodeToken(newItem(it, m.Clock))
 			if err != nil {
 				return nil, err
 			}
@@ -108,10 +167,101 @@ func (t *tokens) revoke(ctx context.Context, id string) error {
 
 func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefix)[:tokenIDLength] }
 
-func newToken(key string, item Item) (Token, error) {
-	stored, err := meta.DecodeToken(item.Value)
-	if err != nil {
-		return Token{}, err
+// replicaMeta describes this node's replica of the metadata group.
+func (t *tokens) replicaMeta() (layout.Meta, error) {
+	v := t.store.engine.View()
+	defer v.Close()
+	return layout.ReadMeta(v, ring.MetaPartition)
+}
+
+// dateInterval is how often the leader of the metadata group looks for tokens of older builds.
+const dateInterval = time.Second
+
+// dateTokens adds ExpiresAt to the tokens that older builds have created or backed up, while this node leads the metadata group. It
+// returns when the node stops.
+func (n *Node) dateTokens() {
+	ticker := time.NewTicker(dateInterval)
+	defer ticker.Stop()
+	for done := command.Version(0); ; {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		if !n.LeadsMeta() {
+			continue
+		}
+		if m, err := n.tokens.replicaMeta(); err == nil && m.Revision != done {
+			if err := n.tokens.date(n.ctx); err != nil {
+				n.logger.Debug("add expiry times to access tokens", "err", err)
+				continue
+			}
+			done = m.Revision
+		}
 	}
-	return Token{TokenRights: *stored, ID: tokenID(key), TTL: item.TTL}, nil
+}
+
+// date adds ExpiresAt to each token that has only a TTL. The condition keeps it from bringing back one that was revoked meanwhile.
+func (t *tokens) date(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	all, err := t.all()
+	if err != nil {
+		return err
+	}
+	for _, old := range all {
+		if old.item.TTL == 0 || old.ExpiresAt != 0 {
+			continue
+		}
+		w := Write{Key: old.item.Key, KeepTTL: true, Cond: command.Condition{IfMatch: []command.Version{old.item.Version}}}
+		if w.Value, err = encodeToken(old.TokenRights, old.item.TTL); err != nil {
+			return err
+		}
+		if _, err := t.store.writeTo(ctx, ring.MetaPartition, w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// TokensAreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
+// metadata group, and returns false if it is not sure when ctx ends.
+func (n *Node) TokensAreCurrent(ctx context.Context) bool {
+	if !n.isMember() {
+		return false
+	}
+	atLeader, err := n.backups.tokens(ctx)
+	if err != nil {
+		return false
+	}
+	valid := make(map[string]bool, len(atLeader))
+	for _, t := range atLeader {
+		valid[meta.TokenPrefix+t.Hash] = true
+	}
+	local, err := n.tokens.all()
+	if err != nil {
+		return false
+	}
+	if !slices.ContainsFunc(local, func(t storedToken) bool { return !valid[string(t.item.Key)] }) {
+		return true
+	}
+	select { // a token may have been created or revoked just now
+	case <-ctx.Done():
+		return false
+	case <-time.After(router.MaxPause):
+		return n.TokensAreCurrent(ctx)
+	}
+}
+
+type tokenRefusalKey struct{}
+
+// RefuseTokens returns a context with which Node.Restore fails with refusal if the backup has access tokens. It then stores none of them.
+func RefuseTokens(ctx context.Context, refusal error) context.Context {
+	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
+}
+
+// tokenRefusal returns the error that RefuseTokens has set, or nil.
+func tokenRefusal(ctx context.Context) error {
+	refusal, _ := ctx.Value(tokenRefusalKey{}).(error)
+	return refusal
 }

@@ -54,6 +54,8 @@ func (s nodeTokens) RevokeToken(ctx context.Context, id string) error {
 	return nil
 }
 
+func (s nodeTokens) TokensAreCurrent(ctx context.Context) bool { return s.n.TokensAreCurrent(ctx) }
+
 func nodeToken(t *cluster.Token) api.Token {
 	token := api.Token{ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Monitor: t.Monitor, Admin: t.Admin}
 	if t.TTL > 0 {

@@ -90,6 +90,9 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	if cfg.CertificateExpiry != nil {
 		s.metrics.registry.MustRegister(newExpiryCollector(cfg.CertificateExpiry))
 	}
+	if tokens, ok := s.tokens.stored.(replicatedTokens); ok && cfg.Authenticate != nil {
+		s.metrics.registry.MustRegister(newStaleTokensCollector(tokens))
+	}
 	if s.monitor != nil {
 		s.metrics.registry.MustRegister(newClusterCollector(s.monitor))
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -73,8 +74,32 @@ func (c *tokenCache) find(ctx context.Context, text string) (*api.Token, error) 
 	if c.known == nil || len(c.known) >= maxCachedTokens {
 		c.known = make(map[[32]byte]cachedToken)
 	}
-	c.known[hash] = cachedToken{&token, now.Add(cachedFor)}
+	keep := cachedFor
+	if token.ExpiresInMs > 0 {
+		keep = min(keep, time.Duration(token.ExpiresInMs)*time.Millisecond)
+	}
+	c.known[hash] = cachedToken{&token, now.Add(keep)}
 	return &token, nil
+}
+
+// replicatedTokens are Tokens that a node looks up in a copy of its own.
+type replicatedTokens interface {
+	// TokensAreCurrent reports whether the copy has all revocations. It returns false if it cannot tell before ctx ends.
+	TokensAreCurrent(ctx context.Context) bool
+}
+
+// currentTimeout is how long a scrape waits for TokensAreCurrent.
+const currentTimeout = 2 * time.Second
+
+func newStaleTokensCollector(tokens replicatedTokens) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "ringkv_access_tokens_stale",
+		Help: "1 while this node cannot confirm its copy of the access tokens with the majority of the metadata group. It may then accept revoked ones.",
+	}, func() float64 {
+		ctx, cancel := context.WithTimeout(context.Background(), currentTimeout)
+		defer cancel()
+		return oneIf(!tokens.TokensAreCurrent(ctx))
+	})
 }
 
 func (s *Server) tokenRoutes() []route {
@@ -205,7 +230,10 @@ func (s *Server) revokeToken(c echo.Context) error {
 // self answers GET /v1/auth/self with the sender's own rights.
 func (s *Server) self(c echo.Context) error {
 	return s.withTokens(c, func(context.Context) error {
-		sender := *senderOf(c.Request())
+		sender := api.Token{Name: "anonymous", Admin: true} // plain HTTP during the transition
+		if known := senderOf(c.Request()); known != nil {
+			sender = *known
+		}
 		sender.Read, sender.Write = orEmpty(sender.Read), orEmpty(sender.Write)
 		return s.writeJSON(c, &sender)
 	})
