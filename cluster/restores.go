@@ -244,6 +244,9 @@ func (r *restores) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte
 
 // restoreTokens stores the access tokens of the backup beside those that the cluster has.
 func (r *restores) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
+		return err
+	}
 	for _, t := range tokens {
 		hash, err := hex.DecodeString(t.Hash)
 		if err != nil || len(hash) != 32 {

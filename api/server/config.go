@@ -42,7 +42,7 @@ type Config struct {
 	// CertificateExpiry returns when the certificate of TLS expires, for a metric; nil: no such metric.
 	CertificateExpiry func() time.Time
 	// AcceptPlain makes the server also serve HTTP without TLS, while a cluster turns its security on or off. Those requests need no
-	// credential.
+	// credential, unless they are for access tokens.
 	AcceptPlain bool
 	// Authenticate reports whether a credential permits all requests. Every request but /healthz and /readyz then needs one. Default:
 	// no request needs any.

@@ -5,7 +5,10 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"strings"
 
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/mixedtls"
 )
 
@@ -27,11 +30,17 @@ func rememberMixed(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// needsCredential reports whether the sender of r must prove its rights.
+// needsCredential reports whether the sender of r must prove its rights. For tokens it always must, because they outlast the transition.
 func (s *Server) needsCredential(r *http.Request) bool {
 	if s.cfg.Authenticate == nil {
 		return false
 	}
 	c, mixed := r.Context().Value(mixedKey{}).(*mixedtls.Conn)
-	return !mixed || c.Secured()
+	return !mixed || c.Secured() || strings.HasPrefix(r.URL.Path, api.PathTokens)
+}
+
+// withoutTokens returns r for a sender without a credential, who must not bring tokens in a backup either.
+func withoutTokens(r *http.Request) *http.Request {
+	refusal := detailed{api.ErrForbidden, "the backup has access tokens, and storing those needs a credential: send it again with one, over HTTPS"}
+	return r.WithContext(cluster.RefuseTokens(r.Context(), refusal))
 }
