@@ -22,6 +22,8 @@ info:
     A node that runs with `--secret-file` serves HTTPS only. Every request but those to `/healthz` and `/readyz` then needs an
     access token. Without a valid one the response is 401 with code `unauthorized`; if the token lacks a right, it is 403 with
     code `forbidden`, and `detail` names the right. An address that sends more than 10 wrong tokens a second gets 429 in place of 401.
+    With `--transition` the node also serves plain HTTP without a token, except for `/v1/auth/tokens` (401) and the restore of a
+    backup that has tokens (403).
   license:
     name: Apache-2.0
     identifier: Apache-2.0
@@ -1423,7 +1425,9 @@ paths:
       operationId: revokeToken
       tags: [access]
       summary: Revoke an access token
-      description: All nodes refuse it within 5 s, and end the streams that were opened with it.
+      description: |
+        Nodes that reach the majority of the metadata group refuse it within 5 s, and end the streams that were opened with it.
+        Other nodes go by the revocations that they last knew; their metric `ringkv_access_tokens_stale` is 1.
       responses:
         "204": {description: The token is revoked.}
         "400": {$ref: "#/components/responses/InvalidWrite"}

@@ -134,7 +134,7 @@ func (a *app) tokenRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "revoke ID",
 		Short:   "Revoke an access token",
-		Long:    "Revoke an access token. All nodes refuse it within 5 s. ringkv token list shows the ids.",
+		Long:    "Revoke an access token. Nodes that reach the metadata majority refuse it within 5 s. ringkv token list shows the ids.",
 		Example: examples("ringkv token revoke 3f1c9a6b2d7e8054"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
