@@ -21,6 +21,8 @@ x-forming: &forming
   RINGKV_JOIN: n1:7946,n2:7946,n3:7946
   RINGKV_EXPECT: "3"
   RINGKV_INSECURE: "true"
+  # A web page could point its own name to the published ports. So a node answers only to these names, its own and IP addresses.
+  RINGKV_ALLOW_HOST: localhost
 
 services:
   n1:

@@ -28,7 +28,7 @@ type Config struct {
 	MaxHeaderBytes    int           // default 32 KiB: three escaped keys and a cursor
 	MaxConns          int           // open connections of clients, beside up to 1,024 of strangers; default: half of the process's file limit
 
-	// Local says that the listener is on loopback, and serves only programs of this machine. Requests for a host name
+	// Local says that the node serves only programs of this machine or of a private network. Requests for a host name
 	// other than localhost and AllowedHosts are then refused, because a web page could point its own host name to
 	// this address.
 	Local        bool

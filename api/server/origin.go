@@ -15,8 +15,8 @@ import (
 type origins struct {
 	allowed    []string // scheme://host[:port], as browsers send it
 	protection *http.CrossOriginProtection
-	local      bool     // the API is served on loopback only
-	hosts      []string // host names that requests on loopback may be for, besides localhost
+	local      bool     // see Config.Local
+	hosts      []string // host names that requests may be for if local is set, besides localhost
 }
 
 func newOrigins(cfg *Config) (*origins, error) {

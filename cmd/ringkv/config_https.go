@@ -19,7 +19,7 @@ type httpsConfig struct {
 	AuditLog    string   // file for the audit log, - for standard error; empty: standard error with a secret, else none
 	IdleTimeout time.Duration
 	AllowOrigin []string // web pages that may use the API, scheme://host[:port]
-	AllowHost   []string // host names, besides localhost, that requests may name while HTTP is a loopback address
+	AllowHost   []string // host names, besides localhost and the node's own, that requests without a credential may be for
 }
 
 func (c *httpsConfig) flags(fs *pflag.FlagSet) {
@@ -29,7 +29,7 @@ func (c *httpsConfig) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.AuditLog, "audit-log", "", "file to which a JSON line is appended for each admin action and refused request; - is standard error, the default with --secret-file")
 	fs.DurationVar(&c.IdleTimeout, "idle-timeout", defaultIdleTimeout, "close client connections that are idle for this long; must exceed the idle timeout of a load balancer in front")
 	fs.StringSliceVar(&c.AllowOrigin, "allow-origin", nil, "scheme://host[:port] of web pages that may use the API; repeatable")
-	fs.StringSliceVar(&c.AllowHost, "allow-host", nil, "host name to accept in requests, besides localhost, while --http is a loopback address; repeatable")
+	fs.StringSliceVar(&c.AllowHost, "allow-host", nil, "host name to accept in requests, besides localhost and the node's own; others are refused if this is set or --http is a loopback address, unless all requests need a token; repeatable")
 }
 
 // check requires origins in the form that browsers send, and hosts without a port.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,9 +27,10 @@ type nodeSecrets struct {
 }
 
 // secureNode configures what follows from the cluster's secret: encrypted gossip, TLS with certificates on both sides between nodes,
-// and HTTPS with credentials for clients.
+// and HTTPS with credentials for clients. Without credentials, it limits the host names that requests may be for.
 func secureNode(cfg serveConfig, c *cluster.Config, s *server.Config) (*nodeSecrets, error) {
 	n := &nodeSecrets{path: cfg.SecretFile, log: c.Logger, cancel: func() {}}
+	s.Local, s.AllowedHosts = isLocal(cfg.HTTP) || len(cfg.AllowHost) > 0, cfg.hostNames()
 	if cfg.SecretFile == "" {
 		c.Security = func() string { return securityOff }
 		return n, nil
@@ -81,6 +83,15 @@ func (s *nodeSecrets) follow(n *cluster.Node) {
 func (s *nodeSecrets) close() {
 	s.cancel()
 	s.running.Wait()
+}
+
+// hostNames returns the names that requests may be for, besides localhost and IP addresses.
+func (c *serveConfig) hostNames() []string {
+	names := slices.Clone(c.AllowHost)
+	for _, own := range c.ownNames() {
+		names = append(names, own.host)
+	}
+	return names
 }
 
 // certificateNames returns the names and addresses under which clients may reach this node.

@@ -1,0 +1,33 @@
+//go:build unix
+
+package main
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster"
+)
+
+func TestHostNamesThatANodeAnswersTo(t *testing.T) {
+	for name, c := range map[string]struct {
+		http, advertise string
+		allow           []string
+		want            []string // nil: any name
+	}{
+		"loopback, with its own name":  {"127.0.0.1:8080", "db.test", nil, []string{"db.test"}},
+		"a container":                  {"0.0.0.0:8080", "n1", []string{"localhost"}, []string{"localhost", "n1"}},
+		"a network, with no name list": {"0.0.0.0:8080", "n1", nil, nil},
+	} {
+		cfg := serveConfig{HTTP: c.http, Advertise: c.advertise}
+		cfg.AllowHost = c.allow
+		var s server.Config
+		if _, err := secureNode(cfg, &cluster.Config{}, &s); err != nil {
+			t.Fatal(err)
+		}
+		if s.Local != (c.want != nil) || s.Local && !slices.Equal(s.AllowedHosts, c.want) {
+			t.Errorf("%s: checks the host: %t, against %q; want %q", name, s.Local, s.AllowedHosts, c.want)
+		}
+	}
+}
