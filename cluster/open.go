@@ -38,7 +38,7 @@ func (n *Node) openDisk(id datadir.Identity) (err error) {
 			return err
 		}
 	}
-	if err := os.MkdirAll(datadir.Snapshots(dir), 0o755); err != nil {
+	if err := os.MkdirAll(datadir.Snapshots(dir), 0o700); err != nil {
 		return fmt.Errorf("create snapshot directory: %w", err)
 	}
 	if n.space, err = diskspace.New(dir, n.cfg.MinFreeBytes, n.cfg.freeBytes); err != nil {
@@ -53,6 +53,9 @@ func (n *Node) openDisk(id datadir.Identity) (err error) {
 	n.engine = writeback.New(n.tables)
 	if err := n.openLog(id); err != nil {
 		return inUse(err, dir)
+	}
+	if err := datadir.Protect(dir); err != nil { // after the engine, which may create files for all while it converts an old directory
+		n.logger.Warn("other users may be able to read this node's data", "data_dir", dir, "err", err)
 	}
 	n.changes, err = changelog.Open(datadir.Changes(dir), changelog.Options{Logger: n.logger})
 	return err

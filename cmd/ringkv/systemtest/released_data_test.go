@@ -29,7 +29,7 @@ type record struct {
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
-// same data.
+// same data. It also makes them private.
 func TestReleasedData(t *testing.T) { inTurn(t, testReleasedData, today, secured) }
 
 func testReleasedData(t *testing.T) {
@@ -43,9 +43,11 @@ func testReleasedData(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t, 1)
 			unpack(t, archive, f.nodes[0].dir)
+			openToAll(t, f.nodes[0].dir)
 			f.start(0)
 			f.ready(0)
 			checkRecord(t, f, readRecord(t, name+".json"))
+			checkPrivate(t, f.nodes[0].dir)
 		})
 	}
 }

@@ -70,6 +70,7 @@ func testAlteredDirectory(t *testing.T) {
 	if kept, err := filepath.Glob(filepath.Join(datadir.Replaced(last.dir), fmt.Sprintf("partition-%d.snap", p))); len(kept) != 1 {
 		t.Errorf("the former state of partition %d is not kept: %v", p, err)
 	}
+	checkPrivate(t, last.dir)
 }
 
 func keyOfEachPartition(t *testing.T, partitions int) []string {
