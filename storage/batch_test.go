@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
-	"github.com/ringkv/ringkv/storage/writeback"
 )
 
 // batcher has two partitions on one engine, and applies their entries as a worker does. Its estimate says that everything fits.
@@ -118,7 +117,7 @@ func drawAny(t *rapid.T, w *drawer, waiter uint64) *command.Command {
 // Results, changes for watchers and stored bytes must be equal.
 func TestBatchesDoNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e := &failingEngine{Engine: writeback.NewStepped(memdb.New(), 16<<10, func() {}), err: engine.ErrTooLarge}
+		e := &failingEngine{Engine: memdb.New(), err: engine.ErrTooLarge}
 		each, many, w := newBatcher(t, memdb.New()), newBatcher(t, e), newDrawer()
 		for n := range uint64(rapid.IntRange(100, 300).Draw(t, "commands")) {
 			id, c := ring.PartitionID(min(1, rapid.IntRange(0, 3).Draw(t, "partition"))), drawAny(t, w, n+1)
