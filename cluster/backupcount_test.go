@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -35,6 +36,9 @@ func TestBackupFailsIfAKeyIsMissing(t *testing.T) {
 		_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "k%d", i), Value: make([]byte, backupfile.BlockBytes/2)})
 		c.must("put", err)
 	}
+	_, _, err := n.Write(t.Context(), Write{Key: []byte("expired"), Value: []byte("stored, but not counted"), TTL: time.Millisecond})
+	c.must("put", err)
+	c.wait("the key has expired", func() bool { return errors.Is(c.get(0, "expired", false), ErrNotFound) })
 	view := n.engine.View()
 	defer view.Close()
 	zstd, err := backupfile.NewCompressor()
