@@ -23,8 +23,40 @@ const (
 //nolint:gochecknoglobals // never modified; creating it took a third of the time of FormatID
 var idEncoding = base32.NewEncoding("0123456789abcdefghijklmnopqrstuv").WithPadding(base32.NoPadding)
 
-// FormatID returns the ID for clients. Its checksum is keyed with the cluster ID, so an invented ID or one of another cluster
-// is detected without asking a group.
+// firstPrivateSeq is the lowest seq whose ID is keyed with IDKeys.Private. So the seq alone decides, and all nodes give a transaction the
+// same ID. An older build would need years at its highest rate to count that far in one incarnation.
+const firstPrivateSeq = 1 << 41
+
+// IDKeys are the keys of the checksums in the IDs of a cluster.
+type IDKeys struct {
+	Cluster string // the cluster's ID, which every client can read; older builds know no other key
+	Private string // unknown to clients, so that they cannot make the IDs of others; "" if there is none
+}
+
+// Format returns the ID for clients.
+func (k IDKeys) Format(t command.TxnID, primary ring.PartitionID) string {
+	return FormatID(t, primary, k.of(t))
+}
+
+// Parse decodes what Format returned. Other input gives ErrNotFound.
+func (k IDKeys) Parse(s string) (command.TxnID, ring.PartitionID, error) {
+	for _, key := range [...]string{k.Private, k.Cluster} {
+		if t, primary, ok := parseID(s, key); ok && key == k.of(t) {
+			return t, primary, nil
+		}
+	}
+	return command.TxnID{}, 0, fmt.Errorf("transaction id %.64q: %w", s, ErrNotFound)
+}
+
+func (k IDKeys) of(t command.TxnID) string {
+	if t.Seq >= firstPrivateSeq && t.Incarnation != 0 && k.Private != "" { // incarnation 0: read-only, without a status
+		return k.Private
+	}
+	return k.Cluster
+}
+
+// FormatID returns the ID for clients as older builds do. Its checksum is keyed with the cluster ID, so a mistyped ID or one of
+// another cluster is detected without asking a group.
 func FormatID(t command.TxnID, primary ring.PartitionID, clusterID string) string {
 	b := make([]byte, 0, maxIDBytes)
 	b = binary.AppendUvarint(b, uint64(t.Node))
@@ -37,11 +69,7 @@ func FormatID(t command.TxnID, primary ring.PartitionID, clusterID string) strin
 
 // ParseID decodes what FormatID returned for the same cluster. Other input gives ErrNotFound.
 func ParseID(s, clusterID string) (command.TxnID, ring.PartitionID, error) {
-	t, primary, ok := parseID(s, clusterID)
-	if !ok {
-		return command.TxnID{}, 0, fmt.Errorf("transaction id %.64q: %w", s, ErrNotFound)
-	}
-	return t, primary, nil
+	return IDKeys{Cluster: clusterID}.Parse(s)
 }
 
 func parseID(s, clusterID string) (t command.TxnID, primary ring.PartitionID, ok bool) {

@@ -20,6 +20,10 @@ type WatermarkTracker struct {
 	done        []uint64 // bitmap: bit i of word w is set if seq base+64w+i is finished
 	base        uint64   // a multiple of 64, at most watermark
 	unfinished  uint64
+
+	// privateFrom is the first number to which firstPrivateSeq is added outside of the tracker, 0 if there is none. The fields above
+	// count without that gap.
+	privateFrom uint64
 }
 
 // NewWatermarkTracker returns the tracker of a new incarnation. Its first seq is 1.
@@ -27,9 +31,40 @@ func NewWatermarkTracker(node ring.NodeID, incarnation uint32) *WatermarkTracker
 	return &WatermarkTracker{node: node, incarnation: incarnation, next: 1, watermark: 1}
 }
 
+// UsePrivateIDs makes the seq of the next transaction jump into the range whose IDs are keyed with IDKeys.Private. Further calls do
+// nothing. The skipped seqs count as finished.
+func (wt *WatermarkTracker) UsePrivateIDs() {
+	if wt.privateFrom == 0 {
+		wt.privateFrom = wt.next
+	}
+}
+
+// seqOf returns the seq of the transaction with this number.
+func (wt *WatermarkTracker) seqOf(number uint64) uint64 {
+	if wt.privateFrom != 0 && number >= wt.privateFrom {
+		return number + firstPrivateSeq
+	}
+	return number
+}
+
+// numberOf is the inverse of seqOf. It returns false unless Begin has returned t.
+func (wt *WatermarkTracker) numberOf(t command.TxnID) (uint64, bool) {
+	number := t.Seq
+	if wt.privateFrom != 0 && number >= firstPrivateSeq {
+		number -= firstPrivateSeq
+	}
+	return number, t.Node == wt.node && t.Incarnation == wt.incarnation && number > 0 && number < wt.next && wt.seqOf(number) == t.Seq
+}
+
+// Began reports whether Begin has returned t.
+func (wt *WatermarkTracker) Began(t command.TxnID) bool {
+	_, began := wt.numberOf(t)
+	return began
+}
+
 // Begin returns the ID of a new transaction, which is unfinished until Finish.
 func (wt *WatermarkTracker) Begin() command.TxnID {
-	t := command.TxnID{Node: wt.node, Incarnation: wt.incarnation, Seq: wt.next}
+	t := command.TxnID{Node: wt.node, Incarnation: wt.incarnation, Seq: wt.seqOf(wt.next)}
 	wt.next++
 	wt.unfinished++
 	return t
@@ -38,10 +73,11 @@ func (wt *WatermarkTracker) Begin() command.TxnID {
 // Finish must be called when every group has acknowledged a final state of t, and the response of its idempotency key is
 // stored. It returns false if t is not an unfinished transaction of this incarnation.
 func (wt *WatermarkTracker) Finish(t command.TxnID) bool {
-	if t.Node != wt.node || t.Incarnation != wt.incarnation || t.Seq < wt.watermark || t.Seq >= wt.next || wt.finished(t.Seq) {
+	number, began := wt.numberOf(t)
+	if !began || number < wt.watermark || wt.finished(number) {
 		return false
 	}
-	wt.set(t.Seq)
+	wt.set(number)
 	wt.unfinished--
 	wt.advance()
 	return true
@@ -49,7 +85,7 @@ func (wt *WatermarkTracker) Finish(t command.TxnID) bool {
 
 // Watermark returns the lowest unfinished seq, or the next seq if all are finished. All transactions below it are finished in
 // every group (R9).
-func (wt *WatermarkTracker) Watermark() uint64 { return wt.watermark }
+func (wt *WatermarkTracker) Watermark() uint64 { return wt.seqOf(wt.watermark) }
 
 // Incarnation returns the incarnation that the tracker was made for.
 func (wt *WatermarkTracker) Incarnation() uint32 { return wt.incarnation }

@@ -40,6 +40,28 @@ func TestWatermark(t *testing.T) {
 	})
 }
 
+// The watermark does not cross the gap before the transactions below it have finished.
+func TestWatermarkAcrossPrivateIDs(t *testing.T) {
+	l := txn.NewWatermarkTracker(3, 7)
+	before := l.Begin()
+	l.UsePrivateIDs()
+	first, second := l.Begin(), l.Begin()
+	l.UsePrivateIDs()
+	for _, seq := range []uint64{0, before.Seq + 1, first.Seq - 1, second.Seq + 1} {
+		if id := (command.TxnID{Node: 3, Incarnation: 7, Seq: seq}); l.Began(id) || l.Finish(id) {
+			t.Errorf("%v has begun", id)
+		}
+	}
+	for _, step := range []struct {
+		id   command.TxnID
+		want uint64
+	}{{first, before.Seq}, {before, second.Seq}, {second, second.Seq + 1}} {
+		if !l.Finish(step.id) || !l.Began(step.id) || l.Watermark() != step.want || l.Full() {
+			t.Errorf("after %v: mark %d, want %d", step.id, l.Watermark(), step.want)
+		}
+	}
+}
+
 func TestWatermarkOfAnotherIncarnation(t *testing.T) {
 	l := txn.NewWatermarkTracker(3, 7)
 	id := l.Begin()

@@ -12,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/monitor"
-	"github.com/ringkv/ringkv/txn"
 )
 
 // maxHotLocks is how many locks GET /v1/cluster/hot names. Each costs a read.
@@ -58,12 +57,12 @@ func contendedKey(k *monitor.KeyLoad) api.ContendedKey {
 }
 
 func (m nodeMonitor) openTxn(t *monitor.OpenTxn, mayRead func(key []byte) bool) api.OpenTxn {
-	out := api.OpenTxn{ID: txn.FormatID(t.ID, t.Primary, m.n.ClusterID()), AgeMs: t.Millis}
+	out := api.OpenTxn{ID: idKeys(m.n).Format(t.ID, t.Primary), AgeMs: t.Millis}
 	if len(t.WaitsFor) > 0 && mayRead(t.WaitsFor) {
 		out.WaitsFor, out.WaitsForB64 = textOrBase64(t.WaitsFor)
 	}
 	if !t.Holder.IsZero() {
-		out.BlockedBy = txn.FormatID(t.Holder, t.HolderPrimary, m.n.ClusterID())
+		out.BlockedBy = idKeys(m.n).Format(t.Holder, t.HolderPrimary)
 	}
 	return out
 }

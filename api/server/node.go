@@ -324,7 +324,11 @@ func (w nodeWatches) Watch(ctx context.Context, prefix []byte, cursor string) (W
 }
 
 func (w nodeWatches) TxnID(e *watch.Event) string {
-	return txn.FormatID(e.Txn, e.Primary, w.n.ClusterID())
+	return idKeys(w.n).Format(e.Txn, e.Primary)
+}
+
+func idKeys(n *cluster.Node) txn.IDKeys {
+	return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()}
 }
 
 func (w nodeWatches) WatchStats() watch.Stats { return w.n.WatchStats() }

@@ -182,6 +182,7 @@ func (s *salvage) readState(nodes []*Node) error {
 			return fmt.Errorf("metadata of the cluster: %w", err)
 		}
 		s.state, s.cluster, s.report.Partitions = state, state.ClusterID, state.Partitions
+		s.txnKey = state.TxnKey()
 		for p := range ring.PartitionID(state.Partitions) {
 			if s.members[p] == nil {
 				s.report.Missing = append(s.report.Missing, p)

@@ -25,9 +25,14 @@ type Txn struct {
 // settler finishes the transactions that were running when the nodes stopped.
 type settler struct {
 	cluster string
+	txnKey  string                       // "" without the metadata
 	members map[ring.PartitionID]*member // the replicas that were taken
 	whole   map[ring.PartitionID]bool    // those that have all acknowledged entries
 	txns    map[command.TxnID]*Txn       // to report
+}
+
+func (s *settler) formatID(t command.TxnID, primary ring.PartitionID) string {
+	return txn.IDKeys{Cluster: s.cluster, Private: s.txnKey}.Format(t, primary)
 }
 
 // lastIncarnation is above that of every coordinator.
@@ -192,7 +197,7 @@ func (s *settler) decide(o *command.InDoubtTxn, b ballots) (d command.Decision, 
 // no results.
 func (s *settler) commit(o *command.InDoubtTxn, d command.Decision, voted []ring.PartitionID, votes []*command.Vote) error {
 	outcome := &txn.Outcome{
-		ID: txn.FormatID(o.ID, o.Primary, s.cluster), Decision: d, Protocol: o.Protocol, Participants: o.Participants, Attempts: uint32(o.Attempt),
+		ID: s.formatID(o.ID, o.Primary), Decision: d, Protocol: o.Protocol, Participants: o.Participants, Attempts: uint32(o.Attempt),
 	}
 	if len(votes) == len(o.Participants) {
 		outcome = txn.AssembleOutcome(*outcome, d, votes)
@@ -220,7 +225,7 @@ func (s *settler) report(id command.TxnID, primary ring.PartitionID, written, la
 	if s.txns[id] == nil {
 		slices.Sort(written)
 		slices.Sort(lacking)
-		s.txns[id] = &Txn{ID: txn.FormatID(id, primary, s.cluster), Written: written, Lacking: lacking, id: id}
+		s.txns[id] = &Txn{ID: s.formatID(id, primary), Written: written, Lacking: lacking, id: id}
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	ExactLockExpiry   Level = 3 // client locks expire by the command's clock, not by the partition clock, which may be ahead of it
 	LastAgents        Level = 3 // transactions that a contended group decides
 	ReplicaChecks     Level = 4 // replicas hash their state at one index, and the leader compares the hashes
+	PrivateTxnIDs     Level = 5 // transaction IDs whose checksums have a key that clients do not know
 	CompleteUndo      Level = 5 // giving up a restore deletes its idempotency keys too
 	WatchPrefixes     Level = 5 // reads of change logs that name the prefix whose long values they need
 )

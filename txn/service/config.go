@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
 )
 
 // Groups is the cluster as the service needs it.
@@ -51,6 +52,11 @@ type Identity struct {
 	Incarnation uint32 // no other process ever has it
 	ClusterID   string
 	Ring        *ring.Ring
+	PrivateKey  string // see txn.IDKeys
+}
+
+func (id *Identity) keys() txn.IDKeys {
+	return txn.IDKeys{Cluster: id.ClusterID, Private: id.PrivateKey}
 }
 
 // Config configures a Service.

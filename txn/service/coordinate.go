@@ -103,8 +103,11 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 		err := fmt.Errorf("%w: %d were started after one that is still unfinished", txn.ErrOverloaded, txn.MaxAboveWatermark)
 		return nil, "", &txn.Error{Err: err}
 	}
+	if s.identity.PrivateKey != "" && s.cfg.Level() >= feature.PrivateTxnIDs {
+		s.tracker.UsePrivateIDs()
+	}
 	c := &coordination{id: s.tracker.Begin(), tracker: s.tracker, plan: plan, result: make(chan *txn.Response, 1)}
-	publicID := txn.FormatID(c.id, plan.Primary(), s.identity.ClusterID)
+	publicID := s.identity.keys().Format(c.id, plan.Primary())
 	contended, lastAgent := s.contention.assess(plan, arrived)
 	c.lastAgent = lastAgent && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents
 	c.core = txn.NewCoordinator(txn.Config{
@@ -147,6 +150,21 @@ func (s *Service) unregister(c *coordination) {
 	delete(s.coordinating, c.id)
 	s.bytes -= c.plan.Bytes()
 	c.tracker.Finish(c.id)
+}
+
+// progressOf returns what this process knows of the coordinator of t.
+func (s *Service) progressOf(t command.TxnID) progress {
+	s.mu.Lock()
+	tracker := s.trackerOf(t)
+	notBegun := tracker != nil && !tracker.Began(t)
+	s.mu.Unlock()
+	switch {
+	case notBegun:
+		return progressNotBegun
+	case s.isRunning(t):
+		return progressRunning
+	}
+	return progressUnknown
 }
 
 // isRunning reports whether the coordinator of t is on this node and still deciding.

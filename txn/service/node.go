@@ -56,7 +56,7 @@ func (g nodeGroups) identify(ctx context.Context, above uint32) (Identity, error
 	if number > 1<<32-1 {
 		return Identity{}, fmt.Errorf("incarnation %d: the node has used up its incarnations; give it an empty directory", number)
 	}
-	return Identity{Node: g.ID(), Incarnation: uint32(number), ClusterID: g.ClusterID(), Ring: g.Ring()}, nil
+	return Identity{Node: g.ID(), Incarnation: uint32(number), ClusterID: g.ClusterID(), Ring: g.Ring(), PrivateKey: g.TxnKey()}, nil
 }
 
 // NotProposed implements Groups.

@@ -35,7 +35,7 @@ func (s *Service) ReportInDoubt(o command.InDoubtTxn) {
 		if replaced != nil {
 			replaced.task.stop()
 		}
-		if s.coordinatorRuns(ctx, o.ID) {
+		if s.askCoordinator(ctx, o.ID) == progressRunning {
 			s.release(r)
 			return
 		}
@@ -76,24 +76,35 @@ func (s *Service) stuckSince(then time.Time) *recovery {
 	return nil
 }
 
-// coordinatorRuns asks the node of t's coordinator whether it is still deciding. No answer counts as no: a needless recovery
-// does no harm.
-func (s *Service) coordinatorRuns(ctx context.Context, t command.TxnID) bool {
+// progress is what a node answers about a coordinator of its own. The numbers travel between nodes.
+type progress byte
+
+const (
+	progressUnknown  progress = 0 // it has ended, or was of another process
+	progressRunning  progress = 1 // it is still deciding
+	progressNotBegun progress = 2 // this process has not given out the ID; older builds answer and read progressUnknown instead
+)
+
+// askCoordinator asks the node of t's coordinator about it. No answer counts as progressUnknown: a needless recovery does no harm.
+func (s *Service) askCoordinator(ctx context.Context, t command.TxnID) progress {
 	id := s.currentIdentity()
 	if t.Node == id.Node {
-		return s.isRunning(t)
+		return s.progressOf(t)
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	b, err := s.cfg.Groups.AskTxn(ctx, t.Node, appendQuestion(nil, t))
-	return err == nil && len(b) == 1 && b[0] == 1
+	if err != nil || len(b) != 1 {
+		return progressUnknown
+	}
+	return progress(b[0])
 }
 
 // recover starts a recovery that has a place.
 func (s *Service) recover(r *recovery) {
 	id, o := s.currentIdentity(), r.txn
 	core := txn.NewRecovery(txn.RecoveryConfig{
-		Txn: o, PublicID: txn.FormatID(o.ID, o.Primary, id.ClusterID),
+		Txn: o, PublicID: id.keys().Format(o.ID, o.Primary),
 		Ballot: command.Ballot{Node: id.Node, Nonce: s.newNonce(id.Incarnation)}, Seed: rand.Uint64(),
 	})
 	s.mu.Lock()
@@ -138,7 +149,7 @@ func appendQuestion(dst []byte, t command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(dst, t.Seq)
 }
 
-// HandlePeer answers another node's question whether a transaction of this node is still running: one byte, 1 for yes.
+// HandlePeer answers another node's question whether a transaction of this node is still running: one byte, a progress.
 func (s *Service) HandlePeer(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	if len(body) != 16 {
 		return nil, errMalformedQuestion
@@ -148,8 +159,5 @@ func (s *Service) HandlePeer(_ context.Context, _ ring.NodeID, body []byte) ([]b
 		Incarnation: binary.BigEndian.Uint32(body[4:]),
 		Seq:         binary.BigEndian.Uint64(body[8:]),
 	}
-	if s.isRunning(t) {
-		return []byte{1}, nil
-	}
-	return []byte{0}, nil
+	return []byte{byte(s.progressOf(t))}, nil
 }

@@ -21,11 +21,11 @@ func (s *Service) TxnStatus(ctx context.Context, publicID string) (txn.Status, e
 	if id == nil {
 		return 0, &txn.Error{ID: publicID, Err: txn.ErrUnavailable}
 	}
-	t, primary, err := txn.ParseID(publicID, id.ClusterID)
+	t, primary, err := id.keys().Parse(publicID)
 	if err != nil {
 		return 0, &txn.Error{ID: publicID, Err: err}
 	}
-	if t.Incarnation == 0 || int(primary) >= id.Ring.Partitions() { // incarnation 0: a read-only transaction
+	if t.Incarnation == 0 || t.Seq == 0 || int(primary) >= id.Ring.Partitions() { // incarnation 0: a read-only transaction
 		return 0, &txn.Error{ID: publicID, Err: txn.ErrNotFound}
 	}
 	st, err := s.status(ctx, t, primary)
@@ -47,13 +47,44 @@ func (s *Service) status(ctx context.Context, t command.TxnID, primary ring.Part
 			}
 			return st, nil
 		}
-		if s.coordinatorRuns(ctx, t) {
+		coordinator := s.askCoordinator(ctx, t)
+		if coordinator == progressRunning {
 			return txn.StatusPending, nil
+		}
+		if record.State == command.TxnAbsent {
+			if err := s.checkGiven(ctx, t, coordinator); err != nil {
+				return 0, err
+			}
 		}
 		if err := s.settle(ctx, t, primary, &record); err != nil {
 			return txn.StatusPending, nil //nolint:nilerr // the outcome is not known yet, which is what pending means
 		}
 	}
+}
+
+// incarnations are Groups that know which incarnations exist.
+type incarnations interface {
+	HasIncarnation(ctx context.Context, node ring.NodeID, number uint64) (bool, error)
+}
+
+// checkGiven returns txn.ErrNotFound if it is certain that no client has got the ID t. Then nothing must be written for it: that would
+// abort the transaction that gets it later.
+func (s *Service) checkGiven(ctx context.Context, t command.TxnID, coordinator progress) error {
+	if coordinator == progressNotBegun {
+		return txn.ErrNotFound
+	}
+	known, ok := s.cfg.Groups.(incarnations)
+	if !ok {
+		return nil
+	}
+	exists, err := known.HasIncarnation(ctx, t.Node, uint64(t.Incarnation))
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", txn.ErrUnavailable, err)
+	case !exists:
+		return txn.ErrNotFound
+	}
+	return nil
 }
 
 // finalStatus returns the status of a record in a final state, 0 if the transaction is forgotten.
