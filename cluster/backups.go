@@ -268,13 +268,13 @@ func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.
 type copier struct {
 	*taken
 	prefix  []byte
-	reading sync.Mutex // held while a node reads a block, and for a pause after it
+	reading chan struct{} // holds a token while a node reads a block, and for a pause after it
 	blocks  chan *backupfile.Records
 }
 
 // copy writes the records of all views.
 func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) error {
-	c := copier{taken: t, prefix: prefix, blocks: make(chan *backupfile.Records)}
+	c := copier{taken: t, prefix: prefix, reading: make(chan struct{}, 1), blocks: make(chan *backupfile.Records)}
 	g, ctx := errgroup.WithContext(ctx)
 	var readers sync.WaitGroup
 	for node, led := range t.shares {
@@ -327,8 +327,8 @@ func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.Par
 // copyBlock has a node read and compress a block. One node does so at a time, and all rest for longer than it took: so processors and
 // disks are free for clients most of the time, and a backup gives way when they are busy.
 func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, from backupPosition) (next []byte, err error) {
-	c.reading.Lock()
-	defer c.reading.Unlock()
+	c.reading <- struct{}{}
+	defer func() { <-c.reading }()
 	began := time.Now()
 	answer, err := c.ask(ctx, node, backupRequest{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
 	if err != nil {
