@@ -40,6 +40,7 @@ var layers = []layer{
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/rawsocket"},
 	{pkg: "internal/network"},
+	{pkg: "internal/memnet"}, // for tests
 	{pkg: "ring"},
 
 	{pkg: "storage/engine"},
@@ -247,6 +248,14 @@ var layers = []layer{
 			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile",
 		},
 		tests: []string{"api/client/clienttest"},
+	},
+	{
+		pkg: "internal/wholetest", // puts nodes together as cmd/ringkv does
+		tests: []string{
+			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
+			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
+			"api", "api/client", "api/server",
+		},
 	},
 	{pkg: "recipes/leader", deps: []string{"api/client"}},
 	{pkg: "recipes/outbox", deps: []string{"api/client"}},

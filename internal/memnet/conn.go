@@ -1,0 +1,254 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+)
+
+// window is how many bytes may be written and not read.
+const window = 256 << 10
+
+// segment is a write on its way. Without data it is the end of the stream.
+type segment struct {
+	data    []byte
+	arrives time.Time
+	held    bool // written during a cut
+}
+
+// conn is one end of a stream.
+type conn struct {
+	host          *Host
+	local, remote netip.AddrPort
+	peer          *conn
+
+	in     []segment
+	unread int // bytes of in
+
+	readDeadline, writeDeadline time.Time
+	closed, writeClosed, reset  bool
+	readable, writable          signal
+}
+
+// signal wakes all goroutines that wait for it.
+type signal struct{ c chan struct{} }
+
+func (s *signal) fire() {
+	if s.c != nil {
+		close(s.c)
+		s.c = nil
+	}
+}
+
+// wait releases the network's mutex until the signal fires or until a time, if that is not zero.
+func (n *Network) wait(s *signal, until time.Time) {
+	if s.c == nil {
+		s.c = make(chan struct{})
+	}
+	fired := s.c
+	n.mu.Unlock()
+	defer n.mu.Lock()
+	if until.IsZero() {
+		<-fired
+		return
+	}
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-fired:
+	case <-timer.C:
+	}
+}
+
+func newConn(h *Host, local, remote netip.AddrPort) *conn {
+	c := &conn{host: h, local: local, remote: remote}
+	h.net.conns[c] = true
+	return c
+}
+
+func (c *conn) wake() {
+	c.readable.fire()
+	c.writable.fire()
+}
+
+// broken returns why an operation cannot go on, or nil.
+func (c *conn) broken(op string, deadline time.Time) error {
+	switch {
+	case c.closed:
+		return &net.OpError{Op: op, Net: "tcp", Err: net.ErrClosed}
+	case !deadline.IsZero() && !time.Now().Before(deadline):
+		return &net.OpError{Op: op, Net: "tcp", Err: os.ErrDeadlineExceeded}
+	case c.reset:
+		return opError(op, syscall.ECONNRESET)
+	}
+	return nil
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	n := c.host.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for {
+		if err := c.broken("read", c.readDeadline); err != nil || len(b) == 0 {
+			return 0, err
+		}
+		if read := c.take(b); read > 0 {
+			c.peer.writable.fire()
+			return read, nil
+		}
+		until := c.readDeadline
+		switch {
+		case c.arrived():
+			return 0, io.EOF
+		case len(c.in) > 0 && c.in[0].arrives.After(time.Now()) && (until.IsZero() || c.in[0].arrives.Before(until)):
+			until = c.in[0].arrives
+		}
+		n.wait(&c.readable, until)
+	}
+}
+
+// arrived reports whether the first segment can be read.
+func (c *conn) arrived() bool {
+	if len(c.in) == 0 || c.in[0].arrives.After(time.Now()) {
+		return false
+	}
+	return !c.in[0].held || !c.host.net.links[route{c.remote.Addr(), c.local.Addr()}].Cut
+}
+
+// take moves the bytes that have arrived to b.
+func (c *conn) take(b []byte) (read int) {
+	for read < len(b) && c.arrived() && c.in[0].data != nil {
+		first := &c.in[0]
+		n := copy(b[read:], first.data)
+		read += n
+		if first.data = first.data[n:]; len(first.data) == 0 {
+			*first, c.in = segment{}, c.in[1:]
+		}
+	}
+	c.unread -= read
+	return read
+}
+
+func (c *conn) Write(b []byte) (written int, err error) {
+	n := c.host.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for {
+		if err := c.broken("write", c.writeDeadline); err != nil {
+			return written, err
+		}
+		if c.writeClosed {
+			return written, opError("write", syscall.EPIPE)
+		}
+		if written += c.put(b[written:]); written == len(b) {
+			return written, nil
+		}
+		if !c.reset {
+			n.wait(&c.writable, c.writeDeadline)
+		}
+	}
+}
+
+// TryWrite writes what fits into the window, as rawsocket.Conn does.
+func (c *conn) TryWrite(b []byte) int {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	if c.closed || c.writeClosed || c.reset {
+		return 0
+	}
+	return c.put(b)
+}
+
+// put sends as much of b as fits into the window.
+func (c *conn) put(b []byte) int {
+	if c.refused() {
+		if len(c.in) == 0 || c.in[len(c.in)-1].data != nil {
+			c.reset = true // after a loss of power
+			c.wake()
+		}
+		c.writeClosed = true // as with TCP, only the next write fails
+		return len(b)
+	}
+	if b = b[:min(len(b), window-c.peer.unread)]; len(b) > 0 {
+		c.send(bytes.Clone(b))
+	}
+	return len(b)
+}
+
+// refused reports whether the other host responds that it has no such connection.
+func (c *conn) refused() bool {
+	n, here, there := c.host.net, c.local.Addr(), c.remote.Addr()
+	return c.peer.closed && n.hosts[there].state != poweredOff && !n.links[route{here, there}].Cut && !n.links[route{there, here}].Cut
+}
+
+func (c *conn) send(data []byte) {
+	n, r := c.host.net, route{c.local.Addr(), c.remote.Addr()}
+	d, lost := n.travel(r)
+	for pause := retransmission; lost; pause *= 2 {
+		d += pause
+		_, lost = n.travel(r)
+	}
+	if len(c.peer.in) == 0 {
+		c.peer.readable.fire()
+	}
+	c.peer.in = append(c.peer.in, segment{data, time.Now().Add(d), n.links[r].Cut})
+	c.peer.unread += len(data)
+}
+
+// CloseWrite ends the stream to the other end.
+func (c *conn) CloseWrite() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.closeWrite()
+	return nil
+}
+
+func (c *conn) closeWrite() {
+	if !c.writeClosed && c.host.state != poweredOff {
+		c.send(nil)
+	}
+	c.writeClosed = true
+}
+
+func (c *conn) Close() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.close()
+	return nil
+}
+
+func (c *conn) close() {
+	c.closeWrite()
+	c.closed = true
+	delete(c.host.net.conns, c)
+	c.wake()
+	c.peer.writable.fire()
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	_ = c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.readDeadline = t
+	c.readable.fire()
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.writeDeadline = t
+	c.writable.fire()
+	return nil
+}

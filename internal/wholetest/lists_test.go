@@ -1,0 +1,189 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/txn/serial"
+)
+
+const (
+	liveLists  = 5
+	maxAppends = 60 // to a list; then a new one takes its place
+)
+
+// lists checks that transactions are strictly serializable. They append to lists and read them, as package serial needs it.
+type lists struct {
+	*trace
+	recorder *serial.Recorder
+
+	lock      sync.Mutex // guards what follows
+	live, all []string
+	appends   map[string]int
+	last      serial.Value
+	snapshots []serial.Txn
+}
+
+func newLists(t *trace) *lists {
+	now := func() serial.Time { return serial.Time(t.now()) }
+	return &lists{trace: t, recorder: serial.NewRecorder(now), live: make([]string, liveLists), appends: map[string]int{}}
+}
+
+func (l *lists) setUp(context.Context, *worker) error { return nil }
+
+// next returns some keys, and a new element for them.
+func (l *lists) next(c *worker) (keys []string, v serial.Value) {
+	l.lock.Lock()
+	defer l.lock.Unlock()
+	for _, i := range c.rng.Perm(len(l.live))[:1+c.rng.IntN(4)] {
+		if l.live[i] == "" || l.appends[l.live[i]] >= maxAppends {
+			l.live[i] = fmt.Sprint("list/", len(l.all))
+			l.all = append(l.all, l.live[i])
+		}
+		keys = append(keys, l.live[i])
+	}
+	l.appends[keys[0]]++
+	l.last++
+	return keys, l.last
+}
+
+func (l *lists) parse(key string, value []byte) (list []serial.Value) {
+	for field := range strings.FieldsSeq(string(value)) {
+		n, err := strconv.ParseInt(field, 10, 64)
+		if err != nil {
+			l.fail("%s has a value that nobody wrote: %q", key, value)
+		}
+		list = append(list, serial.Value(n))
+	}
+	return list
+}
+
+// anyProtocol draws the options of a transaction that writes.
+func anyProtocol(c *worker) []client.TxnOption {
+	opts := []client.TxnOption{client.Protocol(pick(c.rng, api.ProtocolAuto, api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC))}
+	if c.rng.IntN(3) == 0 {
+		opts = append(opts, client.ExactlyOnce())
+	}
+	return opts
+}
+
+// step reads some lists. Mostly it then appends to some of them if they are unchanged, and reads the others again.
+func (l *lists) step(ctx context.Context, c *worker) {
+	keys, v := l.next(c)
+	seen, err := l.read(ctx, c, keys)
+	if err != nil || c.rng.IntN(4) == 0 {
+		return
+	}
+	txn := client.NewTxn(anyProtocol(c)...)
+	var ops []serial.Op
+	var reads [][]serial.Value
+	written := 1 + c.rng.IntN(len(keys))
+	for i, key := range keys {
+		ops = append(ops, serial.Read(serial.Key(key)))
+		reads = append(reads, l.parse(key, seen[i].Value))
+		if i >= written {
+			txn.Get(key)
+			continue
+		}
+		if seen[i].Exists {
+			txn.IfVersion(key, seen[i].Version)
+		} else {
+			txn.IfAbsent(key)
+		}
+		txn.Put(key, fmt.Appendf(seen[i].Value, " %d", v))
+		ops = append(ops, serial.Append(serial.Key(key), v))
+	}
+	began, h := l.now(), l.recorder.Begin(serial.Client(c.id), ops...)
+	result, err := c.Transact(ctx, txn)
+	l.request(c, "append", began, err, "%d to %v, read %v", v, keys[:written], keys[written:])
+	switch {
+	case outcomeOf(err) == serial.Aborted:
+		h.Abort()
+	case err != nil, result.Lost && written < len(keys):
+		h.Unknown()
+	default:
+		for i := written; i < len(keys); i++ {
+			reads[i] = l.parse(keys[i], result.Results[i].Value)
+		}
+		h.Commit(reads...)
+	}
+}
+
+// read reads lists in one request.
+func (l *lists) read(ctx context.Context, c *worker, keys []string) ([]client.OpResult, error) {
+	var ops []serial.Op
+	for _, key := range keys {
+		ops = append(ops, serial.Read(serial.Key(key)))
+	}
+	began, h := l.now(), l.recorder.Begin(serial.Client(c.id), ops...)
+	results, err := getAll(ctx, c, keys)
+	var reads [][]serial.Value
+	for _, r := range results {
+		reads = append(reads, l.parse(r.Key, r.Value))
+	}
+	l.request(c, "read lists", began, err, "%v %v", keys, reads)
+	if err != nil {
+		h.Abort()
+		return nil, err
+	}
+	h.Commit(reads...)
+	return results, nil
+}
+
+// getAll reads several keys in a transaction, and a single one with a GET.
+func getAll(ctx context.Context, c *worker, keys []string) ([]client.OpResult, error) {
+	if len(keys) == 1 {
+		item, err := c.Get(ctx, keys[0])
+		if err != nil && !errors.Is(err, client.ErrNotFound) {
+			return nil, err
+		}
+		return []client.OpResult{{Key: keys[0], Exists: err == nil, Value: item.Value, Version: item.Version}}, nil
+	}
+	txn := client.NewTxn()
+	for _, key := range keys {
+		txn.Get(key)
+	}
+	result, err := c.Transact(ctx, txn)
+	if err != nil {
+		return nil, err
+	}
+	return result.Results, nil
+}
+
+func (l *lists) readAll(ctx context.Context, c *worker) error {
+	for keys := range slices.Chunk(l.all, 100) {
+		if _, err := l.read(ctx, c, keys); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *lists) sawSnapshot(values map[string][]byte, began, end time.Duration) {
+	t := serial.Txn{ID: 1 << 40, Invoked: serial.Time(began), Returned: serial.Time(end), Outcome: serial.Committed}
+	for _, key := range l.all {
+		t.Ops = append(t.Ops, serial.Read(serial.Key(key), l.parse(key, values[key])...))
+	}
+	l.line("backup: %v", t)
+	l.snapshots = append(l.snapshots, t)
+}
+
+func (l *lists) check() {
+	history, err := l.recorder.History()
+	if err != nil {
+		l.fail("%v", err)
+	}
+	if report, err := serial.Check(append(history, l.snapshots...)); err != nil || len(report.Findings) > 0 {
+		l.fail("transactions are not strictly serializable: %v\n%v", err, report)
+	}
+}

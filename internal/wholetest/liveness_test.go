@@ -1,0 +1,244 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// bound is the time in which everything must work again once the faults have ended.
+const bound = 2 * time.Minute
+
+// await calls check until it returns nil. After the bound it returns the last error.
+func (w *world) await(check func() error) error {
+	for end := time.Now().Add(bound); ; w.pass(time.Second) {
+		if err := check(); err == nil || time.Now().After(end) || w.failed() {
+			return err
+		}
+	}
+}
+
+// makeWhole ends all faults, and requires that the cluster becomes whole within the bound. It reports whether that is so.
+func (w *world) makeWhole() bool {
+	w.event("mend everything, start %v", w.filter((*node).down))
+	w.mendNetwork()
+	w.mendDisks()
+	for _, n := range w.filter((*node).down) {
+		w.start(n)
+	}
+	if w.ruined {
+		w.pass(20 * time.Second)
+		return false
+	}
+	if err := w.await(w.checkWhole); err != nil {
+		if !w.failed() {
+			w.fail("%v after the last fault: %v", bound, err)
+			w.describe()
+		}
+		return false
+	}
+	w.event("the cluster is whole")
+	w.changed, w.destroyed = false, false
+	for _, n := range w.nodes {
+		n.spare = nil
+	}
+	return true
+}
+
+// describe prints what each node says of the cluster.
+func (w *world) describe() {
+	for _, n := range w.filter((*node).running) {
+		c, _ := n.admin.Cluster(w.within(patience))
+		moves, _ := n.admin.Moves(w.within(patience))
+		h, _ := n.admin.Health(w.within(patience))
+		w.event("%v: ready: %v; epoch %d; health: %s %s; moves: %+v", n, w.checkReady(n), c.Epoch, h.State, h.Summary, moves)
+		w.line("%v: members: %+v; problems: %+v", n, c.Nodes, h.Problems)
+	}
+}
+
+// checkWhole returns what keeps the cluster from being whole.
+func (w *world) checkWhole() error {
+	if err := w.checkWishes(); err != nil {
+		return err
+	}
+	for _, check := range []func(*node) error{w.checkReady, w.checkMembers, w.checkHealthy, w.checkTokens, w.probe} {
+		for _, n := range w.filter((*node).present) {
+			if err := check(n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *world) checkReady(n *node) error {
+	if !n.running() || n.process.node.Load() == nil {
+		return fmt.Errorf("%v does not run", n)
+	}
+	if err := n.process.node.Load().Ready(w.within(patience)); err != nil {
+		return fmt.Errorf("%v is not ready: %w", n, err)
+	}
+	return nil
+}
+
+// checkWishes repeats the requests of the operator that have had no effect yet.
+func (w *world) checkWishes() error {
+	at := w.any(func(n *node) bool { return n.takesReplicas() && w.checkReady(n) == nil })
+	if at == nil {
+		return errors.New("no node is ready")
+	}
+	c, err := at.admin.Cluster(w.within(patience))
+	if err != nil {
+		return err
+	}
+	var open error
+	for _, n := range w.nodes {
+		m, ok := member(c, n.name)
+		if !ok || !n.removed && n.drained == (m.State == api.NodeDraining) {
+			continue
+		}
+		open = fmt.Errorf("%v is %s with %d replicas; the operator wants: drained %t, removed %t", n, m.State, m.Replicas, n.drained, n.removed)
+		w.tellAt(at, n, m.ID)
+	}
+	return open
+}
+
+// checkMembers requires that n knows exactly the nodes that are present, and that no replica is on the move.
+func (w *world) checkMembers(n *node) error {
+	if n.removed {
+		return fmt.Errorf("%v was removed and still runs", n)
+	}
+	c, err := n.admin.Cluster(w.within(patience))
+	if err != nil {
+		return err
+	}
+	replicas := 0
+	for _, other := range w.nodes {
+		m, ok := member(c, other.name)
+		want := api.NodeActive
+		if other.drained {
+			want = api.NodeDraining
+		}
+		if ok != other.present() || ok && (!m.Alive || m.State != want || other.drained && m.Replicas > 0) {
+			return fmt.Errorf("%v, at epoch %d, knows %v as %+v", n, c.Epoch, other, m)
+		}
+		replicas += m.Replicas
+	}
+	if want := w.shape.partitions * min(w.shape.replicas, len(w.filter((*node).takesReplicas))); replicas != want {
+		return fmt.Errorf("%v counts %d replicas, want %d", n, replicas, want)
+	}
+	if moves, err := n.admin.Moves(w.within(patience)); err != nil || len(moves) > 0 {
+		return fmt.Errorf("%v lists moves: %+v, %v", n, moves, err)
+	}
+	return nil
+}
+
+// checkHealthy requires that n reports only problems that are true of a whole cluster.
+func (w *world) checkHealthy(n *node) error {
+	h, err := n.admin.Health(w.within(patience))
+	if err != nil {
+		return err
+	}
+	for _, p := range h.Problems {
+		switch {
+		case p.Code == "slow_fsync", p.Code == "refused_writes": // about the last minutes
+		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.shape.replicas:
+		default:
+			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)
+		}
+	}
+	return nil
+}
+
+// probe writes and reads a key of every partition at n, and runs a transaction over all of them.
+func (w *world) probe(n *node) error {
+	keys := w.probeKeys()
+	errs := make([]error, len(keys))
+	ctx := w.within(patience)
+	all := client.NewTxn()
+	var wg sync.WaitGroup
+	for i, key := range keys {
+		all.Put(key, nil)
+		wg.Go(func() {
+			if _, errs[i] = n.admin.Put(ctx, key, nil); errs[i] == nil {
+				_, errs[i] = n.admin.Get(ctx, key)
+			}
+		})
+	}
+	wg.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		return fmt.Errorf("%w: partition %d at %v: %w", errKeys, i, n, errs[i])
+	}
+	if _, err := n.admin.Transact(w.within(patience), all); err != nil {
+		return fmt.Errorf("transaction at %v: %w", n, err)
+	}
+	return nil
+}
+
+var errKeys = errors.New("keys are unavailable")
+
+// probeKeys returns a key for each partition.
+func (w *world) probeKeys() []string {
+	r, err := ring.New(w.shape.partitions)
+	w.must(err)
+	keys := make([]string, w.shape.partitions)
+	for i := 0; slices.Contains(keys, ""); i++ {
+		key := fmt.Sprint("probe/", i)
+		keys[r.Partition([]byte(key))] = key
+	}
+	return keys
+}
+
+// askHealth mends the network and the disks, and leaves down the nodes that are down. Within the bound, health must then agree with
+// what requests find. If the nodes that are down cannot be a majority of any group, requests must succeed.
+func (w *world) askHealth() bool {
+	if len(w.filter((*node).down)) == 0 && !w.killOne() {
+		return false
+	}
+	at := w.any(func(n *node) bool { return n.running() && n.isSettled() && n.process.isMember() })
+	if at == nil {
+		return true
+	}
+	w.event("mend the network and the disks, and ask %v for health while %v are down", at, w.filter((*node).down))
+	w.mendNetwork()
+	w.mendDisks()
+	w.pass(20 * time.Second) // until then health may still be what it was
+	if err := w.await(func() error { return w.checkHealthIsTrue(at) }); err != nil && !w.failed() {
+		w.fail("%v after the last fault: %v", bound, err)
+		w.describe()
+	}
+	return true
+}
+
+func (w *world) checkHealthIsTrue(at *node) error {
+	if at.process == nil || !at.process.isMember() {
+		return nil // its disk was damaged
+	}
+	h, err := at.admin.Health(w.within(patience))
+	if err != nil {
+		return err
+	}
+	down := w.filter((*node).down)
+	holders := len(w.filter((*node).takesReplicas))
+	intact := !w.changed && !w.destroyed && !w.ruined && w.flipped == nil
+	switch err := w.probe(at); {
+	case err != nil && intact && 2*len(down) < min(w.shape.replicas, holders, 3):
+		return fmt.Errorf("only %v are down, but: %w", down, err)
+	case errors.Is(err, errKeys) && h.State == api.HealthOK, errors.Is(err, errKeys) && h.State != api.HealthOutage && w.flipped == nil:
+		return fmt.Errorf("%v reports %s, %q, but: %w", at, h.State, h.Summary, err)
+	case err == nil && h.State == api.HealthOutage:
+		return fmt.Errorf("%v reports an outage, %q, but requests succeed", at, h.Summary)
+	case intact && h.State == api.HealthOK && slices.ContainsFunc(down, (*node).takesReplicas):
+		return fmt.Errorf("%v reports that all is well, but %v are down", at, down)
+	}
+	w.event("%v reports %s: %s", at, h.State, h.Summary)
+	return nil
+}

@@ -1,0 +1,162 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seedFlag     = flag.Uint64("seed", 0, "run this seed; with -runs or -for, begin with it")
+	runsFlag     = flag.Int("runs", 0, "run so many seeds")
+	durationFlag = flag.Duration("for", 0, "run seeds for so long")
+	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
+	onlyFlag     = flag.String("only", "", "draw only from these actions, separated by commas")
+	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
+	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
+)
+
+// fixedSeeds run without flags.
+var fixedSeeds = []uint64{1, 2}
+
+// countsPrefix begins the line in which a run reports its counts.
+const countsPrefix = "counts: "
+
+func TestWholeNodes(t *testing.T) {
+	switch {
+	case *runsFlag > 0 || *durationFlag > 0:
+		hunt(t)
+	case *seedFlag != 0:
+		runHere(t, *seedFlag)
+	default:
+		for _, seed := range fixedSeeds {
+			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runInChild(t, seed, counts{}) })
+		}
+	}
+}
+
+// hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.
+func hunt(t *testing.T) {
+	seed := *seedFlag
+	if seed == 0 {
+		seed = 1 + rand.Uint64N(1e9)
+	}
+	total, start, printed := counts{}, time.Now(), time.Now()
+	fmt.Println("first seed:", seed)
+	for total["failed runs"] < *failuresFlag && (*runsFlag == 0 || total["runs"] < *runsFlag) && (*durationFlag == 0 || time.Since(start) < *durationFlag) {
+		total["runs"]++
+		if !runInChild(t, seed, total) {
+			total["failed runs"]++
+		}
+		if !*repeatFlag {
+			seed++
+		}
+		if time.Since(printed) > time.Minute {
+			fmt.Println(total.headline())
+			printed = time.Now()
+		}
+	}
+	fmt.Println(total.headline())
+	for _, name := range slices.Sorted(maps.Keys(total)) {
+		fmt.Printf("%9d  %s\n", total[name], name)
+	}
+}
+
+// runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
+func runInChild(t *testing.T, seed uint64, total counts) (passed bool) {
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
+		fmt.Sprint("-seed=", seed), "-only="+*onlyFlag, fmt.Sprint("-keep=", *keepFlag))
+	scratch := scratchDir(t)
+	defer os.RemoveAll(scratch)
+	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
+	out, err := child.CombinedOutput()
+	if child.ProcessState != nil {
+		total["CPU milliseconds"] += int((child.ProcessState.UserTime() + child.ProcessState.SystemTime()).Milliseconds())
+	}
+	var report bytes.Buffer
+	for line := range bytes.Lines(out) {
+		var c counts
+		if text, ok := bytes.CutPrefix(line, []byte(countsPrefix)); !ok || json.Unmarshal(text, &c) != nil {
+			report.Write(line)
+		}
+		for name, n := range c {
+			total[name] += n
+		}
+	}
+	if err != nil {
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/wholetest -seed %d -only=%s\n%s", seed, err, seed, *onlyFlag, &report)
+	}
+	return err == nil
+}
+
+// scratchVariable names the directory in which a child keeps the disks of its nodes. The parent deletes it, also after a panic.
+const scratchVariable = "RINGKV_WHOLETEST_SCRATCH"
+
+// scratchDir creates a directory, in memory if the system has a place for it: a real fsync takes long and proves nothing here.
+func scratchDir(t *testing.T) string {
+	parents := []string{os.Getenv(scratchVariable), "/dev/shm", os.TempDir()}
+	for _, parent := range slices.DeleteFunc(parents, func(p string) bool { return p == "" }) {
+		if free, err := freeBytes(parent); err != nil || free < 2<<30 && parent == "/dev/shm" { // containers have 64 MiB there
+			continue
+		}
+		if dir, err := os.MkdirTemp(parent, "ringkv-whole-"); err == nil { //nolint:usetesting // t.TempDir cannot be told where
+			return dir
+		}
+	}
+	return t.TempDir()
+}
+
+// runHere runs one seed in this process.
+func runHere(t *testing.T, seed uint64) {
+	s := drawShape(seed, *onlyFlag)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.threads))
+	defer debug.SetGCPercent(debug.SetGCPercent(300))
+	scratch := scratchDir(t)
+	defer os.RemoveAll(scratch)
+	path := filepath.Join(os.TempDir(), fmt.Sprintf("ringkv-whole-%d-%d.log", seed, os.Getpid()))
+	file, err := os.Create(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", seed, s, path)
+	tr := &trace{file: file, counts: counts{}}
+	defer watchClock(tr)()
+	synctest.Test(t, func(t *testing.T) {
+		newWorld(t, s, tr, scratch).run()
+		line, _ := json.Marshal(tr.counts)
+		fmt.Printf("%s%s\n", countsPrefix, line)
+	})
+	if !t.Failed() && !*keepFlag {
+		os.Remove(path)
+	}
+}
+
+// counts says how often something happened.
+type counts map[string]int
+
+func (c counts) headline() string {
+	faults := 0
+	for name, n := range c {
+		if strings.HasPrefix(name, "action: ") {
+			faults += n
+		}
+	}
+	return fmt.Sprintf("%d runs, %d failed, %v simulated in %v of CPU, %d faults and actions of the operator", c["runs"], c["failed runs"],
+		time.Duration(c["simulated seconds"])*time.Second, time.Duration(c["CPU milliseconds"]/1000)*time.Second, faults)
+}

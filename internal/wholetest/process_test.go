@@ -1,0 +1,125 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/memnet"
+	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/txn/service"
+)
+
+const (
+	minFreeBytes = 1 << 30
+	stopGrace    = 20 * time.Second // as in "ringkv serve"
+)
+
+// process is one run of a node, put together as "ringkv serve" does it.
+type process struct {
+	host   *memnet.Host
+	disk   *disk
+	node   atomic.Pointer[cluster.Node] // nil until it has started
+	killed atomic.Bool
+	stop   context.CancelFunc // as SIGTERM
+	ended  chan struct{}
+	err    error // why it ended; valid once ended is closed
+}
+
+func (w *world) startProcess(n *node) *process {
+	p := &process{host: w.net.Host(n.ip), disk: n.disk, ended: make(chan struct{})}
+	var abandoned io.Closer
+	log := w.logger(n.name, &p.killed)
+	cfg := cluster.Config{
+		Name: n.name, DataDir: p.disk.dir, Zone: n.zone, Join: n.join, Expect: n.expect,
+		HTTP: n.http(), Peer: n.addr("7947"), Gossip: n.gossip(),
+		Partitions: w.shape.partitions, Replicas: w.shape.replicas,
+		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,
+		MinFreeBytes: minFreeBytes, RaftLogBytes: cluster.MinRaftLogBytes, Logger: log,
+		Machine: machine.Of(machine.Parts{
+			Network: network.Of(p.host), LogFS: p.disk,
+			FreeBytes: func(string) (int64, error) { return p.disk.free.Load(), nil },
+			Abandon:   func(c io.Closer) { abandoned = c },
+		}),
+	}
+	serverCfg := server.Config{Logger: log}
+	if w.shape.tls {
+		keys := secret.NewKeys([]secret.Secret{w.secret}, []string{n.ip.String()}, time.Now)
+		cfg.PeerTLS, cfg.GossipKeys = keys.Peers, [][]byte{w.secret.GossipKey()}
+		serverCfg.TLS, serverCfg.Authenticate, serverCfg.ShouldEnd = keys.HTTPS(), keys.IsOperator, keys.ShouldEnd
+	}
+	ctx, stop := context.WithCancel(w.t.Context())
+	p.stop = stop
+	w.processes.Go(func() {
+		defer close(p.ended)
+		p.err = p.serve(ctx, cfg, serverCfg)
+		p.host.Kill()
+		if abandoned != nil {
+			_ = abandoned.Close()
+		}
+	})
+	return p
+}
+
+// serve runs the node until ctx ends or the node stops by itself.
+func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg server.Config) error {
+	ln, err := p.host.Listen(cfg.HTTP)
+	if err != nil {
+		return err
+	}
+	defer ln.Close()
+	hooks := &service.Hooks{}
+	cfg.OnStuck, cfg.OnTxn = hooks.OnStuck, hooks.OnTxn
+	n, err := cluster.Start(cfg)
+	if err != nil {
+		return err
+	}
+	p.node.Store(n)
+	txns := service.ForNode(n, hooks, cfg.Logger)
+	err = serveHTTP(ctx, ln, n, txns, serverCfg)
+	txns.Close()
+	return errors.Join(err, n.Close())
+}
+
+func serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *service.Service, cfg server.Config) error {
+	s, err := server.New(cfg, server.ForNode(n),
+		server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)), server.WithTokens(server.TokensOf(n)),
+		server.WithMonitor(server.MonitorOf(n)), server.WithBackups(server.BackupsOf(n)))
+	if err != nil {
+		return err
+	}
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(ln) }()
+	select {
+	case <-ctx.Done():
+	case <-n.Done():
+	}
+	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
+	defer cancel()
+	_ = s.Shutdown(grace) // an error says that requests were cut off, which their clients see
+	return errors.Join(n.Err(), <-served)
+}
+
+func (p *process) hasEnded() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// isMember reports whether the process has, or had, the identity of a member.
+func (p *process) isMember() bool {
+	n := p.node.Load()
+	return n != nil && n.ID() != 0
+}

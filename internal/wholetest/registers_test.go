@@ -1,0 +1,255 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/txn/serial"
+)
+
+// valueOf returns the value with a number and a length of at least 8. Every byte of it depends on both.
+func valueOf(id uint64, length int) []byte {
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, length+8), id)
+	for rng := rand.NewPCG(id, uint64(length)); len(b) < length; {
+		b = binary.BigEndian.AppendUint64(b, rng.Uint64())
+	}
+	return b[:length]
+}
+
+// idOf returns the number of a value, and whether the value is intact.
+func idOf(value []byte) (uint64, bool) {
+	if len(value) < 8 {
+		return 0, false
+	}
+	id := binary.BigEndian.Uint64(value)
+	return id, bytes.Equal(value, valueOf(id, len(value)))
+}
+
+const registerPrefix = "reg/"
+
+// A register is replaced by a new one after so many operations, or so many with an unknown outcome. That bounds the checker's search.
+const (
+	liveRegisters = 3
+	maxOperations = 150
+	maxUnknown    = 4
+)
+
+// registerOp is a request for one key. Values are named by their numbers; 0 is an absent key.
+type registerOp struct {
+	kind       string // "get", "stale get", "put", "put if" or "delete"
+	key        string
+	value, old uint64 // what was read or written; what "put if" expects
+	version    api.Version
+	outcome    serial.Outcome
+	refused    bool // the condition was false
+	began, end time.Duration
+	line       string
+}
+
+func (op *registerOp) isPut() bool { return op.kind == "put" || op.kind == "put if" }
+
+// registers checks that single keys are linearizable.
+type registers struct {
+	*trace
+	largest int
+
+	lock    sync.Mutex // guards what follows
+	live    []string
+	ops     map[string][]*registerOp // those that have ended
+	unknown map[string]int
+	lastID  uint64
+}
+
+func newRegisters(t *trace, largest int) *registers {
+	return &registers{trace: t, largest: largest, live: make([]string, liveRegisters), ops: map[string][]*registerOp{}, unknown: map[string]int{}}
+}
+
+func (r *registers) setUp(context.Context, *worker) error { return nil }
+
+// next returns a key, and a number for a new value.
+func (r *registers) next(c *worker) (key string, id uint64) {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	r.lastID++
+	slot := &r.live[c.rng.IntN(len(r.live))]
+	if *slot == "" || len(r.ops[*slot]) >= maxOperations || r.unknown[*slot] >= maxUnknown {
+		*slot = fmt.Sprint(registerPrefix, r.lastID)
+	}
+	return *slot, r.lastID
+}
+
+func (r *registers) step(ctx context.Context, c *worker) {
+	key, id := r.next(c)
+	switch c.rng.IntN(10) {
+	case 0, 1, 2:
+		r.get(ctx, c, key, "get")
+	case 3:
+		r.get(ctx, c, key, "stale get", client.Stale())
+	case 4, 5, 6:
+		r.put(ctx, c, &registerOp{kind: "put", key: key, value: id})
+	case 7, 8:
+		seen, err := r.get(ctx, c, key, "get")
+		if err != nil {
+			return
+		}
+		var condition client.PutOption = client.IfAbsent()
+		if seen.value != 0 {
+			condition = client.IfMatch(seen.version)
+		}
+		r.put(ctx, c, &registerOp{kind: "put if", key: key, value: id, old: seen.value}, condition)
+	default:
+		op := &registerOp{kind: "delete", key: key, began: r.now()}
+		r.record(c, op, c.Delete(ctx, key))
+	}
+}
+
+func (r *registers) get(ctx context.Context, c *worker, key, kind string, opts ...client.GetOption) (*registerOp, error) {
+	op := &registerOp{kind: kind, key: key, began: r.now()}
+	item, err := c.Get(ctx, key, opts...)
+	if errors.Is(err, client.ErrNotFound) {
+		err = nil
+	} else if err == nil {
+		op.value, op.version = r.read(key, item.Value), item.Version
+	}
+	r.record(c, op, err)
+	return op, err
+}
+
+func (r *registers) read(key string, value []byte) uint64 {
+	id, intact := idOf(value)
+	if !intact {
+		r.fail("%s has a value of %d bytes that nobody wrote: %x…", key, len(value), value[:min(len(value), 32)])
+	}
+	return id
+}
+
+func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...client.PutOption) {
+	length := 16 + c.rng.IntN(min(r.largest, 1<<10)-15)
+	if c.rng.IntN(8) == 0 {
+		length = r.largest
+	}
+	if c.rng.IntN(4) == 0 {
+		opts = append(opts, client.IdempotencyKey(fmt.Sprint("put-", op.value)))
+	}
+	op.began = r.now()
+	result, err := c.Put(ctx, op.key, valueOf(op.value, length), opts...)
+	op.version, op.refused = result.Version, errors.Is(err, client.ErrConditionFailed)
+	r.record(c, op, err)
+}
+
+func (r *registers) record(c *worker, op *registerOp, err error) {
+	op.end, op.outcome = r.now(), outcomeOf(err)
+	op.line = r.request(c, op.kind, op.began, err, "%s value %d (if %d) version %d", op.key, op.value, op.old, op.version)
+	r.keep(op)
+}
+
+func (r *registers) keep(op *registerOp) {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	r.ops[op.key] = append(r.ops[op.key], op)
+	if op.outcome == serial.Unknown {
+		r.unknown[op.key]++
+	}
+}
+
+func (r *registers) history() map[string][]*registerOp {
+	r.lock.Lock()
+	defer r.lock.Unlock()
+	return maps.Clone(r.ops)
+}
+
+func (r *registers) readAll(ctx context.Context, c *worker) error {
+	for key := range r.history() {
+		if _, err := r.get(ctx, c, key, "get"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *registers) sawSnapshot(values map[string][]byte, began, end time.Duration) {
+	for key := range r.history() {
+		op := &registerOp{kind: "get", key: key, outcome: serial.Committed, began: began, end: end}
+		if value, ok := values[key]; ok {
+			op.value = r.read(key, value)
+		}
+		op.line = r.line("backup from %.4f to %.4f has %s value %d", began.Seconds(), end.Seconds(), key, op.value)
+		r.keep(op)
+	}
+}
+
+func (r *registers) check() {
+	history := r.history()
+	for _, key := range slices.Sorted(maps.Keys(history)) {
+		if err := checkRegister(history[key]); err != nil {
+			var lines strings.Builder
+			for _, op := range history[key] {
+				lines.WriteString(op.line)
+			}
+			r.fail("%s: %v. Its history:\n%s", key, err, &lines)
+		}
+	}
+}
+
+// checkRegister judges the operations of one key.
+func checkRegister(ops []*registerOp) error {
+	versions := map[uint64]api.Version{}
+	var history []porcupine.Operation
+	for _, op := range ops {
+		if op.outcome == serial.Committed && op.value != 0 && !written(ops, op.value, op.end) {
+			return fmt.Errorf("value %d was read, but its write had not begun or was reported as failed", op.value)
+		}
+		if op.version != 0 {
+			if v, ok := versions[op.value]; ok && v != op.version {
+				return fmt.Errorf("value %d has the versions %d and %d, so it was written twice", op.value, v, op.version)
+			}
+			versions[op.value] = op.version
+		}
+		switch {
+		case op.outcome == serial.Unknown:
+			history = append(history, porcupine.Operation{Input: op, Call: int64(op.began), Return: math.MaxInt64})
+		case op.refused, op.outcome == serial.Committed && op.kind != "stale get":
+			history = append(history, porcupine.Operation{Input: op, Call: int64(op.began), Return: int64(op.end)})
+		}
+	}
+	if !porcupine.CheckOperations(porcupine.Model{Init: func() any { return uint64(0) }, Step: stepRegister}, history) {
+		return errors.New("not linearizable")
+	}
+	return nil
+}
+
+// written reports whether a write of value may have taken effect by some time.
+func written(ops []*registerOp, value uint64, by time.Duration) bool {
+	return slices.ContainsFunc(ops, func(op *registerOp) bool {
+		return op.isPut() && op.value == value && op.outcome != serial.Aborted && op.began <= by
+	})
+}
+
+// stepRegister is the model. An operation with an unknown outcome never returns, so it may also come after all others.
+func stepRegister(state, input, _ any) (possible bool, next any) {
+	op := input.(*registerOp)
+	switch {
+	case op.kind == "get":
+		return state == op.value, state
+	case op.kind == "put if" && state != op.old:
+		return op.outcome != serial.Committed, state
+	default:
+		return !op.refused || op.outcome == serial.Unknown, op.value
+	}
+}

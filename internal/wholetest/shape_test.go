@@ -1,0 +1,64 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// shape is what a seed decides before the run begins.
+type shape struct {
+	seed                               uint64
+	nodes, replicas, zones, partitions int
+	tls                                bool
+	expect                             bool // the first nodes form the cluster together; otherwise they join the first one
+	largestValue                       int
+	deadAfter, scrubInterval           time.Duration
+	latency, fsync                     time.Duration
+	pause                              time.Duration // mean, between two requests of a client
+	reckless                           bool          // faults may destroy a majority
+	threads                            int
+	steps                              int
+	actions                            []string // the steps are drawn from these
+}
+
+func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
+
+func between(rng *rand.Rand, least, most time.Duration) time.Duration {
+	return least + time.Duration(rng.Int64N(int64(most-least)+1))
+}
+
+// drawShape draws a shape. Each run has only some kinds of actions, so that these meet each other often.
+func drawShape(seed uint64, only string) shape {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	s := shape{
+		seed:          seed,
+		nodes:         pick(rng, 1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7),
+		replicas:      pick(rng, 1, 2, 3, 3, 3, 3, 5),
+		zones:         pick(rng, 0, 0, 2, 3),
+		partitions:    pick(rng, 1, 2, 4, 4, 4, 8, 8, 16),
+		tls:           rng.IntN(2) == 0,
+		expect:        rng.IntN(3) > 0,
+		largestValue:  pick(rng, 64, 64, 64, 1<<10, 1<<10, 16<<10, 128<<10, 1<<20),
+		deadAfter:     pick(rng, 10*time.Second, 30*time.Second, 5*time.Minute),
+		scrubInterval: pick(rng, 30*time.Second, 2*time.Minute, 24*time.Hour),
+		latency:       pick(rng, 100*time.Microsecond, time.Millisecond, 10*time.Millisecond),
+		fsync:         pick(rng, 200*time.Microsecond, 2*time.Millisecond, 10*time.Millisecond),
+		pause:         pick(rng, 200*time.Millisecond, 500*time.Millisecond, time.Second),
+		reckless:      rng.IntN(10) == 0,
+		threads:       pick(rng, 1, 1, 1, 2),
+		steps:         8 + rng.IntN(16),
+	}
+	if s.replicas == 5 && rng.IntN(4) > 0 {
+		s.nodes = max(s.nodes, 5)
+	}
+	for _, a := range actions() {
+		if drawn := rng.IntN(5) < 2; only == "" && drawn || slices.Contains(strings.Split(only, ","), a.name) {
+			s.actions = append(s.actions, a.name)
+		}
+	}
+	return s
+}

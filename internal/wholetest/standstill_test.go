@@ -1,0 +1,67 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+)
+
+var (
+	inBubble = regexp.MustCompile(`^goroutine \d+ \[.*synctest bubble`)
+	durably  = regexp.MustCompile(`^goroutine \d+ \[.*\(durable\)`)
+	onMutex  = regexp.MustCompile(`^goroutine \d+ \[sync\.(RW)?Mutex`)
+)
+
+// maxBusy is the CPU time after which a run counts as spinning if its virtual time has not advanced.
+const maxBusy = 2 * time.Minute
+
+// watchClock ends the process if virtual time stands still. It does so while a goroutine never waits, or waits for a mutex whose holder
+// waits for time. The speed of the machine has no part in the verdict.
+func watchClock(tr *trace) (stop func()) {
+	stopped := make(chan struct{})
+	go func() {
+		for last, since := int64(-1), cpuTime(); ; {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(2 * time.Second):
+			}
+			if now := tr.beats.Load(); now != last {
+				last, since = now, cpuTime()
+				continue
+			}
+			buf := make([]byte, 16<<20)
+			all := string(buf[:runtime.Stack(buf, true)])
+			if awake, stuck := keepingTime(all); stuck || cpuTime()-since > maxBusy {
+				fmt.Fprint(tr.file, all)
+				fmt.Printf("FAILURE: virtual time stands still because of these goroutines; the trace has all:\n%s", awake)
+				os.Exit(1)
+			}
+		}
+	}()
+	return func() { close(stopped) }
+}
+
+// keepingTime returns the stacks of the goroutines that keep time from advancing, and whether all of them wait for mutexes.
+func keepingTime(all string) (stacks string, stuck bool) {
+	busy := false
+	for stack := range strings.SplitSeq(all, "\n\n") {
+		if inBubble.MatchString(stack) && !durably.MatchString(stack) {
+			stacks += stack + "\n\n"
+			busy = busy || !onMutex.MatchString(stack)
+		}
+	}
+	return stacks, stacks != "" && !busy
+}
+
+func cpuTime() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}

@@ -1,0 +1,172 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/txn/serial"
+)
+
+// workers is the number of clients that send requests. Each has a host of its own.
+const workers = 6
+
+// worker is one client.
+type worker struct {
+	*client.Client
+	id  int
+	rng *rand.Rand
+}
+
+// part is one kind of requests with its checks. Its methods may be called from any goroutine.
+type part interface {
+	// setUp writes what step needs. It may be repeated after an error.
+	setUp(ctx context.Context, c *worker) error
+	// step sends some requests, and records or checks their results.
+	step(ctx context.Context, c *worker)
+	// readAll reads everything that the part has written, after the last step. It may be repeated after an error.
+	readAll(ctx context.Context, c *worker) error
+	// sawSnapshot takes all keys as they were at some time between began and end.
+	sawSnapshot(values map[string][]byte, began, end time.Duration)
+	// check judges the history.
+	check()
+}
+
+// workload is what the clients do.
+type workload struct {
+	w       *world
+	parts   []part
+	watcher *watcher
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func (w *world) newWorker(id int) *worker {
+	rng := rand.New(rand.NewPCG(w.shape.seed, uint64(1000+id)))
+	var cfg client.Config
+	for _, i := range rng.Perm(maxNodes) { // a list of all machines, as a configuration has that outlives some of them
+		if i < w.shape.nodes {
+			cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
+		}
+	}
+	cfg.Direct = id%2 == 0 && id <= workers // these ask nodes that do not lead
+	return &worker{w.newClient(w.net.Host(clientIP(id)), cfg), id, rng}
+}
+
+func (w *world) startWorkload() *workload {
+	regs := newRegisters(w.trace, w.shape.largestValue)
+	l := &workload{w: w, parts: []part{regs, newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace}}}
+	first := w.newWorker(workers + 1)
+	for _, p := range l.parts {
+		if err := w.await(func() error { return p.setUp(w.within(patience), first) }); err != nil {
+			w.fail("set up %T: %v", p, err)
+		}
+	}
+	ctx, cancel := context.WithCancel(w.t.Context())
+	l.cancel = cancel
+	l.watcher = startWatcher(w.t.Context(), regs, first)
+	for id := 1; id <= workers; id++ {
+		c := w.newWorker(id)
+		l.running.Go(func() { l.work(ctx, c) })
+	}
+	return l
+}
+
+// work sends requests until ctx ends. All workers are busy in the same short bursts, so that few requests still meet each other.
+func (l *workload) work(ctx context.Context, c *worker) {
+	s := l.w.shape
+	for {
+		pause := between(c.rng, 0, 2*s.pause)
+		if c.rng.IntN(3) > 0 {
+			pause = s.pause - l.w.now()%s.pause + between(c.rng, 0, 4*s.latency+s.fsync)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		p := l.parts[pick(c.rng, 0, 0, 0, 0, 1, 1, 1, 2, 2, 3, 4)]
+		limit := pick(c.rng, between(c.rng, 0, 8*s.latency+2*s.fsync), time.Second, 3*time.Second, 3*time.Second, 3*time.Second, 20*time.Second)
+		step, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+		p.step(step, c)
+		cancel()
+	}
+}
+
+// stop waits for the last requests.
+func (l *workload) stop() {
+	l.cancel()
+	l.running.Wait()
+}
+
+// readEverything reads all data once more. That must succeed if the cluster is whole.
+func (l *workload) readEverything(whole bool) {
+	w := l.w
+	for i, n := range w.filter((*node).running) {
+		c := &worker{n.admin, 100 + i, w.rng}
+		for _, p := range l.parts {
+			read := func() error { return p.readAll(w.within(20*time.Second), c) }
+			if !whole {
+				_ = read() // only wrong answers count
+			} else if err := w.await(read); err != nil {
+				w.fail("%T cannot be read at %v: %v", p, n, err)
+			}
+		}
+	}
+	if whole {
+		if err := w.await(l.watcher.caughtUp); err != nil {
+			w.fail("%v after the last write: %v", bound, err)
+		}
+	}
+}
+
+func (l *workload) sawSnapshot(values map[string][]byte, began, end time.Duration) {
+	for _, p := range l.parts {
+		p.sawSnapshot(values, began, end)
+	}
+}
+
+func (l *workload) check() {
+	l.watcher.stop()
+	l.watcher.check()
+	for _, p := range l.parts {
+		l.w.beats.Add(1)
+		p.check()
+	}
+}
+
+// outcomeOf is what the error of a write promises.
+func outcomeOf(err error) serial.Outcome {
+	switch {
+	case err == nil:
+		return serial.Committed
+	case errors.Is(err, client.ErrUnknownOutcome), errors.Is(err, client.ErrInFlight):
+		return serial.Unknown
+	default:
+		return serial.Aborted
+	}
+}
+
+// request records a request that has ended, and returns its line of the history.
+func (t *trace) request(c *worker, kind string, began time.Duration, err error, format string, args ...any) string {
+	result := "ok"
+	if err != nil {
+		result = "failed"
+		if errors.Is(err, client.ErrUnknownOutcome) {
+			result = "unknown"
+		}
+	}
+	t.add("requests: "+kind+", "+result, 1)
+	for _, wrong := range []error{client.ErrInvalid, client.ErrUnauthorized, client.ErrForbidden, client.ErrKeyReused, client.ErrTooLarge} {
+		if errors.Is(err, wrong) {
+			t.fail("a valid request is refused: %v", err)
+		}
+	}
+	return t.line("c%d since %.4f %s %s: %v", c.id, began.Seconds(), kind, fmt.Sprintf(format, args...), err)
+}
