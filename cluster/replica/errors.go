@@ -41,3 +41,17 @@ func (e *RolledBackError) Error() string {
 		"stop the node, move its data directory away and start it empty; its replicas are restored from the other nodes",
 		e.Partition, e.Acknowledged, e.Last)
 }
+
+// ConflictError is returned if a replica has committed other entries than a leader of its group. Both may have acknowledged writes
+// that the other lacks, so the node must stop and keep its data.
+type ConflictError struct {
+	Partition ring.PartitionID
+	Leader    ID
+
+	ours, theirs position
+}
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("partition %d: this node has committed entry %d in term %d, but its leader, node %d, has committed another entry %d in term %d",
+		e.Partition, e.ours.index, e.ours.term, e.Leader.Node(), e.theirs.index, e.theirs.term)
+}

@@ -68,6 +68,7 @@ func (r *Replica) Ready() Ready {
 func (r *Replica) ready(rd *Ready) {
 	raw := r.raw.Ready()
 	r.explainRefusals(raw.Messages)
+	r.namePositions(raw.Messages)
 	r.pending = false
 	rd.raw, rd.fromRaft = raw, true
 	rd.Entries, rd.MustSync, rd.Committed = raw.Entries, raw.MustSync, raw.CommittedEntries
@@ -121,6 +122,9 @@ func split(msgs []*raftpb.Message) (early, late []*raftpb.Message) {
 func (r *Replica) updateRole(s *raft.SoftState) {
 	was := r.role
 	r.role, r.lead = s.RaftState, ID(s.Lead)
+	if r.lead != r.matched.leader {
+		r.matched = leadership{} // after a lost vote, the same member may lead the same term with another log
+	}
 	if was != raft.StateLeader && r.role == raft.StateLeader {
 		r.transferDelay = transferInterval
 	}
@@ -135,6 +139,8 @@ func (r *Replica) Installed(s *raftpb.Snapshot) []Tag {
 	r.view.forget()
 	r.applied, r.appliedTerm = s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm()
 	r.conf = s.GetMetadata().GetConfState()
+	r.committed = committedLog{}
+	r.committed.add(position{index: r.applied, term: r.appliedTerm})
 	var lost []Tag
 	for _, i := range slices.Sorted(maps.Keys(r.unapplied)) {
 		if i <= r.applied {
@@ -150,5 +156,6 @@ func (r *Replica) Advance(rd *Ready) {
 	if rd.fromRaft {
 		r.raw.Advance(rd.raw)
 	}
+	r.noteCommitted(rd.Committed)
 	r.view.trim(r.applied)
 }

@@ -11,7 +11,8 @@
 // Removed is final: the log keeps a tombstone for the replica's ID and all smaller ones.
 //
 // Nothing acknowledged is lost while a majority of each configuration keeps its disks. If a member's disk was replaced by an older
-// copy, the next heartbeat of the same leader reveals it (RolledBackError). Another leader cannot notice.
+// copy, the next heartbeat of the same leader reveals it (RolledBackError). Another leader cannot notice. If such a member and one
+// that was behind commit other entries than a third member has committed, the third notices that (ConflictError).
 //
 // # Where ringkv goes around raft
 //
@@ -28,6 +29,12 @@
 //   - Step drops messages for other replica IDs, and the worker drops messages while it installs a snapshot or its disk is full. The
 //     worker also delays a MsgApp that only raises the commit index. raft tolerates loss and delay.
 //   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
+//   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
+//     these messages.
+//   - Step returns an error for a leader's message that names a committed entry which conflicts with this replica's (stepFromLeader).
+//     The node stops. All committed entries of a correct group belong to one log, so that never happens there.
+//   - A leader drops a response that names a committed entry which its log lacks (acceptsResponse). raft tolerates loss, and a leader
+//     that can still commit has all committed entries.
 //   - Campaign and ForgetLeader start an election before the timeout. That ends raft's leader lease early, on which no read relies.
 //     Votes follow raft's rules.
 //   - Reconfigure proposes the end of a joint configuration that raft has not left (stuckInJointConfig). raft checks it like any
@@ -106,6 +113,10 @@ type Replica struct {
 	proposed  []Tag               // tags of proposals that raft accepted since the last Ready, in order
 	unapplied map[uint64]proposal // own proposals in the log, by index
 
+	committed committedLog
+	matched   leadership      // whose log is known to continue the committed entries
+	proofs    map[ID]position // committed entries that conflict with those of followers, for their next heartbeats
+
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
 }
@@ -121,7 +132,7 @@ func New(c Config) (*Replica, error) {
 	r := &Replica{
 		group: c.Group, id: c.ID,
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
-		unapplied: make(map[uint64]proposal),
+		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position),
 	}
 	conf, err := DecodeConf(c.Conf)
 	if err != nil {
@@ -144,6 +155,9 @@ func New(c Config) (*Replica, error) {
 	}
 	r.raw = raw
 	r.term = raw.BasicStatus().GetTerm()
+	if err := r.loadCommitted(); err != nil {
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -209,7 +223,8 @@ func (r *Replica) Tick() {
 }
 
 // Step processes a message from another member. It ignores messages to other replica IDs, which belong to earlier replicas of
-// this node. A *RolledBackError is final: this replica has lost what it acknowledged. The replica keeps the message's entries.
+// this node. An error is final: this replica has lost what it acknowledged (*RolledBackError), or has committed other entries than
+// the leader (*ConflictError). The replica keeps the message's entries.
 func (r *Replica) Step(m *raftpb.Message) error {
 	if ID(m.GetTo()) != r.id {
 		return nil
@@ -217,9 +232,11 @@ func (r *Replica) Step(m *raftpb.Message) error {
 	switch m.GetType() {
 	case raftpb.MsgReadIndex, raftpb.MsgReadIndexResp:
 		return nil // package readindex confirms reads; raft panics at some of these messages
-	case raftpb.MsgHeartbeat:
-		if err := r.rolledBack(m); err != nil {
-			return err
+	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
+		return r.stepFromLeader(m)
+	case raftpb.MsgHeartbeatResp, raftpb.MsgAppResp:
+		if !r.acceptsResponse(m) {
+			return nil
 		}
 	}
 	// raft returns an error for messages that it ignores, such as an answer from a removed replica.

@@ -19,7 +19,8 @@ type StateListener interface {
 	ReplicaRemoved(p ring.PartitionID)
 }
 
-// ReplicaState is the published state of a replica. Serving, Commit, Applied and Clock are only set for a leader.
+// ReplicaState is the published state of a replica. Serving, Commit, Applied and Clock are only set for a leader. A follower
+// has a Leader only once their logs have matched.
 type ReplicaState struct {
 	readindex.ReplicaState
 	Clock    Clock             // the partition clock
@@ -41,6 +42,8 @@ func (w *Worker) updateState(g *group) {
 	if s.Leading {
 		s.Serving, s.Commit, s.Applied = g.rep.Serving(), g.rep.SentCommit(), g.rep.AppliedIndex()
 		s.Clock = g.clock.Clock
+	} else {
+		s.Leader = g.rep.MatchedLeader() // reads at a follower compare only indexes
 	}
 	if s.equal(&g.published) {
 		return

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrCannotRestore is returned if a replica cannot be restored from this snapshot now: the replica leads, a snapshot is being
-// installed, or the log does not continue from the snapshot. Another attempt may succeed.
+// installed, the log may conflict with the leader's, or it does not continue from the snapshot. Another attempt may succeed.
 var ErrCannotRestore = errors.New("replica cannot be restored now")
 
 // Restore replaces the damaged state of a replica by a snapshot of its group with metadata m. raft is not involved: the log
@@ -21,6 +21,9 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) erro
 	case g == nil || g.install != nil || g.rep.Leading():
 		s.Remove()
 		return fmt.Errorf("%w: partition %d", ErrCannotRestore, p)
+	case g.rep.Leader() != g.rep.MatchedLeader():
+		s.Remove()
+		return fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
 	case m.Applied == 0 || m.Applied+1 < w.log.FirstIndex(p):
 		s.Remove()
 		return fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d",

@@ -25,8 +25,9 @@ func (w *Worker) Tick(now time.Duration) {
 	}
 }
 
-// Turn processes everything that has arrived, as DESIGN.md describes. An error is final: the log or the engine failed, or a
-// replica has lost what it acknowledged (*replica.RolledBackError). No replica of this node may send anything after it.
+// Turn processes everything that has arrived, as DESIGN.md describes. An error is final: the log or the engine failed, a
+// replica has lost what it acknowledged (*replica.RolledBackError), or it has committed other entries than its leader
+// (*replica.ConflictError). No replica of this node may send anything after it.
 func (w *Worker) Turn(now time.Duration) error {
 	w.now = max(w.now, now)
 	if w.err != nil {
