@@ -49,6 +49,8 @@ var (
 	ErrNameTaken = meta.ErrNameTaken
 	// ErrDuplicateNode is why a node stopped that found another process running with its identity.
 	ErrDuplicateNode = errors.New("another process runs with this node's identity")
+	// ErrConflictingLog is why a node stopped, and does not start again, whose replica has committed other entries than its leader.
+	ErrConflictingLog = errors.New("this node's data conflicts with that of the other nodes")
 	// ErrClosed is returned by a node that is stopping. Nothing was done.
 	ErrClosed = router.ErrClosed
 )

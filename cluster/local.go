@@ -57,7 +57,7 @@ func (l *localNode) isMember() bool {
 
 // fail stops the node because it can no longer keep its guarantees.
 func (l *localNode) fail(err error) {
-	err = diskspace.Explain(err, l.cfg.DataDir)
+	err = noteConflict(diskspace.Explain(err, l.cfg.DataDir), l.cfg.DataDir)
 	l.logger.Error("node failed", "err", err)
 	l.cancel(err)
 }

@@ -111,6 +111,9 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
+	if err := checkNoConflict(n.cfg.DataDir); err != nil {
+		return err
+	}
 	n.identity.Store(&id)
 	if err := n.openDisk(id); err != nil {
 		return err

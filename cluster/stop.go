@@ -100,7 +100,7 @@ func (n *Node) closeEngine() error {
 	if n.engine == nil {
 		return nil
 	}
-	broken := n.executor.Failed() || errors.Is(n.Err(), engine.ErrFailed)
+	broken := n.executor.Failed() && !errors.Is(n.Err(), ErrConflictingLog) || errors.Is(n.Err(), engine.ErrFailed)
 	if err := n.space.Measure(); err == nil && n.space.EngineFits() && !broken {
 		return n.engine.Close()
 	}

@@ -7,6 +7,7 @@
 //	changes/      recent changes for watchers (storage/changelog); no fsync
 //	snap/         received snapshots (cluster/transfer); verified and synced before raft hears of them
 //	replaced/     former state of replicas that differed from the others (cluster/selfcheck); for people, no node reads it
+//	conflict.txt  why the node must not start: its log conflicts with a leader's (cluster/conflict.go); fsync before it stops
 package datadir
 
 import (
@@ -31,6 +32,9 @@ func Snapshots(dir string) string { return filepath.Join(dir, "snap") }
 
 // Replaced is the directory of the former state of replicas that differed from the others.
 func Replaced(dir string) string { return filepath.Join(dir, "replaced") }
+
+// Conflict is the file that keeps a node from starting after it has found that its log conflicts with a leader's.
+func Conflict(dir string) string { return filepath.Join(dir, "conflict.txt") }
 
 // Clear removes the data of a node that never became a member. Its identity stays.
 func Clear(dir string) error {

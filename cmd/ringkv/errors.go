@@ -26,6 +26,7 @@ const (
 	exitConflict  = 6
 	exitLock      = 7
 	exitLeft      = 8
+	exitDiverged  = 9
 	// exitInterrupted is the shell's code for Ctrl-C.
 	exitInterrupted = exitSignal + int(syscall.SIGINT)
 )
@@ -73,6 +74,8 @@ func exitCode(err error) int {
 		return exitLock
 	case hasLeft(err):
 		return exitLeft
+	case hasDiverged(err):
+		return exitDiverged
 	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge):
 		return exitUsage
 	case isUsage(err):

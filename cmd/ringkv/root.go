@@ -36,6 +36,8 @@ Exit codes:
        retry may succeed
   7    lock not acquired within --wait, or lost
   8    serve: the node was removed from its cluster and cannot start again
+  9    serve: the node's data conflicts with that of the other nodes; it does
+       not start again on that data directory
   130  interrupted by Ctrl-C or SIGTERM; watch, serve and dev then return 0`
 
 func (a *app) rootCommand() *cobra.Command {

@@ -30,6 +30,9 @@ func checkPlatform() error { return nil }
 // hasLeft reports whether err means that the node has left its cluster.
 func hasLeft(err error) bool { return errors.Is(err, cluster.ErrLeft) }
 
+// hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
+func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingLog) }
+
 // clusterNode is a cluster node with its transaction service and its HTTP server.
 type clusterNode struct {
 	node    *cluster.Node

@@ -25,3 +25,6 @@ func startNode(context.Context, serveConfig, *slog.Logger) (node, error) { retur
 
 // hasLeft reports whether err means that the node has left its cluster.
 func hasLeft(error) bool { return false }
+
+// hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
+func hasDiverged(error) bool { return false }

@@ -1,0 +1,29 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestConflictingDataEndsServeForGood(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "conflict.txt"), []byte("partition 7: the reason\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var said strings.Builder
+	a := &app{stdin: strings.NewReader(""), stdout: &said, stderr: &said, start: startNode}
+	code := a.main([]string{"serve", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair())})
+	if code != exitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
+		t.Errorf("exit code %d: %s", code, &said)
+	}
+	unit, err := os.ReadFile("../../deploy/systemd/ringkv.service")
+	if !regexp.MustCompile(fmt.Sprintf(`(?m)^RestartPreventExitStatus=.*\b%d\b`, exitDiverged)).Match(unit) {
+		t.Errorf("systemd would restart the node: %v", err)
+	}
+}
