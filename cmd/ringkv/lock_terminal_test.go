@@ -101,11 +101,14 @@ func startShell(t *testing.T) *shell {
 	go func() { defer close(read); _, _ = tty.WriteTo(s) }()
 	t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait() // the system hangs up on its jobs
-		<-read
-		_ = tty.Close()
-		if t.Failed() {
-			t.Logf("the screen:\n%s", s.screen)
+		defer tty.Close()
+		if !t.Failed() { // otherwise a process may keep the terminal open for ever
+			<-read
+			return
 		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		t.Logf("the screen:\n%s", s.screen)
 	})
 	return s
 }
