@@ -76,6 +76,13 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 			if old, _ := r.state(1).Node(3); old.State != meta.Left {
 				t.Errorf("the old n3 is %s", old.State)
 			}
+			if len(nodes[0]) > 1 { // another replica knows the members of the group
+				r.wait("health says why the partition is unavailable", func() bool {
+					h, err := r.running[1].Health(t.Context())
+					return err == nil && len(h.Problems) == 1 &&
+						h.Summary == "1 of 2 partitions is unavailable because nodes with replicas were replaced."
+				})
+			}
 		})
 	}
 }

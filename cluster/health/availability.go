@@ -8,9 +8,11 @@ import (
 
 // checkLeaders finds partitions whose keys can't be read or written.
 func checkLeaders(f *Facts) (Check, []Problem) {
-	var lost, electing []*Partition
+	var abandoned, lost, electing []*Partition
 	for i := range f.Partitions {
 		switch p := &f.Partitions[i]; {
+		case p.abandoned():
+			abandoned = append(abandoned, p)
 		case f.LostMajority(p):
 			lost = append(lost, p)
 		case p.Leader < 0:
@@ -18,10 +20,13 @@ func checkLeaders(f *Facts) (Check, []Problem) {
 		}
 	}
 	all := len(f.Partitions)
-	c := Check{"leaders", OK, fmt.Sprintf("%d of %s", all-len(lost)-len(electing), count(all, "partition"))}
+	c := Check{"leaders", OK, fmt.Sprintf("%d of %s", all-len(abandoned)-len(lost)-len(electing), count(all, "partition"))}
 	var problems []Problem
 	if len(lost) > 0 {
 		problems = append(problems, f.noQuorum(lost))
+	}
+	if len(abandoned) > 0 {
+		problems = append(problems, f.noQuorumForGood(len(abandoned)))
 	}
 	if len(electing) > 0 {
 		problems = append(problems, f.noLeader(len(electing)))
@@ -56,6 +61,16 @@ func (f *Facts) noQuorum(lost []*Partition) Problem {
 	p.Steps = append(p.Steps, Step{Text: fmt.Sprintf("If %s lost for good, save the rest with \"ringkv salvage\", as \"Majority lost\" in docs/troubleshooting.md says.",
 		either(len(down) == 1, "its disk is", "their disks are"))})
 	return p
+}
+
+// noQuorumForGood is the problem of partitions whose nodes were replaced although they were needed.
+func (f *Facts) noQuorumForGood(n int) Problem {
+	return Problem{
+		Code: "no_quorum", State: Outage,
+		Summary: fmt.Sprintf("%d of %s %s unavailable because nodes with replicas were replaced.", n, count(len(f.Partitions), "partition"), are(n)),
+		Effect:  share(n, len(f.Partitions)) + " No majority can return.",
+		Steps:   []Step{{Text: "Save what is left with \"ringkv salvage\", as \"Majority lost\" in docs/troubleshooting.md says."}},
+	}
 }
 
 // whichToStart names the nodes of which each one brings all lost partitions back, or else all that are down.

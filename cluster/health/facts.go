@@ -66,6 +66,7 @@ type Figures struct {
 type Partition struct {
 	Leader   int   // -1: none
 	Voters   []int // the members of its raft group whose votes count
+	Left     int   // further voters, on nodes that were replaced
 	Outgoing []int // others whose votes count as well until a change of the members has ended
 	Behind   []int // those among Voters that do not have everything yet
 	Target   []int // where its replicas belong

@@ -8,6 +8,9 @@ import (
 // LostMajority reports whether too few voters of a partition run to elect a leader or to accept a write.
 func (f *Facts) LostMajority(p *Partition) bool { return 2*f.running(p.Voters) <= len(p.Voters) }
 
+// abandoned reports whether a partition can never elect a leader, because half of its voters or more were replaced.
+func (p *Partition) abandoned() bool { return p.Leader < 0 && p.Left > 0 && p.Left >= len(p.Voters) }
+
 func (f *Facts) running(nodes []int) int {
 	n := 0
 	for _, i := range nodes {

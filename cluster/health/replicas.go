@@ -11,7 +11,7 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	for i := range f.Partitions {
 		n := min(f.complete(&f.Partitions[i]), f.Replicas)
 		complete += n
-		if n < f.Replicas {
+		if n < f.Replicas && !f.Partitions[i].abandoned() { // checkLeaders has said that nothing is copied there
 			short++
 		}
 	}

@@ -174,6 +174,7 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 				continue
 			}
 			p.Voters, p.Outgoing, p.Behind = indexes(g.Voters), indexes(g.Outgoing), indexes(g.Behind)
+			p.Left = countLeft(s, g.Voters)
 			if g.Leads {
 				p.Leader = i
 			}
@@ -187,6 +188,17 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 	}
 	assumeMembers(&metadata)
 	return out, metadata
+}
+
+// countLeft counts the nodes among ids that have left the cluster.
+func countLeft(s *meta.State, ids []ring.NodeID) int {
+	left := 0
+	for _, id := range ids {
+		if n, _ := s.Node(id); n.State == meta.Left {
+			left++
+		}
+	}
+	return left
 }
 
 // guessLeader completes a partition that no report says who leads. Its leader may be an older build, or too busy to answer.

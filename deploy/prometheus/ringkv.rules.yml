@@ -27,7 +27,7 @@ groups:
             partitions {{ if eq $value 1.0 }}is{{ else }}are{{ end }} unavailable because
             {{ $down := printf "sort_desc(max by (member) (ringkv_member_up{job=%q}) == 0)" $labels.job | query | sortByLabel "member" -}}
             {{ range $i, $n := $down }}{{ if $i }}{{ if eq (len (slice $down $i)) 1 }} and {{ else }}, {{ end }}{{ end }}{{ $n | label "member" }}{{ end }}
-            {{ if eq (len $down) 1 }}is{{ else }}are{{ end }} down.
+            {{- if not $down }}nodes with replicas were replaced{{ else if eq (len $down) 1 }} is down{{ else }} are down{{ end }}.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
 
       # A node that is cut off says so too, so all nodes must agree.

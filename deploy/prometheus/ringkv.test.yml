@@ -59,6 +59,22 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
       - {alertname: RingkvNoLeader, eval_time: 2m, exp_alerts: []}
 
+  - name: a node was replaced by force, and none is down
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_cluster_partitions{job="ringkv", instance="a"}', values: 64x20}
+      - {series: 'ringkv_member_up{job="ringkv", instance="a", member="n1"}', values: 1x20}
+      - {series: 'ringkv_partitions_without_leader{job="ringkv", instance="a"}', values: 5x20}
+      - {series: 'ringkv_partitions_without_quorum{job="ringkv", instance="a"}', values: 5x20}
+    alert_rule_test:
+      - alertname: RingkvNoQuorum
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: critical}
+            exp_annotations:
+              summary: 5 of 64 partitions are unavailable because nodes with replicas were replaced.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#partitions-without-a-majority
+
   - name: the metadata group of one cluster has no majority; in the other cluster one node is cut off
     interval: 15s
     input_series:
