@@ -9,22 +9,24 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
+	"github.com/ringkv/ringkv/internal/freeport"
 )
 
 // propose has a node that reaches no other one handle steps of the bootstrap protocol, and stops it.
 func (r *roster) propose(i int, q bootstrap.Request, steps ...bootstrap.Step) {
 	r.t.Helper()
 	c := r.configs[i]
-	c.Join, c.Expect = []string{c.Gossip, "127.0.0.1:1"}, 2
+	c.Join, c.Expect = []string{c.Gossip, freeport.ForTest(r.t, 1)[0]}, 2
 	n := r.startWith(i, c)
 	mux := http.NewServeMux()
 	n.formation.Handle(mux.Handle)
 	q.Ballot, q.Settings = bootstrap.Ballot{Round: 1}, bootstrap.Settings{
-		Expect: c.Expect, Join: []string{"127.0.0.1:1", c.Gossip}, Partitions: c.Partitions, Replicas: c.Replicas,
+		Expect: c.Expect, Join: slices.Sorted(slices.Values(c.Join)), Partitions: c.Partitions, Replicas: c.Replicas,
 	}
 	for _, q.Step = range steps {
 		body, err := json.Marshal(q)
