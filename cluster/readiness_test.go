@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -60,25 +63,30 @@ func TestReadyAfterCatchingUp(t *testing.T) {
 }
 
 // A node without partitions is not ready before its replica of the metadata group has caught up: it would accept revoked tokens. It
-// can ask the leader, but applies nothing, since its disk is nearly full.
+// can ask the leader, but gets no entries, since the leader cannot dial it.
 func TestReadyAfterMetadataHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	r := newRoster(t, 2, func(_ int, c *Config) { c.Replicas, c.Partitions = 1, 1 })
 	s := r.firstState(2)
 	place(s, 0, 1)
 	r.found(s)
+	var healed atomic.Bool
+	leader := r.configs[1]
+	leader.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if !healed.Load() {
+			return nil, errCut
+		}
+		return (&net.Dialer{}).DialContext(ctx, network, addr)
+	}
+	r.startWith(1, leader)
+	r.awaitReady()
 	r.start(2)
 	n2 := r.running[2]
-	setUsage := func(u worker.DiskUsage) {
-		r.must("tell the worker", n2.executor.Wait(t.Context(), func(w *worker.Worker) { w.SetDiskUsage(u, nil) }))
-	}
-	setUsage(worker.Tight)
-	r.start(1)
 	r.wait("n2 has an incarnation", func() bool { return n2.Incarnation() != 0 })
 	r.wait("n2 has asked the leaders", func() bool { return n2.readiness.behind.Load() > 0 || n2.readiness.caughtUp.Load() })
 	if n2.readiness.caughtUp.Load() {
 		t.Errorf("n2 counts as caught up at epoch %d of %d", n2.router.State().Epoch, r.state(1).Epoch)
 	}
-	setUsage(worker.Normal)
+	healed.Store(true)
 	r.awaitReady()
 }
