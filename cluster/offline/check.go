@@ -33,6 +33,9 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 			f.Node = append(f.Node, err)
 		}
 	}
+	if n.TableDamage != nil {
+		f.Replicas = append(f.Replicas, n.TableDamage)
+	}
 	ids, err := n.partitions()
 	if err != nil {
 		return f, f.note(&f.Node, err)
@@ -59,6 +62,9 @@ func (f *Findings) checkPartition(ctx context.Context, n *Node, p ring.Partition
 	m, err := n.openMember(p)
 	if errors.Is(err, errNoReplica) {
 		return nil
+	}
+	if loss, ok := errors.AsType[*lossError](err); ok {
+		return f.note(&f.Replicas, fmt.Errorf("partition %d: %w", p, loss))
 	}
 	if err != nil {
 		return f.note(&f.Node, fmt.Errorf("partition %d: %w", p, err))

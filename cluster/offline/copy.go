@@ -3,6 +3,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,13 +81,21 @@ func (c *copier) directory(from, to string) error {
 	return nil
 }
 
-// file copies a file without writing long runs of zeros: logs have their space in advance.
 func (c *copier) file(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }()
+	return c.copy(in, to)
+}
+
+// pageBytes is what a bad sector makes unreadable.
+const pageBytes = 4 << 10
+
+// copy writes no long runs of zeros: logs have their space in advance. It leaves zeros for the bad sectors of a table. The engine finds
+// those by its checksums, and keeps the rest.
+func (c *copier) copy(in io.ReadSeeker, to string) error {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -101,6 +110,9 @@ func (c *copier) file(from, to string) error {
 			}
 		}
 		size += int64(n)
+		if errors.Is(err, syscall.EIO) && filepath.Ext(to) == ".sst" {
+			size, err = skipPage(in, size)
+		}
 		c.copied(n)
 		if c.ctx.Err() != nil {
 			err = context.Cause(c.ctx)
@@ -110,6 +122,15 @@ func (c *copier) file(from, to string) error {
 		err = out.Truncate(size)
 	}
 	return errors.Join(err, out.Close())
+}
+
+// skipPage moves to the page after the one with a position, and returns where that is. It returns io.EOF and the file's size after the last.
+func skipPage(f io.Seeker, at int64) (int64, error) {
+	end, err := f.Seek(0, io.SeekEnd)
+	if next := at/pageBytes*pageBytes + pageBytes; err == nil && next < end {
+		return f.Seek(next, io.SeekStart)
+	}
+	return end, cmp.Or(err, io.EOF)
 }
 
 func allZero(b []byte) bool {

@@ -34,12 +34,15 @@ func (x *exporter) write(records []byte, r backupfile.Records) error {
 func (x *exporter) partition(ctx context.Context, m *member) error {
 	view := m.node.Engine.View()
 	defer view.Close()
-	clock := m.part.Meta().Clock
+	clock, items := m.part.Meta().Clock, view
+	if m.lost != nil {
+		items = survivingItems{survivingView{view, m.lost}, m.id}
+	}
 	for from, more := []byte(nil), true; more; more = from != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		next, err := x.items(view, m.id, clock, from)
+		next, err := x.items(items, m.id, clock, from)
 		if err != nil {
 			return err
 		}

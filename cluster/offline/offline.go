@@ -15,6 +15,12 @@
 // The result is not of one moment: the nodes may have stopped at different times, or have received different parts of the last
 // entries.
 //
+// # Damaged tables
+//
+// The copy keeps the intact blocks of a damaged table. A replica that has lost records counts as damaged, and is taken only if no node
+// has a whole one. Then the backup has the keys that can still be read, provided that the replica has lost nothing but items and has no
+// transaction in doubt.
+//
 // # Transactions
 //
 // The votes and decisions in the replicas settle the transactions in doubt, by the rules of the commit protocol:

@@ -36,7 +36,9 @@ type Node struct {
 	LastWrite      time.Time // when it last wrote to its raft log, by the clock of its machine
 
 	Engine engine.Engine
-	Log    *raftlog.Log // nil if it cannot be read
+	// TableDamage names the first damaged table. Engine has the intact blocks of all tables, and refuses to read the keys of the others.
+	TableDamage error
+	Log         *raftlog.Log // nil if it cannot be read
 	// LogDamage says what is wrong with the raft log. The state machines are usable without it, but lack the newest entries.
 	LogDamage error
 	// Snapshot opens a received snapshot.
@@ -108,19 +110,24 @@ func (n *Node) open(ctx context.Context, o *Options) (err error) {
 	if err := c.directory(datadir.Engine(n.Dir), datadir.Engine(n.temp)); err != nil {
 		return err
 	}
-	if n.Engine, err = openEngine(datadir.Engine(n.temp)); err != nil {
+	if err := n.openEngine(); err != nil {
 		return err
 	}
 	return n.openLog()
 }
 
-// openEngine returns a nil interface with an error.
-func openEngine(dir string) (engine.Engine, error) {
-	e, err := badgerdb.Open(badgerdb.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return nil, err
+// openEngine opens the copy of the engine. Damage to tables is kept in TableDamage.
+func (n *Node) openEngine() error {
+	c := badgerdb.Config{Dir: datadir.Engine(n.temp), Logger: slog.New(slog.DiscardHandler)}
+	e, err := badgerdb.Open(c)
+	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
+		n.TableDamage, c.Salvage = damage, true
+		e, err = badgerdb.Open(c)
 	}
-	return e, nil
+	if err == nil {
+		n.Engine = e
+	}
+	return err
 }
 
 // identify reads whose directory it is. The rest is usable without that.
@@ -163,7 +170,7 @@ func (n *Node) openLog() error {
 	v := n.Engine.View()
 	record, err := layout.DurableLogRecord(v)
 	v.Close()
-	if err != nil {
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) { // if the number is lost, the log counts as far as it goes
 		return err
 	}
 	for _, least := range []uint64{record, 0} { // the second time without what may be missing at its end

@@ -36,8 +36,9 @@ type member struct {
 	// installed snapshot it may not, and the entries there may never have been committed.
 	logged bool
 
-	confChanged bool // the applied log changed the members, which Meta.Conf does not show
-	logDamaged  bool // a part of the log cannot be applied
+	confChanged bool              // the applied log changed the members, which Meta.Conf does not show
+	logDamaged  bool              // a part of the log cannot be applied
+	lost        []engine.KeyRange // parts of its items that cannot be read
 }
 
 // errNoReplica is returned for a partition that a node does not have any more, or not yet.
@@ -47,7 +48,7 @@ var errNoReplica = errors.New("no replica")
 func (n *Node) partitions() ([]ring.PartitionID, error) {
 	v := n.Engine.View()
 	defer v.Close()
-	ids, err := layout.Partitions(v)
+	ids, err := layout.Partitions(survivingView{v, n.lost()})
 	if err == nil && n.Log != nil {
 		ids = append(ids, n.Log.Groups()...)
 	}
@@ -55,8 +56,23 @@ func (n *Node) partitions() ([]ring.PartitionID, error) {
 	return slices.Compact(ids), err
 }
 
-// openMember opens a replica, and first finishes the installation of a snapshot that the end of the node interrupted.
+// openMember opens a replica, and first finishes the installation of a snapshot that the end of the node interrupted. If the
+// replica has lost records it returns a *lossError, and also the member if its other keys can be exported.
 func (n *Node) openMember(id ring.PartitionID) (*member, error) {
+	m, err := n.openReadable(id)
+	loss := &lossError{id, n.lostIn(id)}
+	switch {
+	case len(loss.ranges) == 0, err != nil && !errors.Is(err, engine.ErrCorrupt):
+		return m, err
+	case err != nil, !loss.onlyItems():
+		return nil, loss
+	}
+	m.lost = loss.ranges
+	return m, loss
+}
+
+// openReadable is openMember without regard to lost records that it does not read.
+func (n *Node) openReadable(id ring.PartitionID) (*member, error) {
 	m := &member{node: n, id: id}
 	var state raftlog.HardState
 	if n.Log != nil {
@@ -115,6 +131,9 @@ func (n *Node) finishInstall(id ring.PartitionID) error {
 		return fmt.Errorf("the node stopped while it received the partition: %w", err)
 	}
 	defer func() { _ = file.Close() }()
+	if err := n.forgetLost(id); err != nil {
+		return err
+	}
 	in, err := snapshot.NewInstaller(n.Engine, id, file, name)
 	for done := false; err == nil && !done; {
 		done, err = in.Step()

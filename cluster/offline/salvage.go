@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type Taken struct {
 	Whole     bool // a majority of the voters was found, so the backup has all acknowledged writes
 	Uncertain int  // entries at the end of the log that may never have been committed; the backup has them
 	Restoring bool // a backup was being restored, so the partition has only a part of the keys
+	Partial   bool // the replica has lost keys with a damaged table, and no node has a whole one
 }
 
 // Damage is a replica that cannot be read.
@@ -101,7 +103,7 @@ func checkNodes(nodes []*Node) error {
 
 // take chooses a replica of each partition, and applies the rest of its log.
 func (s *salvage) take(ctx context.Context, nodes []*Node) error {
-	found := make(map[ring.PartitionID][]*member)
+	found, partial := make(map[ring.PartitionID][]*member), make(map[ring.PartitionID][]*member)
 	for _, n := range nodes {
 		ids, err := n.partitions()
 		if err != nil {
@@ -114,6 +116,9 @@ func (s *salvage) take(ctx context.Context, nodes []*Node) error {
 				found[p] = append(found[p], m)
 			case !errors.Is(err, errNoReplica):
 				s.report.Damaged = append(s.report.Damaged, Damage{p, n, err})
+				if m != nil {
+					partial[p] = append(partial[p], m)
+				}
 			}
 		}
 	}
@@ -122,6 +127,15 @@ func (s *salvage) take(ctx context.Context, nodes []*Node) error {
 			return err
 		}
 	}
+	for _, p := range slices.Sorted(maps.Keys(partial)) {
+		if s.members[p] != nil {
+			continue
+		}
+		if err := s.takeBest(ctx, partial[p]); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(s.report.Taken, func(a, b Taken) int { return cmp.Compare(a.Partition, b.Partition) })
 	return nil
 }
 
@@ -140,7 +154,11 @@ func (s *salvage) takeBest(ctx context.Context, all []*member) error {
 			}
 			continue
 		}
-		t := Taken{Partition: m.id, Node: m.node, Replicas: len(all), Uncertain: uncertain, Restoring: m.part.Restoring()}
+		if m.lost != nil && len(m.part.InDoubt()) > 0 { // to settle them may need the lost keys
+			rest = slices.DeleteFunc(rest, func(o *member) bool { return o == m })
+			continue
+		}
+		t := Taken{Partition: m.id, Node: m.node, Replicas: len(all), Uncertain: uncertain, Restoring: m.part.Restoring(), Partial: m.lost != nil}
 		if t.Voters, t.Whole, err = majority(m, rest); err != nil {
 			return err
 		}
@@ -164,7 +182,7 @@ func majority(m *member, all []*member) (voters int, whole bool, err error) {
 	for _, group := range [][]uint64{conf.GetVoters(), conf.GetVotersOutgoing()} {
 		there := 0
 		for _, o := range all {
-			if slices.Contains(group, uint64(o.number)) && o.node.LogDamage == nil && !o.logDamaged {
+			if slices.Contains(group, uint64(o.number)) && o.node.LogDamage == nil && !o.logDamaged && o.lost == nil {
 				there++
 			}
 		}

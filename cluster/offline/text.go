@@ -40,6 +40,9 @@ func sourceLine(r *Report, n *Node, now time.Time) string {
 	if len(from) > 0 {
 		text = partitions(from)
 	}
+	if n.TableDamage != nil {
+		text += fmt.Sprintf(" (%v)", n.TableDamage)
+	}
 	return fmt.Sprintf("%s, last written %s (%v ago): %s", n.Name, n.LastWrite.Format(time.DateTime), now.Sub(n.LastWrite).Round(time.Second), text)
 }
 
@@ -48,6 +51,9 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if lost := slices.DeleteFunc(slices.Clone(r.Missing), isMeta); len(lost) > 0 {
 		add("ALL KEYS of %s, of which no directory has a replica. The cluster has %d partitions.", partitions(lost), r.Partitions)
+	}
+	if p := taken(r, func(t *Taken) bool { return t.Partial }); len(p) > 0 {
+		add("SOME KEYS of %s, of which no directory has a whole replica.", partitions(p))
 	}
 	if slices.ContainsFunc(r.Missing, isMeta) {
 		add("Access tokens, and perhaps partitions: no directory has the metadata of the cluster.")

@@ -1,0 +1,130 @@
+package offline_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/snapshot"
+)
+
+// crowded returns a cluster in which partition 1 has many blocks. The key chunked has a value in chunks.
+func crowded(t *testing.T) (w *world, keys []string, chunked string) {
+	t.Helper()
+	w, keys = written(t)
+	g := w.groups[1]
+	for n := range 100 {
+		key := w.newKey(g)
+		value := bytes.Repeat([]byte("<"+key+">"), 50)
+		if n == 0 {
+			chunked, value = key, bytes.Repeat(value, 500)
+		}
+		g.propose(&command.Command{Kind: command.KindPut, Key: []byte(key), Value: value})
+		keys = append(keys, key)
+	}
+	for i := range nodes {
+		g.has[i], g.knows[i] = len(g.entries), len(g.entries)
+	}
+	return w, keys, chunked
+}
+
+// withDamagedTable returns a node that has applied its log, and whose table has lost the block in the middle of a key's value.
+func withDamagedTable(t *testing.T, w *world, key string) *offline.Node {
+	t.Helper()
+	n := w.stopped(0)
+	salvaged(t, n)
+	var writes []engine.Write
+	v := n.Engine.View()
+	defer v.Close()
+	err := v.Scan(nil, nil, false, func(key, value []byte) (bool, error) {
+		writes = append(writes, engine.Write{Key: bytes.Clone(key), Value: bytes.Clone(value)})
+		return true, nil
+	})
+	c := badgerdb.Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), Salvage: true}
+	e := must(badgerdb.Open(c))
+	if err := errors.Join(err, e.WriteAll(writes), e.Close()); err != nil {
+		t.Fatal(err)
+	}
+	table := must(filepath.Glob(filepath.Join(c.Dir, "*.sst")))[0]
+	b, part := must(os.ReadFile(table)), []byte("<"+key+">")
+	b[(bytes.Index(b, part)+bytes.LastIndex(b, part))/2] ^= 1
+	if err := os.WriteFile(table, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n.Engine = must(badgerdb.Open(c))
+	t.Cleanup(func() { n.Engine.Close() })
+	return n
+}
+
+func TestWholeReplicaIsPreferred(t *testing.T) {
+	w, keys, _ := crowded(t)
+	found := []*offline.Node{withDamagedTable(t, w, keys[50]), w.stopped(1)}
+	report, got := salvaged(t, found...)
+	if len(got) != len(keys) || len(report.Damaged) != 1 || report.Taken[1].Node != found[1] || report.Taken[1].Whole {
+		t.Errorf("%d of %d keys:\n%s", len(got), len(keys), report.Text(found, time.Now()))
+	}
+}
+
+// The last replica has lost a block of items, or a chunk of one. All other keys are salvaged.
+func TestLastReplicaHasLostKeys(t *testing.T) {
+	w, keys, chunked := crowded(t)
+	for lost, mostMissing := range map[string]int{keys[50]: 20, chunked: 1} {
+		n := withDamagedTable(t, w, lost)
+		f, err := offline.Check(t.Context(), n)
+		if err != nil || len(f.Node) != 0 || len(f.Replicas) != 1 || !strings.HasPrefix(fmt.Sprint(f.Replicas), "[partition 1: a damaged table") {
+			t.Errorf("check: %+v, %v", f, err)
+		}
+		report, got := salvaged(t, n)
+		text := report.Text([]*offline.Node{n}, time.Now())
+		if got[lost] || len(got) < len(keys)-mostMissing || !strings.Contains(text, "SOME KEYS of partition 1") {
+			t.Errorf("%d of %d keys; the lost one: %t\n%s", len(got), len(keys), got[lost], text)
+		}
+		if named := strings.Contains(text, `had its keys from "k`); named != (lost != chunked) {
+			t.Errorf("the report names keys: %t\n%s", named, text)
+		}
+	}
+}
+
+// Without its bookkeeping a replica is of no use, but the node's other replicas are.
+func TestLostBookkeeping(t *testing.T) {
+	w, keys, _ := crowded(t)
+	n := withDamagedTable(t, w, keys[50])
+	start, end := layout.BucketRange(1, layout.BucketMeta)
+	if err := n.Engine.(*badgerdb.Engine).RecordLost(engine.KeyRange{Start: start, End: end}); err != nil {
+		t.Fatal(err)
+	}
+	report, got := salvaged(t, n)
+	if text := report.Text([]*offline.Node{n}, time.Now()); len(got) != partitions-1 || !strings.Contains(text, "ALL KEYS of partition 1,") {
+		t.Errorf("%d keys\n%s", len(got), text)
+	}
+}
+
+// The node stopped while it replaced a damaged replica. Salvage finishes that from the received file.
+func TestInterruptedRepair(t *testing.T) {
+	w, keys, _ := crowded(t)
+	n := withDamagedTable(t, w, keys[50])
+	file := filepath.Join(t.TempDir(), "a.snap")
+	var received bytes.Buffer
+	v := w.groups[1].engine.View()
+	defer v.Close()
+	if err := errors.Join(snapshot.Write(v, 1, &received), os.WriteFile(file, received.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	must(must(snapshot.NewInstaller(n.Engine, 1, &received, file)).Step())
+	n.Snapshot = func(name string) (io.ReadCloser, error) { return os.Open(name) }
+	if report, got := salvaged(t, n); len(got) != len(keys) || len(report.Damaged) > 0 {
+		t.Errorf("%d of %d keys; %+v", len(got), len(keys), report.Damaged)
+	}
+}
