@@ -3,6 +3,7 @@ package badgerdb
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -20,11 +21,15 @@ func appendVersioned(dst, key []byte, commit uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, key...), ^commit)
 }
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 // valueChecksum returns the checksum that is stored after every value. It covers the length of the key as u16 BE, key and value.
 func valueChecksum(key, value []byte) uint32 {
-	var n [2]byte
-	binary.BigEndian.PutUint16(n[:], uint16(len(key)))
-	sum := codec.UpdateChecksum(codec.Checksum(n[:]), key)
+	sum := ^uint32(0)
+	for _, b := range [...]byte{byte(len(key) >> 8), byte(len(key))} { // package crc32 would move these bytes to the heap
+		sum = castagnoli[byte(sum)^b] ^ sum>>8
+	}
+	sum = codec.UpdateChecksum(^sum, key)
 	return codec.UpdateChecksum(sum, value)
 }
 

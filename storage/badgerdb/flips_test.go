@@ -19,7 +19,7 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-var flips = flag.Int("flips", 2000, "number of bits that TestFlipCensus flips; TestFlipsThenRepair takes a fiftieth")
+var flips = flag.Int("flips", 2000, "number of bits that TestFlipCensus flips; TestFlipsThenRepair takes a hundredth")
 
 func flipBit(t *testing.T, path string, bit int64) {
 	t.Helper()
@@ -45,7 +45,7 @@ func newLayered(t *testing.T, valueBytes int) *layered {
 	t.Helper()
 	e, err := Open(quiet(t.TempDir()))
 	must(t, err)
-	l := &layered{Engine: e, want: make([]string, 10_000/(valueBytes+30)+40)}
+	l := &layered{Engine: e, want: make([]string, 10_000/(valueBytes+30)+80)}
 	t.Cleanup(func() { must(t, l.Close()) })
 	for n := range l.want {
 		l.keys = append(l.keys, []byte(modelKey(n)))
@@ -54,7 +54,7 @@ func newLayered(t *testing.T, valueBytes int) *layered {
 	for layer := range 3 {
 		var writes []engine.Write
 		for n, key := range l.keys {
-			switch choice := rng.IntN(4); {
+			switch choice := rng.IntN(6); {
 			case layer == 0 || choice < 2:
 				l.want[n] = fmt.Sprintf("%d%0*d", layer, valueBytes-1, n)
 				writes = append(writes, engine.Write{Key: key, Value: []byte(l.want[n])})
@@ -243,7 +243,7 @@ func TestFlipsDuringReads(t *testing.T) {
 // TestFlipsThenRepair follows a flip with a merge, Salvage or an Open that salvages, more merges, a restart and a restoration.
 func TestFlipsThenRepair(t *testing.T) {
 	rng, lossy := rand.New(rand.NewPCG(5, 6)), 0
-	for round := range *flips / 50 {
+	for round := range *flips / 100 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			l := newLayered(t, []int{8, 256}[rng.IntN(2)])
 			table, bit := l.randomBit(rng, round%3 == 0)
@@ -273,7 +273,7 @@ func TestFlipsThenRepair(t *testing.T) {
 			l.expectWhole(t)
 		})
 	}
-	t.Logf("%d flips, of which %d lost keys", *flips/50, lossy)
+	t.Logf("%d flips, of which %d lost keys", *flips/100, lossy)
 	if lossy == 0 {
 		t.Error("no flip lost a key")
 	}

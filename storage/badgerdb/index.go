@@ -25,7 +25,7 @@ const (
 
 // pieceBytes is the size of the parts of an index that are verified separately. The file has only one checksum for the whole index,
 // which is too much to verify for each read, and copies of all indexes would take 2 % of the data's size in memory.
-const pieceBytes = 256
+const pieceBytes = 128
 
 // index is what stays in memory of a table's index. Positions count from its start.
 type index struct {

@@ -1,0 +1,273 @@
+package badgerdb
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// keyRange returns the range between two keys of the model. A negative number means no bound.
+func keyRange(start, end int) (r engine.KeyRange) {
+	if start >= 0 {
+		r.Start = []byte(modelKey(start))
+	}
+	if end >= 0 {
+		r.End = []byte(modelKey(end))
+	}
+	return r
+}
+
+// lossModel is a map of some keys, of which some are lost.
+type lossModel struct {
+	values map[int]string
+	inLoss [lossKeys]bool // the key is in a lost range
+	lost   [lossKeys]bool // and was not written since
+}
+
+const lossKeys = 30
+
+func (m *lossModel) expect(t *testing.T, rng *rand.Rand, v engine.View) {
+	t.Helper()
+	for n := range lossKeys {
+		got, err := v.Get([]byte(modelKey(n)))
+		want, exists := m.values[n]
+		if errors.Is(err, engine.ErrCorrupt) != m.lost[n] || !m.lost[n] && (string(got) != want || errors.Is(err, engine.ErrNotFound) == exists) {
+			t.Fatalf("get %d: %q, %v; want %q, lost: %t", n, got, err, want, m.lost[n])
+		}
+	}
+	start := rng.IntN(lossKeys)
+	end, reverse := start+rng.IntN(lossKeys-start+1), rng.IntN(2) == 0
+	var got, want []string
+	fails := false
+	for i := 0; i < end-start && !fails; i++ {
+		n := start + i
+		if reverse {
+			n = end - 1 - i
+		}
+		if fails = m.inLoss[n]; !fails && m.values[n] != "" {
+			want = append(want, m.values[n])
+		}
+	}
+	limit := 1 + rng.IntN(len(want)+2)
+	if limit <= len(want) {
+		want, fails = want[:limit], false
+	}
+	collect := func(_, value []byte) (bool, error) {
+		got = append(got, string(value))
+		return len(got) < limit, nil
+	}
+	var err error
+	if r := keyRange(start, end); reverse {
+		err = v.ScanReverse(r.Start, r.End, collect)
+	} else {
+		err = v.Scan(r.Start, r.End, false, collect)
+	}
+	if !slices.Equal(got, want) || errors.Is(err, engine.ErrCorrupt) != fails || !fails && err != nil {
+		t.Fatalf("scan from %d to %d, reverse %t: %q, %v; want %q, failing: %t", start, end, reverse, got, err, want, fails)
+	}
+}
+
+// TestLostRanges records and forgets ranges at random, between writes, merges and restarts.
+func TestLostRanges(t *testing.T) {
+	dir, rng, m := t.TempDir(), rand.New(rand.NewPCG(1, 2)), lossModel{values: make(map[int]string)}
+	e, err := Open(quiet(dir))
+	must(t, err)
+	defer func() { must(t, e.Close()) }()
+	for step := range 200 {
+		start := rng.IntN(lossKeys)
+		end := start + rng.IntN(min(8, lossKeys-start+1))
+		switch rng.IntN(8) {
+		case 0, 1:
+			must(t, e.RecordLost(keyRange(start, end)))
+			for n := start; n < end; n++ {
+				m.inLoss[n], m.lost[n] = true, true
+			}
+		case 2:
+			before, then := e.View(), m
+			must(t, e.ForgetLost(keyRange(start, end)))
+			then.expect(t, rng, before)
+			before.Close()
+			clear(m.inLoss[start:end])
+			clear(m.lost[start:end])
+		case 3:
+			must(t, errors.Join(e.Compact(), e.Close()))
+			e, err = Open(quiet(dir))
+			must(t, err)
+		default:
+			var writes []engine.Write
+			for n := start; n < end; n++ {
+				w := engine.Write{Key: []byte(modelKey(n)), Deleted: rng.IntN(3) == 0}
+				if delete(m.values, n); !w.Deleted {
+					m.values[n] = fmt.Sprint(step, "-", n)
+				}
+				w.Value, m.lost[n] = []byte(m.values[n]), false
+				writes = append(writes, w)
+			}
+			must(t, e.WriteAll(writes))
+		}
+		v := e.View()
+		for range 5 {
+			m.expect(t, rng, v)
+		}
+		v.Close()
+		var want []engine.KeyRange
+		for n, lost := range m.inLoss {
+			if lost && n > 0 && m.inLoss[n-1] {
+				want[len(want)-1].End = []byte(modelKey(n + 1))
+			} else if lost {
+				want = append(want, keyRange(n, n+1))
+			}
+		}
+		if fmt.Sprint(e.Lost()) != fmt.Sprint(want) || len(e.DamageFound()) > 0 {
+			t.Fatalf("lost: %q, want %q; %d reports of damage", e.Lost(), want, len(e.DamageFound()))
+		}
+	}
+}
+
+// A range without bounds leaves the engine's own key readable, holds for open views, and can be forgotten in parts.
+func TestEverythingLost(t *testing.T) {
+	l := newLayered(t, 256)
+	before := l.View()
+	must(t, l.RecordLost(engine.KeyRange{}))
+	if _, err := before.Get(l.keys[0]); !errors.Is(err, engine.ErrCorrupt) {
+		t.Errorf("get in a view from before the loss: %v", err)
+	}
+	before.Close()
+	l.reopen(t, false)
+	if n := len(l.expectOnlyLostFails(t)); n != len(l.keys) {
+		t.Errorf("%d of %d keys are unreadable", n, len(l.keys))
+	}
+	must(t, l.ForgetLost(engine.KeyRange{Start: []byte{0, 0}, End: l.keys[5]}))
+	if n := len(l.expectOnlyLostFails(t)); n != len(l.keys)-5 {
+		t.Errorf("%d of %d keys are unreadable", n, len(l.keys))
+	}
+	must(t, l.ForgetLost(keyRange(5, -1)))
+	l.reopen(t, false)
+	l.expectWhole(t)
+}
+
+// Salvage loses the keys of one block, and tells no older value of them to a view that was open before.
+func TestSalvageLosesOneBlock(t *testing.T) {
+	for number := range 3 {
+		l := newLayered(t, 256)
+		table, before := l.tables()[number], l.View()
+		flipBit(t, table.path, (blockBytes+100)*8)
+		l.read(t)
+		must(t, l.Salvage())
+		unreadable := l.expectOnlyLostFails(t)
+		if lost := l.Lost(); len(lost) != 1 || len(unreadable) == 0 || lost[0].Contains(l.keys[2]) || lost[0].Contains(l.keys[len(l.keys)-2]) {
+			t.Fatalf("table %d: %d keys are unreadable; lost: %q", number, len(unreadable), lost)
+		}
+		l.restore(t)
+		must(t, l.Compact())
+		l.expectWhole(t)
+		if got, err := before.Get(unreadable[0]); !errors.Is(err, engine.ErrCorrupt) {
+			t.Errorf("table %d: the old view reads %q, %v", number, got, err)
+		}
+		before.Close()
+		must(t, l.Close())
+		want := make(map[string]string)
+		for n, value := range l.want {
+			want[modelKey(n)] = value
+		}
+		maps.DeleteFunc(want, func(_, value string) bool { return value == "" })
+		expectInBadger(t, l.dir, want)
+	}
+}
+
+// If only the disk or only the page cache is damaged, Scrub finds that, and Salvage takes the other one.
+func TestOneIntactCopyLosesNothing(t *testing.T) {
+	for name, damage := range map[string]func(table *tableFile, flipped []byte){
+		"disk": func(table *tableFile, flipped []byte) { // the mapping keeps the old file
+			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, flipped, 0o600)))
+		},
+		"removed": func(table *tableFile, _ []byte) { must(t, os.Remove(table.path)) },
+		"page cache": func(table *tableFile, _ []byte) {
+			intact := bytes.Clone(table.data)
+			flipBit(t, table.path, 800)
+			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, intact, 0o600)))
+		},
+	} {
+		l := newLayered(t, 256)
+		table := l.tables()[0]
+		flipped := bytes.Clone(table.data)
+		flipped[100] ^= 1
+		damage(table, flipped)
+		if err := l.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
+			t.Errorf("%s: scrub: %v", name, err)
+		}
+		must(t, errors.Join(l.Salvage(), l.Scrub(t.Context(), nil)))
+		l.reopen(t, false)
+		l.expectWhole(t)
+	}
+}
+
+// With Config.Salvage, Open still refuses what it cannot bound, and leaves the damaged table as it is.
+func TestOpenSalvagesOnlyTables(t *testing.T) {
+	for _, name := range []string{manifestName, stateName, lostName, "missing table"} {
+		l := newLayered(t, 256)
+		tables := l.tables()
+		must(t, errors.Join(l.RecordLost(keyRange(1, 2)), l.Close()))
+		flipBit(t, tables[0].path, 800)
+		path := filepath.Join(l.dir, name)
+		if strings.HasPrefix(name, "missing") {
+			path = tables[1].path
+			must(t, os.Remove(path))
+		} else {
+			flipBit(t, path, 14*8)
+		}
+		c := quiet(l.dir)
+		c.Salvage = true
+		_, err := Open(c)
+		_, statErr := os.Stat(tables[0].path)
+		if damage, ok := errors.AsType[*CorruptError](err); !ok || damage.Path != path || statErr != nil {
+			t.Errorf("%s: %v; the damaged table: %v", name, err, statErr)
+		}
+	}
+}
+
+// The newest commit is not in the state file yet, and its table loses the number of that commit and its index.
+func TestOpenSalvagesUnsyncedCommit(t *testing.T) {
+	l := newLayered(t, 256)
+	newest := l.tables()[0]
+	must(t, l.Close())
+	must(t, os.WriteFile(filepath.Join(l.dir, stateName), state{phase: phaseOpen, commit: 1}.encode(), 0o600))
+	flipBit(t, newest.path, 80)
+	flipBit(t, newest.path, int64(newest.index.at)*8)
+	l.reopen(t, true)
+	if n := len(l.expectOnlyLostFails(t)); n != len(l.keys) {
+		t.Errorf("%d of %d keys are unreadable", n, len(l.keys))
+	}
+	l.restore(t)
+	l.reopen(t, false)
+	l.expectWhole(t)
+}
+
+// badSector is a file whose second page cannot be read.
+type badSector []byte
+
+func (f badSector) ReadAt(b []byte, at int64) (int, error) {
+	if at < 2*alignment && int(at)+len(b) > alignment {
+		return 0, syscall.EIO
+	}
+	return copy(b, f[at:]), nil
+}
+
+func TestBadSectorIsDamage(t *testing.T) {
+	file, got := bytes.Repeat([]byte("x"), 3*alignment+5), bytes.Repeat([]byte("?"), 4*alignment)
+	err := readParts(badSector(file), "table", got, 0, len(file), readBytes)
+	clear(file[alignment : 2*alignment])
+	if damage, ok := errors.AsType[*CorruptError](err); !ok || damage.Offset != alignment || !bytes.HasPrefix(got, file) {
+		t.Errorf("%v; all other pages were read: %t", err, bytes.HasPrefix(got, file))
+	}
+}
