@@ -172,7 +172,7 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage " + running.nodes[0].dir + " -o a", 1, "stop it first"},
 		{"salvage bad-log -o a", 0, "The newest writes of n1"},
 		{"salvage no-name -o a", 0, "Nothing is missing."},
-		{"salvage bad-table -o a", 1, "000002.sst is damaged at offset"},
+		{"salvage bad-table -o a", 0, "000002.sst is damaged at offset"},
 		{"check bad-log", 1, "empty the directory and start the"},
 		{"check bad-table", 1, "000002.sst is damaged at offset"},
 		{"check no-name", 1, "node.json is damaged"},
