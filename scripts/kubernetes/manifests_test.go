@@ -1,6 +1,7 @@
 package kubernetes_test
 
 import (
+	"fmt"
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
@@ -100,5 +101,21 @@ func TestFormation(t *testing.T) {
 	}
 	if most := m.budget.Spec.MaxUnavailable; most == nil || *most != intstr.FromInt32(1) {
 		t.Errorf("the budget allows %v nodes to be away", most)
+	}
+}
+
+// TestGoKnowsTheMemoryLimit shows that the collector keeps the heap below the limit at which the pod is killed.
+func TestGoKnowsTheMemoryLimit(t *testing.T) {
+	container := build(t).set.Spec.Template.Spec.Containers[0]
+	limit, mib := container.Resources.Limits.Memory().Value()>>20, int64(0)
+	for _, v := range container.Env {
+		if v.Name == "GOMEMLIMIT" {
+			if _, err := fmt.Sscanf(v.Value, "%dMiB", &mib); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if mib < limit*7/10 || mib > limit*9/10 {
+		t.Errorf("GOMEMLIMIT is %d MiB, want about four fifths of %d MiB", mib, limit)
 	}
 }
