@@ -68,8 +68,8 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 	}
 	serverConfig := server.Config{
 		MaxValueBytes: int64(cfg.MaxValueBytes), IdleTimeout: cfg.IdleTimeout,
-		Local: isLocal(cfg.HTTP), AllowedHosts: cfg.AllowHost, AllowedOrigins: cfg.AllowOrigin,
-		Logger: log, LogDropped: cfg.LogDropped,
+		AllowedOrigins: cfg.AllowOrigin,
+		Logger:         log, LogDropped: cfg.LogDropped,
 	}
 	secrets, err := secureNode(cfg, &clusterConfig, &serverConfig)
 	if err != nil {
