@@ -1,5 +1,6 @@
 """Tests that the client stays with its own cluster, against small servers."""
 
+import contextlib
 import http.server
 import socket
 import threading
@@ -51,7 +52,7 @@ class Member(http.server.ThreadingHTTPServer):
 
     def disconnect(self) -> None:
         for connection in self.connections:
-            if connection.fileno() >= 0:
+            with contextlib.suppress(OSError):  # it is closed already
                 connection.shutdown(socket.SHUT_RDWR)
         self.connections.clear()
 
