@@ -69,6 +69,7 @@ func (r *Replica) ready(rd *Ready) {
 	raw := r.raw.Ready()
 	r.explainRefusals(raw.Messages)
 	r.namePositions(raw.Messages)
+	r.reportCondition(raw.Messages)
 	r.pending = false
 	rd.raw, rd.fromRaft = raw, true
 	rd.Entries, rd.MustSync, rd.Committed = raw.Entries, raw.MustSync, raw.CommittedEntries

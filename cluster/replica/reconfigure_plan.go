@@ -56,6 +56,12 @@ type Member struct {
 	Match       uint64 // last index known to be durable there
 	Active      bool   // it has answered within the last election timeout
 	Replicating bool   // raft's StateReplicate: it gets entries at once, not probes or a snapshot
+	Condition   Condition
+}
+
+// fit reports whether a member is healthy and at most maxLag entries behind last.
+func (m Member) fit(last uint64) bool {
+	return m.Active && m.Replicating && m.Match+maxLag >= last && m.Condition == Healthy
 }
 
 // Action is a step of a reconfiguration. At most one field is set.
@@ -104,11 +110,8 @@ func (r *reconfigurer) learner(id ID) bool { return slices.Contains(r.cs.GetLear
 
 func (r *reconfigurer) lowDisk(id ID) bool { return slices.Contains(r.target.LowDisk, id.Node()) }
 
-// caughtUp reports whether id is at most maxLag entries behind.
-func (r *reconfigurer) caughtUp(id ID) bool {
-	m := r.members[id]
-	return id == r.self || m.Active && m.Replicating && m.Match+maxLag >= r.last
-}
+// caughtUp reports whether id is healthy and at most maxLag entries behind.
+func (r *reconfigurer) caughtUp(id ID) bool { return id == r.self || r.members[id].fit(r.last) }
 
 // missing returns the first replica of the target that is no member and can be added.
 func (r *reconfigurer) missing() (ID, bool) {

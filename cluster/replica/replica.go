@@ -46,6 +46,9 @@
 //   - The worker resets the log to a snapshot whose installation a crash interrupted, and restores a damaged state machine from a
 //     copy. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
 //     copy's last entry, so that none of them after it can be committed.
+//   - Answers to the leader carry the replica's Condition in a field that raft ignores. It only guides transfers and reconfigurations.
+//   - A halted replica tells raft that it has applied entries which it skips (Skip). raft uses that index to allow campaigns and
+//     changes of members, and has got every configuration up to it. The state machine's own index limits the compaction of the log.
 //   - Package readindex confirms reads instead of raft's ReadIndex, which asks per group and waits for fsyncs. Its DESIGN.md has
 //     the proof. Step drops raft's messages for it.
 //
@@ -117,6 +120,9 @@ type Replica struct {
 	matched   leadership      // whose log is known to continue the committed entries
 	proofs    map[ID]position // committed entries that conflict with those of followers, for their next heartbeats
 
+	condition  Condition
+	conditions map[ID]Condition // of other members, as they last reported; healthy ones are absent
+
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
 }
@@ -132,7 +138,7 @@ func New(c Config) (*Replica, error) {
 	r := &Replica{
 		group: c.Group, id: c.ID,
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
-		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position),
+		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position), conditions: make(map[ID]Condition),
 	}
 	conf, err := DecodeConf(c.Conf)
 	if err != nil {
@@ -203,8 +209,10 @@ func (r *Replica) LatestLeader() (leader ID, term uint64) {
 }
 
 // Serving reports whether this replica leads and has applied an entry of its own term. Only then has it applied every
-// acknowledged write.
-func (r *Replica) Serving() bool { return r.Leading() && r.appliedTerm == r.term }
+// acknowledged write. A halted replica never serves.
+func (r *Replica) Serving() bool {
+	return r.Leading() && r.appliedTerm == r.term && r.condition != Halted
+}
 
 // SentCommit returns the highest commit index in the messages of all Readys so far. Other members may have applied up to it.
 func (r *Replica) SentCommit() uint64 { return r.hard.Commit }
@@ -239,6 +247,7 @@ func (r *Replica) Step(m *raftpb.Message) error {
 			return nil
 		}
 	}
+	r.noteCondition(m)
 	// raft returns an error for messages that it ignores, such as an answer from a removed replica.
 	_ = r.raw.Step(m)
 	if refusesVote(m) {

@@ -1,21 +1,17 @@
 package replica
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
-// TransferLeadership starts to transfer the leadership to the voter that has the most entries. It returns false if this replica
-// does not lead or no other voter is active.
+// TransferLeadership starts to transfer the leadership to the voter in the best condition that has the most entries. It returns
+// false if this replica does not lead or no other voter is active.
 func (r *Replica) TransferLeadership() bool {
 	if !r.Leading() {
 		return false
 	}
-	var to ID
-	var best Member
-	r.Members(func(id ID, m Member) {
-		voter := slices.Contains(r.conf.GetVoters(), uint64(id))
-		if id != r.id && voter && m.Active && (to == 0 || m.Match > best.Match || m.Match == best.Match && id < to) {
-			to, best = id, m
-		}
-	})
+	to, _ := r.bestTransferee()
 	if to == 0 {
 		return false
 	}
@@ -23,11 +19,24 @@ func (r *Replica) TransferLeadership() bool {
 	return true
 }
 
+// bestTransferee returns the active voter that should lead next, 0 if there is none.
+func (r *Replica) bestTransferee() (to ID, best Member) {
+	r.Members(func(id ID, m Member) {
+		if id == r.id || !m.Active || !slices.Contains(r.conf.GetVoters(), uint64(id)) {
+			return
+		}
+		if to == 0 || cmp.Or(cmp.Compare(m.Condition, best.Condition), cmp.Compare(best.Match, m.Match), cmp.Compare(id, to)) < 0 {
+			to, best = id, m
+		}
+	})
+	return to, best
+}
+
 // TransferLeadershipTo starts to transfer the leadership to a voter. It returns false and does nothing if the voter has not
-// caught up.
+// caught up or is damaged.
 func (r *Replica) TransferLeadershipTo(to ID) bool {
 	m, last := r.members()[to], r.lastIndex()
-	if !r.Leading() || !slices.Contains(r.conf.GetVoters(), uint64(to)) || !m.Active || !m.Replicating || m.Match+maxLag < last {
+	if !r.Leading() || !slices.Contains(r.conf.GetVoters(), uint64(to)) || !m.fit(last) {
 		return false
 	}
 	r.transfer(to)
