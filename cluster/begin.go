@@ -101,6 +101,7 @@ func (n *Node) serve() error {
 		States:       n.executor.StateListener(),
 		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnApply: n.timings.apply.observe,
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
+		Losses: losses{n.tables, n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, GroupCommitDelay: groupCommitDelay,

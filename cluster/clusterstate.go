@@ -26,12 +26,13 @@ func (c *clusterState) read(ctx context.Context) (*meta.State, command.Version, 
 	return s, it.Version, err
 }
 
-// stored returns the State as this node last applied it. It is nil if the node was admitted and has applied nothing since.
+// stored returns the State as this node last applied it. It is nil if the node was admitted and has applied nothing since, or if
+// damage has destroyed it.
 func (c *clusterState) stored() (*meta.State, error) {
 	v := c.store.engine.View()
 	defer v.Close()
 	item, err := storage.Get(v, ring.MetaPartition, []byte(meta.Key))
-	if errors.Is(err, engine.ErrNotFound) {
+	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrCorrupt) {
 		return nil, nil
 	}
 	if err != nil {

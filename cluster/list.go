@@ -60,9 +60,13 @@ func (r *lister) List(ctx context.Context, l List) (Page, error) {
 		open[i] = ring.PartitionID(i)
 	}
 	var parts []part
+	var damage router.DamageRetries
 	pause := router.MinPause
 	for len(open) > 0 {
 		got, rest, err := r.scanLeaders(ctx, open, l)
+		if damage.Retry(err) {
+			got, rest, err = nil, open, nil
+		}
 		if err != nil {
 			return Page{}, router.ReadError(err)
 		}

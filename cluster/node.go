@@ -185,7 +185,7 @@ func (n *Node) connect() (err error) {
 	n.restorer = restorer{l, n.router, n.executor, n.snapshots}
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
-		Restore: n.restorer.restore, Logger: n.logger,
+		Replicas: damageMarks{n.executor}, Restore: n.restorer.repair, Logger: n.logger,
 	})
 	n.checker = selfcheck.New(selfcheck.Config{
 		Interval: n.cfg.ScrubInterval, Self: n.self, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,

@@ -47,7 +47,7 @@ func (n *Node) openDisk(id datadir.Identity) (err error) {
 	if err := n.space.CheckStart(); err != nil {
 		return err
 	}
-	if n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Logger: n.logger}); err != nil {
+	if n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Salvage: true, Logger: n.logger}); err != nil {
 		return inUse(err, dir)
 	}
 	n.engine = writeback.New(n.tables)
@@ -66,7 +66,7 @@ func (n *Node) openLog(id datadir.Identity) error {
 	v := n.engine.View()
 	record, err := layout.DurableLogRecord(v)
 	v.Close()
-	if err != nil {
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) { // if it is lost, the log is checked only by its own checksums
 		return fmt.Errorf("open raft log: %w", err)
 	}
 	n.log, err = raftlog.Open(machine.PartsOf(n.cfg.Machine).LogFS, datadir.RaftLog(n.cfg.DataDir), raftlog.Options{
@@ -143,6 +143,9 @@ func (n *Node) newSnapshots() *transfer.Service {
 		LeaderView: func(ctx context.Context, p ring.PartitionID) (engine.View, error) {
 			if _, err := n.executor.ConfirmRead(ctx, p); err != nil {
 				return nil, err
+			}
+			if n.executor.Damaged(p) {
+				return nil, fmt.Errorf("the leader's replica of partition %d is damaged as well", p)
 			}
 			v := n.engine.View()
 			if _, err := executor.ReplicaMeta(v, p); err != nil {

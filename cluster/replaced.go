@@ -22,8 +22,7 @@ import (
 // replaceReplica stores the state of this node's replica of p in a file, and then replaces it by a copy from one of the nodes. It keeps
 // one file for each partition, the newest, and replaces nothing while the disk has too little space for it.
 func (n *Node) replaceReplica(ctx context.Context, p ring.PartitionID, from []ring.NodeID) (kept string, err error) {
-	// Clients should not get answers from this replica any more.
-	if err := n.executor.Wait(ctx, func(w *worker.Worker) { w.TransferLeadership(p) }); err != nil {
+	if err := n.executor.Wait(ctx, func(w *worker.Worker) { w.Distrust(p) }); err != nil {
 		return "", err
 	}
 	if kept, err = n.keepReplica(p); err != nil {

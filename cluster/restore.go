@@ -28,12 +28,26 @@ type restorer struct {
 	snapshots *transfer.Service
 }
 
-// restore returns once the replica of p is complete again.
-func (r *restorer) restore(ctx context.Context, p ring.PartitionID) error {
-	return r.restoreFrom(ctx, p, nil)
+// repair makes one attempt to restore the replica of p, and returns nil once it is healthy. A snapshot of raft may have made it so.
+func (r *restorer) repair(ctx context.Context, p ring.PartitionID) error {
+	damaged := func(w *worker.Worker) bool { return w.Damaged(p) }
+	if is, err := executor.Ask(ctx, r.executor, damaged); err != nil || !is {
+		return err
+	}
+	if err := r.try(ctx, p, nil); err != nil {
+		return err
+	}
+	if err := r.wait(ctx, p); err != nil {
+		return err
+	}
+	is, err := executor.Ask(ctx, r.executor, damaged)
+	if is {
+		return fmt.Errorf("partition %d is damaged again after it was restored", p)
+	}
+	return err
 }
 
-// restoreFrom is restore from one of the nodes, once it leads. Nil means any.
+// restoreFrom replaces the replica of p by a copy from one of the nodes, once that one leads.
 func (r *restorer) restoreFrom(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
 	for failing := time.Duration(0); ; failing += restorePause {
 		start := time.Now()
@@ -53,18 +67,24 @@ func (r *restorer) restoreFrom(ctx context.Context, p ring.PartitionID, nodes []
 	}
 }
 
+// try fetches a copy from the leader of p, which must be one of the nodes unless they are nil, and begins to install it.
 func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
-	leading, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return w.TransferLeadership(p) })
+	// The router would not do: it knows no leaders while the cluster state is lost.
+	from, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
 	if err != nil {
 		return err
 	}
-	from := r.router.Leader(p)
-	if leading || from == 0 || from == r.self() {
+	if from == 0 || from == r.self() {
 		return fmt.Errorf("%w: no other node leads it", worker.ErrCannotRestore)
 	}
 	if nodes != nil && !slices.Contains(nodes, from) {
 		return fmt.Errorf("%w: its leader, node %d, differs as well", worker.ErrCannotRestore, from)
 	}
+	unpin, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) func() { return w.PinLog(p) })
+	if err != nil {
+		return err
+	}
+	defer r.executor.Do(func(*worker.Worker) { unpin() })
 	f, m, err := r.snapshots.Fetch(ctx, p, from)
 	if err != nil {
 		return err
@@ -80,7 +100,7 @@ func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.Nod
 	return refused
 }
 
-// yield returns once this node does not lead p. The preferred leader may have got the leadership back during a long copy.
+// yield returns once this node does not lead p. It may have won an election during a long copy.
 func (r *restorer) yield(ctx context.Context, p ring.PartitionID) error {
 	for range yieldAttempts {
 		leading, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return w.TransferLeadership(p) })
@@ -109,7 +129,7 @@ func (r *restorer) wait(ctx context.Context, p ring.PartitionID) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(restorePause):
+		case <-time.After(restorePause / 10):
 		}
 	}
 }

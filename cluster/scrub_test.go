@@ -103,16 +103,8 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 	c.wait("all of them here", func() bool { return c.get(2, "key/49", true) == nil })
 	n.compactor.compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
-	damaged := n.scrubber.FindDamaged(c.t.Context())
-	if len(damaged) == 0 {
-		t.Fatal("nothing is damaged")
-	}
 	for i := range 50 {
-		if err := c.get(2, fmt.Sprintf("key/%d", i), true); errors.Is(err, engine.ErrCorrupt) {
-			break
-		} else if i == 49 {
-			t.Fatal("no read met it")
-		}
+		c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
 	}
 	c.wait("a replica restored because of a read", func() bool { return n.scrubber.Stats().Restored > 0 })
 	n.scrubber.Pass(t.Context())
@@ -174,20 +166,4 @@ func flipInTables(t *testing.T, dir string, text []byte) {
 			t.Fatal(err)
 		}
 	}
-}
-
-// A single node cannot restore a damaged replica. It serves the other partitions.
-func TestDamageOfALoneNode(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 1)
-	keys := c.keys()
-	c.must("put", c.put(0, keys[2]))
-	c.lose(0, 2, keys[2])
-	n := c.nodes[0]
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if err := n.restorer.restore(ctx, 2); !errors.Is(err, worker.ErrCannotRestore) {
-		t.Errorf("restored: %v", err)
-	}
-	c.must("put elsewhere", c.put(0, keys[1]))
 }

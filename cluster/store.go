@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -63,6 +64,7 @@ type replicas interface {
 	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
 	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
 	ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (executor.LockedRange, error)
+	Damaged(p ring.PartitionID) bool
 }
 
 // store reads and writes single keys.
@@ -157,6 +159,8 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 		if clock, err = s.replicas.ConfirmKeyRead(ctx, p, r.key); err != nil {
 			return Item{}, err
 		}
+	} else if err := s.refuseStale(p); err != nil {
+		return Item{}, err
 	}
 	v := s.engine.View()
 	defer v.Close()
@@ -166,6 +170,7 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	if r.stale {
 		m, err := executor.ReplicaMeta(v, p)
 		if err != nil {
+			s.corrupt(p, err)
 			return Item{}, err
 		}
 		clock = m.Clock
@@ -173,10 +178,19 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	it, err := storage.Get(v, p, r.key)
 	if err != nil {
 		if _, gone := executor.ReplicaMeta(v, p); gone != nil {
-			return Item{}, gone
+			err = gone
 		}
 		s.corrupt(p, err)
 		return Item{}, err
 	}
 	return newItem(it, clock), nil
+}
+
+// refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what
+// verifies of the metadata partition, since it checks every request's token there.
+func (s *store) refuseStale(p ring.PartitionID) error {
+	if p == ring.MetaPartition || !s.replicas.Damaged(p) || !s.router.Follows(p) {
+		return nil
+	}
+	return replica.ErrDropped
 }

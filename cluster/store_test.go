@@ -156,3 +156,5 @@ func TestReadOfReplica(t *testing.T) {
 		t.Errorf("scan: %d items, not led %v, %v", len(resp.items), resp.notLed, err)
 	}
 }
+
+func (confirming) Damaged(ring.PartitionID) bool { return false }

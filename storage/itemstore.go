@@ -129,3 +129,16 @@ func (p *Partition) deleteItem(b engine.Batch, key []byte, rec *layout.Item) err
 	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
 	return b.Delete(p.buf.key)
 }
+
+// VerifyKey reads what a write of a key reads, or with value all of its item. It returns ErrCorrupt if that is damaged.
+func VerifyKey(r engine.Reader, id ring.PartitionID, key []byte, value bool) (err error) {
+	if heads, ok := r.(engine.HeadReader); ok && !value {
+		_, _, err = heads.GetHead(layout.AppendItemKey(nil, id, key))
+	} else {
+		_, err = Get(r, id, key)
+	}
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil
+	}
+	return err
+}

@@ -42,6 +42,9 @@ type replicaState struct {
 	clock    worker.Clock // only of a leader
 	locks    *locktable.Filter
 	progress *storage.Progress
+	leading  bool
+	damaged  bool
+	refusal  error // why it answers no linearizable read
 }
 
 var _ worker.StateListener = (*reads)(nil)
@@ -73,7 +76,7 @@ func (r *reads) ReplicasChanged(changed []worker.ReplicaState) {
 	r.change(func() {
 		for i := range changed {
 			s := &changed[i]
-			r.replicas[s.Group] = replicaState{s.Clock, s.Locks, s.Progress}
+			r.replicas[s.Group] = replicaState{s.Clock, s.Locks, s.Progress, s.Leading, s.Damaged, s.Refusal}
 			r.index.Update(&s.ReplicaState)
 		}
 	})
@@ -110,7 +113,9 @@ func (r *reads) take() readindex.Effects {
 		if r.closed {
 			q.Op.Err = router.ErrClosed
 		}
-		q.replica = r.replicas[q.Op.Group]
+		if q.replica = r.replicas[q.Op.Group]; q.Op.Err == nil {
+			q.Op.Err = q.replica.refusal // a halted replica publishes no locks
+		}
 	}
 	return e
 }
@@ -198,6 +203,13 @@ func (r *reads) confirm(claims []readindex.Claim) []readindex.LeaderState {
 	return states
 }
 
+// Damaged reports whether this node's replica of p is damaged or halted.
+func (e *Executor) Damaged(p ring.PartitionID) bool {
+	e.reads.mu.Lock()
+	defer e.reads.mu.Unlock()
+	return e.reads.replicas[p].damaged
+}
+
 // begin confirms the leadership for q, a read, and then ends it or submits it to the worker. After an error q is not executed.
 func (r *reads) begin(q *request) error {
 	p := q.Op.Group
@@ -205,7 +217,10 @@ func (r *reads) begin(q *request) error {
 		r.used.Store(true)
 	}
 	r.mu.Lock()
-	switch {
+	switch refusal := r.replicas[p].refusal; {
+	case refusal != nil && (q.follower || r.replicas[p].leading):
+		r.mu.Unlock()
+		return refusal
 	case r.closed:
 		r.mu.Unlock()
 		return router.ErrClosed

@@ -50,6 +50,7 @@ const (
 	statusTooLarge   uint8 = 10
 	statusSuperseded uint8 = 11 // another request has taken the place of an acquisition with an idempotency key
 	statusRestoring  uint8 = 12
+	statusCorrupt    uint8 = 13 // body: the reason; released builds take it for statusFailed
 )
 
 // EncodeError encodes the error of a request for the node that sent it.
@@ -78,6 +79,8 @@ func EncodeError(err error) (status uint8, body []byte) {
 		return statusMalformed, nil
 	case errors.Is(err, replica.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return statusUnknown, nil
+	case errors.Is(err, engine.ErrCorrupt):
+		return statusCorrupt, []byte(err.Error())
 	}
 	return statusFailed, []byte(err.Error())
 }
@@ -116,6 +119,8 @@ func DecodeError(p ring.PartitionID, err error) error {
 		return worker.ErrRestoring
 	case statusMalformed:
 		return ErrMalformed
+	case statusCorrupt:
+		return engine.Corruptf("on another node: %s", s.Body)
 	}
 	return fmt.Errorf("answer of another node: status %d: %s", s.Status, s.Body)
 }
@@ -125,7 +130,7 @@ func NotApplied(err error) bool {
 	var notLeader *replica.NotLeaderError
 	for _, known := range []error{
 		replica.ErrDropped, worker.ErrLocked, ErrNotMember, ErrOverloaded, diskspace.ErrFull, ErrClosed, ErrMalformed,
-		worker.ErrRestoring,
+		worker.ErrRestoring, engine.ErrCorrupt,
 	} {
 		if errors.Is(err, known) {
 			return true
@@ -134,12 +139,12 @@ func NotApplied(err error) bool {
 	return errors.As(err, &notLeader) || transport.Unsent(err)
 }
 
-// WriteError turns an error of Route into one for the caller of a write. ErrUnavailable, ErrOverloaded, ErrClosed, a full disk and
-// a locked key say that the write had no effect and never will have. Everything else is ErrUnknownOutcome.
+// WriteError turns an error of Route into one for the caller of a write. ErrUnavailable, ErrOverloaded, ErrClosed, a full disk,
+// damage and a locked key say that the write had no effect and never will have. Everything else is ErrUnknownOutcome.
 func WriteError(err error) error {
 	switch {
 	case err == nil, errors.Is(err, diskspace.ErrFull), errors.Is(err, ErrOverloaded), errors.Is(err, worker.ErrLocked), errors.Is(err, ErrClosed),
-		errors.Is(err, worker.ErrRestoring):
+		errors.Is(err, worker.ErrRestoring), errors.Is(err, engine.ErrCorrupt):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)

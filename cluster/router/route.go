@@ -35,6 +35,7 @@ type Options struct {
 // Route calls try with nodes that may lead p until try succeeds or returns a final error, or ctx ends. Unless the request is
 // Repeatable, it is repeated only after attempts that had no effect. It ends early if too few replicas of p run. Errors: see WriteError and ReadError.
 func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try func(ctx context.Context, to ring.NodeID) error) error {
+	var damage DamageRetries
 	pause, begin := MinPause, time.Time{}
 	for attempt := 0; ; attempt++ {
 		err, retry := ErrNotMember, true
@@ -44,7 +45,7 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 			err = try(ctx, to)
 			retry = err != nil && r.ShouldRetry(p, to, o, err)
 		}
-		if !retry {
+		if !retry && !damage.Retry(err) {
 			return err
 		}
 		switch {

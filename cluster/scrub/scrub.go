@@ -1,15 +1,14 @@
 // Package scrub finds damaged replicas on the disk of a node, and has them restored from other nodes.
 //
-// Every read verifies checksums, and reports damage here. Besides, a pass reads all tables and verifies all partitions, about
-// once in an interval. A damaged replica is restored from the leader of its group. If nobody else has the replica, or the
-// damage stays, the log says what to do, and Stats.Damaged stays above 0. Damage that is found while an entry is applied stops
-// the node. The raft log is not scrubbed: it is checked at every start and read.
+// Every read verifies what it uses, and reports damage here. Besides, a pass reads all tables from the disk and verifies all
+// partitions, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys that it has
+// lost. Every replica with such keys is marked, and restored from the leader of its group. If there is no healthy copy, the replica is
+// kept, the log says what to do, and Stats.Damaged stays above 0. The raft log is not scrubbed: it is checked at every start and read.
 package scrub
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -19,10 +18,9 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
-	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval and Compact are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Compact and Replicas are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	DataDir  string        // named in log messages
@@ -30,7 +28,9 @@ type Config struct {
 	Engine Engine
 	Tables Tables // of Engine
 
-	// Restore replaces this node's replica of p by a copy of the leader's.
+	Replicas Replicas
+
+	// Restore replaces this node's replica of p by a copy of the leader's. After an error it is called again.
 	Restore func(ctx context.Context, p ring.PartitionID) error
 	// Compact has the engine rewrite all tables after a repair. Tables that are a Salvager do not need it.
 	Compact func()
@@ -59,16 +59,42 @@ type Salvager interface {
 	Salvage() error
 }
 
+// Replicas are the replicas in an Engine. A marked one serves only if its group has no healthy one.
+type Replicas interface {
+	// Partitions lists them.
+	Partitions(ctx context.Context) ([]ring.PartitionID, error)
+	// Mark marks one as damaged, and Unmark takes that back unless the engine has lost keys of it. They must not block or call the
+	// Scrubber, and take effect before a later Config.Restore.
+	Mark(p ring.PartitionID)
+	Unmark(p ring.PartitionID)
+	// MarkLosses marks and reports all of which the engine has lost keys.
+	MarkLosses(ctx context.Context) error
+}
+
+// unmarked is the default of Config.Replicas.
+type unmarked struct{ engine Engine }
+
+func (unmarked) Mark(ring.PartitionID)            {}
+func (unmarked) Unmark(ring.PartitionID)          {}
+func (unmarked) MarkLosses(context.Context) error { return nil }
+
+func (u unmarked) Partitions(context.Context) ([]ring.PartitionID, error) {
+	v := u.engine.View()
+	defer v.Close()
+	return layout.Partitions(v)
+}
+
 // Scrubber finds damage and has it repaired.
 type Scrubber struct {
 	cfg      Config
-	reported chan ring.PartitionID
+	reported chan struct{} // holds a token after a replica was added to damaged
+	suspect  chan struct{} // holds a token if a pass should begin at once
 
 	mu    sync.Mutex // guards what follows
 	stats Stats
 	// damaged are the replicas that were found damaged and are not restored yet.
-	damaged map[ring.PartitionID]bool
-	tables  bool // files are damaged although all partitions are whole
+	damaged map[ring.PartitionID]*damage
+	tables  bool // damaged files could not be replaced
 }
 
 // Stats is what scrubbing has found since the start.
@@ -81,7 +107,10 @@ type Stats struct {
 
 // New returns a Scrubber that works once Run is called.
 func New(c Config) *Scrubber {
-	return &Scrubber{cfg: c, reported: make(chan ring.PartitionID, 16), damaged: make(map[ring.PartitionID]bool)}
+	if c.Replicas == nil {
+		c.Replicas = unmarked{c.Engine}
+	}
+	return &Scrubber{cfg: c, reported: make(chan struct{}, 1), suspect: make(chan struct{}, 1), damaged: make(map[ring.PartitionID]*damage)}
 }
 
 // Stats returns the present numbers.
@@ -102,34 +131,49 @@ func (s *Scrubber) update(fn func()) {
 	fn()
 }
 
-// Report has a partition verified and repaired soon if err says that it is corrupt. It drops reports if 16 are waiting: the
-// damage is found again.
-func (s *Scrubber) Report(p ring.PartitionID, err error) {
-	if !errors.Is(err, engine.ErrCorrupt) {
-		return
-	}
-	select {
-	case s.reported <- p:
-	default:
+// salvagePause is the time until damaged files that could not be replaced are tried again. The disk may have been full.
+const salvagePause = 10 * time.Second
+
+// Run scrubs and repairs until ctx ends.
+func (s *Scrubber) Run(ctx context.Context) {
+	var repairs sync.WaitGroup
+	defer repairs.Wait()
+	repairs.Go(func() { s.repairAll(ctx) })
+	repairs.Go(func() { s.salvageFound(ctx) })
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.suspect:
+			s.pass(ctx, nil)
+		case <-s.nextPass():
+			s.Pass(ctx)
+		}
 	}
 }
 
-// Run scrubs until ctx ends.
-func (s *Scrubber) Run(ctx context.Context) {
-	var damageFound <-chan struct{}
-	if salvager, ok := s.cfg.Tables.(Salvager); ok {
-		damageFound = salvager.DamageFound()
+// salvageFound replaces the tables that reads and merges have found damaged, also during a slow pass. Then it asks for a pass, since
+// damage seldom comes alone.
+func (s *Scrubber) salvageFound(ctx context.Context) {
+	salvager, ok := s.cfg.Tables.(Salvager)
+	if !ok {
+		return
 	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case p := <-s.reported:
-			s.repair(ctx, []ring.PartitionID{p})
-		case <-damageFound:
-			s.pass(ctx, nil)
-		case <-s.nextPass():
-			s.Pass(ctx)
+		case <-salvager.DamageFound():
+		}
+		for !s.salvage(ctx) && ctx.Err() == nil {
+			select {
+			case <-ctx.Done():
+			case <-time.After(salvagePause):
+			}
+		}
+		select {
+		case s.suspect <- struct{}{}:
+		default:
 		}
 	}
 }
@@ -143,7 +187,7 @@ func (s *Scrubber) nextPass() <-chan time.Time {
 	return time.After(interval*9/10 + rand.N(interval/5+1))
 }
 
-// Pass reads all tables, verifies all partitions, and repairs what is damaged.
+// Pass reads all tables, verifies all partitions, and reports what is damaged.
 func (s *Scrubber) Pass(ctx context.Context) { s.pass(ctx, s.newRateLimiter(ctx)) }
 
 // pass is Pass, at full speed if limit is nil.
@@ -155,114 +199,65 @@ func (s *Scrubber) pass(ctx context.Context, limit *rateLimiter) {
 	if tables != nil {
 		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", tables)
 		limit = nil
-		s.salvage() // first: restoring a replica reads it to delete it
 	}
-	s.repair(ctx, s.findDamaged(ctx, limit))
-	if tables != nil {
+	if s.salvage(ctx) && tables != nil {
 		if s.cfg.Compact != nil {
 			s.cfg.Compact()
 		}
-		s.checkRepair(ctx)
+		err := s.cfg.Tables.Scrub(ctx, nil)
+		s.update(func() { s.tables = err != nil })
 	}
+	s.findDamaged(ctx, limit, s.Report)
 	if ctx.Err() == nil {
 		s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
 	}
 }
 
-func (s *Scrubber) salvage() {
-	if salvager, ok := s.cfg.Tables.(Salvager); ok {
-		if err := salvager.Salvage(); err != nil {
-			s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "err", err)
-		}
+// salvage replaces the tables that are known to be damaged, and marks the replicas that lose keys by that. It reports whether no such
+// table is left.
+func (s *Scrubber) salvage(ctx context.Context) bool {
+	salvager, ok := s.cfg.Tables.(Salvager)
+	if !ok {
+		return true
 	}
+	err := salvager.Salvage()
+	if err != nil {
+		s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "data_dir", s.cfg.DataDir, "err", err)
+	}
+	_ = s.cfg.Replicas.MarkLosses(ctx) // fails only when the node stops; it marks them at its next start
+	s.update(func() { s.tables = err != nil })
+	return err == nil
 }
 
 // FindDamaged verifies all partitions at full speed and returns the corrupt ones.
-func (s *Scrubber) FindDamaged(ctx context.Context) []ring.PartitionID {
-	return s.findDamaged(ctx, nil)
+func (s *Scrubber) FindDamaged(ctx context.Context) (damaged []ring.PartitionID) {
+	s.findDamaged(ctx, nil, func(p ring.PartitionID, _ error) { damaged = append(damaged, p) })
+	return damaged
 }
 
-func (s *Scrubber) findDamaged(ctx context.Context, limit *rateLimiter) []ring.PartitionID {
-	v := s.cfg.Engine.View()
-	all, err := layout.Partitions(v)
-	v.Close()
-	if err != nil {
-		s.cfg.Logger.Error("list partitions", "err", err)
-		return nil
+func (s *Scrubber) findDamaged(ctx context.Context, limit *rateLimiter, found func(ring.PartitionID, error)) {
+	all, err := s.cfg.Replicas.Partitions(ctx)
+	if err != nil && ctx.Err() == nil {
+		s.cfg.Logger.Warn("the partitions could not be listed for a scrub", "err", err)
 	}
-	var damaged []ring.PartitionID
 	for _, p := range all {
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err := s.verify(p, limit); errors.Is(err, engine.ErrCorrupt) {
-			damaged = append(damaged, p)
+		if err := s.verify(p, limit); ctx.Err() != nil {
+			return
+		} else if errors.Is(err, engine.ErrCorrupt) {
+			found(p, err)
 		}
 	}
-	return damaged
 }
 
 // Verify reads a partition at full speed and checks it.
 func (s *Scrubber) Verify(p ring.PartitionID) error { return s.verify(p, nil) }
 
 // verify skips partitions that are being installed or dropped: those are inconsistent for a while.
-func (s *Scrubber) verify(p ring.PartitionID, limit *rateLimiter) (err error) {
+func (s *Scrubber) verify(p ring.PartitionID, limit *rateLimiter) error {
 	v := s.cfg.Engine.UncachedView()
 	defer v.Close()
-	_, installing, err := snapshot.PendingInstall(v, p)
-	dropping, err2 := snapshot.PendingDrop(v, p)
-	if err := errors.Join(err, err2); err != nil || installing || dropping {
+	if marker, err := layout.ReadMarker(v, p); err != nil || marker.Kind != layout.NoMarker {
 		return err
 	}
-	defer func() {
-		// Badger trusts the content of a block, so reading a damaged one may panic.
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: reading partition %d ended in: %v", engine.ErrCorrupt, p, r)
-		}
-	}()
 	return storage.Verify(limitedReader{v, limit}, p)
-}
-
-// repair restores the damaged ones among some partitions, one after the other.
-func (s *Scrubber) repair(ctx context.Context, partitions []ring.PartitionID) {
-	for _, p := range partitions {
-		err := s.Verify(p)
-		if !errors.Is(err, engine.ErrCorrupt) {
-			s.update(func() { delete(s.damaged, p) })
-			continue
-		}
-		s.cfg.Logger.Error("a replica is damaged on disk; restoring it from its group's leader", "partition", p, "err", err)
-		s.update(func() { s.damaged[p] = true })
-		if err = s.cfg.Restore(ctx, p); err == nil {
-			err = s.Verify(p)
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			s.cfg.Logger.Error("a replica stays damaged; if this goes on, stop the node, empty its data directory and start it with --join: it gets its replicas from the other nodes",
-				"partition", p, "data_dir", s.cfg.DataDir, "err", err)
-			continue
-		}
-		s.update(func() {
-			delete(s.damaged, p)
-			s.stats.Restored++
-		})
-	}
-}
-
-// checkRepair verifies all tables and partitions after a repair, and logs the result.
-func (s *Scrubber) checkRepair(ctx context.Context) {
-	err := s.cfg.Tables.Scrub(ctx, nil)
-	if ctx.Err() != nil {
-		return
-	}
-	left := s.FindDamaged(ctx)
-	s.update(func() { s.tables = err != nil || len(left) > 0 })
-	if err != nil || len(left) > 0 {
-		s.cfg.Logger.Error("the storage stays damaged: stop the node, empty its data directory and start it with --join: it gets its replicas from the other nodes",
-			"data_dir", s.cfg.DataDir, "partitions", left, "err", err)
-		return
-	}
-	s.cfg.Logger.Info("the storage is whole again")
 }

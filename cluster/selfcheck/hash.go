@@ -3,7 +3,6 @@ package selfcheck
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replicacheck"
@@ -70,7 +69,7 @@ func (c *Checker) closeViews() {
 func (c *Checker) hashView(ctx context.Context, j hashJob) {
 	defer close(j.to.done)
 	defer j.view.Close()
-	hash, err := c.hash(ctx, j)
+	hash, err := storage.Hash(guardedReader{c.cfg.Limit(ctx, j.view), c.cfg.Usage}, j.p)
 	switch {
 	case err == nil:
 		j.to.hash = hash[:]
@@ -79,16 +78,6 @@ func (c *Checker) hashView(ctx context.Context, j hashJob) {
 	case ctx.Err() == nil:
 		c.cfg.Logger.Warn("a replica could not be compared with the others", "partition", j.p, "index", j.to.index, "err", err)
 	}
-}
-
-func (c *Checker) hash(ctx context.Context, j hashJob) (hash storage.StateHash, err error) {
-	defer func() {
-		// Badger trusts the content of a block, so reading a damaged one may panic.
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: reading partition %d ended in: %v", engine.ErrCorrupt, j.p, r)
-		}
-	}()
-	return storage.Hash(guardedReader{c.cfg.Limit(ctx, j.view), c.cfg.Usage}, j.p)
 }
 
 var errLowDisk = errors.New("the disk fills up, and the view keeps old data on it")

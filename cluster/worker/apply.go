@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // apply applies the committed entries of the pass. It uses one engine batch, or several if they do not fit.
@@ -92,8 +93,12 @@ func (a *applier) abandon(g *group) {
 	a.metaChanged = a.metaChanged && g.id != ring.MetaPartition
 }
 
-// add applies an entry within the present batch. It commits the batch first if the entry does not fit.
+// add applies an entry within the present batch. It commits the batch first if the entry does not fit. An entry that
+// needs damaged data halts its replica.
 func (a *applier) add(g *group, e *raftpb.Entry) error {
+	if g.halted() {
+		return g.rep.Skip(e)
+	}
 	res, err := a.applyEntry(g, e)
 	if errors.Is(err, storage.ErrBatchFull) {
 		if err := a.commit(); err != nil {
@@ -103,7 +108,12 @@ func (a *applier) add(g *group, e *raftpb.Entry) error {
 	}
 	if err != nil {
 		a.abandon(g)
-		return err
+		if !errors.Is(err, engine.ErrCorrupt) {
+			return err
+		}
+		a.w.halt(g)
+		a.w.reportDamage(g.id, err)
+		return nil
 	}
 	if n := len(a.touched); n == 0 || a.touched[n-1] != g {
 		a.touched = append(a.touched, g)

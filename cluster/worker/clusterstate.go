@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -14,11 +15,22 @@ import (
 // State returns members and placement as this node has applied them, nil before the first.
 func (w *Worker) State() *meta.State { return w.state }
 
-// readState loads members and placement from the metadata partition.
+// readState loads members, placement and feature level from the metadata partition. If that is damaged, the node goes on with what it
+// knows until the replica is restored.
 func (w *Worker) readState() error {
-	if w.groups[ring.MetaPartition] == nil {
+	g := w.groups[ring.MetaPartition]
+	if g == nil {
 		return nil
 	}
+	err := w.loadState()
+	if errors.Is(err, engine.ErrCorrupt) {
+		w.foundDamage(g, err)
+		return nil
+	}
+	return err
+}
+
+func (w *Worker) loadState() error {
 	v := w.engine.View()
 	defer v.Close()
 	item, err := storage.Get(v, ring.MetaPartition, []byte(meta.Key))

@@ -77,6 +77,10 @@ type Config struct {
 	// OnCheck reports that a KindCheck was applied. Until it returns, the engine shows the partition exactly as of that index. It
 	// must not block, and may be called again for the same index after a restart. Optional.
 	OnCheck func(p ring.PartitionID, index uint64)
+	// Losses records what Engine has lost to damage. Optional.
+	Losses Losses
+	// OnDamage reports an ErrCorrupt of a replica, which is now damaged or halted and needs a Restore. It must not block. Optional.
+	OnDamage func(p ring.PartitionID, err error)
 	// OnApply reports how long an engine batch took, including its sync if it needs one. Optional.
 	OnApply func(d time.Duration)
 	// Logger is optional. The default discards everything.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -23,17 +25,26 @@ func (w *Worker) openGroup(id ring.PartitionID) error {
 	if err := w.resumeInstall(id); err != nil {
 		return err
 	}
-	part, err := w.openPartition(id)
-	if err != nil {
-		return err
-	}
-	if m := part.Meta(); w.logOutdated(id, m) { // a crash came between installing a snapshot and resetting the log
-		if err := w.followSnapshot(id, m); err != nil {
-			return err
-		}
-	}
-	_, err = w.start(id, replica.ID(state.Replica), part)
+	_, err := w.openReplica(id, replica.ID(state.Replica))
 	return err
+}
+
+// openReplica starts a replica from what the engine has of it. A damaged one starts too, since its votes and entries count.
+func (w *Worker) openReplica(id ring.PartitionID, rid replica.ID) (*group, error) {
+	part, err := w.openPartition(id)
+	if errors.Is(err, engine.ErrCorrupt) {
+		w.reportDamage(id, err)
+		return w.openHalted(id, rid)
+	}
+	if err != nil {
+		return nil, err
+	}
+	condition := replica.Healthy
+	if w.hasLoss(id) {
+		condition = replica.Damaged
+		w.reportDamage(id, errLost)
+	}
+	return w.start(id, rid, part, part.Meta(), condition)
 }
 
 // logOutdated reports whether the log lacks the last applied entry: it ends earlier, or has an entry of another term there,
@@ -68,9 +79,13 @@ func (w *Worker) openPartition(id ring.PartitionID) (*storage.Partition, error) 
 	return storage.OpenPartition(v, id)
 }
 
-// start starts a replica whose state machine is part.
-func (w *Worker) start(id ring.PartitionID, rid replica.ID, part *storage.Partition) (*group, error) {
-	m := part.Meta()
+// start starts a replica whose state machine is part, and which has applied what m says.
+func (w *Worker) start(id ring.PartitionID, rid replica.ID, part *storage.Partition, m layout.Meta, c replica.Condition) (*group, error) {
+	if w.logOutdated(id, m) { // a snapshot was installed, and the log is not reset yet
+		if err := w.followSnapshot(id, m); err != nil {
+			return nil, err
+		}
+	}
 	rep, err := replica.New(replica.Config{
 		Group: id, ID: rid, Log: w.log,
 		Applied: m.Applied, AppliedTerm: m.AppliedTerm, Conf: m.Conf,
@@ -80,9 +95,10 @@ func (w *Worker) start(id ring.PartitionID, rid replica.ID, part *storage.Partit
 	if err != nil {
 		return nil, err
 	}
+	rep.SetCondition(c)
 	g := &group{
 		id: id, rep: rep, part: part, clock: clock{Clock: Clock{m.Clock, w.now}},
-		durable:   m.Applied, // the caller has synced the engine
+		durable:   part.Meta().Applied, // the caller has synced the engine
 		lockQueue: lockqueue.New(lockqueue.Limits{}),
 		inDoubt:   make(inDoubtTxns),
 		retained:  make(retainedIndexes),
@@ -126,13 +142,9 @@ func (w *Worker) create(p ring.PartitionID, m *raftpb.Message) *group {
 		w.logger.Error("creating a replica failed", "partition", p, "err", err) // the next turn fails at the same log
 		return nil
 	}
-	part, err := w.openPartition(p)
-	if err == nil {
-		var g *group
-		if g, err = w.start(p, rid, part); err == nil {
-			return g
-		}
+	g, err := w.openReplica(p, rid)
+	if err != nil {
+		w.logger.Error("creating a replica failed", "partition", p, "err", err)
 	}
-	w.logger.Error("creating a replica failed", "partition", p, "err", err)
-	return nil
+	return g
 }

@@ -1,11 +1,13 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
@@ -21,7 +23,7 @@ type GCCandidate struct {
 func (w *Worker) GCCandidates() []GCCandidate {
 	var out []GCCandidate
 	for _, g := range w.sorted {
-		if w.state != nil && g.install == nil && !g.rep.Leading() && !w.target(g.id).Holds(g.rep.ID()) {
+		if w.state != nil && !g.installing() && !g.rep.Leading() && !w.target(g.id).Holds(g.rep.ID()) {
 			out = append(out, GCCandidate{Partition: g.id, Replica: g.rep.ID()})
 		}
 	}
@@ -32,7 +34,7 @@ func (w *Worker) GCCandidates() []GCCandidate {
 // is no member and will not become one.
 func (w *Worker) DestroyReplica(p ring.PartitionID, id replica.ID) error {
 	g := w.groups[p]
-	if g == nil || g.rep.ID() != id || g.install != nil {
+	if g == nil || g.rep.ID() != id || g.installing() {
 		return nil
 	}
 	return w.destroy(g)
@@ -54,7 +56,8 @@ func (w *Worker) destroy(g *group) error {
 	}
 	w.removeGroup(g)
 	w.logger.Debug("replica removed", "partition", g.id, "replica", g.rep.ID().String())
-	return w.startDeletion(g.id)
+	w.startDeletion(g.id)
+	return nil
 }
 
 // removeGroup removes a group from all of the worker's lists.
@@ -74,44 +77,44 @@ func (w *Worker) removeGroup(g *group) {
 type deletion struct {
 	partition ring.PartitionID
 	steps     *snapshot.Dropper
+	wipe      wipe
 }
 
 func (w *Worker) deleting(p ring.PartitionID) bool {
 	return slices.ContainsFunc(w.deletions, func(d *deletion) bool { return d.partition == p })
 }
 
-func (w *Worker) startDeletion(p ring.PartitionID) error {
+func (w *Worker) startDeletion(p ring.PartitionID) {
 	w.deletions = append(w.deletions, &deletion{partition: p, steps: snapshot.NewDropper(w.engine, p)})
-	return nil
 }
 
 // resumeDeletion continues a deletion that a crash interrupted.
 func (w *Worker) resumeDeletion(p ring.PartitionID) error {
 	v := w.engine.View()
 	defer v.Close()
-	dropping, err := snapshot.PendingDrop(v, p)
-	if err != nil {
-		return err
+	marker, err := layout.ReadMarker(v, p)
+	m, metaErr := layout.ReadMeta(v, p)
+	if err = errors.Join(err, metaErr); errors.Is(err, engine.ErrCorrupt) || marker.Kind != layout.NoMarker || m.Applied > 0 {
+		w.startDeletion(p)
+		return nil
 	}
-	_, installing, err := snapshot.PendingInstall(v, p)
-	if err != nil {
-		return err
-	}
-	m, err := layout.ReadMeta(v, p)
-	if err != nil || !dropping && !installing && m.Applied == 0 {
-		return err
-	}
-	return w.startDeletion(p)
+	return err
 }
 
 func (w *Worker) stepDeletions() error {
 	if len(w.deletions) == 0 {
 		return nil
 	}
-	done, err := w.deletions[0].steps.Step()
+	d := w.deletions[0]
+	done, err := d.steps.Step()
 	w.sync.dirty, w.sync.deletions = true, true
 	if done {
 		w.deletions = w.deletions[1:]
+		return nil
+	}
+	restart, err := d.wipe.mustRestart(w, d.partition, err)
+	if restart {
+		d.steps = snapshot.NewDropper(w.engine, d.partition)
 	}
 	return err
 }

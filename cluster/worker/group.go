@@ -30,6 +30,10 @@ type group struct {
 
 	received SnapshotFile // of a MsgSnap that raft has not accepted yet
 	install  *install     // the replica accepts no messages and requests while a snapshot is installed
+	restore  *install     // replaces the state of a halted replica, see Restore
+
+	pins   int    // calls of PinLog that are in force
+	pinned uint64 // the index after which they need the log
 
 	// The following is only used while this replica leads.
 
@@ -44,5 +48,8 @@ type group struct {
 	// Ticks from which on the leadership may be transferred to a node that reaches more members, and to the preferred leader.
 	yieldNext, preferNext int
 }
+
+// installing reports whether the replica's state is being replaced, for raft or by Restore.
+func (g *group) installing() bool { return g.install != nil || g.restore != nil }
 
 func isNotFound(err error) bool { return errors.Is(err, engine.ErrNotFound) }

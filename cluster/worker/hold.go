@@ -60,7 +60,7 @@ func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
 	for i := range led {
 		l := &led[i]
 		g := w.groups[l.Partition]
-		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term {
+		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term || g.refusal() != nil {
 			return nil
 		}
 		l.Clock = g.clock.Now(w.now)

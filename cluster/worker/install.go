@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -20,7 +22,7 @@ func (w *Worker) DeliverSnapshot(p ring.PartitionID, m *raftpb.Message, s Snapsh
 	if g == nil {
 		g = w.create(p, m)
 	}
-	if g == nil || g.install != nil || g.received != nil {
+	if g == nil || g.installing() || g.received != nil {
 		s.Remove()
 		return
 	}
@@ -41,8 +43,7 @@ type install struct {
 	file  SnapshotFile
 	src   io.Closer
 	steps *snapshot.Installer
-
-	restore bool // raft is not involved, see Restore
+	wipe  wipe
 }
 
 // beginInstall starts to install a snapshot that raft has accepted. Its file is the one of the last DeliverSnapshot, since raft
@@ -57,26 +58,44 @@ func (w *Worker) beginInstall(g *group, rd replica.Ready) {
 
 // stepInstalls takes one step of one installation.
 func (w *Worker) stepInstalls() error {
-	i := slices.IndexFunc(w.sorted, func(g *group) bool { return g.install != nil })
+	i := slices.IndexFunc(w.sorted, (*group).installing)
 	if i < 0 {
 		return nil
 	}
 	g := w.sorted[i]
-	in := g.install
-	if in.steps == nil {
-		if err := in.open(w.engine, g.id); err != nil {
-			return err
-		}
-	}
-	done, err := in.steps.Step()
-	w.sync.dirty = true
-	if err != nil || !done {
+	done, err := w.stepInstall(cmp.Or(g.install, g.restore), g.id)
+	switch {
+	case err != nil || !done:
 		return err
-	}
-	if g.install.restore {
+	case g.restore != nil:
 		return w.endRestore(g)
 	}
 	return w.endInstall(g)
+}
+
+func (w *Worker) stepInstall(in *install, p ring.PartitionID) (done bool, err error) {
+	if in.steps == nil {
+		if err := in.open(w.engine, p); err != nil {
+			return false, err
+		}
+	}
+	done, err = in.steps.Step()
+	w.sync.dirty = true
+	if done {
+		return true, nil
+	}
+	restart, err := in.wipe.mustRestart(w, p, err)
+	if restart {
+		w.closeSource(in, p)
+		in.steps = nil
+	}
+	return false, err
+}
+
+func (w *Worker) closeSource(in *install, p ring.PartitionID) {
+	if err := in.src.Close(); err != nil {
+		w.logger.Warn("closing a snapshot file failed", "partition", p, "err", err)
+	}
 }
 
 func (in *install) open(e engine.Engine, p ring.PartitionID) error {
@@ -94,12 +113,12 @@ func (in *install) open(e engine.Engine, p ring.PartitionID) error {
 func (w *Worker) endInstall(g *group) error {
 	in := g.install
 	md := in.rd.Snapshot.GetMetadata()
-	if err := in.src.Close(); err != nil {
-		w.logger.Warn("closing a snapshot file failed", "partition", g.id, "err", err)
-	}
-	part, err := w.openPartition(g.id)
-	if err != nil {
-		return err
+	w.closeSource(in, g.id)
+	part, openErr := w.openPartition(g.id)
+	if errors.Is(openErr, engine.ErrCorrupt) {
+		part = emptyPartition(g.id)
+	} else if openErr != nil {
+		return openErr
 	}
 	if err := w.syncEngine(); err != nil {
 		return err
@@ -113,6 +132,13 @@ func (w *Worker) endInstall(g *group) error {
 	g.clock = clock{Clock: Clock{part.Meta().Clock, w.now}}
 	w.followClocks(g, in.rd.Entries)
 	w.finishAll(g, g.rep.Installed(in.rd.Snapshot), replica.ErrOutcomeUnknown)
+	g.rep.SetCondition(replica.Healthy)
+	if openErr != nil {
+		w.halt(g)
+		w.reportDamage(g.id, openErr)
+	} else if w.hasLoss(g.id) {
+		w.foundDamage(g, errLost)
+	}
 	w.logger.Debug("snapshot installed", "partition", g.id, "index", md.GetIndex())
 	return w.resume(g, in.rd)
 }
@@ -159,6 +185,9 @@ func (w *Worker) resumeInstall(p ring.PartitionID) error {
 	v := w.engine.View()
 	name, pending, err := snapshot.PendingInstall(v, p)
 	v.Close()
+	if errors.Is(err, engine.ErrCorrupt) {
+		return nil // the caller meets it too, and halts the replica
+	}
 	if err != nil || !pending {
 		return err
 	}
@@ -168,17 +197,12 @@ func (w *Worker) resumeInstall(p ring.PartitionID) error {
 			"empty this node's data directory to restore it from the other nodes", p, name, err)
 	}
 	in := &install{file: file}
-	if err := in.open(w.engine, p); err != nil {
-		return err
-	}
 	for done := false; !done; {
-		if done, err = in.steps.Step(); err != nil {
+		if done, err = w.stepInstall(in, p); err != nil {
 			return err
 		}
 	}
-	if err := in.src.Close(); err != nil {
-		w.logger.Warn("closing a snapshot file failed", "partition", p, "err", err)
-	}
+	w.closeSource(in, p)
 	if err := w.engine.Sync(); err != nil {
 		return fmt.Errorf("sync state machines: %w", err)
 	}

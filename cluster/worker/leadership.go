@@ -16,6 +16,14 @@ func (w *Worker) Led(fn func(p ring.PartitionID, term uint64)) {
 	}
 }
 
+// Leader returns the node that leads p as the replica here knows it, 0 if there is none.
+func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
+	if g := w.groups[p]; g != nil {
+		return g.rep.Leader().Node()
+	}
+	return 0
+}
+
 // TransferLeaderships starts to transfer all leaderships of this node, which is about to stop. It returns the number of groups
 // that this node still leads although another voter could.
 func (w *Worker) TransferLeaderships() int {

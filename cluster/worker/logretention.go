@@ -64,6 +64,9 @@ func (r *logRetention) compactTo(g *group, diskUsage DiskUsage) (index uint64, o
 	if g.rep.Leading() && diskUsage == Normal {
 		to = min(to, r.neededAfter(g, first))
 	}
+	if g.pins > 0 {
+		to = min(to, g.pinned)
+	}
 	to = min(to, applied, g.durable)
 	return to, to >= first
 }

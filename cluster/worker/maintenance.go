@@ -16,8 +16,11 @@ type maintenanceProposals struct {
 
 // maintain does the periodic work of one group. Tick calls it.
 func (w *Worker) maintain(g *group) {
+	if !g.healthy() {
+		w.handOver(g)
+	}
 	if g.rep.Leading() {
-		if !w.transferToReachable(g) {
+		if g.healthy() && !w.transferToReachable(g) {
 			g.rep.Reconfigure(w.leadTarget(g))
 		}
 		if w.diskUsage < Full {

@@ -17,6 +17,10 @@ func (w *Worker) admit(g *group, op *Op) {
 		op.finish(ErrRestoring)
 		return
 	}
+	if err := w.verifyKeys(g, op.Data); err != nil {
+		op.finish(err)
+		return
+	}
 	if op.Acquire != nil {
 		g.acquires.asked(op.Acquire.Waiter, w.now)
 	}

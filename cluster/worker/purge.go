@@ -93,7 +93,7 @@ func (w *Worker) purge() {
 
 func (w *Worker) mayPurge(g *group) bool {
 	n, _ := g.part.Purgeable()
-	return n > 0 && !g.proposed.purge && g.install == nil && g.rep.Serving()
+	return n > 0 && !g.proposed.purge && g.install == nil && g.rep.Serving() && g.healthy() // a purge reads the items
 }
 
 func (w *Worker) proposePurge(g *group, keys uint64) bool {

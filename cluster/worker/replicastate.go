@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"errors"
+
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/readindex"
@@ -27,6 +29,9 @@ type ReplicaState struct {
 	Locks    *locktable.Filter // keys that transactions may hold
 	Progress *storage.Progress // how much of the log the engine shows
 
+	Damaged bool
+	Refusal error // why the replica answers no linearizable read; nil if it does
+
 	conf *raftpb.ConfState // the source of Voters and Outgoing, compared instead of them
 }
 
@@ -38,10 +43,14 @@ func (w *Worker) updateState(g *group) {
 	s := ReplicaState{ReplicaState: readindex.ReplicaState{
 		Group: g.id, Replica: g.rep.ID(), Term: g.rep.Term(), Leading: g.rep.Leading(), Leader: g.rep.Leader(),
 	}, Locks: g.part.LockFilter(), Progress: g.part.Progress(), conf: g.rep.Conf()}
+	s.Damaged, s.Refusal = !g.healthy(), g.refusal()
 	s.Voters, s.Outgoing = s.conf.GetVoters(), s.conf.GetVotersOutgoing()
 	if s.Leading {
 		s.Serving, s.Commit, s.Applied = g.rep.Serving(), g.rep.SentCommit(), g.rep.AppliedIndex()
 		s.Clock = g.clock.Clock
+		if g.halted() {
+			s.Applied = 0 // the engine may lack its last entries
+		}
 	} else {
 		s.Leader = g.rep.MatchedLeader() // reads at a follower compare only indexes
 	}
@@ -54,7 +63,8 @@ func (w *Worker) updateState(g *group) {
 
 func (s *ReplicaState) equal(o *ReplicaState) bool {
 	return s.Term == o.Term && s.Commit == o.Commit && s.Applied == o.Applied && s.Leading == o.Leading && s.Serving == o.Serving &&
-		s.Replica == o.Replica && s.Leader == o.Leader && s.Clock == o.Clock && s.Locks == o.Locks && s.conf == o.conf
+		s.Replica == o.Replica && s.Leader == o.Leader && s.Clock == o.Clock && s.Locks == o.Locks && s.conf == o.conf &&
+		s.Damaged == o.Damaged && errors.Is(s.Refusal, o.Refusal)
 }
 
 func (w *Worker) publish() {

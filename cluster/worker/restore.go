@@ -12,13 +12,27 @@ import (
 // installed, the log may conflict with the leader's, or it does not continue from the snapshot. Another attempt may succeed.
 var ErrCannotRestore = errors.New("replica cannot be restored now")
 
+// PinLog keeps the entries of p that are not applied yet in the log until unpin is called, on the worker's goroutine. So the log
+// continues from every copy that a leader makes after this call, however long the copy takes.
+func (w *Worker) PinLog(p ring.PartitionID) (unpin func()) {
+	g := w.groups[p]
+	if g == nil {
+		return func() {}
+	}
+	if g.pins++; g.pins == 1 {
+		g.pinned = g.rep.AppliedIndex()
+	}
+	return func() { g.pins-- }
+}
+
 // Restore replaces the damaged state of a replica by a snapshot of its group with metadata m. raft is not involved: the log
-// with its votes and entries is intact, and entries after the snapshot are applied again. The replica accepts nothing until the
-// installation is done. The worker removes s when it is no longer needed. The error is ErrCannotRestore.
+// with its votes and entries is intact, and entries after the snapshot are applied again. The replica is halted until the
+// installation is done, so it still votes and stores entries. The worker removes s when it is no longer needed. The error is
+// ErrCannotRestore.
 func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) error {
 	g := w.groups[p]
 	switch {
-	case g == nil || g.install != nil || g.rep.Leading():
+	case g == nil || g.installing() || g.received != nil || g.rep.Leading():
 		s.Remove()
 		return fmt.Errorf("%w: partition %d", ErrCannotRestore, p)
 	case g.rep.Leader() != g.rep.MatchedLeader():
@@ -29,10 +43,9 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) erro
 		return fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d",
 			ErrCannotRestore, p, m.Applied, w.log.FirstIndex(p))
 	}
-	w.closeGroup(g)
-	g.removeReceived()
-	g.install = &install{file: s, restore: true}
-	w.pauseChangeLog(g)
+	w.halt(g)
+	g.durable, g.syncedTo = 0, 0 // the log must not be compacted beyond the snapshot
+	g.restore = &install{file: s}
 	w.logger.Info("restoring replica", "partition", p, "index", m.Applied)
 	return nil
 }
@@ -40,24 +53,31 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) erro
 // Restoring reports whether a snapshot is being installed in a replica.
 func (w *Worker) Restoring(p ring.PartitionID) bool {
 	g := w.groups[p]
-	return g != nil && g.install != nil
+	return g != nil && g.installing()
 }
 
-// endRestore opens the replica again as after a restart.
+// endRestore opens the replica with its new state.
 func (w *Worker) endRestore(g *group) error {
-	in := g.install
-	if err := in.src.Close(); err != nil {
-		w.logger.Warn("closing a snapshot file failed", "partition", g.id, "err", err)
-	}
-	if err := w.syncEngine(); err != nil {
+	in := g.restore
+	w.closeSource(in, g.id)
+	if err := w.reopen(g); err != nil {
 		return err
 	}
 	in.file.Remove()
+	w.logger.Info("replica restored", "partition", g.id, "index", in.steps.Meta().Applied)
+	return nil
+}
+
+// reopen opens a replica again as after a restart.
+func (w *Worker) reopen(g *group) error {
+	if err := w.syncEngine(); err != nil {
+		return err
+	}
+	w.closeGroup(g)
 	w.removeGroup(g)
 	if err := w.openGroup(g.id); err != nil {
 		return err
 	}
-	w.logger.Info("replica restored", "partition", g.id, "index", in.steps.Meta().Applied)
 	if g.id == ring.MetaPartition {
 		return w.readState()
 	}

@@ -23,7 +23,7 @@ func (w *Worker) ClientsWait() bool { return w.restoring.Load() }
 // updateRestoring also waits for installations: a snapshot may bring a part of a backup.
 func (w *Worker) updateRestoring() {
 	w.restoring.Store(slices.ContainsFunc(w.sorted, func(g *group) bool {
-		return g.part.Restoring() || g.install != nil && w.restoring.Load()
+		return g.part.Restoring() || (g.install != nil || g.halted()) && w.restoring.Load()
 	}))
 }
 

@@ -9,11 +9,13 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// sendSnapshot sends the present state. raft may have asked for a slightly older one, which can no longer be read.
+// sendSnapshot sends the present state. raft may have asked for a slightly older one, which can no longer be read. A damaged
+// replica sends none.
 func (w *Worker) sendSnapshot(g *group, m *raftpb.Message) {
 	to := replica.ID(m.GetTo())
-	if g.id != ring.MetaPartition && slices.Contains(w.lowDisk, to.Node()) {
-		g.rep.SnapshotSent(to, false) // it would reject the data
+	wouldReject := g.id != ring.MetaPartition && slices.Contains(w.lowDisk, to.Node())
+	if wouldReject || !g.healthy() {
+		g.rep.SnapshotSent(to, false)
 		w.schedule(g)
 		return
 	}

@@ -16,7 +16,7 @@ func (w *Worker) HasReplicas(s *meta.State) bool {
 				continue
 			}
 			g := w.groups[ring.PartitionID(p)]
-			if g == nil || g.install != nil || !slices.Contains(g.rep.Conf().GetVoters(), uint64(g.rep.ID())) {
+			if g == nil || g.install != nil || g.halted() || !slices.Contains(g.rep.Conf().GetVoters(), uint64(g.rep.ID())) {
 				return false
 			}
 		}
@@ -67,7 +67,7 @@ func (w *Worker) Status() []GroupStatus {
 func (w *Worker) Installing() int {
 	n := 0
 	for _, g := range w.sorted {
-		if g.install != nil {
+		if g.installing() {
 			n++
 		}
 	}

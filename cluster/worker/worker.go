@@ -95,6 +95,7 @@ func Open(cfg Config, now time.Duration) (*Worker, error) {
 			return nil, err
 		}
 	}
+	w.MarkLosses()
 	w.notifyLevel()
 	w.updateRestoring()
 	if err := w.readState(); err != nil {
@@ -120,6 +121,10 @@ func (w *Worker) Submit(op *Op) {
 	}
 	if !g.rep.Leading() {
 		op.finish(&replica.NotLeaderError{Partition: op.Group, Leader: g.rep.Leader()})
+		return
+	}
+	if err := g.refusal(); err != nil {
+		op.finish(err)
 		return
 	}
 	if op.Kind == Write {
@@ -168,6 +173,11 @@ func (w *Worker) Close() {
 func (w *Worker) closeGroup(g *group) {
 	w.pass = slices.DeleteFunc(w.pass, func(r groupReady) bool { return r.g == g })
 	g.inPass = false
+	w.failPending(g)
+}
+
+// failPending closes the state machine of a replica, and fails everything that waits for it.
+func (w *Worker) failPending(g *group) {
 	g.part.Close()
 	lost, dropped := g.rep.Close()
 	w.finishAll(g, lost, replica.ErrOutcomeUnknown)

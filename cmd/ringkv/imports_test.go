@@ -136,7 +136,7 @@ var layers = []layer{
 	{pkg: "cluster/replicacheck", deps: []string{"ring", "storage"}},
 	{
 		pkg:   "cluster/scrub",
-		deps:  []string{"ring", "storage/engine", "storage/layout", "storage/snapshot", "storage"},
+		deps:  []string{"ring", "storage/engine", "storage/layout", "storage"},
 		tests: []string{"storage/memdb", "storage/writeback"},
 	},
 	{

@@ -37,6 +37,7 @@ const (
 const (
 	MetaRecord     = 'm' // → Meta
 	MetaMarker     = 'p' // → Marker
+	metaDamageMark = 'z' // never stored: see DamageMark
 	metaDurableLog = 'l' // in MetaPartition only → number of the last durable raft log record of the node
 )
 
@@ -103,6 +104,18 @@ func StateRange(id ring.PartitionID) (start, end []byte) {
 		return start, nil
 	}
 	return start, AppendPrefix(nil, id+1, 0)
+}
+
+// PartitionRange returns the range of all keys of a partition: BucketMeta and its StateRange.
+func PartitionRange(id ring.PartitionID) engine.KeyRange {
+	_, end := StateRange(id)
+	return engine.KeyRange{Start: AppendPrefix(nil, id, BucketMeta), End: end}
+}
+
+// DamageMark returns a range of a partition that has no keys. An engine that records it as lost marks the replica as damaged, and
+// fails no read of it.
+func DamageMark(id ring.PartitionID) engine.KeyRange {
+	return engine.KeyRange{Start: MetaKey(id, metaDamageMark), End: MetaKey(id, metaDamageMark+1)}
 }
 
 // partitionOf returns the partition that an engine key belongs to.

@@ -1,0 +1,168 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// No answer depends on this file for being right: the engine returns ErrCorrupt instead of data that it cannot verify. This file
+// keeps a group available while one of its replicas is damaged. DESIGN.md has the conditions and what each allows.
+
+// MarkDamaged marks the replica of p as damaged, durably. It stays so until its state is replaced, or until UnmarkDamaged.
+func (w *Worker) MarkDamaged(p ring.PartitionID) {
+	g := w.groups[p]
+	if g == nil || g.installing() {
+		return
+	}
+	if w.cfg.Losses != nil && !w.hasLoss(p) {
+		if err := w.cfg.Losses.RecordLost(layout.DamageMark(p)); err != nil {
+			w.logger.Warn("the mark of a damaged replica is not stored", "partition", p, "err", err)
+		}
+	}
+	w.Distrust(p)
+}
+
+// Distrust treats the replica of p as damaged until its state is replaced or the node restarts.
+func (w *Worker) Distrust(p ring.PartitionID) {
+	if g := w.groups[p]; g != nil && g.install == nil && g.healthy() {
+		g.rep.SetCondition(replica.Damaged)
+		w.handOver(g)
+	}
+}
+
+// UnmarkDamaged takes MarkDamaged back after the caller has verified all of the replica. It changes nothing if the engine has lost
+// keys of p.
+func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
+	g := w.groups[p]
+	if g == nil || g.installing() || g.healthy() {
+		return
+	}
+	if w.cfg.Losses != nil {
+		if err := w.cfg.Losses.ForgetLost(layout.DamageMark(p)); err != nil {
+			w.logger.Warn("the mark of a damaged replica is not removed", "partition", p, "err", err)
+		}
+	}
+	switch {
+	case w.hasLoss(p):
+	case g.halted():
+		w.err = cmp.Or(w.err, w.reopen(g))
+	default:
+		g.rep.SetCondition(replica.Healthy)
+		w.handOver(g)
+	}
+}
+
+// Damaged reports whether this node has a replica of p that is damaged or halted.
+func (w *Worker) Damaged(p ring.PartitionID) bool {
+	g := w.groups[p]
+	return g != nil && !g.healthy()
+}
+
+func (g *group) healthy() bool { return g.rep.Condition() == replica.Healthy }
+func (g *group) halted() bool  { return g.rep.Condition() == replica.Halted }
+
+// foundDamage handles an ErrCorrupt after which the state machine can go on.
+func (w *Worker) foundDamage(g *group, err error) {
+	w.Distrust(g.id)
+	w.reportDamage(g.id, err)
+}
+
+func (w *Worker) reportDamage(p ring.PartitionID, err error) {
+	if w.cfg.OnDamage != nil {
+		w.cfg.OnDamage(p, err)
+	}
+}
+
+// halt stops the state machine of a replica. raft goes on. The engine must have no writes of a half-applied entry.
+func (w *Worker) halt(g *group) {
+	w.failPending(g)
+	g.part = emptyPartition(g.id)
+	clear(g.inDoubt)
+	w.pauseChangeLog(g)
+	g.rep.SetCondition(replica.Halted)
+	w.handOver(g)
+}
+
+// handOver transfers the leadership of a damaged replica if a voter is in a better condition, and publishes what readers may do.
+func (w *Worker) handOver(g *group) {
+	if g.rep.HealthierVoter() {
+		g.rep.TransferLeadership()
+	}
+	w.updateState(g)
+	w.publish()
+	w.schedule(g)
+}
+
+// refusal returns why a replica answers no linearizable read and takes no write, nil if it does. A damaged leader serves only if no
+// voter is in a better condition.
+func (g *group) refusal() error {
+	switch {
+	case g.healthy():
+		return nil
+	case !g.rep.Leading() || g.rep.HealthierVoter():
+		return replica.ErrDropped
+	case g.halted():
+		return errHalted
+	}
+	return nil
+}
+
+var errHalted = fmt.Errorf("%w: no replica of the partition that runs can apply its log", engine.ErrCorrupt)
+
+// verifyKeys returns ErrCorrupt if a command names a key that this leader cannot read, and no healthy replica could apply it instead.
+// The entry would halt the replica. Without it the other keys stay available.
+func (w *Worker) verifyKeys(g *group, data []byte) (err error) {
+	if conf := g.rep.Conf(); g.healthy() && (len(conf.GetVoters()) > 1 || w.cfg.Losses == nil) {
+		return nil
+	}
+	b := w.engine.Batch() // unlike a view, it fills the cache that the entry will use
+	defer b.Discard()
+	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) { // the state machine refuses a malformed command
+		if space == command.ItemSpace && err == nil {
+			err = storage.VerifyKey(b, g.id, key, !g.healthy())
+		}
+	})
+	if !errors.Is(err, engine.ErrCorrupt) {
+		return nil
+	}
+	w.foundDamage(g, err)
+	return err
+}
+
+// openHalted starts a replica whose state machine cannot be opened. If its Meta is lost too, it knows only what its log says: the
+// entries before the first one are committed.
+func (w *Worker) openHalted(id ring.PartitionID, rid replica.ID) (*group, error) {
+	v := w.engine.View()
+	m, err := layout.ReadMeta(v, id)
+	v.Close()
+	if first := w.log.FirstIndex(id); err != nil || m.Applied+1 < first {
+		m = layout.Meta{Applied: first - 1}
+		if m.AppliedTerm, err = w.log.Term(id, m.Applied); err != nil {
+			return nil, err
+		}
+	}
+	return w.start(id, rid, emptyPartition(id), m, replica.Halted)
+}
+
+// emptyPartition stands in for the state machine of a halted replica: it has no keys, no locks and no work that is due.
+func emptyPartition(id ring.PartitionID) *storage.Partition {
+	part, err := storage.OpenPartition(noKeys{}, id)
+	if err != nil {
+		panic(fmt.Sprintf("open an empty partition: %v", err)) // noKeys never fails
+	}
+	return part
+}
+
+type noKeys struct{}
+
+func (noKeys) Get([]byte) ([]byte, error) { return nil, engine.ErrNotFound }
+
+func (noKeys) Scan(_, _ []byte, _ bool, _ func(key, value []byte) (bool, error)) error { return nil }

@@ -1,0 +1,90 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// Losses is the durable record of the key ranges that an engine has lost to damage. Reads in them fail with ErrCorrupt.
+type Losses interface {
+	Lost() []engine.KeyRange
+	RecordLost(engine.KeyRange) error
+	// ForgetLost lets reads in a range succeed again. They may then find older versions of keys.
+	ForgetLost(engine.KeyRange) error
+	// Salvage replaces the damaged files that the engine has found, and records what they lose.
+	Salvage() error
+}
+
+var errLost = fmt.Errorf("%w: a damaged table has lost keys of the partition", engine.ErrCorrupt)
+
+// MarkLosses marks every replica of which the engine has lost keys, and forgets the losses of other partitions.
+func (w *Worker) MarkLosses() {
+	if w.cfg.Losses == nil || len(w.cfg.Losses.Lost()) == 0 {
+		return
+	}
+	unused := engine.KeyRange{Start: []byte{}} // by any replica that this node has ever had
+	for _, p := range w.log.Groups() {
+		keys := layout.PartitionRange(p)
+		unused.End = keys.Start
+		w.forgetUnused(unused)
+		unused = engine.KeyRange{Start: keys.End}
+		switch g := w.groups[p]; {
+		case !w.hasLoss(p), w.deleting(p):
+		case g == nil:
+			w.startDeletion(p) // the deletions of its keys may be lost
+		case !g.installing():
+			w.foundDamage(g, errLost)
+		}
+	}
+	if unused.Start != nil {
+		w.forgetUnused(unused)
+	}
+}
+
+func (w *Worker) forgetUnused(keys engine.KeyRange) {
+	if !w.lost(keys) {
+		return
+	}
+	if err := w.cfg.Losses.ForgetLost(keys); err != nil {
+		w.logger.Warn("a lost range of keys without a replica is not forgotten", "err", err)
+	}
+}
+
+func (w *Worker) hasLoss(p ring.PartitionID) bool { return w.lost(layout.PartitionRange(p)) }
+
+// lost reports whether the engine has lost keys in a range.
+func (w *Worker) lost(keys engine.KeyRange) bool {
+	return w.cfg.Losses != nil && slices.ContainsFunc(w.cfg.Losses.Lost(), keys.Overlaps)
+}
+
+// maxWipes is how often an installation or a deletion starts again because of damage. Then the node stops.
+const maxWipes = 10
+
+// wipe lets an installation or a deletion remove all keys of a partition, although tables are damaged.
+type wipe struct{ restarts int }
+
+// mustRestart is called after each step but the last, with the error of the step. If damage is in the way, it has the engine show
+// whatever is left of p, and the caller starts again. These keys may be outdated. Nobody reads them, also after a crash, because the
+// first step has replaced the partition's Meta by a marker, and that is synced first.
+func (x *wipe) mustRestart(w *Worker, p ring.PartitionID, stepErr error) (bool, error) {
+	damaged := errors.Is(stepErr, engine.ErrCorrupt) || stepErr == nil && w.hasLoss(p)
+	if !damaged || w.cfg.Losses == nil {
+		return false, stepErr
+	}
+	if x.restarts++; x.restarts > maxWipes {
+		return false, fmt.Errorf("partition %d stays damaged while it is replaced: %w", p, errors.Join(stepErr, errLost))
+	}
+	w.sync.dirty = true
+	if err := w.syncEngine(); err != nil {
+		return false, err
+	}
+	if err := w.cfg.Losses.Salvage(); err != nil {
+		return false, err
+	}
+	return true, w.cfg.Losses.ForgetLost(layout.PartitionRange(p))
+}
