@@ -47,7 +47,9 @@ func TestChecksFindTxnBugs(t *testing.T) {
 			}
 			for seed := uint64(1); seed <= c.seeds; seed++ {
 				clear(readers)
-				rep := sim.Run(sim.Config{Seed: seed, Clients: 1, TxnClients: 16, Protocol: c.protocol, Bugs: c.bugs})
+				rep := sim.Run(sim.Config{ // the shape that runs most transactions, and has reads at followers
+					Seed: seed, Replicas: 3, MaxFsyncTime: -1, Clients: 1, TxnClients: 16, Protocol: c.protocol, Bugs: c.bugs,
+				})
 				if rep.Err != nil {
 					first, _, _ := strings.Cut(rep.Err.Error(), "\n")
 					t.Logf("after %d seeds: %s", seed, first)

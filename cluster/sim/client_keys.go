@@ -50,8 +50,19 @@ func (c *client) next() {
 		if in.kind != get && rep.outcome == answered {
 			c.readThroughOthers(key)
 		}
-		c.w.after(c.w.randomDuration(time.Millisecond, 100*time.Millisecond), c.next)
+		c.w.after(c.w.thinkTime(100*time.Millisecond), c.next)
 	})
+}
+
+// writeBurst sends many writes to one partition at once, each to a new key.
+func (w *world) writeBurst(gateway *node, p ring.PartitionID) {
+	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
+	for left := 1 + w.rng.IntN(3*keepEntries); left > 0; w.burstKeys++ {
+		if key := "burst/" + strconv.Itoa(w.burstKeys); w.ring.Partition([]byte(key)) == p {
+			c.execute(gateway, p, key, input{kind: put, value: w.history.newValue(w)}, func(reply) {})
+			left--
+		}
+	}
 }
 
 // readThroughOthers reads a key through random other nodes right after a write, to find stale reads.

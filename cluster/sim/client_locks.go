@@ -37,7 +37,7 @@ func (c *lockClient) next() {
 		return
 	}
 	w := c.w
-	again := func() { w.after(w.randomDuration(time.Millisecond, 300*time.Millisecond), c.next) }
+	again := func() { w.after(w.thinkTime(300*time.Millisecond), c.next) }
 	gateway := w.randomNode()
 	if gateway == nil {
 		again()

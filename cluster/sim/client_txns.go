@@ -57,7 +57,7 @@ func (c *txnClient) next() {
 	if c.w.clientsStopped {
 		return
 	}
-	again := func() { c.w.after(c.w.randomDuration(time.Millisecond, 60*time.Millisecond), c.next) }
+	again := func() { c.w.after(c.w.thinkTime(60*time.Millisecond), c.next) }
 	switch n := c.w.rng.IntN(20); {
 	case n < 2:
 		c.plainGet(again)

@@ -14,7 +14,10 @@ import (
 // Config configures one run. Fields that are zero get their defaults; Seed is required.
 type Config struct {
 	Seed          uint64
-	Nodes         int              // maximum number of members at a time, at least 3; default 3 to 5, from the seed
+	Replicas      int              // of each group; default 1 to 5, from the seed
+	Nodes         int              // maximum number of members at a time, at least 3; default max(3, Replicas) plus 0 to 2, from the seed
+	Zones         int              // 1: nodes have no zone; default 1 to 3, from the seed
+	MaxFsyncTime  time.Duration    // of a raft log on a healthy disk; default 0, 2 or 20 ms, from the seed. Negative: 0
 	Partitions    int              // a power of two; default 2, 4 or 8, from the seed
 	Clients       int              // clients that read and write single keys; default 5
 	Keys          int              // that these clients use; default 6

@@ -42,6 +42,9 @@ func (w *world) after(d time.Duration, do func()) {
 	heap.Push(&w.queue, event{w.now + d, w.seq, do})
 }
 
+// maxEventsPerSecond ends a run that would never finish. Runs have about 2,000 events in a virtual second.
+const maxEventsPerSecond = 50_000
+
 // runUntil executes events up to a point in time, or until a check fails.
 func (w *world) runUntil(end time.Duration) {
 	for len(w.queue) > 0 && w.queue[0].at <= end && w.violation == nil {
@@ -49,6 +52,9 @@ func (w *world) runUntil(end time.Duration) {
 		w.now = e.at
 		w.eventCount++
 		e.do()
+		if w.eventCount > maxEventsPerSecond*int(10+w.now/time.Second) {
+			w.violate("%d events: messages multiply", w.eventCount)
+		}
 	}
 	if w.violation == nil {
 		w.now = max(w.now, end)

@@ -92,7 +92,8 @@ type experiment struct {
 }
 
 func newExperiment(f Failpoint) *experiment {
-	x := &experiment{w: newWorld(Config{Seed: f.Seed, Nodes: 4, Partitions: 8, Bugs: f.Bugs}), cfg: f}
+	cfg := Config{Seed: f.Seed, Replicas: 3, Nodes: 4, Zones: 1, Partitions: 8, MaxFsyncTime: -1, Bugs: f.Bugs}
+	x := &experiment{w: newWorld(cfg), cfg: f}
 	x.w.contended = func(*txn.Plan) []ring.PartitionID {
 		if f.LastAgent {
 			return x.groups[1:2]
@@ -100,6 +101,7 @@ func newExperiment(f Failpoint) *experiment {
 		return nil
 	}
 	x.w.faultsEnded, x.w.coordinatorCrashRate, x.w.clientDisconnectRate = true, 0, 0
+	x.w.style = style{}
 	x.w.net.endFaults()
 	return x
 }

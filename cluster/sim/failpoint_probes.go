@@ -93,6 +93,7 @@ func (f probedFile) Sync() error {
 	f.n.probeSync(false)
 	err := f.File.Sync()
 	if err == nil {
+		f.n.fsynced()
 		f.n.probeSync(true)
 	}
 	return err

@@ -13,6 +13,8 @@ type fault struct {
 func faults() []fault {
 	return []fault{
 		{14, (*world).cutNetwork},
+		{24, (*world).cutOffLeader},
+		{3, (*world).loseZone},
 		{8, (*world).degradeNetwork},
 		{10, func(w *world) { w.crashNodes(1, true) }},
 		{6, func(w *world) { w.crashNodes(1, false) }},
@@ -21,6 +23,7 @@ func faults() []fault {
 		{5, (*world).stopGracefully},
 		{10, (*world).pauseNode},
 		{16, (*world).failDisk},
+		{10, (*world).slowDisks},
 		{8, (*world).reportWrongly},
 		{5, (*world).markDownOrUp},
 		{8, (*world).addMember},
@@ -29,15 +32,35 @@ func faults() []fault {
 	}
 }
 
+// fewOf draws one to three faults by their weights.
+func (w *world) fewOf(all []fault) []fault {
+	few := make([]fault, 1+w.rng.IntN(3))
+	for i := range few {
+		few[i] = w.oneOf(all)
+	}
+	return few
+}
+
+func (w *world) oneOf(all []fault) fault {
+	sum := 0
+	for _, f := range all {
+		sum += f.weight
+	}
+	i := 0
+	for n := w.rng.IntN(sum); n >= all[i].weight; i++ {
+		n -= all[i].weight
+	}
+	return all[i]
+}
+
 // startFaults injects random faults until faultsEnded.
 func (w *world) startFaults() {
 	all := faults()
 	if !w.cfg.NoMemtables {
 		all = append(all, fault{8, (*world).fillDisk})
 	}
-	sum := 0
-	for _, f := range all {
-		sum += f.weight
+	if w.style.fewFaults {
+		all = w.fewOf(all)
 	}
 	pace := w.randomDuration(100*time.Millisecond, 900*time.Millisecond) // the rate of faults differs between seeds
 	if w.cfg.FaultInterval != 0 {
@@ -48,13 +71,7 @@ func (w *world) startFaults() {
 		if w.faultsEnded {
 			return
 		}
-		n := w.rng.IntN(sum)
-		for _, f := range all {
-			if n -= f.weight; n < 0 {
-				f.inject(w)
-				break
-			}
-		}
+		w.oneOf(all).inject(w)
 		w.after(w.randomDuration(pace/4, 2*pace), next)
 	}
 	w.after(w.randomDuration(time.Second, 3*time.Second), next)

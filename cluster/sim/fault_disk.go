@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -70,6 +71,23 @@ func (n *node) hasRoomFor(r *request, op *worker.Op) bool {
 		return true
 	}
 	return n.diskUsage < worker.Tight || n.diskUsage < worker.Full && !command.NeedsSpace(op.Data)
+}
+
+// slowDisks makes the fsyncs of about half of the nodes slow for a while.
+func (w *world) slowDisks() {
+	w.stats.SlowDisks++
+	for _, n := range w.runningNodes() {
+		if w.chance(0.5) {
+			n.slowDisk()
+		}
+	}
+}
+
+func (n *node) slowDisk() {
+	w := n.w
+	n.slowFsyncTime = w.randomDuration(20*time.Millisecond, 400*time.Millisecond)
+	w.traceEvent("slow disk", uint64(n.index), uint64(n.slowFsyncTime))
+	w.after(w.randomDuration(500*time.Millisecond, 4*time.Second), func() { n.slowFsyncTime = 0 })
 }
 
 // failDisk makes one of a node's next disk operations fail, at any step of a write or a snapshot installation.
@@ -159,23 +177,21 @@ func (w *world) canLoseDisk() bool {
 	}
 	for _, p := range w.allGroups() {
 		t := targetOf(s, p)
-		if len(t.Voters) < 3 || !w.isAtTarget(p, t) {
+		if len(t.Voters) < 3 || !w.isAtTarget(s, p, t) {
 			return false
 		}
 	}
 	return true
 }
 
-// isAtTarget reports whether the group's newest leader has exactly the members of t, all with intact disks.
-func (w *world) isAtTarget(p ring.PartitionID, t replica.Target) bool {
-	var newest worker.GroupStatus
-	for _, n := range w.runningNodes() {
-		for _, st := range n.worker.Status() {
-			if st.Partition == p && st.Role == "leader" && st.Term > newest.Term {
-				newest = st
-			}
-		}
+// isAtTarget reports whether the group's newest leader has exactly the members of t, all with intact disks. The leader must know the
+// placement of s: it may have reached an earlier one with fewer voters.
+func (w *world) isAtTarget(s *meta.State, p ring.PartitionID, t replica.Target) bool {
+	leader, _ := w.leaderOf(p)
+	if leader == nil {
+		return false
 	}
+	members, _ := leader.worker.Members(p)
 	lost := func(id replica.ID) bool { n := w.nodeByID(id.Node()); return n == nil || n.diskLost }
-	return newest.AtTarget && !slices.ContainsFunc(t.Voters, lost)
+	return members.AtTarget && members.Epoch == s.Epoch && !slices.ContainsFunc(t.Voters, lost)
 }

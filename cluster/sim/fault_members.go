@@ -41,7 +41,7 @@ func (w *world) addMember() {
 			present++
 		}
 	}
-	if present < w.cfg.Nodes && present >= 3 {
+	if present < w.cfg.Nodes && present >= 3 && len(w.nodes) >= w.firstNodes() {
 		w.join(nodeName(len(w.nodes)))
 	}
 }

@@ -23,6 +23,68 @@ func (w *world) cutNetwork() {
 		side := w.rng.Uint64()
 		links = w.linksBetween(func(i int) bool { return side>>i&1 == 1 }, false)
 	}
+	w.cut(links, w.randomDuration(100*time.Millisecond, 4*time.Second))
+}
+
+// cutOffLeader cuts half of a group's members, with its leader, from all other nodes for about the time of an election, so that logs
+// diverge. Often the old leader gets a burst of writes, and its followers have slow disks. Their links heal before its own.
+func (w *world) cutOffLeader() {
+	groups := w.allGroups()
+	p := groups[w.rng.IntN(len(groups))]
+	leader, _ := w.leaderOf(p)
+	if leader == nil || len(w.net.blocked) > 0 { // after a second cut the others would hardly have a majority
+		return
+	}
+	w.stats.LeadersCutOff++
+	w.traceEvent("cut off leader", uint64(leader.index), uint64(p))
+	members, _ := leader.worker.Members(p)
+	side := map[int]bool{leader.index: true}
+	for _, i := range w.rng.Perm(len(members.Current)) {
+		if n := w.nodeByID(members.Current[i].Node()); len(side) < len(members.Current)/2 && n != nil && n != leader {
+			side[n.index] = true
+			if w.chance(0.7) {
+				n.slowDisk()
+			}
+		}
+	}
+	if p != ring.MetaPartition && w.chance(0.7) {
+		w.writeBurst(leader, p)
+	}
+	var leaderLinks, followerLinks []link
+	for _, l := range w.linksBetween(func(i int) bool { return side[i] }, false) {
+		if l.from == leader.index || l.to == leader.index {
+			leaderLinks = append(leaderLinks, l)
+		} else {
+			followerLinks = append(followerLinks, l)
+		}
+	}
+	d := w.randomDuration(500*time.Millisecond, 1500*time.Millisecond)
+	w.cut(followerLinks, d)
+	w.cut(leaderLinks, d+w.randomDuration(0, 1500*time.Millisecond))
+}
+
+// loseZone cuts the nodes of one zone from the others, or cuts their power.
+func (w *world) loseZone() {
+	one := w.randomNode()
+	if one == nil || one.zone == "" {
+		return
+	}
+	w.stats.ZonesLost++
+	if w.chance(0.5) {
+		links := w.linksBetween(func(i int) bool { return w.nodes[i].zone == one.zone }, false)
+		w.cut(links, w.randomDuration(100*time.Millisecond, 4*time.Second))
+		return
+	}
+	for _, n := range w.runningNodes() {
+		if n.zone == one.zone {
+			n.crash(true)
+			n.restartLater()
+		}
+	}
+}
+
+// cut blocks links for d. Those of some nodes heal later, as connections come back at different times.
+func (w *world) cut(links []link, d time.Duration) {
 	w.traceEvent("cut links", uint64(len(links)), 0)
 	for _, l := range links {
 		w.net.blocked[l] = true
@@ -30,13 +92,19 @@ func (w *world) cutNetwork() {
 			w.reportDisconnect(w.nodes[l.from], w.nodes[l.to].id)
 		}
 	}
-	w.after(w.randomDuration(100*time.Millisecond, 4*time.Second), func() {
-		for _, l := range links {
+	late := make([]time.Duration, len(w.nodes))
+	for i := range late {
+		if w.chance(0.3) {
+			late[i] = w.randomDuration(0, 1500*time.Millisecond)
+		}
+	}
+	for _, l := range links {
+		w.after(d+max(late[l.from], late[l.to]), func() {
 			delete(w.net.blocked, l)
 			back := w.nodes[l.to].id
 			w.nodes[l.from].enqueue(func(wk *worker.Worker) { wk.NodeConnected(back) })
-		}
-	})
+		})
+	}
 }
 
 // reportDisconnect tells a node that its connection to another one is lost, with a delay like the real transport.

@@ -51,7 +51,7 @@ func (w *world) pauseNode() {
 
 // crashAfterStart crashes some processes soon after their start, while they replay the log or continue interrupted work.
 func (n *node) crashAfterStart() {
-	if n.w.faultsEnded || !n.w.chance(0.1) {
+	if !n.w.triggersCrash(0.1) {
 		return
 	}
 	pid := n.pid

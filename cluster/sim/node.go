@@ -20,10 +20,13 @@ type node struct {
 	index    int
 	name     string
 	uuid     string
+	zone     string
 	id       ring.NodeID // 0 until admitted
 	disk     *Disk
 	diskLost bool // the disk was emptied, or the node has left: it never restarts
 	left     bool // the node was removed and has stopped
+
+	slowFsyncTime time.Duration // maximum time of an fsync while the disk is slow, else 0
 
 	// The process.
 	pid         int // counts the processes; events planned by an earlier one are ignored
@@ -36,6 +39,7 @@ type node struct {
 	inbox       []func(*worker.Worker) // calls for the next turn of the worker
 	turnPlanned bool
 	paused      bool
+	busyUntil   time.Duration // the worker waits for an fsync until then
 	plannedWake time.Duration // latest argument of wakeAt
 	tickPeriod  time.Duration
 	nextTick    time.Duration
@@ -50,6 +54,9 @@ type node struct {
 func (w *world) addNode(name string, first bool) *node {
 	n := &node{w: w, index: len(w.nodes), name: name, disk: newDisk(), diskFault: diskFault{remaining: -1}}
 	n.uuid = fmt.Sprintf("uuid-%d", n.index)
+	if w.cfg.Zones > 1 {
+		n.zone = fmt.Sprintf("zone-%d", w.rng.IntN(w.cfg.Zones))
+	}
 	if first {
 		n.id = 1
 	}
@@ -59,7 +66,7 @@ func (w *world) addNode(name string, first bool) *node {
 
 func (n *node) joinRequest() meta.JoinRequest {
 	addr := fmt.Sprintf("node-%d", n.index)
-	a := meta.JoinRequest{UUID: n.uuid, Name: n.name, HTTP: addr, Peer: addr, Gossip: addr, Weight: 1}
+	a := meta.JoinRequest{UUID: n.uuid, Name: n.name, HTTP: addr, Peer: addr, Gossip: addr, Zone: n.zone, Weight: 1}
 	if n.id != 0 {
 		a.ClusterID = clusterID
 	}
@@ -68,7 +75,7 @@ func (n *node) joinRequest() meta.JoinRequest {
 
 func (n *node) member() meta.Node {
 	a := n.joinRequest()
-	return meta.Node{UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Weight: a.Weight}
+	return meta.Node{UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Zone: a.Zone, Weight: a.Weight}
 }
 
 // start starts a new process. A failure is a violation: no fault may damage a disk beyond repair.
@@ -79,6 +86,7 @@ func (n *node) start() {
 	n.pid++
 	n.inbox, n.turnPlanned, n.paused, n.unanswered, n.unsynced = nil, false, false, 0, nil
 	n.diskFault, n.diskUsage = diskFault{remaining: -1}, worker.Normal // a node does not start on a full disk
+	n.busyUntil = 0
 	n.leaders = make(map[ring.PartitionID]ring.NodeID)
 	n.tickPeriod = tick*9/10 + n.w.randomDuration(0, tick/5)
 	n.nextTick = n.w.now + n.w.randomDuration(0, n.tickPeriod)
@@ -134,7 +142,8 @@ func (n *node) open() (err error) {
 	wk, err := worker.Open(worker.Config{
 		Node: n.id, Log: n.log, Engine: interleaving(n.engine, n), Outbox: &outbox{n: n, pid: n.pid}, States: stateListener{n},
 		OpenSnapshot: n.disk.openSnapshot, OnLead: n.onLead, OnInDoubt: n.onInDoubt, OnCheck: n.onCheck, Logger: w.logger(n),
-		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, KeepEntries: keepEntries, LogBytes: logBytes,
+		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks,
+		KeepEntries: keepEntries * w.style.logScale(), LogBytes: logBytes * int64(w.style.logScale()),
 		BatchDelay: n.delay(batchDelay), GroupCommitDelay: n.delay(groupCommitDelay),
 	}, n.clock())
 	if n.worker = wk; err != nil {

@@ -156,7 +156,11 @@ func (n *node) leaveCluster() {
 	n.w.traceEvent("leave cluster", uint64(n.index), 0)
 	n.enqueue(func(*worker.Worker) {
 		n.diskLost, n.left = true, true
-		n.w.after(0, n.stop)
+		n.w.after(0, func() {
+			if n.worker != nil { // the turn may have failed
+				n.stop()
+			}
+		})
 	})
 }
 

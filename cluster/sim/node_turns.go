@@ -61,15 +61,26 @@ func (n *node) wake() {
 	}
 	n.turnPlanned = true
 	pid := n.pid
-	n.w.after(n.w.randomDuration(0, 2*time.Millisecond), func() {
+	n.w.after(max(0, n.busyUntil-n.w.now)+n.w.randomDuration(0, 2*time.Millisecond), func() {
 		if n.pid != pid || n.worker == nil {
 			return
 		}
 		n.turnPlanned = false
-		if !n.paused {
+		switch {
+		case n.paused:
+		case n.w.now < n.busyUntil:
+			n.wake()
+		default:
 			n.turn()
 		}
 	})
+}
+
+// fsynced accounts for the time of an fsync of the raft log. The next turn waits for it, and gets all that has arrived meanwhile.
+func (n *node) fsynced() {
+	if limit := max(n.w.cfg.MaxFsyncTime, n.slowFsyncTime); limit > 0 {
+		n.busyUntil = max(n.busyUntil, n.w.now) + n.w.randomDuration(limit/4, limit)
+	}
 }
 
 // wakeAt runs a turn at a later time, for work that the worker delays.
@@ -123,7 +134,7 @@ func (n *node) turn() {
 		n.workerFailed(err)
 		return
 	}
-	if started > 0 && n.diskFault.remaining < 0 && !n.diskFault.triggered && !n.w.faultsEnded && n.w.chance(0.2) {
+	if started > 0 && n.diskFault.remaining < 0 && !n.diskFault.triggered && n.w.triggersCrash(0.2) {
 		// An installation is short. This makes a disk failure during it more likely.
 		n.diskFault = diskFault{remaining: n.w.rng.IntN(6), syncsOnly: true, takesEffect: n.w.chance(0.5)}
 	}

@@ -102,7 +102,7 @@ func (s *txnService) coordinate(r *txnRun, run int) {
 		Restarts: run, Contended: w.contended(r.plan), LastAgent: true, Nonce: s.newNonce(), Seed: w.rng.Uint64(),
 	})
 	c.task = s.newTask(c.core, func(e *txn.Effects) { s.handleEffects(r, c, run, e) })
-	if !w.faultsEnded && w.chance(w.coordinatorCrashRate) {
+	if w.triggersCrash(w.coordinatorCrashRate) {
 		c.task.crashAfter = 1 + w.rng.IntN(3*len(r.plan.Parts)+2)
 	}
 	s.coordinated[c.id] = c

@@ -51,6 +51,7 @@ func (w *world) simulate() {
 	}
 	w.startFaults()
 	w.startReplicaChecks()
+	w.watchTerms()
 	w.runUntil(w.cfg.FaultTime)
 	if w.violation == nil {
 		w.endFaults()

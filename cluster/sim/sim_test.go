@@ -16,6 +16,7 @@ import (
 
 func TestMain(m *testing.M) {
 	flag.Uint64("seed", 0, "run only this seed, and log all events if -v is given")
+	flag.Int("replicas", 0, "replicas of each group; 0: from the seed")
 	flag.Int("txns", 0, "clients that run transactions; 0: the default, -1: none")
 	flag.Int("locks", 6, "clients that take locks; they require -txns")
 	flag.Bool("direct", false, "nodes have no memtables, as in the oldest regression seeds")
@@ -38,11 +39,19 @@ func option[T any](t *testing.T, name string) T {
 	return v
 }
 
+// configOf returns the configuration that the flags ask for.
+func configOf(t *testing.T, seed uint64) sim.Config {
+	t.Helper()
+	return sim.Config{
+		Seed: seed, Replicas: option[int](t, "replicas"), TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
+		NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups"),
+	}
+}
+
 // TestSim runs the regression seeds and new ones. A failure prints the command that repeats the run.
 func TestSim(t *testing.T) {
 	if seed := option[uint64](t, "seed"); seed != 0 {
-		cfg := sim.Config{Seed: seed, TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
-			NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups")}
+		cfg := configOf(t, seed)
 		if testing.Verbose() {
 			cfg.Log = os.Stderr
 		}
@@ -58,8 +67,9 @@ func TestSim(t *testing.T) {
 	run := func(cfg sim.Config) {
 		rep := sim.Run(cfg)
 		if rep.Err != nil {
-			t.Errorf("repeat with: go test ./cluster/sim -run TestSim -seed=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t\n%v",
-				cfg.Seed, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, rep.Err)
+			t.Errorf("run %d; repeat with: go test ./cluster/sim -run TestSim "+
+				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t\n%v",
+				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, rep.Err)
 		}
 		sum = sum.Add(rep.Stats)
 		runs++
@@ -70,8 +80,7 @@ func TestSim(t *testing.T) {
 	first, more := rand.Uint64()>>16, budget(t)
 	t.Logf("new seeds from %d on", first)
 	for i := uint64(0); more(int(i)) || i < maxExtraRuns && missingFaults(sum) != nil && option[int](t, "seeds") == 0; i++ {
-		run(sim.Config{Seed: first + i, TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
-			NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups")})
+		run(configOf(t, first+i))
 	}
 	t.Logf("%d runs: %+v", runs, sum)
 	for _, what := range missingFaults(sum) {
@@ -126,6 +135,7 @@ func missingFaults(s sim.Stats) (kinds []string) {
 		{"expired keys", s.Expired}, {"reads of missing keys", s.MissingReads},
 		{"reads at followers", s.FollowerReads}, {"reads that a follower forwarded", s.Forwarded},
 		{"disk failures", s.DiskErrors}, {"full disks", s.FullDisks}, {"pauses", s.Pauses}, {"network cuts", s.NetworkCuts},
+		{"slow disks", s.SlowDisks}, {"leaders cut off", s.LeadersCutOff}, {"lost zones", s.ZonesLost},
 		{"joins", s.Joins}, {"drains", s.Drains}, {"nodes that left", s.NodesLeft},
 		{"changes of leader", s.LeaderChanges}, {"snapshots", s.SnapshotsSent}, {"installs", s.Installs},
 		{"removed replicas", s.ReplicasRemoved},

@@ -23,7 +23,10 @@ type Stats struct {
 	DiskErrors      int           // workers that stopped because of a failed disk operation
 	FullDisks       int           // disks that were nearly or completely full for a while
 	Pauses          int           // paused processes
+	SlowDisks       int           // times when some disks had slow fsyncs
 	NetworkCuts     int
+	LeadersCutOff   int // with a minority of their group
+	ZonesLost       int // by a cut or a power loss
 	Joins           int // admitted nodes
 	Drains          int // changes that drain, remove or undrain a node
 	NodesLeft       int // removed nodes that have stopped
@@ -149,7 +152,10 @@ func (s Stats) Add(o Stats) Stats {
 	s.DiskErrors += o.DiskErrors
 	s.FullDisks += o.FullDisks
 	s.Pauses += o.Pauses
+	s.SlowDisks += o.SlowDisks
 	s.NetworkCuts += o.NetworkCuts
+	s.LeadersCutOff += o.LeadersCutOff
+	s.ZonesLost += o.ZonesLost
 	s.Joins += o.Joins
 	s.Drains += o.Drains
 	s.NodesLeft += o.NodesLeft

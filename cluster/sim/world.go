@@ -14,6 +14,7 @@ import (
 // world is the whole state of a run: nodes, network, clients, clock and checkers. Everything runs in one goroutine.
 type world struct {
 	cfg        Config
+	style      style
 	rng        *rand.Rand
 	now        time.Duration
 	queue      eventQueue // future events
@@ -22,12 +23,12 @@ type world struct {
 	trace      uint64 // hash of all traced events
 	stats      Stats
 
-	ring  *ring.Ring
-	nodes []*node // all nodes that ever existed, by index
-	net   network
-	// memtableBytes is the maximum size of the nodes' memtables.
+	ring           *ring.Ring
+	nodes          []*node // all nodes that ever existed, by index
+	net            network
 	memtableBytes  int // maximum size of the nodes' memtables
 	history        history
+	burstKeys      int  // names that writeBurst has used
 	faultsEnded    bool // no new faults
 	faultsEndedAt  time.Duration
 	clientsStopped bool
@@ -56,12 +57,7 @@ const (
 
 func newWorld(cfg Config) *world {
 	w := &world{rng: rand.New(rand.NewPCG(cfg.Seed, partSeed)), trace: traceOffset}
-	if cfg.Nodes == 0 {
-		cfg.Nodes = 3 + w.rng.IntN(3)
-	}
-	if cfg.Partitions == 0 {
-		cfg.Partitions = 2 << w.rng.IntN(3)
-	}
+	w.drawShape(&cfg)
 	if cfg.Clients == 0 {
 		cfg.Clients = 5
 	}
@@ -80,7 +76,7 @@ func newWorld(cfg Config) *world {
 	if cfg.TxnClients < 0 {
 		cfg.LockClients = 0 // lock clients need the transaction service
 	}
-	w.cfg = cfg
+	w.cfg, w.style = cfg, w.drawStyle()
 	w.locks, w.checks = newLockChecker(w), newReplicaChecks(w)
 	w.txns, w.workload, w.coordinatorCrashRate, w.clientDisconnectRate = newTxnRecords(w), newTxnWorkload(w), 0.03, 0.01
 	w.contended = w.contendedGroups
@@ -89,7 +85,33 @@ func newWorld(cfg Config) *world {
 	return w
 }
 
-// bootstrap starts the first node as a cluster of one, and two more that join it.
+// drawShape draws what cfg leaves open of the cluster's shape.
+func (w *world) drawShape(cfg *Config) {
+	if cfg.Replicas == 0 {
+		counts := []int{3, 3, 3, 4, 5, 5, 1, 2}
+		if cfg.AlterReplicas {
+			counts = counts[:6] // a majority must be left that is not altered
+		}
+		cfg.Replicas = counts[w.rng.IntN(len(counts))]
+	}
+	if cfg.Nodes == 0 {
+		cfg.Nodes = max(3, cfg.Replicas) + w.rng.IntN(3)
+	}
+	if cfg.Zones == 0 {
+		cfg.Zones = 1 + w.rng.IntN(3)
+	}
+	if cfg.Partitions == 0 {
+		cfg.Partitions = 2 << w.rng.IntN(3)
+	}
+	if cfg.MaxFsyncTime == 0 {
+		cfg.MaxFsyncTime = []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond}[w.rng.IntN(3)]
+	}
+}
+
+// firstNodes is the number of nodes with which a run starts.
+func (w *world) firstNodes() int { return min(w.cfg.Nodes, max(3, w.cfg.Replicas)) }
+
+// bootstrap starts the first node as a cluster of one, and others that join it.
 func (w *world) bootstrap() {
 	r, err := ring.New(w.cfg.Partitions)
 	if err != nil {
@@ -99,7 +121,7 @@ func (w *world) bootstrap() {
 	w.ring = r
 	w.locks.form()
 	first := w.addNode("a", true)
-	state, err := meta.Bootstrap(clusterID, w.cfg.Partitions, 3, first.member())
+	state, err := meta.Bootstrap(clusterID, w.cfg.Partitions, w.cfg.Replicas, first.member())
 	if err == nil {
 		err = first.bootstrap(state)
 	}
@@ -108,7 +130,7 @@ func (w *world) bootstrap() {
 		return
 	}
 	w.history.setInitial(ring.MetaPartition, meta.Key, state)
-	for i := 1; i < 3; i++ {
+	for i := 1; i < w.firstNodes(); i++ {
 		w.after(w.randomDuration(0, 2*time.Second), func() { w.join(nodeName(i)) })
 	}
 }
