@@ -38,6 +38,7 @@ var layers = []layer{
 	{pkg: "internal/secret", tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},
 	{pkg: "internal/mixedtls"},
+	{pkg: "internal/sched"},
 	{pkg: "internal/rawsocket"},
 	{pkg: "internal/network"},
 	{pkg: "internal/memnet"}, // for tests
@@ -203,7 +204,7 @@ var layers = []layer{
 	},
 	{
 		pkg:   "txn/service",
-		deps:  []string{"internal/feature", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
+		deps:  []string{"internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
 		tests: []string{"storage/memdb"},
 	},
 	{
@@ -294,7 +295,7 @@ var vendors = []vendor{
 	{"github.com/knadh/koanf", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "txn/service", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},

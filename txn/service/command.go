@@ -47,9 +47,9 @@ func (c *pendingCommand) replied(r *command.TxnReply) {
 // retry sends the command once more, and waits for the group's leader until the command's deadline. notProposed is set if the
 // first try certainly did not reach the log, or there was none.
 func (c *pendingCommand) retry(ctx context.Context, notProposed bool) {
-	ctx, cancel := context.WithDeadline(ctx, c.command.Deadline)
-	defer cancel()
 	s := c.task.s
+	ctx, cancel := s.sched.WithDeadline(ctx, c.command.Deadline)
+	defer cancel()
 	groups := s.cfg.Groups
 	if !s.awaitAvailable(ctx, c.command.To) {
 		c.task.step(txn.Failed{From: c.command.To, Command: c.command.ID, NotProposed: notProposed})
@@ -88,12 +88,7 @@ func (q *replyQueue) add(c *pendingCommand) {
 // deliverReplies passes replies to their tasks until the service stops.
 func (s *Service) deliverReplies(ctx context.Context) {
 	var batch []*pendingCommand
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.replies.notEmpty:
-		}
+	for s.sched.Wait(s.replies.notEmpty, ctx.Done(), nil) == 0 {
 		s.replies.mu.Lock()
 		batch, s.replies.commands = s.replies.commands, batch[:0]
 		s.replies.mu.Unlock()

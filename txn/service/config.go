@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -77,6 +78,17 @@ type Config struct {
 	MaxRecoveries int
 	// Logger is for operators. Default: no logs.
 	Logger *slog.Logger
+	// Scheduler and Observer are for the simulator. Default: the Go runtime, and none.
+	Scheduler sched.Scheduler
+	Observer  observer
+}
+
+// observer is told of every coordinator and recovery. It returns a function that is called after each of their steps. Neither may
+// block or call the Service.
+type observer interface {
+	// Coordinator may change cfg.
+	Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects)
+	Recovery(id command.TxnID, r *txn.Recovery) func(txn.Event, *txn.Effects)
 }
 
 // maxRunningBytes limits the keys and values of all unfinished transactions. Others get ErrOverloaded.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
@@ -21,13 +20,14 @@ type coordination struct {
 	lastAgent bool             // a contended group may decide
 	attempt   command.Attempt  // the last one whose conflicts are in Service.contention
 	task      *task
-	result    chan *txn.Response // capacity 1; nil means that the request must run again as a new transaction
+	answered  chan struct{} // closed when answer is set
+	answer    *txn.Response // nil means that the request must run again as a new transaction
 }
 
 // Transact runs a transaction. Errors are *txn.Error around an error of package txn. If ctx ends, a transaction that has started
 // continues, and the error is ErrUnknownOutcome.
 func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
-	arrived := time.Now()
+	arrived := s.sched.Now()
 	timeout := r.Timeout
 	if timeout == 0 {
 		timeout = defaultTimeout
@@ -74,16 +74,12 @@ func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, deadline, arri
 		return nil, err
 	}
 	c.task.step(txn.Start{})
-	select {
-	case answer := <-c.result:
-		return answer, nil
-	case <-ctx.Done():
+	if s.sched.Wait(c.answered, ctx.Done(), s.ctx.Done()) == 1 {
 		c.task.step(txn.Cancel{})
-	case <-s.ctx.Done():
 	}
 	select {
-	case answer := <-c.result: // it arrived at the same time
-		return answer, nil
+	case <-c.answered: // also if it arrived while ctx ended
+		return c.answer, nil
 	default:
 	}
 	return nil, &txn.Error{ID: publicID, Err: fmt.Errorf("%w: the request was canceled", txn.ErrUnknownOutcome)}
@@ -106,15 +102,23 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 	if s.identity.PrivateKey != "" && s.cfg.Level() >= feature.PrivateTxnIDs {
 		s.tracker.UsePrivateIDs()
 	}
-	c := &coordination{id: s.tracker.Begin(), tracker: s.tracker, plan: plan, result: make(chan *txn.Response, 1)}
+	c := &coordination{id: s.tracker.Begin(), tracker: s.tracker, plan: plan, answered: make(chan struct{})}
 	publicID := s.identity.keys().Format(c.id, plan.Primary())
 	contended, lastAgent := s.contention.assess(plan, arrived)
 	c.lastAgent = lastAgent && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents
-	c.core = txn.NewCoordinator(txn.Config{
+	cfg := txn.Config{
 		ID: c.id, PublicID: publicID, Plan: plan, Deadline: deadline, StartTS: command.Millis(arrived.UnixMilli()), Restarts: restarts,
-		Contended: contended, LastAgent: c.lastAgent, Nonce: s.newNonce(c.id.Incarnation), Seed: rand.Uint64(),
-	})
+		Contended: contended, LastAgent: c.lastAgent, Nonce: s.newNonce(c.id.Incarnation), Seed: s.sched.Seed(),
+	}
+	var observe func(txn.Event, *txn.Effects)
+	if s.cfg.Observer != nil {
+		observed := cfg // so that cfg stays on the stack
+		observe = s.cfg.Observer.Coordinator(&observed)
+		cfg = observed
+	}
+	c.core = txn.NewCoordinator(cfg)
 	c.task = s.newTask(c.core, func(e *txn.Effects) { s.onCoordinatorEffects(c, e) })
+	c.task.observe = observe
 	s.coordinating[c.id] = c
 	s.bytes += plan.Bytes()
 	return c, publicID, nil
@@ -123,17 +127,15 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 func (s *Service) onCoordinatorEffects(c *coordination, e *txn.Effects) {
 	if a := c.core.Attempt(); a > 1 && a != c.attempt {
 		c.attempt = a
-		now := time.Now()
+		now := s.sched.Now()
 		s.contention.add(c.plan, now)
 		if c.lastAgent && a > 2 {
 			s.contention.refused(c.plan, now)
 		}
 	}
-	switch {
-	case e.Response != nil:
-		c.result <- e.Response
-	case e.Restart:
-		c.result <- nil
+	if e.Response != nil || e.Restart {
+		c.answer = e.Response
+		close(c.answered)
 	}
 	for i := range e.InDoubt {
 		s.ReportInDoubt(e.InDoubt[i])
@@ -177,5 +179,5 @@ func (s *Service) isRunning(t command.TxnID) bool {
 	}
 	c.task.mu.Lock()
 	defer c.task.mu.Unlock()
-	return !c.task.stopped && c.core.Running(time.Now())
+	return !c.task.stopped && c.core.Running(s.sched.Now())
 }

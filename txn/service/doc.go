@@ -6,6 +6,9 @@
 // Each state machine has a task, which serializes its steps by a mutex and executes their effects while it holds the mutex. So
 // no effect may block. Lock order: task.mu, Service.mu, replyQueue.mu.
 //
+// The simulator runs this package. So time, goroutines and waits come from Config.Scheduler, by the rules of package sched. Only
+// Close is exempt.
+//
 // Transactions of conditions and gets need no log entry (read.go).
 //
 // If transactions conflicted on a key in the last 2 s, a new one on that key prepares its groups one after another

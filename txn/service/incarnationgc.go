@@ -2,8 +2,8 @@ package service
 
 import (
 	"context"
-	"time"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -12,14 +12,7 @@ import (
 // removeDeadIncarnations works on the node that leads the metadata group: it removes dead incarnations from all groups (R11).
 // If the node dies, the next leader starts again.
 func (s *Service) removeDeadIncarnations(ctx context.Context) {
-	tick := time.NewTicker(incarnationGCInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for sched.Sleep(ctx, s.sched, incarnationGCInterval) {
 		for _, dead := range s.cfg.Groups.DeadIncarnations() {
 			s.startIncarnationGC(dead)
 		}
@@ -63,7 +56,7 @@ func (s *Service) recoverFor(gc *task, o command.InDoubtTxn) {
 
 // incarnationsRemoved stores in the metadata group that the incarnations are removed. If that fails, the next tick starts again.
 func (s *Service) incarnationsRemoved(ctx context.Context, dead DeadIncarnations) {
-	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	ctx, cancel := sched.WithTimeout(ctx, s.sched, defaultTimeout)
 	defer cancel()
 	if err := s.cfg.Groups.SetForgotten(ctx, dead.Node, dead.First); err != nil {
 		s.mu.Lock()

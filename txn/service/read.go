@@ -5,8 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -23,7 +22,7 @@ const maxReadRounds = 3
 // read runs a read-only transaction without a log entry (PROTOCOL.md, section 7). It reads everything, and reads again after
 // all groups have answered. If nothing has changed, all values were valid at one moment between the two rounds.
 func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) (*txn.Outcome, error) {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := s.sched.WithDeadline(ctx, deadline)
 	defer cancel()
 	first, err := s.readAll(ctx, plan)
 	if err != nil {
@@ -50,16 +49,13 @@ func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) 
 // readAll reads the plan's keys in all groups in parallel.
 func (s *Service) readAll(ctx context.Context, plan *txn.Plan) ([]command.ReadSet, error) {
 	sets := make([]command.ReadSet, len(plan.Parts))
-	g, ctx := errgroup.WithContext(ctx)
-	for i := range plan.Parts {
+	err := sched.Parallel(ctx, s.sched, len(sets), func(ctx context.Context, i int) (err error) {
 		part := &plan.Parts[i]
-		g.Go(func() (err error) {
-			keys, locks := part.Prepare.Keys()
-			sets[i], err = s.cfg.Groups.ReadKeys(ctx, part.Partition, keys, locks)
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+		keys, locks := part.Prepare.Keys()
+		sets[i], err = s.cfg.Groups.ReadKeys(ctx, part.Partition, keys, locks)
+		return err
+	})
+	if err != nil {
 		switch {
 		case errors.Is(err, engine.ErrTooLarge):
 			return nil, errNeedsLocks // a vote has only the results that the client asked for, so it may fit

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -16,6 +16,7 @@ import (
 type recovery struct {
 	txn     command.InDoubtTxn
 	started time.Time
+	number  uint64        // counts the recoveries that got a place
 	task    *task         // nil while the coordinator is being asked
 	done    chan struct{} // closed at the conclusion or the end; never if another recovery took the place
 
@@ -26,7 +27,7 @@ type recovery struct {
 // ReportInDoubt is called when an attempt was in doubt for too long. If its coordinator does not reply that it is still
 // running, the attempt is recovered. It does not block.
 func (s *Service) ReportInDoubt(o command.InDoubtTxn) {
-	r := &recovery{txn: o, started: time.Now(), done: make(chan struct{})}
+	r := &recovery{txn: o, started: s.sched.Now(), done: make(chan struct{})}
 	replaced, ok := s.reserve(r)
 	if !ok {
 		return
@@ -62,18 +63,21 @@ func (s *Service) reserve(r *recovery) (replaced *recovery, ok bool) {
 		}
 		delete(s.recoveries, replaced.txn.ID)
 	}
+	s.reserved++
+	r.number = s.reserved
 	s.recoveries[r.txn.ID] = r
 	return replaced, true
 }
 
-// stuckSince returns a recovery that needs an unavailable group and started by then, or nil. The caller holds mu.
-func (s *Service) stuckSince(then time.Time) *recovery {
+// stuckSince returns the first recovery that needs an unavailable group and started by then, or nil. The caller holds mu.
+func (s *Service) stuckSince(then time.Time) (first *recovery) {
 	for _, r := range s.recoveries {
-		if r.task != nil && !r.started.After(then) && s.unavailable.of(r.txn.Participants) != nil {
-			return r
+		if (first == nil || r.number < first.number) &&
+			r.task != nil && !r.started.After(then) && s.unavailable.of(r.txn.Participants) != nil {
+			first = r
 		}
 	}
-	return nil
+	return first
 }
 
 // progress is what a node answers about a coordinator of its own. The numbers travel between nodes.
@@ -91,7 +95,7 @@ func (s *Service) askCoordinator(ctx context.Context, t command.TxnID) progress 
 	if t.Node == id.Node {
 		return s.progressOf(t)
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := sched.WithTimeout(ctx, s.sched, askTimeout)
 	defer cancel()
 	b, err := s.cfg.Groups.AskTxn(ctx, t.Node, appendQuestion(nil, t))
 	if err != nil || len(b) != 1 {
@@ -105,10 +109,14 @@ func (s *Service) recover(r *recovery) {
 	id, o := s.currentIdentity(), r.txn
 	core := txn.NewRecovery(txn.RecoveryConfig{
 		Txn: o, PublicID: id.keys().Format(o.ID, o.Primary),
-		Ballot: command.Ballot{Node: id.Node, Nonce: s.newNonce(id.Incarnation)}, Seed: rand.Uint64(),
+		Ballot: command.Ballot{Node: id.Node, Nonce: s.newNonce(id.Incarnation)}, Seed: s.sched.Seed(),
 	})
+	t := s.newTask(core, func(e *txn.Effects) { s.onRecoveryEffects(r, core, e) })
+	if s.cfg.Observer != nil {
+		t.observe = s.cfg.Observer.Recovery(o.ID, core)
+	}
 	s.mu.Lock()
-	r.task = s.newTask(core, func(e *txn.Effects) { s.onRecoveryEffects(r, core, e) })
+	r.task = t
 	s.mu.Unlock()
 	s.recoveriesStarted.Add(1)
 	s.cfg.Logger.Debug("recovering transaction", "txn", o.ID.String(), "attempt", uint32(o.Attempt))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -17,6 +18,7 @@ import (
 // Service coordinates and recovers transactions for one node. It is safe for concurrent use.
 type Service struct {
 	cfg        Config
+	sched      sched.Scheduler
 	ctx        context.Context //nolint:containedctx // the service's lifetime
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
@@ -39,6 +41,7 @@ type Service struct {
 	unavailable  unavailable
 	waiting      int // transactions that have not started because a group is unavailable
 	recoveries   map[command.TxnID]*recovery
+	reserved     uint64                 // number of the last recovery
 	collecting   map[ring.NodeID]uint32 // incarnations below this one are being removed
 }
 
@@ -52,8 +55,12 @@ func New(cfg Config) *Service {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Scheduler == nil {
+		cfg.Scheduler = sched.System{}
+	}
 	s := &Service{
 		cfg:          cfg,
+		sched:        cfg.Scheduler,
 		replies:      replyQueue{notEmpty: make(chan struct{}, 1)},
 		sent:         make(map[ring.PartitionID]*sentWatermark),
 		coordinating: make(map[command.TxnID]*coordination),
@@ -83,15 +90,11 @@ func (s *Service) Close() {
 
 // drain waits until no transaction runs, up to closeTimeout.
 func (s *Service) drain() {
-	limit := time.NewTimer(closeTimeout)
-	defer limit.Stop()
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
+	ctx, cancel := sched.WithTimeout(context.Background(), s.sched, closeTimeout)
+	defer cancel()
 	for s.unfinished() > 0 {
-		select {
-		case <-limit.C:
+		if !sched.Sleep(ctx, s.sched, 5*time.Millisecond) {
 			return
-		case <-poll.C:
 		}
 	}
 }
@@ -125,15 +128,23 @@ func (s *Service) begin() bool {
 	return true
 }
 
-// spawn runs fn in a goroutine that Close waits for.
+// spawn runs fn in a goroutine that Close waits for, unless the service has stopped.
 func (s *Service) spawn(fn func(ctx context.Context)) {
-	if !s.begin() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.spawnLocked(fn)
+}
+
+// spawnLocked is spawn for callers that hold mu.
+func (s *Service) spawnLocked(fn func(ctx context.Context)) {
+	if s.ctx.Err() != nil {
 		return
 	}
-	go func() {
+	s.running.Add(1)
+	s.sched.Go(func() {
 		defer s.running.Done()
 		fn(s.ctx)
-	}()
+	})
 }
 
 // identify waits for the node's identity.
@@ -156,17 +167,15 @@ func (s *Service) renewIncarnation() {
 	}
 	s.renewing = true
 	above := s.identity.Incarnation
-	s.running.Add(1)
-	go func() {
-		defer s.running.Done()
-		id, err := s.cfg.Identify(s.ctx, above)
+	s.spawnLocked(func(ctx context.Context) {
+		id, err := s.cfg.Identify(ctx, above)
 		if err == nil {
 			s.setIdentity(id)
 		}
 		s.mu.Lock()
 		s.renewing = false
 		s.mu.Unlock()
-	}()
+	})
 }
 
 func (s *Service) setIdentity(id Identity) {

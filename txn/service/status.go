@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -128,16 +129,10 @@ func (s *Service) awaitRecovery(ctx context.Context, o command.InDoubtTxn) error
 	if r != nil {
 		done = r.done
 	}
-	recheck := time.NewTimer(recheckInterval)
-	defer recheck.Stop()
-	select {
-	case <-done:
-		return nil
-	case <-recheck.C:
-		return nil
-	case <-ctx.Done():
+	recheck, cancel := sched.WithTimeout(s.ctx, s.sched, recheckInterval)
+	defer cancel()
+	if s.sched.Wait(done, recheck.Done(), ctx.Done()) == 2 {
 		return context.Cause(ctx)
-	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
 	}
+	return context.Cause(s.ctx) // nil unless the service has stopped
 }

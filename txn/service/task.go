@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -15,11 +16,12 @@ type machine interface {
 // task runs one machine: it executes the machine's effects and passes replies and timer ticks to it.
 type task struct {
 	s         *Service
-	onEffects func(*txn.Effects) // for the machine's owner; called with mu held, so it must not block
+	onEffects func(*txn.Effects)            // for the machine's owner; called with mu held, so it must not block
+	observe   func(txn.Event, *txn.Effects) // from Config.Observer, or nil
 
 	mu      sync.Mutex // guards the fields below, and serializes the machine's steps
 	machine machine
-	timer   *time.Timer
+	timer   sched.Timer
 	timerAt time.Time // when timer fires; zero if it has
 	stopped bool
 }
@@ -40,7 +42,7 @@ func (t *task) stepLocked(ev txn.Event) {
 	if t.stopped || t.s.ctx.Err() != nil {
 		return
 	}
-	now := time.Now()
+	now := t.s.sched.Now()
 	e := t.machine.Step(now, ev)
 	if e.Alarm != "" {
 		t.s.alarm(e.Alarm)
@@ -50,6 +52,9 @@ func (t *task) stepLocked(ev txn.Event) {
 	}
 	t.setTimer(now, e.Wake)
 	t.onEffects(e)
+	if t.observe != nil {
+		t.observe(ev, e)
+	}
 	if e.Finished {
 		t.stopLocked()
 	}
@@ -75,7 +80,7 @@ func (t *task) setTimer(now, at time.Time) {
 	switch {
 	case at.IsZero():
 	case t.timer == nil:
-		t.timerAt, t.timer = at, time.AfterFunc(at.Sub(now), t.tick)
+		t.timerAt, t.timer = at, t.s.sched.AfterFunc(at.Sub(now), t.tick)
 	case t.timerAt.IsZero(), at.Before(t.timerAt):
 		t.timerAt = at
 		t.timer.Reset(at.Sub(now))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -44,30 +45,25 @@ func (s *Service) markUnavailable(p ring.PartitionID) {
 	}
 	available := make(chan struct{})
 	s.unavailable[p] = available
-	s.running.Add(1) // s.ctx is not canceled, and mu is held
-	go func() {
-		defer s.running.Done()
+	s.spawnLocked(func(context.Context) {
 		s.probe(p)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.unavailable, p)
 		close(available)
-	}()
+	})
 }
 
 // probe returns when p has answered, or the service stops.
 func (s *Service) probe(p ring.PartitionID) {
 	for s.ctx.Err() == nil {
-		ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
+		ctx, cancel := sched.WithTimeout(s.ctx, s.sched, probeTimeout)
 		_, err := s.cfg.Groups.ReadKeys(ctx, p, nil, nil)
 		cancel()
 		if err == nil {
 			return
 		}
-		select {
-		case <-s.ctx.Done():
-		case <-time.After(probeInterval): // the probe may have failed at once, for example because of overload
-		}
+		sched.Sleep(s.ctx, s.sched, probeInterval) // the probe may have failed at once, for example because of overload
 	}
 }
 
@@ -86,9 +82,7 @@ func (s *Service) awaitAvailable(ctx context.Context, groups ...ring.PartitionID
 		if available == nil {
 			return true
 		}
-		select {
-		case <-available:
-		case <-ctx.Done():
+		if s.sched.Wait(available, ctx.Done(), nil) != 0 {
 			return false
 		}
 	}
@@ -113,7 +107,7 @@ func (s *Service) awaitParticipants(ctx context.Context, plan *txn.Plan, deadlin
 		return nil, &txn.Error{Err: txn.ErrOverloaded}
 	}
 	defer s.stopWaiting()
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+	ctx, cancel := s.sched.WithDeadline(ctx, deadline)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	if o := s.storedOutcome(ctx, plan); o != nil {

@@ -2,8 +2,10 @@ package service
 
 import (
 	"context"
-	"time"
+	"maps"
+	"slices"
 
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -84,15 +86,8 @@ func (s *Service) watermarkApplied(t command.TxnID, p ring.PartitionID, watermar
 
 // sendWatermarks sends the watermark to groups that get no commands, so that they can remove their last records.
 func (s *Service) sendWatermarks(ctx context.Context) {
-	tick := time.NewTicker(watermarkInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			s.sendDueWatermarks()
-		}
+	for sched.Sleep(ctx, s.sched, watermarkInterval) {
+		s.sendDueWatermarks()
 	}
 }
 
@@ -103,18 +98,18 @@ func (s *Service) sendDueWatermarks() {
 		return
 	}
 	watermark := s.tracker.Watermark()
-	for p, w := range s.sent {
+	t := command.TxnID{Node: s.identity.Node, Incarnation: s.identity.Incarnation}
+	for _, p := range slices.Sorted(maps.Keys(s.sent)) {
+		w := s.sent[p]
 		if !w.recent && w.applied < watermark && w.applied <= w.highestSeq {
-			s.running.Add(1) // s.ctx is not canceled, and mu is held
-			go s.sendWatermark(p, command.TxnID{Node: s.identity.Node, Incarnation: s.identity.Incarnation}, watermark)
+			s.spawnLocked(func(ctx context.Context) { s.sendWatermark(ctx, p, t, watermark) })
 		}
 		w.recent = false
 	}
 }
 
-func (s *Service) sendWatermark(p ring.PartitionID, t command.TxnID, watermark uint64) {
-	defer s.running.Done()
-	ctx, cancel := context.WithTimeout(s.ctx, watermarkInterval)
+func (s *Service) sendWatermark(ctx context.Context, p ring.PartitionID, t command.TxnID, watermark uint64) {
+	ctx, cancel := sched.WithTimeout(ctx, s.sched, watermarkInterval)
 	defer cancel()
 	cmd := command.Append(nil, &command.Command{Kind: command.KindWatermark, Txn: &command.Txn{ID: t, Watermark: watermark}})
 	if _, err := s.cfg.Groups.Transact(ctx, p, cmd); err != nil {
