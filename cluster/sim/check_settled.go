@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
@@ -200,9 +201,11 @@ func (w *world) txnsUnsettled(s *meta.State) error {
 		return nil
 	}
 	for _, n := range w.runningNodes() {
-		if !n.txns.atRest() {
-			return fmt.Errorf("node %s has unfinished transactions: %d coordinated, %d in recovery",
-				n.name, len(n.txns.coordinated), len(n.txns.recoveries))
+		if n.txns.incarnation == 0 {
+			return fmt.Errorf("node %s has no incarnation", n.name)
+		}
+		if c := n.txns.service.TxnCounts(); c.Running+c.Recovering > 0 {
+			return fmt.Errorf("node %s has unfinished transactions: %d coordinated, %d in recovery", n.name, c.Running, c.Recovering)
 		}
 	}
 	for i := range s.Nodes {
@@ -213,6 +216,25 @@ func (w *world) txnsUnsettled(s *meta.State) error {
 	for p := range ring.PartitionID(w.cfg.Partitions) {
 		if err := w.partitionAtRest(p); err != nil {
 			return fmt.Errorf("partition %d: %w", p, err)
+		}
+	}
+	return w.txns.remembered()
+}
+
+// remembered returns nil if watermarks or sweeps have made every group forget every transaction. All groups must be settled.
+func (x *txnRecords) remembered() error {
+	views := x.w.views()
+	defer closeAll(views)
+	for ; x.forgotten < len(x.all); x.forgotten++ {
+		f := x.all[x.forgotten]
+		for _, p := range f.plan.Participants() {
+			st, err := storage.ReadTxn(views[p], p, f.id)
+			if err != nil {
+				return err
+			}
+			if st.State != command.TxnForgotten {
+				return fmt.Errorf("transaction %v: partition %d still has it in state %d", f.id, p, st.State)
+			}
 		}
 	}
 	return nil

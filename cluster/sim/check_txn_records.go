@@ -41,9 +41,10 @@ func (f *txnRecord) setResult(w *world, t txnResult) {
 
 // txnRecords holds all transactions of a run.
 type txnRecords struct {
-	w    *world
-	all  []*txnRecord
-	byID map[command.TxnID]*txnRecord
+	w         *world
+	all       []*txnRecord
+	byID      map[command.TxnID]*txnRecord
+	forgotten int // this many of all are forgotten in every group
 }
 
 func newTxnRecords(w *world) txnRecords {
@@ -62,9 +63,15 @@ func (x *txnRecords) begin(id command.TxnID, plan *txn.Plan, name string) *txnRe
 	return f
 }
 
-// answered records the coordinator's answer to its client.
-func (x *txnRecords) answered(f *txnRecord, a *txn.Response, attempt command.Attempt) {
-	if attempt > 1 {
+// answered records the answer to a client. f is the last transaction that ran for its request, nil if there was none.
+func (x *txnRecords) answered(f *txnRecord, a *txn.Response) {
+	if f == nil {
+		if o := a.Outcome; o != nil && !o.Replayed && len(o.Participants) > 1 {
+			x.w.stats.LockFreeReads++
+		}
+		return
+	}
+	if a.Outcome != nil && a.Outcome.Attempts > 1 {
 		x.w.stats.MultiAttempts++
 	}
 	switch {

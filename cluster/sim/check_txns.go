@@ -20,11 +20,7 @@ func (w *world) checkTxns() error {
 		return nil
 	}
 	views := w.views()
-	defer func() {
-		for _, v := range views {
-			v.Close()
-		}
-	}()
+	defer closeAll(views)
 	v := txnChecker{w: w, views: views, committed: make(map[*clientTxn]bool), sums: make(map[string]int64)}
 	for _, f := range w.txns.all {
 		if err := v.checkTxn(f); err != nil {
@@ -49,6 +45,12 @@ func (w *world) views() []engine.View {
 		out[p] = first(s.Target(ring.PartitionID(p)).Voters[0]).engine.View()
 	}
 	return out
+}
+
+func closeAll(views []engine.View) {
+	for _, v := range views {
+		v.Close()
+	}
 }
 
 // txnChecker compares the results that clients got with the stored data.

@@ -256,9 +256,11 @@ func (b *simBackup) askLive(t *command.InDoubtTxn, then func(command.Decision)) 
 		b.void()
 		return
 	}
-	b.w.send(gateway, &request{kind: readTxnState, group: t.Primary, txn: t.ID, done: func(rep reply) {
-		if rep.outcome == answered && rep.state.Decision != command.Undecided {
-			then(rep.state.Decision)
+	read := func(v engine.View) (any, error) { return readState(v, t.Primary, t.ID) }
+	b.w.send(gateway, &request{kind: readRecord, group: t.Primary, read: read, done: func(rep reply) {
+		state, _ := rep.record.(command.TxnStatus)
+		if rep.outcome == answered && state.Decision != command.Undecided {
+			then(state.Decision)
 			return
 		}
 		b.w.after(50*time.Millisecond, func() { b.askLive(t, then) })

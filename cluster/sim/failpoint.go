@@ -108,6 +108,7 @@ func newExperiment(f Failpoint) *experiment {
 
 func (x *experiment) run() {
 	w := x.w
+	defer w.killProcesses()
 	w.bootstrap()
 	w.after(time.Second, func() { w.join("d") })
 	for w.violation == nil && (len(w.runningNodes()) < 4 || w.unsettled() != nil) {
@@ -321,7 +322,7 @@ func (x *experiment) outcome() txnResult {
 // anyCoordinator returns a node that can run transactions.
 func (x *experiment) anyCoordinator() *node {
 	for _, n := range x.w.runningNodes() {
-		if n.txns.ledger != nil {
+		if n.txns.incarnation != 0 {
 			return n
 		}
 	}

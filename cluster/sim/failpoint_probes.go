@@ -13,8 +13,8 @@ type powerLoss struct{}
 // errPowerLoss is returned by a turn that ended by powerLoss.
 var errPowerLoss = errors.New("power loss")
 
-// probeRequest reports a Point of a leader. Only transaction commands have points.
-func (n *node) probeRequest(r *request, s Step, after bool) {
+// probeCommand reports a Point. Only transaction commands have points.
+func (n *node) probeCommand(a Actor, r *request, s Step, after bool) {
 	if n.w.onProbe == nil || r.kind != txnCommand {
 		return
 	}
@@ -22,7 +22,7 @@ func (n *node) probeRequest(r *request, s Step, after bool) {
 	if !ok {
 		return
 	}
-	p.Step, p.After = s, after
+	p.Actor, p.Step, p.After = a, s, after
 	n.w.probe(n, p)
 }
 

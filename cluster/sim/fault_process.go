@@ -41,6 +41,7 @@ func (w *world) pauseNode() {
 	w.stats.Pauses++
 	w.traceEvent("pause", uint64(n.index), 0)
 	n.paused = true
+	n.pauses++
 	pid := n.pid
 	w.after(w.randomDuration(100*time.Millisecond, 4*time.Second), func() {
 		if n.pid == pid {
@@ -76,10 +77,10 @@ func (n *node) crashAfterVote() {
 	})
 }
 
-// crashDuringSends crashes the node after the current event.
+// crashDuringSends crashes the node while the commands of a step leave it.
 func (s *txnService) crashDuringSends() {
 	n, w := s.n, s.n.w
-	w.after(0, func() {
+	w.after(w.randomDuration(0, maxSendDelay), func() {
 		if !s.dead() && !w.faultsEnded {
 			w.stats.CoordinatorCrashes++
 			n.crash(w.chance(0.5))

@@ -43,6 +43,13 @@ func (n *network) transmit(from, to *node) (time.Duration, bool) {
 	return d, ok
 }
 
+// carry calls arrive after the delay of a message, unless it is lost.
+func (w *world) carry(from, to *node, arrive func()) {
+	if d, ok := w.net.transmit(from, to); ok {
+		w.after(d, arrive)
+	}
+}
+
 // endFaults makes the network reliable.
 func (n *network) endFaults() {
 	clear(n.blocked)

@@ -31,6 +31,7 @@ type node struct {
 	// The process.
 	pid         int // counts the processes; events planned by an earlier one are ignored
 	worker      *worker.Worker
+	sched       *scheduler
 	log         *raftlog.Log
 	engine      engine.Engine // as used by the worker
 	memtables   memtables
@@ -39,6 +40,7 @@ type node struct {
 	inbox       []func(*worker.Worker) // calls for the next turn of the worker
 	turnPlanned bool
 	paused      bool
+	pauses      int           // how often
 	busyUntil   time.Duration // the worker waits for an fsync until then
 	plannedWake time.Duration // latest argument of wakeAt
 	tickPeriod  time.Duration
@@ -96,6 +98,7 @@ func (n *node) start() {
 		n.w.violate("node %s cannot start: %w", n.name, err)
 		return
 	}
+	n.sched = newScheduler(n)
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)
 	}
@@ -229,6 +232,7 @@ func (n *node) processEnded() {
 	n.worker = nil
 	n.suspended = nil
 	n.pid++
+	n.w.after(0, n.sched.kill) // one of its goroutines may be the caller
 	if n.txns != nil {
 		n.txns.processEnded()
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -38,6 +39,21 @@ func (w *world) changeState(gateway *node, fn func(*meta.State) (*meta.State, er
 		}
 		w.replaceState(c, gateway, s, rep.item.Version, done)
 	})
+}
+
+// readState reads the cluster metadata from its group, for a goroutine of the node.
+func (n *node) readState(ctx context.Context) (*meta.State, error) {
+	rep, err := n.sched.call(ctx, &request{kind: readKey, group: ring.MetaPartition, key: []byte(meta.Key)})
+	if err != nil {
+		return nil, err
+	}
+	return meta.Decode(rep.item.Value)
+}
+
+// awaitChange is changeState for a goroutine of the node.
+func (n *node) awaitChange(ctx context.Context, fn func(*meta.State) (*meta.State, error)) error {
+	result, err := await(ctx, n.sched, func(done func(error)) { n.w.changeState(n, fn, done) })
+	return errors.Join(result, err)
 }
 
 func (w *world) replaceState(c *client, gateway *node, s *meta.State, old command.Version, done func(error)) {

@@ -242,7 +242,7 @@ func (n *node) leadershipConfirmed(q *pendingRead, term uint64, err error) {
 		n.runConcurrently(n.schedulingDelay(), func() { n.checkLocks(q, filter) })
 	case readMembers:
 		n.runConcurrently(n.schedulingDelay(), func() { n.enqueue(func(*worker.Worker) { n.read(q.r, q.serial) }) })
-	default: // askKeys, askState
+	default: // readKeySet, readRecord
 		n.runConcurrently(n.schedulingDelay(), func() { n.readView(q, filter) })
 	}
 }

@@ -102,9 +102,7 @@ func (n *node) resume() {
 	n.paused, n.turnPlanned = false, false
 	n.wake()
 	n.resumeReads()
-	if n.txns != nil {
-		n.txns.resume()
-	}
+	n.sched.resume()
 }
 
 // enqueue passes a call to the worker's next turn.
@@ -170,9 +168,11 @@ func recoverPanic(err *error) {
 		return
 	}
 	if r != nil {
-		*err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
+		*err = panicError(r)
 	}
 }
+
+func panicError(value any) error { return fmt.Errorf("panic: %v\n%s", value, debug.Stack()) }
 
 // receiveSnapshot stores a snapshot and passes it to the worker.
 func (n *node) receiveSnapshot(p ring.PartitionID, body, data []byte) {

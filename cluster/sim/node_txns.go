@@ -4,245 +4,251 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/service"
 )
 
-// txnService runs the transactions and lock acquires of one process, like package txn/service: with the state machines of package
-// txn, but in virtual time and without goroutines. Nothing of it survives the process.
+// txnService connects clients to the service.Service of one process, and has the process's lock acquires.
 type txnService struct {
-	n            *node
-	pid          int
-	clockSkew    time.Duration // difference of the machine's wall clock from the real time
-	incarnation  uint32        // 0 until the metadata group has assigned it
-	ledger       *txn.WatermarkTracker
-	nonce        uint64
-	coordinated  map[command.TxnID]*coordination
-	recoveries   map[command.TxnID]*recovery
-	watermarks   map[ring.PartitionID]*watermark
-	sweeps       map[ring.NodeID]uint32
-	clients      []*txnCall     // that wait for an answer
+	*scheduler
+	service      *service.Service
+	incarnation  uint32         // 0 until the metadata group has assigned it
+	calls        []*txnCall     // that wait for an answer
 	acquires     []*lockAcquire // includes finished ones
 	acquireCount uint64
-	suspended    []func() // calls that became due while the process was paused
+	early        *txn.WatermarkTracker // see Bugs.EarlyWatermark
 }
 
 const (
-	maxSkew           = 300 * time.Millisecond
-	watermarkInterval = time.Second
-	sweepInterval     = 2 * time.Second
-	statusTimeout     = 300 * time.Millisecond // for a coordinator to confirm that it is still running
-	incarnationRetry  = 100 * time.Millisecond
+	defaultTimeout   = 5 * time.Second
+	incarnationRetry = 100 * time.Millisecond
+	answerSlack      = 500 * time.Millisecond // how late an answer may be
 )
 
 func newTxnService(n *node) *txnService {
-	s := &txnService{
-		n: n, pid: n.pid, clockSkew: n.w.randomDuration(-maxSkew, maxSkew),
-		coordinated: make(map[command.TxnID]*coordination),
-		recoveries:  make(map[command.TxnID]*recovery),
-		watermarks:  make(map[ring.PartitionID]*watermark),
-		sweeps:      make(map[ring.NodeID]uint32),
-	}
-	s.startIncarnation()
-	s.every(watermarkInterval, s.sendWatermarks)
-	s.every(sweepInterval, s.findDeadIncarnations)
+	s := &txnService{scheduler: n.sched}
+	s.service = service.New(service.Config{
+		Groups: txnGroups{s}, Identify: s.identify, Scheduler: s.scheduler, Observer: txnObserver{s}, Logger: n.w.logger(n),
+		MaxRecoveries: n.w.maxRecoveries,
+	})
 	return s
 }
 
-func (s *txnService) dead() bool { return s.n.pid != s.pid || s.n.worker == nil }
-
-// clock returns the machine's wall clock, which has a constant error. No outcome may depend on it.
-func (s *txnService) clock() time.Time { return time.Unix(1_000_000, 0).Add(s.n.w.now + s.clockSkew) }
-
-// until converts a time of clock to virtual time.
-func (s *txnService) until(t time.Time) time.Duration { return s.n.w.now + t.Sub(s.clock()) }
-
-// run calls do if the process is running, or later if it is paused.
-func (s *txnService) run(do func()) {
-	switch {
-	case s.dead():
-	case s.n.paused:
-		s.suspended = append(s.suspended, do)
-	default:
-		do()
+// identify gets an incarnation from the metadata group, like package cluster.
+func (s *txnService) identify(ctx context.Context, above uint32) (service.Identity, error) {
+	n := s.n
+	var number uint64
+	begin := func(old *meta.State) (next *meta.State, err error) {
+		next, number, err = old.StartIncarnation(n.id, fmt.Sprintf("%s-%d-%d", n.uuid, s.pid, above))
+		return next, err
 	}
-}
-
-func (s *txnService) after(d time.Duration, do func()) {
-	s.n.w.after(max(0, d), func() { s.run(do) })
-}
-
-func (s *txnService) every(d time.Duration, do func()) {
-	s.after(d, func() {
-		do()
-		s.every(d, do)
-	})
-}
-
-// resume runs the suspended calls after a pause.
-func (s *txnService) resume() {
-	suspended := s.suspended
-	s.suspended = nil
-	for _, do := range suspended {
-		s.n.w.after(0, func() { s.run(do) })
+	for sched.Sleep(ctx, s, n.w.randomDuration(0, incarnationRetry)) {
+		switch err := n.awaitChange(ctx, begin); {
+		case errors.Is(err, meta.ErrLeft): // it was removed while it was down, and gets no newer metadata
+			n.leaveCluster()
+			return service.Identity{}, err
+		case err == nil:
+			s.incarnation = uint32(number)
+			s.early = txn.NewWatermarkTracker(n.id, s.incarnation)
+			s.early.UsePrivateIDs()
+			n.w.traceEvent("incarnation", uint64(n.id), number)
+			return service.Identity{Node: n.id, Incarnation: s.incarnation, ClusterID: clusterID, Ring: n.w.ring, PrivateKey: "private"}, nil
+		}
 	}
+	return service.Identity{}, ctx.Err()
 }
 
 // processEnded disconnects all clients without an answer.
 func (s *txnService) processEnded() {
-	for _, c := range s.clients {
-		c.disconnect()
+	w := s.n.w
+	for _, c := range s.calls {
+		w.after(w.randomDuration(0, 50*time.Millisecond), func() { c.end(nil, errDisconnected) })
 	}
-	s.clients = nil
-	for _, w := range s.acquires {
-		w.disconnect()
+	s.calls = nil
+	for _, a := range s.acquires {
+		a.disconnect()
 	}
 	s.acquires = nil
 }
 
-// startIncarnation gets this process's incarnation from the metadata group, like package cluster.
-func (s *txnService) startIncarnation() {
-	var number uint64
-	begin := func(old *meta.State) (next *meta.State, err error) {
-		next, number, err = old.StartIncarnation(s.n.id, fmt.Sprintf("%s-%d", s.n.uuid, s.pid))
-		return next, err
+// txnCall is a client that waits for the answer to a transaction.
+type txnCall struct {
+	request  *txn.Request
+	record   *txnRecord // of the last transaction that ran for it
+	answered bool
+	answer   func(*txn.Outcome, error)
+	reads    map[ring.PartitionID]command.ReadSet // the latest ones, if it is read-only
+}
+
+// callKey is the context key of a *txnCall.
+type callKey struct{}
+
+// errDisconnected is returned to clients whose connection broke.
+var errDisconnected = errors.New("the connection broke")
+
+func (c *txnCall) end(o *txn.Outcome, err error) {
+	if !c.answered {
+		c.answered = true
+		c.answer(o, err)
 	}
-	s.after(s.n.w.randomDuration(0, incarnationRetry), func() {
-		s.n.w.changeState(s.n, begin, func(err error) {
-			s.run(func() {
-				switch {
-				case errors.Is(err, meta.ErrLeft): // it was removed while it was down, and gets no newer metadata
-					s.n.leaveCluster()
-					return
-				case err != nil:
-					s.after(incarnationRetry, s.startIncarnation)
-					return
-				}
-				s.incarnation = uint32(number)
-				s.ledger = txn.NewWatermarkTracker(s.n.id, s.incarnation)
-				s.n.w.traceEvent("incarnation", uint64(s.n.id), number)
-			})
-		})
-	})
 }
 
-// newNonce returns a number that no other recovery of this node ever uses.
-func (s *txnService) newNonce() uint64 {
-	s.nonce++
-	return uint64(s.incarnation)<<32 | s.nonce
-}
-
-func (s *txnService) name(t command.TxnID, home ring.PartitionID) string {
-	return txn.FormatID(t, home, clusterID)
-}
-
-// watermark is what a group knows about this incarnation's watermark.
-type watermark struct {
-	highestSeq uint64 // of a transaction that the group may have a record of
-	sent       uint64 // known to the group
-}
-
-func (s *txnService) watermarkOf(p ring.PartitionID) *watermark {
-	g := s.watermarks[p]
-	if g == nil {
-		g = &watermark{}
-		s.watermarks[p] = g
-	}
-	return g
-}
-
-// commandWatermark returns the watermark to send with a command about t. It is 0 if t is not a transaction of this incarnation.
-func (s *txnService) commandWatermark(t command.TxnID, to ring.PartitionID) uint64 {
-	if s.ledger == nil || t.Seq == 0 || t.Node != s.n.id || t.Incarnation != s.incarnation {
-		return 0
-	}
-	g := s.watermarkOf(to)
-	g.highestSeq = max(g.highestSeq, t.Seq)
-	return s.ledger.Watermark()
-}
-
-// sendWatermarks sends the watermark to groups that get no commands with it.
-func (s *txnService) sendWatermarks() {
-	if s.ledger == nil {
+// transact executes a transaction for a client. The client gets a sentinel error of package txn, or errDisconnected.
+func (s *txnService) transact(r *txn.Request, answer func(*txn.Outcome, error)) {
+	c := &txnCall{request: r, answer: answer}
+	if s.dead() {
+		c.end(nil, &txn.Error{Err: txn.ErrUnavailable})
 		return
 	}
-	mark := s.ledger.Watermark()
-	for p := range ring.PartitionID(s.n.w.cfg.Partitions) {
-		if g := s.watermarks[p]; g != nil && g.sent < mark && g.sent <= g.highestSeq {
-			s.sendWatermark(p, mark)
-		}
-	}
+	s.calls = append(s.calls, c)
+	s.Go(func() { s.serve(c) })
 }
 
-func (s *txnService) sendWatermark(p ring.PartitionID, mark uint64) {
-	t := command.Txn{ID: command.TxnID{Node: s.n.id, Incarnation: s.incarnation}, Watermark: mark}
-	s.n.w.send(s.n, &request{
-		kind: txnCommand, group: p, data: command.Append(nil, &command.Command{Kind: command.KindWatermark, Txn: &t}),
-		deadline: s.n.w.now + watermarkInterval, attemptTimeout: txnAttemptTime,
-		done: func(rep reply) {
-			if rep.outcome == answered {
-				s.run(func() { s.watermarks[p].sent = max(s.watermarks[p].sent, mark) })
+// serve is the goroutine of a client's request.
+func (s *txnService) serve(c *txnCall) {
+	w := s.n.w
+	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), callKey{}, c))
+	defer cancel()
+	s.watchAnswer(c)
+	if w.chance(w.clientDisconnectRate) {
+		s.after(w.randomDuration(0, time.Second), func() {
+			c.end(nil, errDisconnected)
+			cancel()
+		})
+	}
+	o, err := s.service.Transact(ctx, c.request)
+	a := w.changeAnswer(&txn.Response{Outcome: o, Err: err})
+	w.probe(s.n, Point{Actor: Coordinator, Step: StepAnswer})
+	if s.dead() {
+		return
+	}
+	w.txns.answered(c.record, a)
+	s.calls = slices.DeleteFunc(s.calls, func(other *txnCall) bool { return other == c })
+	c.end(a.Outcome, a.Err)
+	w.probe(s.n, Point{Actor: Coordinator, Step: StepAnswer, After: true})
+}
+
+// watchAnswer checks that the client gets its answer in time.
+func (s *txnService) watchAnswer(c *txnCall) {
+	timeout := c.request.Timeout
+	if timeout == 0 {
+		timeout = defaultTimeout
+	}
+	var check func()
+	check = func() {
+		pauses := s.n.pauses
+		s.after(answerSlack, func() {
+			switch {
+			case c.answered:
+			case s.n.pauses != pauses: // the process has not had its time
+				check()
+			default:
+				s.n.w.violate("node %s: a transaction was not answered within %v plus the grace period", s.n.name, timeout)
 			}
-		},
+		})
+	}
+	s.after(timeout+txn.DefaultGrace, check)
+}
+
+// status handles GET /v1/txn/{id}. then gets 0 after an error.
+func (s *txnService) status(name string, then func(txn.Status)) {
+	s.Go(func() {
+		ctx, cancel := sched.WithTimeout(context.WithValue(context.Background(), callKey{}, &txnCall{}), s, defaultTimeout)
+		defer cancel()
+		st, _ := s.service.TxnStatus(ctx, name) // an error says nothing about the outcome
+		then(st)
 	})
 }
 
-// atRest reports whether this process has no unfinished work.
-func (s *txnService) atRest() bool {
-	if s.ledger == nil || len(s.coordinated)+len(s.recoveries) > 0 || s.ledger.Unfinished() > 0 {
-		return false
+// onInDoubt implements worker.Config.OnInDoubt.
+func (n *node) onInDoubt(_ ring.PartitionID, o command.InDoubtTxn) {
+	if n.txns != nil && !n.txns.dead() {
+		n.w.changeInDoubt(&o)
+		n.txns.service.ReportInDoubt(o)
 	}
-	for _, g := range s.watermarks {
-		if g.sent < s.ledger.Watermark() && g.sent <= g.highestSeq {
-			return false
+}
+
+// txnObserver records the coordinators and recoveries of a service for the checks.
+type txnObserver struct{ s *txnService }
+
+// Coordinator also takes random groups for contended: clients are too few for the service to choose last agents by itself.
+func (o txnObserver) Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects) {
+	s, w := o.s, o.s.n.w
+	if contended := w.contended(cfg.Plan); contended != nil {
+		cfg.Contended, cfg.LastAgent = contended, true
+	}
+	cfg.Grace = w.cfg.Bugs.Grace
+	record := w.txns.begin(cfg.ID, cfg.Plan, cfg.PublicID)
+	s.calls[slices.IndexFunc(s.calls, func(c *txnCall) bool { return c.request == cfg.Plan.Request })].record = record
+	s.early.Begin()
+	sendsLeft := 0 // until the node crashes
+	if w.triggersCrash(w.coordinatorCrashRate) {
+		sendsLeft = 1 + w.rng.IntN(3*len(cfg.Plan.Parts)+2)
+	}
+	return func(ev txn.Event, e *txn.Effects) {
+		if sendsLeft > 0 && sendsLeft <= len(e.Commands) {
+			s.crashDuringSends()
 		}
-	}
-	return true
-}
-
-// violationLogger is a slog.Handler. A worker logs a broken rule of the commit protocol with the attribute "rule"; that is a
-// violation.
-type violationLogger struct {
-	w    *world
-	next slog.Handler // may be nil
-}
-
-// Enabled implements slog.Handler.
-func (a violationLogger) Enabled(ctx context.Context, l slog.Level) bool {
-	return l >= slog.LevelError || a.next != nil && a.next.Enabled(ctx, l)
-}
-
-// Handle implements slog.Handler.
-func (a violationLogger) Handle(ctx context.Context, r slog.Record) error {
-	r.Attrs(func(at slog.Attr) bool {
-		if at.Key == "rule" {
-			a.w.violate("a rule of the commit protocol is broken: %v", at.Value)
+		sendsLeft -= len(e.Commands)
+		if e.Restart {
+			w.stats.Restarts++
+			record.setResult(w, resultAborted)
 		}
-		return true
-	})
-	if a.next == nil || !a.next.Enabled(ctx, r.Level) {
-		return nil
+		if e.Finished || e.Response != nil {
+			s.early.Finish(record.id)
+		}
+		if e.Finished {
+			record.setFinishedBy("coordinator")
+		}
+		o.stepped(ev, e)
 	}
-	return a.next.Handle(ctx, r)
 }
 
-// WithAttrs implements slog.Handler.
-func (a violationLogger) WithAttrs(as []slog.Attr) slog.Handler {
-	if a.next != nil {
-		a.next = a.next.WithAttrs(as)
+// Recovery compares the conclusion with what clients were told.
+func (o txnObserver) Recovery(id command.TxnID, r *txn.Recovery) func(txn.Event, *txn.Effects) {
+	n, w := o.s.n, o.s.n.w
+	w.stats.Recoveries++
+	w.traceEvent("recover", uint64(id.Node)<<32|uint64(id.Incarnation), id.Seq)
+	return func(ev txn.Event, e *txn.Effects) {
+		if e.Conclusion != txn.Inconclusive {
+			w.txns.recovered(n, id, e.Conclusion, r.Decision())
+		}
+		if record := w.txns.byID[id]; e.Finished && record != nil {
+			record.setFinishedBy("node " + n.name)
+		}
+		o.stepped(ev, e)
 	}
-	return a
 }
 
-// WithGroup implements slog.Handler.
-func (a violationLogger) WithGroup(name string) slog.Handler {
-	if a.next != nil {
-		a.next = a.next.WithGroup(name)
+func (o txnObserver) stepped(ev txn.Event, e *txn.Effects) {
+	n := o.s.n
+	for i := range e.Commands {
+		n.w.txns.countSend(&e.Commands[i])
 	}
-	return a
+	if r, ok := ev.(*txn.Reply); ok {
+		n.w.txns.countReply(r.Reply)
+		n.w.probe(n, Point{Actor: Coordinator, Kind: r.Command.Kind, Group: r.From, Step: StepReply, After: true})
+	}
+}
+
+// contendedGroups returns which groups a node takes for contended: sometimes one or all. nil leaves the choice to the service.
+func (w *world) contendedGroups(p *txn.Plan) []ring.PartitionID {
+	all := p.Participants()
+	switch n := w.rng.IntN(10); {
+	case n < 2:
+		return all
+	case n < 5:
+		i := w.rng.IntN(len(all))
+		return all[i : i+1]
+	case n < 8:
+		return all[:0] // a group may become the last agent after a conflict
+	}
+	return nil
 }

@@ -9,19 +9,20 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // requestKind is the kind of a request.
 type requestKind uint8
 
 const (
-	writeKey     requestKind = iota + 1
-	readKey                  // linearizable
-	readMembers              // replicas of a group
-	txnCommand               // a command of the commit protocol, which may be repeated
-	readKeySet               // several keys of a group, from one view
-	readTxnState             // a group's record of a transaction
-	lockCommand              // a command about a lock, which may be repeated
+	writeKey    requestKind = iota + 1
+	readKey                 // linearizable
+	readMembers             // replicas of a group
+	txnCommand              // a command of the commit protocol, which may be repeated
+	readKeySet              // several keys of a group, from one view
+	readRecord              // a group's record of a transaction or an idempotency key
+	lockCommand             // a command about a lock, which may be repeated
 )
 
 // outcome is what a client knows about a request in the end.
@@ -42,7 +43,7 @@ type reply struct {
 	refused bool           // of lockCommand: nothing was done, and the request must not be repeated
 	members worker.Members // of readMembers
 	keys    command.ReadSet
-	state   command.TxnStatus
+	record  any // of readRecord
 }
 
 // request is sent by a gateway node to the leader of a group. Like package cluster, it makes further attempts as long as that is
@@ -53,23 +54,24 @@ type request struct {
 	gatewayPID     int // process of the gateway
 	kind           requestKind
 	group          ring.PartitionID
-	key            []byte         // of readKey
-	data           []byte         // encoded command of writeKey, txnCommand and lockCommand
-	keys           [][]byte       // of readKeySet
-	ignoreLocks    bool           // see Bugs.IgnoreLocks
-	txn            command.TxnID  // of readTxnState
-	lock           *lock          // of lockCommand
-	acquire        *acquireRecord // of lockCommand, if it is an acquire
-	encode         func() []byte  // returns data for each attempt; nil if data does not change
-	mayWait        bool           // the acquire may wait in the lock's queue
-	deadline       time.Duration  // default: requestTimeout from now
-	attemptTimeout time.Duration  // default: defaultAttemptTimeout
+	key            []byte                         // of readKey
+	data           []byte                         // encoded command of writeKey, txnCommand and lockCommand
+	keys           [][]byte                       // of readKeySet
+	ignoreLocks    bool                           // see Bugs.IgnoreLocks
+	read           func(engine.View) (any, error) // of readRecord
+	lock           *lock                          // of lockCommand
+	acquire        *acquireRecord                 // of lockCommand, if it is an acquire
+	encode         func() []byte                  // returns data for each attempt; nil if data does not change
+	mayWait        bool                           // the acquire may wait in the lock's queue
+	deadline       time.Duration                  // default: requestTimeout from now
+	attemptTimeout time.Duration                  // default: defaultAttemptTimeout
 	done           func(reply)
-	onLateReply    func(reply) // optional; receives replies to earlier attempts
+	oneAttempt     bool
 
 	attempt       int // number of attempts
 	serial        int // of the current attempt; replies to others are ignored
 	finished      bool
+	inFlight      bool // the current attempt was sent, and has no reply yet
 	mayHaveEffect bool // an earlier attempt may have taken effect
 
 	// The current attempt of an acquire: the worker's handle, and the target node with its process.
@@ -104,6 +106,17 @@ func (r *request) finish(rep reply) {
 	}
 }
 
+// err returns the error for a request that has ended with rep, or was given up.
+func (r *request) err(rep reply) error {
+	switch {
+	case rep.outcome == answered:
+		return nil
+	case r.mayHaveEffect, r.inFlight:
+		return errUnknown
+	}
+	return errNoEffect
+}
+
 func (r *request) gatewayDied() bool { return r.gateway.worker == nil || r.gateway.pid != r.gatewayPID }
 
 func (r *request) startAttempt() {
@@ -128,6 +141,7 @@ func (r *request) startAttempt() {
 		return
 	}
 	serial := r.serial
+	r.inFlight = true
 	r.w.after(r.attemptTimeout, func() { r.attemptTimedOut(serial) })
 	r.sendAttempt(to, serial)
 }
@@ -180,6 +194,10 @@ func (r *request) retry(leader ring.NodeID) {
 	if !r.gatewayDied() {
 		r.gateway.leaders[r.group] = leader
 	}
+	if r.oneAttempt {
+		r.finish(reply{outcome: unknown}) // err tells more
+		return
+	}
 	r.w.after(r.w.randomDuration(2*time.Millisecond, 100*time.Millisecond), r.startAttempt)
 }
 
@@ -204,16 +222,11 @@ func (r *request) attemptTimedOut(serial int) {
 
 // receiveReply handles a reply at the gateway.
 func (r *request) receiveReply(from ring.NodeID, serial int, err error, rep reply) {
-	if r.gatewayDied() {
-		return
-	}
-	if r.finished || r.serial != serial {
-		if r.onLateReply != nil && err == nil {
-			r.onLateReply(rep)
-		}
+	if r.gatewayDied() || r.finished || r.serial != serial {
 		return
 	}
 	r.serial++ // cancels the attempt's timeout
+	r.inFlight = false
 	var elsewhere *replica.NotLeaderError
 	r.mayHaveEffect = r.mayHaveEffect || r.mayWait && err != nil // it may have been queued before the error
 	switch {

@@ -34,8 +34,8 @@ func (n *node) replyFromOp(r *request, op *worker.Op) reply {
 		rep.result, err = command.DecodeResult(command.AppendResult(nil, op.Result))
 	case readKeySet:
 		rep.keys, err = readKeys(op.View, r.group, r.keys)
-	case readTxnState:
-		rep.state, err = readState(op.View, r.group, r.txn)
+	case readRecord:
+		rep.record, err = r.read(op.View)
 	}
 	if op.View != nil {
 		op.View.Close()
@@ -76,15 +76,15 @@ func (n *node) submit(wk *worker.Worker, r *request, serial int, op *worker.Op) 
 		}
 		n.unanswered--
 		n.applied(r)
-		n.probeRequest(r, StepReply, false)
+		n.probeCommand(Leader, r, StepReply, false)
 		n.opDone(op, r, serial)
-		n.probeRequest(r, StepReply, true)
+		n.probeCommand(Leader, r, StepReply, true)
 	}
 	n.unanswered++
-	n.probeRequest(r, StepPropose, false)
+	n.probeCommand(Leader, r, StepPropose, false)
 	n.proposed(r)
 	wk.Submit(op)
-	n.probeRequest(r, StepPropose, true)
+	n.probeCommand(Leader, r, StepPropose, true)
 }
 
 func (n *node) op(r *request) *worker.Op {
@@ -94,7 +94,7 @@ func (n *node) op(r *request) *worker.Op {
 		op.Keys = [][]byte{r.key}
 	case readKeySet:
 		op.Keys, op.Exact = r.keys, true
-	case readTxnState:
+	case readRecord:
 		op.Exact = true
 	case writeKey, txnCommand:
 		op.Kind, op.Data = worker.Write, slices.Clone(r.data)

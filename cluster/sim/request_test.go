@@ -12,6 +12,7 @@ import (
 func TestLateAnswersAreDiscarded(t *testing.T) {
 	w := newWorld(Config{Seed: 1, LockClients: 1})
 	defer seedCryptoRand(1)()
+	defer w.killProcesses()
 	w.bootstrap()
 	w.runUntil(time.Second)
 	var received []reply

@@ -43,6 +43,7 @@ func seedCryptoRand(seed uint64) (restore func()) {
 
 // simulate runs all phases: bootstrap, faults, settling, checks.
 func (w *world) simulate() {
+	defer w.killProcesses()
 	w.bootstrap()
 	if w.cfg.Restore {
 		w.startRestore(w.startAllClients)
@@ -58,6 +59,13 @@ func (w *world) simulate() {
 	}
 	if w.violation == nil {
 		w.checkAll()
+	}
+}
+
+// killProcesses ends the goroutines of all processes.
+func (w *world) killProcesses() {
+	for _, s := range w.schedulers {
+		s.kill()
 	}
 }
 

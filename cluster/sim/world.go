@@ -24,9 +24,11 @@ type world struct {
 	stats      Stats
 
 	ring           *ring.Ring
-	nodes          []*node // all nodes that ever existed, by index
+	nodes          []*node      // all nodes that ever existed, by index
+	schedulers     []*scheduler // of all processes that ever existed
 	net            network
 	memtableBytes  int // maximum size of the nodes' memtables
+	maxRecoveries  int // of a node at once; 0: the default
 	history        history
 	burstKeys      int  // names that writeBurst has used
 	faultsEnded    bool // no new faults
@@ -82,6 +84,9 @@ func newWorld(cfg Config) *world {
 	w.contended = w.contendedGroups
 	w.net = newNetwork(w)
 	w.memtableBytes = w.randomMemtableBytes()
+	if w.chance(0.2) {
+		w.maxRecoveries = 8 // so that recoveries compete for places
+	}
 	return w
 }
 

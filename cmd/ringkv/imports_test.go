@@ -213,7 +213,7 @@ var layers = []layer{
 			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
-			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial",
+			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched",
 		},
 	},
 
