@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -94,7 +95,7 @@ func (i *incarnation) next() (number uint64, err error) {
 	defer cancel()
 	a := i.joinRequest()
 	asked := "" // an address that does not answer takes a second, in which others change the State: do not ask it in each attempt
-	_, err = i.clusterState.change(ctx, func(s *meta.State) (*meta.State, error) {
+	state, err := i.clusterState.change(ctx, func(s *meta.State) (*meta.State, error) {
 		if me, _ := s.Member(a.UUID); me.Peer != asked {
 			if err := i.duplicates.checkFormerAddress(ctx, s); err != nil {
 				return nil, err
@@ -111,6 +112,14 @@ func (i *incarnation) next() (number uint64, err error) {
 		next, number, err = next.StartIncarnation(i.self(), i.instanceID)
 		return next, err
 	})
+	if router := i.members.router; err == nil && router.State() == nil {
+		// Damage has destroyed the stored State, and whoever has the number needs the ring. The worker sets all later ones.
+		err = i.duplicates.executor.Wait(ctx, func(*worker.Worker) {
+			if router.State() == nil {
+				router.SetState(state)
+			}
+		})
+	}
 	return number, err
 }
 
