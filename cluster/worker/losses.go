@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -63,27 +64,32 @@ func (w *Worker) lost(keys engine.KeyRange) bool {
 }
 
 // maxWipes is how often an installation or a deletion starts again because of damage. Then the node stops.
-const maxWipes = 10
+const maxWipes = 20
 
 // wipe lets an installation or a deletion remove all keys of a partition, although tables are damaged.
-type wipe struct{ restarts int }
+type wipe struct {
+	steps    int // since the last start
+	restarts int
+}
 
-// mustRestart is called after each step but the last, with the error of the step. If damage is in the way, it has the engine show
-// whatever is left of p, and the caller starts again. These keys may be outdated. Nobody reads them, also after a crash, because the
-// first step has replaced the partition's Meta by a marker, and that is synced first.
+// mustRestart is called after each step but the last, with the error of the step. If damage is in the way, the caller starts again.
+//
+// The engine forgets the losses of p only right after the first step, which has replaced the partition's Meta by a marker. Outdated keys
+// may appear then. Nobody reads them, also after a crash, because the marker is newer than the losses and is synced first.
 func (x *wipe) mustRestart(w *Worker, p ring.PartitionID, stepErr error) (bool, error) {
+	x.steps++
 	damaged := errors.Is(stepErr, engine.ErrCorrupt) || stepErr == nil && w.hasLoss(p)
 	if !damaged || w.cfg.Losses == nil {
 		return false, stepErr
 	}
 	if x.restarts++; x.restarts > maxWipes {
-		return false, fmt.Errorf("partition %d stays damaged while it is replaced: %w", p, errors.Join(stepErr, errLost))
+		return false, fmt.Errorf("partition %d stays damaged while it is replaced: %w", p, cmp.Or(stepErr, errLost))
 	}
-	w.sync.dirty = true
+	marked := x.steps == 1 && stepErr == nil
+	if x.steps = 0; !marked {
+		return true, w.cfg.Losses.Salvage()
+	}
 	if err := w.syncEngine(); err != nil {
-		return false, err
-	}
-	if err := w.cfg.Losses.Salvage(); err != nil {
 		return false, err
 	}
 	return true, w.cfg.Losses.ForgetLost(layout.PartitionRange(p))
