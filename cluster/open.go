@@ -48,6 +48,9 @@ func (n *Node) openDisk(id datadir.Identity) (err error) {
 		return err
 	}
 	if n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Salvage: true, Logger: n.logger}); err != nil {
+		if errors.Is(err, engine.ErrCorrupt) {
+			return fmt.Errorf("%w; move the data directory away and start the node with an empty one: it gets its replicas from the other nodes", err)
+		}
 		return inUse(err, dir)
 	}
 	n.engine = writeback.New(n.tables)

@@ -19,8 +19,7 @@ func (e *CorruptError) Error() string {
 	if e.Err != nil {
 		cause = ": " + e.Err.Error()
 	}
-	return fmt.Sprintf("%v: %s at offset %d: %s%s (to repair: stop the node, empty its data directory and let it join "+
-		"again; its replicas are refilled from the other nodes)", engine.ErrCorrupt, e.Path, e.Offset, e.Reason, cause)
+	return fmt.Sprintf("%v: %s at offset %d: %s%s", engine.ErrCorrupt, e.Path, e.Offset, e.Reason, cause)
 }
 
 // Unwrap returns engine.ErrCorrupt and the cause.

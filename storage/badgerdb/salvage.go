@@ -2,7 +2,6 @@ package badgerdb
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"log/slog"
@@ -234,7 +233,7 @@ func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) 
 			return damage
 		}
 		if damage != nil {
-			logger.Error("a table is damaged; keeping its intact blocks", "file", table.path, "reason", reasonOf(damage))
+			logger.Error("a table is damaged; keeping its intact blocks", "err", damage)
 		}
 		if !indexed {
 			found.describeLeadingBlocks()
@@ -260,10 +259,4 @@ func (t *tableFile) describeLeadingBlocks() {
 	if len(remnants) > 0 {
 		t.smallest = remnants[0].first
 	}
-}
-
-// reasonOf leaves out the advice of a *CorruptError to empty the directory.
-func reasonOf(err error) string {
-	damage, _ := errors.AsType[*CorruptError](err)
-	return cmp.Or(damage, &CorruptError{Reason: err.Error()}).Reason
 }
