@@ -1,0 +1,102 @@
+package systemtest
+
+import (
+	"context"
+	"flag"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits")
+
+// TestBankWithFlippedBits flips bits in the tables of one of three nodes while clients transfer money, and once while that node is
+// down. Every snapshot of all accounts has the same total, no node stops, and the node becomes whole without an operator.
+func TestBankWithFlippedBits(t *testing.T) {
+	f := newFleet(t, 3)
+	f.extra = []string{"--partitions", "16", "--scrub-interval", "10s"}
+	for i := range 3 {
+		f.start(i)
+		f.ready(i)
+	}
+	b, victim := newBank(f), f.nodes[1]
+	b.open(t)
+	ctx, cancel := context.WithTimeout(t.Context(), *flipFor)
+	defer cancel()
+	var wg sync.WaitGroup
+	for id := range 8 {
+		wg.Go(func() { b.work(ctx, id) })
+	}
+	wg.Go(func() { b.audit(ctx) })
+	flips := 0
+	for round := 1; ctx.Err() == nil; round++ {
+		f.pause(time.Second)
+		if flips += victim.flipBits(); round%10 == 5 {
+			victim.kill()
+			flips += victim.flipBits()
+			f.start(1)
+			f.ready(1)
+		}
+	}
+	wg.Wait()
+
+	f.ready(0, 1, 2)
+	passes := func() string { return metricLine(victim.metrics(), "ringkv_scrub_passes_total") }
+	for range 2 { // the second one has begun after the last flip
+		last := passes()
+		f.eventually("a scrub", func() bool { return passes() != last })
+	}
+	f.eventually("n2 is whole", func() bool { return metricLine(victim.metrics(), "ringkv_damaged_replicas") == "0" })
+	for i, p := range f.nodes {
+		if err := b.snapshot(f.clientOf(i)); err != nil {
+			t.Errorf("final snapshot through %s: %v", p.name, err)
+		}
+	}
+	select {
+	case err := <-b.failure:
+		t.Error(err)
+	default:
+	}
+	restored := strings.Count(victim.log.String(), "replica restored")
+	t.Logf("%d flips, %d replicas restored; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
+		flips, restored, b.moved.Load(), b.refused.Load(), b.lost.Load(), b.reads.Load(), b.errs)
+	if restored == 0 || b.moved.Load() == 0 {
+		t.Error("too little happened to show anything")
+	}
+	if err := victim.stop(); err != nil {
+		t.Fatal(err)
+	}
+	f.ringkv("check", victim.dir)
+}
+
+// flipBits flips one random bit in each table of a node, and returns their number. A merge may remove tables meanwhile.
+func (p *process) flipBits() (flips int) {
+	tables, _ := filepath.Glob(filepath.Join(p.dir, "data", "*.sst"))
+	for _, path := range tables {
+		file, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			continue
+		}
+		if info, err := file.Stat(); err == nil && info.Size() > 0 {
+			b, at := []byte{0}, rand.Int64N(info.Size())
+			if _, err := file.ReadAt(b, at); err == nil {
+				b[0] ^= 1 << rand.IntN(8)
+				n, _ := file.WriteAt(b, at)
+				flips += n
+			}
+		}
+		_ = file.Close()
+	}
+	return flips
+}
+
+// metricLine returns the value of a metric without labels, "" if there is none.
+func metricLine(metrics, name string) string {
+	_, rest, _ := strings.Cut(metrics, "\n"+name+" ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
+}
