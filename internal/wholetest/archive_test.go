@@ -21,7 +21,7 @@ const (
 type archive struct{ *trace }
 
 func archiveKey(i int) string   { return fmt.Sprintf("%s%03d", archivePrefix, i) }
-func archiveValue(i int) []byte { return valueOf(uint64(i), 16+i*i%1000) }
+func archiveValue(i int) []byte { return valueOf(uint64(i), 8<<(i%7)) }
 
 func (a *archive) setUp(ctx context.Context, c *worker) error {
 	txn := client.NewTxn()
