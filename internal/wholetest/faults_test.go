@@ -306,7 +306,7 @@ func (w *world) flipBits() bool {
 // startWithoutDisk starts one or two nodes with empty directories, as if their volumes were not mounted. It destroys nothing. If the
 // cluster admits such a node, it keeps its new disk: the cluster has decided that it needs the old one no more.
 func (w *world) startWithoutDisk() bool {
-	if (w.flipped != nil || w.destroyed) && !w.shape.reckless {
+	if !w.shape.reckless && (w.flipped != nil || w.destroyed && !w.makeWhole()) {
 		return false
 	}
 	var hit []*node

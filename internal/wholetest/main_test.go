@@ -42,7 +42,7 @@ func TestWholeNodes(t *testing.T) {
 	case *runsFlag > 0 || *durationFlag > 0:
 		hunt(t)
 	case *seedFlag != 0:
-		runHere(t, *seedFlag)
+		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
 		for _, seed := range fixedSeeds {
 			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runInChild(t, seed, counts{}) })
@@ -121,24 +121,25 @@ func scratchDir(t *testing.T) string {
 	return t.TempDir()
 }
 
-// runHere runs one seed in this process.
-func runHere(t *testing.T, seed uint64) {
-	s := drawShape(seed, *onlyFlag)
+// runHere plays a run in this process.
+func runHere(t *testing.T, s shape, play func(*world)) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.threads))
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
-	path := filepath.Join(os.TempDir(), fmt.Sprintf("ringkv-whole-%d-%d.log", seed, os.Getpid()))
+	path := filepath.Join(os.TempDir(), fmt.Sprintf("ringkv-whole-%d-%d.log", s.seed, os.Getpid()))
 	file, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", seed, s, path)
+	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", s.seed, s, path)
 	tr := &trace{file: file, counts: counts{}}
 	defer watchClock(tr)()
 	synctest.Test(t, func(t *testing.T) {
-		newWorld(t, s, tr, scratch).run()
+		w := newWorld(t, s, tr, scratch)
+		play(w)
+		w.end()
 		line, _ := json.Marshal(tr.counts)
 		fmt.Printf("%s%s\n", countsPrefix, line)
 	})

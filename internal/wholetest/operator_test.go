@@ -26,16 +26,30 @@ func (w *world) joinOne() bool {
 	if len(w.nodes) >= maxNodes || len(w.filter((*node).present)) >= maxPresent {
 		return false
 	}
-	w.join()
+	n := w.join()
+	if w.rng.IntN(3) == 0 {
+		w.awaitAdmission(n)
+		time.Sleep(between(w.rng, 0, 4*w.shape.fsync+8*w.shape.latency))
+		w.event("%v loses its power", n)
+		w.kill(n, true)
+	}
 	return true
 }
 
-func (w *world) join() {
+// awaitAdmission waits until n is a member, for two seconds at most.
+func (w *world) awaitAdmission(n *node) {
+	for end := time.Now().Add(2 * time.Second); !n.process.isMember() && time.Now().Before(end); {
+		time.Sleep(w.shape.latency)
+	}
+}
+
+func (w *world) join() *node {
 	addrs := w.gossipAddrs()
 	n := w.addNode()
 	n.join, w.changed = addrs, true
 	w.event("%v joins in zone %q", n, n.zone)
 	w.start(n)
+	return n
 }
 
 // maySpare reports whether one node fewer may take replicas. While data is destroyed, groups must not shrink.

@@ -3,6 +3,7 @@
 package wholetest
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
@@ -77,6 +78,9 @@ type nodeLog struct {
 func (l nodeLog) Write(line []byte) (int, error) {
 	if !l.killed.Load() {
 		l.trace.line("%s %s", l.name, line[:len(line)-1])
+	}
+	if bytes.Contains(line, []byte("panic")) || bytes.Contains(line, []byte("invariant")) { // the node has recovered from a bug
+		l.trace.fail("%s logs: %s", l.name, line)
 	}
 	return len(line), nil
 }

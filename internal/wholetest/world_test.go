@@ -89,6 +89,7 @@ func newWorld(t *testing.T, s shape, tr *trace, scratch string) *world {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // virtual time begins before certificates are valid
 	tr.start = time.Now()
 	w := &world{trace: tr, t: t, shape: s, scratch: scratch, net: memnet.New(s.seed, s.latency), secret: secret.New()}
+	w.rng = rand.New(rand.NewPCG(s.seed, 1))
 	w.desk = w.net.Host(clientIP(200))
 	return w
 }
@@ -100,8 +101,6 @@ func (w *world) must(err error) {
 }
 
 func (w *world) run() {
-	defer w.end()
-	w.rng = rand.New(rand.NewPCG(w.shape.seed, 1))
 	w.form()
 	if !w.makeWhole() {
 		return
