@@ -33,9 +33,15 @@ func (n *Node) lost() []engine.KeyRange {
 	return nil
 }
 
-// lostIn returns the lost ranges that overlap a partition.
+// lostIn returns the lost ranges that overlap a partition. Its layout.DamageMark has no keys, and counts only if no other range says
+// where the damage is.
 func (n *Node) lostIn(id ring.PartitionID) []engine.KeyRange {
-	return slices.DeleteFunc(slices.Clone(n.lost()), func(r engine.KeyRange) bool { return !r.Overlaps(rangeOf(id)) })
+	ranges := slices.DeleteFunc(slices.Clone(n.lost()), func(r engine.KeyRange) bool { return !r.Overlaps(rangeOf(id)) })
+	if len(ranges) == 1 {
+		return ranges
+	}
+	mark := layout.DamageMark(id)
+	return slices.DeleteFunc(ranges, func(r engine.KeyRange) bool { return bytes.Equal(r.Start, mark.Start) && bytes.Equal(r.End, mark.End) })
 }
 
 // forgetLost makes what is left of a partition readable, so that a snapshot can replace it.

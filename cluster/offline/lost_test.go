@@ -128,3 +128,19 @@ func TestInterruptedRepair(t *testing.T) {
 		t.Errorf("%d of %d keys; %+v", len(got), len(keys), report.Damaged)
 	}
 }
+
+// A node that finds damage while it runs marks the replica before it knows the lost keys. The mark costs no further key.
+func TestMarkedReplicaHasLostKeys(t *testing.T) {
+	w, keys, _ := crowded(t)
+	n := withDamagedTable(t, w, keys[50])
+	_, want := salvaged(t, n)
+	n = withDamagedTable(t, w, keys[50])
+	if err := n.Engine.(*badgerdb.Engine).RecordLost(layout.DamageMark(1)); err != nil {
+		t.Fatal(err)
+	}
+	report, got := salvaged(t, n)
+	text := report.Text([]*offline.Node{n}, time.Now())
+	if len(got) != len(want) || !strings.Contains(text, "SOME KEYS of partition 1") || !strings.Contains(text, `had its keys from "k`) {
+		t.Errorf("%d keys, want %d:\n%s", len(got), len(want), text)
+	}
+}
