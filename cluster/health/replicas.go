@@ -182,9 +182,15 @@ func checkEquality(f *Facts) (Check, []Problem) {
 		c.State, c.Summary = Warning, fmt.Sprintf("%s damaged", count(replicas, "replica"))
 		problems = append(problems, Problem{
 			Code: "damaged_replicas", State: Warning,
-			Summary: fmt.Sprintf("The disk of %s has damaged %s.", names, count(replicas, "replica")),
-			Effect:  "Damaged data is not served. The node replaces it from the other replicas.",
-			Steps:   []Step{{Text: "Wait for an hour. If it remains, or comes back, replace the disk of " + names + "."}},
+			Summary: fmt.Sprintf(either(len(damaged) == 1, "The disk of %s has damaged %s.", "The disks of %s have damaged %s."),
+				names, count(replicas, "replica")),
+			Effect: "Damaged data is not served. A healthy replica replaces it. Where there is none, requests for the lost keys fail.",
+			Steps: []Step{
+				{Text: "Start the nodes that are down, and wait until the replicas are copied."},
+				{Text: "If it remains, don't wipe the disk of " + list(f.names(damaged), "or") + ". The only copy of other keys may be there. " +
+					"Follow \"Damaged replicas\" in docs/troubleshooting.md."},
+				{Text: "If it ends and comes back on the same node, replace that disk."},
+			},
 		})
 	}
 	return c, problems
