@@ -54,13 +54,8 @@ type loss struct {
 	version uint64
 }
 
-func (l *loss) err() error {
-	end := "the last one"
-	if l.End != nil {
-		end = fmt.Sprintf("%x", l.End)
-	}
-	return engine.Corruptf("the keys from %x to %s were lost with a damaged table", l.Start, end)
-}
+// err does not name the range: its bounds are stored keys, and the error reaches bug reports and clients that may not read them.
+func (*loss) err() error { return engine.Corruptf("a damaged table has lost this range of keys") }
 
 // losses may overlap. They are never changed.
 type losses []loss

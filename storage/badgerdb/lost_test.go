@@ -271,3 +271,15 @@ func TestBadSectorIsDamage(t *testing.T) {
 		t.Errorf("%v; all other pages were read: %t", err, bytes.HasPrefix(got, file))
 	}
 }
+
+// The error reaches bug reports, and clients whose token does not cover the keys at the bounds of the range.
+func TestErrorOfLossNamesNoKey(t *testing.T) {
+	l := newLayered(t, 256)
+	must(t, l.RecordLost(engine.KeyRange{Start: l.keys[1], End: l.keys[5]}))
+	v := l.View()
+	defer v.Close()
+	_, err := v.Get(l.keys[3])
+	if want := "storage: corrupt data: a damaged table has lost this range of keys"; fmt.Sprint(err) != want {
+		t.Errorf("error %q, want %q", err, want)
+	}
+}
