@@ -36,7 +36,7 @@ type RecoveryConfig struct {
 	// Ballot is the first ballot. Later ones have the same Node and Nonce, so no other recovery may ever use these two. Round
 	// 0 means 1.
 	Ballot command.Ballot
-	Votes  []*command.Vote // YES votes of Open.Attempt that are known already, by index in Open.Participants; or nil
+	Votes  []*command.Vote // YES votes of Txn.Attempt that are known already, by index in Txn.Participants; or nil
 	Seed   uint64          // for jitter
 }
 

@@ -32,8 +32,9 @@ type ListOptions struct {
 var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys that begin so: list them without Delimiter"}
 
 // List returns the selected items of all partitions, in byte order of their keys, or in reverse. It reads page by page. Each page
-// contains every write acknowledged before its request, but the pages together are not one snapshot. An error is the
-// last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last key. Errors: *Error.
+// contains every write acknowledged before its request, but not even one page is a snapshot: it may show half of a transaction.
+// An error is the last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last
+// key. Errors: *Error.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		left, cursor := opts.Limit, ""

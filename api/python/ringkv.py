@@ -383,7 +383,7 @@ class Client:
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
-        It asks for them page by page; timeout is for each. The pages together are not one snapshot.
+        It asks for them page by page; timeout is for each. Not even one page is a snapshot: it may show half of a transaction.
         """
         query = {"prefix": _bytes(prefix, "prefix"), "start": _bytes(start, "start"), "end": _bytes(end, "end")}
         switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}

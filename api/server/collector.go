@@ -55,7 +55,7 @@ func newStatsCollector(store Store) *statsCollector {
 		overdue:      desc("expiry_overdue_seconds", "Delay of the oldest expiry that is due but not applied yet, in partitions that this node leads."),
 		locks:        desc("locks_held", "Client locks that are held, in partitions that this node leads."),
 		waiters:      desc("lock_waiters", "Requests that wait for a client lock, in partitions that this node leads."),
-		diskFullness: desc("disk_fullness", "0: enough space; 1: the node leads no partition, and puts are refused if too few replicas have space; 2: all puts are refused; 3: all writes are refused."),
+		diskFullness: desc("disk_fullness", "0: enough space; 1: the node leads no partition, and puts are refused if too few replicas have space; 2: the node stores no puts; 3: it stores no writes."),
 	}
 }
 

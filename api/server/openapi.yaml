@@ -113,7 +113,7 @@ paths:
         - $ref: "#/components/parameters/WriteIfNoneMatch"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
-        description: The value, up to 1 MiB by default (`ringkv serve --max-value-bytes`).
+        description: The value, up to 1 MiB. `ringkv serve --max-value-bytes` can lower that.
         required: false
         content:
           application/octet-stream:
@@ -176,8 +176,8 @@ paths:
       summary: List keys
       description: |
         Returns the keys of all partitions in byte order. A page contains every write that was acknowledged before its
-        request; several pages are not one snapshot. A page ends early at about 4 MiB. It may have few items, or none, and
-        still have a `next_cursor`.
+        request. Not even one page is a snapshot: it may show half of a transaction. A page ends early at about 4 MiB. It
+        may have few items, or none, and still have a `next_cursor`.
 
         With `Accept: application/x-ndjson`, all matches are streamed, one item per line, up to `limit` if it is given. The
         last line is `{"end":true,"count":N}`. A stream without it is incomplete.

@@ -33,7 +33,7 @@ With --values, the value follows after a tab, quoted in the same way. With
 --json, each line is a JSON object.
 
 The list includes all writes that were acknowledged before the command started,
-and possibly some of the later ones.`,
+and possibly some of the later ones. It may show half of a transaction.`,
 		Example: examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list --start b --end d --json"),
 		Args: usageArgs(cobra.MaximumNArgs(1)),

@@ -32,7 +32,7 @@ With --json, each line is a JSON object. Its cursor marks the position after
 that change: to continue there later, at any node, pass it to --cursor.
 
 If a node fails, the watch continues at another one. No change is missing or
-printed twice.`,
+printed twice. While no node can serve it, the command waits and prints nothing.`,
 		Example: examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
