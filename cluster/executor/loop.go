@@ -236,8 +236,11 @@ func (l *loop) deliver(batch []wire.RaftMessage) {
 	l.signal()
 }
 
-// entryBytes is the size of a message's entries.
+// entryBytes is the size of the entries that a message appends. The one that a heartbeat or a response names does not count.
 func entryBytes(m *raftpb.Message) int {
+	if m.GetType() != raftpb.MsgApp {
+		return 0
+	}
 	n := 0
 	for _, e := range m.GetEntries() {
 		n += len(e.GetData())

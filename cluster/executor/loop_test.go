@@ -62,14 +62,15 @@ func TestWritesAreBoundedByBytes(t *testing.T) {
 // Messages with entries are dropped when too many bytes wait; those that keep groups alive are not.
 func TestMessagesAreBoundedByBytes(t *testing.T) {
 	l := newLoop(time.Second, time.Now())
-	large := wire.RaftMessage{Message: &raftpb.Message{Entries: []*raftpb.Entry{{Data: make([]byte, 1<<20)}}}}
+	large := wire.RaftMessage{Message: &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{Data: make([]byte, 1<<20)}}}}
 	for range 3 * maxMessageBytes >> 20 {
 		l.deliver([]wire.RaftMessage{large})
 	}
 	if got := len(l.in.messages); got != maxMessageBytes>>20 {
 		t.Errorf("%d MiB wait, want %d", got, maxMessageBytes>>20)
 	}
-	l.deliver([]wire.RaftMessage{{Message: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}}})
+	committed := []*raftpb.Entry{{Data: make([]byte, 4)}} // every heartbeat names an entry
+	l.deliver([]wire.RaftMessage{{Message: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), Entries: committed}}})
 	if got := len(l.in.messages); got != maxMessageBytes>>20+1 {
 		t.Error("a heartbeat was dropped")
 	}
