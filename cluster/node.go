@@ -198,7 +198,7 @@ func (n *Node) connect() (err error) {
 	n.locks = locks{
 		self: l.self, router: n.router, methods: &n.methods, executor: n.executor, incarnation: &n.incarnation, admit: n.disk.admit,
 	}
-	n.watches = watchSource{l, n.router, &n.methods, n.executor, n.changes, n.engine}
+	n.watches = watchSource{l, n.router, &n.methods, n.executor, n.changes, n.engine, n.disk.Usage}
 	n.hub = watch.New(watch.Config{Cluster: &n.watches, MaxWatchers: n.cfg.MaxWatchers, Logger: n.logger})
 	n.groups = groups{localNode: l, router: n.router, methods: &n.methods, executor: n.executor, clusterState: &n.clusterState}
 	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: &n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -31,6 +32,7 @@ type watchSource struct {
 	executor *executor.Executor
 	changes  *changelog.Log
 	engine   *writeback.Engine
+	usage    func() worker.DiskUsage
 }
 
 var _ watch.Cluster = (*watchSource)(nil)
@@ -109,7 +111,7 @@ func (s *watchSource) Sources(p ring.PartitionID) []ring.NodeID {
 }
 
 // keepsUp reports whether this node's replica of p is in the placement and hears from its leader. A replica that other nodes reach
-// and this node does not gets no entries.
+// and this node does not gets no entries. On a nearly full disk a follower refuses snapshots, and then entries.
 func (s *watchSource) keepsUp(p ring.PartitionID) bool {
 	leader := s.router.Leader(p)
 	switch {
@@ -117,6 +119,8 @@ func (s *watchSource) keepsUp(p ring.PartitionID) bool {
 		return false
 	case leader == s.self():
 		return true
+	case s.usage() > worker.Normal:
+		return false
 	}
 	return slices.Contains(s.router.ReplicaNodes(p), s.self()) && (leader == 0 || s.router.RelayTo(leader) == 0)
 }

@@ -100,3 +100,17 @@ func TestMinorityWithLeadersIsCutOff(t *testing.T) {
 		return !c.nodes[0].router.Reaches(c.nodes[2].self()) && c.nodes[0].watches.CutOff() == nil
 	})
 }
+
+// The replicas on a nearly full disk take no puts, so their change logs stand still.
+func TestWatchGoesOnAtNodeWithFullDisk(t *testing.T) {
+	c := newTestCluster(t, 3)
+	w, err := c.nodes[2].Watch(t.Context(), nil, "")
+	c.must("watch", err)
+	defer w.Close()
+	c.fill(tight, 2)
+	c.wait("leadership transfers", func() bool { return !c.leads(2) })
+	c.must("put", c.put(0, "k"))
+	if e, err := w.Next(t.Context(), 20*time.Second); e == nil || string(e.Key) != "k" {
+		t.Fatalf("got %v, %v; want the put", e, err)
+	}
+}
