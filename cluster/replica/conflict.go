@@ -153,13 +153,17 @@ func (r *Replica) MatchedLeader() ID {
 	return r.lead
 }
 
-// stepFromLeader passes a leader's message to raft, unless it shows a conflict.
+// stepFromLeader passes a leader's message to raft, unless it shows a conflict. That stops only a replica without another leader:
+// the sender may have been paused while it led, and must not stop the majority when it continues.
 func (r *Replica) stepFromLeader(m *raftpb.Message) error {
 	from, theirs := leadership{ID(m.GetFrom()), m.GetTerm()}, positionIn(m)
 	if from == r.matched {
 		theirs.sum = 0 // saves reading an entry
 	}
 	if ours, conflict := r.conflictWith(theirs); conflict && theirs.index > 0 {
+		if lead := r.MatchedLeader(); r.Leading() || lead != 0 && lead != from.leader {
+			return nil // at most one of the two leaders has a majority; the other steps down, and then its side stops
+		}
 		return &ConflictError{Partition: r.group, Leader: from.leader, ours: ours, theirs: theirs}
 	}
 	if m.GetType() == raftpb.MsgHeartbeat {

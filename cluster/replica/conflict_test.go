@@ -130,6 +130,34 @@ func TestConflictingCommittedLogIsNoticed(t *testing.T) {
 	}
 }
 
+// The third member led when its machine was paused. It sends heartbeats until it finds that it has no majority.
+func TestPausedLeaderOfLostHistoryStopsNoOtherMember(t *testing.T) {
+	for term, c := range map[string]struct{ lost, kept []int }{
+		"a lower term":  {[]int{5}, []int{1, 9}},
+		"the same term": {[]int{3}, []int{9}},
+		"a higher term": {[]int{1, 3}, []int{20}},
+	} {
+		t.Run(term, func(t *testing.T) {
+			before, after := members(t, 3), members(t, 3)
+			paused, leader, follower := before[2], after[0], after[1]
+			history{writes: c.lost}.run(t, "lost", paused, before[0])
+			history{writes: c.kept}.run(t, "kept", leader, follower)
+			for paused.Leading() {
+				paused.Tick()
+				rd := paused.processReady()
+				for _, m := range rd.BeforeSync {
+					leader.step(m)
+					follower.step(m)
+				}
+				deliver(paused, slices.Concat(messagesTo(leader, paused), messagesTo(follower, paused)))
+			}
+			if _, err := rejoin(paused, leader, follower); !errors.As(err, new(*replica.ConflictError)) || !leader.Serving() {
+				t.Errorf("the replica that returns: %v; the leader serves: %t", err, leader.Serving())
+			}
+		})
+	}
+}
+
 // After a crash the state machine may lack the conflicting entries. They are in the log, and will be applied again.
 func TestConflictBeyondTheStateMachineIsNoticed(t *testing.T) {
 	before, after := members(t, 3), members(t, 3)
@@ -163,6 +191,8 @@ func TestConflictWithReleasedLeaderIsNoticed(t *testing.T) {
 	} {
 		ps := members(t, 3)
 		history{writes: []int{5}}.run(t, "lost", ps[0], ps[2])
+		ps[2].ForgetLeader()
+		settle(ps[2])
 		m.From, m.To, m.Term = new(uint64(ps[1].ID())), new(uint64(ps[2].ID())), new(uint64(3))
 		if err := ps[2].Step(m); !errors.As(err, new(*replica.ConflictError)) {
 			t.Errorf("%s: %v", name, err)

@@ -32,7 +32,8 @@
 //   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
 //     these messages.
 //   - Step returns an error for a leader's message that names a committed entry which conflicts with this replica's (stepFromLeader).
-//     The node stops. All committed entries of a correct group belong to one log, so that never happens there.
+//     The node stops. A replica that has another leader only drops the message. All committed entries of a correct group belong to
+//     one log, so neither happens there.
 //   - A leader drops a response that names a committed entry which its log lacks (acceptsResponse). raft tolerates loss, and a leader
 //     that can still commit has all committed entries.
 //   - Campaign and ForgetLeader start an election before the timeout. That ends raft's leader lease early, on which no read relies.

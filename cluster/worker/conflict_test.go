@@ -34,6 +34,7 @@ func TestFollowerWaitsUntilItsLogHasMatched(t *testing.T) {
 func TestConflictingSnapshotStopsWorker(t *testing.T) {
 	m := followerWithData(t)
 	m.worker.Deliver(0, appendFrom(4, 20, 3, 10, 30))
+	m.worker.NodeDisconnected(leader.Node())
 	m.settle()
 	md, file := m.snapshot("other history", 40, 3, leader, follower, other)
 	m.worker.DeliverSnapshot(0, &raftpb.Message{
