@@ -65,6 +65,7 @@ func (c *Client) GiveUpRestore(ctx context.Context) error {
 // stream sends a request without a time limit to a node that responds. With a body, which may be a pipe, it is not repeated.
 func (c *Client) stream(ctx context.Context, op, method, target string, body io.Reader) (*http.Response, error) {
 	route := c.route(&call{op: op})
+	var answered *Error // the last refusal by a node: it says more than that another node is down
 	for n := 1; ; n++ {
 		e, last := route.next(), n >= c.cfg.MaxAttempts
 		if c.ping(ctx, e) != nil && !last {
@@ -75,6 +76,9 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		var unsent *unreachableError
 		isUnsent := errors.As(err, &unsent)
 		if errors.Is(err, ErrUnavailable) && (body == nil || isUnsent) && !last && ctx.Err() == nil {
+			if isAnswer(err) {
+				answered = &Error{Op: op, Node: e.addr, Err: err}
+			}
 			e.markFailed()
 			continue
 		}
@@ -82,6 +86,13 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 			e.markFailed()
 			if body != nil && !isUnsent {
 				err = fmt.Errorf("%w: %s", ErrUnknownOutcome, err.Error()) // the node may have taken some of it
+			}
+			if answered != nil && !isAnswer(err) {
+				answered.Attempts = n
+				if ctx.Err() != nil {
+					answered.Err = withCause(answered.Err, endOf(ctx))
+				}
+				return nil, answered
 			}
 		}
 		if err != nil {

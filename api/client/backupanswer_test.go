@@ -1,0 +1,40 @@
+package client_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+// A node has said why the backup fails. That the last attempt goes to a node that is down does not hide it.
+func TestBackupReturnsTheAnswerOfANode(t *testing.T) {
+	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		p := api.NewProblem(fmt.Errorf("%w: partition 3 has no leader", api.ErrUnavailable), false)
+		w.Header().Set(api.HeaderContentType, api.TypeProblem)
+		w.WriteHeader(p.Status)
+		_ = json.NewEncoder(w).Encode(p)
+	}))
+	defer up.Close()
+	down := httptest.NewServer(nil)
+	down.Close()
+	addr := up.Listener.Addr().String()
+	for attempts := 2; attempts <= 4; attempts++ {
+		c, err := client.New(client.Config{Nodes: []string{addr, down.Listener.Addr().String()}, Direct: true, MaxAttempts: attempts})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Backup(t.Context(), "")
+		c.Close()
+		var failed *client.Error
+		var answer *api.Problem
+		if !errors.As(err, &failed) || failed.Node != addr || !errors.As(err, &answer) || !errors.Is(err, api.ErrUnavailable) {
+			t.Errorf("%d attempts: %v; want the 503 of %s", attempts, err, addr)
+		}
+	}
+}
