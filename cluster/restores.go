@@ -37,6 +37,8 @@ const (
 	maxLoads    = 16   // log entries that are not applied yet
 	// restoreStepTime is how long a partition may be without a leader.
 	restoreStepTime = 30 * time.Second
+	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds.
+	firstLevelTime = 2 * recordTimeout
 )
 
 // restores restores backups into this cluster. All of their state is in the partitions, so any node may continue.
@@ -54,14 +56,28 @@ type Restored struct {
 	Skipped     uint64 // keys that an import left as they were
 }
 
+// awaitLevel waits for the feature level of restores. A new cluster is ready some seconds before its level rises.
+func (r *restores) awaitLevel(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, firstLevelTime)
+	defer cancel()
+	for r.peers.ClusterLevel() < feature.Restores {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", ErrUnavailable)
+		case <-time.After(controlInterval / 10):
+		}
+	}
+	return nil
+}
+
 // Restore restores a backup. It may be repeated with the same backup after any error.
 func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error) {
 	s := r.router.State()
-	switch {
-	case s == nil:
+	if s == nil {
 		return Restored{}, ErrNotMember
-	case r.peers.ClusterLevel() < feature.Restores:
-		return Restored{}, fmt.Errorf("%w: finish the upgrade of the cluster first", ErrUnavailable)
+	}
+	if err := r.awaitLevel(ctx); err != nil {
+		return Restored{}, err
 	}
 	file, err := backupfile.NewReader(body)
 	if err != nil {

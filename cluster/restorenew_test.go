@@ -1,0 +1,24 @@
+package cluster_test
+
+import (
+	"bytes"
+	"io"
+	"testing"
+)
+
+// Nodes that form a cluster together are ready before its feature level has risen to that of restores.
+func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
+	old := start(t, config(t, "old"))
+	ready(t, old)
+	put(t, old, "k", "v")
+	var file bytes.Buffer
+	if err := old.Backup(t.Context(), nil, func() io.Writer { return &file }); err != nil {
+		t.Fatal(err)
+	}
+	configs := together(t, 3, 3)
+	first := start(t, configs[0])
+	sameCluster(t, first, start(t, configs[1]), start(t, configs[2]))
+	if got, err := first.Restore(t.Context(), &file); err != nil || got.Keys != 1 {
+		t.Errorf("restored %+v, %v; want 1 key", got, err)
+	}
+}
