@@ -106,6 +106,12 @@ func (p *peer) processReady() replica.Ready {
 	p.Stable(&rd)
 	p.late = append(p.late, rd.AfterSync...)
 	for _, e := range rd.Committed {
+		if p.Condition() == replica.Halted {
+			if err := p.Skip(e); err != nil {
+				p.t.Fatal(err)
+			}
+			continue
+		}
 		if e.GetType() != raftpb.EntryNormal {
 			if _, err := p.ApplyConf(e); err != nil {
 				p.t.Fatal(err)

@@ -158,5 +158,5 @@ func (r *Replica) Advance(rd *Ready) {
 		r.raw.Advance(rd.raw)
 	}
 	r.noteCommitted(rd.Committed)
-	r.view.trim(r.applied)
+	r.view.trim(r.committed.last.index) // a halted replica applies nothing
 }
