@@ -23,11 +23,11 @@ const (
 
 // damage is a replica that waits for its repair.
 type damage struct {
-	reports int // guarded by Scrubber.mu
-
-	// Only the repairing goroutine uses these.
+	// Scrubber.mu guards these.
+	reports  int
 	verified bool // it was verified after a repair had failed
-	alarm    time.Time
+
+	alarm time.Time // only the repairing goroutine uses it
 }
 
 // Report has the replica of p marked at once and repaired soon, if err says that it is corrupt. It does not block.
@@ -48,10 +48,7 @@ func (s *Scrubber) Report(p ring.PartitionID, err error) {
 		return
 	}
 	s.cfg.Logger.Error("a replica is damaged on disk; restoring it from its group's leader", "partition", p, "err", err)
-	select {
-	case s.reported <- struct{}{}:
-	default:
-	}
+	signal(s.reported)
 }
 
 // repairAll repairs the damaged replicas until ctx ends. Each gets one attempt in a round, so one without a healthy copy delays no other.
@@ -104,15 +101,15 @@ func (s *Scrubber) repair(ctx context.Context, p ring.PartitionID) bool {
 // keep handles a replica that could not be restored. The damage may have been in memory only, or in a part of a table that was not
 // needed. So the replica is verified once, and serves again if it is whole.
 func (s *Scrubber) keep(ctx context.Context, p ring.PartitionID, d *damage, err error) {
-	if !d.verified {
-		d.verified = true
+	var verified bool
+	if s.update(func() { verified, d.verified = d.verified, true }); !verified {
 		if s.salvage(ctx); s.Verify(p) == nil {
 			s.cfg.Replicas.Unmark(p)
 		}
 	}
 	if time.Now().After(d.alarm) {
 		d.alarm = time.Now().Add(alarmEvery)
-		s.cfg.Logger.Error("a replica stays damaged, since no healthy leader gives a copy; keep the data directory, and follow "+
+		s.cfg.Logger.Error("a replica stays damaged, since no healthy replica gives a copy; keep the data directory, and follow "+
 			`"Damaged replicas" in docs/troubleshooting.md`, "partition", p, "data_dir", s.cfg.DataDir, "err", err)
 	}
 }

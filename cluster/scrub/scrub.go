@@ -89,6 +89,7 @@ type Scrubber struct {
 	cfg      Config
 	reported chan struct{} // holds a token after a replica was added to damaged
 	suspect  chan struct{} // holds a token if a pass should begin at once
+	failed   chan struct{} // holds a token after damaged files could not be replaced
 
 	mu    sync.Mutex // guards what follows
 	stats Stats
@@ -110,7 +111,18 @@ func New(c Config) *Scrubber {
 	if c.Replicas == nil {
 		c.Replicas = unmarked{c.Engine}
 	}
-	return &Scrubber{cfg: c, reported: make(chan struct{}, 1), suspect: make(chan struct{}, 1), damaged: make(map[ring.PartitionID]*damage)}
+	return &Scrubber{
+		cfg: c, reported: make(chan struct{}, 1), suspect: make(chan struct{}, 1), failed: make(chan struct{}, 1),
+		damaged: make(map[ring.PartitionID]*damage),
+	}
+}
+
+// signal puts a token into a channel that has none.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // Stats returns the present numbers.
@@ -152,8 +164,8 @@ func (s *Scrubber) Run(ctx context.Context) {
 	}
 }
 
-// salvageFound replaces the tables that reads and merges have found damaged, also during a slow pass. Then it asks for a pass, since
-// damage seldom comes alone.
+// salvageFound replaces the tables that reads and merges have found damaged, also during a slow pass, and repeats every salvage that
+// has failed. Then it asks for a pass, since damage seldom comes alone.
 func (s *Scrubber) salvageFound(ctx context.Context) {
 	salvager, ok := s.cfg.Tables.(Salvager)
 	if !ok {
@@ -164,16 +176,15 @@ func (s *Scrubber) salvageFound(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-salvager.DamageFound():
+		case <-s.failed:
 		}
-		for !s.salvage(ctx) && ctx.Err() == nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(salvagePause):
-			}
+		if s.salvage(ctx) {
+			signal(s.suspect)
+			continue
 		}
 		select {
-		case s.suspect <- struct{}{}:
-		default:
+		case <-ctx.Done():
+		case <-time.After(salvagePause):
 		}
 	}
 }
@@ -223,9 +234,17 @@ func (s *Scrubber) salvage(ctx context.Context) bool {
 	err := salvager.Salvage()
 	if err != nil {
 		s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "data_dir", s.cfg.DataDir, "err", err)
+		signal(s.failed)
 	}
 	_ = s.cfg.Replicas.MarkLosses(ctx) // fails only when the node stops; it marks them at its next start
-	s.update(func() { s.tables = err != nil })
+	s.update(func() {
+		if s.tables && err == nil {
+			for _, d := range s.damaged {
+				d.verified = false // it may be whole now
+			}
+		}
+		s.tables = err != nil
+	})
 	return err == nil
 }
 
