@@ -167,19 +167,16 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	if p != ring.MetaPartition && s.clientsWait() {
 		return Item{}, ErrRestoring
 	}
+	m, err := executor.ReplicaMeta(v, p) // also if the key exists: while a damaged replica is replaced, it shows overwritten values
+	if err != nil {
+		s.corrupt(p, err)
+		return Item{}, err
+	}
 	if r.stale {
-		m, err := executor.ReplicaMeta(v, p)
-		if err != nil {
-			s.corrupt(p, err)
-			return Item{}, err
-		}
 		clock = m.Clock
 	}
 	it, err := storage.Get(v, p, r.key)
 	if err != nil {
-		if _, gone := executor.ReplicaMeta(v, p); gone != nil {
-			err = gone
-		}
 		s.corrupt(p, err)
 		return Item{}, err
 	}
@@ -187,7 +184,7 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 }
 
 // refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what
-// verifies of the metadata partition, since it checks every request's token there.
+// verifies of the metadata partition, since it checks tokens there if the leader does not answer.
 func (s *store) refuseStale(p ring.PartitionID) error {
 	if p == ring.MetaPartition || !s.replicas.Damaged(p) || !s.router.Follows(p) {
 		return nil

@@ -158,3 +158,12 @@ func TestReadOfReplica(t *testing.T) {
 }
 
 func (confirming) Damaged(ring.PartitionID) bool { return false }
+
+// Once the engine has forgotten its losses, a replica that is being replaced shows overwritten values.
+func TestReadFindsNoKeyOfAReplicaThatIsReplaced(t *testing.T) {
+	s := confirmedStore(t, func(e engine.Engine) { beginInstall(t, e, 1) }).store
+	it, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("k1")})
+	if notLeader := new(replica.NotLeaderError); !errors.As(err, &notLeader) {
+		t.Errorf("%d bytes, %v", len(it.Value), err)
+	}
+}
