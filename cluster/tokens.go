@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -87,12 +89,12 @@ func (t *tokens) create(ctx context.Context, hash [32]byte, token TokenRights, t
 
 // find returns the token with this hash as this node knows it. Errors: ErrNotFound.
 func (t *tokens) find(ctx context.Context, hash [32]byte, now time.Time) (Token, error) {
-	key := meta.TokenPrefix + hex.EncodeToString(hash[:])
-	item, err := t.store.getLocal(ctx, ring.MetaPartition, getRequest{key: []byte(key), stale: true})
+	key := []byte(meta.TokenPrefix + hex.EncodeToString(hash[:]))
+	item, err := t.read(ctx, key)
 	if err != nil {
 		return Token{}, err
 	}
-	item.Key = []byte(key)
+	item.Key = key
 	stored, err := decodeToken(item)
 	if err != nil {
 		return Token{}, err
@@ -101,6 +103,33 @@ func (t *tokens) find(ctx context.Context, hash [32]byte, now time.Time) (Token,
 		return token, nil
 	}
 	return Token{}, ErrNotFound
+}
+
+// leaderTimeout is how long a node with damaged metadata waits for the leader's record of a token.
+const leaderTimeout = 3 * time.Second
+
+// read returns a record from this node's replica. If that is damaged, it asks the leader first: the replica may have lost the record,
+// or have stopped applying revocations.
+func (t *tokens) read(ctx context.Context, key []byte) (Item, error) {
+	if t.store.replicas.Damaged(ring.MetaPartition) {
+		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+		defer cancel()
+		if item, err := t.store.getFrom(ctx, ring.MetaPartition, key, false); err == nil || errors.Is(err, ErrNotFound) {
+			return item, err
+		}
+	}
+	return t.store.getLocal(ctx, ring.MetaPartition, getRequest{key: key, stale: true})
+}
+
+// view shows this node's replica, unless that is being replaced: then it lacks tokens, and may show revoked ones.
+func (t *tokens) view() (engine.View, error) {
+	v := t.store.engine.View()
+	marker, err := layout.ReadMarker(v, ring.MetaPartition)
+	if err == nil && marker.Kind == layout.NoMarker {
+		return v, nil
+	}
+	v.Close()
+	return nil, cmp.Or(err, fmt.Errorf("%w: this node is replacing its copy of the access tokens", ErrUnavailable))
 }
 
 // list returns all valid tokens as this node knows them.
@@ -117,7 +146,10 @@ func (t *tokens) list(now time.Time) ([]Token, error) {
 
 // all returns the records in this node's replica.
 func (t *tokens) all() ([]storedToken, error) {
-	v := t.store.engine.View()
+	v, err := t.view()
+	if err != nil {
+		return nil, err
+	}
 	defer v.Close()
 	m, err := layout.ReadMeta(v, ring.MetaPartition)
 	if err != nil {
@@ -147,7 +179,10 @@ func (t *tokens) revoke(ctx context.Context, id string) error {
 	if len(id) != tokenIDLength {
 		return ErrNotFound
 	}
-	v := t.store.engine.View()
+	v, err := t.view()
+	if err != nil {
+		return err
+	}
 	items, _, err := storage.Scan(v, ring.MetaPartition, storage.ScanOptions{
 		Start: []byte(meta.TokenPrefix + id), End: []byte(meta.TokenPrefix + id + "g"), Limit: 1, MaxBytes: 1 << 20,
 	})

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// The scrubber is not told of the damage, so the replica stays as it is, like one whose copy takes long.
+func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
+	hash, n := [32]byte{1}, c.nodes[2]
+	_, err := c.nodes[0].CreateToken(t.Context(), hash, TokenRights{Name: "valid"}, 0)
+	c.must("create token", err)
+	c.wait("the token", func() bool { _, err := n.FindToken(t.Context(), hash); return err == nil })
+	c.must("damage", n.executor.Wait(t.Context(), func(w *worker.Worker) {
+		w.Distrust(ring.MetaPartition)
+		b := n.engine.Batch()
+		defer b.Discard()
+		marker := layout.Marker{Kind: layout.InstallMarker, File: "copy"}
+		err = errors.Join(b.Set(layout.MetaKey(ring.MetaPartition, layout.MetaMarker), marker.Encode()), b.Commit())
+	}))
+	c.must("begin an installation", err)
+	if list, err := n.Tokens(); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("listing: %v, %v", list, err)
+	}
+	if err := n.RevokeToken(t.Context(), "0200000000000000"[:tokenIDLength]); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("revoking a token that may not be installed yet: %v", err)
+	}
+	c.wait("another leader", func() bool { return n.router.Follows(ring.MetaPartition) })
+	c.must("lose the tokens", n.executor.Wait(t.Context(), func(w *worker.Worker) {
+		err = errors.Join(w.Sync(), n.tables.RecordLost(layout.PartitionRange(ring.MetaPartition)))
+		n.engine.ResetCache()
+	}))
+	c.must("lose the tokens", err)
+	if token, err := n.FindToken(t.Context(), hash); err != nil || token.Name != "valid" {
+		t.Errorf("a valid token: %+v, %v", token, err)
+	}
+}
