@@ -143,20 +143,7 @@ func (n *Node) newSnapshots() *transfer.Service {
 			}
 			return 0
 		},
-		LeaderView: func(ctx context.Context, p ring.PartitionID) (engine.View, error) {
-			if _, err := n.executor.ConfirmRead(ctx, p); err != nil {
-				return nil, err
-			}
-			if n.executor.Damaged(p) {
-				return nil, fmt.Errorf("the leader's replica of partition %d is damaged as well", p)
-			}
-			v := n.engine.View()
-			if _, err := executor.ReplicaMeta(v, p); err != nil {
-				v.Close()
-				return nil, err
-			}
-			return v, nil
-		},
+		LeaderView: n.viewToCopy,
 		Install: func(p ring.PartitionID, m *raftpb.Message, f transfer.File) error {
 			if !n.executor.Do(func(w *worker.Worker) { w.DeliverSnapshot(p, m, f) }) {
 				return ErrClosed
@@ -166,6 +153,26 @@ func (n *Node) newSnapshots() *transfer.Service {
 		ReportCorrupt: func(p ring.PartitionID, err error) { n.scrubber.Report(p, err) },
 		Logger:        n.logger,
 	})
+}
+
+// viewToCopy returns the state of p for a member whose replica is damaged. A healthy replica gives it if it leads or knows no leader.
+func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View, error) {
+	leader, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
+	if err == nil && leader != 0 {
+		_, err = n.executor.ConfirmRead(ctx, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if n.executor.Damaged(p) {
+		return nil, fmt.Errorf("this replica of partition %d is damaged as well", p)
+	}
+	v := n.engine.View()
+	if _, err := executor.ReplicaMeta(v, p); err != nil {
+		v.Close()
+		return nil, err
+	}
+	return v, nil
 }
 
 // addrOf returns the address of a member's peer port: that of the stream to it, which follows a node that moves.

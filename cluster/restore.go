@@ -67,12 +67,16 @@ func (r *restorer) restoreFrom(ctx context.Context, p ring.PartitionID, nodes []
 	}
 }
 
-// try fetches a copy from the leader of p, which must be one of the nodes unless they are nil, and begins to install it.
+// try fetches a copy from the leader of p and begins to install it. The leader must be one of the nodes. If they are nil, any leader
+// will do, and without a leader any healthy replica.
 func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
 	// The router would not do: it knows no leaders while the cluster state is lost.
 	from, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
 	if err != nil {
 		return err
+	}
+	if from == 0 && nodes == nil {
+		return r.copyFromAny(ctx, p)
 	}
 	if from == 0 || from == r.self() {
 		return fmt.Errorf("%w: no other node leads it", worker.ErrCannotRestore)
@@ -80,6 +84,27 @@ func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.Nod
 	if nodes != nil && !slices.Contains(nodes, from) {
 		return fmt.Errorf("%w: its leader, node %d, differs as well", worker.ErrCannotRestore, from)
 	}
+	return r.copyFrom(ctx, p, from)
+}
+
+// copyFromAny asks the nodes that may have a replica of p until one gives a copy. The group may be unable to elect a leader until then:
+// a replica that has lost its configuration cannot campaign, and refuses to vote for one with a shorter log.
+func (r *restorer) copyFromAny(ctx context.Context, p ring.PartitionID) error {
+	err := fmt.Errorf("%w: no other node is known to have a replica", worker.ErrCannotRestore)
+	for asked := []ring.NodeID{}; err != nil; {
+		from := r.router.Pick(p, true, len(asked))
+		if from == 0 || slices.Contains(asked, from) {
+			break
+		}
+		if asked = append(asked, from); from != r.self() {
+			err = r.copyFrom(ctx, p, from)
+		}
+	}
+	return err
+}
+
+// copyFrom fetches a copy of p from a node, and begins to install it.
+func (r *restorer) copyFrom(ctx context.Context, p ring.PartitionID, from ring.NodeID) error {
 	unpin, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) func() { return w.PinLog(p) })
 	if err != nil {
 		return err

@@ -21,7 +21,8 @@ type remoteSource struct {
 	id    string
 }
 
-// Fetch copies the state of p from the node that leads it, for a member whose own is damaged. It returns the state's metadata.
+// Fetch copies the state of p for a member whose own is damaged. The other node must lead p, or know no leader.
+// It returns the state's metadata.
 func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeID) (File, layout.Meta, error) {
 	if t.cfg.Files.usage() > maxUsage(p) { // before the other node opens a view, which it keeps for minutes
 		return File{}, layout.Meta{}, diskspace.ErrFull

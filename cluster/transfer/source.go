@@ -147,7 +147,7 @@ func (t *Service) handlePiece(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// openLeaderView opens a view of the requested group. If this node does not lead it, openLeaderView answers the request itself.
+// openLeaderView opens a view of the requested group. If this node gives none, openLeaderView answers the request itself.
 func (t *Service) openLeaderView(w http.ResponseWriter, r *http.Request) (p ring.PartitionID, v engine.View, ok bool) {
 	p, err := groupOf(r)
 	if err != nil {

@@ -66,7 +66,8 @@ type Config struct {
 
 	// LedElsewhere returns the other node that leads a group now, 0 if none is known.
 	LedElsewhere func(p ring.PartitionID) ring.NodeID
-	// LeaderView returns a view of a group that this node leads, with everything acknowledged before the call.
+	// LeaderView returns a view of a group that this node leads, with everything acknowledged before the call. If the group has no
+	// leader, it may return what this node has applied.
 	LeaderView func(ctx context.Context, p ring.PartitionID) (engine.View, error)
 	// Install hands a received snapshot and its raft message to the worker. On an error the file was not taken.
 	Install func(p ring.PartitionID, m *raftpb.Message, f File) error

@@ -38,6 +38,9 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) erro
 	case g.rep.Leader() != g.rep.MatchedLeader():
 		s.Remove()
 		return fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
+	case g.rep.Leader() == 0 && w.logOutdated(p, m): // only a leader can tell that the logs do not conflict
+		s.Remove()
+		return fmt.Errorf("%w: partition %d has no leader, and the log lacks the copy's last entry", ErrCannotRestore, p)
 	case m.Applied == 0 || m.Applied+1 < w.log.FirstIndex(p):
 		s.Remove()
 		return fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d",

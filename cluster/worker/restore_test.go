@@ -147,3 +147,15 @@ func TestRestoreIsRefused(t *testing.T) {
 		t.Errorf("from before the log: %v", err)
 	}
 }
+
+func TestRestoreWithoutALeaderNeedsAnEntryOfTheLog(t *testing.T) {
+	m := followerWithDamage(t)
+	m.worker.NodeDisconnected(leader.Node())
+	m.settle()
+	if err := m.restore(40); !errors.Is(err, worker.ErrCannotRestore) {
+		t.Errorf("from beyond the log: %v", err)
+	}
+	if err := m.restore(25); err != nil {
+		t.Errorf("from within the log: %v", err)
+	}
+}
