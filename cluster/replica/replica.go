@@ -26,8 +26,12 @@
 //     that was applied.
 //   - The receiver turns that into a MsgApp (learnFromRefusal). raft commits only if its own log has that index and term. Its answer
 //     acknowledges a committed entry, or is a rejection, which at most makes a leader send entries again.
-//   - Step drops messages for other replica IDs, and the worker drops messages while it installs a snapshot or its disk is full. The
-//     worker also delays a MsgApp that only raises the commit index. raft tolerates loss and delay.
+//   - Step drops messages for other replica IDs. The worker drops all messages while it installs a snapshot of raft, a MsgSnap
+//     while it has another copy in hand, and entries for which its disk has no space. Executor and transport drop messages when their
+//     queues are full. raft tolerates loss.
+//   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
+//     without log data overtake the others. raft tolerates delay and reordering.
+//   - A replica gets no ticks while it installs a snapshot of raft. That only delays its campaign.
 //   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
 //   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
 //     these messages.
@@ -44,12 +48,18 @@
 //     would leave the tag on another node.
 //   - The worker replaces the metadata of a MsgSnap by that of the present state. That state is applied, hence committed, and not
 //     older than the one raft asked for.
+//   - The worker sends no snapshot from a damaged replica, or to a node that lacks disk space (sendSnapshot). It reports a failed
+//     transfer, and raft asks again.
+//   - The worker writes the first state of a new cluster's groups as if they were restored from a snapshot (worker.Bootstrap). All
+//     first members write the same state.
 //   - The worker resets the log to a snapshot whose installation a crash interrupted, and restores a damaged state machine from a
 //     copy. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
-//     copy's last entry, so that none of them after it can be committed.
+//     copy's last entry, so that none of them after it can be committed. A restored replica gets a new RawNode, as after a restart.
 //   - Answers to the leader carry the replica's Condition in a field that raft ignores. It only guides transfers and reconfigurations.
 //   - A halted replica tells raft that it has applied entries which it skips (Skip). raft uses that index to allow campaigns and
 //     changes of members, and has got every configuration up to it. The state machine's own index limits the compaction of the log.
+//   - A halted replica that has lost its configuration starts raft without members, and Skip passes no changes on (openHalted). It
+//     votes and stores entries by its intact log, and never campaigns.
 //   - Package readindex confirms reads instead of raft's ReadIndex, which asks per group and waits for fsyncs. Its DESIGN.md has
 //     the proof. Step drops raft's messages for it.
 //
