@@ -9,7 +9,7 @@ import (
 // that of the token. The first release stores these keys but does not read them.
 const TokenPrefix = "token/"
 
-// Token is a stored access token.
+// Token is the name and the rights of an access token. Package cluster stores them together with the token's end by the wall clock.
 type Token struct {
 	Name    string   `json:"name"`
 	Read    []string `json:"read,omitempty"`  // prefixes of keys
@@ -18,7 +18,7 @@ type Token struct {
 	Admin   bool     `json:"admin,omitempty"`
 }
 
-// Encode returns the stored form.
+// Encode returns the stored form of a token that has no end by the wall clock.
 func (t *Token) Encode() ([]byte, error) {
 	b, err := json.Marshal(t)
 	if err != nil {
@@ -27,7 +27,7 @@ func (t *Token) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// DecodeToken decodes the stored form.
+// DecodeToken decodes the stored form. It ignores the end by the wall clock, so the token may have expired.
 func DecodeToken(b []byte) (*Token, error) {
 	t := &Token{}
 	if err := json.Unmarshal(b, t); err != nil {
