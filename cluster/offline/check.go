@@ -33,8 +33,8 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 			f.Node = append(f.Node, err)
 		}
 	}
-	if n.TableDamage != nil {
-		f.Replicas = append(f.Replicas, n.TableDamage)
+	if n.tableDamage != nil {
+		f.Replicas = append(f.Replicas, n.tableDamage)
 	}
 	ids, err := n.partitions()
 	if err != nil {

@@ -36,13 +36,14 @@ type Node struct {
 	LastWrite      time.Time // when it last wrote to its raft log, by the clock of its machine
 
 	Engine engine.Engine
-	// TableDamage names the first damaged table. Engine has the intact blocks of all tables, and refuses to read the keys of the others.
-	TableDamage error
-	Log         *raftlog.Log // nil if it cannot be read
+	Log    *raftlog.Log // nil if it cannot be read
 	// LogDamage says what is wrong with the raft log. The state machines are usable without it, but lack the newest entries.
 	LogDamage error
 	// Snapshot opens a received snapshot.
 	Snapshot func(name string) (io.ReadCloser, error)
+
+	// tableDamage names the first damaged table. Engine has the intact blocks of all tables, and refuses to read lost keys.
+	tableDamage error
 
 	temp  string
 	locks []io.Closer
@@ -116,12 +117,12 @@ func (n *Node) open(ctx context.Context, o *Options) (err error) {
 	return n.openLog()
 }
 
-// openEngine opens the copy of the engine. Damage to tables is kept in TableDamage.
+// openEngine opens the copy of the engine. Damage to tables is kept in tableDamage.
 func (n *Node) openEngine() error {
 	c := badgerdb.Config{Dir: datadir.Engine(n.temp), Logger: slog.New(slog.DiscardHandler)}
 	e, err := badgerdb.Open(c)
 	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
-		n.TableDamage, c.Salvage = damage, true
+		n.tableDamage, c.Salvage = damage, true
 		e, err = badgerdb.Open(c)
 	}
 	if err == nil {

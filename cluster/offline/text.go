@@ -40,8 +40,8 @@ func sourceLine(r *Report, n *Node, now time.Time) string {
 	if len(from) > 0 {
 		text = partitions(from)
 	}
-	if n.TableDamage != nil {
-		text += fmt.Sprintf(" (%v)", n.TableDamage)
+	if n.tableDamage != nil {
+		text += fmt.Sprintf(" (%v)", n.tableDamage)
 	}
 	return fmt.Sprintf("%s, last written %s (%v ago): %s", n.Name, n.LastWrite.Format(time.DateTime), now.Sub(n.LastWrite).Round(time.Second), text)
 }
