@@ -69,9 +69,14 @@ func (s *Server) refuseStranger(w http.ResponseWriter, r *http.Request, err erro
 		err = s.guesses.refuse(r, err)
 	}
 	if errors.Is(err, api.ErrUnauthorized) {
-		w.Header().Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`) // a browser then asks for a password
+		askForCredential(w.Header())
 	}
 	s.refuse(w, r, err)
+}
+
+// askForCredential adds the header that a response with status 401 needs. A browser then asks for a password.
+func askForCredential(h http.Header) {
+	h.Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`)
 }
 
 // refuse answers a request that reaches no route.

@@ -86,7 +86,7 @@ func (s *Server) acquireLock(c echo.Context) error {
 		err = errRevokedWait
 	}
 	if errors.Is(err, errRevokedWait) {
-		c.Response().Header().Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`)
+		askForCredential(c.Response().Header())
 	}
 	return err
 }

@@ -90,6 +90,6 @@ func (l *longRequest) end(err error) error {
 	if err == nil {
 		return nil
 	}
-	h.Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`)
+	askForCredential(h)
 	return errRevokedRequest
 }
