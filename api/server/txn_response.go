@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -160,6 +161,7 @@ func newestPart(r *txn.Request) string {
 func txnCause(err error) error {
 	for _, m := range []struct{ from, to error }{
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
+		{engine.ErrCorrupt, api.ErrCorrupt},
 		{txn.ErrConflict, api.ErrConflict},
 		{txn.ErrInFlight, api.ErrInFlight},
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},

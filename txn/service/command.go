@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -60,7 +62,9 @@ func (c *pendingCommand) retry(ctx context.Context, notProposed bool) {
 		c.replied(res.Txn)
 		return
 	}
-	if ctx.Err() != nil {
+	if errors.Is(err, engine.ErrCorrupt) {
+		c.task.metDamage.Store(true)
+	} else if ctx.Err() != nil {
 		s.markUnavailable(c.command.To)
 	}
 	c.task.step(txn.Failed{From: c.command.To, Command: c.command.ID, NotProposed: notProposed && err != nil && groups.NotProposed(err)})

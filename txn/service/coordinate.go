@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -79,10 +80,22 @@ func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, deadline, arri
 	}
 	select {
 	case <-c.answered: // also if it arrived while ctx ended
-		return c.answer, nil
+		return c.explained(), nil
 	default:
 	}
 	return nil, &txn.Error{ID: publicID, Err: fmt.Errorf("%w: the request was canceled", txn.ErrUnknownOutcome)}
+}
+
+// explained returns the answer. If the transaction was aborted because a group did not vote, and that was for damage, it says so.
+func (c *coordination) explained() *txn.Response {
+	if c.answer == nil || !c.task.metDamage.Load() {
+		return c.answer
+	}
+	answer := *c.answer
+	if e, ok := errors.AsType[*txn.Error](answer.Err); ok && (errors.Is(e, txn.ErrUnavailable) || errors.Is(e, txn.ErrTimeout)) {
+		answer.Err = &txn.Error{ID: e.ID, Err: errors.Join(e.Err, engine.ErrCorrupt)}
+	}
+	return &answer
 }
 
 // register assigns an ID and creates the coordinator. It also returns the ID in the format for clients.

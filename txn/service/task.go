@@ -2,6 +2,7 @@ package service
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/sched"
@@ -18,6 +19,7 @@ type task struct {
 	s         *Service
 	onEffects func(*txn.Effects)            // for the machine's owner; called with mu held, so it must not block
 	observe   func(txn.Event, *txn.Effects) // from Config.Observer, or nil
+	metDamage atomic.Bool                   // a leader has refused a command because it has lost one of its keys
 
 	mu      sync.Mutex // guards the fields below, and serializes the machine's steps
 	machine machine
