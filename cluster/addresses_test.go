@@ -4,7 +4,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/worker"
 )
 
 // n2 is down while n3 joins and becomes the only voter of the metadata group. n2 hears of n3 only by answering it.
@@ -48,7 +50,10 @@ func TestReturningNodeVotesForMemberThatJoinedMeanwhile(t *testing.T) {
 	r.wait("n4 is a member", r.running[4].isMember)
 	r.change(2, func(s *meta.State) (*meta.State, error) { return s.Drain(1) })
 	r.awaitMetaVoters(2, 3, 4)
-	r.wait("no group needs n1", r.running[1].controller.isEmpty)
+	r.wait("no group needs n1", func() bool {
+		empty, err := executor.Ask(t.Context(), r.running[1].executor, (*worker.Worker).NotNeeded)
+		return err == nil && empty
+	})
 	r.stop(1, 2)
 
 	r.start(3)

@@ -60,17 +60,20 @@ func (w *world) awaitSettled() error {
 	}
 }
 
-// revertMemberFaults undoes one change that a fault made to the cluster metadata.
+// revertMemberFaults does what an operator would: it starts nodes whose removal was cancelled after they had stopped, and undoes one
+// drain.
 func (w *world) revertMemberFaults() {
 	s := w.latestState()
 	if s == nil {
 		return
 	}
 	for _, m := range s.Present() {
-		if m.Down && w.alive(m.ID) {
-			w.setDown(m.ID, false)
-			return
+		if n := w.nodeByID(m.ID); n != nil && n.left && !m.Removing {
+			n.diskLost, n.left = false, false
+			n.start()
 		}
+	}
+	for _, m := range s.Present() {
 		if m.State == meta.Draining && !m.Removing {
 			w.changeMember(m.ID, (*meta.State).Undrain)
 			return

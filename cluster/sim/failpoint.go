@@ -101,7 +101,7 @@ func newExperiment(f Failpoint) *experiment {
 		return nil
 	}
 	x.w.faultsEnded, x.w.coordinatorCrashRate, x.w.clientDisconnectRate = true, 0, 0
-	x.w.style = style{}
+	x.w.style, x.w.deadAfter = style{}, time.Hour
 	x.w.net.endFaults()
 	return x
 }

@@ -107,7 +107,7 @@ func (n *node) start() {
 		n.crashAfterStart()
 	}
 	n.scheduleTick(n.pid)
-	n.maintain(n.pid)
+	n.sched.Go(n.runController)
 	n.wake()
 }
 

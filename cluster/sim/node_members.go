@@ -103,64 +103,6 @@ func (w *world) alive(id ring.NodeID) bool {
 	return n != nil && n.worker != nil
 }
 
-// maintain runs the node's periodic work until its process ends.
-func (n *node) maintain(pid int) {
-	n.w.after(n.w.randomDuration(200*time.Millisecond, 600*time.Millisecond), func() {
-		if n.pid != pid || n.worker == nil {
-			return
-		}
-		if s := n.worker.State(); s != nil && !n.paused {
-			n.updateMembership(s)
-			n.gcReplicas()
-			n.finishRemovals(s)
-		}
-		n.maintain(pid)
-	})
-}
-
-// updateMembership activates this node when it has all its replicas, and stops it when it was removed and is empty.
-func (n *node) updateMembership(s *meta.State) {
-	me, ok := s.Node(n.id)
-	if ok && (me.State == meta.Left || me.Removing && n.worker.NotNeeded() && n.w.isRemoving(n.id)) {
-		n.leaveCluster()
-		return
-	}
-	if ok && me.State == meta.Joining && n.worker.HasReplicas(s) {
-		n.w.changeState(n, func(s *meta.State) (*meta.State, error) { return s.Activate(n.id) }, func(error) {})
-	}
-}
-
-// isRemoving reports whether the newest state still has a member marked as removed. It stands for a read from the metadata group.
-func (w *world) isRemoving(id ring.NodeID) bool {
-	s := w.latestState()
-	if s == nil {
-		return false
-	}
-	m, ok := s.Node(id)
-	return ok && (m.Removing || m.State == meta.Left)
-}
-
-// gcReplicas removes replicas that are no longer members of their groups.
-func (n *node) gcReplicas() {
-	pid := n.pid
-	for _, s := range n.worker.GCCandidates() {
-		n.w.send(n, &request{kind: readMembers, group: s.Partition, done: func(rep reply) {
-			if rep.outcome != answered || rep.members.Has(s.Replica) || n.pid != pid {
-				return
-			}
-			n.enqueue(func(wk *worker.Worker) { n.destroyReplica(wk, s) })
-		}})
-	}
-}
-
-func (n *node) destroyReplica(wk *worker.Worker, s worker.GCCandidate) {
-	n.w.stats.ReplicasRemoved++
-	n.w.traceEvent("remove replica", uint64(n.index)<<32|uint64(s.Partition), uint64(s.Replica))
-	if err := wk.DestroyReplica(s.Partition, s.Replica); err != nil && !n.diskFault.triggered {
-		n.w.violate("node %s: remove replica: %w", n.name, err)
-	}
-}
-
 // setDown marks a node as down or up through a random node.
 func (w *world) setDown(id ring.NodeID, down bool) {
 	w.changeState(w.randomNode(), func(s *meta.State) (*meta.State, error) { return s.SetDown(id, down) }, func(error) {})
@@ -178,33 +120,6 @@ func (n *node) leaveCluster() {
 			}
 		})
 	})
-}
-
-// finishRemovals ends the membership of removed nodes that have stopped, when no partition has a replica on them.
-func (n *node) finishRemovals(s *meta.State) {
-	if n.leaders[ring.MetaPartition] != n.id {
-		return
-	}
-	for _, m := range s.Present() {
-		if o := n.w.nodeByID(m.ID); o != nil && o.left && m.State == meta.Joining {
-			o.diskLost, o.left = false, false
-			o.start() // by the operator who has cancelled the removal
-		}
-		if !m.Removing || n.w.alive(m.ID) {
-			continue
-		}
-		left := len(s.Placement)
-		for p := range s.Placement {
-			n.w.send(n, &request{kind: readMembers, group: ring.PartitionID(p), done: func(rep reply) {
-				if rep.outcome != answered || rep.members.HasNode(m.ID) {
-					return
-				}
-				if left--; left == 0 {
-					n.w.changeMember(m.ID, (*meta.State).Leave)
-				}
-			}})
-		}
-	}
 }
 
 func (n *node) onLead(p ring.PartitionID, leader replica.ID, term uint64) {

@@ -27,8 +27,9 @@ type world struct {
 	nodes          []*node      // all nodes that ever existed, by index
 	schedulers     []*scheduler // of all processes that ever existed
 	net            network
-	memtableBytes  int // maximum size of the nodes' memtables
-	maxRecoveries  int // of a node at once; 0: the default
+	memtableBytes  int           // maximum size of the nodes' memtables
+	deadAfter      time.Duration // see control.Controller
+	maxRecoveries  int           // of a node at once; 0: the default
 	history        history
 	burstKeys      int  // names that writeBurst has used
 	faultsEnded    bool // no new faults
@@ -84,6 +85,7 @@ func newWorld(cfg Config) *world {
 	w.contended = w.contendedGroups
 	w.net = newNetwork(w)
 	w.memtableBytes = w.randomMemtableBytes()
+	w.deadAfter = w.randomDuration(500*time.Millisecond, 6*time.Second)
 	if w.chance(0.2) {
 		w.maxRecoveries = 8 // so that recoveries compete for places
 	}

@@ -174,6 +174,7 @@ var layers = []layer{
 		tests: []string{"internal/feature", "storage/memdb", "storage/raftlog/memfs", "cluster/worker"},
 	},
 	{pkg: "cluster/history"},
+	{pkg: "cluster/internal/control", deps: []string{"internal/sched", "ring", "cluster/meta", "cluster/worker"}},
 	{
 		pkg: "cluster/selfcheck",
 		deps: []string{
@@ -198,6 +199,7 @@ var layers = []layer{
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
 			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
 			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
+			"cluster/internal/control", "internal/sched",
 			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
 		},
 		tests: []string{"internal/freeport", "cluster/replicacheck"},
@@ -213,7 +215,7 @@ var layers = []layer{
 			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
-			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched",
+			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
 		},
 	},
 

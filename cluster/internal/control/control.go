@@ -1,0 +1,212 @@
+// Package control has a member's periodic work on the placement. Every member activates itself, stops once it is removed, and destroys
+// replicas that the placement does not have. The leader of the metadata group also marks members as down or up, ends the membership of
+// removed ones, and spreads the group's voters over the zones.
+//
+// The simulator runs this package, so it follows the rules of package sched.
+package control
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// ChangeTimeout limits one change of the cluster state.
+const ChangeTimeout = 5 * time.Second
+
+// gcRounds is the number of rounds between two searches for replicas to destroy.
+const gcRounds = 5
+
+// Node is the member on which a Controller runs.
+type Node interface {
+	UUID() string
+	// LeadsMeta reports whether the node believes to lead the metadata group.
+	LeadsMeta() bool
+	Alive(ring.NodeID) bool
+	// ReadState reads the cluster state from the metadata group.
+	ReadState(context.Context) (*meta.State, error)
+	// ChangeState changes the cluster state by compare-and-set.
+	ChangeState(context.Context, func(*meta.State) (*meta.State, error)) error
+	// Members asks the leader of a group which replicas it has.
+	Members(context.Context, ring.PartitionID) (worker.Members, error)
+	// OnWorker runs fn on the worker's goroutine and waits for it. After an error fn may run later, or never.
+	OnWorker(ctx context.Context, fn func(*worker.Worker)) error
+	// DestroyReplica deletes a replica of this node, without waiting.
+	DestroyReplica(worker.GCCandidate)
+	// StopRemoved stops the node in order, Fail with an error.
+	StopRemoved()
+	Fail(error)
+}
+
+// Controller does the work of one process. It must be used by one goroutine.
+type Controller struct {
+	Node      Node
+	Scheduler sched.Scheduler
+	Logger    *slog.Logger
+	DeadAfter time.Duration // how long a member may be gone before its replicas are placed elsewhere
+
+	rounds    int
+	goneSince map[ring.NodeID]time.Time // members that are not alive
+}
+
+// Round does what is due. s is the newest state that the node has applied.
+func (c *Controller) Round(ctx context.Context, s *meta.State) {
+	c.updateEntry(ctx, s)
+	if c.Node.LeadsMeta() {
+		c.watchMembers(ctx, s)
+		c.spreadMetaVoters(ctx, s)
+	} else {
+		clear(c.goneSince) // the metadata group's leader counts
+	}
+	if c.rounds%gcRounds == 0 {
+		c.gcReplicas(ctx)
+	}
+	c.rounds++
+}
+
+// ask returns the result of fn, which runs on the worker's goroutine. It returns the zero value if the node stops.
+func ask[T any](ctx context.Context, n Node, fn func(*worker.Worker) T) (none T) {
+	var result T
+	if n.OnWorker(ctx, func(w *worker.Worker) { result = fn(w) }) != nil {
+		return none
+	}
+	return result
+}
+
+// updateEntry tells the cluster that this node has all replicas that it was given, and, if it was removed, stops it once no group
+// depends on it.
+func (c *Controller) updateEntry(ctx context.Context, s *meta.State) {
+	me, ok := s.Member(c.Node.UUID())
+	if !ok {
+		return
+	}
+	if me.State == meta.Left {
+		c.Node.Fail(fmt.Errorf("%w: it was removed or replaced; start it with an empty data directory to make it a new node", meta.ErrLeft))
+		return
+	}
+	if me.State == meta.Joining && ask(ctx, c.Node, func(w *worker.Worker) bool { return w.HasReplicas(s) }) {
+		c.Logger.Info("this node has all of its replicas", "node", me.Name)
+		c.change(ctx, "activate", func(s *meta.State) (*meta.State, error) { return s.Activate(me.ID) })
+	}
+	if me.Removing && ask(ctx, c.Node, (*worker.Worker).NotNeeded) && c.isStillRemoved(ctx) {
+		c.Node.StopRemoved()
+	}
+}
+
+// isStillRemoved reports whether the metadata group still has this node marked as removed. An operator may have taken that back since
+// this node last applied the cluster's state, for example before it was started again.
+func (c *Controller) isStillRemoved(ctx context.Context) bool {
+	ctx, cancel := sched.WithTimeout(ctx, c.Scheduler, ChangeTimeout)
+	defer cancel()
+	s, err := c.Node.ReadState(ctx)
+	if err != nil {
+		return false // the next round asks again
+	}
+	me, ok := s.Member(c.Node.UUID())
+	return ok && (me.Removing || me.State == meta.Left)
+}
+
+func (c *Controller) change(ctx context.Context, what string, fn func(*meta.State) (*meta.State, error)) {
+	limited, cancel := sched.WithTimeout(ctx, c.Scheduler, ChangeTimeout)
+	defer cancel()
+	if err := c.Node.ChangeState(limited, fn); err != nil && ctx.Err() == nil {
+		c.Logger.Warn("change cluster state", "change", what, "err", err)
+	}
+}
+
+// watchMembers marks members as down that are gone for longer than DeadAfter, so that their replicas are placed elsewhere, and
+// as up when they are back. It ends the membership of removed ones.
+func (c *Controller) watchMembers(ctx context.Context, s *meta.State) {
+	if c.goneSince == nil {
+		c.goneSince = make(map[ring.NodeID]time.Time)
+	}
+	for _, m := range s.Present() {
+		if c.Node.Alive(m.ID) {
+			delete(c.goneSince, m.ID)
+			if m.Down {
+				c.setDown(ctx, m, false)
+			}
+			continue
+		}
+		if m.Removing {
+			c.FinishRemove(ctx, s, m)
+			continue
+		}
+		since, known := c.goneSince[m.ID]
+		if !known {
+			c.goneSince[m.ID] = c.Scheduler.Now()
+			continue
+		}
+		if !m.Down && c.Scheduler.Now().Sub(since) > c.DeadAfter {
+			c.setDown(ctx, m, true)
+		}
+	}
+}
+
+func (c *Controller) setDown(ctx context.Context, m meta.Node, down bool) {
+	if down {
+		c.Logger.Info("node counts as dead: its replicas move to other nodes if enough are up", "node", m.Name)
+	} else {
+		c.Logger.Info("node is back: it gets replicas again", "node", m.Name)
+	}
+	c.change(ctx, "rebalance replicas", func(s *meta.State) (*meta.State, error) { return s.SetDown(m.ID, down) })
+}
+
+// spreadMetaVoters corrects voters of the metadata group that a released build has chosen.
+func (c *Controller) spreadMetaVoters(ctx context.Context, s *meta.State) {
+	if _, err := s.SpreadMetaVoters(); err == nil {
+		c.Logger.Info("spreading the voters of the metadata group over the zones")
+		c.change(ctx, "spread metadata voters", (*meta.State).SpreadMetaVoters)
+	}
+}
+
+// FinishRemove ends the membership of a node that was removed and has stopped, once no partition has a replica on it and
+// it has no vote in the metadata group. So a dead node that a group still needs stays a member, and can come back.
+func (c *Controller) FinishRemove(ctx context.Context, s *meta.State, m meta.Node) {
+	limited, cancel := sched.WithTimeout(ctx, c.Scheduler, ChangeTimeout)
+	defer cancel()
+	if c.mayVoteOnMetadata(limited, m.ID) {
+		return
+	}
+	for p := range s.Placement {
+		members, err := c.Node.Members(limited, ring.PartitionID(p))
+		if err != nil || members.HasNode(m.ID) {
+			return // the next round asks again
+		}
+	}
+	c.Logger.Info("node has left", "node", m.Name)
+	c.change(ctx, "remove node", func(s *meta.State) (*meta.State, error) { return s.Leave(m.ID) })
+}
+
+// mayVoteOnMetadata reports false if this node leads the metadata group, and id has no vote there. The group's replica on id says
+// nothing: every member has one.
+func (c *Controller) mayVoteOnMetadata(ctx context.Context, id ring.NodeID) bool {
+	return !slices.ContainsFunc(ask(ctx, c.Node, (*worker.Worker).GroupMembers), func(g worker.GroupMembers) bool {
+		return g.Partition == ring.MetaPartition && g.Leads && !slices.Contains(g.Voters, id) && !slices.Contains(g.Outgoing, id)
+	})
+}
+
+// gcReplicas destroys replicas of this node that the placement does not have, each only after the leader of its group has
+// confirmed that the group does not need it. Replica IDs are never reused, so that answer stays true.
+func (c *Controller) gcReplicas(ctx context.Context) {
+	candidates := ask(ctx, c.Node, (*worker.Worker).GCCandidates)
+	ctx, cancel := sched.WithTimeout(ctx, c.Scheduler, ChangeTimeout) // for all of them: the next run does the rest
+	defer cancel()
+	for _, r := range candidates {
+		members, err := c.Node.Members(ctx, r.Partition)
+		if err != nil {
+			c.Logger.Debug("ask for a group's members", "partition", r.Partition, "err", err)
+			continue
+		}
+		if !members.Has(r.Replica) {
+			c.Node.DestroyReplica(r)
+		}
+	}
+}
