@@ -110,7 +110,7 @@ func (w *world) checkAll() {
 		w.stats.Expired += int(n.worker.Expired())
 		n.stop()
 	}
-	if err := w.history.check(); err != nil {
+	if err := w.history.check(&w.stats); err != nil {
 		w.violate("%w", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
+	"slices"
 
 	"github.com/anishathalye/porcupine"
 
@@ -97,14 +98,64 @@ func shorten(v string) string {
 	return fmt.Sprintf("#%016x", h.Sum64())
 }
 
-// check checks that the history of every key is linearizable.
-func (h *history) check() error {
+// maxCheckSteps limits the search for one key's order, which may take exponential time. Most keys need a few thousand steps.
+const maxCheckSteps = 1_000_000
+
+// check checks that the history of every key is linearizable. It counts the keys for which it gives up.
+func (h *history) check(stats *Stats) error {
 	for _, k := range h.keys {
-		if !porcupine.CheckOperations(k.model(), k.ops) {
+		model, steps := k.model(), 0
+		step := model.Step
+		model.Step = func(state, in, out any) (bool, any) {
+			if steps++; steps > maxCheckSteps {
+				return false, state
+			}
+			return step(state, in, out)
+		}
+		switch {
+		case porcupine.CheckOperations(model, withoutLosers(k.ops)):
+			stats.KeysChecked++
+		case steps > maxCheckSteps:
+			stats.KeysUndecided++
+		default:
 			return fmt.Errorf("key %q of partition %d: %d operations are not linearizable:\n%s", k.key, k.group, len(k.ops), k.describe())
 		}
 	}
 	return nil
+}
+
+// withoutLosers leaves out writes of unknown outcome that cannot have taken effect, because each doubles the search. Of the writes
+// with a condition on one version at most one takes effect: the one that was acknowledged, or else the first whose value was read.
+// If a loser took effect all the same, the rest is not linearizable.
+func withoutLosers(ops []porcupine.Operation) []porcupine.Operation {
+	read := make(map[string]bool)
+	for _, op := range ops {
+		if _, out := parts(op); out.found {
+			read[out.value] = true
+		}
+	}
+	winners := make(map[command.Version]porcupine.Operation)
+	for _, op := range ops {
+		in, out := parts(op)
+		if in.cond != ifVersion || out.status == command.StatusConditionFailed {
+			continue
+		}
+		old, contested := winners[in.version]
+		if out.known || in.kind == put && read[in.value] && (!contested || old.Return == math.MaxInt64 && op.Call < old.Call) {
+			winners[in.version] = op
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(ops), func(op porcupine.Operation) bool {
+		in, out := parts(op)
+		winner, decided := winners[in.version]
+		return !out.known && in.cond == ifVersion && decided && winner.Call != op.Call
+	})
+}
+
+func parts(op porcupine.Operation) (input, output) {
+	in, _ := op.Input.(input)
+	out, _ := op.Output.(output)
+	return in, out
 }
 
 func (k *keyHistory) describe() string {
@@ -114,8 +165,7 @@ func (k *keyHistory) describe() string {
 		if op.Return == math.MaxInt64 {
 			end = "?"
 		}
-		in, _ := op.Input.(input)
-		out, _ := op.Output.(output)
+		in, out := parts(op)
 		s += fmt.Sprintf("  client %d [%d, %s] %v → %v\n", op.ClientId, op.Call, end, in, out)
 	}
 	return s

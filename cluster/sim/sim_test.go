@@ -83,6 +83,9 @@ func TestSim(t *testing.T) {
 		run(configOf(t, first+i))
 	}
 	t.Logf("%d runs: %+v", runs, sum)
+	if sum.KeysUndecided*100 > sum.KeysChecked {
+		t.Errorf("the histories of %d keys were too hard to check, those of %d were not", sum.KeysUndecided, sum.KeysChecked)
+	}
 	for _, what := range missingFaults(sum) {
 		t.Errorf("no run had %s", what)
 	}

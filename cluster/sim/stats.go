@@ -44,6 +44,9 @@ type Stats struct {
 	Restores        int
 	RestoresGivenUp int
 
+	KeysChecked   int // histories that are linearizable
+	KeysUndecided int // histories for which the search was given up
+
 	ReplicaChecks    int // hashes of replicas that were compared with others
 	ReplicasAltered  int // see Config.AlterReplicas
 	ReplicasReplaced int // because they differed from the others
@@ -172,6 +175,8 @@ func (s Stats) Add(o Stats) Stats {
 	s.BackupsLeftOut += o.BackupsLeftOut
 	s.Restores += o.Restores
 	s.RestoresGivenUp += o.RestoresGivenUp
+	s.KeysChecked += o.KeysChecked
+	s.KeysUndecided += o.KeysUndecided
 	s.ReplicaChecks += o.ReplicaChecks
 	s.ReplicasAltered += o.ReplicasAltered
 	s.ReplicasReplaced += o.ReplicasReplaced
