@@ -108,6 +108,7 @@ func (n *node) start() {
 	}
 	n.scheduleTick(n.pid)
 	n.sched.Go(n.runController)
+	n.keepAnnouncing()
 	n.wake()
 }
 

@@ -147,6 +147,22 @@ func (n *node) announce(p ring.PartitionID) {
 	}
 }
 
+// announceInterval is how often a node repeats which groups it leads, like package router. Without that, a node would never find a
+// leader that the placement does not have, once it has missed or dropped the first announcement.
+const announceInterval = time.Second
+
+// keepAnnouncing repeats the node's announcements until its process ends.
+func (n *node) keepAnnouncing() {
+	n.sched.after(announceInterval, func() {
+		for _, st := range n.worker.Status() {
+			if st.Role == "leader" {
+				n.announce(st.Partition)
+			}
+		}
+		n.keepAnnouncing()
+	})
+}
+
 func (w *world) changeMember(id ring.NodeID, fn func(*meta.State, ring.NodeID) (*meta.State, error)) {
 	w.changeState(w.randomNode(), func(s *meta.State) (*meta.State, error) { return fn(s, id) }, func(error) {})
 }
