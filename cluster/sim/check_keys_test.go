@@ -19,7 +19,8 @@ func TestCompetingUnknownWritesAreChecked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(Config{Seed: 1})
 			run := func(in input, rep reply) { w.history.end(w, w.history.begin(0, 0, "key", in), rep) }
-			run(input{kind: put, value: "first"}, reply{outcome: answered, result: command.Result{Status: command.StatusCreated, Version: 1}})
+			created := command.Result{Status: command.StatusCreated, Version: 1}
+			run(input{kind: put, value: "first"}, reply{outcome: answered, result: created})
 			for i := range 40 {
 				run(input{kind: put, value: fmt.Sprint("v", i), cond: ifVersion, version: 1}, reply{outcome: unknown})
 			}

@@ -24,8 +24,9 @@ var (
 )
 
 const (
-	maxSendDelay = 500 * time.Microsecond // until a command leaves its node
-	skipAskRate  = 0.5                    // how often a coordinator is not asked: no outcome may depend on its answer
+	minSendDelay = 100 * time.Microsecond // until a command leaves its node; a client that the same step answers usually runs first
+	maxSendDelay = 500 * time.Microsecond
+	skipAskRate  = 0.5 // how often a coordinator is not asked: no outcome may depend on its answer
 )
 
 // NotProposed implements service.Groups.
@@ -59,7 +60,7 @@ func (g txnGroups) sendCommand(r *request, done func(reply)) {
 			g.sendUnasked(bug.Then)
 		}
 	}
-	g.s.after(w.randomDuration(0, maxSendDelay)+bug.Delay, func() {
+	g.s.after(w.randomDuration(minSendDelay, maxSendDelay)+bug.Delay, func() {
 		if bug.Reply != nil {
 			r.finish(reply{outcome: answered, result: command.Result{Txn: bug.Reply}})
 			return

@@ -59,7 +59,9 @@ func (s *txnService) identify(ctx context.Context, above uint32) (service.Identi
 			s.early = txn.NewWatermarkTracker(n.id, s.incarnation)
 			s.early.UsePrivateIDs()
 			n.w.traceEvent("incarnation", uint64(n.id), number)
-			return service.Identity{Node: n.id, Incarnation: s.incarnation, ClusterID: clusterID, Ring: n.w.ring, PrivateKey: "private"}, nil
+			return service.Identity{
+				Node: n.id, Incarnation: s.incarnation, ClusterID: clusterID, Ring: n.w.ring, PrivateKey: "private",
+			}, nil
 		}
 	}
 	return service.Identity{}, ctx.Err()

@@ -3,7 +3,8 @@
 //
 // Code that takes a Scheduler must follow three rules:
 //
-//   - It blocks only in Scheduler.Wait, or in an interface that its caller implements. It has no select and no go statement.
+//   - It blocks only in Scheduler.Wait, or in an interface that its caller implements. It has no go statement, and no select
+//     that blocks.
 //   - It holds no mutex while it blocks.
 //   - Nothing that it does depends on the order of a map.
 package sched
