@@ -86,13 +86,15 @@ func Sleep(ctx context.Context, s Scheduler, d time.Duration) bool {
 func Parallel(ctx context.Context, s Scheduler, n int, fn func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var failed sync.Once
-	var first error
+	var first struct {
+		sync.Once
+		err error
+	}
 	done := make(chan struct{}, n)
 	for i := range n {
 		s.Go(func() {
 			if err := fn(ctx, i); err != nil {
-				failed.Do(func() { first = err })
+				first.Do(func() { first.err = err })
 				cancel()
 			}
 			done <- struct{}{}
@@ -101,5 +103,5 @@ func Parallel(ctx context.Context, s Scheduler, n int, fn func(ctx context.Conte
 	for range n {
 		s.Wait(done, nil, nil)
 	}
-	return first
+	return first.err
 }
