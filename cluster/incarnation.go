@@ -66,9 +66,6 @@ func (i *incarnation) begin() {
 		number, err := i.next()
 		if err == nil {
 			i.number.Store(number)
-			if !i.awaitState() {
-				return
-			}
 			close(i.known)
 			i.check(i.members.router.State()) // a higher one may have been applied before this one was confirmed
 			return
@@ -84,20 +81,6 @@ func (i *incarnation) begin() {
 		case <-time.After(incarnationRetry):
 		}
 	}
-}
-
-// awaitState waits until this node has a cluster state: whoever waits for the number needs the ring too. A node that stopped right
-// after its admission has stored no state, and the leader of the metadata group may give it a number first. It reports false if the
-// node stops.
-func (i *incarnation) awaitState() bool {
-	for i.members.router.State() == nil {
-		select {
-		case <-i.ctx.Done():
-			return false
-		case <-time.After(incarnationRetry):
-		}
-	}
-	return true
 }
 
 // endsMembership reports whether this node can no longer be a member: another process runs as it, or it was replaced.
