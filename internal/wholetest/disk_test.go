@@ -26,8 +26,7 @@ func freeBytes(dir string) (int64, error) { return datasync.FreeBytes(dir) }
 
 // disk is a data directory. The raft log is in memory, the other files are real. It implements raftlog.FS.
 type disk struct {
-	dir     string
-	flipped bool // bits of it were flipped
+	dir string
 
 	fsync    atomic.Int64 // how long one takes, a time.Duration
 	free     atomic.Int64
@@ -54,7 +53,7 @@ func (w *world) remains(d *disk) *disk {
 	w.must(os.CopyFS(c.dir, os.DirFS(d.dir)))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c.log, c.flipped = d.log.Clone(), d.flipped
+	c.log = d.log.Clone()
 	c.log.Kill()
 	c.fsync.Store(d.fsync.Load())
 	c.free.Store(d.free.Load())
@@ -88,7 +87,6 @@ func (d *disk) flipBit(rng *rand.Rand) (table string, offset int64, err error) {
 	}
 	b[0] ^= 1 << rng.IntN(8)
 	_, err = f.WriteAt(b[:], offset)
-	d.flipped = true
 	return filepath.Base(table), offset, err
 }
 

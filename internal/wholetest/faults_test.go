@@ -44,6 +44,7 @@ func actions() []action {
 		{"backup", (*world).takeBackup},
 		{"revoke-token", (*world).revokeToken},
 		{"ask-health", (*world).askHealth},
+		{"one-sick-node", (*world).oneSickNode},
 	}
 }
 

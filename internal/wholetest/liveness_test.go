@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -219,8 +220,8 @@ func (w *world) askHealth() bool {
 }
 
 func (w *world) checkHealthIsTrue(at *node) error {
-	if at.process == nil || !at.process.isMember() {
-		return nil // its disk was damaged
+	if !at.running() {
+		return nil // an earlier fault has stopped it
 	}
 	h, err := at.admin.Health(w.within(patience))
 	if err != nil {
@@ -241,4 +242,42 @@ func (w *world) checkHealthIsTrue(at *node) error {
 	}
 	w.event("%v reports %s: %s", at, h.State, h.Summary)
 	return nil
+}
+
+// oneSickNode gives one node of a whole cluster a fault that lasts. Within the bound all other nodes must answer for all partitions.
+func (w *world) oneSickNode() bool {
+	if w.ruined || w.flipped != nil || w.shape.replicas < 3 || len(w.filter((*node).takesReplicas)) < 3 || !w.makeWhole() {
+		return false
+	}
+	sick := []*node{w.any((*node).takesReplicas)}
+	others := w.filter(func(n *node) bool { return n.present() && n != sick[0] })
+	cut := memnet.Link{Cut: true}
+	fault := pick(w.rng, "is cut off", "is cut from one node", "cannot send", "cannot receive", "has a stalled disk", "has a full disk")
+	switch fault {
+	case "is cut off":
+		w.setLinks(sick, others, cut)
+		w.setLinks(others, sick, cut)
+	case "is cut from one node":
+		one := []*node{pick(w.rng, others...)}
+		w.setLinks(sick, one, cut)
+		w.setLinks(one, sick, cut)
+		others = append(others, sick...)
+	case "cannot send":
+		w.setLinks(sick, others, cut)
+	case "cannot receive":
+		w.setLinks(others, sick, cut)
+	case "has a stalled disk":
+		sick[0].disk.fsync.Store(int64(8 * time.Second))
+	case "has a full disk":
+		sick[0].disk.free.Store(minFreeBytes / 8)
+	}
+	w.event("%v %s", sick[0], fault)
+	w.pass(between(w.rng, time.Second, 15*time.Second))
+	for _, n := range others {
+		if err := w.await(func() error { return w.probe(n) }); err != nil && !w.failed() {
+			w.fail("only %v %s, but after %v: %v", sick[0], fault, bound, err)
+			w.describe()
+		}
+	}
+	return true
 }

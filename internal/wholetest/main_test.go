@@ -31,23 +31,47 @@ var (
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
-// fixedSeeds run without flags.
-var fixedSeeds = []uint64{1, 2}
+// fixedRuns run without flags.
+var fixedRuns = []struct {
+	name string
+	seed uint64
+	only string
+}{
+	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token"},
+	{"damage", 114, "flip-bits,kill,backup"},
+	{"members", 186, "turnover,remove,drain,stop,full-disk"},
+	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
+}
 
 // countsPrefix begins the line in which a run reports its counts.
 const countsPrefix = "counts: "
 
 func TestWholeNodes(t *testing.T) {
+	for name := range strings.SplitSeq(*onlyFlag, ",") {
+		if name != "" && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
+			t.Fatalf("-only: there is no action %q; DESIGN.md lists them", name)
+		}
+	}
 	switch {
 	case *runsFlag > 0 || *durationFlag > 0:
 		hunt(t)
 	case *seedFlag != 0:
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
-		for _, seed := range fixedSeeds {
-			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runInChild(t, seed, counts{}) })
+		runs := fixedRuns
+		if testing.Short() || detectsRaces() {
+			runs = runs[:1]
+		}
+		for _, r := range runs {
+			t.Run(r.name, func(t *testing.T) { runInChild(t, r.seed, r.only, counts{}) })
 		}
 	}
+}
+
+// detectsRaces reports whether the race detector is on, which multiplies the time of a run.
+func detectsRaces() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.
@@ -60,7 +84,7 @@ func hunt(t *testing.T) {
 	fmt.Println("first seed:", seed)
 	for total["failed runs"] < *failuresFlag && (*runsFlag == 0 || total["runs"] < *runsFlag) && (*durationFlag == 0 || time.Since(start) < *durationFlag) {
 		total["runs"]++
-		if !runInChild(t, seed, total) {
+		if !runInChild(t, seed, *onlyFlag, total) {
 			total["failed runs"]++
 		}
 		if !*repeatFlag {
@@ -78,9 +102,9 @@ func hunt(t *testing.T) {
 }
 
 // runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
-func runInChild(t *testing.T, seed uint64, total counts) (passed bool) {
+func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
-		fmt.Sprint("-seed=", seed), "-only="+*onlyFlag, fmt.Sprint("-keep=", *keepFlag))
+		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -99,7 +123,7 @@ func runInChild(t *testing.T, seed uint64, total counts) (passed bool) {
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/wholetest -seed %d -only=%s\n%s", seed, err, seed, *onlyFlag, &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/wholetest -seed %d -only=%s\n%s", seed, err, seed, only, &report)
 	}
 	return err == nil
 }

@@ -3,10 +3,10 @@
 package wholetest
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,6 +69,9 @@ func (t *trace) logger(name string, killed *atomic.Bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(nodeLog{t, name, killed}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 }
 
+// bugInLog matches what a node logs when it has recovered from a bug, which its clients may not notice.
+var bugInLog = regexp.MustCompile(`panic|invariant|the replicas of a partition differ`)
+
 type nodeLog struct {
 	trace  *trace
 	name   string
@@ -79,7 +82,7 @@ func (l nodeLog) Write(line []byte) (int, error) {
 	if !l.killed.Load() {
 		l.trace.line("%s %s", l.name, line[:len(line)-1])
 	}
-	if bytes.Contains(line, []byte("panic")) || bytes.Contains(line, []byte("invariant")) { // the node has recovered from a bug
+	if bugInLog.Match(line) {
 		l.trace.fail("%s logs: %s", l.name, line)
 	}
 	return len(line), nil

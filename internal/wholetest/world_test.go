@@ -266,10 +266,9 @@ func (w *world) reap(n *node) {
 		n.left = true
 	case hasLeft && n.spare != nil: // the cluster had admitted the empty disk
 		n.disk, n.spare = n.spare, nil
+	case errors.Is(p.err, engine.ErrCorrupt):
+		w.fail("%v stopped because of damage, instead of repairing it: %v", n, p.err)
 	case w.isExpected(p):
-	case p.disk.flipped && errors.Is(p.err, engine.ErrCorrupt):
-		w.add("damaged disks that the operator replaced", 1)
-		w.giveEmptyDisk(n)
 	default:
 		w.fail("%v stopped without a cause: %v", n, p.err)
 	}
