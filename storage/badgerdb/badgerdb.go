@@ -12,14 +12,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/filelock"
 )
 
 // maxBatchBytes holds 8 MiB of values with their keys. Leaders of the first release accept log entries that need so much.
@@ -44,7 +43,8 @@ type Config struct {
 // Engine implements engine.Engine.
 type Engine struct {
 	dir       string
-	lock      *os.File
+	fs        fileSystem
+	lock      io.Closer
 	state     *stateFile
 	tree      *tree
 	compactor *compactor
@@ -64,20 +64,20 @@ var _ engine.BulkWriter = (*Engine)(nil)
 //
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
-func Open(c Config) (*Engine, error) { return open(c, defaultPolicy(), datasync.FreeBytes) }
+func Open(c Config) (*Engine, error) { return open(c, newOSFS(), defaultPolicy(), datasync.FreeBytes) }
 
-func open(c Config, p policy, free func(dir string) (int64, error)) (*Engine, error) {
+func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error)) (*Engine, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+	if err := fs.MkdirAll(c.Dir); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
-	lock, err := filelock.Lock(filepath.Join(c.Dir, lockName))
+	lock, err := fs.Lock(filepath.Join(c.Dir, lockName))
 	if err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
-	e := &Engine{dir: c.Dir, lock: lock}
+	e := &Engine{dir: c.Dir, fs: fs, lock: lock}
 	if err := e.openFiles(c.Logger, c.Salvage); err != nil {
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), e.closeFiles())
 	}
@@ -86,17 +86,17 @@ func open(c Config, p policy, free func(dir string) (int64, error)) (*Engine, er
 }
 
 func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
-	found, err := checkAndRepair(e.dir)
+	found, err := checkAndRepair(e.fs, e.dir)
 	if salvage && errors.Is(err, engine.ErrCorrupt) {
-		if err = salvageDir(e.dir, logger); err == nil {
-			found, err = checkAndRepair(e.dir)
+		if err = salvageDir(e.fs, e.dir, logger); err == nil {
+			found, err = checkAndRepair(e.fs, e.dir)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	e.lastCommit, e.syncedCommit = found.lastCommit, found.lastCommit
-	if e.state, err = openStateFile(e.dir, state{phase: found.phase, commit: found.lastCommit}); err != nil {
+	if e.state, err = openStateFile(e.fs, e.dir, state{phase: found.phase, commit: found.lastCommit}); err != nil {
 		return err
 	}
 	if found.hasLogs {
@@ -104,7 +104,7 @@ func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
 			return err
 		}
 	}
-	if e.tree, err = openTree(e.dir); err != nil {
+	if e.tree, err = openTree(e.fs, e.dir); err != nil {
 		return err
 	}
 	if err := e.checkCommit(found.lastCommit); err != nil {

@@ -3,13 +3,10 @@ package badgerdb
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
-
-	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 const (
@@ -57,10 +54,6 @@ func (b *builder) makeRoom(versioned []byte, value y.ValueStruct) {
 func (b *builder) write() (*tableFile, error) {
 	id := b.tree.lastID.Add(1)
 	path := tablePath(b.tree.dir, id)
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return nil, err
-	}
 	buf, ok := b.tree.buffers.Get().(*[]byte)
 	if !ok {
 		buf = new([]byte)
@@ -70,15 +63,12 @@ func (b *builder) write() (*tableFile, error) {
 	*buf = slices.Grow((*buf)[:0], built.Size)[:built.Size]
 	built.Copy(*buf)
 	// Badger would write through a mapping. That takes a page fault for every 4 KiB, and kills the process if the disk is full.
-	if _, err = f.Write(*buf); err == nil {
-		err = datasync.Sync(f)
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return nil, errors.Join(fmt.Errorf("write table: %w", err), os.Remove(path))
+	if err := writeFile(b.tree.fs, path, *buf); err != nil {
+		return nil, fmt.Errorf("write table: %w", err)
 	}
 	t, err := b.tree.openTable(id, *buf)
 	if err != nil {
-		return nil, errors.Join(err, os.Remove(path))
+		return nil, errors.Join(err, b.tree.fs.Remove(path))
 	}
 	return t, nil
 }

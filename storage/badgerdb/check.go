@@ -2,13 +2,10 @@ package badgerdb
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 const (
@@ -18,6 +15,7 @@ const (
 
 // dirFiles are Badger's files in the directory.
 type dirFiles struct {
+	fs       fileSystem
 	dir      string
 	manifest bool
 	logs     []uint64 // numbers of the log files, ascending
@@ -35,13 +33,13 @@ type contents struct {
 // checkAndRepair checks every file of the directory. It
 // changes nothing before all checks have succeeded. Then it cuts off the torn end of the log, removes files that do not count
 // or that Badger refuses to open, and syncs the others.
-func checkAndRepair(dir string) (contents, error) {
+func checkAndRepair(fs fileSystem, dir string) (contents, error) {
 	found := contents{phase: phaseOpen}
-	files, err := listFiles(dir)
+	files, err := listFiles(fs, dir)
 	if err != nil {
 		return found, err
 	}
-	st, known, err := readState(dir)
+	st, known, err := readState(fs, dir)
 	if err != nil {
 		return found, err
 	}
@@ -52,10 +50,10 @@ func checkAndRepair(dir string) (contents, error) {
 	if isNew {
 		return found, files.repair(&logsResult{})
 	}
-	if _, err := readLosses(dir); err != nil {
+	if _, err := readLosses(fs, dir); err != nil {
 		return found, err
 	}
-	tables, err := checkTables(dir)
+	tables, err := checkTables(fs, dir)
 	if err != nil {
 		return found, err
 	}
@@ -73,14 +71,13 @@ func checkAndRepair(dir string) (contents, error) {
 	return found, files.repair(&logs)
 }
 
-func listFiles(dir string) (*dirFiles, error) {
-	entries, err := os.ReadDir(dir)
+func listFiles(fs fileSystem, dir string) (*dirFiles, error) {
+	names, err := fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
-	files := &dirFiles{dir: dir}
-	for _, e := range entries {
-		name := e.Name()
+	files := &dirFiles{fs: fs, dir: dir}
+	for _, name := range names {
 		switch ext := filepath.Ext(name); {
 		case name == manifestName:
 			files.manifest = true
@@ -130,40 +127,40 @@ func (files *dirFiles) checkState(st state, last uint64) error {
 // commits reuse the numbers of dropped ones.
 func (files *dirFiles) repair(logs *logsResult) error {
 	if logs.tornPath != "" {
-		if err := truncateFile(logs.tornPath, logs.tornAt); err != nil {
+		if err := truncateFile(files.fs, logs.tornPath, logs.tornAt); err != nil {
 			return err
 		}
 	}
 	for _, path := range logs.drop {
-		if err := os.Remove(path); err != nil {
+		if err := files.fs.Remove(path); err != nil {
 			return err
 		}
 	}
 	for _, name := range files.unused {
-		if err := os.Remove(filepath.Join(files.dir, name)); err != nil {
+		if err := files.fs.Remove(filepath.Join(files.dir, name)); err != nil {
 			return err
 		}
 	}
-	for _, path := range logs.keep {
-		if err := syncFile(path); err != nil {
+	for _, path := range logs.keep { // the torn one is among them
+		if err := syncFile(files.fs, path); err != nil {
 			return err
 		}
 	}
-	return datasync.SyncDir(files.dir)
+	return files.fs.SyncDir(files.dir)
 }
 
-func syncFile(path string) error {
-	f, err := os.Open(path)
+func syncFile(fs fileSystem, path string) error {
+	f, err := fs.Open(path)
 	if err != nil {
 		return err
 	}
 	return errors.Join(f.Sync(), f.Close())
 }
 
-func truncateFile(path string, size int64) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+func truncateFile(fs fileSystem, path string, size int64) error {
+	f, err := fs.Open(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Truncate(size), f.Sync(), f.Close())
+	return errors.Join(f.Truncate(size), f.Close())
 }

@@ -14,15 +14,13 @@ import (
 )
 
 // checkTables checks the manifest and all tables in it. It returns the number of the last commit in the tables.
-func checkTables(dir string) (uint64, error) {
-	listed, err := readManifest(dir)
+func checkTables(fs fileSystem, dir string) (uint64, error) {
+	listed, err := readManifest(fs, dir)
 	if err != nil {
 		return 0, err
 	}
-	var (
-		last  uint64
-		files fileReader
-	)
+	var last uint64
+	files := fileReader{fs: fs}
 	defer files.close()
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
 		t, err := files.check(tablePath(dir, id))
@@ -44,6 +42,7 @@ const (
 // fileReader reads whole tables with system calls, one at a time. Its buffer is an anonymous mapping, which is aligned and is given back
 // at once by close.
 type fileReader struct {
+	fs     fileSystem
 	direct bool // bypass the page cache where the file system can
 	buffer []byte
 }
@@ -70,16 +69,16 @@ func (r *fileReader) check(path string) (*tableFile, error) {
 // *CorruptError.
 func (r *fileReader) read(path string) ([]byte, error) {
 	if r.direct {
-		data, err := r.readWith(openDirect, path)
+		data, err := r.readWith(path, true)
 		if err == nil || errors.Is(err, engine.ErrCorrupt) {
 			return data, err
 		} // the file system may refuse direct reads
 	}
-	return r.readWith(os.Open, path)
+	return r.readWith(path, false)
 }
 
-func (r *fileReader) readWith(open func(string) (*os.File, error), path string) ([]byte, error) {
-	f, err := open(path)
+func (r *fileReader) readWith(path string, direct bool) ([]byte, error) {
+	f, err := r.fs.OpenReader(path, direct)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, corrupt(path, 0, "the file is missing")
 	}
@@ -87,11 +86,11 @@ func (r *fileReader) readWith(open func(string) (*os.File, error), path string) 
 		return nil, asDamage(path, 0, err)
 	}
 	defer f.Close()
-	info, err := f.Stat()
+	length, err := f.Size()
 	if err != nil {
 		return nil, asDamage(path, 0, err)
 	}
-	size := int(info.Size())
+	size := int(length)
 	aligned := (size + alignment - 1) / alignment * alignment
 	if aligned > len(r.buffer) {
 		r.close()
@@ -99,18 +98,7 @@ func (r *fileReader) readWith(open func(string) (*os.File, error), path string) 
 			return nil, fmt.Errorf("allocate %d bytes to read %s: %w", aligned, path, err)
 		}
 	}
-	return r.buffer[:size], readParts(descriptor(f.Fd()), path, r.buffer[:aligned], 0, size, readBytes)
-}
-
-// descriptor reads with one system call. os.File would continue after the end of the file, at an offset that is not aligned.
-type descriptor int
-
-func (d descriptor) ReadAt(b []byte, at int64) (int, error) {
-	for {
-		if n, err := syscall.Pread(int(d), b, at); !errors.Is(err, syscall.EINTR) {
-			return max(n, 0), err
-		}
-	}
+	return r.buffer[:size], readParts(f, path, r.buffer[:aligned], 0, size, readBytes)
 }
 
 // readParts reads [from, to) of a file to the same place in buffer, part bytes at a time. It repeats a failed read in small parts, so that

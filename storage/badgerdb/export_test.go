@@ -30,7 +30,7 @@ func smallPolicy() policy {
 
 // OpenSmall opens an engine that compacts after a few KB.
 func OpenSmall(dir string) (*Engine, error) {
-	return open(Config{Dir: dir}, smallPolicy(), datasync.FreeBytes)
+	return open(Config{Dir: dir}, newOSFS(), smallPolicy(), datasync.FreeBytes)
 }
 
 // OldEngine writes a directory as the first release did: through a badger.DB, with its logs.
@@ -46,12 +46,12 @@ func OpenOld(dir string) (*OldEngine, error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, lockName), nil, 0o600)); err != nil {
 		return nil, err
 	}
-	found, err := checkAndRepair(dir)
+	found, err := checkAndRepair(newOSFS(), dir)
 	if err != nil {
 		return nil, err
 	}
 	e := &OldEngine{dir: dir, last: found.lastCommit}
-	if e.state, err = openStateFile(dir, state{phase: phaseOpen, commit: e.last}); err != nil {
+	if e.state, err = openStateFile(newOSFS(), dir, state{phase: phaseOpen, commit: e.last}); err != nil {
 		return nil, err
 	}
 	e.db, err = badger.Open(badgerOptions(dir, slog.Default()))

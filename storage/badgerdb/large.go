@@ -22,7 +22,7 @@ const (
 // finishLarge repeats the large batch that a crash has interrupted.
 func (e *Engine) finishLarge() error {
 	path := filepath.Join(e.dir, largeName)
-	b, err := os.ReadFile(path)
+	b, err := e.fs.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -36,7 +36,7 @@ func (e *Engine) finishLarge() error {
 	if err := e.Sync(); err != nil {
 		return err
 	}
-	return os.Remove(path)
+	return e.fs.Remove(path)
 }
 
 func decodeLarge(b []byte) (writes []engine.Write, ok bool) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -193,21 +192,21 @@ func (t *tree) writeLosses(ls losses) error {
 	l.release()
 	path := filepath.Join(t.dir, lostName)
 	if len(ls) == 0 {
-		if err := removeIfThere(path); err != nil {
+		if err := removeIfThere(t.fs, path); err != nil {
 			return err
 		}
-		return datasync.SyncDir(t.dir)
+		return t.fs.SyncDir(t.dir)
 	}
 	b := []byte(lostMagic)
 	for _, l := range ls {
 		b = codec.AppendBytes(codec.AppendBytes(binary.AppendUvarint(b, l.version), l.Start), l.End)
 	}
-	return datasync.ReplaceFile(path, binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
+	return replaceFile(t.fs, path, binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
 }
 
-func readLosses(dir string) (ls losses, err error) {
+func readLosses(fs fileSystem, dir string) (ls losses, err error) {
 	path := filepath.Join(dir, lostName)
-	b, err := os.ReadFile(path)
+	b, err := fs.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -236,11 +235,4 @@ func unseal(b []byte, magic string) (body []byte, ok bool) {
 		return nil, false
 	}
 	return b[len(magic):end], true
-}
-
-func removeIfThere(path string) error {
-	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
 }

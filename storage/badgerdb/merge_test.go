@@ -26,7 +26,7 @@ type version struct {
 
 func newTree(t *testing.T) *tree {
 	t.Helper()
-	tr, err := openTree(t.TempDir())
+	tr, err := openTree(newOSFS(), t.TempDir())
 	must(t, err)
 	t.Cleanup(tr.close)
 	return tr
@@ -146,7 +146,7 @@ func TestMergeLeavesOtherTables(t *testing.T) {
 func TestNoSpaceForMerges(t *testing.T) {
 	var free atomic.Int64
 	free.Store(spareBytes)
-	e, err := open(Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}, smallPolicy(), func(string) (int64, error) { return free.Load(), nil })
+	e, err := open(Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}, newOSFS(), smallPolicy(), func(string) (int64, error) { return free.Load(), nil })
 	must(t, err)
 	defer e.Close()
 	rng, want := rand.New(rand.NewPCG(5, 6)), make(map[string]string)
@@ -183,7 +183,7 @@ func TestDiskFillsDuringMerge(t *testing.T) {
 		return nil
 	}
 	err := m.run()
-	files, _ := listFiles(tr.dir)
+	files, _ := listFiles(tr.fs, tr.dir)
 	if got := values(t, tr); !errors.Is(err, syscall.ENOSPC) || got != "a b c" || len(files.tables) != 2 {
 		t.Errorf("%q in %d files after: %v", got, len(files.tables), err)
 	}
@@ -199,9 +199,9 @@ func TestFailedCommit(t *testing.T) {
 	}
 	must(t, write("first"))
 	obstacle := dir + "/" + manifestName + ".tmp"
-	must(t, os.Mkdir(obstacle, 0o700))
+	must(t, os.MkdirAll(obstacle+"/not empty", 0o700))
 	failed := write("second")
-	must(t, os.Remove(obstacle))
+	must(t, os.RemoveAll(obstacle))
 	for what, err := range map[string]error{"the commit": failed, "the next one": write("third"), "sync": e.Sync(), "compact": e.Compact()} {
 		if !errors.Is(err, engine.ErrFailed) {
 			t.Errorf("%s: %v", what, err)

@@ -22,7 +22,7 @@ type remnant struct {
 // salvage replaces a damaged table by one with its intact blocks, after it has recorded the keys of the others as lost. All keys of the
 // table are before end, unless that is nil.
 func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
-	disk := fileReader{direct: true}
+	disk := fileReader{fs: t.fs, direct: true}
 	defer disk.close()
 	remnants, err := damaged.remnants(&disk)
 	if err != nil {
@@ -166,12 +166,12 @@ func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
 
 // salvageDir salvages the tables of a directory that Open has refused. It changes nothing if a table is missing, or if the manifest, the
 // state file or the list of losses is damaged.
-func salvageDir(dir string, logger *slog.Logger) error {
-	files, err := listFiles(dir)
+func salvageDir(fs fileSystem, dir string, logger *slog.Logger) error {
+	files, err := listFiles(fs, dir)
 	if err != nil {
 		return err
 	}
-	st, known, err := readState(dir)
+	st, known, err := readState(fs, dir)
 	if err != nil {
 		return err
 	}
@@ -213,14 +213,14 @@ func (t *tableFile) end(level int, all []*tableFile) []byte {
 // openDamaged gives an empty tree the tables in the manifest. The damaged ones are marked and not mapped, and have only those bounds that
 // can be verified. So the tree serves only to salvage them. synced is the commit in the state file.
 func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) error {
-	listed, err := readManifest(t.dir)
+	listed, err := readManifest(t.fs, t.dir)
 	if err != nil {
 		return err
 	}
 	var (
 		tables    [lastLevel + 1][]*tableFile
 		unindexed []*tableFile
-		disk      fileReader
+		disk      = fileReader{fs: t.fs}
 	)
 	defer disk.close()
 	newest := synced

@@ -45,7 +45,7 @@ func (e *Engine) scrubTable(t *tableFile) error {
 	if !slices.Contains(l.all(), t) {
 		return nil
 	}
-	disk := fileReader{direct: true}
+	disk := fileReader{fs: e.fs, direct: true}
 	defer disk.close()
 	if _, err := disk.check(t.path); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/ringkv/ringkv/internal/codec"
-	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 // stateName is the file that names the last commit known to be durable. A damaged or missing commit up to that one is
@@ -43,17 +43,17 @@ func (s state) encode() []byte {
 
 // stateFile is the open state file. It is overwritten in place: it fits one disk sector, which a power loss leaves old or new.
 // It is synced about once a second, and replacing the file would need a journal commit of the file system each time.
-type stateFile struct{ file *os.File }
+type stateFile struct{ file raftlog.File }
 
 // openStateFile opens the state file, which it creates if needed, and writes s durably.
-func openStateFile(dir string, s state) (*stateFile, error) {
+func openStateFile(fs fileSystem, dir string, s state) (*stateFile, error) {
 	path := filepath.Join(dir, stateName)
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := fs.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		if err := datasync.ReplaceFile(path, s.encode()); err != nil {
+		if err := replaceFile(fs, path, s.encode()); err != nil {
 			return nil, err
 		}
-		f, err = os.OpenFile(path, os.O_RDWR, 0)
+		f, err = fs.Open(path)
 	}
 	if err != nil {
 		return nil, err
@@ -70,15 +70,15 @@ func (f *stateFile) write(s state) error {
 	if _, err := f.file.WriteAt(s.encode(), 0); err != nil {
 		return fmt.Errorf("write %s: %w", stateName, err)
 	}
-	return datasync.Sync(f.file)
+	return f.file.Sync()
 }
 
 func (f *stateFile) close() error { return f.file.Close() }
 
 // readState returns false if there is no state file.
-func readState(dir string) (state, bool, error) {
+func readState(fs fileSystem, dir string) (state, bool, error) {
 	path := filepath.Join(dir, stateName)
-	b, err := os.ReadFile(path)
+	b, err := fs.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return state{}, false, nil

@@ -2,14 +2,11 @@ package badgerdb
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/dgraph-io/badger/v4/y"
 )
@@ -30,6 +27,7 @@ type tableFile struct {
 	damaged     atomic.Bool     // see markDamaged
 	damageFound chan<- struct{} // of the tree; nil for a private copy
 	cursors     *sync.Pool      // likewise
+	fs          fileSystem      // likewise
 }
 
 func tablePath(dir string, id uint64) string {
@@ -38,13 +36,13 @@ func tablePath(dir string, id uint64) string {
 
 // newTable returns a table of the tree without contents.
 func (t *tree) newTable(id uint64) *tableFile {
-	return &tableFile{id: id, path: tablePath(t.dir, id), damageFound: t.damageFound, cursors: &t.cursors}
+	return &tableFile{id: id, path: tablePath(t.dir, id), damageFound: t.damageFound, cursors: &t.cursors, fs: t.fs}
 }
 
 // openTable maps a table. written is the contents of a file that has just been written, or nil.
 func (t *tree) openTable(id uint64, written []byte) (*tableFile, error) {
 	table := t.newTable(id)
-	mapped, err := mapFile(table.path)
+	mapped, err := t.fs.Map(table.path)
 	if err != nil {
 		return nil, err
 	}
@@ -52,27 +50,11 @@ func (t *tree) openTable(id uint64, written []byte) (*tableFile, error) {
 		table.data = mapped
 	}
 	if err := table.load(); err != nil {
-		return nil, errors.Join(err, syscall.Munmap(mapped))
+		t.fs.Unmap(mapped)
+		return nil, err
 	}
 	table.data = mapped
 	return table, nil
-}
-
-func mapFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	data, err := syscall.Mmap(int(f.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_SHARED)
-	if err != nil {
-		return nil, fmt.Errorf("map %s: %w", path, err)
-	}
-	return data, nil
 }
 
 // load reads the index and the last key from t.data.
@@ -142,7 +124,7 @@ func (t *tableFile) release() {
 	}
 }
 
-func (t *tableFile) unmap() { _ = syscall.Munmap(t.data) } // fails only for an address that is not mapped
+func (t *tableFile) unmap() { t.fs.Unmap(t.data) }
 
 func (t *tableFile) size() int64      { return int64(len(t.data)) }
 func (t *tableFile) firstKey() []byte { return y.ParseKey(t.smallest) }

@@ -3,7 +3,6 @@ package badgerdb
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 
 // tree has the current levels, stores their changes, and knows the open views. Its methods may be called from any goroutine.
 type tree struct {
+	fs       fileSystem
 	dir      string
 	lastID   atomic.Uint64    // of a table
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
@@ -37,12 +37,12 @@ type tree struct {
 
 // newEmptyTree returns a tree with the losses of a directory, and without its tables.
 func newEmptyTree(files *dirFiles) (*tree, error) {
-	lost, err := readLosses(files.dir)
+	lost, err := readLosses(files.fs, files.dir)
 	if err != nil {
 		return nil, err
 	}
 	t := &tree{
-		dir: files.dir, builders: z.NewAllocatorPool(2), damageFound: make(chan struct{}, 1),
+		fs: files.fs, dir: files.dir, builders: z.NewAllocatorPool(2), damageFound: make(chan struct{}, 1),
 		current: newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
 	}
 	t.lastID.Store(slices.Max(append(files.tables, 0)))
@@ -50,17 +50,17 @@ func newEmptyTree(files *dirFiles) (*tree, error) {
 }
 
 // openTree opens the tables in the manifest of a checked directory. It removes the others, which a crash has left.
-func openTree(dir string) (*tree, error) {
-	files, err := listFiles(dir)
+func openTree(fs fileSystem, dir string) (*tree, error) {
+	files, err := listFiles(fs, dir)
 	if err != nil {
 		return nil, err
 	}
 	if !files.manifest {
-		if err := writeManifest(dir, &levels{}); err != nil {
+		if err := writeManifest(fs, dir, &levels{}); err != nil {
 			return nil, err
 		}
 	}
-	listed, err := readManifest(dir)
+	listed, err := readManifest(fs, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func openTree(dir string) (*tree, error) {
 	for _, id := range files.tables {
 		level, ok := listed[id]
 		if !ok {
-			err = errors.Join(err, os.Remove(tablePath(dir, id)))
+			err = errors.Join(err, fs.Remove(tablePath(dir, id)))
 		} else if table, failed := t.openTable(id, nil); failed != nil {
 			err = errors.Join(err, failed)
 		} else {
@@ -111,7 +111,7 @@ func (t *tree) install(e edit) error {
 	defer old.release()
 	next := old.with(e)
 	if err = t.failure(); err == nil {
-		err = writeManifest(t.dir, next)
+		err = writeManifest(t.fs, t.dir, next)
 	}
 	if err != nil {
 		next.release()
@@ -123,7 +123,7 @@ func (t *tree) install(e edit) error {
 	t.mu.Unlock()
 	old.release() // for t.current
 	for _, removed := range e.remove {
-		err = errors.Join(err, removeIfThere(removed.path)) // readers keep their mappings
+		err = errors.Join(err, removeIfThere(t.fs, removed.path)) // readers keep their mappings
 	}
 	return err
 }
@@ -132,7 +132,7 @@ func (t *tree) install(e edit) error {
 func (t *tree) discard(tables []*tableFile) (err error) {
 	for _, unused := range tables {
 		unused.unmap()
-		err = errors.Join(err, os.Remove(unused.path))
+		err = errors.Join(err, t.fs.Remove(unused.path))
 	}
 	return err
 }
