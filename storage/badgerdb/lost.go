@@ -169,7 +169,7 @@ func (t *tree) forgetLost(r engine.KeyRange) error {
 	t.recording.Lock()
 	defer t.recording.Unlock()
 	old := t.currentLosses()
-	if !slices.ContainsFunc(old, func(l loss) bool { return l.Overlaps(r) }) {
+	if !t.lossesInDoubt && !slices.ContainsFunc(old, func(l loss) bool { return l.Overlaps(r) }) {
 		return nil
 	}
 	next := old.without(r, ^uint64(0))
@@ -184,7 +184,8 @@ func (t *tree) forgetLost(r engine.KeyRange) error {
 }
 
 // writeLosses replaces the file. After an error it has the old or the new losses.
-func (t *tree) writeLosses(ls losses) error {
+func (t *tree) writeLosses(ls losses) (err error) {
+	defer func() { t.lossesInDoubt = err != nil }()
 	l, err := t.acquire() // a closed engine no longer has the directory's lock
 	if err != nil {
 		return err

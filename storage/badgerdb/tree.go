@@ -26,6 +26,9 @@ type tree struct {
 	installing sync.Mutex // held from reading current to replacing it; locked before mu
 	recording  sync.Mutex // held from reading losses to replacing them; locked before mu
 
+	// lossesInDoubt is set if the last write of the file LOST has failed, so that it may differ from losses. recording guards it.
+	lossesInDoubt bool
+
 	mu      sync.Mutex     // guards the fields below
 	current *levels        // nil after close
 	commit  uint64         // the last one in current
@@ -110,7 +113,10 @@ func (t *tree) install(e edit) error {
 	}
 	defer old.release()
 	next := old.with(e)
-	if err = t.failure(); err == nil {
+	if err = t.failure(); err == nil && len(e.add) > 0 {
+		err = t.fs.SyncDir(t.dir) // or a power cut could keep the new manifest and lose the names of its tables
+	}
+	if err == nil {
 		err = writeManifest(t.fs, t.dir, next)
 	}
 	if err != nil {
