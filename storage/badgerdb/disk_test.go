@@ -1,0 +1,226 @@
+package badgerdb
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringkv/ringkv/storage/raftlog"
+	"github.com/ringkv/ringkv/storage/raftlog/memfs"
+)
+
+// The calls of a disk that memfs lacks.
+const (
+	opRename memfs.Op = "rename"
+	opClose  memfs.Op = "close"
+	opMkdir  memfs.Op = "mkdir"
+	opLock   memfs.Op = "lock"
+)
+
+// disk is a fileSystem with one directory. memfs has the contents of the files. The names are kept here, since memfs cannot rename, and
+// since the tests choose which changes of names a power cut keeps. A disk must be used by one goroutine at a time.
+type disk struct {
+	// before, if set, is called before each call. If it returns an error, the call fails with it.
+	before func(op memfs.Op, path string) error
+
+	contents *memfs.FS
+	files    int         // that were ever created
+	names    directory   // the current ones
+	synced   directory   // the durable ones
+	unsynced []directory // the changes from synced to names, in order; each is atomic
+}
+
+// directory maps the names of files to their paths in memfs. In a change, an empty path removes the name.
+type directory map[string]string
+
+func (d directory) apply(change directory) {
+	maps.Copy(d, change)
+	maps.DeleteFunc(d, func(_, path string) bool { return path == "" })
+}
+
+// image is the contents of all files by their names.
+type image map[string][]byte
+
+// newDisk returns a disk on which an image is durable.
+func newDisk(files image) *disk {
+	d := &disk{names: directory{}}
+	d.attach(memfs.New())
+	for name, content := range files {
+		d.names[name] = d.newPath(name)
+		d.contents.Replace(d.names[name], content)
+	}
+	d.synced = maps.Clone(d.names)
+	return d
+}
+
+func (d *disk) attach(contents *memfs.FS) {
+	d.contents, contents.Fail, contents.ForgetFailedSyncs = contents, d.call, true
+}
+
+func (d *disk) newPath(name string) string {
+	d.files++
+	return fmt.Sprintf("/%d/%s", d.files, name)
+}
+
+func (d *disk) call(op memfs.Op, path string) error {
+	if d.before == nil {
+		return nil
+	}
+	return d.before(op, filepath.Base(path))
+}
+
+func (d *disk) change(c directory) {
+	d.names.apply(c)
+	d.unsynced = append(d.unsynced, c)
+}
+
+// find returns the path in memfs of the file that a call needs.
+func (d *disk) find(op memfs.Op, path string) (string, error) {
+	found, ok := d.names[filepath.Base(path)]
+	if err := d.call(op, path); err != nil || ok {
+		return found, err
+	}
+	return "", &os.PathError{Op: string(op), Path: path, Err: os.ErrNotExist}
+}
+
+func (d *disk) MkdirAll(dir string) error { return d.call(opMkdir, dir) }
+
+func (d *disk) Lock(path string) (io.Closer, error) {
+	if err := d.call(opLock, path); err != nil {
+		return nil, err
+	}
+	return d.contents.Lock(path)
+}
+
+func (d *disk) List(dir string) ([]string, error) {
+	if err := d.call(memfs.OpList, dir); err != nil {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(d.names)), nil
+}
+
+func (d *disk) Create(path string) (raftlog.File, error) {
+	name := filepath.Base(path)
+	if d.names[name] != "" {
+		return nil, &os.PathError{Op: "create", Path: path, Err: os.ErrExist}
+	}
+	path = d.newPath(name)
+	f, err := d.contents.Create(path)
+	if err != nil {
+		return nil, err
+	}
+	d.contents.Fail = nil // the name in memfs is not the engine's, and always durable
+	err = d.contents.SyncDir(filepath.Dir(path))
+	d.contents.Fail = d.call
+	d.change(directory{name: path})
+	return diskFile{f, d, name}, err
+}
+
+func (d *disk) Open(path string) (raftlog.File, error) {
+	found, err := d.find(memfs.OpOpen, path)
+	if err != nil {
+		return nil, err
+	}
+	d.contents.Fail = nil // find has counted the call
+	f, err := d.contents.Open(found)
+	d.contents.Fail = d.call
+	return diskFile{f, d, path}, err
+}
+
+func (d *disk) OpenReader(path string, _ bool) (reader, error) { return d.Open(path) }
+
+func (d *disk) ReadFile(path string) ([]byte, error) {
+	found, err := d.find(memfs.OpRead, path)
+	if err != nil {
+		return nil, err
+	}
+	return d.contents.Content(found), nil
+}
+
+func (d *disk) Map(path string) ([]byte, error) { return d.ReadFile(path) }
+
+// Unmap makes later reads of the mapping fail.
+func (d *disk) Unmap(data []byte) { clear(data) }
+
+func (d *disk) Remove(path string) error {
+	_, err := d.find(memfs.OpRemove, path)
+	if err == nil {
+		d.change(directory{filepath.Base(path): ""})
+	}
+	return err
+}
+
+func (d *disk) Rename(from, to string) error {
+	found, err := d.find(opRename, from)
+	if err == nil {
+		d.change(directory{filepath.Base(from): "", filepath.Base(to): found})
+	}
+	return err
+}
+
+func (d *disk) SyncDir(dir string) error {
+	err := d.call(memfs.OpSyncDir, dir)
+	if err == nil {
+		d.synced, d.unsynced = maps.Clone(d.names), nil
+	}
+	return err
+}
+
+// diskFile is a file whose Close can fail.
+type diskFile struct {
+	raftlog.File
+	disk *disk
+	path string
+}
+
+func (f diskFile) Close() error { return errors.Join(f.disk.call(opClose, f.path), f.File.Close()) }
+
+// killed returns a copy as the next process finds it after kill -9: nothing is lost, and nothing more is durable.
+func (d *disk) killed() *disk {
+	c := &disk{files: d.files, names: maps.Clone(d.names), synced: maps.Clone(d.synced), unsynced: slices.Clone(d.unsynced)}
+	c.attach(d.contents.Clone())
+	return c
+}
+
+// loseAll is the random source with which memfs loses all unsynced writes.
+type loseAll struct{}
+
+func (loseAll) Uint64() uint64 { return 0 }
+
+// powerCuts calls visit with images that a power cut may leave. The unsynced changes of names are all lost, all kept, or kept at random, or
+// one is lost alone, or kept alone. The unsynced writes are all lost, all kept, or torn at random.
+func (d *disk) powerCuts(rng *rand.Rand, visit func(how string, files image)) {
+	lost, torn := d.contents.Clone(), d.contents.Clone()
+	lost.Crash(rand.New(loseAll{}))
+	torn.Crash(rng)
+	if path := d.names[stateName]; len(lost.Content(path)) == stateBytes { // an overwritten sector is old or new
+		torn.Replace(path, []*memfs.FS{lost, d.contents}[rng.IntN(2)].Content(path))
+	}
+	all := uint64(1)<<len(d.unsynced) - 1
+	choices := []uint64{0, all, rng.Uint64() & all, rng.Uint64() & all}
+	for i := range d.unsynced {
+		choices = append(choices, 1<<i, all&^(1<<i))
+	}
+	slices.Sort(choices)
+	for _, kept := range slices.Compact(choices) {
+		names, changes := maps.Clone(d.synced), []directory(nil)
+		for i, c := range d.unsynced {
+			if kept>>i&1 == 1 {
+				names.apply(c)
+				changes = append(changes, c)
+			}
+		}
+		for i, contents := range []*memfs.FS{lost, d.contents, torn} {
+			files := image{}
+			for name, path := range names {
+				files[name] = contents.Content(path)
+			}
+			visit(fmt.Sprintf("unsynced writes %s, unsynced names kept: %v", []string{"lost", "kept", "torn"}[i], changes), files)
+		}
+	}
+}

@@ -1,0 +1,453 @@
+package badgerdb
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dgraph-io/ristretto/v2/z"
+
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/raftlog/memfs"
+)
+
+const (
+	diskDir = "/engine"
+	// faultValueBytes lets ten entries fill a block.
+	faultValueBytes = 360
+	// unreadable stands for the value of a key whose get returns engine.ErrCorrupt.
+	unreadable = '?'
+	absent     = '-'
+	// The keys in [firstDamaged, endDamaged) are in the block that trial.damage destroys.
+	firstDamaged, endDamaged = 10, 20
+)
+
+var errInjected = errors.New("injected failure")
+
+// picture is what a caller sees of the keys. A value is one letter, repeated.
+type picture struct {
+	values [lossKeys]byte
+	inLoss [lossKeys]bool
+}
+
+func (p picture) String() string {
+	s := slices.Clone(p.values[:])
+	for n, lost := range p.inLoss {
+		if lost {
+			s = fmt.Appendf(s, " %d", n)
+		}
+	}
+	return string(s)
+}
+
+// with returns the picture in which the keys in [start, end) have a value.
+func (p picture) with(start, end int, value byte) picture {
+	for n := start; n < end; n++ {
+		p.values[n] = value
+	}
+	return p
+}
+
+// withLoss returns the picture in which the keys in [start, end) are in a lost range, or are not.
+func (p picture) withLoss(start, end int, lost bool) picture {
+	for n := start; n < end; n++ {
+		p.inLoss[n] = lost
+	}
+	return p
+}
+
+func (p picture) lose(start, end int) picture {
+	return p.with(start, end, unreadable).withLoss(start, end, true)
+}
+
+func writesOf(start, end int, value byte) (writes []engine.Write) {
+	for n := start; n < end; n++ {
+		w := engine.Write{Key: []byte(modelKey(n)), Deleted: value == absent}
+		if !w.Deleted {
+			w.Value = []byte(strings.Repeat(string(value), faultValueBytes))
+		}
+		writes = append(writes, w)
+	}
+	return writes
+}
+
+// operation is a call of the engine in which the tests cut the power and fail the file system.
+type operation struct {
+	name    string
+	prepare func(*trial)          // gets an open engine, and runs without faults
+	run     func(*trial) error    // is repeated after a failure, unless undo is set
+	undo    func(*trial) error    // restores the picture from before run
+	effect  func(picture) picture // of run; nil if callers see none
+	syncs   bool                  // run names the last commit in the state file
+}
+
+// trial is one life of an engine on a disk, and what the engine has promised so far.
+type trial struct {
+	*Engine // nil while it is closed
+	t       *testing.T
+	disk    *disk
+	rng     *rand.Rand
+	seed    maphash.Seed
+	checked map[uint64]picture // what Open has found in images, by their hashes; shared by the trials of a test
+	story   string             // the faults so far
+
+	allowed []picture // a crash leaves one of them
+	synced  uint64    // the state file names at least this commit
+	damaged bool      // Open may have to salvage
+}
+
+func (tr *trial) must(err error) {
+	if tr.t.Helper(); err != nil {
+		tr.t.Fatalf("%s: %v", tr.story, err)
+	}
+}
+
+// on returns a trial with the same promises, and a closed engine on another disk.
+func (tr *trial) on(d *disk, fault string) *trial {
+	next := *tr
+	next.Engine, next.disk, next.story = nil, d, tr.story+"; "+fault
+	return &next
+}
+
+// open opens an engine that merges only in Compact, so that the calls of the disk have a fixed order.
+func (tr *trial) open() (err error) {
+	c := quiet(diskDir)
+	c.Salvage = tr.damaged
+	p := policy{tableBytes: 1500, levelZeroTables: 100, levelZeroBytes: 1 << 20, baseLevelBytes: 1 << 20}
+	tr.Engine, err = open(c, tr.disk, p, func(string) (int64, error) { return 1 << 40, nil })
+	if err == nil {
+		tr.tree.builders.Return(z.NewAllocator(32<<10, "")) // most of the tests' time would go into clearing a builder's 8 MiB
+	}
+	return err
+}
+
+func (tr *trial) close() (err error) {
+	if tr.Engine != nil {
+		err, tr.Engine = tr.Close(), nil
+	}
+	return err
+}
+
+// write commits a value for the keys in [start, end), without faults.
+func (tr *trial) write(start, end int, value byte) {
+	tr.must(tr.WriteAll(writesOf(start, end, value)))
+	tr.allowed = []picture{tr.allowed[0].with(start, end, value)}
+}
+
+func (tr *trial) recordLost(start, end int) {
+	tr.must(tr.RecordLost(keyRange(start, end)))
+	tr.allowed = []picture{tr.allowed[0].lose(start, end)}
+}
+
+// damage overwrites all keys, and flips a bit in the second block of their table, on the disk and in the mapping.
+func (tr *trial) damage() {
+	tr.write(0, lossKeys, 'd')
+	table := tr.tables()[0]
+	table.data[blockBytes+100] ^= 1
+	f, err := tr.disk.Open(table.path)
+	tr.must(err)
+	_, err = f.WriteAt(table.data, 0)
+	tr.must(errors.Join(err, f.Sync(), f.Close()))
+	table.markDamaged()
+	tr.damaged, tr.allowed = true, []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
+}
+
+// look returns what the open engine shows.
+func (tr *trial) look() (p picture) {
+	v, lost := tr.View(), tr.Lost()
+	defer v.Close()
+	for n := range lossKeys {
+		key := []byte(modelKey(n))
+		p.inLoss[n] = slices.ContainsFunc(lost, func(r engine.KeyRange) bool { return r.Contains(key) })
+		switch value, err := v.Get(key); {
+		case errors.Is(err, engine.ErrNotFound):
+			p.values[n] = absent
+		case errors.Is(err, engine.ErrCorrupt):
+			p.values[n] = unreadable
+		case err != nil || len(value) != faultValueBytes:
+			tr.t.Fatalf("%s: get %d: %d bytes, %v", tr.story, n, len(value), err)
+		default:
+			p.values[n] = value[0]
+		}
+	}
+	return p
+}
+
+func (tr *trial) expect(got picture) {
+	if !slices.Contains(tr.allowed, got) {
+		tr.t.Fatalf("%s: values and keys in lost ranges:\n%q, want one of\n%q", tr.story, got, tr.allowed)
+	}
+}
+
+// cutPower checks what Open finds after a power cut at this moment. The trial goes on as if there had been none.
+func (tr *trial) cutPower(when string) {
+	tr.disk.powerCuts(tr.rng, func(how string, files image) {
+		var h maphash.Hash
+		h.SetSeed(tr.seed)
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			_, _ = fmt.Fprintln(&h, name, len(files[name]), maphash.Bytes(tr.seed, files[name]))
+		}
+		after := tr.on(newDisk(image{stateName: files[stateName]}), "power cut "+when+", "+how)
+		if st, _, err := readState(after.disk, diskDir); st.commit < tr.synced {
+			tr.t.Fatalf("%s: the state file names commit %d, want %d: %v", after.story, st.commit, tr.synced, err)
+		}
+		got, known := tr.checked[h.Sum64()]
+		if !known {
+			after.disk = newDisk(files)
+			after.must(after.open())
+			got = after.look()
+			after.must(after.close())
+			tr.checked[h.Sum64()] = got
+		}
+		after.expect(got)
+	})
+}
+
+// kill checks a restart after kill -9 at this moment, with a power cut at each call of Open. What that Open finds must be durable.
+func (tr *trial) kill(when string) {
+	after := tr.on(tr.disk.killed(), "kill "+when)
+	after.must(after.atEachChange(after.cutPower, after.open))
+	got := after.look()
+	after.expect(got)
+	after.allowed, after.synced = []picture{got}, after.lastCommit
+	after.cutPower("after Open")
+	after.must(after.close())
+}
+
+// atEachChange runs fn, and calls check before each call that changes the disk.
+func (tr *trial) atEachChange(check func(when string), fn func() error) error {
+	tr.disk.before = func(op memfs.Op, name string) error {
+		if !slices.Contains([]memfs.Op{memfs.OpOpen, memfs.OpRead, memfs.OpList, opClose, opLock, opMkdir}, op) {
+			check(fmt.Sprintf("before %s of %s", op, name))
+		}
+		return nil
+	}
+	defer func() { tr.disk.before = nil }()
+	return fn()
+}
+
+// begin prepares an operation on a copy of the trial's disk. It returns the pictures before and after the operation.
+func (tr *trial) begin(op *operation) (_ *trial, before, after picture) {
+	tr = tr.on(tr.disk.killed(), op.name)
+	if tr.must(tr.open()); op.prepare != nil {
+		op.prepare(tr)
+	}
+	before, after = tr.allowed[0], tr.allowed[0]
+	if op.effect != nil {
+		after = op.effect(before)
+	}
+	tr.allowed = []picture{before, after}
+	return tr, before, after
+}
+
+// end checks that the result of an operation is durable, and that the engine can go on from there.
+func (tr *trial) end(op *operation, commit uint64, want picture) {
+	if tr.allowed = []picture{want}; op.syncs {
+		tr.synced = commit
+	}
+	tr.cutPower("after it")
+	if tr.Engine == nil {
+		tr.must(tr.open())
+	}
+	tr.expect(tr.look())
+	tr.write(0, 4, 'z')
+	tr.cutPower("after the next commit")
+	tr.must(tr.close())
+}
+
+func (tr *trial) commitNumber() uint64 {
+	if tr.Engine == nil {
+		return 0
+	}
+	return tr.lastCommit
+}
+
+// forEachOperation runs test for each operation. The disk of the trial has tables on the last level, and two on level 0 that overwrite and
+// delete some of their keys.
+func forEachOperation(t *testing.T, test func(*trial, *operation)) {
+	base := trial{t: t, disk: newDisk(nil), seed: maphash.MakeSeed(), allowed: []picture{picture{}.with(0, lossKeys, absent)}}
+	base.must(base.open())
+	base.write(0, lossKeys, 'a')
+	base.must(base.Compact())
+	if n := len(base.tables()); n <= stepTables {
+		t.Fatalf("a merge replaces %d tables in one step", n)
+	}
+	base.write(2, 9, 'b')
+	base.write(7, 22, absent)
+	base.must(base.close())
+	for _, op := range slices.Concat(writerOperations(), lossOperations(), openOperations()) {
+		t.Run(op.name, func(t *testing.T) {
+			tr := base
+			tr.t, tr.rng, tr.checked, tr.story = t, rand.New(rand.NewPCG(1, 2)), make(map[uint64]picture), "start"
+			test(&tr, &op)
+			t.Logf("opened %d different images", len(tr.checked))
+		})
+	}
+}
+
+func writerOperations() []operation {
+	commit := func(tr *trial) { tr.write(20, 26, 'c') }
+	return []operation{{
+		name:   "commit",
+		run:    func(tr *trial) error { return tr.WriteAll(append(writesOf(5, 12, 'c'), writesOf(24, 28, absent)...)) },
+		effect: func(p picture) picture { return p.with(5, 12, 'c').with(24, 28, absent) },
+	}, {
+		name: "Sync", prepare: commit, run: func(tr *trial) error { return tr.Sync() }, syncs: true,
+	}, {
+		name: "Close", prepare: commit, run: (*trial).close, syncs: true,
+	}, {
+		name: "merge", prepare: commit, run: func(tr *trial) error { return tr.Compact() }, // in several steps
+	}}
+}
+
+func lossOperations() []operation {
+	record := func(tr *trial) error { return tr.RecordLost(keyRange(4, 8)) }
+	forget := func(tr *trial) error { return tr.ForgetLost(keyRange(4, 8)) }
+	recorded := func(p picture) picture { return p.lose(4, 8) }
+	forgotten := func(p picture) picture { return p.with(4, 7, 'b').with(7, 8, absent).withLoss(4, 8, false) }
+	return []operation{
+		{name: "RecordLost", run: record, effect: recorded},
+		{name: "second RecordLost", prepare: func(tr *trial) { tr.recordLost(20, 25) }, run: record, effect: recorded},
+		{name: "RecordLost that is given up", run: record, undo: forget, effect: recorded},
+		{name: "ForgetLost of a part", prepare: func(tr *trial) { tr.recordLost(2, 12) }, run: forget, effect: forgotten},
+		{name: "ForgetLost of all", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, effect: forgotten},
+		{name: "ForgetLost that is given up", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, undo: record, effect: forgotten},
+		{name: "Salvage", prepare: (*trial).damage, run: func(tr *trial) error { return tr.Salvage() }},
+	}
+}
+
+func openOperations() []operation {
+	closed := func(tr *trial) { tr.must(tr.close()) }
+	return []operation{{
+		name: "Open", prepare: closed, run: (*trial).open,
+	}, {
+		name: "Open of a new directory", run: (*trial).open,
+		prepare: func(tr *trial) {
+			closed(tr)
+			tr.disk, tr.allowed = newDisk(nil), []picture{picture{}.with(0, lossKeys, absent)}
+		},
+	}, {
+		name: "Open after a crash", run: (*trial).open,
+		prepare: func(tr *trial) {
+			tr.write(20, 26, 'c')
+			crashed := tr.disk.killed()
+			closed(tr)
+			tr.disk = crashed
+			for _, name := range []string{"000099.sst", manifestName + ".tmp", "DISCARD"} {
+				tr.must(writeFile(tr.disk, name, []byte("left over")))
+			}
+		},
+	}, {
+		name: "Open that salvages", run: (*trial).open,
+		prepare: func(tr *trial) {
+			tr.damage()
+			closed(tr)
+		},
+	}, {
+		name: "Open that finishes a large batch", run: (*trial).open,
+		prepare: func(tr *trial) {
+			b, begun := []byte(largeMagic), state{phase: phaseLarge, commit: tr.lastCommit}
+			for _, w := range writesOf(5, 12, 'l') {
+				b = codec.AppendBytes(codec.AppendBytes(append(b, codec.BoolByte(false)), w.Key), w.Value)
+			}
+			closed(tr)
+			tr.must(replaceFile(tr.disk, largeName, binary.BigEndian.AppendUint32(b, codec.Checksum(b))))
+			tr.must(replaceFile(tr.disk, stateName, begun.encode()))
+			tr.allowed = []picture{tr.allowed[0].with(5, 12, 'l')}
+		},
+	}}
+}
+
+// TestPowerCutAtEveryCall cuts the power, and kills the process, before each call that changes the disk. Open must then show the keys and
+// the lost ranges as they were before the operation or after it. Once the operation has returned, it must show the latter.
+func TestPowerCutAtEveryCall(t *testing.T) {
+	forEachOperation(t, func(base *trial, op *operation) {
+		tr, _, after := base.begin(op)
+		commit := tr.commitNumber()
+		crash := func(when string) {
+			tr.cutPower(when)
+			tr.kill(when)
+		}
+		tr.must(tr.atEachChange(crash, func() error { return op.run(tr) }))
+		tr.end(op, commit, after)
+	})
+}
+
+// TestFailureOfEveryCall fails each call of the file system in turn, and then cuts the power. It also goes on without the power cut, and
+// repeats or undoes the operation. That must succeed, in a new engine if the old one has failed.
+func TestFailureOfEveryCall(t *testing.T) {
+	forEachOperation(t, func(base *trial, op *operation) {
+		for n := 0; failCall(base, op, n); {
+			n++
+		}
+	})
+}
+
+// failCall fails the call with number n in an operation. It returns false if the operation makes fewer calls.
+func failCall(base *trial, op *operation, n int) (failed bool) {
+	tr, before, want := base.begin(op)
+	commit, wasOpen, calls, mustReport := tr.commitNumber(), tr.Engine != nil, 0, false
+	tr.disk.before = func(call memfs.Op, name string) error {
+		if calls++; calls != n+1 {
+			return nil
+		}
+		tr.story += fmt.Sprintf("; call %d fails: %s of %s", n, call, name)
+		mustReport = call != memfs.OpOpen && call != memfs.OpRead && call != opClose // reads of tables are repeated
+		return errInjected
+	}
+	err := op.run(tr)
+	if tr.disk.before = nil; (err != nil || mustReport) && !errors.Is(err, errInjected) {
+		tr.t.Fatalf("%s: the operation returns %v", tr.story, err)
+	}
+	if err != nil {
+		tr.cutPower("after the failure")
+		again := op.run
+		if op.undo != nil {
+			again, want = op.undo, before
+		}
+		tr.recoverFromFailure(wasOpen)
+		tr.must(again(tr))
+	}
+	tr.end(op, commit, want)
+	return calls > n
+}
+
+// recoverFromFailure checks the engine after a failed operation, and opens it again if the operation cannot be repeated otherwise.
+func (tr *trial) recoverFromFailure(wasOpen bool) {
+	if tr.Engine != nil && !tr.damaged { // a damaged table fails more reads than its lost range does
+		tr.expect(tr.look())
+	}
+	if tr.Engine != nil && tr.usable() != nil {
+		if err := tr.WriteAll(writesOf(0, 4, 'x')); !errors.Is(err, engine.ErrFailed) {
+			tr.t.Fatalf("%s: a commit of the failed engine returns %v", tr.story, err)
+		}
+		tr.must(tr.close())
+	}
+	if tr.Engine == nil && wasOpen {
+		tr.must(tr.open())
+	}
+}
+
+// TestRepairOfLogsIsDurable: Badger replays the logs of an older build on the real file system, so the tests above have none. Before that,
+// Open writes the last commit that it has found in them to the state file. The logs must then stay as they are.
+func TestRepairOfLogsIsDurable(t *testing.T) {
+	d := newDisk(image{"1.mem": nil, "2.mem": []byte("whole, torn"), "3.mem": []byte("after the end")})
+	f, err := d.Open("1.mem")
+	must(t, err)
+	_, err = f.WriteAt([]byte("unsynced"), 0)
+	must(t, errors.Join(err, f.Close()))
+	files := dirFiles{fs: d, dir: diskDir}
+	must(t, files.repair(&logsResult{keep: []string{"1.mem", "2.mem"}, tornPath: "2.mem", tornAt: 5, drop: []string{"3.mem"}}))
+	d.powerCuts(rand.New(rand.NewPCG(1, 2)), func(how string, got image) {
+		if len(got) != 2 || string(got["1.mem"]) != "unsynced" || string(got["2.mem"]) != "whole" {
+			t.Errorf("%s: %q", how, got)
+		}
+	})
+}
