@@ -67,19 +67,19 @@ var layers = []layer{
 	{pkg: "storage/datasync"},
 	{pkg: "storage/filelock"},
 	{
+		pkg:   "storage/raftlog",
+		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/datasync", "storage/filelock"},
+		tests: []string{"storage/raftlog/memfs"},
+	},
+	{
 		pkg:   "storage/badgerdb",
-		deps:  []string{"internal/codec", "storage/engine", "storage/datasync", "storage/filelock"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback"},
+		deps:  []string{"internal/codec", "storage/engine", "storage/datasync", "storage/raftlog"},
+		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
 	},
 	{
 		pkg:   "storage/writeback",
 		deps:  []string{"storage/engine"},
 		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/memdb", "storage/badgerdb"},
-	},
-	{
-		pkg:   "storage/raftlog",
-		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/datasync", "storage/filelock"},
-		tests: []string{"storage/raftlog/memfs"},
 	},
 	{
 		pkg:   "storage/changelog",
