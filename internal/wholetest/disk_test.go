@@ -39,7 +39,7 @@ type disk struct {
 }
 
 func (w *world) newDisk() *disk {
-	dir, err := os.MkdirTemp(w.scratch, "disk") //nolint:usetesting // see scratchDir
+	dir, err := os.MkdirTemp(w.scratch, "disk")
 	w.must(err)
 	d := &disk{dir: dir, log: memfs.New(), syncing: make(chan struct{})}
 	d.fsync.Store(int64(w.shape.fsync))
