@@ -111,7 +111,7 @@ func (t *httpTransport) verify(ctx context.Context, e *endpoint, id string) erro
 		if err != nil {
 			return nil, err
 		}
-		resp, _, err := t.do(req)
+		resp, _, err := t.do(req) //nolint:bodyclose // readResponse closes it
 		if err != nil {
 			return nil, err
 		}

@@ -31,7 +31,7 @@ func (t *httpTransport) roundTrip(
 	if err != nil {
 		return nil, false, err
 	}
-	hresp, sent, err := t.doOwn(e, hreq, e.sinceResponse() >= aliveFor)
+	hresp, sent, err := t.doOwn(e, hreq, e.sinceResponse() >= aliveFor) //nolint:bodyclose // readResponse closes it
 	if err != nil {
 		return nil, sent, err
 	}

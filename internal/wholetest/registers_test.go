@@ -108,7 +108,7 @@ func (r *registers) step(ctx context.Context, c *worker) {
 		if err != nil {
 			return
 		}
-		var condition client.PutOption = client.IfAbsent()
+		condition := client.IfAbsent()
 		if seen.value != 0 {
 			condition = client.IfMatch(seen.version)
 		}

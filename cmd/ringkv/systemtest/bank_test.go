@@ -241,16 +241,21 @@ func (b *bank) fail(err error) {
 func (b *bank) finalAudit(t *testing.T) {
 	t.Helper()
 	for range 2 {
-		for _, p := range b.f.nodes {
-			c, err := p.connect(client.Config{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := b.snapshot(c); err != nil {
-				t.Errorf("final snapshot through %s: %v", p.name, err)
-			}
-			c.Close()
-		}
+		b.snapshotThroughEachNode(t)
 		b.f.pause(5 * time.Second)
+	}
+}
+
+func (b *bank) snapshotThroughEachNode(t *testing.T) {
+	t.Helper()
+	for _, p := range b.f.nodes {
+		c, err := p.connect(client.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := b.snapshot(c); err != nil {
+			t.Errorf("final snapshot through %s: %v", p.name, err)
+		}
+		c.Close()
 	}
 }

@@ -51,11 +51,7 @@ func TestBankWithFlippedBits(t *testing.T) {
 		f.eventually("a scrub", func() bool { return passes() != last })
 	}
 	f.eventually("n2 is whole", func() bool { return metricLine(victim.metrics(), "ringkv_damaged_replicas") == "0" })
-	for i, p := range f.nodes {
-		if err := b.snapshot(f.clientOf(i)); err != nil {
-			t.Errorf("final snapshot through %s: %v", p.name, err)
-		}
-	}
+	b.snapshotThroughEachNode(t)
 	select {
 	case err := <-b.failure:
 		t.Error(err)

@@ -36,7 +36,7 @@ func Main(args []string) error {
 	pid, err := syscall.ForkExec(args[1], args[2:], &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: process.Attributes()})
 	if err != nil {
 		send(link, report{Failed: args[1] + ": " + err.Error()})
-		return nil
+		return nil //nolint:nilerr // ringkv prints the report
 	}
 	send(link, report{Group: pid})
 	w := &watchdog{link: link, group: group(pid), term: first.Term, kill: first.Kill}
