@@ -50,10 +50,14 @@ type workload struct {
 func (w *world) newWorker(id int) *worker {
 	rng := rand.New(rand.NewPCG(w.shape.seed, uint64(1000+id)))
 	var cfg client.Config
-	for _, i := range rng.Perm(maxNodes) { // a list of all machines, as a configuration has that outlives some of them
+	for _, i := range rng.Perm(maxNodes) {
 		if i < w.shape.nodes {
 			cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
 		}
+	}
+	// A client that only watches learns of no new nodes while its stream lasts, and all that it knows may be lost meanwhile.
+	for i := w.shape.nodes; id > workers && i < maxNodes; i++ {
+		cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
 	}
 	cfg.Direct = id%2 == 0 && id <= workers // these ask nodes that do not lead
 	return &worker{w.newClient(w.net.Host(clientIP(id)), cfg), id, rng}
