@@ -88,8 +88,8 @@ type replicatedTokens interface {
 	TokensAreCurrent(ctx context.Context) bool
 }
 
-// currentTimeout is how long a scrape waits for TokensAreCurrent.
-const currentTimeout = 2 * time.Second
+// currentTimeout is how long a scrape waits for TokensAreCurrent. A scrape must not time out when the majority is lost: the alerts need it.
+const currentTimeout = 400 * time.Millisecond
 
 func newStaleTokensCollector(tokens replicatedTokens) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
