@@ -45,7 +45,7 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 			err = try(ctx, to)
 			retry = err != nil && r.ShouldRetry(p, to, o, err)
 		}
-		if !retry && !damage.Retry(err) {
+		if !retry && (o.Stale || !damage.Retry(err)) { // a stale read has tried every replica
 			return err
 		}
 		switch {
