@@ -56,6 +56,9 @@ func (c *client) next() {
 
 // writeBurst sends many writes to one partition at once, each to a new key.
 func (w *world) writeBurst(gateway *node, p ring.PartitionID) {
+	if w.cfg.Restore && !w.clientsStarted {
+		return // a key that is written between two restores makes the cluster refuse the second
+	}
 	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
 	for left := 1 + w.rng.IntN(3*keepEntries); left > 0; w.burstKeys++ {
 		if key := "burst/" + strconv.Itoa(w.burstKeys); w.ring.Partition([]byte(key)) == p {

@@ -70,6 +70,7 @@ func (w *world) killProcesses() {
 }
 
 func (w *world) startAllClients() {
+	w.clientsStarted = true
 	w.startClients()
 	w.startTxnClients()
 	w.startLockClients()

@@ -34,6 +34,7 @@ type world struct {
 	burstKeys      int  // names that writeBurst has used
 	faultsEnded    bool // no new faults
 	faultsEndedAt  time.Duration
+	clientsStarted bool // not before a restore has ended
 	clientsStopped bool
 	finished       bool // the cluster is at rest and is being checked
 
