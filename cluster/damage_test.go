@@ -29,9 +29,11 @@ func ledgerValue(i int, age string) []byte {
 	return append(fmt.Appendf(nil, "%s value %02d", age, i), make([]byte, 5000)...)
 }
 
-// writeLedger has all nodes store the old and the new values, in different tables. It returns their partition.
+// writeLedger has all nodes store the old and the new values in a table of the last level, which no merge rewrites soon. It returns
+// their partition.
 func (c *testCluster) writeLedger() (p ring.PartitionID) {
 	c.t.Helper()
+	var views []engine.View // they keep the old values
 	for _, age := range []string{"old", "new"} {
 		for i := range ledgerKeys {
 			var err error
@@ -40,11 +42,18 @@ func (c *testCluster) writeLedger() (p ring.PartitionID) {
 		}
 		for i, n := range c.nodes {
 			c.wait("the last value", func() bool {
-				it, err := n.Get(c.t.Context(), ledgerKey(ledgerKeys-1), true)
+				it, err := n.store.getLocal(c.t.Context(), p, getRequest{ledgerKey(ledgerKeys - 1), true})
 				return err == nil && bytes.HasPrefix(it.Value, []byte(age))
 			})
 			c.flush(i)
+			views = append(views, n.tables.View())
 		}
+	}
+	for _, n := range c.nodes {
+		c.must("compact", n.tables.Compact())
+	}
+	for _, v := range views {
+		v.Close()
 	}
 	return p
 }

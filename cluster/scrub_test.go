@@ -132,6 +132,7 @@ func TestCompactionFindsDamage(t *testing.T) {
 	n.compactor.compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
 	c.must("put", c.put(2, "another"))
+	c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
 	n.compactor.compact()
 	c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
 	c.whole(2)
