@@ -48,10 +48,10 @@ class Fake(http.server.ThreadingHTTPServer):
         test.addCleanup(self.shutdown)
 
 
-def say(status: int, fields: Any, **headers: str) -> Answer:
+def say(status: int, fields: Any, **headers: str) -> Callable[[http.server.BaseHTTPRequestHandler], None]:
     """Answers with JSON."""
 
-    def answer(handler: Handler) -> None:
+    def answer(handler: http.server.BaseHTTPRequestHandler) -> None:
         body = json.dumps(fields).encode()
         handler.send_response(status)
         for name, value in {**headers, "Content-Length": str(len(body))}.items():
