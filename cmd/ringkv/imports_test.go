@@ -16,314 +16,19 @@ import (
 )
 
 const (
-	module   = "github.com/ringkv/ringkv"
-	thisFile = "cmd/ringkv/imports_test.go"
+	module     = "github.com/ringkv/ringkv"
+	layersFile = "cmd/ringkv/layers_test.go"
 )
-
-// layer is one package, with those of our packages that it may import. Its test files may also import the packages in tests.
-type layer struct {
-	pkg   string
-	deps  []string // our packages that any of its files may import
-	tests []string // more of our packages, for its _test.go files only
-}
-
-// layers lists every package, the lowest layer first. A package may only import packages that are above it in this list. A new
-// import between our packages changes the architecture: add it here, and explain it in the commit message.
-var layers = []layer{
-	{pkg: "internal/codec"},
-	{pkg: "internal/feature"},  // numbers only
-	{pkg: "internal/freeport"}, // for tests and local clusters
-	{pkg: "internal/testlog"},  // for tests
-	{pkg: "internal/browser"},  // for tests
-	{pkg: "internal/secret", tests: []string{"internal/testlog"}},
-	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},
-	{pkg: "internal/mixedtls"},
-	{pkg: "internal/sched"},
-	{pkg: "internal/rawsocket"},
-	{pkg: "internal/network"},
-	{pkg: "internal/memnet"}, // for tests
-	{pkg: "ring"},
-
-	{pkg: "storage/engine"},
-	{pkg: "storage/command", deps: []string{"internal/codec", "internal/feature", "ring"}},
-	{pkg: "storage/layout", deps: []string{"internal/codec", "ring", "storage/engine", "storage/command"}},
-	{pkg: "storage/locktable", deps: []string{"internal/codec", "storage/command"}},
-	{pkg: "storage/change", deps: []string{"internal/codec", "ring", "storage/command"}},
-	{pkg: "storage/snapshot", deps: []string{"internal/codec", "ring", "storage/engine", "storage/layout"}},
-	{
-		pkg:  "storage/lease",
-		deps: []string{"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable"},
-	},
-	{
-		pkg: "storage",
-		deps: []string{
-			"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-			"storage/change", "storage/lease",
-		},
-		tests: []string{"storage/snapshot", "storage/memdb", "storage/badgerdb"},
-	},
-	{pkg: "storage/enginetest", deps: []string{"storage/engine"}},
-	{pkg: "storage/memdb", deps: []string{"storage/engine"}, tests: []string{"storage/enginetest"}},
-	{pkg: "storage/datasync"},
-	{pkg: "storage/filelock"},
-	{
-		pkg:   "storage/raftlog",
-		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/datasync", "storage/filelock"},
-		tests: []string{"storage/raftlog/memfs"},
-	},
-	{
-		pkg:   "storage/badgerdb",
-		deps:  []string{"internal/codec", "storage/engine", "storage/datasync", "storage/raftlog"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
-	},
-	{
-		pkg:   "storage/writeback",
-		deps:  []string{"storage/engine"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/memdb", "storage/badgerdb"},
-	},
-	{
-		pkg:   "storage/changelog",
-		deps:  []string{"internal/codec", "ring", "storage/change", "storage/datasync"},
-		tests: []string{"storage/command", "storage", "storage/memdb"},
-	},
-	{pkg: "storage/raftlog/memfs", deps: []string{"storage/filelock", "storage/raftlog"}},
-	{pkg: "internal/machine", deps: []string{"internal/network", "storage/raftlog"}},
-
-	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
-	{pkg: "cluster/gossip", deps: []string{"internal/network", "ring"}},
-	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
-	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
-	{
-		pkg:   "cluster/meta",
-		deps:  []string{"internal/feature", "ring", "cluster/replica"},
-		tests: []string{"storage/command", "storage", "storage/memdb"},
-	},
-	{pkg: "cluster/bootstrap", deps: []string{"internal/feature", "cluster/meta"}},
-	{pkg: "cluster/readindex", deps: []string{"ring", "cluster/replica"}},
-	{pkg: "cluster/watch", deps: []string{"internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
-	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
-	{pkg: "cluster/hotkeys"},
-	{
-		pkg: "cluster/worker",
-		deps: []string{
-			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-			"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica",
-			"cluster/meta", "cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys",
-		},
-		tests: []string{"storage/memdb", "storage/raftlog/memfs", "cluster/wire"},
-	},
-	{pkg: "cluster/backup/backupfile", deps: []string{"internal/codec"}},
-	{
-		pkg:   "cluster/backup",
-		deps:  []string{"ring", "storage/command", "storage/engine", "storage", "cluster/worker"},
-		tests: []string{"storage/memdb"},
-	},
-
-	{
-		pkg:   "txn",
-		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/command"},
-		tests: []string{"storage/engine", "storage", "storage/memdb", "txn/serial"},
-	},
-	{pkg: "txn/serial"}, // judges histories: test support, knows nothing of ours
-
-	// The parts of a node. None knows another one but those in its list.
-	{pkg: "cluster/datadir", deps: []string{"internal/codec", "ring", "storage/datasync"}},
-	{pkg: "cluster/diskspace", deps: []string{"storage/datasync", "cluster/worker"}},
-	{
-		pkg:  "cluster/formation",
-		deps: []string{"storage/datasync", "cluster/gossip", "cluster/meta", "cluster/bootstrap", "cluster/datadir"},
-	},
-	{pkg: "cluster/replicacheck", deps: []string{"ring", "storage"}},
-	{
-		pkg:   "cluster/scrub",
-		deps:  []string{"ring", "storage/engine", "storage/layout", "storage"},
-		tests: []string{"storage/memdb", "storage/writeback"},
-	},
-	{
-		pkg: "cluster/transfer",
-		deps: []string{
-			"ring", "storage/engine", "storage/layout", "storage/snapshot", "storage/datasync", "cluster/replica",
-			"cluster/worker", "cluster/diskspace",
-		},
-		tests: []string{"storage/command", "storage", "storage/badgerdb", "storage/writeback"},
-	},
-	{
-		pkg: "cluster/router",
-		deps: []string{
-			"internal/feature", "ring", "storage/engine", "cluster/wire", "cluster/transport", "cluster/replica",
-			"cluster/meta", "cluster/worker", "cluster/diskspace",
-		},
-	},
-	{
-		pkg: "cluster/executor",
-		deps: []string{
-			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/lease",
-			"storage", "cluster/wire", "cluster/replica", "cluster/readindex", "cluster/hotkeys", "cluster/worker", "cluster/router",
-		},
-		tests: []string{
-			"storage/memdb", "storage/raftlog", "storage/raftlog/memfs", "cluster/meta",
-		},
-	},
-	{
-		pkg: "cluster/offline",
-		deps: []string{
-			"ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot", "storage", "storage/badgerdb", "storage/raftlog",
-			"cluster/replica", "cluster/meta", "cluster/backup/backupfile", "cluster/datadir", "storage/datasync", "txn",
-		},
-		tests: []string{"internal/feature", "storage/memdb", "storage/raftlog/memfs", "cluster/worker"},
-	},
-	{pkg: "cluster/history"},
-	{pkg: "cluster/internal/control", deps: []string{"internal/sched", "ring", "cluster/meta", "cluster/worker"}},
-	{
-		pkg: "cluster/selfcheck",
-		deps: []string{
-			"internal/feature", "ring", "storage/engine", "storage/command", "storage", "cluster/worker", "cluster/router", "cluster/executor",
-			"cluster/replicacheck",
-		},
-	},
-	{pkg: "cluster/health"}, // rules only: facts in, problems out
-	{
-		pkg: "cluster/monitor",
-		deps: []string{
-			"internal/feature", "ring", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/worker", "cluster/diskspace",
-			"cluster/router", "cluster/executor", "cluster/transfer", "cluster/history", "cluster/health", "cluster/hotkeys",
-		},
-	},
-	{
-		pkg: "cluster",
-		deps: []string{
-			"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
-			"storage/change", "storage/lease", "storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
-			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
-			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
-			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
-			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
-			"cluster/internal/control", "internal/sched",
-			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
-		},
-		tests: []string{"internal/freeport", "cluster/replicacheck"},
-	},
-	{
-		pkg:   "txn/service",
-		deps:  []string{"internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
-		tests: []string{"storage/memdb"},
-	},
-	{
-		pkg: "cluster/sim",
-		deps: []string{
-			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
-			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
-			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
-		},
-	},
-
-	{pkg: "api/internal/idempotency"},
-	{pkg: "api/internal/mediatype"},
-	{pkg: "api/internal/strictjson"},
-	{pkg: "api", deps: []string{"ring", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
-	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
-	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
-	{pkg: "api/server/http1"},
-	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
-	{pkg: "api/python", tests: []string{"internal/freeport"}},            // a Go test that runs those in Python
-	{
-		pkg: "api/server",
-		deps: []string{
-			"internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
-			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api", "api/server/http1", "api/web",
-		},
-		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
-	},
-
-	{pkg: "cmd/ringkv/demo", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
-	{pkg: "cmd/ringkv/output"},
-	{pkg: "cmd/ringkv/process"},
-	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/bench", deps: []string{"ring", "cluster/backup/backupfile", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/importfile", deps: []string{"api", "api/client"}},
-	{
-		pkg: "cmd/ringkv",
-		deps: []string{
-			"internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "txn/service", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
-			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile",
-		},
-		tests: []string{"api/client/clienttest"},
-	},
-	{
-		pkg: "internal/wholetest", // puts nodes together as cmd/ringkv does
-		tests: []string{
-			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
-			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
-			"api", "api/client", "api/server",
-		},
-	},
-	{pkg: "recipes/leader", deps: []string{"api/client"}},
-	{pkg: "recipes/outbox", deps: []string{"api/client"}},
-	{pkg: "recipes/queue", deps: []string{"api/client"}},
-	{pkg: "recipes/ratelimit", deps: []string{"api/client"}},
-	{pkg: "recipes/seats", deps: []string{"api/client"}},
-	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/freeport", "internal/secret", "internal/testlog", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
-}
-
-// vendor is a third-party module, or a part of one, and the packages that may import it.
-type vendor struct {
-	prefix    string
-	importers []string
-}
-
-// replicators are the only packages that may import raft.
-var replicators = []string{
-	"cluster/wire", "cluster/transport", "cluster/replica", "cluster/worker", "cluster/executor", "cluster/transfer", "cluster",
-	"cluster/sim",
-}
-
-// vendors limits each third-party module to as few packages as possible, so that it can be replaced easily.
-var vendors = []vendor{
-	{"github.com/dgraph-io/badger/v4", []string{"storage/badgerdb"}},
-	{"github.com/dgraph-io/ristretto/v2", []string{"storage/badgerdb"}}, // Badger's memory
-	{"github.com/google/btree", []string{"storage/memdb"}},
-	{"go.etcd.io/raft/v3", replicators},
-	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
-	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
-	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile"}},
-	{"github.com/labstack/echo/v4", []string{"api/server"}},
-	{"github.com/prometheus", []string{"api/server"}},
-	{"github.com/cespare/xxhash/v2", []string{"ring"}},
-	{"github.com/spf13", []string{"cmd/ringkv"}},
-	{"github.com/knadh/koanf", []string{"cmd/ringkv"}},
-	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
-	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/watchdog"}},
-	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
-	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
-}
-
-// testVendors may be imported by all _test.go files, and by the named packages, which are test support themselves.
-var testVendors = []vendor{
-	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim"}},
-	{"github.com/anishathalye/porcupine", []string{"cluster/sim"}},
-	{"go.uber.org/goleak", nil},
-	{"github.com/chromedp", []string{"internal/browser"}},
-	{"github.com/cockroachdb/datadriven", nil},
-	{"github.com/creack/pty", nil},
-	{"github.com/rogpeppe/go-internal", nil},
-	{"go.yaml.in/yaml/v3", nil}, // reads the OpenAPI document
-}
 
 func TestImportsGoDownwardOnly(t *testing.T) {
 	above := map[string]bool{}
 	for _, l := range layers {
 		if above[l.pkg] {
-			t.Errorf("%s: package %q stands twice in layers", thisFile, l.pkg)
+			t.Errorf("%s: package %q stands twice in layers", layersFile, l.pkg)
 		}
 		for _, dep := range l.deps {
 			if !above[dep] {
-				t.Errorf("%s: %q may import %q, which does not stand above it in layers", thisFile, l.pkg, dep)
+				t.Errorf("%s: %q may import %q, which does not stand above it in layers", layersFile, l.pkg, dep)
 			}
 		}
 		above[l.pkg] = true
@@ -333,7 +38,7 @@ func TestImportsGoDownwardOnly(t *testing.T) {
 func TestRulesNameKnownPackages(t *testing.T) {
 	check := func(what, pkg string) {
 		if findLayer(pkg) == nil {
-			t.Errorf("%s: %s names %q, which is not in layers", thisFile, what, pkg)
+			t.Errorf("%s: %s names %q, which is not in layers", layersFile, what, pkg)
 		}
 	}
 	for _, l := range layers {
@@ -353,7 +58,7 @@ func TestEveryPackageHasARule(t *testing.T) {
 	for _, file := range repositoryFiles(t) {
 		if pkg := path.Dir(file); findLayer(pkg) == nil && !missing[pkg] {
 			missing[pkg] = true
-			t.Errorf("package %q is not in layers: say there, in %s, what it may import", pkg, thisFile)
+			t.Errorf("package %q is not in layers: say there, in %s, what it may import", pkg, layersFile)
 		}
 	}
 }
@@ -369,7 +74,7 @@ func TestImportTable(t *testing.T) {
 		}
 		for _, imp := range imports {
 			if err := checkImport(file, imp); err != nil {
-				t.Errorf("%s imports %s: %v (to change the rule on purpose, edit %s)", file, imp, err, thisFile)
+				t.Errorf("%s imports %s: %v (to change the rule on purpose, edit %s)", file, imp, err, layersFile)
 			}
 		}
 	}
@@ -396,16 +101,16 @@ func TestImportTableHoldsNothingUnused(t *testing.T) {
 	}
 	for _, l := range layers {
 		if !made[l.pkg] {
-			t.Errorf("%s: there is no package %q: delete its line", thisFile, l.pkg)
+			t.Errorf("%s: there is no package %q: delete its line", layersFile, l.pkg)
 		}
 		for _, dep := range l.deps {
 			if !made[l.pkg+" "+dep] {
-				t.Errorf("%s: %q may import %q, and does not: delete it there, or move it to tests", thisFile, l.pkg, dep)
+				t.Errorf("%s: %q may import %q, and does not: delete it there, or move it to tests", layersFile, l.pkg, dep)
 			}
 		}
 		for _, dep := range l.tests {
 			if !made["test "+l.pkg+" "+dep] {
-				t.Errorf("%s: tests of %q may import %q, and do not: delete it there", thisFile, l.pkg, dep)
+				t.Errorf("%s: tests of %q may import %q, and do not: delete it there", layersFile, l.pkg, dep)
 			}
 		}
 	}
@@ -531,8 +236,8 @@ func repositoryFiles(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(files, thisFile) {
-		t.Fatalf("did not find %s itself among %d Go files: has it moved?", thisFile, len(files))
+	if !slices.Contains(files, layersFile) {
+		t.Fatalf("did not find %s itself among %d Go files: has it moved?", layersFile, len(files))
 	}
 	return files
 }
