@@ -176,7 +176,7 @@ func checkImport(file, imp string) error {
 }
 
 func checkOurs(rule *layer, dep string, isTest bool) error {
-	ok := slices.Contains(rule.deps, dep) || isTest && (dep == rule.pkg || slices.Contains(rule.tests, dep))
+	ok := slices.Contains(rule.deps, dep) || isTest && (dep == rule.pkg || dep == "internal/tier" || slices.Contains(rule.tests, dep))
 	if !ok {
 		return errNotBelow
 	}

@@ -14,6 +14,7 @@ var layers = []layer{
 	{pkg: "internal/feature"},  // numbers only
 	{pkg: "internal/freeport"}, // for tests and local clusters
 	{pkg: "internal/testlog"},  // for tests
+	{pkg: "internal/tier"},     // all tests may import it
 	{pkg: "internal/browser"},  // for tests
 	{pkg: "internal/secret", tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},

@@ -1,0 +1,33 @@
+// Package tier divides the tests into two tiers. The quick tier is what "go test ./..." runs: it needs only Go, and takes at most
+// three minutes on two cores. The long tier adds the tests that take longer, or need root, the git history or other programs.
+//
+// Only tests import this package.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// variable is the environment variable that selects the long tier. It lacks the prefix RINGKV_, because nodes that a test starts
+// would take it for a setting.
+const variable = "LONG_TESTS"
+
+// IsLong reports whether the long tier runs.
+func IsLong() bool { return os.Getenv(variable) != "" }
+
+// Long skips the test unless the long tier runs.
+func Long(t testing.TB) {
+	t.Helper()
+	if !IsLong() {
+		t.Skipf("a long test: %s=1 runs it", variable)
+	}
+}
+
+// Pick returns the size of a test, such as a number of runs, for the tier that runs.
+func Pick[T any](quick, long T) T {
+	if IsLong() {
+		return long
+	}
+	return quick
+}
