@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 5
+const Newest Level = 6
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -23,4 +23,5 @@ const (
 	PrivateTxnIDs     Level = 5 // transaction IDs whose checksums have a key that clients do not know
 	CompleteUndo      Level = 5 // giving up a restore deletes its idempotency keys too
 	WatchPrefixes     Level = 5 // reads of change logs that name the prefix whose long values they need
+	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 )
