@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // TestChecksFindLockBugs injects bugs in client locks. The checks must find each, with the expected error.
 func TestChecksFindLockBugs(t *testing.T) {
+	tier.Long(t)
 	for _, c := range []struct {
 		name  string
 		bugs  sim.Bugs

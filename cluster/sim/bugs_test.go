@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog"
@@ -16,6 +17,7 @@ import (
 
 // TestChecksFindBugs injects bugs in storage and replication. The checks must find each within a few seeds.
 func TestChecksFindBugs(t *testing.T) {
+	tier.Long(t)
 	for _, c := range []struct {
 		name  string
 		bugs  sim.Bugs

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -15,6 +16,7 @@ import (
 
 // TestChecksFindTxnBugs injects the shortcuts of section 10 of the commit protocol. The checks must find each within a few seeds.
 func TestChecksFindTxnBugs(t *testing.T) {
+	tier.Long(t)
 	readers := make(map[reader]bool)
 	for _, c := range []struct {
 		name     string

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -17,6 +18,7 @@ import (
 // TestFailpoints cuts the power of the coordinator and of every participant's leader, before and after every step and message of a
 // transaction, once for good and once for 3 s. With -v it prints the results.
 func TestFailpoints(t *testing.T) {
+	tier.Long(t)
 	var b, slowest strings.Builder
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "protocol\tpoint\tnode\tanswer\toutcome\tfinished by\tms until unlocked")
@@ -127,6 +129,7 @@ func failSeed(t *testing.T) uint64 {
 
 // TestFailpointsFindBugs injects bugs that only show after a power loss. At least one point must reveal each.
 func TestFailpointsFindBugs(t *testing.T) {
+	tier.Long(t)
 	for _, c := range []struct {
 		name     string
 		protocol command.Protocol

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestAlteredReplicas changes values in single replicas behind the state machine's back, while clients and faults go on. Checks must
 // find each, and have it replaced by the state of the majority. -seed repeats one run.
 func TestAlteredReplicas(t *testing.T) {
+	tier.Long(t)
 	first, runs := rand.Uint64()>>16, 12
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		first, runs = seed, 1

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -48,7 +49,7 @@ func configOf(t *testing.T, seed uint64) sim.Config {
 	}
 }
 
-// TestSim runs the regression seeds and new ones. A failure prints the command that repeats the run.
+// TestSim runs the regression seeds, and in the long tier new ones. A failure prints the command that repeats the run.
 func TestSim(t *testing.T) {
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		cfg := configOf(t, seed)
@@ -76,6 +77,9 @@ func TestSim(t *testing.T) {
 	}
 	for _, cfg := range regressions() {
 		run(cfg)
+	}
+	if !tier.IsLong() && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
+		return
 	}
 	first, more := rand.Uint64()>>16, budget(t)
 	t.Logf("new seeds from %d on", first)
@@ -165,6 +169,7 @@ func missingFaults(s sim.Stats) (kinds []string) {
 
 // TestRestore restores a backup into a new cluster under faults. -seed repeats one run.
 func TestRestore(t *testing.T) {
+	tier.Long(t)
 	first, runs := rand.Uint64()>>16, 20
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		first, runs = seed, 1
@@ -185,7 +190,7 @@ func TestRestore(t *testing.T) {
 
 // TestSameSeedSameRun checks that runs are deterministic.
 func TestSameSeedSameRun(t *testing.T) {
-	for seed := uint64(1); seed <= 2; seed++ {
+	for seed := uint64(1); seed <= tier.Pick[uint64](1, 2); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := sim.Config{Seed: seed, LockClients: 6}
 			a, b := sim.Run(cfg), sim.Run(cfg)

@@ -5,6 +5,7 @@
 package tier
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -16,11 +17,11 @@ const variable = "LONG_TESTS"
 // IsLong reports whether the long tier runs.
 func IsLong() bool { return os.Getenv(variable) != "" }
 
-// Long skips the test unless the long tier runs.
+// Long skips the test unless the long tier runs, or the flag -run has selected the test.
 func Long(t testing.TB) {
 	t.Helper()
-	if !IsLong() {
-		t.Skipf("a long test: %s=1 runs it", variable)
+	if run := flag.Lookup("test.run"); !IsLong() && (run == nil || run.Value.String() == "") {
+		t.Skipf("a long test: %s=1 runs it, and so does -run with its name", variable)
 	}
 }
 

@@ -19,6 +19,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var (
@@ -59,7 +61,7 @@ func TestWholeNodes(t *testing.T) {
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
 		runs := fixedRuns
-		if testing.Short() || detectsRaces() {
+		if !tier.IsLong() || detectsRaces() {
 			runs = runs[:1]
 		}
 		for _, r := range runs {
