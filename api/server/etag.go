@@ -87,12 +87,12 @@ func (l *tagList) parseElement(line string) (rest, reason string) {
 	return "", "has an entity tag without a closing quote"
 }
 
-// versions returns the versions in the strong tags of l, never nil. Weak tags and tags that are not a version match
-// nothing.
-func (l *tagList) versions() []command.Version {
+// versions returns the versions in the tags of l, never nil. Weak tags count only with weakComparison. Tags that are not a
+// version match nothing.
+func (l *tagList) versions(weakComparison bool) []command.Version {
 	versions := make([]command.Version, 0, len(l.tags))
 	for _, tag := range l.tags {
-		if v, ok := api.ParseOpaqueTag(tag.opaque); ok && !tag.weak {
+		if v, ok := api.ParseOpaqueTag(tag.opaque); ok && (weakComparison || !tag.weak) {
 			versions = append(versions, command.Version(v))
 		}
 	}
@@ -125,10 +125,10 @@ func parseCondition(header http.Header) (command.Condition, error) {
 	}
 	cond.IfMatchAny, cond.IfNoneMatchAny = match.any, noneMatch.any
 	if match.present && !match.any {
-		cond.IfMatch = match.versions()
+		cond.IfMatch = match.versions(false)
 	}
 	if noneMatch.present && !noneMatch.any {
-		cond.IfNoneMatch = noneMatch.versions()
+		cond.IfNoneMatch = noneMatch.versions(true) // RFC 9110, 13.1.2
 	}
 	return cond, nil
 }

@@ -85,7 +85,7 @@ func FuzzTagList(f *testing.F) {
 		if err != nil || write(again) != write(list) || write(joined) != write(list) {
 			t.Fatalf("%q became %q, then %q (%v)", lines, write(list), write(again), err)
 		}
-		for _, v := range list.versions() {
+		for _, v := range list.versions(false) {
 			if v < 1 || api.Version(v) > api.MaxVersion {
 				t.Fatalf("%q names version %d", lines, v)
 			}

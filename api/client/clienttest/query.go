@@ -111,7 +111,7 @@ func checkWrite(r *http.Request, present api.Version) error {
 	if err != nil {
 		return err
 	}
-	if match.given && !match.match(present, false) || noneMatch.match(present, false) {
+	if match.given && !match.match(present, false) || noneMatch.match(present, true) {
 		return &api.ConditionError{Version: present}
 	}
 	return nil
