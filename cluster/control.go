@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/control"
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -83,7 +84,7 @@ func (c *controller) round(round int, placement *control.Controller) {
 	c.recordBuild()
 	c.watchLeaders(s)
 	placement.Round(c.ctx, s)
-	if c.leadsMeta() && round%upgradeRounds == 0 {
+	if c.leadsMeta() && (round%upgradeRounds == 0 || c.peers.ClusterLevel() == bootstrap.Level) { // readiness waits for that level to rise
 		if err := c.upgrades.advance(s); err != nil && c.ctx.Err() == nil {
 			c.logger.Debug("look at the builds of the members", "err", err)
 		}

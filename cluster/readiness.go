@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -109,10 +110,20 @@ func (r *readiness) catchUp() {
 		})
 	}
 	_ = g.Wait() // no function returns an error
+	r.awaitFirstLevel()
 	if r.ctx.Err() == nil {
 		r.caughtUp.Store(true)
 		r.logger.Info("caught up with the leaders", "replicas", len(own))
 	}
+}
+
+// awaitFirstLevel waits until a cluster that has just formed has left the feature level at which it began. At that level it would refuse
+// newer requests and ignore idempotency keys. Members with an older build keep the level there, so the wait is limited.
+func (r *readiness) awaitFirstLevel() {
+	deadline := time.Now().Add(recordTimeout)
+	r.await(func() bool {
+		return r.incarnation.current() > 1 || r.peers.ClusterLevel() != bootstrap.Level || time.Now().After(deadline)
+	})
 }
 
 // firstState returns the cluster state as it is now. If the metadata group has no leader, but partitions have, it returns the
