@@ -30,6 +30,14 @@ info:
 servers:
   - url: http://127.0.0.1:8080
     description: a node on this machine
+  - url: https://{node}
+    description: a node that runs with `--secret-file`; `ringkv ca` prints the certificate to trust
+    variables:
+      node: {default: "127.0.0.1:8080"}
+security:
+  - bearer: []
+  - basic: []
+  - {} # a node without --secret-file
 tags:
   - name: keys
   - name: transactions
@@ -63,6 +71,8 @@ paths:
         "200": {$ref: "#/components/responses/Value"}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -87,6 +97,8 @@ paths:
             Ringkv-Ttl-Ms: {$ref: "#/components/headers/TTL"}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "404": {description: The key does not exist.}
         "412": {description: If-Match does not hold.}
         "413": {description: The key is too long.}
@@ -134,6 +146,8 @@ paths:
             Ringkv-Partition: {$ref: "#/components/headers/Partition"}
             Idempotency-Replayed: {$ref: "#/components/headers/Replayed"}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "409": {$ref: "#/components/responses/KeyInFlight"}
         "412": {$ref: "#/components/responses/ConditionFailedWrite"}
@@ -160,6 +174,8 @@ paths:
             Idempotency-Replayed: {$ref: "#/components/headers/Replayed"}
             Ringkv-Existed: {$ref: "#/components/headers/Existed"}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409": {$ref: "#/components/responses/KeyInFlight"}
         "412": {$ref: "#/components/responses/ConditionFailedWrite"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
@@ -196,8 +212,8 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
-          description: Maximum number of items in a page, or in a whole stream.
-          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+          description: Maximum number of items in a page, or in a whole stream. Without it a page has up to 100, and a stream has all.
+          schema: {type: integer, minimum: 1, maximum: 1000}
         - name: cursor
           in: query
           description: >-
@@ -236,6 +252,8 @@ paths:
                 {"key":"user/1","value":"Ada","version":17}
                 {"end":true,"count":1}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -305,6 +323,8 @@ paths:
                 partitions: [12, 88]
                 attempts: 1
         "400": {$ref: "#/components/responses/InvalidTxn"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "409": {$ref: "#/components/responses/KeyInFlight"}
         "412":
@@ -389,6 +409,8 @@ paths:
               schema: {$ref: "#/components/schemas/TxnStatus"}
               example: {txn: 04g2o0r1c6tq3v5h8k9m, status: committed}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "404":
           description: The id does not exist, belongs to a read-only transaction, or is too old.
           content:
@@ -410,6 +432,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "404": {description: No such transaction.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
@@ -435,6 +459,8 @@ paths:
               schema: {$ref: "#/components/schemas/Lock"}
               example: {name: ledger, owner: worker-7, token: 42, ttl_ms: 21034, waiters: 2}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "404":
           description: The lock is free.
           content:
@@ -457,6 +483,8 @@ paths:
       responses:
         "200": {description: The lock is held.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "404": {description: The lock is free.}
         "413": {description: The name is too long.}
         "500": {description: Internal error.}
@@ -495,6 +523,8 @@ paths:
               schema: {$ref: "#/components/schemas/Lock"}
               example: {name: ledger, owner: worker-7, token: 42, ttl_ms: 30000}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "409": {$ref: "#/components/responses/KeyInFlight"}
         "410":
@@ -552,6 +582,8 @@ paths:
               schema: {$ref: "#/components/schemas/Lock"}
               example: {name: ledger, owner: worker-7, token: 42, ttl_ms: 30000}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "410":
           description: The lock is not held with this token, or no longer.
@@ -579,6 +611,8 @@ paths:
       responses:
         "204": {description: The lock is released.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "410":
           description: The lock is not held with this token, for example because it was released before.
           content:
@@ -653,6 +687,8 @@ paths:
                 id: AR3cBw
 
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "410":
           description: The changes since the cursor are no longer stored.
           content:
@@ -711,6 +747,8 @@ paths:
                     replicas: 64
                     leaders: 21
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -720,6 +758,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
@@ -754,6 +794,8 @@ paths:
                 checks:
                   - {code: replicas, state: warning, summary: 171 of 192}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -763,6 +805,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
@@ -806,6 +850,8 @@ paths:
                   disk_free_bytes: 61000000000
                   data_bytes: 13100000000
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -815,6 +861,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
@@ -839,6 +887,8 @@ paths:
                   - {name: nightly, owner: worker-7, ttl_ms: 21000, waiting: 2}
                 transactions: []
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -848,6 +898,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
@@ -886,6 +938,8 @@ paths:
                   - {name: n4, replicas: 1, leaders: 0}
                 warnings: []
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NodeNotFound"}
         "409": {$ref: "#/components/responses/LastNode"}
         "413": {$ref: "#/components/responses/TooLargeWrite"}
@@ -910,6 +964,8 @@ paths:
                 moves:
                   - {partition: 12, from: [n1, n2, n3, n4], to: [n1, n3, n4]}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
@@ -919,6 +975,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
 
@@ -935,6 +993,8 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NodeNow"}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NodeNotFound"}
         "409": {$ref: "#/components/responses/LastNode"}
         "500": {$ref: "#/components/responses/InternalWrite"}
@@ -948,6 +1008,8 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NodeNow"}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NodeNotFound"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -966,6 +1028,8 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NodeNow"}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NodeNotFound"}
         "409": {$ref: "#/components/responses/LastNode"}
         "500": {$ref: "#/components/responses/InternalWrite"}
@@ -1003,6 +1067,8 @@ paths:
                 log: ['time=2026-05-04T09:12:44.100Z level=ERROR msg="request failed" path=/v1/kv/#3f9a1c2b']
                 goroutines: "goroutine profile: total 143"
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -1025,6 +1091,8 @@ paths:
               schema: {type: string, format: binary}
               example: a compressed protocol buffer
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -1048,6 +1116,8 @@ paths:
             application/vnd.ringkv.backup:
               example: ringkv backup …
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
 
@@ -1085,6 +1155,8 @@ paths:
               schema: {$ref: "#/components/schemas/Restored"}
               example: {keys: 1200, bytes: 345678}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409": {$ref: "#/components/responses/NotEmpty"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -1098,6 +1170,8 @@ paths:
       responses:
         "204": {description: No backup is being restored.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409": {$ref: "#/components/responses/NotEmpty"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -1111,6 +1185,8 @@ paths:
       responses:
         "204": {description: The feature level does not rise.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1122,6 +1198,8 @@ paths:
       responses:
         "204": {description: The feature level may rise.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1135,6 +1213,8 @@ paths:
       responses:
         "204": {description: The cluster has the highest feature level that its nodes support.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409": {$ref: "#/components/responses/OldBuilds"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
@@ -1168,6 +1248,8 @@ paths:
                   - {id: 1, replicas: [n2, n3, n1], leader: n2}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "412": {$ref: "#/components/responses/ConditionFailed"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1182,6 +1264,8 @@ paths:
         "200": {description: As for GET.}
         "304": {description: If-None-Match contains the current entity tag.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "412": {description: If-Match does not hold.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
@@ -1207,6 +1291,8 @@ paths:
               schema: {$ref: "#/components/schemas/Location"}
               example: {key: user/1, partition: 12, replicas: [n1, n2, n3], leader: n1}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1219,6 +1305,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "413": {description: The key is too long.}
         "500": {description: Internal error.}
         "503": {description: No quorum.}
@@ -1228,6 +1316,7 @@ paths:
       operationId: getHealth
       tags: [operation]
       summary: Check whether the process is alive
+      security: []
       responses:
         "200":
           description: The process is alive.
@@ -1236,13 +1325,16 @@ paths:
               schema: {$ref: "#/components/schemas/State"}
               example: {status: alive}
         "400": {$ref: "#/components/responses/Invalid"}
+        "403": {$ref: "#/components/responses/Forbidden"}
     head:
       operationId: headHealth
       tags: [operation]
       summary: As GET, without the body
+      security: []
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "403": {description: Not allowed.}
 
   /readyz:
     get:
@@ -1253,6 +1345,7 @@ paths:
         For load balancers and rolling restarts. A node becomes ready when its replicas have all entries that were committed
         when it started. It stays ready while replicas move, and while some partitions have no majority, as long as it reaches
         the leader of at least one partition.
+      security: []
       responses:
         "200":
           description: The node is ready.
@@ -1261,6 +1354,7 @@ paths:
               schema: {$ref: "#/components/schemas/State"}
               example: {status: ready}
         "400": {$ref: "#/components/responses/Invalid"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "503":
           description: The node is not ready; `detail` says why.
           headers:
@@ -1279,9 +1373,11 @@ paths:
       operationId: headReady
       tags: [operation]
       summary: As GET, without the body
+      security: []
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "403": {description: Not allowed.}
         "503": {description: The node is not ready.}
 
   /metrics:
@@ -1297,6 +1393,8 @@ paths:
               schema: {type: string}
               example: |
                 ringkv_http_requests_total{method="PUT",route="/v1/kv/{key}",status="200"} 2
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500":
           description: A collector failed.
     head:
@@ -1305,6 +1403,8 @@ paths:
       summary: As GET, without the body
       responses:
         "200": {description: As for GET.}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "500": {description: A collector failed.}
 
   /openapi.yaml:
@@ -1320,6 +1420,8 @@ paths:
               schema: {type: string}
               example: "openapi: 3.1.0"
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
     head:
       operationId: headOpenAPI
       tags: [operation]
@@ -1327,6 +1429,8 @@ paths:
       responses:
         "200": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
 
   /ui/{file}:
     parameters:
@@ -1345,6 +1449,8 @@ paths:
               example: "<!doctype html>"
         "304": {description: Not changed since the entity tag in `If-None-Match`.}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "404": {description: There is no such file.}
     head:
       operationId: headUI
@@ -1354,6 +1460,8 @@ paths:
         "200": {description: As for GET.}
         "304": {description: As for GET.}
         "400": {description: "Malformed, as for GET."}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
         "404": {description: There is no such file.}
 
   /ui:
@@ -1363,12 +1471,16 @@ paths:
       summary: Redirects to the dashboard
       responses:
         "308": {description: It is at `/ui/`.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
     head:
       operationId: headToUI
       tags: [operation]
       summary: As GET, without the body
       responses:
         "308": {description: It is at `/ui/`.}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
 
   /v1/auth/tokens:
     get:
@@ -1386,6 +1498,8 @@ paths:
                 tokens:
                   - {id: 3f1c9a6b2d7e8054, name: shop, read: [shop/], write: [shop/], monitor: false, admin: false, expires_in_ms: 2591999000}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
     post:
@@ -1414,6 +1528,8 @@ paths:
                 admin: false
                 expires_in_ms: 2592000000
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -1431,6 +1547,8 @@ paths:
       responses:
         "204": {description: The token is revoked.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404":
           description: No token has this id.
           content:
@@ -1461,9 +1579,20 @@ paths:
               schema: {$ref: "#/components/schemas/Token"}
               example: {id: 3f1c9a6b2d7e8054, name: shop, read: [shop/], write: [shop/], monitor: false, admin: false}
         "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
 components:
+  securitySchemes:
+    bearer:
+      type: http
+      scheme: bearer
+      description: An access token from `ringkv token create` or `POST /v1/auth/tokens`.
+    basic:
+      type: http
+      scheme: basic
+      description: The access token as the password, with any user name. Browsers use this.
   parameters:
     Token:
       name: token
@@ -1523,10 +1652,14 @@ components:
     WriteIfNoneMatch:
       name: If-None-Match
       in: header
-      description: "Write only if the key has none of these versions; `*`: only if it does not exist. Weak tags never match."
+      description: "Write only if the key has none of these versions; `*`: only if it does not exist. Weak tags match too."
       schema: {type: string}
       example: "*"
   headers:
+    Authenticate:
+      description: Makes a browser ask for the token.
+      required: true
+      schema: {type: string, example: 'Basic realm="ringkv", charset="UTF-8"'}
     ETag:
       description: The key's version in quotes.
       schema: {type: string}
@@ -1601,6 +1734,60 @@ components:
             retryable: false
             outcome: aborted
             where: header If-Match
+    Unauthorized:
+      description: The access token is missing, unknown, expired or revoked.
+      headers:
+        WWW-Authenticate: {$ref: "#/components/headers/Authenticate"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unauthorized
+            title: No valid access token
+            status: 401
+            detail: "no valid access token: this one is unknown, expired or revoked"
+            code: unauthorized
+            retryable: false
+    UnauthorizedWrite:
+      description: The access token is missing, unknown, expired or revoked. Nothing was changed.
+      headers:
+        WWW-Authenticate: {$ref: "#/components/headers/Authenticate"}
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#unauthorized
+            title: No valid access token
+            status: 401
+            detail: "no valid access token: this one is unknown, expired or revoked"
+            code: unauthorized
+            retryable: false
+            outcome: aborted
+    Forbidden:
+      description: The token lacks a right, or the node does not accept the request's `Host`.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#forbidden
+            title: Not allowed
+            status: 403
+            detail: 'not allowed: the token "shop" lacks the right "read" for "bank/1"'
+            code: forbidden
+            retryable: false
+    ForbiddenWrite:
+      description: The token lacks a right, or the node does not accept the request's `Host` or `Origin`. Nothing was changed.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#forbidden
+            title: Not allowed
+            status: 403
+            detail: 'not allowed: the token "shop" lacks the right "write" for "bank/1"'
+            code: forbidden
+            retryable: false
+            outcome: aborted
     InvalidTxn:
       description: The request is malformed. Nothing was changed. `where` is a JSON pointer, or names a header.
       content:
@@ -2350,8 +2537,8 @@ components:
         detail: {type: string}
         code:
           type: string
-          description: Existing codes keep their meaning; new ones may be added.
-          enum:
+          description: Existing codes keep their meaning; new ones may be added. The examples are all codes of this build.
+          examples:
             - invalid_request
             - not_found
             - no_route

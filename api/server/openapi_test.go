@@ -81,6 +81,19 @@ func TestEveryRouteIsDocumentedAndViceVersa(t *testing.T) {
 	}
 }
 
+func TestEveryOperationDocumentsItsRefusals(t *testing.T) {
+	operations(t, document(t), func(name string, op object) {
+		responses := op["responses"].(object)
+		open := strings.HasSuffix(name, " "+api.PathHealth) || strings.HasSuffix(name, " "+api.PathReady)
+		if (responses["401"] == nil) != open || (op["security"] != nil) != open {
+			t.Errorf("%s needs a token: %t; but its response 401 is %v, and its security %v", name, !open, responses["401"], op["security"])
+		}
+		if responses["403"] == nil {
+			t.Errorf("%s lacks the response 403", name)
+		}
+	})
+}
+
 func TestEveryReferenceLeadsSomewhere(t *testing.T) {
 	doc := document(t)
 	var walk func(value any)
@@ -210,7 +223,7 @@ func TestEveryCodeIsDocumented(t *testing.T) {
 	doc := document(t)
 	problem := resolve(t, doc, object{"$ref": "#/components/schemas/Problem"})
 	var enum []string
-	for _, code := range problem["properties"].(object)["code"].(object)["enum"].([]any) {
+	for _, code := range problem["properties"].(object)["code"].(object)["examples"].([]any) {
 		enum = append(enum, code.(string))
 	}
 	slices.Sort(enum)

@@ -151,7 +151,10 @@ func (d *document) value(name string, schema object) {
 	if v, ok := schema["default"]; ok {
 		d.has[name+" default"] = fmt.Sprint(v)
 	}
-	words, _ := schema["enum"].([]any)
+	words, closed := schema["enum"].([]any)
+	if !closed && strings.HasSuffix(name, " field code") {
+		words, _ = schema["examples"].([]any) // later builds may add codes
+	}
 	for _, w := range words {
 		d.has[fmt.Sprintf("%s value %v", name, w)] = ""
 	}

@@ -8,12 +8,17 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-func TestDocumentIsValid(t *testing.T) {
+func load(t *testing.T) *openapi3.T {
+	t.Helper()
 	doc, err := openapi3.NewLoader().LoadFromFile("../../api/server/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := doc.Validate(t.Context()); err != nil {
+	return doc
+}
+
+func TestDocumentIsValid(t *testing.T) {
+	if err := load(t).Validate(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
