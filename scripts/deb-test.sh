@@ -2,7 +2,8 @@
 # Usage: scripts/deb-test.sh [BINARY]
 #
 # Does with the Debian package what its users do, under systemd in a throw-away copy of this machine: install, start, write,
-# restart, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on Linux, and systemd.
+# restart, crash, back up, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on
+# Linux, and systemd.
 set -euo pipefail
 
 step() { printf '%4ds  %s\n' "$SECONDS" "$*"; }
@@ -22,9 +23,18 @@ reads() {
 install_package() { dpkg -i "/mnt/$1.deb" >/tmp/dpkg.log 2>&1 </dev/null || die "dpkg -i: $(cat /tmp/dpkg.log)"; }
 main_pid() { systemctl show --property MainPID --value ringkv; }
 
+# await_restart PID: until another process than PID serves.
+await_restart() {
+	local -r end=$((SECONDS + 60))
+	until [ "$(main_pid)" != "$1" ] && systemctl is-active --quiet ringkv; do
+		[ "$SECONDS" -lt "$end" ] || return 1
+		sleep 0.2
+	done
+}
+
 # inside is what the users do. It runs in the copy.
 inside() {
-	local before
+	local before signal
 	export RINGKV_SECRET_FILE=/etc/ringkv/cluster.secret
 
 	install_package 1.0.0
@@ -44,6 +54,19 @@ inside() {
 	systemctl start ringkv
 	reads first 1
 	step "started, written, stopped and started again"
+
+	for signal in SEGV QUIT HUP; do
+		before=$(main_pid)
+		kill -s "$signal" "$before"
+		await_restart "$before" || die "the node was not restarted after SIG$signal: $(systemctl show --property Result ringkv)"
+		reads first 1
+	done
+	step "restarted by systemd after SIGSEGV, SIGQUIT and SIGHUP"
+
+	systemd-run --quiet --wait --collect --uid ringkv -p LoadCredential=cluster.secret:/etc/ringkv/cluster.secret \
+		ringkv backup /var/lib/ringkv/test.backup --secret-file "\${CREDENTIALS_DIRECTORY}/cluster.secret" || die "a unit cannot back up"
+	rm /var/lib/ringkv/test.backup
+	step "backed up by a unit with the secret as a credential"
 
 	echo '# changed by the operator' >>/etc/ringkv/ringkv.yaml
 	before=$(main_pid)
