@@ -5,13 +5,13 @@
 #
 # Without --secret-file on the nodes, leave out scheme, authorization and tls_config.
 global:
-  scrape_interval: 15s
   evaluation_interval: 15s
 
 rule_files: [ringkv.rules.yml]
 
 scrape_configs:
   - job_name: ringkv
+    scrape_interval: 15s # some alerts need two samples within a minute, which Prometheus's default does not give
     scheme: https
     authorization:
       credentials_file: prometheus.token
