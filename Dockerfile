@@ -1,7 +1,7 @@
 # ringkv in an image that holds one static binary and nothing else. Builds with BuildKit and with the classic builder.
 #
 #   docker build -t ringkv .
-#   docker run --read-only -v ringkv:/data -p 127.0.0.1:8080:8080 \
+#   docker run --read-only --tmpfs /tmp -v ringkv:/data -p 127.0.0.1:8080:8080 \
 #     -e RINGKV_ADVERTISE=127.0.0.1 -e RINGKV_INSECURE=true ringkv
 #
 # Inside a container the node has to listen on all addresses to be reached at all. ringkv refuses that until it is told
@@ -19,8 +19,8 @@ RUN go mod download
 COPY . .
 # The version is VERSION if that is given, else "dev" and the commit: of .git only the files that name it are copied.
 ARG VERSION=
-# The build cache would only swell the layer. /out/data is empty: it gives the volume its owner, below.
-RUN mkdir -p /out/data \
+# The build cache would only swell the layer. /out/empty gives directories their owner, below.
+RUN mkdir -p /out/empty \
  && commit=$(sh scripts/commit.sh) \
  && version=${VERSION:-dev${commit:+-$commit}} \
  && CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=${version}" -o /out/ringkv ./cmd/ringkv \
@@ -29,7 +29,9 @@ RUN mkdir -p /out/data \
 FROM scratch
 COPY --from=build /out/ringkv /ringkv
 # A new named volume takes over the owner of the directory it is mounted on.
-COPY --from=build --chown=65532:65532 /out/data /data
+COPY --from=build --chown=65532:65532 /out/empty /data
+# "ringkv import -" keeps its input here. With --read-only, add --tmpfs /tmp.
+COPY --from=build --chown=65532:65532 /out/empty /tmp
 
 ENV RINGKV_DATA_DIR=/data \
     RINGKV_HTTP=0.0.0.0:8080 \

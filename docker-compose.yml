@@ -7,10 +7,11 @@
 # A node taken off that network by hand needs its name back: docker network connect --alias n3 <network> <container>.
 
 x-node: &node
-  build: .
   image: ${RINGKV_IMAGE:-ringkv:latest}
+  pull_policy: never
   restart: unless-stopped
   read_only: true
+  tmpfs: [/tmp] # "ringkv import -" keeps its input here
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 30s
@@ -27,6 +28,7 @@ x-forming: &forming
 services:
   n1:
     <<: *node
+    build: . # for all nodes: builds of one tag at the same time can fail
     environment:
       <<: *forming
       RINGKV_NAME: n1

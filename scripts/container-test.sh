@@ -264,8 +264,8 @@ made_base=$(scripts/container-base.sh "$base")
 step "build"
 # The tag on the build stage lets clean_up find all that a classic builder leaves.
 docker build -q --target build -t "$stage" . >/dev/null
-# The nodes share the image.
-compose build n1 >"$work/build.log" 2>&1 || die "compose build: $(tail -20 "$work/build.log")"
+[ "$(compose --profile n4 config | grep -c '^    build:')" = 1 ] || die "the nodes share an image, so only one may build it"
+compose build >"$work/build.log" 2>&1 || die "compose build: $(tail -20 "$work/build.log")"
 commit=$(sh scripts/commit.sh)
 version=$(docker run --rm "$RINGKV_IMAGE" version)
 [[ $version == *"$commit"* ]] || die "the image calls itself '$version', and is of commit $commit"
@@ -285,6 +285,10 @@ step "three nodes are up, confined, and hold three replicas of every partition"
 put_some first n1 n2 n3
 read_all n1 n2 n3
 step "put on each node, read on every other"
+
+printf 'key,value\npiped,1\n' | docker exec -i "$(container n1)" /ringkv import - >"$work/body" 2>&1 || die "import -: $(cat "$work/body")"
+echo 'piped 1' >>"$written"
+step "imported from a pipe"
 
 test_fourth
 step "a fourth node added and removed again: everything is there"
