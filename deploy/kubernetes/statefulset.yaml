@@ -12,6 +12,10 @@ spec:
   replicas: 3
   # Nodes of a new cluster need each other to become ready, so none may wait for the one before.
   podManagementPolicy: Parallel
+  # With that policy a rolling update would delete ringkv-2 while ringkv-0 is down, and so take the majority away. docs/install.md
+  # has the loop that replaces the pods safely.
+  updateStrategy:
+    type: OnDelete
   template:
     metadata:
       labels:
@@ -19,7 +23,7 @@ spec:
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30 # a node hands its leaderships over within 20 s
+      terminationGracePeriodSeconds: 35 # preStop takes 5 s, and a node hands its leaderships over within 20 s
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -28,17 +32,20 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-      # Never two nodes on one machine while another has fewer, and zones as evenly as possible.
+      # The pods spread evenly over the machines that they may run on, and over zones if possible. With fewer machines than pods they
+      # share one; the component own-machines forbids that.
       topologySpreadConstraints:
       - topologyKey: kubernetes.io/hostname
         maxSkew: 1
         whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor
         labelSelector: &nodes
           matchLabels:
             app.kubernetes.io/name: ringkv
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway
+        nodeTaintsPolicy: Honor
         labelSelector: *nodes
       containers:
       - name: ringkv
@@ -53,8 +60,14 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        # Clients learn this name, so it must resolve in every namespace.
         - name: RINGKV_ADVERTISE
-          value: $(RINGKV_NAME).ringkv-nodes
+          value: $(RINGKV_NAME).ringkv-nodes.$(POD_NAMESPACE).svc
+        # Kubernetes 1.35 and later copy this label from the machine to the pod. Without the label the node has no zone.
+        - name: RINGKV_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         # The nodes that form the cluster. Leave both as they are when you add nodes.
         - name: RINGKV_JOIN
           value: ringkv-0.ringkv-nodes:7946,ringkv-1.ringkv-nodes:7946,ringkv-2.ringkv-nodes:7946
@@ -97,6 +110,11 @@ spec:
             scheme: HTTPS
           periodSeconds: 2
           timeoutSeconds: 3
+        # The Service sends requests to a pod for a moment after its deletion. The node serves them before it gets SIGTERM.
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
         resources:
           requests:
             cpu: 500m
@@ -114,7 +132,12 @@ spec:
         - name: secret
           mountPath: /run/secrets/ringkv
           readOnly: true
+        # "ringkv import -" keeps its input here, to check all of it before it writes.
+        - name: tmp
+          mountPath: /tmp
       volumes:
+      - name: tmp
+        emptyDir: {}
       - name: secret
         secret:
           secretName: ringkv

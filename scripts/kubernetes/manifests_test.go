@@ -1,7 +1,10 @@
 package kubernetes_test
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
@@ -23,10 +26,18 @@ type manifests struct {
 	services map[string]core.Service
 }
 
-// build builds the kustomization. It refuses fields that the API does not have.
-func build(t *testing.T) *manifests {
+// build builds a user's kustomization of the base and some of its components. It refuses fields that the API does not have.
+func build(t *testing.T, components ...string) *manifests {
 	t.Helper()
-	resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), base)
+	dir, text := t.TempDir(), "resources: [base]\ncomponents:\n"
+	for _, name := range components {
+		text += "- base/" + name + "\n"
+	}
+	err := errors.Join(os.CopyFS(filepath.Join(dir, "base"), os.DirFS(base)), os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,6 +112,36 @@ func TestFormation(t *testing.T) {
 	}
 	if most := m.budget.Spec.MaxUnavailable; most == nil || *most != intstr.FromInt32(1) {
 		t.Errorf("the budget allows %v nodes to be away", most)
+	}
+}
+
+// TestNodesLeaveSafely shows that no change of the template deletes a pod, and that a deleted pod serves until the Service has dropped it.
+func TestNodesLeaveSafely(t *testing.T) {
+	set := build(t).set.Spec
+	if set.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType {
+		t.Errorf("the update strategy %q does not wait for pods with lower numbers", set.UpdateStrategy.Type)
+	}
+	const handOver = 20 // seconds
+	hooks, grace := set.Template.Spec.Containers[0].Lifecycle, *set.Template.Spec.TerminationGracePeriodSeconds
+	if hooks == nil || hooks.PreStop == nil || hooks.PreStop.Sleep == nil || hooks.PreStop.Sleep.Seconds+handOver >= grace {
+		t.Errorf("the hooks are %v, want a sleep that leaves more than %d of %d s", hooks, handOver, grace)
+	}
+}
+
+func TestSpread(t *testing.T) {
+	pod := build(t).set.Spec.Template.Spec
+	for _, c := range pod.TopologySpreadConstraints {
+		if c.NodeTaintsPolicy == nil || *c.NodeTaintsPolicy != core.NodeInclusionPolicyHonor {
+			t.Errorf("the constraint of %s counts tainted machines as empty", c.TopologyKey)
+		}
+	}
+	if pod.Affinity != nil {
+		t.Error("the base has an affinity: installations on two machines would not start")
+	}
+	template := build(t, "own-machines").set.Spec.Template
+	terms := template.Spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution
+	if len(terms) != 1 || terms[0].TopologyKey != core.LabelHostname || !labels.Equals(terms[0].LabelSelector.MatchLabels, template.Labels) {
+		t.Errorf("own-machines has the terms %v", terms)
 	}
 }
 

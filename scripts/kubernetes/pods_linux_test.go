@@ -85,20 +85,29 @@ func (c *cluster) publish(name, addr string) {
 	}
 }
 
+const zoneLabel = "metadata.labels['" + core.LabelTopologyZone + "']"
+
+// publishPod gives a pod its name in the namespace shop. A name server completes the short name only for callers in that namespace.
+func (c *cluster) publishPod(name, addr string) {
+	short := name + "." + c.m.set.Spec.ServiceName
+	c.publish(short, addr)
+	c.publish(short+".shop.svc", addr)
+}
+
 // environment returns the variables of a pod: those of its image and, over them, those of its manifest.
 func (c *cluster) environment(p *pod) []string {
 	container := c.m.set.Spec.Template.Spec.Containers[0]
 	all := maps.Clone(c.image)
-	fields := map[string]string{"metadata.name": p.name, "metadata.namespace": "shop"}
+	fields := map[string]string{"metadata.name": p.name, "metadata.namespace": "shop", zoneLabel: p.zone}
 	for _, v := range container.Env {
-		value := v.Value
+		value, known := v.Value, true
 		if v.ValueFrom != nil {
-			value = fields[v.ValueFrom.FieldRef.FieldPath]
+			value, known = fields[v.ValueFrom.FieldRef.FieldPath]
 		}
 		for name, earlier := range all { // Kubernetes replaces only variables that stand above
 			value = strings.ReplaceAll(value, "$("+name+")", earlier)
 		}
-		if value == "" || strings.Contains(value, "$(") {
+		if !known || strings.Contains(value, "$(") {
 			c.t.Fatalf("variable %s is %q", v.Name, value)
 		}
 		all[v.Name] = value
@@ -108,6 +117,8 @@ func (c *cluster) environment(p *pod) []string {
 		replace = append(replace, m.MountPath, c.volume(p, m.Name))
 	}
 	env := []string{"PATH=" + os.Getenv("PATH"), "RINGKV_PARTITIONS=8"} // few partitions move quickly
+	// The root is read-only, so /tmp exists only as a volume.
+	all["TMPDIR"], replace = "/tmp", append(replace, "/tmp", filepath.Join(c.dir, "absent"))
 	for name, value := range all {
 		env = append(env, name+"="+strings.NewReplacer(replace...).Replace(value))
 	}
@@ -133,18 +144,19 @@ func TestPods(t *testing.T) {
 		p.logs("waiting until this node's name leads to it") // names come after the pods
 	}
 	for _, p := range pods {
-		c.publish(p.host(), p.addr)
+		c.publishPod(p.name, p.addr)
 	}
-	c.publish("ringkv-3."+c.m.set.Spec.ServiceName, c.address(4)) // processes read a changed hosts file after 5 s
+	c.publishPod("ringkv-3", c.address(4)) // processes read a changed hosts file after 5 s
 	for _, p := range pods {
 		p.ready()
 	}
 	pods[0].exec("put", "greeting", "hello")
+	pods[0].pipe("key,value\npiped,1\n", "import", "-")
 	c.testService(pods[2])
 
 	pods[1].stop()
 	pods[1] = c.start(1, 11) // in another place, with another address
-	c.publish(pods[1].host(), pods[1].addr)
+	c.publishPod(pods[1].name, pods[1].addr)
 	pods[1].ready()
 	if got := pods[1].exec("get", "greeting"); got != "hello" {
 		t.Errorf("the replaced pod has %q", got)
@@ -154,6 +166,12 @@ func TestPods(t *testing.T) {
 	for deadline, status := time.Now().Add(patience), ""; strings.Count(status, " active ") != 4; status = pods[0].exec("status") {
 		if time.Now().After(deadline) {
 			t.Fatalf("not four active nodes:\n%s", status)
+		}
+	}
+	status := pods[0].exec("status", "--json")
+	for _, want := range []string{`"ringkv-3.ringkv-nodes.shop.svc:8080"`, `"zone-3"`} {
+		if !strings.Contains(status, want) {
+			t.Errorf("the status lacks %s:\n%s", want, status)
 		}
 	}
 }

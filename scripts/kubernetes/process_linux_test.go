@@ -25,6 +25,7 @@ type pod struct {
 	c     *cluster
 	name  string
 	addr  string
+	zone  string // "" as before Kubernetes 1.35
 	cmd   *exec.Cmd
 	log   output
 	exits chan struct{} // closed when the process has ended
@@ -51,6 +52,9 @@ func (o *output) String() string {
 // start starts the pod with a number, at the host part of an address.
 func (c *cluster) start(number, host int) *pod {
 	p := &pod{c: c, name: fmt.Sprintf("%s-%d", c.m.set.Name, number), addr: c.address(host), exits: make(chan struct{})}
+	if number > 0 {
+		p.zone = fmt.Sprint("zone-", number)
+	}
 	container := c.m.set.Spec.Template.Spec.Containers[0]
 	if len(container.Command) > 0 {
 		c.t.Fatalf("the manifest replaces the image's entry point by %v", container.Command)
@@ -85,7 +89,14 @@ func (p *pod) command(args ...string) *exec.Cmd {
 // exec does what "kubectl exec POD -- /ringkv ARG..." does.
 func (p *pod) exec(args ...string) string {
 	p.c.t.Helper()
+	return p.pipe("", args...)
+}
+
+// pipe does what "kubectl exec -i POD -- /ringkv ARG..." does.
+func (p *pod) pipe(input string, args ...string) string {
+	p.c.t.Helper()
 	cmd := p.command(args...)
+	cmd.Stdin = strings.NewReader(input)
 	cmd.Env = append(cmd.Env, "RINGKV_NODES="+p.address(intstr.FromString("https")))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -96,9 +107,6 @@ func (p *pod) exec(args ...string) string {
 	p.c.step("ringkv %s", strings.Join(args, " "))
 	return string(out)
 }
-
-// host returns the name that the headless service gives the pod.
-func (p *pod) host() string { return p.name + "." + p.c.m.set.Spec.ServiceName }
 
 // address returns the address of a port, given by name or number.
 func (p *pod) address(port intstr.IntOrString) string {
