@@ -149,11 +149,11 @@ func (d *lockDecoder) member(place int) (err error) {
 }
 
 func (d *lockDecoder) owner() (string, error) {
-	owner, err := d.String()
-	if err == nil && (len(owner) == 0 || len(owner) > MaxLockOwnerBytes) {
+	owner, err := d.Text()
+	if err == nil && (owner.Len() == 0 || owner.Len() > MaxLockOwnerBytes) {
 		return "", d.ErrorAt("must be 1 to 256 bytes long")
 	}
-	return string(owner), err
+	return string(owner.Bytes()), err
 }
 
 // LockHeldError is an ErrLockHeld with the current holder.

@@ -115,7 +115,7 @@ func (d *txnDecoder) member(place int) (err error) {
 }
 
 func (d *txnDecoder) protocol() (TxnProtocol, error) {
-	text, err := d.String()
+	text, err := d.Word()
 	if err != nil {
 		return "", err
 	}
@@ -133,7 +133,7 @@ func (d *txnDecoder) duration(low, high time.Duration, detail string) (time.Dura
 
 // duration parses a Go duration and rounds it up to milliseconds. detail is the error for any other text.
 func duration(d *strictjson.Scanner, low, high time.Duration, detail string) (time.Duration, error) {
-	text, err := d.String()
+	text, err := d.Word()
 	if err != nil {
 		return 0, err
 	}
@@ -155,41 +155,44 @@ func (d *txnDecoder) countItem() bool {
 
 // name parses a key or a lock's name.
 func (d *txnDecoder) name(b64 bool) ([]byte, error) {
-	name, err := d.binary(b64)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(name) == 0:
+	name, err := d.binary(b64, MaxKeyBytes)
+	if err == nil && name != nil && len(name) == 0 {
 		return nil, d.ErrorAt("must be 1 to 1024 bytes long")
-	case len(name) > MaxKeyBytes:
-		return nil, &LimitError{What: d.Pointer(), Limit: MaxKeyBytes, Actual: int64(len(name))}
 	}
-	return name, nil
+	return name, err
 }
 
-func (d *txnDecoder) value(b64 bool) ([]byte, error) {
-	value, err := d.binary(b64)
+func (d *txnDecoder) value(b64 bool) ([]byte, error) { return d.binary(b64, d.maxValue) }
+
+// binary parses a string, in base64 if b64 is set. It returns nil if the transaction is too large.
+func (d *txnDecoder) binary(b64 bool, limit int64) ([]byte, error) {
+	text, err := d.Text()
 	if err != nil {
 		return nil, err
 	}
-	return value, d.checkValue(value)
+	size := text.Len()
+	if b64 {
+		size = text.Base64Len()
+	}
+	if keep, err := d.countBytes(size, limit); !keep {
+		return nil, err
+	}
+	if !b64 {
+		return text.Bytes(), nil
+	}
+	b, err := decodeBase64(text.Bytes())
+	if err != nil {
+		return nil, d.ErrorAt(err.Error())
+	}
+	return b, nil
 }
 
-func (d *txnDecoder) checkValue(value []byte) error {
-	if size := int64(len(value)); size > d.maxValue {
-		return &LimitError{What: d.Pointer(), Limit: d.maxValue, Actual: size}
+// countBytes checks and counts the size of a key or value before it is copied. keep is false if the transaction is too large
+// already: the rest is only counted, for the error.
+func (d *txnDecoder) countBytes(size int, limit int64) (keep bool, err error) {
+	if int64(size) > limit {
+		return false, &LimitError{What: d.Pointer(), Limit: limit, Actual: int64(size)}
 	}
-	return nil
-}
-
-// binary parses a string, in base64 if b64 is set.
-func (d *txnDecoder) binary(b64 bool) ([]byte, error) {
-	text, err := d.String()
-	if err == nil && b64 {
-		if text, err = decodeBase64(text); err != nil {
-			return nil, d.ErrorAt(err.Error())
-		}
-	}
-	d.bytes += int64(len(text))
-	return text, err
+	d.bytes += int64(size)
+	return d.bytes <= MaxTxnBytes && d.items < MaxTxnItems, nil
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 
@@ -183,7 +184,7 @@ func (d *txnDecoder) opMember(op *TxnOp, place int) (err error) {
 }
 
 func (d *txnDecoder) opKind() (TxnOpKind, error) {
-	text, err := d.String()
+	text, err := d.Word()
 	if err != nil {
 		return "", err
 	}
@@ -197,13 +198,15 @@ func (d *txnDecoder) opKind() (TxnOpKind, error) {
 
 // contentType parses a media type, which is sent as a header of responses later.
 func (d *txnDecoder) contentType() (string, error) {
-	text, err := d.String()
-	switch {
-	case err != nil:
+	parsed, err := d.Text()
+	if err != nil {
 		return "", err
-	case len(text) > MaxContentTypeBytes:
-		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(len(text))}
-	case len(text) == 0 || text[0] == ' ' || text[len(text)-1] == ' ' || bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }):
+	}
+	if parsed.Len() > MaxContentTypeBytes {
+		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(parsed.Len())}
+	}
+	text := parsed.Bytes()
+	if len(text) == 0 || text[0] == ' ' || text[len(text)-1] == ' ' || bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return "", d.ErrorAt("must be a media type, such as text/plain")
 	}
 	return string(text), nil
@@ -211,12 +214,17 @@ func (d *txnDecoder) contentType() (string, error) {
 
 // json parses a value of any type, and returns it as it is stored.
 func (d *txnDecoder) json() ([]byte, error) {
-	value, err := d.Any()
+	value, err := d.Any(d.maxValue)
+	if errors.Is(err, strictjson.ErrTooDeep) {
+		return nil, &LimitError{What: d.Pointer(), Limit: d.maxValue}
+	}
 	if err != nil {
 		return nil, err
 	}
-	d.bytes += int64(len(value))
-	return value, d.checkValue(value)
+	if keep, err := d.countBytes(value.Len(), d.maxValue); !keep {
+		return nil, err
+	}
+	return value.Bytes(), nil
 }
 
 func (d *txnDecoder) bound() (*int64, error) {

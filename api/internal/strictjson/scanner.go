@@ -10,10 +10,11 @@ import (
 // Scanner parses a JSON text from front to back. Each method parses the next value, and returns an *Error if it has
 // another type. After an error, only ErrorAt may be called.
 type Scanner struct {
-	text []byte
-	pos  int
-	path []step           // from the root to the current value
-	buf  [usualDepth]step // first memory of path
+	text   []byte
+	pos    int
+	spaces int              // bytes of white space between the tokens before pos
+	path   []step           // from the root to the current value
+	buf    [usualDepth]step // first memory of path
 }
 
 const usualDepth = 4
@@ -159,7 +160,7 @@ func (s *Scanner) name(names []string, seen Members) (int, error) {
 	if s.next() != '"' {
 		return 0, s.syntax("expected a member name in quotes")
 	}
-	name, err := s.String()
+	name, err := s.Word()
 	if err != nil {
 		return 0, err
 	}
@@ -254,6 +255,7 @@ func (s *Scanner) space() {
 		switch s.text[s.pos] {
 		case ' ', '\n', '\t', '\r':
 			s.pos++
+			s.spaces++
 		default:
 			return
 		}

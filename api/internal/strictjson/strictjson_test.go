@@ -18,7 +18,7 @@ func shape(text string) (string, error) {
 	s := strictjson.New([]byte(text))
 	_, err := s.Object([]string{"list", "a/b~c"}, func(place int) error {
 		if place == 1 {
-			b, err := s.String()
+			b, err := parseString(s)
 			out.WriteString(strconv.Quote(string(b)))
 			return err
 		}
@@ -37,7 +37,7 @@ func element(s *strictjson.Scanner, out *strings.Builder) error {
 	seen, err := s.Object([]string{"text", "n", "flag"}, func(place int) error {
 		switch place {
 		case 0:
-			b, err := s.String()
+			b, err := parseString(s)
 			out.WriteString(strconv.Quote(string(b)))
 			return err
 		case 1:
@@ -150,11 +150,11 @@ func TestRefuses(t *testing.T) {
 // TestStringsShareMemory checks what is promised of a string's bytes.
 func TestStringsShareMemory(t *testing.T) {
 	text := []byte(`"abc"`)
-	b, err := strictjson.New(text).String()
+	b, err := parseString(strictjson.New(text))
 	if err != nil || &b[0] != &text[1] || cap(b) != len(b) {
 		t.Errorf("%q, %v: a copy, or one with room in the text", b, err)
 	}
-	if b, err := strictjson.New([]byte(`""`)).String(); err != nil || b == nil {
+	if b, err := parseString(strictjson.New([]byte(`""`))); err != nil || b == nil {
 		t.Errorf("an empty string: %#v, %v", b, err)
 	}
 }
@@ -166,7 +166,7 @@ func FuzzString(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		s := strictjson.New(text)
-		got, err := s.String()
+		got, err := parseString(s)
 		if err == nil {
 			err = s.End()
 		}
@@ -220,4 +220,9 @@ func FuzzShape(f *testing.F) {
 			t.Fatalf("%q: %#v", text, err)
 		}
 	})
+}
+
+func parseString(s *strictjson.Scanner) ([]byte, error) {
+	t, err := s.Text()
+	return t.Bytes(), err
 }

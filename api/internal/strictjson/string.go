@@ -6,23 +6,88 @@ import (
 	"unicode/utf8"
 )
 
-// String parses a string and returns its contents: valid UTF-8, never nil. Without escapes, the result shares memory
-// with the text.
-func (s *Scanner) String() ([]byte, error) {
+// Text is a parsed string that has not been copied. So callers can check its length first.
+type Text struct {
+	raw  []byte // between the quotes
+	size int
+}
+
+// Len returns the length of the contents in bytes.
+func (t Text) Len() int { return t.size }
+
+// Bytes returns the contents: valid UTF-8, never nil. Without escapes, the result shares memory with the Scanner's text.
+func (t Text) Bytes() []byte { return t.Head(t.size) }
+
+// Head returns the first n bytes of Bytes, or all if there are fewer.
+func (t Text) Head(n int) []byte {
+	if n = min(n, t.size); t.size == len(t.raw) {
+		return t.raw[:n:n]
+	}
+	b := make([]byte, 0, min(n+utf8.UTFMax, t.size))
+	for s := (Scanner{text: t.raw}); len(b) < n; {
+		if s.text[s.pos] == '\\' {
+			b, _ = s.escape(b) // Scanner.Text has checked it
+			continue
+		}
+		plain := s.text[s.pos:min(s.pos+n-len(b), len(s.text))]
+		if end := bytes.IndexByte(plain, '\\'); end >= 0 {
+			plain = plain[:end]
+		}
+		b, s.pos = append(b, plain...), s.pos+len(plain)
+	}
+	return b[:n]
+}
+
+// Base64Len returns the length of the bytes that the contents stand for, provided that they are padded base64.
+func (t Text) Base64Len() int {
+	size, raw := t.size/4*3, t.raw
+	for range 2 {
+		for _, padding := range [...]string{`=`, `\u003d`, `\u003D`} {
+			if rest, ok := bytes.CutSuffix(raw, []byte(padding)); ok {
+				size, raw = size-1, rest
+				break
+			}
+		}
+	}
+	return max(size, 0)
+}
+
+// Text parses a string. It allocates nothing.
+func (s *Scanner) Text() (Text, error) {
 	if s.next() != '"' {
-		return nil, s.mismatch("a string")
+		return Text{}, s.mismatch("a string")
 	}
 	s.pos++
-	start := s.pos
-	if err := s.plain(); err != nil {
-		return nil, err
+	start, saved := s.pos, 0 // by replacing the escapes
+	for {
+		if err := s.plain(); err != nil {
+			return Text{}, err
+		}
+		at := s.pos
+		if s.text[at] == '"' {
+			s.pos++
+			return Text{raw: s.text[start:at], size: at - start - saved}, nil
+		}
+		var room [utf8.UTFMax]byte
+		char, err := s.escape(room[:0])
+		if err != nil {
+			return Text{}, err
+		}
+		saved += s.pos - at - len(char)
 	}
-	b := s.text[start:s.pos:s.pos]
-	if s.text[s.pos] == '"' {
-		s.pos++
-		return b, nil
+}
+
+// maxWord is the length of the longest string that Word returns completely.
+const maxWord = 256
+
+// Word parses a string that can only be valid if it is short, such as a name or a duration. A longer one than 256 bytes is cut and
+// ends with an ellipsis.
+func (s *Scanner) Word() ([]byte, error) {
+	t, err := s.Text()
+	if t.size > maxWord {
+		return append(t.Head(maxWord), "…"...), nil
 	}
-	return s.escaped(b)
+	return t.Bytes(), err
 }
 
 // plain advances to the next quote or backslash.
@@ -53,27 +118,6 @@ func (s *Scanner) checkUTF8(start int) error {
 	}
 	s.pos = start
 	return s.syntax("invalid UTF-8")
-}
-
-// escaped parses the rest of a string from its first escape on. b is the part before it.
-func (s *Scanner) escaped(b []byte) ([]byte, error) {
-	room := bytes.IndexByte(s.text[s.pos:], '"') // too small if a quote is escaped; append then grows b
-	b = append(make([]byte, 0, len(b)+max(room, 0)), b...)
-	for {
-		var err error
-		if b, err = s.escape(b); err != nil {
-			return nil, err
-		}
-		start := s.pos
-		if err := s.plain(); err != nil {
-			return nil, err
-		}
-		b = append(b, s.text[start:s.pos]...)
-		if s.text[s.pos] == '"' {
-			s.pos++
-			return b, nil
-		}
-	}
 }
 
 // escape parses one escape and appends its character.
