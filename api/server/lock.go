@@ -63,7 +63,7 @@ func (s *Server) acquireLock(c echo.Context) error {
 	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
 		return err
 	}
-	body, err := readLockBody(r)
+	body, err := readSmallBody(r, maxLockBody)
 	if err != nil {
 		return err
 	}
@@ -145,14 +145,6 @@ func (s *Server) withdraw(r *http.Request, lock *api.Lock, why error) error {
 	return why
 }
 
-func readLockBody(r *http.Request) ([]byte, error) {
-	body, err := readAll(r.Body, make([]byte, 0, 512), maxLockBody)
-	if err != nil {
-		return nil, bodyError(err)
-	}
-	return body, checkLimit("body", len(body), maxLockBody)
-}
-
 // renewLock answers PUT /v1/locks/{name}.
 func (s *Server) renewLock(c echo.Context) error {
 	r := c.Request()
@@ -160,7 +152,7 @@ func (s *Server) renewLock(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	body, err := readLockBody(r)
+	body, err := readSmallBody(r, maxLockBody)
 	if err != nil {
 		return err
 	}

@@ -30,12 +30,9 @@ func (s *Server) postPlan(c echo.Context) error {
 }
 
 func readPlan(c echo.Context) (req api.PlanRequest, err error) {
-	body, err := readAll(c.Request().Body, nil, maxPlanBody)
+	body, err := readSmallBody(c.Request(), maxPlanBody)
 	if err != nil {
-		return req, bodyError(err)
-	}
-	if len(body) > maxPlanBody {
-		return req, &api.LimitError{What: "body", Limit: maxPlanBody}
+		return req, err
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()

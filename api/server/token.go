@@ -146,9 +146,9 @@ const maxTokenBody = 256 << 10
 // createToken answers POST /v1/auth/tokens.
 func (s *Server) createToken(c echo.Context) error {
 	return s.withTokens(c, func(ctx context.Context) error {
-		body, err := readAll(c.Request().Body, nil, maxTokenBody)
+		body, err := readSmallBody(c.Request(), maxTokenBody)
 		if err != nil {
-			return bodyError(err)
+			return err
 		}
 		token, ttl, err := parseTokenRequest(body)
 		if err != nil {
@@ -173,9 +173,6 @@ func (s *Server) createToken(c echo.Context) error {
 
 // parseTokenRequest checks the body of a request for a new token.
 func parseTokenRequest(body []byte) (token api.Token, ttl time.Duration, err error) {
-	if err := checkLimit("body", len(body), maxTokenBody); err != nil {
-		return token, 0, err
-	}
 	var req api.TokenRequest
 	d := json.NewDecoder(strings.NewReader(string(body)))
 	d.DisallowUnknownFields()
