@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -191,7 +192,7 @@ const FlushCost = layout.MaxConfBytes + command.MaxKeyBytes + 256 + engine.Write
 
 // cost is an upper bound of what committing either branch adds to a batch, for a record with a body of this length. It does not
 // include the response for an idempotency key and the GC. It decides votes, so changing it or what it calls needs a feature level.
-func (e *evaluation) cost(body int) int {
+func (e *evaluation) cost(body int, level feature.Level) int {
 	most := 0
 	for _, o := range [...]*pendingWrites{&e.then, &e.otherwise} {
 		n := 0
@@ -201,6 +202,9 @@ func (e *evaluation) cost(body int) int {
 		most = max(most, n)
 	}
 	vote := int(e.size) + len(e.vote.If)*resultOverhead + 2*(command.MaxKeyBytes+resultOverhead)
+	if level >= feature.LargeTouches {
+		vote -= int(e.touched) // they are in the writes, and not in the vote
+	}
 	return most + e.deferralCost + recordCost(len(e.prepare.Participants), vote, body) + idempotencyCost(len(e.prepare.Participants))
 }
 

@@ -1,8 +1,10 @@
 package storage_test
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -37,4 +39,38 @@ func TestCostCountsTheLastRecordThatAGCRemoves(t *testing.T) {
 		r.apply(&command.Command{Kind: command.KindCommit, Txn: &command.Txn{ID: c.Txn.ID, Attempt: 1, Decision: command.DecideThen}})
 	}
 	r.apply(&command.Command{Kind: command.KindWatermark, Txn: &command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1}, Watermark: 4}})
+}
+
+// Touched values count once in entries of level 6. Below it they count twice, as on the replicas of older builds.
+func TestTouchedValuesCountOnce(t *testing.T) {
+	r := newReplica(t, 0)
+	var touches []command.TxnOp
+	for i := range uint32(9) {
+		touches = append(touches, command.TxnOp{Index: i, Kind: command.OpTouch, Key: fmt.Append(nil, i), TTL: 1000})
+		r.apply(&command.Command{Kind: command.KindPut, Key: touches[i].Key, Value: make([]byte, 1<<20)})
+	}
+	for seq, c := range []struct {
+		kind    command.Kind
+		cluster feature.Level
+		keys    int
+		fits    bool
+	}{
+		{command.KindSingle, 5, 4, true}, {command.KindSingle, 5, 5, false}, {command.KindPrepare, 5, 5, false},
+		{command.KindSingle, 6, 8, true}, {command.KindPrepare, 6, 8, true}, {command.KindSingle, 6, 9, false},
+	} {
+		txn := singleWithGets(uint64(seq+1), 0, 0).Txn
+		if txn.Prepare.Then = touches[:c.keys]; c.kind == command.KindPrepare {
+			txn.Prepare.Protocol = command.Auto
+		}
+		entry := command.TxnCommand(c.kind, txn)
+		command.UseLevel(entry, c.cluster)
+		reply := r.applyEntry(entry).Txn
+		if reply.Kind == command.ReplyYes {
+			reply = r.apply(&command.Command{Kind: command.KindCommit, Txn: &command.Txn{ID: txn.ID, Attempt: 1, Decision: command.DecideThen}}).Txn
+		}
+		committed := reply.Kind == command.ReplyCommitted || reply.Kind == command.ReplyAck
+		if committed != c.fits || (reply.Reason == command.ReasonTooLarge) == c.fits || command.LevelOf(entry) > c.cluster {
+			t.Errorf("%+v: entry of level %d: %+v", c, command.LevelOf(entry), reply)
+		}
+	}
 }

@@ -58,7 +58,8 @@ type evaluation struct {
 	otherwise    pendingWrites
 	conditions   []command.ConditionResult // memory of vote.If
 	sums         []byte                    // results of additions, concatenated
-	size         uint64                    // length of the keys and values in the vote
+	size         uint64                    // length of the keys and values in the vote, plus touched
+	touched      uint64                    // length of the values that touches have read
 	deferralCost int                       // upper bound of what ending the deferral of its keys adds to a batch
 	tooLarge     bool                      // the vote exceeds the limit and is incomplete
 }
@@ -289,6 +290,7 @@ func (e *evaluation) touch(w *pendingWrite, op *command.TxnOp) error {
 			e.tooLarge = true
 			return nil
 		}
+		e.touched += w.length()
 		value, err := e.read.value(w.key, &w.old)
 		if err != nil {
 			return err

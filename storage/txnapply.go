@@ -66,9 +66,9 @@ func (p *Partition) dispatchTxn(b engine.Batch, c *command.Command, buf *prepare
 	a.find()
 	switch c.Kind {
 	case command.KindPrepare:
-		return a.prepare()
+		return a.prepare(c.Level)
 	case command.KindSingle:
-		return a.single()
+		return a.single(c.Level)
 	case command.KindRefuse:
 		return a.refuse()
 	case command.KindDecide:

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -26,7 +27,7 @@ func (a *txnApplier) answerRepeated() (*command.TxnReply, error) {
 	return nil, nil
 }
 
-func (a *txnApplier) prepare() (*command.TxnReply, error) {
+func (a *txnApplier) prepare(level feature.Level) (*command.TxnReply, error) {
 	if r, err := a.answerRepeated(); r != nil || err != nil {
 		return r, err
 	}
@@ -43,7 +44,7 @@ func (a *txnApplier) prepare() (*command.TxnReply, error) {
 	if err := d.evalBoth(); err != nil {
 		return nil, err
 	}
-	cost := d.cost(len(d.body()))
+	cost := d.cost(len(d.body()), level)
 	if d.tooLarge || cost > engine.MaxApplyBytes {
 		return a.voteNo(a.voteNoReply(command.ReasonTooLarge), nil)
 	}
@@ -52,7 +53,7 @@ func (a *txnApplier) prepare() (*command.TxnReply, error) {
 	return r, a.toYes(cost)
 }
 
-func (a *txnApplier) single() (*command.TxnReply, error) {
+func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	if r, err := a.answerRepeated(); r != nil || err != nil {
 		return r, err
 	}
@@ -69,7 +70,7 @@ func (a *txnApplier) single() (*command.TxnReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if ev.tooLarge || ev.cost(0) > engine.MaxApplyBytes {
+	if ev.tooLarge || ev.cost(0, level) > engine.MaxApplyBytes {
 		return a.voteNo(a.voteNoReply(command.ReasonTooLarge), nil)
 	}
 	if ev.changesKeys(d) {

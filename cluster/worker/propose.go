@@ -72,6 +72,7 @@ func (w *Worker) propose(g *group, op *Op) {
 	}
 	op.proposedAt = w.now
 	command.SetClock(op.Data, g.clock.Now(w.now))
+	command.UseLevel(op.Data, w.Level())
 	if err := g.rep.Propose(op.Data, op); err != nil {
 		w.finish(g, op, err)
 		return

@@ -23,5 +23,7 @@ const (
 	PrivateTxnIDs     Level = 5 // transaction IDs whose checksums have a key that clients do not know
 	CompleteUndo      Level = 5 // giving up a restore deletes its idempotency keys too
 	WatchPrefixes     Level = 5 // reads of change logs that name the prefix whose long values they need
+	FoldedListings    Level = 6 // scans that skip the keys in folders
+	LargeTouches      Level = 6 // the value of a touched key counts once for the size of a transaction, not twice
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 )

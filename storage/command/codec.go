@@ -91,6 +91,19 @@ func SetClock(b []byte, clock Millis) {
 	}
 }
 
+// UseLevel raises the level of an encoded command in place, if the cluster's level has a better rule for it. The leader calls it when
+// it proposes the command. So the entry says which rule applies, and all replicas use the same one.
+func UseLevel(b []byte, cluster feature.Level) {
+	level, kind := LevelOf(b), KindOf(b)
+	if cluster < feature.LargeTouches || level < feature.RicherTxns || level >= feature.LargeTouches || kind != KindPrepare && kind != KindSingle {
+		return
+	}
+	touches := false
+	if _, _, err := VisitOps(b, func(_ int, op TxnOp) { touches = touches || op.Kind == OpTouch }); err == nil && touches {
+		b[0] = firstCommandFormat + byte(feature.LargeTouches)
+	}
+}
+
 // ClockOf returns the clock of an encoded command, false if b is too short.
 func ClockOf(b []byte) (Millis, bool) {
 	if len(b) < clockOffset+8 {
