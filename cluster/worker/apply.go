@@ -198,7 +198,9 @@ func (a *applier) applyEntry(g *group, e *raftpb.Entry) (command.Result, error) 
 		a.w.notePurged(g)
 	}
 	g.proposed.gcTxns = g.proposed.gcTxns && res.Status != command.StatusCollected
-	g.proposed.expireLeases = g.proposed.expireLeases && !(res.Lease != nil && res.Lease.Kind == command.LeasesExpired)
+	if res.Lease != nil && res.Lease.Kind == command.LeasesExpired {
+		a.w.noteLeasesExpired(g, res.Count)
+	}
 	a.metaChanged = a.metaChanged || g.id == ring.MetaPartition && len(e.GetData()) > 0
 	return res, nil
 }

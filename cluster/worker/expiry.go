@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/lease"
 )
 
 const (
@@ -35,7 +36,14 @@ func (w *Worker) hasDue(g *group) bool {
 // noteExpired is called when an expire command was applied. If it reached its limit, the next turn proposes another.
 func (w *Worker) noteExpired(g *group) {
 	g.proposed.expire = false
-	if g.rep.Leading() && len(g.part.Meta().ExpiryThreshold.Key) > 0 && !g.expireAll {
+	if len(g.part.Meta().ExpiryThreshold.Key) > 0 {
+		w.expireSoon(g)
+	}
+}
+
+// expireSoon has the next turn propose to expire what is still due in g.
+func (w *Worker) expireSoon(g *group) {
+	if g.rep.Leading() && !g.expireAll {
 		g.expireAll = true
 		w.expireAgain = append(w.expireAgain, g)
 	}
@@ -46,6 +54,7 @@ func (w *Worker) expireRest() {
 	for _, g := range w.expireAgain {
 		if g.install == nil {
 			w.expire(g)
+			w.expireLeases(g, storage.MaxExpire/lease.MaxExpire) // as many locks as keys for each round trip
 		}
 		g.expireAll = false
 	}

@@ -137,18 +137,29 @@ func sortedWaiters[V any](m map[command.WaiterID]V) []command.WaiterID {
 	return ids
 }
 
-// expireLeases proposes to expire locks and waits whose time is over.
-func (w *Worker) expireLeases(g *group) {
+// expireLeases proposes to expire locks and waits whose time is over, in so many commands.
+func (w *Worker) expireLeases(g *group, commands int) {
 	next, ok := g.part.Leases().NextExpiry()
 	now := g.clock.Now(w.now)
-	if !ok || g.proposed.expireLeases || now < expireSlack || next > now-expireSlack || !g.rep.Serving() {
+	if !ok || g.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !g.rep.Serving() {
 		return
 	}
 	c := command.Command{Kind: command.KindExpireLeases, Clock: now - expireSlack, Limit: lease.MaxExpire}
 	if w.Level() >= feature.ExactLockExpiry {
 		c.Level = feature.ExactLockExpiry
 	}
-	g.proposed.expireLeases = w.proposeMaintenance(g, &c)
+	for g.proposed.expireLeases < commands && w.proposeMaintenance(g, &c) {
+		g.proposed.expireLeases++
+	}
+}
+
+// noteLeasesExpired is called when a command has expired so many locks and waits. If it reached its limit, the next turn proposes
+// more.
+func (w *Worker) noteLeasesExpired(g *group, count uint32) {
+	g.proposed.expireLeases = max(g.proposed.expireLeases-1, 0)
+	if count == lease.MaxExpire {
+		w.expireSoon(g)
+	}
 }
 
 // cancelAbandoned proposes to cancel waiters that were abandoned for cancelAfter.

@@ -6,12 +6,12 @@ import (
 )
 
 // maintenanceProposals are the maintenance commands of a leader that are proposed and not applied yet. There is at most one of
-// a kind.
+// a kind, except for expireLeases.
 type maintenanceProposals struct {
 	expire       bool // expires keys
 	purge        bool // deletes expired keys from the engine
 	gcTxns       bool // deletes records of finished transactions
-	expireLeases bool // expires client locks and waits for them
+	expireLeases int  // commands that expire client locks and waits for them
 }
 
 // maintain does the periodic work of one group. Tick calls it.
@@ -27,7 +27,7 @@ func (w *Worker) maintain(g *group) {
 			w.expire(g)
 			w.purger.note(g, w.now)
 			w.gcTxns(g)
-			w.expireLeases(g)
+			w.expireLeases(g, 1)
 			w.cancelAbandoned(g)
 		}
 		w.expireQueued(g)
