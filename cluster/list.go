@@ -24,6 +24,11 @@ type List struct {
 	KeysOnly bool
 	Reverse  bool // in descending order, from End on
 	Short    bool // the page may have fewer items than Limit if that saves work, since the next one follows anyway
+
+	// With a Delimiter, the page has one key of each folder, without its value: see storage.Folders. Next may be in the folder of the
+	// last item.
+	Delimiter   string
+	PrefixBytes int
 }
 
 // Page is the result of a List. Next is the Start of the next page, or its End with Reverse; nil after the last page.
@@ -110,7 +115,13 @@ func (r *lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l Lis
 			l.Limit = min(l.Limit, share+minPartItems) // more would only be cut off
 		}
 		g.Go(func() error {
-			got, left, err := r.scanNode(ctx, to, scanRequest{List: l, partitions: ps, omit: len(byNode) > 1 && r.omits(to)})
+			scan := func(l List) (part, []ring.PartitionID, error) {
+				return r.scanNode(ctx, to, scanRequest{List: l, partitions: ps, omit: len(byNode) > 1 && r.omits(to)})
+			}
+			if l.Delimiter != "" && !r.folds(to) {
+				scan = folderWalk{scan, ps}.run
+			}
+			got, left, err := scan(l)
 			mu.Lock()
 			defer mu.Unlock()
 			rest = append(rest, left...)
@@ -145,7 +156,7 @@ func (r *lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) 
 		return part{}, nil, ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
-	if req.omit && errors.Is(err, router.ErrMalformed) {
+	if (req.omit || req.Delimiter != "") && errors.Is(err, router.ErrMalformed) {
 		return part{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
 	if err != nil {
@@ -200,6 +211,7 @@ func merge(parts []part, l List) Page {
 	if l.Reverse {
 		slices.Reverse(page.Items)
 	}
+	page.Items = l.fold(page.Items)
 	page.cut(&l)
 	return page
 }

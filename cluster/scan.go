@@ -73,6 +73,9 @@ func likelyShare(limit, partitions int) int {
 // scanConfirmed reads what the first l.Limit items of all partitions together need. It asks each partition for somewhat more than
 // its share, and then some of them for the rest.
 func (r *lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
+	if l.Delimiter != "" {
+		return r.scanFolders(ctx, v, confirmed, resp, l)
+	}
 	l.MaxBytes = max(l.MaxBytes/max(len(confirmed), 1), minPartBytes) // bounds the memory for many partitions of large values
 	share := l
 	share.Limit = min(l.Limit, likelyShare(l.Limit, len(confirmed)))
@@ -133,12 +136,7 @@ func (l *List) includes(next []byte) bool {
 
 // extend reads on in a partition until the range of l ends. bound is the end if there may be keys behind it.
 func (r *lister) extend(ctx context.Context, v engine.View, p *run, l List, bound []byte) error {
-	if l.Reverse {
-		l.End = p.next
-	} else {
-		l.Start = p.next
-	}
-	more, err := r.scanPartition(ctx, v, p.from, l)
+	more, err := r.scanPartition(ctx, v, p.from, l.from(p.next))
 	if err != nil {
 		return err
 	}
@@ -161,6 +159,7 @@ func (r *lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 	for {
 		found, next, err := storage.Scan(v, c.p, storage.ScanOptions{
 			Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
+			Folders: l.folders(), Unsure: c.Locked,
 		})
 		if err != nil {
 			r.store.corrupt(c.p, err)
@@ -179,11 +178,7 @@ func (r *lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		if err != nil || next == nil || len(p.items) > 0 || len(found) == 0 { // the last: it found only expired keys
 			return p, err
 		}
-		if l.Reverse {
-			l.End = next
-		} else {
-			l.Start = next
-		}
+		l = l.from(next)
 	}
 }
 
@@ -201,6 +196,7 @@ func (r *lister) reread(ctx context.Context, c confirmedRead, p *part, l List) e
 			keys = keys[:at]
 		}
 	}
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k []byte) bool { return l.inKnownFolder(p.items, k) })
 	items := make([]*Item, len(keys))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxRereads)
@@ -211,6 +207,9 @@ func (r *lister) reread(ctx context.Context, c confirmedRead, p *part, l List) e
 				return nil
 			}
 			item.Key, item.Partition = k, c.p
+			if l.KeysOnly || l.folders().Of(k) != nil {
+				item.Size, item.Value = len(item.Value), nil
+			}
 			items[i] = &item
 			return err
 		})
@@ -219,9 +218,6 @@ func (r *lister) reread(ctx context.Context, c confirmedRead, p *part, l List) e
 		return err
 	}
 	for i, k := range keys {
-		if it := items[i]; it != nil && l.KeysOnly {
-			it.Size, it.Value = len(it.Value), nil
-		}
 		p.replace(k, items[i])
 	}
 	return nil

@@ -40,11 +40,17 @@ func (r *scanRequest) append(dst []byte) []byte {
 	if r.sizes {
 		flags |= 16
 	}
+	if r.Delimiter != "" {
+		flags |= 32 // since level 6
+	}
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, uint64(r.Limit))
 	dst = binary.AppendUvarint(dst, uint64(r.MaxBytes))
 	dst = codec.AppendBytes(dst, r.Start)
 	dst = codec.AppendBytes(dst, r.End)
+	if r.Delimiter != "" {
+		dst = binary.AppendUvarint(codec.AppendBytes(dst, []byte(r.Delimiter)), uint64(r.PrefixBytes))
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(r.partitions)))
 	for _, p := range r.partitions {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(p))
@@ -62,8 +68,14 @@ func decodeScanRequest(b []byte) (scanRequest, error) {
 	if b[0]&2 == 0 {
 		req.End = nil
 	}
+	if b[0]&32 != 0 {
+		req.Delimiter, req.PrefixBytes = string(r.Bytes()), int(r.UpTo(command.MaxKeyBytes))
+		if req.Delimiter == "" {
+			return scanRequest{}, router.ErrMalformed
+		}
+	}
 	n := r.UpTo(math.MaxUint16)
-	if r.Err != nil || b[0] > 31 || req.Limit < 1 || uint64(len(r.Rest)) != 2*n {
+	if r.Err != nil || b[0] > 63 || req.Limit < 1 || uint64(len(r.Rest)) != 2*n {
 		return scanRequest{}, router.ErrMalformed
 	}
 	for i := range n {

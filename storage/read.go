@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/ringkv/ringkv/ring"
@@ -35,6 +36,11 @@ type ScanOptions struct {
 	// OmitLarge leaves out values that are stored in chunks (about 32 KiB and more), because reading them costs much more than
 	// finding them. They do not count for MaxBytes.
 	OmitLarge bool
+	// Folders has the scan return only the first key that it finds in each folder, without its value, and seek past the others.
+	Folders Folders
+	// Unsure are sorted keys that must not stand for their folder, since they may be deleted already. The scan leaves them out if they
+	// are in a folder.
+	Unsure [][]byte
 }
 
 // maxStale is the number of expired keys that one Scan skips before it stops.
@@ -49,11 +55,7 @@ func Scan(r engine.View, id ring.PartitionID, o ScanOptions) (items []Item, next
 		end = layout.AppendItemKey(nil, id, o.End)
 	}
 	s := scan{liveReader: liveReader{r: r, id: id}, o: &o}
-	scan := func() error { return r.Scan(start, end, false, s.visit) }
-	if o.Reverse {
-		scan = func() error { return r.ScanReverse(start, end, s.visit) }
-	}
-	if err := scan(); err != nil {
+	if err := s.run(r, start, end); err != nil {
 		return nil, nil, err
 	}
 	if o.Reverse {
@@ -70,6 +72,33 @@ type scan struct {
 	size  int // of keys and values
 	stale int
 	next  []byte
+	seek  []byte // the key behind a folder, if the engine's scan has stopped to skip that
+}
+
+// run scans a range of the engine's keys, and begins again behind each folder.
+func (s *scan) run(v engine.View, start, end []byte) (err error) {
+	if n, ok := v.(engine.Narrower); ok && s.o.Folders.Delimiter != "" {
+		v = n.Narrow(start, end)
+		defer v.Close()
+	}
+	for {
+		if s.seek = nil; s.o.Reverse {
+			err = v.ScanReverse(start, end, s.visit)
+		} else {
+			err = v.Scan(start, end, false, s.visit)
+		}
+		if err != nil || s.seek == nil {
+			return err
+		}
+		if s.o.Reverse {
+			end = layout.AppendItemKey(nil, s.id, s.seek)
+		} else {
+			start = layout.AppendItemKey(nil, s.id, s.seek)
+		}
+		if bytes.Compare(start, end) >= 0 {
+			return nil
+		}
+	}
 }
 
 func (s *scan) full() bool {
@@ -93,6 +122,9 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 		s.stale++
 		return true, err
 	}
+	if folder := s.o.Folders.Of(key); folder != nil {
+		return s.visitFolder(folder, key, &rec)
+	}
 	omit := s.o.OmitLarge && rec.Chunked && !s.o.KeysOnly && rec.Length <= command.MaxValueBytes
 	it, err := newItem(&rec, s.r, s.id, key, s.o.KeysOnly || omit)
 	if omit {
@@ -101,6 +133,16 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	s.items = append(s.items, it)
 	s.size += len(it.Key) + len(it.Value)
 	return true, err
+}
+
+// visitFolder adds a key that stands for its folder, and stops the engine's scan.
+func (s *scan) visitFolder(folder, key []byte, rec *layout.Item) (bool, error) {
+	if _, unsure := slices.BinarySearchFunc(s.o.Unsure, key, bytes.Compare); unsure {
+		return true, nil
+	}
+	it, err := newItem(rec, s.r, s.id, key, true)
+	s.items, s.size, s.seek = append(s.items, it), s.size+len(key), Behind(folder, s.o.Reverse)
+	return false, err
 }
 
 // Item is a key with its value and version.

@@ -13,13 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-const (
-	// foldBatch is how many keys are read at least at a time, to find the next prefix. What follows a prefix is skipped.
-	foldBatch = 64
-	// maxFoldReads ends a page early, so that thousands of prefixes with many keys each do not exceed the request's time.
-	maxFoldReads = 100
-)
-
 // foldedPage is a page whose keys are folded at the delimiter.
 type foldedPage struct {
 	items    []Item
@@ -28,10 +21,11 @@ type foldedPage struct {
 
 // listFolded answers GET /v1/kv?delimiter=.
 func (s *Server) listFolded(c echo.Context, l *listing) error {
-	page, err := s.foldPage(c.Request(), l)
+	res, err := s.page(c.Request(), l, l.limit)
 	if err != nil {
 		return err
 	}
+	page := l.fold(res.Items)
 	buf := s.buffer()
 	defer s.release(buf)
 	*buf = appendPage((*buf)[:0], page.items, l)
@@ -41,35 +35,13 @@ func (s *Server) listFolded(c echo.Context, l *listing) error {
 	return s.writeBody(c, http.StatusOK, s.fixed.json, *buf)
 }
 
-// foldPage reads keys until the page is full, and advances l.position behind it.
-func (s *Server) foldPage(r *http.Request, l *listing) (foldedPage, error) {
-	var page foldedPage
-	for range maxFoldReads {
-		res, err := s.page(r, l, max(foldBatch, l.limit-len(page.items)-len(page.prefixes)))
-		if err != nil {
-			return page, err
-		}
-		if full := l.fold(&page, res.Items); full || l.position == nil {
-			return page, nil
-		}
-	}
-	return page, nil
-}
-
-// fold adds items to the page until it is full. It advances l.position behind what was added, which may be far behind the last item.
-func (l *listing) fold(page *foldedPage, items []Item) (full bool) {
+// fold replaces the items in folders by their prefixes. It advances l.position behind the folder of the last item.
+func (l *listing) fold(items []Item) (page foldedPage) {
 	var last []byte // the prefix of the item before
 	for i := range items {
 		key := items[i].Key
 		if last != nil && bytes.HasPrefix(key, last) {
 			continue
-		}
-		if len(page.items)+len(page.prefixes) == l.limit {
-			l.position = slices.Clone(key)
-			if l.reverse {
-				l.position = append(l.position, 0) // the end of a range is exclusive
-			}
-			return true
 		}
 		if last = l.prefixOf(key); last == nil {
 			page.items = append(page.items, items[i])
@@ -77,10 +49,10 @@ func (l *listing) fold(page *foldedPage, items []Item) (full bool) {
 			page.prefixes = append(page.prefixes, last)
 		}
 	}
-	if l.position != nil && last != nil {
+	if last != nil && bytes.HasPrefix(l.position, last) {
 		l.skip(last)
 	}
-	return len(page.items)+len(page.prefixes) == l.limit
+	return page
 }
 
 // prefixOf returns a key up to the first delimiter behind the listing's prefix, nil if there is none.

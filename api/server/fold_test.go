@@ -102,3 +102,20 @@ func TestDelimiterIsPartOfTheQuery(t *testing.T) {
 		t.Errorf("a stream: %d %s", w.Code, w.Body)
 	}
 }
+
+// A page with a delimiter ends at the byte limit, as other pages do. The values in folders do not count.
+func TestFoldedPagesObeyTheByteLimit(t *testing.T) {
+	s := serveTxns(t)
+	value := strings.Repeat("v", 1<<20)
+	for i := range 6 {
+		put(t, s, fmt.Sprintf("/v1/kv/a%d/x", i), value)
+		put(t, s, fmt.Sprintf("/v1/kv/b%d", i), value)
+	}
+	first := getPage(t, s, "/v1/kv?delimiter=/&limit=1000")
+	if len(first.Prefixes) != 6 || len(first.Items) != 4 || first.NextCursor == "" {
+		t.Fatalf("first page: %d prefixes, %d values of 1 MiB", len(first.Prefixes), len(first.Items))
+	}
+	if next := getPage(t, s, "/v1/kv?cursor="+first.NextCursor); len(next.Items) != 2 || string(next.Items[1].Value) != value || next.NextCursor != "" {
+		t.Errorf("next page: %d items", len(next.Items))
+	}
+}

@@ -133,6 +133,7 @@ func (s *Server) page(r *http.Request, l *listing, limit int) (ListResult, error
 	defer cancel()
 	res, err := s.store.List(ctx, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: s.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
+		Delimiter: l.delimiter, PrefixBytes: len(l.prefix),
 	})
 	if err != nil {
 		return ListResult{}, err

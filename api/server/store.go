@@ -100,6 +100,11 @@ type ListQuery struct {
 	KeysOnly bool   // omit Item.Value
 	Reverse  bool   // in descending order, from End on
 	Short    bool   // fewer items than Limit are fine if that saves work
+
+	// Keys that are equal up to the first Delimiter behind their first PrefixBytes are in one folder. Of those the Store need return
+	// only one, and without its value.
+	Delimiter   string
+	PrefixBytes int
 }
 
 // ListResult is one page.

@@ -47,6 +47,13 @@ type View interface {
 	Close()
 }
 
+// Narrower is a View that can prepare for many scans within one range.
+type Narrower interface {
+	View
+	// Narrow returns a view of the same state, whose scans must stay in [start, end). It is open until it is closed itself.
+	Narrow(start, end []byte) View
+}
+
 // Batch is one atomic write. Its reads see its own writes. End it with exactly one Commit or Discard; a Discard after that does
 // nothing. An Engine has at most one open Batch at a time.
 type Batch interface {

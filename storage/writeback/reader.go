@@ -3,7 +3,7 @@ package writeback
 import (
 	"bytes"
 	"errors"
-	"slices"
+	"sort"
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/storage/engine"
@@ -109,7 +109,12 @@ func (s *readState) getFromInner(t tag, key []byte, head bool) (version, error) 
 // scan implements engine.Reader.Scan. entries are a batch's own writes in the range. The memtables have few entries in one
 // range, so scan collects all of them first.
 func (s *readState) scan(entries []entry, start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	merged := mergedScan{entries: s.collect(entries, start, end), keysOnly: keysOnly, compare: bytes.Compare, fn: fn}
+	return s.scanWith(s.collect(entries, start, end), start, end, keysOnly, fn)
+}
+
+// scanWith merges sorted entries with those of the inner engine.
+func (s *readState) scanWith(entries []entry, start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
+	merged := mergedScan{entries: entries, keysOnly: keysOnly, fn: fn}
 	if err := s.innerView.Scan(start, end, keysOnly, merged.visitInner); err != nil || merged.ended {
 		return err
 	}
@@ -126,8 +131,8 @@ func (s *readState) collect(entries []entry, start, end []byte) []entry {
 
 // mergedScan merges entries from memory and from the inner engine by key. If both have a key, memory has the newer version.
 type mergedScan struct {
-	entries  []entry
-	compare  func(a, b []byte) int // of the scan's order
+	entries  []entry // ascending; those that are still to come
+	reverse  bool
 	keysOnly bool
 	fn       func(key, value []byte) (bool, error)
 	ended    bool
@@ -135,20 +140,36 @@ type mergedScan struct {
 
 // visitInner is called for each key of the inner engine.
 func (s *mergedScan) visitInner(key, value []byte) (bool, error) {
-	for len(s.entries) > 0 && s.compare(s.entries[0].key(), key) < 0 {
+	for len(s.entries) > 0 {
+		order := bytes.Compare(s.first().key(), key)
+		if order == 0 {
+			return s.next()
+		}
+		if order < 0 == s.reverse {
+			break
+		}
 		if more, err := s.next(); err != nil || !more {
 			return false, err
 		}
 	}
-	if len(s.entries) > 0 && bytes.Equal(s.entries[0].key(), key) {
-		return s.next()
-	}
 	return s.emit(key, value)
 }
 
+// first returns the entry that comes next in the scan's order.
+func (s *mergedScan) first() entry {
+	if s.reverse {
+		return s.entries[len(s.entries)-1]
+	}
+	return s.entries[0]
+}
+
 func (s *mergedScan) next() (bool, error) {
-	e := s.entries[0]
-	s.entries = s.entries[1:]
+	e := s.first()
+	if s.reverse {
+		s.entries = s.entries[:len(s.entries)-1]
+	} else {
+		s.entries = s.entries[1:]
+	}
 	switch {
 	case e.deleted():
 		return true, nil
@@ -177,6 +198,33 @@ func (s *mergedScan) rest() error {
 type view struct {
 	readState
 	closed atomic.Bool
+
+	narrowed bool
+	inMemory []entry // if narrowed: the sorted entries of the memtables in its range
+}
+
+// Narrow implements engine.Narrower. It collects and sorts the entries of the memtables once, instead of for each scan.
+func (v *view) Narrow(start, end []byte) engine.View {
+	if v.closed.Load() {
+		return v
+	}
+	v.innerView.refs.Add(1)
+	return &view{readState: v.readState, narrowed: true, inMemory: v.entries(start, end)}
+}
+
+// entries returns the sorted entries of the memtables in a range. The caller must not change them.
+func (v *view) entries(start, end []byte) []entry {
+	if !v.narrowed {
+		return v.collect(nil, start, end)
+	}
+	at := func(entries []entry, key []byte) int {
+		return sort.Search(len(entries), func(i int) bool { return bytes.Compare(entries[i].key(), key) >= 0 })
+	}
+	entries := v.inMemory[at(v.inMemory, start):]
+	if end != nil {
+		entries = entries[:at(entries, end)]
+	}
+	return entries
 }
 
 // Get implements engine.Reader.
@@ -195,7 +243,7 @@ func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte)
 	if v.closed.Load() {
 		return engine.ErrClosed
 	}
-	return v.scan(nil, start, end, keysOnly, fn)
+	return v.scanWith(v.entries(start, end), start, end, keysOnly, fn)
 }
 
 // ScanReverse implements engine.View.
@@ -203,9 +251,7 @@ func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, 
 	if v.closed.Load() {
 		return engine.ErrClosed
 	}
-	entries := v.collect(nil, start, end)
-	slices.Reverse(entries)
-	merged := mergedScan{entries: entries, compare: func(a, b []byte) int { return bytes.Compare(b, a) }, fn: fn}
+	merged := mergedScan{entries: v.entries(start, end), reverse: true, fn: fn}
 	if err := v.innerView.ScanReverse(start, end, merged.visitInner); err != nil || merged.ended {
 		return err
 	}

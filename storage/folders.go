@@ -1,0 +1,35 @@
+package storage
+
+import "bytes"
+
+// Folders groups keys as directories group files. The zero value puts no key into a folder.
+type Folders struct {
+	Delimiter   string
+	PrefixBytes int // a delimiter in so many bytes at the start of a key does not count
+}
+
+// Of returns the folder of a key, nil if it is in none. That is the key up to and with the first delimiter. It aliases key.
+func (f Folders) Of(key []byte) []byte {
+	if f.Delimiter == "" || len(key) < f.PrefixBytes {
+		return nil
+	}
+	at := bytes.Index(key[f.PrefixBytes:], []byte(f.Delimiter))
+	if at < 0 {
+		return nil
+	}
+	return key[:f.PrefixBytes+at+len(f.Delimiter)]
+}
+
+// Behind returns where a scan continues that skips a folder: its next start, or with reverse its next end. It returns nil if no key can
+// follow. The result owns its memory.
+func Behind(folder []byte, reverse bool) []byte {
+	if reverse {
+		return bytes.Clone(folder)
+	}
+	for n := len(folder); n > 0; n-- {
+		if last := folder[n-1]; last != 0xff {
+			return append(folder[:n-1:n-1], last+1)
+		}
+	}
+	return nil
+}
