@@ -168,11 +168,11 @@ func TestPods(t *testing.T) {
 			t.Fatalf("not four active nodes:\n%s", status)
 		}
 	}
-	status := pods[0].exec("status", "--json")
-	for _, want := range []string{`"ringkv-3.ringkv-nodes.shop.svc:8080"`, `"zone-3"`} {
-		if !strings.Contains(status, want) {
-			t.Errorf("the status lacks %s:\n%s", want, status)
-		}
+	if status := pods[0].exec("status", "--json"); !strings.Contains(status, `"zone":"zone-3"`) {
+		t.Errorf("the new node lacks the zone of its machine:\n%s", status)
+	}
+	if env := c.environment(pods[0]); !slices.Contains(env, "RINGKV_ADVERTISE=ringkv-0.ringkv-nodes.shop.svc") {
+		t.Errorf("a pod advertises no name that other namespaces resolve: %q", env)
 	}
 }
 
