@@ -16,8 +16,9 @@ var layers = []layer{
 	{pkg: "internal/testlog"},  // for tests
 	{pkg: "internal/tier"},     // all tests may import it
 	{pkg: "internal/browser"},  // for tests
-	{pkg: "internal/secret", tests: []string{"internal/testlog"}},
-	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/secret"}},
+	{pkg: "internal/textfile"},
+	{pkg: "internal/secret", deps: []string{"internal/textfile"}, tests: []string{"internal/testlog"}},
+	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/textfile", "internal/secret"}},
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/sched"},
 	{pkg: "internal/rawsocket"},
@@ -229,7 +230,7 @@ var layers = []layer{
 		pkg: "cmd/ringkv",
 		deps: []string{
 			"internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "txn/service", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
-			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile",
+			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "internal/textfile",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
@@ -275,7 +276,7 @@ var vendors = []vendor{
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},
-	{"github.com/knadh/koanf", []string{"cmd/ringkv"}},
+	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},

@@ -127,7 +127,7 @@ func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 0 && output.IsTerminal(a.stdin) {
 		return nil, errors.New("no value: give one, or pipe it to standard input, or use - to type it")
 	}
-	return a.input(ctx)
+	return a.input(ctx, api.DefaultMaxValueBytes) // no node takes more
 }
 
 func (a *app) put(

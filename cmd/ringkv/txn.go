@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 // txnFlags are the flags of txn.
@@ -162,27 +162,26 @@ func protocolOption(name string) ([]client.TxnOption, error) {
 	}
 }
 
+// maxTxnInput is the size of the longest JSON that a node takes for a transaction: all keys and values with every byte escaped.
+const maxTxnInput = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
+
 // txnBody returns the JSON of the named file or of standard input, as UTF-8.
 func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
-	body, err := a.readTxn(ctx, args)
-	if err != nil {
-		return nil, err
-	}
-	return decodeText(body)
-}
-
-func (a *app) readTxn(ctx context.Context, args []string) ([]byte, error) {
-	if len(args) == 1 && args[0] != "-" {
-		return os.ReadFile(args[0])
+	if len(args) == 1 && args[0] != stream {
+		body, err := textfile.Read(args[0], maxTxnInput)
+		return body, asLimitError(args[0], err)
 	}
 	if len(args) == 0 && output.IsTerminal(a.stdin) {
 		return nil, errors.New("no transaction: give it as flags, or its JSON in a file or on standard input")
 	}
-	body, err := a.input(ctx)
-	if err == nil && len(body) == 0 {
+	body, err := a.input(ctx, maxTxnInput)
+	if err != nil {
+		return nil, err
+	}
+	if len(body) == 0 {
 		return nil, errors.New("no transaction: there are no flags, no file, and standard input is empty")
 	}
-	return body, err
+	return textfile.Decode(body)
 }
 
 func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn, asJSON bool) error {

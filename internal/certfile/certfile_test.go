@@ -13,6 +13,7 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -86,23 +87,27 @@ func TestLoad(t *testing.T) {
 	good, other := issue(t, "a", now.Add(-day), now.Add(day), nil), issue(t, "b", now.Add(-day), now.Add(day), nil)
 	leaf := issue(t, "leaf", now.Add(-day), now.Add(day), good)
 	old, early := issue(t, "a", now.Add(-2*day), now.Add(-day), nil), issue(t, "a", now.Add(day), now.Add(2*day), nil)
+	mark := []byte("\ufeff")
 	for name, c := range map[string]struct {
 		cert, key []byte
 		says      string // "": it is accepted
 	}{
-		"good":            {good.cert, good.key, ""},
-		"chain":           {append(leaf.cert, good.cert...), leaf.key, ""},
-		"both in each":    {append(good.cert, good.key...), append(good.cert, good.key...), ""},
-		"chain reversed":  {append(bytes.Clone(good.cert), leaf.cert...), leaf.key, "put the node's certificate before its chain"},
-		"key of another":  {good.cert, other.key, "does not belong to the first certificate"},
-		"swapped":         {good.key, good.cert, "may be swapped"},
-		"expired":         {old.cert, old.key, "expired on " + now.Add(-day).UTC().Format("2006-01-02") + " "},
-		"not yet valid":   {early.cert, early.key, "is valid from " + now.Add(day).UTC().Format("2006-01-02") + " "},
-		"empty":           {nil, good.key, "has no certificate in PEM"},
-		"cut off":         {good.cert[:100], good.key, "has no certificate in PEM"},
-		"no key":          {good.cert, nil, "has no private key in PEM"},
-		"encrypted key":   {good.cert, bytes.ReplaceAll(good.key, []byte("PRIVATE"), []byte("ENCRYPTED PRIVATE")), "openssl pkey"},
-		"not certificate": {bytes.ReplaceAll(good.key, []byte("PRIVATE KEY"), []byte("CERTIFICATE")), good.key, "x509: "},
+		"good":             {good.cert, good.key, ""},
+		"chain":            {append(leaf.cert, good.cert...), leaf.key, ""},
+		"both in each":     {append(good.cert, good.key...), append(good.cert, good.key...), ""},
+		"chain reversed":   {append(bytes.Clone(good.cert), leaf.cert...), leaf.key, "put the node's certificate before its chain"},
+		"key of another":   {good.cert, other.key, "does not belong to the first certificate"},
+		"swapped":          {good.key, good.cert, "may be swapped"},
+		"expired":          {old.cert, old.key, "expired on " + now.Add(-day).UTC().Format("2006-01-02") + " "},
+		"not yet valid":    {early.cert, early.key, "is valid from " + now.Add(day).UTC().Format("2006-01-02") + " "},
+		"empty":            {nil, good.key, "has no certificate in PEM"},
+		"cut off":          {good.cert[:100], good.key, "block number 1 is cut off"},
+		"chain cut off":    {slices.Concat(leaf.cert, good.cert[:100]), leaf.key, "block number 2 is cut off"},
+		"chain of Notepad": {slices.Concat(mark, leaf.cert, mark, good.cert), slices.Concat(mark, leaf.key), ""},
+		"too long":         {slices.Concat(leaf.cert, make([]byte, 1<<20), good.cert), leaf.key, "it has more than 1048576 bytes"},
+		"no key":           {good.cert, nil, "has no private key in PEM"},
+		"encrypted key":    {good.cert, bytes.ReplaceAll(good.key, []byte("PRIVATE"), []byte("ENCRYPTED PRIVATE")), "openssl pkey"},
+		"not certificate":  {bytes.ReplaceAll(good.key, []byte("PRIVATE KEY"), []byte("CERTIFICATE")), good.key, "x509: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFiles(t, c.cert, c.key)
@@ -112,7 +117,7 @@ func TestLoad(t *testing.T) {
 				t.Errorf("error %v, want %q", err, c.says)
 			case err != nil && (!strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), filepath.Dir(f.cert)) && !strings.Contains(err.Error(), f.key)):
 				t.Errorf("error %q does not name the file or %q", err, c.says)
-			case err == nil && name == "chain" && len(p.Certificate().Certificate) != 2:
+			case err == nil && strings.HasPrefix(name, "chain") && len(p.Certificate().Certificate) != 2:
 				t.Error("the chain is incomplete")
 			}
 		})

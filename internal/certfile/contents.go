@@ -7,13 +7,13 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 // maxFileBytes is far more than a certificate with its chain has.
@@ -54,7 +54,7 @@ func readFile(what, path string, private bool) ([]byte, error) {
 		return nil, unreadable(what, path, err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFileBytes))
+	text, err := textfile.ReadAll(f, maxFileBytes)
 	if err != nil {
 		return nil, unreadable(what, path, err)
 	}
@@ -68,7 +68,7 @@ func unreadable(what, path string, err error) error {
 	case errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("%s file %s cannot be read by the node's user: make that user its owner", what, path)
 	}
-	return fmt.Errorf("read the %s file: %w", what, err)
+	return fmt.Errorf("read the %s file %s: %w", what, path, err)
 }
 
 func (c *contents) hash() [sha256.Size]byte {
@@ -78,7 +78,14 @@ func (c *contents) hash() [sha256.Size]byte {
 
 // parse returns the certificate if it can be served at this time.
 func (c *contents) parse(now time.Time) (*tls.Certificate, error) {
-	certs, keys := blocks(c.cert), blocks(c.key)
+	certPEM, certs, err := blocks(c.certPath, c.cert)
+	if err != nil {
+		return nil, err
+	}
+	keyPEM, keys, err := blocks(c.keyPath, c.key)
+	if err != nil {
+		return nil, err
+	}
 	isKey := func(kind string) bool { return strings.HasSuffix(kind, "PRIVATE KEY") }
 	switch {
 	case !slices.Contains(certs, "CERTIFICATE") && slices.ContainsFunc(certs, isKey):
@@ -87,10 +94,10 @@ func (c *contents) parse(now time.Time) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("%s has no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----", c.certPath)
 	case !slices.ContainsFunc(keys, isKey):
 		return nil, fmt.Errorf("%s has no private key in PEM, which begins with -----BEGIN PRIVATE KEY-----", c.keyPath)
-	case slices.Contains(keys, "ENCRYPTED PRIVATE KEY") || bytes.Contains(c.key, []byte("\nProc-Type: 4,ENCRYPTED")):
+	case slices.Contains(keys, "ENCRYPTED PRIVATE KEY") || bytes.Contains(keyPEM, []byte("\nProc-Type: 4,ENCRYPTED")):
 		return nil, fmt.Errorf("the key in %s is encrypted: decrypt it with `openssl pkey`", c.keyPath)
 	}
-	cert, err := tls.X509KeyPair(c.cert, c.key)
+	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil && strings.Contains(err.Error(), "does not match") {
 		return nil, fmt.Errorf("the key in %s does not belong to the first certificate in %s: "+
 			"name the key with which it was requested, and put the node's certificate before its chain", c.keyPath, c.certPath)
@@ -110,13 +117,14 @@ func (c *contents) parse(now time.Time) (*tls.Certificate, error) {
 	return &cert, nil
 }
 
-// blocks returns the types of all PEM blocks in text.
-func blocks(text []byte) (types []string) {
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			return types
-		}
-		types = append(types, block.Type)
+// blocks returns the PEM blocks of a file in the strict form that crypto/tls reads, and their types.
+func blocks(path string, text []byte) (strict []byte, types []string, err error) {
+	all, err := textfile.PEM(text)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
+	for _, block := range all {
+		strict, types = append(strict, pem.EncodeToMemory(block)...), append(types, block.Type)
+	}
+	return strict, types, nil
 }

@@ -3,9 +3,10 @@ package secret
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"strings"
+
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 // TrustCA returns the configuration for HTTPS to servers whose certificates are signed by one of the authorities in text, which is in
@@ -13,21 +14,19 @@ import (
 func TrustCA(text []byte) (*tls.Config, error) {
 	cfg := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	ours := true
-	found := false
-	for rest := text; ; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
+	blocks, err := textfile.PEM(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, block := range blocks {
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if block.Type != "CERTIFICATE" || err != nil {
 			return nil, errors.New("it has something else than certificates in PEM")
 		}
 		cfg.RootCAs.AddCert(cert)
-		found = true
 		ours = ours && strings.HasPrefix(cert.Subject.CommonName, clientAuthorityName)
 	}
-	if !found {
+	if len(blocks) == 0 {
 		return nil, errors.New("it has no certificate in PEM")
 	}
 	if ours {

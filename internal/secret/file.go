@@ -3,9 +3,12 @@ package secret
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
+
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 // maxFileBytes is far more than a file in a rotation has.
@@ -51,13 +54,39 @@ func Read(path string) ([]Secret, error) {
 	if err := CheckMode("secret file", path, info); err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxFileBytes))
+	text, err := textfile.ReadAll(f, maxFileBytes)
 	if err != nil {
-		return nil, fmt.Errorf("read the secret file: %w", err)
+		return nil, fmt.Errorf("read the secret file %s: %w", path, err)
 	}
 	secrets, err := Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("secret file %s: %w", path, err)
 	}
 	return secrets, nil
+}
+
+// ReadToken returns the access token in a file. Empty lines and comments are ignored. Errors name the file, and never its contents.
+func ReadToken(path string) (string, error) {
+	text, err := textfile.Read(path, maxFileBytes)
+	if err != nil {
+		return "", err
+	}
+	lines, err := textfile.Lines(text)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" || line[0] == '#' })
+	switch {
+	case len(lines) == 0:
+		return "", fmt.Errorf("%s is empty", path)
+	case len(lines) > 1 || strings.ContainsFunc(lines[0], func(r rune) bool { return r <= ' ' || r > '~' || r == '"' }):
+		return "", fmt.Errorf("%s has more than a token: leave only the line that `ringkv token create` has printed", path)
+	}
+	return lines[0], nil
+}
+
+// ReadCA returns the text of a file with certificates for TrustCA. Errors name the file.
+func ReadCA(path string) ([]byte, error) {
+	const maxBytes = 8 << 20 // a system's bundle has less than 1 MiB
+	return textfile.Read(path, maxBytes)
 }

@@ -13,6 +13,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 const (
@@ -74,12 +76,13 @@ func (s Secret) derive(purpose string, n int) []byte {
 // Parse returns the secrets of a file, one for each line. The first one signs, all are accepted. Blank lines and lines that begin
 // with # are ignored. Errors: ErrInvalid with the number of the line, never with its text.
 func Parse(text []byte) ([]Secret, error) {
-	text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf")) // Windows editors add a byte-order mark
+	lines, err := textfile.Lines(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
 	var all []Secret
-	n := 0
-	for line := range strings.Lines(string(text)) {
-		n++
-		line = strings.TrimSpace(line)
+	for i, line := range lines {
+		n := i + 1
 		if line == "" || line[0] == '#' {
 			continue
 		}

@@ -59,6 +59,9 @@ func TestParse(t *testing.T) {
 		"one line":             {fixed + "\n", 1, ""},
 		"no line end":          {fixed, 1, ""},
 		"Windows":              {"\ufeff" + fixed + "\r\n" + other + "\r\n", 2, ""},
+		"joined on Windows":    {"\ufeff" + fixed + "\r\n\ufeff" + other, 2, ""},
+		"UTF-16":               {"\xff\xfe" + strings.Join(strings.Split(fixed+"\r\n", ""), "\x00") + "\x00", 1, ""},
+		"old Mac":              {"# new\r" + fixed + "\r" + other, 2, ""},
 		"comments and blanks":  {"# new\n\n " + other + " \n#old\n" + fixed + "\n\n", 2, ""},
 		"empty":                {"", 0, "empty"},
 		"only a comment":       {"# x\n", 0, "empty"},
@@ -75,6 +78,34 @@ func TestParse(t *testing.T) {
 		if err != nil && (!errors.Is(err, secret.ErrInvalid) || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), fixed[14:40])) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestReadToken(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	for text, says := range map[string]string{ // "": the token is t0k
+		"t0k": "", "\ufefft0k \r\n\r\n": "", "\xff\xfet\x000\x00k\x00\r\x00\n\x00": "", "# shop\nt0k\n": "",
+		" \n": "is empty", "t0k\nt1k\n": "more than a token", "Bearer t0k": "more than a token", `{"token":"t0k"}`: "more than a token",
+		"t0k" + strings.Repeat("\n", 64<<10): "more than 65536 bytes",
+	} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		token, err := secret.ReadToken(path)
+		if says == "" && token != "t0k" || says != "" && (err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "t0k")) {
+			t.Errorf("%.30q: %q, %v", text, token, err)
+		}
+	}
+}
+
+// TestLongFile shows that a secret behind the limit is not dropped silently.
+func TestLongFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cluster.secret")
+	if err := os.WriteFile(path, []byte(fixed+strings.Repeat("\n", 64<<10)+secret.New().Line()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := secret.Read(path); err == nil || !strings.Contains(err.Error(), "more than 65536 bytes") {
+		t.Errorf("%d secrets, %v", len(all), err)
 	}
 }
 
