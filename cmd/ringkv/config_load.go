@@ -1,14 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/knadh/koanf/parsers/yaml"
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/providers/file"
-	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 )
 
@@ -19,42 +18,35 @@ const (
 	configFlag = "config"
 )
 
+// setting is the value of a flag in the environment or in the configuration file.
+type setting struct {
+	text   string
+	origin string // the variable, or the file, line and key
+}
+
 // fillFlags sets every flag of fs that was not given on the command line from the environment, or else from the YAML file path.
 // If path is empty, the environment may name the file. The flags parse all values, so that all three sources accept the same
-// forms. Errors name the variable, or the file and key.
+// forms. Errors name the variable, or the file, line and key.
 func fillFlags(fs *pflag.FlagSet, path string, environ []string) error {
-	vars, err := loadEnv(fs, environ)
-	if err != nil {
-		return err
-	}
+	vars := loadEnv(fs, environ)
 	if path == "" {
-		path = vars.String(configFlag)
+		path = vars[configFlag].text
 	}
-	vars.Delete(configFlag)
+	delete(vars, configFlag)
 	all, err := loadFile(fs, path)
 	if err != nil {
 		return err
 	}
-	if err := all.Merge(vars); err != nil {
-		return err
-	}
-	for _, name := range all.Keys() {
-		if fs.Changed(name) || all.Get(name) == nil {
+	maps.Copy(all, vars)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if fs.Changed(name) {
 			continue
 		}
-		if err := fs.Set(name, flagText(all, name)); err != nil {
-			return fmt.Errorf("%s: %w", origin(vars, path, name), err)
+		if err := fs.Set(name, all[name].text); err != nil {
+			return fmt.Errorf("%s: %w", all[name].origin, err)
 		}
 	}
 	return nil
-}
-
-// origin returns the variable, or the file and key, that a flag was set from.
-func origin(vars *koanf.Koanf, path, name string) string {
-	if vars.Exists(name) {
-		return variable(name)
-	}
-	return path + ": " + name
 }
 
 // variable returns the name of the environment variable of a flag.
@@ -62,60 +54,63 @@ func variable(name string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// flagText returns the value of name as text for the flag to parse.
-func flagText(k *koanf.Koanf, name string) string {
-	if list := k.Strings(name); len(list) > 0 {
-		return strings.Join(list, ",")
-	}
-	return k.String(name)
-}
-
 // loadEnv reads the variables of fs's flags. It ignores empty ones, and unknown ones, which warnUnknownVariables reports.
-func loadEnv(fs *pflag.FlagSet, environ []string) (*koanf.Koanf, error) {
-	names := make(map[string]string)
+func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
+	vars := make(map[string]setting)
 	fs.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "help" {
-			names[variable(f.Name)] = f.Name
-		}
-	})
-	k := koanf.New(".")
-	provider := env.Provider(".", env.Opt{
-		Prefix:      envPrefix,
-		EnvironFunc: func() []string { return environ },
-		TransformFunc: func(name, value string) (string, any) {
-			if value == "" {
-				return "", nil
+		name := variable(f.Name)
+		for _, entry := range environ {
+			if text, ok := strings.CutPrefix(entry, name+"="); ok && text != "" && f.Name != "help" {
+				vars[f.Name] = setting{text, name}
 			}
-			return names[name], value
-		},
-	})
-	return k, k.Load(provider, nil)
-}
-
-// loadFile reads the YAML file at path, if path is not empty. Every key must be a flag of fs.
-func loadFile(fs *pflag.FlagSet, path string) (*koanf.Koanf, error) {
-	k := koanf.New(".")
-	if path == "" {
-		return k, nil
-	}
-	if err := k.Load(file.Provider(path), yaml.Parser()); err != nil {
-		return nil, fmt.Errorf("config file %s: %w", path, err)
-	}
-	for _, key := range k.Keys() {
-		if key == configFlag || key == "help" || fs.Lookup(key) == nil {
-			return nil, fmt.Errorf("config file %s: unknown key %q; the known keys are %s", path, key, knownKeys(fs))
 		}
-	}
-	return k, nil
+	})
+	return vars
 }
 
-func knownKeys(fs *pflag.FlagSet) string {
-	var names []string
+// parseAsTyped makes the numbers and switches of fs read what people mean: 010 is ten and not octal, and yes is true.
+func parseAsTyped(fs *pflag.FlagSet) {
 	fs.VisitAll(func(f *pflag.Flag) {
-		if f.Name != configFlag && f.Name != "help" {
-			names = append(names, f.Name)
+		switch {
+		case isInteger(f):
+			f.Value = integerValue{f.Value}
+		case f.Value.Type() == "bool":
+			f.Value = switchValue{f.Value}
 		}
 	})
-	slices.Sort(names)
-	return strings.Join(names, ", ")
 }
+
+func isInteger(f *pflag.Flag) bool { return f.Value.Type() == "int" || f.Value.Type() == "int64" }
+
+type integerValue struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (v integerValue) Set(text string) error {
+	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64); err == nil {
+		text = strconv.FormatInt(n, 10)
+	}
+	err := v.Value.Set(text)
+	if errors.Is(err, strconv.ErrSyntax) {
+		return errors.New("want a whole number without a unit")
+	}
+	return err
+}
+
+type switchValue struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (v switchValue) Set(text string) error {
+	switch text = strings.ToLower(text); text {
+	case "yes", "on":
+		text = "true"
+	case "no", "off":
+		text = "false"
+	}
+	if v.Value.Set(text) != nil {
+		return errors.New("want true or false")
+	}
+	return nil
+}
+
+// IsBoolFlag tells pflag that the flag needs no value.
+func (switchValue) IsBoolFlag() bool { return true }

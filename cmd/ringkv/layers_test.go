@@ -276,7 +276,6 @@ var vendors = []vendor{
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},
-	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
@@ -294,5 +293,5 @@ var testVendors = []vendor{
 	{"github.com/cockroachdb/datadriven", nil},
 	{"github.com/creack/pty", nil},
 	{"github.com/rogpeppe/go-internal", nil},
-	{"go.yaml.in/yaml/v3", nil}, // reads the OpenAPI document
+	{"go.yaml.in/yaml/v3", []string{"cmd/ringkv"}}, // which reads its settings; tests read the OpenAPI document
 }

@@ -71,6 +71,7 @@ override variables, and variables override the file.`,
 		},
 	}
 	cfg.flags(cmd.Flags())
+	parseAsTyped(cmd.Flags())
 	cmd.Flags().StringVar(&file, configFlag, "", "YAML file with these settings (env RINGKV_CONFIG)")
 	fileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
 	return cmd
