@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
 func (a *app) exportCommand() *cobra.Command {
@@ -39,6 +40,9 @@ old or their new value.`,
 
 func (a *app) export(ctx context.Context, c *client.Client, prefix string) error {
 	p := a.newKeyProgress("exported")
+	if output.IsTerminal(a.stdout) {
+		p.show = nil // it would stand in front of the keys
+	}
 	defer p.end()
 	n, err := c.Export(ctx, a.stdout, client.ExportOptions{Prefix: prefix, Progress: func(keys int) { p.set(int64(keys), 0) }})
 	if failed := (*client.Error)(nil); err != nil && !errors.As(err, &failed) {

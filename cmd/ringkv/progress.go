@@ -10,7 +10,7 @@ import (
 
 // progress shows on a terminal how far a long transfer is. Elsewhere it prints nothing.
 type progress struct {
-	out     io.Writer // nil: no terminal
+	show    output.ProgressFunc // nil: no terminal
 	what    string
 	text    func(int64) string // for an amount
 	started time.Time
@@ -22,7 +22,7 @@ type progress struct {
 func (a *app) newProgress(what string) *progress {
 	p := &progress{what: what, text: size, started: time.Now()}
 	if output.IsTerminal(a.stderr) {
-		p.out = a.stderr
+		p.show = output.Progress(a.stderr)
 	}
 	return p
 }
@@ -40,7 +40,7 @@ func (p *progress) add(bytes int, total int64) { p.set(p.done+int64(bytes), tota
 // set shows how much is done, at most twice a second.
 func (p *progress) set(done, total int64) {
 	p.done = done
-	if p.out == nil || time.Since(p.shown) < time.Second/2 {
+	if p.show == nil || time.Since(p.shown) < time.Second/2 {
 		return
 	}
 	p.shown = time.Now()
@@ -50,13 +50,13 @@ func (p *progress) set(done, total int64) {
 	if total > p.done && rate > 0 {
 		left = fmt.Sprintf(", %v left", (time.Duration((total-p.done)/rate) * time.Second))
 	}
-	_, _ = fmt.Fprintf(p.out, "\r\x1b[K%s %s, %s/s%s", p.what, p.text(p.done), p.text(rate), left)
+	p.show(fmt.Sprintf("%s %s, %s/s%s", p.what, p.text(p.done), p.text(rate), left))
 }
 
 // end removes the line.
 func (p *progress) end() {
-	if p.out != nil && !p.shown.IsZero() {
-		_, _ = fmt.Fprint(p.out, "\r\x1b[K")
+	if p.show != nil && !p.shown.IsZero() {
+		p.show("")
 	}
 }
 

@@ -34,7 +34,18 @@ func Progress(w io.Writer) ProgressFunc {
 		return func(string) {}
 	}
 	terminal := Unguarded(w)
-	return func(line string) { fmt.Fprintf(terminal, "\r\x1b[K%s", Escape(line)) }
+	return func(line string) { fmt.Fprintf(terminal, "\r\x1b[K%s", oneRow(terminal, Escape(line))) }
+}
+
+// oneRow cuts a line to the width of a terminal, because only the row of the cursor can be replaced.
+func oneRow(terminal io.Writer, line string) string {
+	row := []rune(strings.NewReplacer("\n", " ", "\t", " ").Replace(line))
+	if f, ok := terminal.(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			row = row[:min(len(row), width)]
+		}
+	}
+	return string(row)
 }
 
 // Table returns a writer that aligns tab-separated columns. The caller must flush it.
