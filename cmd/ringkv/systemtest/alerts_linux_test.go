@@ -56,6 +56,7 @@ func TestAlerts(t *testing.T) {
 	w.alter(f.nodes[2])
 	f.start(2)
 	w.wants("RingkvReplacedReplicas")
+	checkPrivate(t, f.nodes[2].dir) // with the former state of the replica
 	w.alter(f.nodes[2])
 	replaceCertificate := w.startOther(2, otherBinary) // a replica of another build is not replaced
 	f.ready(2)

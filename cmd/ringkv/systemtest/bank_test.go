@@ -240,10 +240,9 @@ func (b *bank) fail(err error) {
 // finalAudit reads all accounts through every node, and again after unfinished transactions must have ended.
 func (b *bank) finalAudit(t *testing.T) {
 	t.Helper()
-	for range 2 {
-		b.snapshotThroughEachNode(t)
-		b.f.pause(5 * time.Second)
-	}
+	b.snapshotThroughEachNode(t)
+	b.f.pause(5 * time.Second)
+	b.snapshotThroughEachNode(t)
 }
 
 func (b *bank) snapshotThroughEachNode(t *testing.T) {

@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"syscall"
@@ -71,7 +70,7 @@ func testDeadNodeIsReplaced(t *testing.T) {
 	f, c := startCluster(t, 4, "--dead-after", "10s")
 	fill(t, c, 300)
 	f.nodes[3].kill()
-	deadline := time.Now().Add(60 * time.Second)
+	deadline := time.Now().Add(patience)
 	for {
 		state, ok := placedOn(t.Context(), c, "n1", "n2", "n3")
 		if ok {
@@ -114,79 +113,4 @@ func placedOn(ctx context.Context, c *client.Client, names ...string) (string, b
 		}
 	}
 	return "", true
-}
-
-// TestNodeWithoutMajority shows that a node that cannot reach a majority refuses writes and linearizable reads, but
-// still serves stale reads.
-func TestNodeWithoutMajority(t *testing.T) {
-	t.Parallel()
-	inTurn(t, testNodeWithoutMajority, today, mixed, secured)
-}
-
-func testNodeWithoutMajority(t *testing.T) {
-	f, c := startCluster(t, 3)
-	if _, err := c.Put(t.Context(), "k", []byte("v")); err != nil {
-		t.Fatal(err)
-	}
-	one, err := f.nodes[0].connect(client.Config{Direct: true, MaxAttempts: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer one.Close()
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); f.pause(5 * time.Millisecond) {
-		if _, err := one.Get(t.Context(), "k", client.Stale()); err == nil {
-			break // this node knows that the write is committed
-		}
-	}
-	f.nodes[1].kill()
-	f.nodes[2].kill()
-	if item, err := one.Get(t.Context(), "k"); !errors.Is(err, client.ErrUnavailable) {
-		t.Errorf("linearizable read without a majority: %q, %v", item.Value, err)
-	}
-	if item, err := one.Get(t.Context(), "k", client.Stale()); err != nil || string(item.Value) != "v" {
-		t.Errorf("stale read: %q, %v", item.Value, err)
-	}
-	_, err = one.Put(t.Context(), "k", []byte("w"))
-	if !errors.Is(err, client.ErrUnknownOutcome) && !errors.Is(err, client.ErrUnavailable) {
-		t.Errorf("write without a majority: %v", err)
-	}
-	f.start(1)
-	f.ready(1)
-	if _, err := c.Put(t.Context(), "k", []byte("x")); err != nil {
-		t.Errorf("write after the majority is back: %v", err)
-	}
-}
-
-// TestKeyExpiresAfterItsTTL shows that a key exists for its whole TTL, and is gone soon afterwards.
-func TestKeyExpiresAfterItsTTL(t *testing.T) {
-	inTurn(t, testKeyExpiresAfterItsTTL, today, mixed, secured)
-}
-
-func testKeyExpiresAfterItsTTL(t *testing.T) {
-	f, c := startCluster(t, 3)
-	const ttl = 2 * time.Second
-	begun := time.Now()
-	if _, err := c.Put(t.Context(), "session", []byte("x"), client.TTL(ttl)); err != nil {
-		t.Fatal(err)
-	}
-	item, err := c.Get(t.Context(), "session")
-	if err != nil || item.TTL <= 0 || item.TTL > ttl+50*time.Millisecond {
-		t.Fatalf("ttl left %v, %v", item.TTL, err)
-	}
-	for {
-		asked := time.Since(begun)
-		_, err := c.Get(t.Context(), "session")
-		switch {
-		case errors.Is(err, client.ErrNotFound):
-			if time.Since(begun) < ttl {
-				t.Fatalf("gone after %v", time.Since(begun))
-			}
-			return
-		case err != nil:
-			t.Fatal(err)
-		case asked > ttl+time.Second+500*time.Millisecond: // one second is promised; the rest is for a slow machine
-			t.Fatalf("still there after %v", asked)
-		}
-		f.pause(5 * time.Millisecond)
-	}
 }

@@ -24,8 +24,9 @@ except ringkv.Error as e:
 `
 
 // TestLostMajority shows that every client names the nodes that are down, and says what helps, while one of three nodes is left, and
-// when none is.
+// when none is. The last node still serves stale reads.
 func TestLostMajority(t *testing.T) {
+	needProgram(t, "python3")
 	f := newFleet(t, 3)
 	for i := range f.nodes {
 		f.start(i)
@@ -34,6 +35,13 @@ func TestLostMajority(t *testing.T) {
 	c := f.client()
 	defer func() { _ = c.Close() }()
 	f.settled(c, 3)
+	fill(t, c, 1)
+	one, err := f.nodes[0].connect(client.Config{Direct: true, MaxAttempts: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer one.Close()
+	f.eventually("n1 has the key", func() bool { _, err := one.Get(t.Context(), "fill/0", client.Stale()); return err == nil })
 	for _, i := range []int{1, 2} {
 		f.nodes[i].kill()
 	}
@@ -49,6 +57,9 @@ func TestLostMajority(t *testing.T) {
 	want := []string{"n2 and n3 are down", "Start n2 or n3", "ringkv salvage"}
 	f.eventually("the remaining node names the others", func() bool { return missing(get(), append(want, "503 ")) == "" })
 	f.everyClient(c, want)
+	if item, err := one.Get(t.Context(), "fill/0", client.Stale()); err != nil || string(item.Value) != "value 0" {
+		t.Errorf("stale read: %q, %v", item.Value, err)
+	}
 
 	f.nodes[0].kill()
 	f.everyClient(c, []string{f.nodes[0].http, f.nodes[1].http, f.nodes[2].http, "Start ", "again", "ringkv salvage"})

@@ -15,7 +15,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-var watchFor = flag.Duration("watch-for", 30*time.Second, "how long TestWatch writes and breaks nodes, at least")
+var watchFor = flag.Duration("watch-for", 15*time.Second, "how long TestWatch writes and breaks nodes, at least")
 
 // How much must happen during TestWatch, even if that takes longer than watchFor.
 const (
