@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // changeAddresses gives nodes new addresses. They join with the address of the first one.
@@ -43,8 +44,9 @@ func startThreeWithKeys(t *testing.T, n int) *fleet {
 // TestNewAddresses shows that nodes can restart with other addresses: the cluster has all data, and learns the new
 // addresses.
 func TestNewAddresses(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testNewAddresses, today, secured)
+	inTurn(t, testNewAddresses, secured, today)
 }
 
 func testNewAddresses(t *testing.T) {
@@ -88,7 +90,11 @@ func (f *fleet) restartElsewhere(what string, changeAddresses func(), nodes ...i
 // TestCopyOfAHangingNode starts a copy of a node's data directory at a new address while the original hangs and
 // another node is dead. It shows that the copy's vote does not count, which would allow two majorities, and that the
 // copy ends when the original continues.
-func TestCopyOfAHangingNode(t *testing.T) { inTurn(t, testCopyOfAHangingNode, today, secured) }
+func TestCopyOfAHangingNode(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testCopyOfAHangingNode, today, secured)
+}
 
 func testCopyOfAHangingNode(t *testing.T) {
 	f := startThreeWithKeys(t, 10)

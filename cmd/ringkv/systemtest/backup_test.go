@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -29,8 +30,9 @@ var backupsFlag = flag.Int("backups", 4, "how many backups TestDisasterDrill tak
 // lost, and the last backup is restored into five new ones with other settings. Clients go on with their access tokens and idempotency
 // keys. docs/operations.md describes the drill.
 func TestDisasterDrill(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDisasterDrill, today, secured)
+	inTurn(t, testDisasterDrill, secured, today)
 }
 
 func testDisasterDrill(t *testing.T) {
@@ -230,6 +232,7 @@ func totalOf(name string) (total int, err error) {
 
 // TestBadBackups shows what the commands say about files that are no complete backups.
 func TestBadBackups(t *testing.T) {
+	t.Parallel()
 	f, c := startCluster(t, 1)
 	for i := range 20 {
 		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), []byte("v")); err != nil {

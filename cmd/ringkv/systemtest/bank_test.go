@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var bankFor = flag.Duration("bank-for", time.Minute, "how long TestBank moves money and kills nodes")
@@ -42,7 +43,10 @@ func account(i int) string { return fmt.Sprintf("bank/%d", i) }
 
 // TestBank transfers money between 1,000 accounts with 32 clients while random nodes are killed. It shows that every
 // snapshot of all accounts has the same total, during the test and at the end.
-func TestBank(t *testing.T) { inTurn(t, testBank, today, mixed, secured) }
+func TestBank(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testBank, today, mixed, secured)
+}
 
 func testBank(t *testing.T) {
 	f := newFleet(t, 3)

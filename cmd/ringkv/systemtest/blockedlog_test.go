@@ -12,7 +12,10 @@ import (
 
 // TestBlockedLog shows that a node serves requests and ends on SIGTERM although its standard error is a full pipe
 // that is never read.
-func TestBlockedLog(t *testing.T) { inTurn(t, testBlockedLog, today, secured) }
+func TestBlockedLog(t *testing.T) {
+	t.Parallel()
+	inTurn(t, testBlockedLog, today, secured)
+}
 
 func testBlockedLog(t *testing.T) {
 	f := newFleet(t, 1)

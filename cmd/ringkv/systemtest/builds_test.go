@@ -34,6 +34,9 @@ func released(t *testing.T) string {
 // buildOf returns the path of the build of a commit.
 func buildOf(t *testing.T, commit string) string {
 	t.Helper()
+	if _, err := git("cat-file", "-e", commit); err != nil && os.Getenv("CI") == "" {
+		t.Skipf("NOT TESTED: the build of commit %s, which needs the history of the repository: %v", commit, err)
+	}
 	path := filepath.Join(filepath.Dir(binary), "ringkv-"+url.PathEscape(commit))
 	once, _ := commitBuilds.LoadOrStore(commit, sync.OnceValue(func() error { return buildCommit(commit, path) }))
 	if err := once.(func() error)(); err != nil {
@@ -85,7 +88,8 @@ func buildCommit(commit, path string) error {
 
 // build builds the ringkv in dir, with the race detector if the tests use that and flags do not turn it off.
 func build(dir, path string, flags ...string) error {
-	args := append([]string{"build", "-o", path, fmt.Sprint("-race=", raceEnabled)}, flags...)
+	// Git refuses to describe a checkout of another user, which would fail the build.
+	args := append([]string{"build", "-buildvcs=false", "-o", path, fmt.Sprint("-race=", raceEnabled)}, flags...)
 	cmd := exec.Command("go", append(args, "github.com/ringkv/ringkv/cmd/ringkv")...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

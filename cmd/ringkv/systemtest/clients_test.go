@@ -9,10 +9,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestDocumentedClients reaches a secured node as docs/security.md says: with the command line, curl and the Go SDK.
 func TestDocumentedClients(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	f := newSecuredFleet(t, 1)
 	f.start(0)
 	f.ready(0)

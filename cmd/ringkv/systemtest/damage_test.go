@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits")
@@ -17,6 +19,8 @@ var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFl
 // TestBankWithFlippedBits flips bits in the tables of one of three nodes while clients transfer money, and once while that node is
 // down. Every snapshot of all accounts has the same total, no node stops, and the node becomes whole without an operator.
 func TestBankWithFlippedBits(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	f := newFleet(t, 3)
 	f.extra = []string{"--partitions", "16", "--scrub-interval", "10s"}
 	for i := range 3 {

@@ -15,12 +15,14 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var picturesFlag = flag.String("pictures", "", "existing directory in which TestDashboardStates keeps a picture of each state")
 
 // TestDashboardStates brings real nodes into trouble, and reads in a browser what the dashboard says and advises.
 func TestDashboardStates(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	inTurn(t, testDashboardStates, today, secured)
 }

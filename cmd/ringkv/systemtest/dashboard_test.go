@@ -9,10 +9,14 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestDashboard uses the dashboard of real nodes in a real browser, while other clients write and a node restarts.
-func TestDashboard(t *testing.T) { inTurn(t, testDashboard, today, secured) }
+func TestDashboard(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testDashboard, secured, today)
+}
 
 func testDashboard(t *testing.T) {
 	f := newFleet(t, 3)
@@ -35,7 +39,11 @@ func testDashboard(t *testing.T) {
 }
 
 // TestDashboardLogin opens the dashboard of a secured node with a token that may do little, and goes on with another one.
-func TestDashboardLogin(t *testing.T) { inTurn(t, testDashboardLogin, secured) }
+func TestDashboardLogin(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testDashboardLogin, secured)
+}
 
 func testDashboardLogin(t *testing.T) {
 	f := newFleet(t, 1)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const (
@@ -105,8 +106,9 @@ func (f *fleet) awaitFullness(p *process, want string) {
 // TestFullDisks fills the disk of one node, and then of all. It shows that no node ends, that reads and deletes still
 // work, and that all writes work again when there is space.
 func TestFullDisks(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testFullDisks, today, secured)
+	inTurn(t, testFullDisks, secured, today)
 }
 
 func testFullDisks(t *testing.T) {
@@ -172,6 +174,7 @@ func (f *fleet) clientOf(i int) *client.Client {
 // TestDeletesFreeSpace fills a node until it rejects writes. It shows that deleting the keys frees enough space for
 // new writes.
 func TestDeletesFreeSpace(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	inTurn(t, testDeletesFreeSpace, today, secured)
 }
@@ -227,7 +230,10 @@ func testDeletesFreeSpace(t *testing.T) {
 // TestNoSpaceLeft fills the disk of a single node completely while it writes. The node may continue to read or end.
 // It shows that the node does not crash, that its log says what to do, that it does not start again before there is
 // space, and that no acknowledged write is lost.
-func TestNoSpaceLeft(t *testing.T) { inTurn(t, testNoSpaceLeft, today, secured) }
+func TestNoSpaceLeft(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testNoSpaceLeft, today, secured)
+}
 
 func testNoSpaceLeft(t *testing.T) {
 	for round := range 3 {

@@ -4,9 +4,8 @@
 //
 // TestMain builds the program. To run one test: go test ./cmd/ringkv/systemtest -run TestKill -v
 //
-// Tests that mostly wait, and whose only time limits are long ones, run in parallel after the others. The others measure times or keep
-// the processors busy.
+// Tests whose only time limits are long ones run in parallel after the others. The others allow no request to fail, or need the
+// processors for themselves.
 //
-// Most tests run in one of several ways, which take turns from commit to commit: see inTurn. Add -secured to run them with TLS and
-// credentials.
+// Most tests can run in several ways, and have a usual one: see inTurn. Add -secured to run them with TLS and credentials.
 package systemtest

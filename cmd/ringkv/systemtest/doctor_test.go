@@ -13,10 +13,12 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestDoctor plants keys, values, tokens and secrets in a cluster, also in its logs, and looks for them in the file for a bug report.
 func TestDoctor(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
 	f.start(0)

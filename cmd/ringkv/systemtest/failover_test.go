@@ -13,7 +13,10 @@ import (
 
 // TestFailover kills each node in turn, and shows that the other nodes serve all keys that it led. With -v it logs
 // how long the first reads take.
-func TestFailover(t *testing.T) { inTurn(t, testFailover, today, mixed, secured) }
+func TestFailover(t *testing.T) {
+	t.Parallel()
+	inTurn(t, testFailover, today, mixed, secured)
+}
 
 func testFailover(t *testing.T) {
 	f := newFleet(t, 3)

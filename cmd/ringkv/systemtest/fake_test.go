@@ -17,6 +17,7 @@ import (
 // TestFakeAnswersLikeANode sends the requests in testdata/fake.txt to a real node and to the fake one that programs are tested
 // with. It shows that both give the same answers.
 func TestFakeAnswersLikeANode(t *testing.T) {
+	t.Parallel()
 	script, err := os.ReadFile("testdata/fake.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // startCluster starts n nodes, and waits until they share all partitions.
@@ -35,8 +36,9 @@ func (f *fleet) startAll() *client.Client {
 // TestPausedNodes pauses each node for longer than an election takes. It shows that a leader that was paused does not
 // serve data that a newer leader has overwritten.
 func TestPausedNodes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testPausedNodes, today, mixed, secured)
+	inTurn(t, testPausedNodes, mixed, today, secured)
 }
 
 func testPausedNodes(t *testing.T) {
@@ -64,7 +66,11 @@ func testPausedNodes(t *testing.T) {
 
 // TestDeadNodeIsReplaced shows that the replicas of a node that is dead for longer than --dead-after are replaced, so
 // that another node can fail afterwards.
-func TestDeadNodeIsReplaced(t *testing.T) { inTurn(t, testDeadNodeIsReplaced, today, mixed, secured) }
+func TestDeadNodeIsReplaced(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testDeadNodeIsReplaced, mixed, today, secured)
+}
 
 func testDeadNodeIsReplaced(t *testing.T) {
 	f, c := startCluster(t, 4, "--dead-after", "10s")

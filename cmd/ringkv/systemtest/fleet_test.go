@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
@@ -50,6 +51,17 @@ func run(m *testing.M) int {
 	return code
 }
 
+// listSources lists the directories of the repository once. A listing makes go test's cache of results depend on the files in it.
+// Without that the cache would not notice a change of the program, which the tests build and do not import.
+var listSources = sync.OnceFunc(func() {
+	_ = filepath.WalkDir("../../..", func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() && d.Name() != ".." && strings.HasPrefix(d.Name(), ".") {
+			return fs.SkipDir
+		}
+		return nil
+	})
+})
+
 // process is one node of a fleet.
 type process struct {
 	name               string
@@ -76,6 +88,7 @@ type fleet struct {
 // end of the test kills them.
 func newFleet(t *testing.T, n int) *fleet {
 	t.Helper()
+	listSources()
 	f := &fleet{t: t}
 	runs := wayOf(t)
 	ports := freeport.ForTest(t, 3*n)

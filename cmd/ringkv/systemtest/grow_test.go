@@ -10,11 +10,15 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestAddNodesUnderLoad adds two nodes to a single one, and shows that no request fails meanwhile. Then one node
 // loses its disk, and its replacement gets the data from the others, so that another node can fail.
-func TestAddNodesUnderLoad(t *testing.T) { inTurn(t, testAddNodesUnderLoad, today, mixed, secured) }
+func TestAddNodesUnderLoad(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testAddNodesUnderLoad, mixed, today, secured)
+}
 
 func testAddNodesUnderLoad(t *testing.T) {
 	f := newFleet(t, 3)
@@ -77,7 +81,11 @@ func check(t *testing.T, c *client.Client, n int) {
 }
 
 // TestDuplicateNodeName shows that a node does not start if another one with the same name is alive.
-func TestDuplicateNodeName(t *testing.T) { inTurn(t, testDuplicateNodeName, today, mixed, secured) }
+func TestDuplicateNodeName(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testDuplicateNodeName, mixed, today, secured)
+}
 
 func testDuplicateNodeName(t *testing.T) {
 	f := newFleet(t, 2)
@@ -96,7 +104,10 @@ func testDuplicateNodeName(t *testing.T) {
 }
 
 // TestStopAndRestart shows that a node ends soon after SIGTERM, and has all data when it starts again.
-func TestStopAndRestart(t *testing.T) { inTurn(t, testStopAndRestart, today, secured) }
+func TestStopAndRestart(t *testing.T) {
+	t.Parallel()
+	inTurn(t, testStopAndRestart, secured, today)
+}
 
 func testStopAndRestart(t *testing.T) {
 	f := newFleet(t, 1)

@@ -6,13 +6,19 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var killFor = flag.Duration("kill-for", 60*time.Second, "how long TestKill kills nodes")
 
 // TestKill shows that no acknowledged write is lost and that the history of every key is linearizable, while nodes
 // are killed with SIGKILL and restarted, one at a time and all at once.
-func TestKill(t *testing.T) { inTurn(t, testKill, today, mixed, secured) }
+func TestKill(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testKill, secured, today, mixed)
+}
 
 func testKill(t *testing.T) {
 	f := newFleet(t, 3)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const (
@@ -61,7 +62,10 @@ func (w *lockTest) fail(format string, args ...any) {
 // TestLocksUnderFaults shows that fencing tokens grow, that no write with an old token takes effect after a newer
 // token was issued, and that every waiting client gets its lock. Meanwhile nodes are killed or paused for longer than
 // an election takes, and holders are paused for longer than the TTL of their locks.
-func TestLocksUnderFaults(t *testing.T) { inTurn(t, testLocksUnderFaults, today, mixed, secured) }
+func TestLocksUnderFaults(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testLocksUnderFaults, mixed, today, secured)
+}
 
 func testLocksUnderFaults(t *testing.T) {
 	f, c := startCluster(t, 3)

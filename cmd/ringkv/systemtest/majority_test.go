@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // readInPython reads a key at the nodes that are its arguments.
@@ -26,6 +27,8 @@ except ringkv.Error as e:
 // TestLostMajority shows that every client names the nodes that are down, and says what helps, while one of three nodes is left, and
 // when none is. The last node still serves stale reads.
 func TestLostMajority(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	needProgram(t, "python3")
 	f := newFleet(t, 3)
 	for i := range f.nodes {

@@ -11,11 +11,16 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestMirror kills one node after the other while clients write, delete and let keys expire. It shows that a Mirror ends up with
 // exactly the keys of the cluster.
-func TestMirror(t *testing.T) { inTurn(t, testMirror, today, mixed, secured) }
+func TestMirror(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inTurn(t, testMirror, mixed, today, secured)
+}
 
 func testMirror(t *testing.T) {
 	f := newFleet(t, 3)

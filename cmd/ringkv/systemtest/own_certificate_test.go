@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // company issues certificates for 127.0.0.1, as an authority outside the cluster.
@@ -57,6 +58,8 @@ func (c company) serial(addr string) (string, error) {
 
 // TestOwnCertificate serves a certificate of another authority and replaces it, while clients that trust the secret go on working.
 func TestOwnCertificate(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	outside := company{[]secret.Secret{secret.New()}}
 	certPath, keyPath := filepath.Join(t.TempDir(), "tls.crt"), filepath.Join(t.TempDir(), "tls.key")
 	outside.writeCertificate(t, certPath, keyPath)

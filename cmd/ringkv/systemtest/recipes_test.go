@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // recipes is a cluster for the programs in the directory recipes.
@@ -28,6 +29,7 @@ type recipes struct {
 
 // TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
 func TestRecipes(t *testing.T) {
+	tier.Long(t)
 	r := recipes{fleet: newFleet(t, 3), dir: t.TempDir() + "/"}
 	build := exec.Command("go", "build", "-o", r.dir, "./recipes/...")
 	build.Dir = "../../.."

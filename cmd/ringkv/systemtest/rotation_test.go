@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestReplaceSecret replaces the secret of a running cluster under load as docs/security.md says: three changes of the file, on one node
 // after the other, without a restart.
 func TestReplaceSecret(t *testing.T) {
+	tier.Long(t)
 	f := newFleet(t, 3)
 	old, next := secret.New(), secret.New()
 	files := make([]string, len(f.nodes))

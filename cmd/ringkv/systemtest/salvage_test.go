@@ -16,11 +16,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestSalvageDrill kills all nodes while clients transfer money, and loses all directories but one. That one is salvaged and restored
 // into a new cluster. docs/disaster.md describes the drill.
 func TestSalvageDrill(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	inTurn(t, testSalvageDrill, today, secured)
 }
@@ -129,6 +131,7 @@ func hashOf(t *testing.T, dir string) string {
 
 // TestStoppedDirectories shows what salvage and check say about the directories of released builds, and about wrong ones.
 func TestStoppedDirectories(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // secretFile returns the file with the secret of all clusters of this run.
@@ -101,6 +102,8 @@ func (a authorized) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // TestOtherSecret shows that nodes with different secrets never form one cluster, and that clients need the right one.
 func TestOtherSecret(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	f := newSecuredFleet(t, 2)
 	f.start(0)
 	f.ready(0)

@@ -6,12 +6,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestRemoveNodesUnderLoad removes two of four nodes: one that runs, after it was drained and refilled, and one that
 // is dead. It shows that no request fails when a running node leaves, and that no data is lost.
 func TestRemoveNodesUnderLoad(t *testing.T) {
-	inTurn(t, testRemoveNodesUnderLoad, today, mixed, secured)
+	tier.Long(t)
+	inTurn(t, testRemoveNodesUnderLoad, secured, today, mixed)
 }
 
 func testRemoveNodesUnderLoad(t *testing.T) {

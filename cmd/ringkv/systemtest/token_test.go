@@ -8,10 +8,13 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestTokens uses an access token on every node of a cluster, also after a restart, and revokes it under an open watch.
 func TestTokens(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	f := newSecuredFleet(t, 3)
 	f.start(0)
 	f.ready(0)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // steadyLoad is a load whose clients may change their credentials, and of which every request must succeed.
@@ -94,6 +95,7 @@ func (f *fleet) restartAll(c *client.Client, flags ...string) {
 
 // TestTransition turns security on in a running cluster with three rolling restarts, as docs/security.md says, and off again.
 func TestTransition(t *testing.T) {
+	tier.Long(t)
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	s, err := secret.Create(path)
 	if err != nil {

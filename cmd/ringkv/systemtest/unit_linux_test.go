@@ -16,6 +16,7 @@ import (
 // TestUnit runs the command of the Debian package's systemd unit with its settings file, and is systemd for it: it passes the secret
 // as a credential, and reads what the node notifies it of. scripts/deb-test.sh does the same with the real systemd.
 func TestUnit(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	data, err := os.ReadFile(secretFile())
 	if err != nil {

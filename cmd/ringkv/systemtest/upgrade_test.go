@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestUpgrade replaces each released build by today's build on one node at a time, goes back, and upgrades again,
@@ -16,6 +17,7 @@ import (
 // replicas are the same. Only a node of the first release may stop without a response, and only for requests without
 // an idempotency key. After the feature level has risen, the released build must not start any more.
 func TestUpgrade(t *testing.T) {
+	tier.Long(t)
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // with each other only
@@ -23,7 +25,7 @@ func TestUpgrade(t *testing.T) {
 				upgradeFrom(t, released(t), true)
 				return
 			}
-			inTurn(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, today, secured)
+			inTurn(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, secured, today)
 		})
 	}
 }
@@ -158,6 +160,8 @@ func (f *fleet) atLevel(level uint32) bool {
 // TestReleasedBuildCannotJoinANewCluster shows that a node of the released build cannot join a cluster with a higher
 // feature level.
 func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	f := newFleet(t, 2)
 	f.use(binary, 0)
 	f.use(released(t), 1)

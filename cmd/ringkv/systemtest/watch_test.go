@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -44,7 +45,10 @@ type watchTest struct {
 // TestWatch shows that watchers receive every change exactly once, in the order of the versions, and with the id of
 // its transaction. Meanwhile nodes are killed, paused, emptied and added, and each watcher continues at another node
 // again and again with its cursor.
-func TestWatch(t *testing.T) { inTurn(t, testWatch, today, mixed, secured) }
+func TestWatch(t *testing.T) {
+	tier.Long(t)
+	inTurn(t, testWatch, secured, today, mixed)
+}
 
 func testWatch(t *testing.T) {
 	w := &watchTest{t: t, f: newFleet(t, 4), begun: time.Now()}

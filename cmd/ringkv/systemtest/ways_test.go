@@ -2,9 +2,7 @@ package systemtest
 
 import (
 	"flag"
-	"hash/crc32"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -19,13 +17,13 @@ const (
 )
 
 var (
-	buildsFlag = flag.String("builds", "turn", `builds in the clusters of most tests: "today"; "mixed", where n1 runs the released build; `+
-		`"turn": each test runs in one way, also secured, and in another one after the next commit`)
+	buildsFlag = flag.String("builds", "usual", `builds in the clusters of most tests: "today"; "mixed", where n1 runs the released build; `+
+		`"usual": each test runs in its usual way, which may be secured`)
 	securedFlag = flag.Bool("secured", false, "run the nodes of all tests with --secret-file")
 )
 
 // inTurn runs a test in one of the given ways. The flags, or -run with the name of a subtest like TestKill/secured, select the way.
-// Without them each test takes turns, so that CI runs it in every way over time without running longer.
+// Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that CI covers all three.
 func inTurn(t *testing.T, test func(*testing.T), ways ...way) {
 	t.Helper()
 	if run := flag.Lookup("test.run").Value.String(); *securedFlag || !strings.Contains(run, "/") {
@@ -43,7 +41,7 @@ func inTurn(t *testing.T, test func(*testing.T), ways ...way) {
 	}
 }
 
-// choose returns the way that the flags select, or the one whose turn it is.
+// choose returns the way that the flags select, or the usual one.
 func choose(t *testing.T, ways []way) way {
 	t.Helper()
 	switch {
@@ -55,18 +53,10 @@ func choose(t *testing.T, ways []way) way {
 		return mixed
 	case *buildsFlag == "mixed":
 		return today
-	case *buildsFlag != "turn":
-		t.Fatalf("-builds=%s: want today, mixed or turn", *buildsFlag)
+	case *buildsFlag != "usual":
+		t.Fatalf("-builds=%s: want today, mixed or usual", *buildsFlag)
 	}
-	out, err := git("rev-list", "--count", "HEAD")
-	if err != nil {
-		return today // not in a checkout, so there is no released build
-	}
-	commits, err := strconv.Atoi(out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ways[(int(crc32.ChecksumIEEE([]byte(t.Name())))+commits)%len(ways)]
+	return ways[0]
 }
 
 // wayOf returns the way in which inTurn runs a test; today's for other tests.
