@@ -7,10 +7,12 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // n2 is down while n3 joins and becomes the only voter of the metadata group. n2 hears of n3 only by answering it.
 func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 3, func(_ int, c *Config) { c.Replicas, c.Partitions = 1, 1 })
 	s := r.firstState(2)
@@ -40,6 +42,7 @@ func TestReturningNodeAnswersLeaderThatJoinedMeanwhile(t *testing.T) {
 
 // n3 is down while n4 joins and replaces n1. Then n2 fails and n3 returns: only n4 can be elected, and needs the vote of n3.
 func TestReturningNodeVotesForMemberThatJoinedMeanwhile(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 4)
 	r.found(r.firstState(3))

@@ -11,12 +11,15 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // Whatever the connection to a node says when the node dies between two steps of a backup, the caller hears that a repetition may
 // succeed.
 func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	b := &c.nodes[0].backups
 	var fault atomic.Pointer[error] // views are closed in the background, also while the next backup begins

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // pausingWriter calls pause before it takes the first records.
@@ -54,6 +55,7 @@ func (c *testCluster) interrupted(fault func()) error {
 }
 
 func TestBackupEndsWhenDiskIsFull(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1)
 	c.fillWithValues()
 	err := c.interrupted(func() {
@@ -82,6 +84,8 @@ func (b *backupViews) allClosed() bool {
 }
 
 func TestBackupEndsWhenNodeStops(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	c.fillWithValues()
 	err := c.interrupted(func() { c.must("close", c.nodes[2].Close()) })
@@ -92,6 +96,7 @@ func TestBackupEndsWhenNodeStops(t *testing.T) {
 
 // A restore that finds no space can be given up while there is none.
 func TestRestoreIntoFullDisk(t *testing.T) {
+	t.Parallel()
 	from := newTestCluster(t, 1)
 	from.fillWithValues()
 	file := from.backup("")

@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // n1 acknowledges writes together with n3, and is then put back to an old image of its disk. It forms a majority with n2, which was
 // behind. n3 returns with the only copy of those writes.
 func TestNodeWithConflictingLogStops(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	r := newRoster(t, 3)
 	r.found(r.firstState(3))
 	write := func(via int, value string, n int) {

@@ -5,10 +5,12 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // n3 is dead and removed, and has no partition. It votes in the metadata group until n4, which is down too, takes over.
 func TestRemovedNodeStaysMemberWhileItVotesOnMetadata(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 4, func(_ int, c *Config) { c.Partitions = 1 })
 	s := r.firstState(4)
@@ -30,6 +32,7 @@ func TestRemovedNodeStaysMemberWhileItVotesOnMetadata(t *testing.T) {
 
 // A released build has chosen two of the three voters in zone a. Once they are spread, the cluster can change without that zone.
 func TestMetaVotersOfAnExistingClusterAreSpreadOverZones(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 4, func(i int, c *Config) { c.Zone = "aabc"[i-1 : i] })
 	s := r.firstState(4)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -130,6 +131,7 @@ func (c *testCluster) wantRepaired(p ring.PartitionID, nodes ...int) {
 }
 
 func TestReadsOfADamagedLeaderAreRight(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	p := c.writeLedger()
@@ -141,6 +143,7 @@ func TestReadsOfADamagedLeaderAreRight(t *testing.T) {
 
 // The write halts each replica that cannot read the key. They still store entries, so the healthy ones commit it.
 func TestWriteThatMeetsDamage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, s := range map[string]struct {
 		replicas int
@@ -172,6 +175,7 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 
 // Every block of every table is damaged, so the node has lost the bookkeeping of all replicas and the members of the cluster.
 func TestDamageFoundAtTheStart(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	p := c.writeLedger()
@@ -194,6 +198,7 @@ func TestDamageFoundAtTheStart(t *testing.T) {
 
 // Without a healthy copy the replicas are kept, also over a restart. Only the lost key fails.
 func TestDamageWithoutAHealthyCopy(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
@@ -234,6 +239,7 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 
 // The copy takes seconds. Meanwhile more is written than a follower's log keeps otherwise.
 func TestRepairUnderSteadyWrites(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, func(cfg *Config) {
 		cfg.Partitions, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, MinRaftLogBytes, MinCopyRate

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // reserve is the disk reserve of the nodes of these tests, in bytes.
@@ -63,6 +64,7 @@ func (c *testCluster) fill(free int64, nodes ...int) {
 // One of three disks is full: its node transfers its leaderships, takes no puts, and serves stale reads. The others go on. With
 // space again the node catches up and leads again.
 func TestOneFullDisk(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	keys := c.keys()
@@ -89,6 +91,7 @@ func TestOneFullDisk(t *testing.T) {
 
 // All disks are full: only puts are refused, at once, with ErrDiskFull.
 func TestAllDisksFull(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, free := range map[string]int64{"low": low, "tight": tight} {
 		t.Run(name, func(t *testing.T) {
@@ -122,6 +125,7 @@ func TestAllDisksFull(t *testing.T) {
 
 // The disks have not even space for deletes: reads go on, also under a new leader.
 func TestNoSpaceAtAll(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	keys := c.keys()
@@ -149,6 +153,7 @@ func TestNoSpaceAtAll(t *testing.T) {
 
 // Two of three disks are full: soon no majority could commit a put, so puts are refused at once.
 func TestMajorityFull(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	keys := c.keys()

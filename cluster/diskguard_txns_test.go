@@ -34,6 +34,7 @@ func (c *testCluster) transact(i int, kind command.Kind, seq uint64, key string)
 // Without disk space a transaction is refused by a vote, which stays when there is space again. Transactions that have voted before
 // are finished.
 func TestFullDisksRefuseTransactions(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	if reply := c.transact(0, command.KindPrepare, 1, "a"); reply.Kind != command.ReplyYes {
 		t.Fatalf("%+v", reply)

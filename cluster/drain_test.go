@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // While replicas move, the nodes that receive them stay ready, as does the one that gives them away.
 func TestReadyDuringADrain(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	var nodes []*cluster.Node
 	for i, name := range []string{"n1", "n2", "n3"} {
 		c := config(t, name)

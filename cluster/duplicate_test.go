@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // copyOf is the configuration of a node with a copy of another's data directory and ports of its own.
@@ -70,6 +71,7 @@ func TestCopyOfALoneNode(t *testing.T) {
 
 // The original does not start at its old address if a copy runs elsewhere.
 func TestOriginalAfterItsCopy(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	first := start(t, config(t, "n1"))
 	ready(t, first)
@@ -98,6 +100,7 @@ func TestOriginalAfterItsCopy(t *testing.T) {
 // Of a directory and its copy, the process that is connected first goes on. The other members refuse the second one, also if
 // both have moved.
 func TestCopyOfAMember(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	nodes := []*cluster.Node{start(t, config(t, "n1"))}
 	ready(t, nodes[0])
@@ -151,6 +154,7 @@ func TestCopyOfAMember(t *testing.T) {
 
 // A node that restarts at once is not taken for a second process.
 func TestRestartIsNoDuplicate(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	first := start(t, config(t, "n1"))
 	ready(t, first)
@@ -171,6 +175,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 // Of two processes that run from copies of one directory, both at new addresses, neither votes: the other member alone makes
 // no majority, so there is no leader until one of the two stops.
 func TestTwoCopiesAtNewAddresses(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	var nodes []*cluster.Node
 	var configs []cluster.Config

@@ -10,6 +10,7 @@ import (
 
 // Every node serves the partitions that it does not lead from its own replicas, as soon as it has applied the last write.
 func TestFollowersServeReads(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	served := 0
 	for _, key := range c.keys() {

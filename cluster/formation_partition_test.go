@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // cutNetwork carries the nodes' connections until it is cut in two, after so many writes.
@@ -79,6 +80,8 @@ func (c cutConn) Read(b []byte) (int, error) {
 
 // TestSixNodesCutWhileForming cuts six nodes, of which four are expected, in the middle of a proposal.
 func TestSixNodesCutWhileForming(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	for _, tt := range []struct{ left, writes int }{
 		{3, 2}, // when few have promised
 		{3, 8}, // when few have voted

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // together are the configurations of nodes that expect each other.
@@ -47,6 +48,8 @@ func sameCluster(t *testing.T, nodes ...*cluster.Node) (id string) {
 
 // Three nodes form a cluster together. One that loses its disk then finds it and joins it, although it was told to form one.
 func TestFormTogetherOnce(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	configs := together(t, 3, 3)
 	first, err := cluster.Start(configs[0])
 	if err != nil {
@@ -72,6 +75,8 @@ func TestFormTogetherOnce(t *testing.T) {
 
 // Nodes that were told to form a cluster join one that a single node has formed.
 func TestExpectingNodesJoinACluster(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	configs := together(t, 3, 2)
 	configs[0].Join, configs[0].Expect = nil, 0
 	one := start(t, configs[0])
@@ -81,6 +86,7 @@ func TestExpectingNodesJoinACluster(t *testing.T) {
 
 // Nodes with different settings say which, and form no cluster; started with the same ones, they do.
 func TestDifferentSettings(t *testing.T) {
+	t.Parallel()
 	configs := together(t, 2, 2)
 	configs[1].Replicas = 5
 	log := &logBuffer{}

@@ -24,6 +24,7 @@ func (c *testCluster) interruptRestore(file []byte) {
 }
 
 func TestHalfRestoredClusterServesNothing(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	c.interruptRestore(c.backup(""))
 	for _, n := range c.nodes { // a follower that is behind leaves its reads to the leader

@@ -11,6 +11,7 @@ import (
 
 // TestReplicasOfAStuckDrain drains one of three nodes while another one is down. Its votes are still needed, and everybody must see that.
 func TestReplicasOfAStuckDrain(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	c.must("close", c.nodes[2].Close())
 	id := c.nodes[1].self()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -26,6 +27,7 @@ func hotAt(t *testing.T, n *cluster.Node, is func(*monitor.Hot) bool) monitor.Ho
 }
 
 func TestHotSpots(t *testing.T) {
+	tier.Long(t)
 	nodes := pair(t, nil)
 	t.Run("keys", func(t *testing.T) { testHotKeys(t, nodes) })
 	t.Run("transactions", func(t *testing.T) { testWaitingTransaction(t, nodes) })

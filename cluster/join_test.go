@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // propose has a node that reaches no other one handle steps of the bootstrap protocol, and stops it.
@@ -60,6 +61,7 @@ func (c losesQueries) Write(b []byte) (int, error) {
 // A first member stops after its vote and before it hears "formed", and starts again without --expect. With two replicas its groups
 // need its vote, so it must create its replicas as the others did: no leader ever would.
 func TestFounderThatMissedTheFormingCreatesItsReplicas(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		late        int

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -19,6 +20,7 @@ func (c *testCluster) loseKeys(i int, keys engine.KeyRange) {
 
 // Two replicas have lost their configuration, so they cannot campaign. They refuse to vote for the healthy one, which lacks an entry.
 func TestRepairWithoutALeader(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
 	p := c.writeLedger()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -120,6 +121,7 @@ func TestListingsOfUnevenPartitions(t *testing.T) {
 
 // Values that the leaders omit are in the page, also if many listings wait for memory.
 func TestListingsOfLargeValues(t *testing.T) {
+	tier.Long(t)
 	nodes := pair(t, nil)
 	keys := putLarge(t, nodes[0])
 	var wg sync.WaitGroup

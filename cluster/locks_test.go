@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -53,6 +54,7 @@ func (c *testCluster) waiters(i int, name string, want int) {
 // A lock passes to its waiters in the order of arrival, at whichever node they wait, with growing tokens. A client that
 // disconnects leaves the queue.
 func TestLocksOverNodes(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -100,6 +102,8 @@ func TestLocksOverNodes(t *testing.T) {
 
 // A change of leaders keeps the waiters and their order. A lock that its holder does not renew passes on when its TTL ends.
 func TestWaitersSurviveTheirLeader(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

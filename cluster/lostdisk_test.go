@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // startEmpty starts a node without its volume, and returns its log.
@@ -34,6 +35,7 @@ func (r *roster) wantWaits(i int, log *nodeLog, texts ...string) {
 // Two of five nodes start at once without their volumes. Partition 1 is on both, so neither is replaced. With their volumes they are
 // the members that they were.
 func TestEmptyNodesWaitWhileAPartitionNeedsTheirDisks(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 5)
 	s := r.firstState(5)
@@ -58,6 +60,7 @@ func TestEmptyNodesWaitWhileAPartitionNeedsTheirDisks(t *testing.T) {
 
 // With one or two replicas every partition needs each of its nodes. Only the old node's UUID overrides that.
 func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, nodes := range map[string][][]int{"one replica": {{3}, {1}}, "two replicas": {{3, 1}, {1, 2}}} {
 		t.Run(name, func(t *testing.T) {
@@ -89,6 +92,7 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 
 // Nothing can be overridden if the metadata group needs the old disk, and the log does not offer it.
 func TestEmptyNodeSaysThatTheMetadataGroupNeedsItsDisk(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 2)
 	r.found(r.firstState(2))
@@ -102,6 +106,7 @@ func TestEmptyNodeSaysThatTheMetadataGroupNeedsItsDisk(t *testing.T) {
 
 // Partition 1 has lost its majority, but has no replica on n3. So n3 is replaced.
 func TestLostDiskIsReplacedBesideAnotherOutage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 5)
 	s := r.firstState(5)

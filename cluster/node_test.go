@@ -14,11 +14,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // memberlist does not wait for the end of a probe, which takes up to a second.
 func TestMain(m *testing.M) {
+	tier.Overlap(3)
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probe"))
 }
 
@@ -126,6 +128,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 
 // Any of three nodes answers all requests, whichever leads.
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	nodes := []*cluster.Node{start(t, config(t, "n1"))}
 	ready(t, nodes[0])
 	for _, name := range []string{"n2", "n3"} {
@@ -163,6 +166,8 @@ func TestThreeNodes(t *testing.T) {
 
 // A node is ready while some partitions have no leader, also if it was started after their loss.
 func TestReadyWithoutSomePartitions(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := config(t, "n1")
 	c.Replicas = 1
 	one, err := cluster.Start(c)

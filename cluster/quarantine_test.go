@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -104,6 +105,7 @@ func (c *testCluster) moved(i int) Config {
 
 // A member that has moved and finds no other one says how to start it.
 func TestMovedWithoutJoin(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 2)
 	cfg := c.moved(1)

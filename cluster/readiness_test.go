@@ -10,11 +10,14 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // A restarted node is not ready before it has what was written while it was stopped. Its disk is nearly full at first, so that
 // it hears its leaders and applies nothing.
 func TestReadyAfterCatchingUp(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	cables := newCables()
 	var cfg Config // the last node's
 	c := newTestCluster(t, 3, cables.plug, func(own *Config) {

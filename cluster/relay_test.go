@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -87,6 +88,8 @@ func (c *testCluster) keyOf(prefix string, leader *Node) string {
 
 // Two nodes that cannot reach each other serve the keys that the other leads, through the third.
 func TestRequestsAcrossACut(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c, _ := cutCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -207,6 +210,8 @@ func transactAcross(ctx context.Context, at *Node, key string) error {
 // The node that reaches both others gets all leaderships, so that every replica gets all entries, and transfers them back when the
 // connection is repaired.
 func TestLeadersYieldToWhoReachesMore(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c, net := cutCluster(t)
 	middle := c.nodes[1]
 	c.wait("the middle leads all", func() bool {

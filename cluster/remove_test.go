@@ -9,10 +9,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // A running node that was removed stops with ErrLeft, which tells its supervisor not to restart it.
 func TestRunningNodeFindsItHasLeft(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	n := c.nodes[2]
 	c.leave(n)
@@ -24,6 +27,8 @@ func TestRunningNodeFindsItHasLeft(t *testing.T) {
 
 // So does a node that was admitted, and stopped before it had any cluster state.
 func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	var cfg Config
 	c := newTestCluster(t, 3, func(own *Config) { cfg = *own })
 	n := c.nodes[2]

@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"io"
 	"testing"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // Nodes that form a cluster together are ready before its feature level has risen to that of restores.
 func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	old := start(t, config(t, "old"))
 	ready(t, old)
 	put(t, old, "k", "v")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 func (c *testCluster) backup(prefix string) []byte {
@@ -27,6 +29,8 @@ func (c *testCluster) count() int {
 
 // TestRestoreElsewhere restores the backup of three nodes into one with other settings.
 func TestRestoreElsewhere(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	from := newTestCluster(t, 3)
 	writes := []Write{
 		{Key: []byte("long"), Value: []byte(strings.Repeat("long value ", 100_000)), ContentType: "text/plain"},
@@ -93,6 +97,7 @@ func TestRestoreElsewhere(t *testing.T) {
 }
 
 func TestGiveUpRestore(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1)
 	for i := range 300 {
 		c.must("put", c.put(0, fmt.Sprintf("a/%d", i)))
@@ -125,6 +130,8 @@ func TestGiveUpRestore(t *testing.T) {
 
 // A cluster in which a partition has no leader says which one.
 func TestBackupNamesPartitionWithoutLeader(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	for _, n := range c.nodes[1:] {
 		c.must("close", n.Close())

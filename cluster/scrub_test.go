@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -40,6 +41,7 @@ func (c *testCluster) whole(i int) {
 
 // Scrubbing restores damaged replicas of a leader, a follower and the metadata group from other nodes, while they take writes.
 func TestScrubRestores(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, func(cfg *Config) { cfg.ScrubInterval = 500 * time.Millisecond })
 	keys := c.keys()
@@ -92,6 +94,7 @@ func (c *testCluster) keepWriting(ctx context.Context, keys []string) int {
 
 // A read that finds damage has the replica restored at once. A pass replaces the damaged table.
 func TestDamagedTableIsReplaced(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	n := c.nodes[2]
@@ -122,6 +125,7 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 
 // A compaction that meets a damaged key has the node repair itself, without a read or a scheduled pass.
 func TestCompactionFindsDamage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	n := c.nodes[2]

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/replicacheck"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -74,6 +75,7 @@ func (c *testCluster) compare(p ring.PartitionID) (r replicacheck.Result) {
 // A node comes back with another value in its data directory, and the leader of another partition has one too. Both replicas are found
 // and replaced by the state of the others, and their former state is kept.
 func TestUnequalReplicasAreReplaced(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	keys := c.keys()
@@ -135,6 +137,7 @@ func (c *testCluster) checkReplaced(bad *Node, p ring.PartitionID, key string) {
 
 // Two replicas that differ have no majority. Both stay, and their leader reports the difference.
 func TestTwoUnequalReplicasStay(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
 	keys := c.keys()
@@ -173,6 +176,7 @@ func (c *testCluster) unequal() map[ring.PartitionID]int {
 
 // Leaders compare all partitions by themselves, the metadata group's too.
 func TestReplicasAreComparedRegularly(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, func(cfg *Config) { cfg.ScrubInterval = 300 * time.Millisecond })
 	keys := c.keys()

@@ -118,6 +118,7 @@ var firstItems = scanRequest{List: List{Limit: 10, MaxBytes: 8 << 20}, partition
 // Between the confirmation of the leadership and the read, the replica is removed or a snapshot is installed. Then an absent
 // key means nothing, and the next leader must be asked.
 func TestReadOfRemovedReplica(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(e engine.Engine){
 		"removed":         func(e engine.Engine) { drop(t, e, 1000) },
 		"partly removed":  func(e engine.Engine) { drop(t, e, 2) },

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as released builds do it.
 func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	r := newRoster(t, 3, func(_ int, c *Config) { c.Partitions = 1 })
 	r.found(r.firstState(3))

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
@@ -134,6 +135,7 @@ func (c *testCluster) copied() {
 
 // The first copy of a partition succeeds although it takes several StallTimeouts.
 func TestLargePartitionOverASlowLink(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	link := &slowLink{rate: 2 << 20}
 	slowPair(t, link).copied()
@@ -144,6 +146,7 @@ func TestLargePartitionOverASlowLink(t *testing.T) {
 
 // After a broken connection the copy continues: little is sent twice.
 func TestCopyContinuesAfterACut(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const cuts = 4 // at most: a busy machine begins more connections, and some of those never get so far
 	link := &slowLink{rate: 8 << 20, cutAfter: largeBytes / 8, cuts: cuts}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -73,6 +74,8 @@ func soon(t *testing.T) context.Context {
 
 // No request at any node reads or changes a key that a transaction holds. Afterwards all see what it wrote.
 func TestLockedKeys(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	nodes := pair(t, nil)
 	for i, n := range nodes {
 		key := fmt.Sprintf("k%d", i)
@@ -149,6 +152,7 @@ func waiting(t *testing.T, nodes []*cluster.Node, want int) {
 }
 
 func TestWaitersGoOn(t *testing.T) {
+	t.Parallel()
 	nodes := pair(t, nil)
 	p := prepare(t, nodes[0], 1, "k", "txn")
 	type answer struct {
@@ -181,6 +185,8 @@ func TestWaitersGoOn(t *testing.T) {
 
 // A listing is a GET of each item: it waits for keys that transactions hold, whether those create, change or delete them.
 func TestListWaitsForLockedKeys(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	nodes := pair(t, nil)
 	want := make(map[string]string)
 	var open []prepared
@@ -269,6 +275,8 @@ func TestListGoesOnBehindDeletedItems(t *testing.T) {
 }
 
 func TestOnStuckReachesTheNode(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	reported := make(chan command.InDoubtTxn, 100)
 	nodes := pair(t, func(c *cluster.Config) {
 		c.OnStuck = func(_ ring.PartitionID, o command.InDoubtTxn) {

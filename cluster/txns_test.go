@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -43,6 +44,7 @@ func pair(t *testing.T, change func(*cluster.Config)) []*cluster.Node {
 }
 
 func TestAskTxn(t *testing.T) {
+	t.Parallel()
 	nodes := pair(t, nil)
 	for i, n := range nodes {
 		if n.ID() != ring.NodeID(i+1) || n.ClusterID() != nodes[0].ClusterID() || n.Ring() == nil {
@@ -64,6 +66,7 @@ func TestAskTxn(t *testing.T) {
 }
 
 func TestReadKeysAndStates(t *testing.T) {
+	t.Parallel()
 	nodes := pair(t, nil)
 	version := put(t, nodes[0], "k", "v").Version
 	for _, n := range nodes {
@@ -98,6 +101,8 @@ func TestReadKeysAndStates(t *testing.T) {
 
 // TestReadKeysOfTooMuch: it is refused by the leader itself and over the stream, which must bear it.
 func TestReadKeysOfTooMuch(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	nodes := pair(t, nil)
 	var keys [][]byte
 	for i := range 9 {
@@ -129,6 +134,7 @@ func begin(n *cluster.Node, p ring.PartitionID, cmd []byte, within time.Duration
 
 // TestBeginTransact: a first attempt reaches the leader, here or elsewhere, and says when it certainly had no effect.
 func TestBeginTransact(t *testing.T) {
+	t.Parallel()
 	nodes := pair(t, nil)
 	abort := func(seq uint64) []byte {
 		return command.Append(nil, &command.Command{
@@ -161,6 +167,7 @@ func TestBeginTransact(t *testing.T) {
 }
 
 func TestIncarnationsAreSwept(t *testing.T) {
+	t.Parallel()
 	nodes := pair(t, nil)
 	for _, n := range nodes {
 		if _, err := n.AwaitIncarnation(t.Context()); err != nil {

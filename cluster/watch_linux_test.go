@@ -12,11 +12,14 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestWatchWhileChangesCannotBeKept gives the change log of a node a disk of its own, which is full: writes and reads go on,
 // whoever watches is told that changes are missing, and a cursor from before them is too old. With space again all is well.
 func TestWatchWhileChangesCannotBeKept(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	c := config(t, "n1")
 	dir := filepath.Join(c.DataDir, "changes")
 	first, err := cluster.Start(c)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // Long values are not in the change log, but count towards the size of a read like the others.
@@ -60,6 +61,8 @@ func TestHistoryQueryCarriesPrefix(t *testing.T) {
 }
 
 func TestWatchEndsAtNodeThatIsCutOff(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
 	net := newCables()
 	c := newTestCluster(t, 3, net.plug)
 	alone := c.nodes[2]
@@ -87,6 +90,7 @@ func TestWatchEndsAtNodeThatIsCutOff(t *testing.T) {
 
 // A node that leads some partitions by itself is cut off as well, if it misses most of the cluster.
 func TestMinorityWithLeadersIsCutOff(t *testing.T) {
+	t.Parallel()
 	net := newCables()
 	c := newTestCluster(t, 3, net.plug, func(c *Config) { c.Replicas = 1 })
 	c.wait("the third node leads a partition, and knows all leaders", func() bool {
@@ -103,6 +107,7 @@ func TestMinorityWithLeadersIsCutOff(t *testing.T) {
 
 // The replicas on a nearly full disk take no puts, so their change logs stand still.
 func TestWatchGoesOnAtNodeWithFullDisk(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3)
 	w, err := c.nodes[2].Watch(t.Context(), nil, "")
 	c.must("watch", err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestPython runs the test_*.py files beside this one against real nodes. Arguments after -args select tests:
@@ -20,6 +21,7 @@ import (
 //
 // Without -count=1, Go may repeat the result of the last run, because it does not know the Python files.
 func TestPython(t *testing.T) {
+	tier.Long(t)
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		if os.Getenv("CI") != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // startNode runs a single node with the configuration c.
@@ -61,6 +62,7 @@ func TestDefaultTypeTakesNoSpace(t *testing.T) {
 // TestIdleWatchersAreCheap shows that each of a thousand idle watches takes less than 30 KB of heap and stack, including the
 // client's end of its connection.
 func TestIdleWatchersAreCheap(t *testing.T) {
+	tier.Long(t)
 	const watchers, most = 1000, 30_000
 	_, addr := serveNode(t, cluster.Config{})
 	open := func(i int) {

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const accepted = "GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer right\r\n\r\n"
@@ -44,6 +45,7 @@ func status(t *testing.T, conn net.Conn, request string) int {
 // TestStrangersLeaveRoom shows that any number of connections without a valid token, silent or not, with or without TLS, keep neither
 // clients nor monitoring out.
 func TestStrangersLeaveRoom(t *testing.T) {
+	tier.Long(t)
 	for name, tlsConfig := range map[string]*tls.Config{"plain": nil, "TLS": serverTLS()} {
 		t.Run(name, func(t *testing.T) {
 			store := newFakeStore()

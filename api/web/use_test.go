@@ -10,10 +10,12 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestUse does what people do on the page.
 func TestUse(t *testing.T) {
+	tier.Long(t)
 	b := browser.New(t)
 	for _, c := range []struct {
 		name, scene, page string

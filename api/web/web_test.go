@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var picturesFlag = flag.String("pictures", "", "directory that keeps the screenshots; default: a temporary one")
@@ -63,6 +64,7 @@ var looks = []struct {
 
 // TestLooks opens every view in several states, sizes and colours, takes pictures, and checks that everything fits.
 func TestLooks(t *testing.T) {
+	tier.Long(t)
 	dir, b := pictures(t), browser.New(t)
 	for _, v := range visits {
 		t.Run(v.name, func(t *testing.T) {

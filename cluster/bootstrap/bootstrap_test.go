@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // node is a simulated node. Its record survives a crash, its proposal does not.
@@ -214,6 +215,7 @@ func run(w *world, expect int) (clusters int, formed bool) {
 // TestNeverTwoClusters simulates up to seven nodes with lost, delayed and duplicated messages, crashes, network partitions, and as
 // many lost disks as DESIGN.md allows.
 func TestNeverTwoClusters(t *testing.T) {
+	tier.Long(t)
 	early := 0
 	for seed := range uint64(7000) {
 		addresses := 1 + int(seed%7)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // lockedScript is "ringkv lock" as a process, with a script that has a child. The child ignores all signals that it can.
@@ -166,6 +167,7 @@ func TestGroupEndsBeforeItsLockExpires(t *testing.T) {
 }
 
 func TestRenewalsKeepTheGroupRunning(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s := startLockedScript(t, 3*time.Second)
 	poll(t, "renewals for longer than the TTL", func() bool { return s.renewals.Load() >= 4 || !s.running() })

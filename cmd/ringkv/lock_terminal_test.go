@@ -13,6 +13,7 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const (
@@ -34,6 +35,7 @@ var terminalScripts = map[string]string{
 
 // TestLockOnTerminal types into a pseudo-terminal. A session alternates what is typed and what must appear after it.
 func TestLockOnTerminal(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const (
 		status = "echo status=$?\n"

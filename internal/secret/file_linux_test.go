@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // TestFileOfAnotherUser reads a secret as a container does whose user does not own the file.
 func TestFileOfAnotherUser(t *testing.T) {
+	tier.Long(t)
 	if syscall.Geteuid() != 0 {
 		t.Skip("only root can read files as another user")
 	}

@@ -7,6 +7,8 @@ package tier
 import (
 	"flag"
 	"os"
+	"runtime"
+	"strconv"
 	"testing"
 )
 
@@ -31,4 +33,10 @@ func Pick[T any](quick, long T) T {
 		return long
 	}
 	return quick
+}
+
+// Overlap lets n parallel tests of the package run at a time, if there are fewer processors than that. It suits tests that mostly wait.
+// TestMain calls it before the flags are parsed, so -parallel overrides it.
+func Overlap(n int) {
+	_ = flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))) // package testing has defined the flag
 }

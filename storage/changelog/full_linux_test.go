@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/changelog"
@@ -50,6 +51,7 @@ func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 // TestFullDisk: on a full disk writers go on. Changes that could not be written are compacted, older ones are kept. Once there is
 // space again, new changes are kept.
 func TestFullDisk(t *testing.T) {
+	tier.Long(t)
 	dir := smallDisk(t, "256k")
 	ballast := filepath.Join(dir, "ballast")
 	n := newNode(t, filepath.Join(dir, "log"), changelog.Options{MaxBytes: 128 << 10, SegmentBytes: 8 << 10}, 1, 2)

@@ -12,12 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 // TestStalledSyncDelaysNoCollection runs itself under strace, which stalls fdatasync. A garbage collection stops all goroutines, so
 // if it waited for the sync, the whole process would.
 func TestStalledSyncDelaysNoCollection(t *testing.T) {
+	tier.Long(t)
 	const fileVariable = "STALLED_FILE"
 	if path := os.Getenv(fileVariable); path != "" {
 		collectDuringSync(t, path)
