@@ -15,7 +15,7 @@ import (
 // cluster/worker handle the deadlines of keys and locks.
 var timeless = []string{"ring", "txn",
 	"storage", "storage/change", "storage/command", "storage/layout", "storage/lease", "storage/locktable", "storage/memdb", "storage/snapshot",
-	"cluster/bootstrap", "cluster/hotkeys", "cluster/meta", "cluster/readindex", "cluster/replica", "cluster/worker", "cluster/worker/lockqueue"}
+	"cluster/bootstrap", "cluster/hotkeys", "cluster/internal/leaders", "cluster/meta", "cluster/readindex", "cluster/replica", "cluster/worker", "cluster/worker/lockqueue"}
 
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
 // the one exception that docs/operations.md states.

@@ -86,6 +86,7 @@ var layers = []layer{
 	{pkg: "cluster/watch", deps: []string{"internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
 	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
 	{pkg: "cluster/hotkeys"},
+	{pkg: "cluster/internal/leaders", deps: []string{"ring"}},
 	{
 		pkg: "cluster/worker",
 		deps: []string{
