@@ -99,7 +99,7 @@ func (n *Node) serve() error {
 		Node: n.self(), Log: n.log, Engine: n.engine, Outbox: outbox{n},
 		OpenSnapshot: n.openSnapshot,
 		States:       n.executor.StateListener(),
-		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnApply: n.timings.apply.observe,
+		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
 		Losses: losses{n.tables, n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes,

@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/scrub"
@@ -49,6 +50,7 @@ type Node struct {
 	scrubber  *scrub.Scrubber
 	checker   *selfcheck.Checker
 	monitor   *monitor.Monitor
+	balancer  *balancer.Balancer
 	formation *formation.Formation
 	hub       *watch.Hub
 
@@ -158,6 +160,8 @@ func (n *Node) start() error {
 		func() { n.scrubber.Run(n.ctx) },
 		func() { n.checker.Run(n.ctx) },
 		n.monitor.Run,
+		func() { n.balancer.Run(n.ctx) },
+		func() { n.balancer.RunPlanner(n.ctx) },
 		func() { n.router.Announce(n.ctx, n.leading) },
 		n.duplicates.watchQuarantine,
 		n.addresses.watch,
@@ -217,9 +221,10 @@ func (n *Node) connect() (err error) {
 	n.incarnation = incarnation{
 		localNode: l, clusterState: &n.clusterState, members: &n.members, duplicates: &n.duplicates, known: make(chan struct{}),
 	}
+	n.balancer = n.newBalancer()
 	n.monitor = monitor.New(monitor.Config{
 		Context: n.ctx, Self: n.self, Member: n.isMember, Version: n.cfg.Version,
-		Router: n.router, Executor: n.executor, Disk: n.space, Recorder: &n.recorder,
+		Router: n.router, Executor: n.executor, Disk: n.space, Recorder: &n.recorder, Sick: n.balancer.Sick,
 		Alive: n.members.alive, LowDisk: n.disk.lowDiskNodes, Peers: n.peers.Peers, Copies: n.snapshots.Copies, Received: n.snapshots.Received, CertificateExpiry: n.cfg.CertificateExpiry,
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
 	})

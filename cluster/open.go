@@ -103,7 +103,7 @@ func (n *Node) openPeers() error {
 		InstanceID:      n.instanceID,
 		Listener:        ln,
 		Handler:         n.router,
-		HandleInline:    n.executor.AnswerReadIndex,
+		HandleInline:    n.answerInline,
 		HandleAsync:     n.txns.BeginRequest,
 		OnRaft:          func(_ ring.NodeID, batch []wire.RaftMessage) { n.executor.Deliver(batch) },
 		OnLeaders:       n.router.LearnAnnounced,

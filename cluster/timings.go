@@ -11,10 +11,13 @@ type timings struct {
 	apply histogram
 }
 
-// observeFsync counts an fsync of the raft log for the metrics, and for the history.
+// observeFsync counts an fsync of the raft log for the metrics, the history and the node's health.
 func (n *Node) observeFsync(d time.Duration) {
 	n.timings.fsync.observe(d)
 	n.recorder.Fsync.Observe(d)
+	if n.balancer != nil { // the log is opened first
+		n.balancer.Fsync(d)
+	}
 }
 
 // histogram counts durations in buckets that double from 62.5 µs.

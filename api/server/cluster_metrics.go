@@ -12,9 +12,9 @@ import (
 type clusterCollector struct {
 	local func(ctx context.Context) monitor.Local
 
-	build, up, partitions, replicas, reserve *prometheus.Desc
-	leaderless, quorumless, full, short      *prometheus.Desc
-	copies, received, restoring, metadata    *prometheus.Desc
+	build, up, sick, partitions, replicas, reserve *prometheus.Desc
+	leaderless, quorumless, full, short            *prometheus.Desc
+	copies, received, restoring, metadata          *prometheus.Desc
 }
 
 func newClusterCollector(m Monitor) *clusterCollector {
@@ -25,6 +25,7 @@ func newClusterCollector(m Monitor) *clusterCollector {
 		local:      m.Local,
 		build:      desc("build_info", "Always 1. member is the name of this node, empty before it is a member.", "member", "version"),
 		up:         desc("member_up", "1 if this node reaches the member, itself or through another one. A member that is removed, or drained of its replicas, is left out once it is down.", "member"),
+		sick:       desc("member_sick", "1 for a member that runs and gives its leaderships away. cause is slow_fsync, lossy_network or lost_elections. Other members are left out.", "member", "cause"),
 		partitions: desc("cluster_partitions", "Partitions of the cluster."),
 		replicas:   desc("cluster_replicas", "Replicas that each partition should have."),
 		reserve:    desc("disk_reserve_bytes", "Disk space to leave free (--min-free-bytes)."),
@@ -42,7 +43,7 @@ func newClusterCollector(m Monitor) *clusterCollector {
 // Describe implements prometheus.Collector.
 func (c *clusterCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.build, c.up, c.partitions, c.replicas, c.reserve, c.leaderless, c.quorumless, c.full, c.short, c.copies, c.received, c.restoring,
+		c.build, c.up, c.sick, c.partitions, c.replicas, c.reserve, c.leaderless, c.quorumless, c.full, c.short, c.copies, c.received, c.restoring,
 		c.metadata,
 	} {
 		ch <- d
@@ -63,6 +64,9 @@ func (c *clusterCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, m := range l.Members {
 		gauge(ch, c.up, oneIf(m.Up), m.Name)
+		if m.Up && m.Sick != "" {
+			gauge(ch, c.sick, 1, m.Name, m.Sick)
+		}
 	}
 	gauge(ch, c.restoring, oneIf(l.Restoring))
 	gauge(ch, c.metadata, oneIf(l.MetadataQuorumless))

@@ -24,7 +24,7 @@ func (f *fakeMonitor) Recorder() *history.Recorder { return &f.recorder }
 
 func (f *fakeMonitor) Local(context.Context) monitor.Local {
 	return monitor.Local{
-		Version: "v1.2.3", Reserve: 512, Name: "n1", Partitions: 64, Replicas: 3, Members: []monitor.LocalMember{{Name: "n1", Up: true}, {Name: "n2"}},
+		Version: "v1.2.3", Reserve: 512, Name: "n1", Partitions: 64, Replicas: 3, Members: []monitor.LocalMember{{Name: "n1", Up: true, Sick: "slow_fsync"}, {Name: "n2"}},
 		Leaderless: 5, Quorumless: 4, Short: 6, Full: 3, Copies: 2, Received: 1000, Restoring: true, MetadataQuorumless: true,
 	}
 }
@@ -141,20 +141,21 @@ func TestLoadIsCounted(t *testing.T) {
 func TestClusterMetrics(t *testing.T) {
 	s := newServer(t, server.Config{}, newFakeStore(), server.WithMonitor(&fakeMonitor{}))
 	for name, want := range map[string]string{
-		`ringkv_build_info{member="n1",version="v1.2.3"}`: "1",
-		`ringkv_disk_reserve_bytes`:                       "512",
-		`ringkv_member_up{member="n1"}`:                   "1",
-		`ringkv_member_up{member="n2"}`:                   "0",
-		`ringkv_cluster_partitions`:                       "64",
-		`ringkv_cluster_replicas`:                         "3",
-		`ringkv_partitions_without_leader`:                "5",
-		`ringkv_partitions_without_quorum`:                "4",
-		`ringkv_metadata_without_quorum`:                  "1",
-		`ringkv_restoring`:                                "1",
-		`ringkv_partitions_without_space`:                 "3",
-		`ringkv_partitions_with_missing_replicas`:         "6",
-		`ringkv_copies_running`:                           "2",
-		`ringkv_copied_bytes_total`:                       "1000",
+		`ringkv_build_info{member="n1",version="v1.2.3"}`:    "1",
+		`ringkv_disk_reserve_bytes`:                          "512",
+		`ringkv_member_up{member="n1"}`:                      "1",
+		`ringkv_member_up{member="n2"}`:                      "0",
+		`ringkv_member_sick{cause="slow_fsync",member="n1"}`: "1",
+		`ringkv_cluster_partitions`:                          "64",
+		`ringkv_cluster_replicas`:                            "3",
+		`ringkv_partitions_without_leader`:                   "5",
+		`ringkv_partitions_without_quorum`:                   "4",
+		`ringkv_metadata_without_quorum`:                     "1",
+		`ringkv_restoring`:                                   "1",
+		`ringkv_partitions_without_space`:                    "3",
+		`ringkv_partitions_with_missing_replicas`:            "6",
+		`ringkv_copies_running`:                              "2",
+		`ringkv_copied_bytes_total`:                          "1000",
 	} {
 		if got := metric(t, s, name); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)

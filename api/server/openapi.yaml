@@ -2209,7 +2209,8 @@ components:
                 type: string
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
-                  damaged_replicas, disk_space, slow_fsync, refused_writes, certificate, mixed_versions; later versions may have more.
+                  damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions;
+                  later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -2232,8 +2233,8 @@ components:
               code:
                 type: string
                 description: >-
-                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions. One that can't be made is
-                  missing.
+                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes while there
+                  are any. One that can't be made is missing.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
     Stats:

@@ -203,6 +203,11 @@ func (r *reads) confirm(claims []readindex.Claim) []readindex.LeaderState {
 	return states
 }
 
+// AskLast names the nodes that should confirm reads only if the others do not. It replaces those of the last call.
+func (e *Executor) AskLast(nodes []ring.NodeID) {
+	e.reads.change(func() { e.reads.index.AskLast(nodes) })
+}
+
 // Damaged reports whether this node's replica of p is damaged or halted.
 func (e *Executor) Damaged(p ring.PartitionID) bool {
 	e.reads.mu.Lock()

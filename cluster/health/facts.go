@@ -34,7 +34,8 @@ type Node struct {
 	LastSeen time.Time // of a node that is not alive; zero if that is not known
 	Version  string    // "" if it is not known
 
-	Figures *Figures // nil if it did not answer, or its build has none
+	Sick    *Sickness // nil: it is well
+	Figures *Figures  // nil if it did not answer, or its build has none
 }
 
 // Figures are what a node tells about itself. They travel between nodes as JSON: add fields, and don't rename any.

@@ -7,8 +7,8 @@ import (
 
 // rules are all rules, the most important first. A rule returns no check if the facts are not sufficient.
 var rules = []func(f *Facts) (Check, []Problem){
-	checkLeaders, checkRestore, checkMetadata, checkNodes, checkReplicas, checkDisks, checkFsync, checkWrites,
-	checkEquality, checkCertificates, checkVersions,
+	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkFsync, checkSick,
+	checkWrites, checkEquality, checkCertificates, checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.

@@ -225,6 +225,32 @@ func TestSentences(t *testing.T) {
 			steps:   "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|",
 		},
 		{
+			name: "a sick node that still leads", nodes: 4, state: health.Warning, code: "sick_node",
+			change: func(f *health.Facts) {
+				f.Nodes[1].Sick = &health.Sickness{Fsync: 400 * time.Millisecond, OthersFsync: 2 * time.Millisecond}
+			},
+			summary: "n2 is sick with a slow disk: its fsyncs take 400 ms, and those of the other nodes 2.0 ms.",
+			effect:  "It still leads 2 partitions, and hands over those that another replica can lead. No data is at risk.",
+			steps:   "Look at its disk, and at what else uses it. The machine is 10.0.0.1:8080.|If that lasts, drain n2, so that its replicas move as well.|",
+		},
+		{
+			name: "a lossy node", nodes: 3, state: health.Warning, code: "sick_node",
+			change: func(f *health.Facts) {
+				f.Nodes[2].Sick, f.Partitions[2].Leader, f.Partitions[5].Leader = &health.Sickness{Late: 0.55}, 0, 1
+				f.Partitions[0].Behind = []int{2}
+			},
+			summary: "n3 is sick with a lossy network: 55 % of its messages are late or lost, and 0 % of those of the other nodes.",
+			effect:  "It leads no partition, so only its own clients wait for it while the other replicas run. No data is at risk.",
+			steps:   "Look at its network for lost packets, and at whether its process gets enough CPU. The machine is 10.0.0.1:8080.|",
+		},
+		{
+			name: "a node on probation", nodes: 3, state: health.Warning, code: "sick_node",
+			change:  func(f *health.Facts) { f.Nodes[2].Sick = &health.Sickness{Deposed: 3, Probation: 20 * time.Second} },
+			summary: "n3 was sick with lost elections, and is on probation.",
+			effect:  "It still leads 2 partitions, and hands over those that another replica can lead. No data is at risk.",
+			steps:   "Wait. It gets its leaderships back if it stays well for another 20 seconds.|",
+		},
+		{
 			name: "refused writes", nodes: 3, state: health.Warning, code: "refused_writes",
 			change:  func(f *health.Facts) { f.Nodes[0].Figures.RefusedWrites = 12 },
 			summary: "n1 refused 12 writes in the last minute.", effect: "They had no effect, and clients were told so. Programs that don't repeat them have lost them.",

@@ -176,7 +176,7 @@ func slowFsync(f *Facts, node int) Problem {
 func (f *Facts) canDrain(node int) bool {
 	others := 0
 	for i := range f.Nodes {
-		if n := &f.Nodes[i]; i != node && n.Alive && !n.Draining && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero()) {
+		if n := &f.Nodes[i]; i != node && n.Alive && !n.Draining && n.Sick == nil && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero()) {
 			others++
 		}
 	}

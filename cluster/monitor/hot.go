@@ -115,16 +115,14 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 		return Hot{}, router.ErrNotMember
 	}
 	h := Hot{Partitions: make([]PartitionLoad, s.Partitions)}
-	for p := range h.Partitions {
-		h.Partitions[p].Partition = ring.PartitionID(p)
+	answers := m.ask(ctx, s, query{Health: true, Load: true})
+	for p, load := range sumLoad(s, answers) {
+		h.Partitions[p] = PartitionLoad{Partition: ring.PartitionID(p), RequestsPerSecond: load}
 	}
 	keys := make(map[string]*KeyLoad)
-	for _, a := range m.ask(ctx, s, query{Health: true, Load: true}) {
+	for _, a := range answers {
 		if a.report == nil {
 			continue
-		}
-		for p := range min(len(a.report.Load), len(h.Partitions)) {
-			h.Partitions[p].RequestsPerSecond += a.report.Load[p]
 		}
 		for i := range a.report.Groups {
 			h.add(&a.report.Groups[i])

@@ -39,6 +39,8 @@ type Local struct {
 type LocalMember struct {
 	Name string
 	Up   bool // some node reaches it
+	// Sick is why it gives its leaderships away: slow_fsync, lossy_network or lost_elections. "" if it is well.
+	Sick string
 }
 
 // Local describes the cluster as this node knows it. If the worker does not answer before ctx ends, its part is that of the last call.
@@ -57,7 +59,7 @@ func (m *Monitor) Local(ctx context.Context) Local {
 			l.Name = n.Name
 		}
 		if up[n.ID] || isMissed(&n, groups) {
-			l.Members = append(l.Members, LocalMember{n.Name, up[n.ID]})
+			l.Members = append(l.Members, LocalMember{n.Name, up[n.ID], string(m.verdict(n.ID).Cause)})
 		}
 	}
 	voters := make(map[ring.PartitionID][]ring.NodeID)

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transfer"
@@ -37,7 +38,7 @@ const (
 	levelStatus feature.Level = 1
 )
 
-// Config is what a Monitor needs of its node. All fields but CertificateExpiry are required.
+// Config is what a Monitor needs of its node. All fields but Sick and CertificateExpiry are required.
 type Config struct {
 	Context  context.Context // ends when the node stops
 	Self     func() ring.NodeID
@@ -50,6 +51,7 @@ type Config struct {
 
 	Alive     func(id ring.NodeID) bool // whether some node reaches another one
 	LowDisk   func() []ring.NodeID      // nodes that run, and whose disks are nearly full
+	Sick      func() []leaders.Verdict
 	Peers     func() []transport.PeerStatus
 	Copies    func() []transfer.Copy
 	Received  func() uint64 // bytes of copies since the start

@@ -15,6 +15,7 @@ type peer struct {
 	elapsed  int  // ticks since the last request
 	timeout  int  // in ticks
 
+	askLast      bool        // see AskLast
 	slow         bool        // the last request was not answered in time: other nodes are preferred
 	unreachable  bool        // the last request could not be sent: not asked again before the next tick
 	lastResponse uint64      // number of its latest response
@@ -59,7 +60,7 @@ func (t *Tracker) selectVoters(g *ledGroup, voters []uint64) {
 		need--
 	}
 	last := g.unconfirmed[len(g.unconfirmed)-1].after
-	for _, rank := range [...]rank{targeted, prompt, silent} {
+	for _, rank := range [...]rank{targeted, prompt, reserve, silent} {
 		for _, id := range g.otherVoters {
 			if need <= 0 {
 				return
@@ -85,14 +86,27 @@ type rank uint8
 const (
 	targeted rank = iota // it gets or has a request that covers the reads
 	prompt               // it answered in time
+	reserve              // it did too, but is known to lose messages
 	silent
 )
+
+// AskLast names the nodes that are asked only if the others do not suffice or do not answer in time.
+func (t *Tracker) AskLast(nodes []ring.NodeID) {
+	for _, p := range t.allPeers {
+		p.askLast = false
+	}
+	for _, id := range nodes {
+		t.peer(id).askLast = true
+	}
+}
 
 // rank returns the rank of a node for reads that began after request number last.
 func (t *Tracker) rank(p *peer, last uint64) rank {
 	switch {
 	case p.slow:
 		return silent
+	case p.askLast:
+		return reserve
 	case p.awaiting && p.number > last, slices.Contains(t.targets, p):
 		return targeted
 	}

@@ -127,3 +127,15 @@ func TestDeadNodeIsNotPreferred(t *testing.T) {
 		})
 	}
 }
+
+// A node that loses messages is asked only if the other one does not answer.
+func TestAskLast(t *testing.T) {
+	for last, first := range map[ring.NodeID]ring.NodeID{1: 3, 3: 1} {
+		s := lead(t, 1, 1, 2, 3)
+		s.reads.AskLast([]ring.NodeID{last})
+		s.read(1, "r")
+		s.fail(s.wantAsked("at first", first)...)
+		s.respond(s.wantAsked("after the failure", last)...)
+		s.wantServed("by the last one", "r")
+	}
+}

@@ -16,6 +16,9 @@ type Target struct {
 	AnyLeader bool
 	// LowDisk are nodes whose disks are nearly full. They get no new replicas, and no leadership if another voter can take it.
 	LowDisk []ring.NodeID
+	// Avoid are nodes that should not lead. A leader on one of them yields to the first voter that can lead and is on none. They
+	// should be the last of Voters.
+	Avoid []ring.NodeID
 }
 
 // Holds reports whether the target contains id.
@@ -181,6 +184,9 @@ func (r *reconfigurer) demoteOrDrop(id ID) *raftpb.ConfChangeSingle {
 // transferee returns the voter that should become leader, 0 if none.
 func (r *reconfigurer) transferee() ID {
 	stay := slices.Contains(r.target.Voters, r.self) && !r.lowDisk(r.self)
+	if stay && r.avoided(r.self) {
+		return r.substitute()
+	}
 	if stay && r.target.AnyLeader {
 		return 0
 	}
@@ -193,6 +199,18 @@ func (r *reconfigurer) transferee() ID {
 		}
 		if stay {
 			return 0 // a leader with a place only yields to the preferred leader
+		}
+	}
+	return 0
+}
+
+func (r *reconfigurer) avoided(id ID) bool { return slices.Contains(r.target.Avoid, id.Node()) }
+
+// substitute returns the voter that should lead instead of an avoided one, 0 if none can.
+func (r *reconfigurer) substitute() ID {
+	for _, id := range r.target.Voters {
+		if !r.avoided(id) && !r.lowDisk(id) && r.voter(id) && r.caughtUp(id) {
+			return id
 		}
 	}
 	return 0

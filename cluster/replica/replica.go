@@ -32,6 +32,7 @@
 //   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
 //     without log data overtake the others. raft tolerates delay and reordering.
 //   - A replica gets no ticks while it installs a snapshot of raft. That only delays its campaign.
+//   - A follower on a sick node gets every third tick (worker.tickReplica). That delays its campaign, and its vote against a silent leader.
 //   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
 //   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
 //     these messages.
@@ -136,6 +137,7 @@ type Replica struct {
 
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
+	handingOver   int // ticks for which the last transfer may still take effect
 }
 
 // New starts a replica from its log and its state machine.
@@ -239,6 +241,7 @@ func (r *Replica) Tick() {
 	r.raw.Tick()
 	r.stepDelay = max(0, r.stepDelay-1)
 	r.transferDelay = max(0, r.transferDelay-1)
+	r.handingOver = max(0, r.handingOver-1)
 }
 
 // Step processes a message from another member. It ignores messages to other replica IDs, which belong to earlier replicas of

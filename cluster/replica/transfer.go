@@ -43,7 +43,10 @@ func (r *Replica) TransferLeadershipTo(to ID) bool {
 	return true
 }
 
+// HandingOver reports whether this replica has started to transfer its leadership lately.
+func (r *Replica) HandingOver() bool { return r.handingOver > 0 }
+
 func (r *Replica) transfer(to ID) {
-	r.transferDelay = transferInterval
+	r.transferDelay, r.handingOver = transferInterval, transferInterval
 	r.raw.TransferLeader(uint64(to))
 }

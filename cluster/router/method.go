@@ -48,7 +48,9 @@ const (
 
 	NumberReplicaCheck Number = 27 // question of package selfcheck → answer, both JSON; since level 4
 
-	maxNumber = NumberReplicaCheck
+	NumberProbe Number = 28 // unused partition → report of package balancer, JSON; since level 6
+
+	maxNumber = NumberProbe
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -126,9 +126,9 @@ func (w *Worker) tickLeaderLost(g *group) {
 }
 
 // campaign starts an election if it is this replica's turn. It repeats that at every tick of the turn: voters that have not
-// noticed the loss yet, even if only for a millisecond, refuse their vote.
+// noticed the loss yet, even if only for a millisecond, refuse their vote. Sick nodes get no turn if the others suffice.
 func (w *Worker) campaign(g *group) {
-	if g.leaderLost.campaigner(w.ticks, g.rep.Conf().GetVoters(), w.target(g.id).Voters) == g.rep.ID() {
+	if g.leaderLost.campaigner(w.ticks, w.neededVoters(g), w.rankedTarget(g.id).Voters) == g.rep.ID() {
 		g.rep.Campaign()
 	}
 }

@@ -67,7 +67,7 @@ func (w *Worker) preferredLeader(p ring.PartitionID) replica.ID {
 	if w.state == nil {
 		return 0
 	}
-	if t := w.target(p); len(t.Voters) > 0 {
+	if t := w.rankedTarget(p); len(t.Voters) > 0 {
 		return t.Voters[0]
 	}
 	return 0

@@ -67,6 +67,8 @@ type Config struct {
 	OnLevel func(feature.Level)
 	// OnLead reports a new leader or term of a group, as known here. Optional.
 	OnLead func(p ring.PartitionID, leader replica.ID, term uint64)
+	// OnDeposed reports that this node has lost a leadership that it did not hand over. Optional.
+	OnDeposed func()
 	// States receives the state of the local replicas. Optional, but linearizable reads depend on it.
 	States StateListener
 	// Changes receives the changes of applied entries, for watchers. Optional.

@@ -26,6 +26,7 @@ type group struct {
 
 	leader, term uint64 // as reported to Config.OnLead
 	leaderLost   leaderLost
+	oustAt       int          // tick at which this replica campaigns against its sick leader; 0: the leader is well
 	published    ReplicaState // as reported to Config.States
 
 	received SnapshotFile // of a MsgSnap that raft has not accepted yet

@@ -29,7 +29,7 @@ func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
 func (w *Worker) TransferLeaderships() int {
 	n := 0
 	for _, g := range w.sorted {
-		if g.install == nil && g.rep.TransferLeadership() {
+		if g.install == nil && w.transferAway(g) {
 			w.schedule(g)
 			n++
 		}
@@ -43,9 +43,21 @@ func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 	if g == nil || g.install != nil || !g.rep.Leading() {
 		return false
 	}
-	g.rep.TransferLeadership()
+	w.transferAway(g)
 	w.schedule(g)
 	return true
+}
+
+// transferAway starts to transfer a leadership to any voter, if possible to one that is not sick. It reports whether it did.
+func (w *Worker) transferAway(g *group) bool {
+	if len(w.advice.Sick) > 0 && g.rep.Leading() {
+		for _, id := range w.rankedTarget(g.id).Voters {
+			if id != g.rep.ID() && !w.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
+				return true
+			}
+		}
+	}
+	return g.rep.TransferLeadership()
 }
 
 // Reachability lists, for each node that has reported them, the nodes to which it has connections.
@@ -96,12 +108,12 @@ func (r Reachability) bestVoter(self ring.NodeID, voters []uint64, excluded []ri
 }
 
 // transferToReachable transfers the leadership to the voter that reaches the most members, if this node has reached fewer for
-// yieldAfter. It reports whether it did.
+// yieldAfter. It reports whether it did. Sick members do not count, and lead only if the others cannot work together.
 func (w *Worker) transferToReachable(g *group) bool {
 	if w.reach == nil || w.ticks-w.reachSince < yieldAfter || w.ticks < g.yieldNext {
 		return false
 	}
-	best := w.reach.bestVoter(w.cfg.Node, g.rep.Conf().GetVoters(), w.lowDisk)
+	best := w.reach.bestVoter(w.cfg.Node, w.neededVoters(g), w.lowDisk)
 	if best == 0 || !g.rep.TransferLeadershipTo(best) {
 		return false
 	}
@@ -114,12 +126,25 @@ func (w *Worker) transferToReachable(g *group) bool {
 // for yieldEvery after a lasting network partition. For so long the preferred leader could not give the leadership away again,
 // and a node that restarts behind the partition would have no leader that it reaches.
 func (w *Worker) leadTarget(g *group) replica.Target {
-	t := w.target(g.id)
-	if w.reach == nil || t.AnyLeader || len(t.Voters) == 0 {
+	t := w.rankedTarget(g.id)
+	if w.reach == nil || len(t.Voters) == 0 {
 		return t
 	}
-	voters := g.rep.Conf().GetVoters()
-	cut := w.reach.members(t.Voters[0].Node(), voters) < w.reach.members(w.cfg.Node, voters)
+	voters := w.neededVoters(g)
+	reachesFewer := func(id replica.ID) bool {
+		return w.reach.members(id.Node(), voters) < w.reach.members(w.cfg.Node, voters)
+	}
+	if w.advice.IsSick(w.cfg.Node) {
+		for _, id := range t.Voters {
+			if reachesFewer(id) { // it would hand the leadership back
+				t.Avoid = append(slices.Clip(t.Avoid), id.Node())
+			}
+		}
+	}
+	if t.AnyLeader {
+		return t
+	}
+	cut := reachesFewer(t.Voters[0])
 	if cut && w.ticks-w.reachSince >= yieldAfter {
 		g.preferNext = w.ticks + yieldEvery
 	}

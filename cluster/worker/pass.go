@@ -183,6 +183,9 @@ func (w *Worker) updateLeader(g *group) {
 	if uint64(lead) == g.leader && term == g.term {
 		return
 	}
+	if g.leader == uint64(g.rep.ID()) && !g.rep.HandingOver() && w.cfg.OnDeposed != nil {
+		w.cfg.OnDeposed()
+	}
 	g.leader, g.term = uint64(lead), term
 	g.proposed = maintenanceProposals{}
 	w.dropHeld(g)

@@ -17,7 +17,8 @@ func (w *Worker) Tick(now time.Duration) {
 	w.sync.due = w.sync.due || w.ticks%syncEvery == 0
 	for _, g := range w.sorted {
 		if g.install == nil {
-			g.rep.Tick()
+			w.tickReplica(g)
+			w.oustSickLeader(g)
 			w.tickLeaderLost(g)
 			w.maintain(g)
 			w.schedule(g)

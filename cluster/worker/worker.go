@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/hotkeys"
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
@@ -68,6 +69,7 @@ type Worker struct {
 	lowDisk    []ring.NodeID // nodes whose disks are nearly full
 	reach      Reachability
 	reachSince int // tick of the last change
+	advice     leaders.Advice
 
 	// Reused memory.
 	batch     raftlog.Batch

@@ -92,7 +92,7 @@ var layers = []layer{
 		deps: []string{
 			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica",
-			"cluster/meta", "cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys",
+			"cluster/meta", "cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders",
 		},
 		tests: []string{"storage/memdb", "storage/raftlog/memfs", "cluster/wire"},
 	},
@@ -171,7 +171,12 @@ var layers = []layer{
 		deps: []string{
 			"internal/feature", "ring", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/worker", "cluster/diskspace",
 			"cluster/router", "cluster/executor", "cluster/transfer", "cluster/history", "cluster/health", "cluster/hotkeys",
+			"cluster/internal/leaders",
 		},
+	},
+	{
+		pkg:  "cluster/internal/balancer",
+		deps: []string{"internal/feature", "ring", "cluster/transport", "cluster/meta", "cluster/router", "cluster/internal/leaders"},
 	},
 	{
 		pkg: "cluster",
@@ -182,7 +187,7 @@ var layers = []layer{
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
 			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
 			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
-			"cluster/internal/control", "internal/sched",
+			"cluster/internal/control", "cluster/internal/leaders", "cluster/internal/balancer", "internal/sched",
 			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
 		},
 		tests: []string{"internal/freeport", "cluster/replicacheck"},

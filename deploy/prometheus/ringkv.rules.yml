@@ -150,6 +150,19 @@ groups:
           summary: "{{ $labels.member }} is slow: its fsyncs take up to {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#slow-fsyncs
 
+      # A node that loses packets seems to be down now and then, and is left out of the metric meanwhile.
+      - alert: RingkvNodeSick
+        expr: max by (job, member, cause) (max_over_time(ringkv_member_sick[30s])) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.member }} is sick with
+            {{ if eq $labels.cause "slow_fsync" }}a slow disk{{ else if eq $labels.cause "lossy_network" }}a lossy network{{ else }}lost elections{{ end }},
+            and gives its leaderships away.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-sick
+
       - alert: RingkvRefusedWrites
         expr: |
           (increase(ringkv_refused_writes_total[1m]) > 0)

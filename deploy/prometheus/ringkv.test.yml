@@ -184,6 +184,26 @@ tests:
               summary: "The disk of n1 is nearly full: 200 MB are free."
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
+  - name: sick nodes
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_member_sick{job="ringkv", instance="a", member="n3", cause="lossy_network"}', values: '1x4 stale 1x14 stale'}
+      - {series: 'ringkv_member_sick{job="ringkv", instance="a", member="n4", cause="slow_fsync"}', values: '1x20 stale'}
+      - {series: 'ringkv_member_sick{job="ringkv", instance="b", member="n4", cause="slow_fsync"}', values: '1x20 stale'}
+      - {series: 'ringkv_member_sick{job="ringkv", instance="a", member="n5", cause="slow_fsync"}', values: '_x4 1x3 stale'} # a short one
+    alert_rule_test:
+      - {alertname: RingkvNodeSick, eval_time: 90s, exp_alerts: []}
+      - alertname: RingkvNodeSick
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: ringkv, member: n3, cause: lossy_network, severity: warning}
+            exp_annotations:
+              summary: n3 is sick with a lossy network, and gives its leaderships away.
+              runbook_url: &sick https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-sick
+          - exp_labels: {job: ringkv, member: n4, cause: slow_fsync, severity: warning}
+            exp_annotations: {summary: 'n4 is sick with a slow disk, and gives its leaderships away.', runbook_url: *sick}
+      - {alertname: RingkvNodeSick, eval_time: 6m, exp_alerts: []}
+
   - name: replicas that differ
     interval: 1m
     input_series:

@@ -26,4 +26,5 @@ const (
 	FoldedListings    Level = 6 // scans that skip the keys in folders
 	LargeTouches      Level = 6 // the value of a touched key counts once for the size of a transaction, not twice
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
+	LeaderBalance     Level = 6 // leaders leave sick and busy nodes
 )

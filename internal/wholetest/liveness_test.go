@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -151,6 +152,7 @@ func (w *world) checkHealthy(n *node) error {
 	for _, p := range h.Problems {
 		switch {
 		case p.Code == "slow_fsync", p.Code == "refused_writes": // about the last minutes
+		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
 		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.shape.replicas:
 		default:
 			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)

@@ -180,7 +180,7 @@ func (w *alertWatch) startOther(node int, otherBinary string) (replace func(vali
 	return replace
 }
 
-// slowDown delays the fsyncs of a node by 200 ms while it gets writes, until the alert fires.
+// slowDown delays the fsyncs of a node by 200 ms while it gets writes, until the alerts fire.
 func (w *alertWatch) slowDown(c *client.Client, p *process) {
 	t := w.f.t
 	t.Helper()
@@ -193,10 +193,12 @@ func (w *alertWatch) slowDown(c *client.Client, p *process) {
 		_ = tracer.Process.Signal(syscall.SIGTERM) // it lets the node go on
 		_ = tracer.Wait()
 	}()
-	for w.prometheus.firing("RingkvSlowFsync") == nil && t.Context().Err() == nil {
-		fill(t, c, 5)
+	for _, alert := range []string{"RingkvSlowFsync", "RingkvNodeSick"} {
+		for end := time.Now().Add(patience); w.prometheus.firing(alert) == nil && time.Now().Before(end); {
+			fill(t, c, 5)
+		}
+		w.wants(alert)
 	}
-	w.wants("RingkvSlowFsync")
 }
 
 // load sends requests of all kinds that the dashboard counts.

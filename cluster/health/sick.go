@@ -1,0 +1,71 @@
+package health
+
+import (
+	"fmt"
+	"time"
+)
+
+// Sickness is why a node gives its leaderships away: it is much worse than most other nodes. The figures of one cause are set.
+type Sickness struct {
+	Fsync, OthersFsync time.Duration // the median
+	Late, OthersLate   float64       // share of the probes that were late or lost
+	Deposed            int           // times that it lost leaderships within a minute
+
+	// Probation is how long it must still be well. It is 0 while the cause lasts.
+	Probation time.Duration
+}
+
+// checkLossy finds nodes that are sick with a lossy network. They are reported before the missing replicas that they cause.
+func checkLossy(f *Facts) (Check, []Problem) {
+	return Check{}, f.sickNodes(func(s *Sickness) bool { return s.Late > 0 })
+}
+
+// checkSick finds the other sick nodes. Its check names all. There is none without them, since older builds do not look for any.
+func checkSick(f *Facts) (Check, []Problem) {
+	names := subjects(f.sickNodes(func(*Sickness) bool { return true }))
+	return Check{Code: "sick_nodes", State: Warning, Summary: list(names, "and")}, f.sickNodes(func(s *Sickness) bool { return s.Late == 0 })
+}
+
+func (f *Facts) sickNodes(match func(*Sickness) bool) (problems []Problem) {
+	for i := range f.Nodes {
+		if n := &f.Nodes[i]; n.Alive && n.Sick != nil && match(n.Sick) {
+			problems = append(problems, sickNode(f, i))
+		}
+	}
+	return problems
+}
+
+func sickNode(f *Facts, node int) Problem {
+	n := &f.Nodes[node]
+	s := n.Sick
+	p := Problem{
+		Code: "sick_node", State: Warning, Subject: n.Name,
+		Effect: "It leads no partition, so only its own clients wait for it while the other replicas run. No data is at risk.",
+	}
+	if led := f.leads(node); led > 0 {
+		p.Effect = fmt.Sprintf("It still leads %s, and hands over those that another replica can lead. No data is at risk.", count(led, "partition"))
+	}
+	var cause, look string
+	switch {
+	case s.Fsync > 0:
+		cause, look = "a slow disk", "Look at its disk, and at what else uses it."
+		p.Summary = fmt.Sprintf("its fsyncs take %s, and those of the other nodes %s", millis(s.Fsync), millis(s.OthersFsync))
+	case s.Late > 0:
+		cause, look = "a lossy network", "Look at its network for lost packets, and at whether its process gets enough CPU."
+		p.Summary = fmt.Sprintf("%.0f %% of its messages are late or lost, and %.0f %% of those of the other nodes", 100*s.Late, 100*s.OthersLate)
+	default:
+		cause, look = "lost elections", "Look for what stalls its process: swapping, a limit on its CPU, or a disk that hangs."
+		p.Summary = fmt.Sprintf("other nodes had to replace it as a leader %s within a minute", count(s.Deposed, "time"))
+	}
+	if s.Probation > 0 {
+		p.Summary = fmt.Sprintf("%s was sick with %s, and is on probation.", n.Name, cause)
+		p.Steps = []Step{{Text: fmt.Sprintf("Wait. It gets its leaderships back if it stays well for another %s.", about(s.Probation))}}
+		return p
+	}
+	p.Summary = fmt.Sprintf("%s is sick with %s: %s.", n.Name, cause, p.Summary)
+	p.Steps = []Step{{Text: fmt.Sprintf("%s The machine is %s.", look, n.HTTP)}}
+	if f.canDrain(node) {
+		p.Steps = append(p.Steps, Step{Text: "If that lasts, drain " + n.Name + ", so that its replicas move as well.", Action: "drain " + n.Name})
+	}
+	return p
+}

@@ -1,0 +1,243 @@
+// Package balancer measures the nodes, applies the rule of package leaders, and passes the result on to this node.
+//
+// Every node probes every other one. The answer has that node's figures, the nodes that it finds sick, and the newest plan that it
+// knows. A node is sick if any node finds it so. The leader of the metadata group makes the plans, which move leaders for their load.
+// Nothing is stored: a node that starts learns everything from its first answer.
+//
+// It rests until the cluster is at feature.LeaderBalance. Older builds would hand every leadership back to the placement's choice.
+package balancer
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
+)
+
+const (
+	// A link is probed once a second, and at every probeInterval while any of its last probes was late.
+	probeInterval   = 200 * time.Millisecond
+	probesPerSecond = int(time.Second / probeInterval)
+	probeTimeout    = 5 * time.Second
+
+	figuresAge  = 4 * time.Second  // after which the figures of another node are not compared
+	verdictsAge = 15 * time.Second // after which its verdicts are void
+)
+
+// Config is what a Balancer needs of its node. All fields are required.
+type Config struct {
+	Self    func() ring.NodeID
+	Now     func() time.Duration // monotonic
+	Router  *router.Router
+	Peers   *transport.Transport
+	Alive   func(id ring.NodeID) bool
+	LowDisk func() []ring.NodeID
+	// Load returns the requests a second of each partition, summed over the nodes that answer, and the nodes that run and do not.
+	Load func(ctx context.Context, s *meta.State) (load []float64, silent []ring.NodeID)
+	// Advise is called when the advice has changed. It must not block.
+	Advise func(leaders.Advice)
+	Logger *slog.Logger
+}
+
+// Balancer is safe for concurrent use.
+type Balancer struct {
+	cfg    Config
+	answer atomic.Pointer[[]byte] // to probes: the last report of this node
+
+	mu      sync.Mutex // guards what follows
+	meter   leaders.Meter
+	probing map[ring.NodeID]bool // nodes with a probe in flight
+	heard   map[ring.NodeID]heard
+	plan    plan
+	sick    []leaders.Verdict // of all nodes
+
+	// Run owns the following.
+	judge  leaders.Judge
+	bytes  uint64 // exchanged with other nodes until the last round
+	advice leaders.Advice
+}
+
+// report is the answer to a probe. It travels as JSON, so that builds may add fields.
+type report struct {
+	Figures leaders.Figures   `json:"figures"`
+	Sick    []leaders.Verdict `json:"sick,omitempty"` // by the node's own judge. Passing on those of others would keep them alive.
+	Plan    plan              `json:"plan,omitzero"`
+}
+
+type heard struct {
+	report
+	askedAt time.Duration
+}
+
+// New returns a Balancer. Run and RunPlanner must run.
+func New(cfg Config) *Balancer {
+	b := &Balancer{cfg: cfg, probing: make(map[ring.NodeID]bool), heard: make(map[ring.NodeID]heard)}
+	b.publish(report{})
+	return b
+}
+
+// Answer returns the answer to a probe. It does not block.
+func (b *Balancer) Answer() []byte { return *b.answer.Load() }
+
+// Fsync notes an fsync of the raft log.
+func (b *Balancer) Fsync(took time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.meter.Fsync(took)
+}
+
+// Deposed notes that this node has lost a leadership that it did not hand over.
+func (b *Balancer) Deposed() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.meter.Deposed(b.cfg.Now())
+}
+
+// Sick returns the sick nodes, ascending. The caller must not change the result.
+func (b *Balancer) Sick() []leaders.Verdict {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.sick
+}
+
+// state returns nil while the Balancer rests.
+func (b *Balancer) state() *meta.State {
+	if b.cfg.Peers.ClusterLevel() < feature.LeaderBalance {
+		return nil
+	}
+	return b.cfg.Router.State()
+}
+
+// Run probes and judges until ctx ends.
+func (b *Balancer) Run(ctx context.Context) {
+	ticker := time.NewTicker(probeInterval)
+	defer ticker.Stop()
+	for tick := 0; ; tick = (tick + 1) % probesPerSecond {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		s := b.state()
+		if s == nil {
+			continue
+		}
+		if tick == probesPerSecond-1 {
+			b.round(s)
+		}
+		for i := range s.Nodes {
+			if id := s.Nodes[i].ID; b.cfg.Peers.Connected(id) && b.beginProbe(id, tick == 0) {
+				b.probe(id)
+			}
+		}
+	}
+}
+
+// beginProbe reports whether a node is to be probed now.
+func (b *Balancer) beginProbe(id ring.NodeID, due bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.probing[id] || !due && b.meter.Late(id) == 0 {
+		return false
+	}
+	b.probing[id] = true
+	return true
+}
+
+// probe overtakes other messages, and so does its answer. So its round trip is that of the network.
+func (b *Balancer) probe(id ring.NodeID) {
+	sent := b.cfg.Now()
+	b.cfg.Router.SendUrgent(id, router.NumberProbe, time.Now().Add(probeTimeout), router.AppendPartition(nil, 0), func(body []byte, err error) {
+		now := b.cfg.Now()
+		var r report
+		answered := err == nil && json.Unmarshal(body, &r) == nil
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		delete(b.probing, id)
+		switch {
+		case answered:
+			b.meter.Answered(id, now, now-sent)
+			b.heard[id] = heard{r, sent}
+			b.adopt(r.Plan)
+		case err != nil && !transport.Unsent(err):
+			b.meter.Lost(id)
+		}
+	})
+}
+
+// round judges the nodes.
+func (b *Balancer) round(s *meta.State) {
+	var members []ring.NodeID
+	for _, n := range s.Present() {
+		members = append(members, n.ID)
+	}
+	stats, now := b.cfg.Peers.Stats(), b.cfg.Now()
+	bytes := stats.BytesSent + stats.BytesReceived
+
+	b.mu.Lock()
+	own := report{Figures: b.meter.EndSecond(now, bytes-b.bytes), Plan: b.plan}
+	figures, verdicts := b.recent(members, now)
+	figures[b.cfg.Self()] = own.Figures
+	own.Sick = b.judge.Round(members, figures)
+	sick := leaders.Merge(own.Sick, verdicts)
+	b.sick = sick
+	b.mu.Unlock()
+
+	b.bytes = bytes
+	b.publish(own)
+	b.advise(s, sick, own.Plan.Moved)
+}
+
+// recent returns what the other members have said lately. The caller must hold mu.
+func (b *Balancer) recent(members []ring.NodeID, now time.Duration) (map[ring.NodeID]leaders.Figures, []leaders.Verdict) {
+	maps.DeleteFunc(b.heard, func(_ ring.NodeID, h heard) bool { return now-h.askedAt > verdictsAge })
+	figures := make(map[ring.NodeID]leaders.Figures)
+	var verdicts []leaders.Verdict
+	for _, id := range members {
+		h, ok := b.heard[id]
+		if ok && now-h.askedAt <= figuresAge {
+			figures[id] = h.Figures
+		}
+		verdicts = append(verdicts, h.Sick...)
+	}
+	return figures, verdicts
+}
+
+func (b *Balancer) publish(r report) {
+	encoded, err := json.Marshal(r)
+	if err != nil {
+		panic("encode the answer to probes: " + err.Error()) // it has only numbers and strings
+	}
+	b.answer.Store(&encoded)
+}
+
+// advise passes on a new advice, and logs which nodes have fallen sick or recovered.
+func (b *Balancer) advise(s *meta.State, sick []leaders.Verdict, moved leaders.Moved) {
+	next := leaders.Advice{Moved: moved}
+	for _, v := range sick {
+		next.Sick = append(next.Sick, v.Node)
+		if n, _ := s.Node(v.Node); !b.advice.IsSick(v.Node) {
+			b.cfg.Logger.Warn("a node is sick, so other nodes lead its partitions", "name", n.Name, "cause", string(v.Cause))
+		}
+	}
+	for _, id := range b.advice.Sick {
+		if n, _ := s.Node(id); !next.IsSick(id) {
+			b.cfg.Logger.Info("a node no longer counts as sick", "name", n.Name)
+		}
+	}
+	if !slices.Equal(next.Sick, b.advice.Sick) || !maps.Equal(next.Moved, b.advice.Moved) {
+		b.advice = next
+		b.cfg.Advise(next)
+	}
+}

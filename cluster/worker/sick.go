@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"slices"
+
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/ring"
+)
+
+const (
+	// sickTickEvery slows the election timeout of a sick node's replicas, so that the other voters campaign first.
+	sickTickEvery = 3
+	// A sick leader has oustAfter ticks to hand over. Then its followers campaign, and again after every oustEvery ticks.
+	oustAfter = 50
+	oustEvery = 100
+)
+
+// Advise reports which nodes are sick, ascending, and which partitions are to be led by another node than the placement prefers.
+// The worker keeps both.
+func (w *Worker) Advise(sick []ring.NodeID, moved map[ring.PartitionID]ring.NodeID) {
+	fellSick := !w.advice.IsSick(w.cfg.Node) && slices.Contains(sick, w.cfg.Node)
+	w.advice = leaders.Advice{Sick: sick, Moved: moved}
+	for _, g := range w.sorted {
+		if fellSick && g.rep.Leading() {
+			g.rep.SkipReconfigureDelay()
+		}
+	}
+}
+
+// rankedTarget returns the group's target with its voters in the order in which they should lead.
+func (w *Worker) rankedTarget(p ring.PartitionID) replica.Target {
+	t := w.target(p)
+	t.Voters, t.Avoid = leaders.Rank(w.advice, p, t.Voters), w.advice.Sick
+	return t
+}
+
+// neededVoters returns the voters of a group, without the sick ones if it can spare them.
+func (w *Worker) neededVoters(g *group) []uint64 {
+	voters := g.rep.Conf().GetVoters()
+	if len(w.advice.Sick) == 0 || !w.canSpareSick(g) {
+		return voters
+	}
+	return slices.DeleteFunc(slices.Clone(voters), func(v uint64) bool { return w.advice.IsSick(replica.ID(v).Node()) })
+}
+
+// canSpareSick reports whether a majority of a group's voters can lead it without the sick ones: they stay in the group, have disk
+// space, and one of them reaches the others. This node must reach them too.
+func (w *Worker) canSpareSick(g *group) bool {
+	voters, placed := g.rep.Conf().GetVoters(), w.target(g.id).Voters
+	able := slices.DeleteFunc(slices.Clone(voters), func(v uint64) bool {
+		id := replica.ID(v).Node()
+		stays := slices.ContainsFunc(placed, func(p replica.ID) bool { return p.Node() == id })
+		return !stays || w.advice.IsSick(id) || slices.Contains(w.lowDisk, id) || !w.reach.connected(w.cfg.Node, id)
+	})
+	return slices.ContainsFunc(able, func(v uint64) bool { return 2*w.reach.members(replica.ID(v).Node(), able) > len(voters) })
+}
+
+// yieldsElections reports whether this node is sick, and the group can elect a leader without it.
+func (w *Worker) yieldsElections(g *group) bool {
+	return w.advice.IsSick(w.cfg.Node) && !g.rep.Leading() && w.canSpareSick(g)
+}
+
+// tickReplica advances raft's clock. A replica that yields elections still campaigns in the end, in case the others cannot win.
+func (w *Worker) tickReplica(g *group) {
+	if w.ticks%sickTickEvery == 0 || !w.yieldsElections(g) {
+		g.rep.Tick()
+	}
+}
+
+// oustSickLeader treats a sick leader like a lost one if it does not hand over, as when its messages get lost. PreVote makes the
+// campaigns fail unless a majority does the same.
+func (w *Worker) oustSickLeader(g *group) {
+	lead := g.rep.Leader().Node()
+	switch {
+	case lead == 0:
+	case !w.advice.IsSick(lead) || w.advice.IsSick(w.cfg.Node):
+		g.oustAt = 0
+	case g.oustAt == 0:
+		g.oustAt = w.ticks + oustAfter
+	case w.ticks >= g.oustAt && g.healthy() && w.canSpareSick(g):
+		g.oustAt = w.ticks + oustEvery
+		g.leaderLost = leaderLost{
+			node: lead, term: g.rep.Term(), from: w.ticks, until: w.ticks + 2*w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
+		}
+	}
+}
