@@ -103,10 +103,10 @@ func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req a
 			return api.Lock{}, repeatable(err)
 		}
 	}
-	started := time.Now()
-	lock, err := s.store.AcquireLock(ctx, name, req, nil)
-	s.metrics.locks.observe(err, time.Since(started))
+	lock, err := s.awaitLock(ctx, name, req, nil)
 	switch {
+	case errors.Is(err, api.ErrUnavailable) && s.clientLeft(r):
+		return api.Lock{}, errGivenUp
 	case err != nil:
 		return api.Lock{}, err
 	case s.revokedWhileWaiting(r, &req):
@@ -117,7 +117,16 @@ func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req a
 	return lock, nil
 }
 
+// awaitLock is Locker.AcquireLock with metrics.
+func (s *Server) awaitLock(ctx context.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
+	started := time.Now()
+	lock, err := s.store.AcquireLock(ctx, name, req, key)
+	s.metrics.locks.observe(err, errors.Is(ctx.Err(), context.Canceled) && s.waitCtx.Err() == nil, time.Since(started))
+	return lock, err
+}
+
 var (
+	errGivenUp     = detailed{api.ErrUnavailable, "the client closed the connection, so its request for the lock was withdrawn"}
 	errRevokedWait = detailed{api.ErrUnauthorized, "the access token was revoked or has expired while the request waited for the lock"}
 	errAbandoned   = detailed{api.ErrUnavailable, "the client closed the connection before the response, so the lock was released again"}
 	errNotReleased = detailed{api.ErrUnknownOutcome, "the request has ended, but its lock may be held until the TTL is over"}

@@ -34,9 +34,7 @@ func (s *Server) acquireOnce(ctx context.Context, c echo.Context, name []byte, r
 	if stored != nil {
 		return s.acquiredBefore(ctx, c, name, stored)
 	}
-	started := time.Now()
-	lock, err := s.store.AcquireLock(ctx, name, req, key)
-	s.metrics.locks.observe(err, time.Since(started))
+	lock, err := s.awaitLock(ctx, name, req, key)
 	if err != nil {
 		return api.Lock{}, err
 	}

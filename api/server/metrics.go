@@ -37,7 +37,7 @@ func newMetrics(store Store, maxConns int) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "ringkv_http_requests_total", Help: "Completed requests by method, route and status.",
+			Name: "ringkv_http_requests_total", Help: "Completed requests by method, route and status; 499 if the client gave the request up.",
 		}, []string{"method", "route", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "ringkv_http_request_seconds",
@@ -182,17 +182,20 @@ type lockMetrics struct {
 func newLockMetrics() *lockMetrics {
 	return &lockMetrics{seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "ringkv_lock_acquire_seconds",
-		Help:    "Time from a lock request to its response, including the wait, by outcome (granted, or the error code).",
+		Help:    "Time from a lock request to its response, including the wait, by outcome (granted, canceled if its client left or lost its token, or the error code).",
 		Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 	}, []string{"outcome"})}
 }
 
 func (m *lockMetrics) collectors() []prometheus.Collector { return []prometheus.Collector{m.seconds} }
 
-// observe records one request; err is nil if the lock was granted.
-func (m *lockMetrics) observe(err error, took time.Duration) {
+// observe records one request; err is nil if the lock was granted. canceled says that the request was withdrawn meanwhile.
+func (m *lockMetrics) observe(err error, canceled bool, took time.Duration) {
 	outcome := "granted"
-	if err != nil {
+	switch {
+	case err != nil && canceled:
+		outcome = "canceled"
+	case err != nil:
 		outcome = string(api.CodeOf(err))
 	}
 	m.seconds.WithLabelValues(outcome).Observe(took.Seconds())

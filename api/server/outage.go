@@ -1,7 +1,10 @@
 package server
 
 import (
+	"net/http"
 	"strings"
+
+	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -17,4 +20,25 @@ func (s *Server) explainOutage(p *api.Problem) {
 	if text := s.monitor.Outage(); text != "" {
 		p.Detail = strings.TrimSuffix(p.Detail, ".") + ". " + text
 	}
+}
+
+// statusClientLeft stands in metrics for a request that its client has given up, as in the logs of nginx. It is never sent.
+const statusClientLeft = 499
+
+// clientLeft reports whether the client of r has closed its connection, or its sending direction.
+func (s *Server) clientLeft(r *http.Request) bool {
+	return r.Context().Err() != nil && s.ctx.Err() == nil
+}
+
+// countedStatus returns the status under which metrics and health count a request. A request that ends because its client has left is no
+// failure of the node, unless a partition has no majority: impatient clients must not hide that. Transactions do not end with their client.
+func (s *Server) countedStatus(c echo.Context, m *routeMetrics) int {
+	status := c.Response().Status
+	switch {
+	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
+	case m.route == api.PathTxn, !s.clientLeft(c.Request()):
+	case s.monitor == nil || s.monitor.Outage() == "":
+		return statusClientLeft
+	}
+	return status
 }

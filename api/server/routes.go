@@ -91,7 +91,7 @@ func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
 		reason = s.failPanic(c, reason)
 	}
 	s.metrics.inFlight.Dec()
-	m.observe(c.Response().Status, time.Since(started))
+	m.observe(s.countedStatus(c, m), time.Since(started))
 	s.audit(c, m)
 	if reason != nil {
 		panic(reason)
