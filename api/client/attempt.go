@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -27,6 +28,7 @@ type attemptResult struct {
 	after     time.Duration // the node's Retry-After
 	ringStale bool          // the node was not reached or is not the leader: refresh the ring
 	ended     error         // why the caller's context ended during the attempt; nil if it did not
+	newToken  bool          // the node has refused an access token that has been replaced
 	unsent    bool          // no byte was sent: another node may be asked without a pause
 }
 
@@ -44,6 +46,9 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	for n := 1; ; n++ {
 		e := r.next()
 		v := c.attempt(ctx, cl, e, r.hasUntried())
+		for v.newToken && !cl.keepsToken && !cl.waits {
+			v = c.attempt(ctx, cl, e, r.hasUntried())
+		}
 		if v.err == nil {
 			return v.resp, nil
 		}
@@ -52,6 +57,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 		}
 		if cl.replayable {
 			pending.record(&v, time.Now())
+			cl.keepsToken = pending.open() && cl.req.header[api.HeaderIdempotencyKey] != nil
 		}
 		switch {
 		case lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(lastErr.Err)):
@@ -60,7 +66,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 			lastErr.Err = withCause(lastErr.Err, v.ended)
 		}
 		reached = reached || !v.unsent
-		again := v.retry && !pending.exhausted(n, c.cfg.MaxAttempts, time.Now())
+		again := v.retry && (!v.newToken || !cl.waits) && !pending.exhausted(n, c.cfg.MaxAttempts, time.Now())
 		if !again || !c.pause(ctx, n, v, r.hasUntried()) {
 			lastErr.Attempts = n
 			if !reached && n >= len(r.nodes) && !isTLSMismatch(lastErr.Err) {
@@ -92,6 +98,9 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 	if ctx.Err() != nil {
 		return attemptResult{err: endOf(ctx), outcome: cl.notSentOutcome()}
 	}
+	if !cl.keepsToken {
+		cl.req.token = c.auth.token()
+	}
 	resp, sent, err := c.exchange(ctx, cl, e, otherNodes)
 	if err == nil {
 		e.markAlive()
@@ -101,7 +110,7 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 		if cl.allowed(resp.status) {
 			return attemptResult{resp: resp}
 		}
-		return cl.classify(resp)
+		return c.refused(ctx, cl, resp)
 	}
 	if ctxErr := contextError(ctx, time.Now()); ctxErr != nil {
 		return attemptResult{err: fmt.Errorf("%w (%w)", ctxErr, err), outcome: cl.noResponseOutcome(sent), ended: ctxErr}
@@ -114,6 +123,17 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 		return attemptResult{err: fmt.Errorf("%w: %w", ErrUnavailable, err), retry: true, ringStale: true}
 	}
 	return attemptResult{err: err, outcome: cl.noResponseOutcome(sent), ringStale: true}
+}
+
+// refused returns the result of an attempt that a node has answered with an error.
+func (c *Client) refused(ctx context.Context, cl *call, resp *response) attemptResult {
+	v := cl.classify(resp)
+	v.newToken = c.auth.replaced(cl.req.token, resp.status)
+	withdrawn := resp.status == http.StatusServiceUnavailable || resp.status == http.StatusGatewayTimeout
+	if withdrawn && cl.req.partingWait > 0 && ctx.Err() != nil { // the node confirms that the caller has left
+		return attemptResult{err: endOf(ctx), outcome: v.outcome, ended: endOf(ctx)}
+	}
+	return v
 }
 
 // exchange sends cl to e and reads the response. It protects calls from unresponsive nodes: writes and long requests

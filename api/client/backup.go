@@ -68,7 +68,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 	var answered *Error // the last refusal by a node: it says more than that another node is down
 	for n := 1; ; n++ {
 		e, last := route.next(), n >= c.cfg.MaxAttempts
-		if c.ping(ctx, e) != nil && !last {
+		if c.ping(ctx, e) != nil && !last && !canceled(ctx) {
 			e.markFailed()
 			continue
 		}
@@ -104,19 +104,51 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 
 // streamWith sends a request to one node. The request and the body of its response end if the node becomes unresponsive.
 func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target string, body io.Reader) (*http.Response, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	unwatch := c.watchLiveness(ctx, e, c.cfg.ReadTimeout, func() { cancel(errUnresponsive) })
+	life, cancel := context.WithCancelCause(ctx)
+	unwatch := c.watchLiveness(life, e, c.cfg.ReadTimeout, func() { cancel(errUnresponsive) })
 	end := func() {
 		unwatch()
 		cancel(nil)
 	}
-	source := &callersBody{r: body}
-	if body != nil {
-		body = source
-	}
-	req, err := http.NewRequestWithContext(ctx, method, e.scheme+"://"+e.addr+target, body)
+	source, token := &callersBody{r: body}, c.auth.token()
+	req, err := newStreamRequest(life, method, e.scheme+"://"+e.addr+target, source)
 	if err != nil {
 		end()
+		return nil, err
+	}
+	authorize(req, token)
+	resp, sent, err := c.streaming.doOwn(e, req, true)
+	if err != nil {
+		end()
+		unsent := source.withdraw() && !sent
+		switch {
+		case canceled(ctx) && body != nil && !unsent:
+			return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, endOf(ctx))
+		case unsent && !canceled(ctx):
+			return nil, &unreachableError{err}
+		}
+		return nil, unavailable(ctx, err)
+	}
+	resp.Body = &streamBody{resp.Body, end}
+	if resp.StatusCode/100 == 2 {
+		return resp, nil
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if c.auth.replaced(token, resp.StatusCode) && source.withdraw() {
+		return c.streamWith(ctx, e, op, method, target, body)
+	}
+	answer := responseFrom(resp)
+	answer.body, _ = readBody(resp) // only for the error text
+	return nil, (&call{op: op}).classify(answer).err
+}
+
+func newStreamRequest(ctx context.Context, method, target string, source *callersBody) (*http.Request, error) {
+	var body io.Reader
+	if source.r != nil {
+		body = source
+	}
+	req, err := http.NewRequestWithContext(ctx, method, target, body)
+	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Accept-Encoding", "identity")
@@ -127,33 +159,30 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 		req.Header.Set(api.HeaderContentType, api.TypeBackup)
 		req.Header.Set("Expect", "100-continue") // a refusal would be lost if the node closed the connection while the body is sent
 	}
-	resp, sent, err := c.streaming.doOwn(e, req, true)
-	if err != nil {
-		end()
-		if !sent && !source.touched.Load() {
-			return nil, &unreachableError{err}
-		}
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	resp.Body = &streamBody{resp.Body, end}
-	if resp.StatusCode/100 == 2 {
-		return resp, nil
-	}
-	defer func() { _ = resp.Body.Close() }()
-	answer := responseFrom(resp)
-	answer.body, _ = readBody(resp) // only for the error text
-	return nil, (&call{op: op}).classify(answer).err
+	return req, nil
 }
 
 // callersBody is the body of a request. It hides the Close of r. Once it was read, the request cannot be repeated.
 type callersBody struct {
-	r       io.Reader
-	touched atomic.Bool
+	r     io.Reader
+	state atomic.Int32
 }
+
+// The states of a callersBody.
+const (
+	bodyUnread int32 = iota
+	bodyRead
+	bodyWithdrawn
+)
+
+// withdraw reports whether nothing was read from r. If so, nothing will be, so another request may send it.
+func (b *callersBody) withdraw() bool { return b.state.CompareAndSwap(bodyUnread, bodyWithdrawn) }
 
 // Read implements io.Reader.
 func (b *callersBody) Read(p []byte) (int, error) {
-	b.touched.Store(true)
+	if !b.state.CompareAndSwap(bodyUnread, bodyRead) && b.state.Load() == bodyWithdrawn {
+		return 0, io.ErrClosedPipe
+	}
 	return b.r.Read(p)
 }
 

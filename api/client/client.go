@@ -17,6 +17,7 @@ import (
 // Client sends requests to one cluster. Create it with New and close it with Close. It is safe for concurrent use.
 type Client struct {
 	cfg        Config
+	auth       *credential
 	trans      transport
 	streaming  *httpTransport           // for watches and other streams
 	topo       atomic.Pointer[topology] // never nil
@@ -41,7 +42,11 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	c := &Client{cfg: cfg, known: make(map[string]*endpoint)}
+	auth, err := newCredential(&cfg)
+	if err != nil {
+		return nil, fmt.Errorf("client: %w", err)
+	}
+	c := &Client{cfg: cfg, auth: auth, known: make(map[string]*endpoint)}
 	var seeds []*endpoint
 	for _, node := range cfg.Nodes {
 		scheme, addr, err := cfg.parseNode(node)
@@ -53,18 +58,18 @@ func New(cfg Config) (*Client, error) {
 			seeds = append(seeds, c.known[addr])
 		}
 	}
-	c.trans = newTransport(cfg)
-	c.streaming = newHTTPTransport(cfg, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
+	c.trans = newTransport(cfg, auth)
+	c.streaming = newHTTPTransport(cfg, auth, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
 	c.topo.Store(&topology{seeds: seeds, nodes: seeds})
 	c.lifetime, c.cancel = context.WithCancelCause(context.Background())
 	return c, nil
 }
 
-func newTransport(cfg Config) transport {
+func newTransport(cfg Config, auth *credential) transport {
 	if cfg.HTTPClient != nil {
-		return newHTTPTransport(cfg, cfg.HTTPClient)
+		return newHTTPTransport(cfg, auth, cfg.HTTPClient)
 	}
-	return newLeanTransport(cfg)
+	return newLeanTransport(cfg, auth)
 }
 
 // expectContinueTimeout is how long a large body waits for the node to accept the request. Then it is sent all the same.
@@ -85,6 +90,9 @@ func newStreamingClient(cfg Config) *http.Client {
 
 // Close stops background work and closes idle connections. It returns when both are done. Running calls continue;
 // later calls fail with ErrClosed. Close may be called more than once.
+//
+// Close does not release locks, because their work may still be running. They count as lost, and others get them after their TTL. Call
+// Unlock first to hand them on at once.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -138,6 +146,7 @@ type call struct {
 	write      bool
 	replayable bool          // repeating the request is safe: a second copy has no effect and gets the same response
 	waits      bool          // it waits in a queue on the node; the caller sends it again if the node becomes unresponsive
+	keepsToken bool          // an attempt with an idempotency key is in doubt; under another access token the key would be a new one
 	minTimeout time.Duration // an attempt may last at least this long
 	req        request
 }

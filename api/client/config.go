@@ -54,6 +54,10 @@ type Config struct {
 	// Token is sent with every request: an access token of the cluster.
 	Token string
 
+	// TokenFile is a file with an access token. The client reads it again whenever a node refuses its token, and repeats the request.
+	// So the token can be replaced while the program runs. If Token is set too, the client begins with that.
+	TokenFile string
+
 	// HTTPClient, if set, sends all requests in place of the client's own HTTP/1.1 transport. Use it for proxies, TLS
 	// or instrumentation. It needs two to three times the CPU. Its Timeout and CheckRedirect apply.
 	HTTPClient *http.Client
@@ -85,14 +89,12 @@ func (cfg Config) validate() error {
 		return errors.New("no nodes given")
 	case cfg.TLS != nil && cfg.HTTPClient != nil:
 		return errors.New("TLS and HTTPClient are both set: configure TLS in the HTTPClient")
-	case strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return errors.New("Token has a character that a header cannot have")
 	case cfg.MaxAttempts < 1:
 		return errors.New("MaxAttempts is negative")
 	case min(cfg.Backoff, cfg.DialTimeout, cfg.ReadTimeout, cfg.WriteTimeout, cfg.RefreshInterval) < 0:
 		return errors.New("a duration is negative")
 	}
-	return nil
+	return checkToken(cfg.Token)
 }
 
 // parseNode splits an element of Config.Nodes into scheme and host:port.

@@ -17,7 +17,7 @@ const localNodes = "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"
 //
 //	RINGKV_NODES       nodes, separated by commas; without it, nodes on this machine
 //	RINGKV_CA          a file with the certificates from `ringkv ca`, for a secured cluster
-//	RINGKV_TOKEN_FILE  a file with an access token
+//	RINGKV_TOKEN_FILE  a file with an access token, which may be replaced while the program runs
 //	RINGKV_TOKEN       the access token itself
 func ConfigFromEnv() (Config, error) {
 	cfg := Config{Token: os.Getenv("RINGKV_TOKEN")}
@@ -26,13 +26,10 @@ func ConfigFromEnv() (Config, error) {
 			cfg.Nodes = append(cfg.Nodes, node)
 		}
 	}
-	if file := os.Getenv("RINGKV_TOKEN_FILE"); file != "" {
-		text, err := os.ReadFile(file)
-		if err != nil {
+	if cfg.TokenFile = os.Getenv("RINGKV_TOKEN_FILE"); cfg.TokenFile != "" {
+		var err error
+		if cfg.Token, err = readToken(cfg.TokenFile); err != nil {
 			return Config{}, fmt.Errorf("RINGKV_TOKEN_FILE: %w", err)
-		}
-		if cfg.Token = strings.TrimSpace(string(text)); cfg.Token == "" {
-			return Config{}, fmt.Errorf("RINGKV_TOKEN_FILE: %s is empty", file)
 		}
 	}
 	if file := os.Getenv("RINGKV_CA"); file != "" {

@@ -78,6 +78,16 @@ func (e *Error) Unwrap() []error {
 	return []error{e.Err}
 }
 
+// unavailable returns the error of a stream that broke with err: ErrUnavailable, unless the caller has canceled it.
+func unavailable(ctx context.Context, err error) error {
+	if canceled(ctx) {
+		return endOf(ctx)
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+}
+
+func canceled(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
+
 // unreachableError is a failure before any byte of the request was sent.
 type unreachableError struct{ err error }
 

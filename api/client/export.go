@@ -64,7 +64,7 @@ type export struct {
 
 // readFrom writes the keys behind the last one, as a node streams them. retry says that another attempt may help.
 func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err error) {
-	if err := e.c.ensureAlive(ctx, node); err != nil {
+	if err := e.c.ensureAlive(ctx, node); err != nil && !canceled(ctx) {
 		node.markFailed()
 		return true, &unreachableError{err}
 	}
@@ -78,7 +78,7 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if err := e.copyLines(resp.Body, node); err != nil {
-		return true, fmt.Errorf("%w: the stream was cut: %w", ErrUnavailable, err)
+		return true, unavailable(ctx, fmt.Errorf("the stream was cut: %w", err))
 	}
 	return false, nil
 }

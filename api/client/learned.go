@@ -15,15 +15,19 @@ import (
 // nodes of other clusters refuse them. Older builds ignore that name, so the client also asks who is there before it uses a connection.
 
 // verifyCluster returns nil if get reaches a node of the cluster id, and an api.ErrWrongCluster if it reaches one of another cluster.
-func verifyCluster(id string, get func(target string) (*response, error)) error {
-	resp, err := get(api.PathHealth) // costs the node less than the list of members
+func verifyCluster(id string, auth *credential, get func(*request) (*response, error)) error {
+	token := auth.token()
+	resp, err := get(&request{method: http.MethodGet, target: api.PathHealth, token: token}) // costs the node less than the list of members
 	if err != nil {
 		return err
 	}
 	found := resp.cluster
 	if found == "" { // an older build, or no member yet
-		if resp, err = get(api.PathCluster); err != nil {
+		if resp, err = get(&request{method: http.MethodGet, target: api.PathCluster, token: token}); err != nil {
 			return err
+		}
+		if auth.replaced(token, resp.status) {
+			return verifyCluster(id, auth, get)
 		}
 		var cluster api.Cluster
 		if resp.status != http.StatusOK || json.Unmarshal(resp.body, &cluster) != nil {
@@ -47,13 +51,13 @@ func (t *leanTransport) dialOwn(ctx context.Context, e *endpoint, id string, dea
 	if deadline.Before(limit) {
 		limit = deadline
 	}
-	err = verifyCluster(id, func(target string) (resp *response, err error) {
+	err = verifyCluster(id, t.auth, func(req *request) (resp *response, err error) {
 		if c == nil {
 			if c, err = t.dial(ctx, e, id, limit); err != nil {
 				return nil, err
 			}
 		}
-		resp, _, reusable, err := c.roundTrip(ctx, e, &request{method: http.MethodGet, target: target})
+		resp, _, reusable, err := c.roundTrip(ctx, e, req)
 		if !reusable {
 			c = nil
 		}
@@ -106,8 +110,8 @@ func (t *httpTransport) doOwn(e *endpoint, req *http.Request, verify bool) (resp
 func (t *httpTransport) verify(ctx context.Context, e *endpoint, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, t.verifyTimeout)
 	defer cancel()
-	return e.noteCluster(verifyCluster(id, func(target string) (*response, error) {
-		req, err := newHTTPRequest(ctx, e, &request{method: http.MethodGet, target: target})
+	return e.noteCluster(verifyCluster(id, t.auth, func(r *request) (*response, error) {
+		req, err := newHTTPRequest(ctx, e, r)
 		if err != nil {
 			return nil, err
 		}

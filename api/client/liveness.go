@@ -26,7 +26,7 @@ var errUnresponsive = errors.New("the node accepts connections but does not answ
 // may not know the path.
 func (c *Client) ping(ctx context.Context, e *endpoint) error {
 	deadline := time.Now().Add(shareOfDeadline(ctx, c.cfg.DialTimeout, 4))
-	_, _, err := c.trans.roundTrip(ctx, e, &request{method: http.MethodGet, target: api.PathHealth}, deadline)
+	_, _, err := c.trans.roundTrip(ctx, e, &request{method: http.MethodGet, target: api.PathHealth, token: c.auth.token()}, deadline)
 	if err == nil {
 		e.markAlive()
 	}

@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -20,6 +22,7 @@ type LockOption func(*lockOptions)
 
 type lockOptions struct {
 	owner string
+	named bool // by LockOwner
 	ttl   time.Duration
 	until time.Time // end of the wait; zero: the end of ctx
 }
@@ -28,8 +31,10 @@ type lockOptions struct {
 // process dies, the lock expires after the TTL.
 func LockTTL(ttl time.Duration) LockOption { return func(l *lockOptions) { l.ttl = ttl } }
 
-// LockOwner sets the name that others see as the holder, 1 to 256 bytes. The default is the host name and process ID.
-func LockOwner(owner string) LockOption { return func(l *lockOptions) { l.owner = owner } }
+// LockOwner sets the name that others see as the holder, 1 to 256 bytes of UTF-8. The default is the host name and process ID.
+func LockOwner(owner string) LockOption {
+	return func(l *lockOptions) { l.owner, l.named = owner, true }
+}
 
 // LockWait limits how long Lock waits while the lock is held; the default is until ctx ends. When LockWait is over,
 // Lock returns api.ErrLockHeld. When ctx ends, a request may be under way whose outcome is unknown. So let ctx end a
@@ -80,7 +85,7 @@ type Lock struct {
 // until its TTL ends, and Lock waits for that too.
 //
 // Errors: *Error; api.ErrLockHeld if the lock was held until LockWait was over, or until ctx ended and a node had
-// reported the holder; ErrUnavailable; ErrUnknownOutcome. A lock that was granted just as ctx ended is released again. To
+// reported the holder; the error of ctx; ErrUnavailable; ErrUnknownOutcome. A lock that was granted just as ctx ended is released again. To
 // find that out, Lock may take half a second longer than ctx.
 func (c *Client) Lock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return c.lock(ctx, name, newLockOptions(opts))
@@ -94,16 +99,22 @@ func (c *Client) TryLock(ctx context.Context, name string, opts ...LockOption) (
 }
 
 func (c *Client) lock(ctx context.Context, name string, l lockOptions) (*Lock, error) {
+	if l.owner == "" || !utf8.ValidString(l.owner) { // encoding/json would replace invalid bytes
+		invalid := &api.InvalidError{Where: "owner", Detail: "must be 1 to 256 bytes of UTF-8; leave out LockOwner for the default"}
+		return nil, &Error{Op: "lock", Key: name, Outcome: api.Aborted, Err: invalid}
+	}
 	var (
 		held  *api.LockHeldError
 		doubt bool // a request without a response may have taken the lock, or may do so later
 	)
 	for n := 1; ; n++ {
+		token := c.auth.token()
 		lock, err := c.acquire(ctx, name, l, l.waitFor(ctx))
+		newToken := token != c.auth.token() && (errors.Is(err, ErrUnauthorized) || errors.Is(err, ErrTooManyRequests))
 		isHeld := errors.As(err, &held)
 		isLost := errors.Is(err, ErrUnknownOutcome)
 		doubt = doubt || isLost
-		again := isHeld && !l.waitOver() || (isLost || errors.Is(err, api.ErrLockLost)) && (!l.waitOver() || n < c.cfg.MaxAttempts)
+		again := newToken || isHeld && !l.waitOver() || (isLost || errors.Is(err, api.ErrLockLost)) && (!l.waitOver() || n < c.cfg.MaxAttempts)
 		switch {
 		case err == nil:
 			return lock, nil
@@ -145,9 +156,9 @@ func newLockOptions(opts []LockOption) lockOptions {
 	for _, o := range opts {
 		o(&l)
 	}
-	if l.owner == "" {
+	if !l.named {
 		host, _ := os.Hostname() // only for people
-		l.owner = fmt.Sprintf("%.200s/%d", cmp.Or(host, "unknown"), os.Getpid())
+		l.owner = fmt.Sprintf("%.200s/%d", cmp.Or(strings.ToValidUTF8(host, "?"), "unknown"), os.Getpid())
 	}
 	return l
 }
@@ -259,8 +270,11 @@ func (l *Lock) Name() string { return l.name }
 func (l *Lock) Token() api.FencingToken { return l.token }
 
 // Lost returns a channel that is closed as soon as another process may hold the lock: when the lock was taken away,
-// could not be renewed in time, or the client was closed. Unlock does not close it.
+// could not be renewed in time, or the client was closed. Unlock does not close it: see Done.
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
+
+// Done returns a channel that is closed when this process no longer holds the lock: with Lost, or by Unlock before it releases the lock.
+func (l *Lock) Done() <-chan struct{} { return l.done }
 
 // ValidUntil returns when the lock counts as lost unless it is renewed, and a channel that is closed at the next
 // renewal. Lost reports only that this time has come. Work that takes a while to stop must begin to stop before it.

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -14,9 +15,11 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 )
 
-func lost(l *client.Lock) bool {
+func lost(l *client.Lock) bool { return isClosed(l.Lost()) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-l.Lost():
+	case <-c:
 		return true
 	default:
 		return false
@@ -292,6 +295,71 @@ func TestBadLocks(t *testing.T) {
 	} {
 		if l, err := try(); err == nil || l != nil || !errors.Is(err, api.ErrInvalid) && !errors.Is(err, api.ErrTooLarge) {
 			t.Errorf("%s: %v, %v", name, l, err)
+		}
+	}
+}
+
+func TestLockOwnerIsNotReplaced(t *testing.T) {
+	_, c := bank(t, 1)
+	for _, owner := range []string{"", "caf\xe9"} {
+		var invalid *client.InvalidError
+		if l, err := c.TryLock(t.Context(), "m", client.LockOwner(owner)); l != nil || !errors.As(err, &invalid) || invalid.Where != "owner" {
+			t.Errorf("%q: %v, %v", owner, l, err)
+		}
+	}
+}
+
+// This test shows that Done tells of every end of a lock, and that Close leaves the lock to its TTL.
+func TestLockIsDone(t *testing.T) {
+	cluster, other := bank(t, 1)
+	for name, end := range map[string]func(*client.Client, *client.Lock) error{
+		"unlock": func(_ *client.Client, l *client.Lock) error { return l.Unlock(t.Context()) },
+		"close":  func(c *client.Client, _ *client.Lock) error { return c.Close() },
+	} {
+		c := newClient(t, client.Config{Nodes: cluster.Addrs()})
+		l, err := c.Lock(t.Context(), name)
+		if err != nil || isClosed(l.Done()) {
+			t.Fatalf("%s: done at once, or %v", name, err)
+		}
+		if err := end(c, l); err != nil || !isClosed(l.Done()) || lost(l) != (name == "close") {
+			t.Errorf("%s: %v, done %v, lost %v", name, err, isClosed(l.Done()), lost(l))
+		}
+		if _, err := other.LockState(t.Context(), name); (err == nil) != (name == "close") {
+			t.Errorf("%s: the state of the lock: %v", name, err)
+		}
+	}
+}
+
+// This test shows that a caller who gives up gets the error of its context, and nothing that suggests an outage.
+func TestGivingUpIsNoOutage(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *client.Client) error{
+		"lock":   func(ctx context.Context, c *client.Client) error { _, err := c.Lock(ctx, "m"); return err },
+		"get":    func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err },
+		"watch":  func(ctx context.Context, c *client.Client) error { _, err := c.Watch(ctx, "k"); return err },
+		"backup": func(ctx context.Context, c *client.Client) error { _, err := c.Backup(ctx, ""); return err },
+		"export": func(ctx context.Context, c *client.Client) error {
+			_, err := c.Export(ctx, io.Discard, client.ExportOptions{})
+			return err
+		},
+	} {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 1})
+		if _, err := c.Lock(t.Context(), "m"); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		returned := make(chan struct{})
+		cluster.Nodes[0].Intercept(func(http.ResponseWriter, *http.Request) bool {
+			cancel()
+			if name != "lock" {
+				<-returned
+			}
+			return name != "lock"
+		})
+		err := call(ctx, c)
+		close(returned)
+		if !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrUnavailable) || strings.Contains(err.Error(), "(503)") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

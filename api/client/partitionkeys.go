@@ -34,14 +34,14 @@ func (k partitionKeys) next(of []byte) string {
 // principal returns what separates the idempotency keys of this client from those of others. It asks nodes until it reaches one, and returns
 // "" if that has no access control.
 func (c *Client) principal(ctx context.Context) string {
-	if c.cfg.Token == "" {
+	if c.auth.token() == "" {
 		return ""
 	}
 	cl := &call{op: "import", req: request{method: http.MethodGet, target: api.PathSelf}}
 	r := c.route(cl)
 	for range r.nodes {
 		v := c.attempt(ctx, cl, r.next(), r.hasUntried())
-		if v.unsent {
+		if v.unsent || v.newToken {
 			continue
 		}
 		var self api.Token

@@ -51,7 +51,7 @@ var (
 	ErrInvalid = api.ErrInvalid
 	// ErrTooLarge is returned when a part of the request exceeds its limit, mostly as a *LimitError.
 	ErrTooLarge = api.ErrTooLarge
-	// ErrUnauthorized is returned when Config.Token is missing or not valid.
+	// ErrUnauthorized is returned when the access token is missing or not valid.
 	ErrUnauthorized = api.ErrUnauthorized
 	// ErrForbidden is returned when the access token does not permit the call.
 	ErrForbidden = api.ErrForbidden

@@ -14,16 +14,24 @@ const (
 	maxBodyBytes   = 64 << 20
 )
 
-const headerAuthorization = "Authorization"
+const (
+	headerAuthorization = "Authorization"
+	bearer              = "Bearer " // precedes the access token
+)
 
-// bearer returns the value of the Authorization header for an access token.
-func bearer(token string) string { return "Bearer " + token }
+// authorize adds an access token to req, unless it is "".
+func authorize(req *http.Request, token string) {
+	if token != "" {
+		req.Header.Set(headerAuthorization, bearer+token)
+	}
+}
 
 // request is an HTTP request, independent of the transport.
 type request struct {
 	method string
 	target string      // escaped path and query, beginning with a slash
 	header http.Header // canonical names; values without control characters; may be nil
+	token  string      // the access token; "" for none
 	body   []byte      // not used after the exchange; a PUT sends a Content-Length even if it is empty
 
 	// partingWait is how long the response is awaited after the end of the context, 0 for not at all. The node sees at

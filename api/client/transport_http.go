@@ -12,12 +12,12 @@ import (
 // httpTransport sends requests with an http.Client.
 type httpTransport struct {
 	client        *http.Client
-	token         string // "" for none
+	auth          *credential // for the requests that verify a learned address
 	verifyTimeout time.Duration
 }
 
-func newHTTPTransport(cfg Config, client *http.Client) *httpTransport {
-	return &httpTransport{client: client, token: cfg.Token, verifyTimeout: cfg.DialTimeout}
+func newHTTPTransport(cfg Config, auth *credential, client *http.Client) *httpTransport {
+	return &httpTransport{client: client, auth: auth, verifyTimeout: cfg.DialTimeout}
 }
 
 func (t *httpTransport) roundTrip(
@@ -46,11 +46,8 @@ const (
 	newConn
 )
 
-// do sends req with the token, and reports which kind of connection it got.
+// do sends req, and reports which kind of connection it got.
 func (t *httpTransport) do(req *http.Request) (resp *http.Response, used int32, err error) {
-	if t.token != "" {
-		req.Header.Set(headerAuthorization, bearer(t.token))
-	}
 	var got atomic.Int32
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		if info.Reused {
@@ -100,6 +97,7 @@ func newHTTPRequest(ctx context.Context, e *endpoint, req *request) (*http.Reque
 	if req.header != nil {
 		hreq.Header = req.header.Clone()
 	}
+	authorize(hreq, req.token)
 	hreq.Header.Set("Accept-Encoding", "identity") // otherwise net/http asks for gzip, and decodes values that were stored as gzip
 	return hreq, nil
 }

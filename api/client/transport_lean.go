@@ -46,7 +46,7 @@ type leanTransport struct {
 	network network.Network
 	dialer  net.Dialer
 	tls     *tls.Config // nil: no TLS
-	auth    string      // header line with the access token; "" for none
+	auth    *credential // for the requests that verify a learned address
 
 	mu     sync.Mutex                // guards what follows
 	idle   map[*endpoint][]*leanConn // the most recently used at the end
@@ -54,14 +54,11 @@ type leanTransport struct {
 	closed bool
 }
 
-func newLeanTransport(cfg Config) *leanTransport {
-	t := &leanTransport{network: cfg.Network, dialer: net.Dialer{Timeout: cfg.DialTimeout}, idle: make(map[*endpoint][]*leanConn)}
+func newLeanTransport(cfg Config, auth *credential) *leanTransport {
+	t := &leanTransport{network: cfg.Network, auth: auth, dialer: net.Dialer{Timeout: cfg.DialTimeout}, idle: make(map[*endpoint][]*leanConn)}
 	if cfg.TLS != nil {
 		t.tls = cfg.TLS.Clone()
 		t.tls.DynamicRecordSizingDisabled = true // otherwise the first requests are split, and each part costs a system call
-	}
-	if cfg.Token != "" {
-		t.auth = headerAuthorization + ": " + bearer(cfg.Token) + "\r\n"
 	}
 	return t
 }
@@ -72,7 +69,7 @@ type leanConn struct {
 	limited io.LimitedReader // of Conn; N is how many more bytes the response may have
 	br      *bufio.Reader    // of limited
 	out     []byte           // buffer for the request
-	lines   string           // of the header of every request: the token and the cluster
+	lines   string           // of the header of every request: the cluster
 	cluster string           // that the other end belongs to; "" for an address of Config.Nodes
 	idleAt  time.Time
 }
@@ -153,9 +150,9 @@ func (t *leanTransport) dial(ctx context.Context, e *endpoint, cluster string, d
 			return nil, err
 		}
 	}
-	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, lines: t.auth, cluster: cluster}
+	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, cluster: cluster}
 	if cluster != "" {
-		c.lines += api.HeaderCluster + ": " + cluster + "\r\n"
+		c.lines = api.HeaderCluster + ": " + cluster + "\r\n"
 	}
 	c.br = bufio.NewReader(&c.limited)
 	return c, c.SetDeadline(deadline)
@@ -284,6 +281,11 @@ func appendRequestHead(dst []byte, e *endpoint, lines string, req *request) []by
 	dst = append(dst, e.addr...)
 	dst = append(dst, "\r\n"...)
 	dst = append(dst, lines...)
+	if req.token != "" {
+		dst = append(dst, headerAuthorization+": "+bearer...)
+		dst = append(dst, req.token...)
+		dst = append(dst, "\r\n"...)
+	}
 	for name, values := range req.header {
 		for _, value := range values {
 			dst = append(dst, name...)

@@ -185,14 +185,19 @@ func (w *Watcher) connect(ctx context.Context, attempts int) error {
 // open opens a stream at e. retry says that another attempt may help.
 func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error) {
 	var s *eventStream
+	token := w.c.auth.token()
 	if err = w.c.ensureAlive(ctx, e); err == nil {
-		s, err = w.request(ctx, e)
+		s, err = w.request(ctx, e, token)
 	}
 	if err != nil {
 		if w.stopped(ctx) == nil {
 			e.markFailed()
 		}
-		return true, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return true, unavailable(ctx, err)
+	}
+	if w.c.auth.replaced(token, s.status) {
+		s.close()
+		return w.open(ctx, e)
 	}
 	if s.status != http.StatusOK {
 		defer s.close()
@@ -203,7 +208,7 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 	switch {
 	case err != nil:
 		s.close()
-		return true, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return true, unavailable(ctx, err)
 	case m.event != api.EventReady || m.id == "":
 		s.close()
 		return false, fmt.Errorf("%w: the first event of a watch is %q", errMalformed, m.event)
@@ -213,7 +218,7 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 	return false, nil
 }
 
-func (w *Watcher) request(ctx context.Context, e *endpoint) (*eventStream, error) {
+func (w *Watcher) request(ctx context.Context, e *endpoint, token string) (*eventStream, error) {
 	life, abort := context.WithCancel(w.lifetime)
 	stop := context.AfterFunc(ctx, abort)
 	defer stop()
@@ -223,6 +228,7 @@ func (w *Watcher) request(ctx context.Context, e *endpoint) (*eventStream, error
 		abort()
 		return nil, err
 	}
+	authorize(req, token)
 	req.Header.Set(api.HeaderAccept, api.TypeEventStream)
 	req.Header.Set("Accept-Encoding", "identity") // compression would delay events
 	if w.cursor != "" {

@@ -44,9 +44,17 @@ func (f *access) secretFileOf(a *app) string {
 	return f.secretFile
 }
 
+// tokenFileOf returns the path of the file from which credentials reads the token, "" if there is none.
+func (f *access) tokenFileOf(a *app) string {
+	if f.secretFileOf(a) != "" {
+		return ""
+	}
+	return a.orEnv(f.tokenFile, "token-file")
+}
+
 // credentials returns the TLS configuration and the token of a client; nil and "" for plain HTTP without a token.
 func (f *access) credentials(a *app) (*tls.Config, string, error) {
-	tokenFile, ca := a.orEnv(f.tokenFile, "token-file"), a.orEnv(f.ca, "ca")
+	tokenFile, ca := f.tokenFileOf(a), a.orEnv(f.ca, "ca")
 	if secretFile := f.secretFileOf(a); secretFile != "" {
 		secrets, err := secret.Read(secretFile)
 		if err != nil {
@@ -87,6 +95,7 @@ func (a *app) newClient(t *target, cfg client.Config) (*client.Client, error) {
 	if cfg.TLS, cfg.Token, err = t.access.credentials(a); err != nil {
 		return nil, err
 	}
+	cfg.TokenFile = t.access.tokenFileOf(a)
 	return client.New(cfg)
 }
 

@@ -94,6 +94,7 @@ func (a *app) benchCommand() *cobra.Command {
 			if f.cfg.TLS, f.cfg.Token, err = f.access.credentials(a); err != nil {
 				return err
 			}
+			f.cfg.TokenFile = f.access.tokenFileOf(a)
 			return a.bench(cmd.Context(), &f)
 		},
 	}

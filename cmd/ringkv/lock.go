@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -109,6 +110,9 @@ func (f *lockFlags) check(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 && cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s needs a COMMAND: ringkv lock NAME -- COMMAND", name)
 		}
+	}
+	if cmd.Flags().Changed("owner") && (f.owner == "" || !utf8.ValidString(f.owner)) {
+		return fmt.Errorf("--owner %q: must be 1 to 256 bytes of UTF-8; leave it out for the default", f.owner)
 	}
 	if f.wait < 0 {
 		return fmt.Errorf("--wait %v: must be 0s or more", f.wait)

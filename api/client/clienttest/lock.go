@@ -180,6 +180,9 @@ func (c *Cluster) leave(w http.ResponseWriter, r *http.Request, name string, wai
 	}
 	l := c.locks[name]
 	l.queue = slices.DeleteFunc(l.queue, func(other *waiter) bool { return other == waiting })
+	if r.Context().Err() != nil {
+		return api.ErrUnavailable // a client that has closed only its sending direction reads this
+	}
 	return &api.LockHeldError{Holder: api.LockHolder{Owner: l.Owner, TTLMs: api.TTLMillis(l.expires - c.now)}}
 }
 

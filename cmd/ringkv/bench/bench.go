@@ -22,6 +22,7 @@ type Config struct {
 	Nodes      []string    // host:port
 	TLS        *tls.Config // nil: plain HTTP
 	Token      string      // access token; "" for none
+	TokenFile  string      // has the next token if Token is refused; "" for none
 	Partitions int         // of the cluster
 	Workloads  []string    // names; they run one after another
 	Clients    int         // each has one request under way
@@ -192,7 +193,7 @@ func newClients(cfg *Config) (clients []*client.Client, closeAll func(), err err
 		}
 	}
 	for _, c := range configs {
-		c.TLS, c.Token = cfg.TLS, cfg.Token
+		c.TLS, c.Token, c.TokenFile = cfg.TLS, cfg.Token, cfg.TokenFile
 		if cfg.NetHTTP {
 			c.HTTPClient, c.TLS = netHTTPClient(cfg), nil
 		}
