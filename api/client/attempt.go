@@ -34,8 +34,11 @@ type attemptResult struct {
 
 // do sends cl until an attempt succeeds or no further one is allowed. Errors: *Error.
 func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
-	if c.lifetime.Err() != nil {
+	if c.lifetime.Err() != nil && !cl.parting {
 		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: ErrClosed}
+	}
+	if err := c.space.permits(cl.req.target); err != nil {
+		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
 	}
 	r := c.route(cl)
 	var (
@@ -127,7 +130,7 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 
 // refused returns the result of an attempt that a node has answered with an error.
 func (c *Client) refused(ctx context.Context, cl *call, resp *response) attemptResult {
-	v := cl.classify(resp)
+	v := cl.classify(resp, c.space)
 	v.newToken = c.auth.replaced(cl.req.token, resp.status)
 	withdrawn := resp.status == http.StatusServiceUnavailable || resp.status == http.StatusGatewayTimeout
 	if withdrawn && cl.req.partingWait > 0 && ctx.Err() != nil { // the node confirms that the caller has left
@@ -168,7 +171,7 @@ func (c *Client) attemptTimeouts(ctx context.Context, cl *call, otherNodes bool)
 		timeout = c.cfg.WriteTimeout
 	}
 	timeout = max(timeout, cl.minTimeout)
-	switch canRetry := !cl.write || cl.replayable || cl.waits; {
+	switch canRetry := !cl.write || cl.replayable || cl.waits || cl.conditional; {
 	case !canRetry:
 		silence = c.cfg.WriteTimeout
 	case otherNodes && timeout > silence:

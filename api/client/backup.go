@@ -64,6 +64,9 @@ func (c *Client) GiveUpRestore(ctx context.Context) error {
 
 // stream sends a request without a time limit to a node that responds. With a body, which may be a pipe, it is not repeated.
 func (c *Client) stream(ctx context.Context, op, method, target string, body io.Reader) (*http.Response, error) {
+	if err := c.space.permits(target); err != nil {
+		return nil, &Error{Op: op, Err: err}
+	}
 	route := c.route(&call{op: op})
 	var answered *Error // the last refusal by a node: it says more than that another node is down
 	for n := 1; ; n++ {
@@ -139,7 +142,7 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 	}
 	answer := responseFrom(resp)
 	answer.body, _ = readBody(resp) // only for the error text
-	return nil, (&call{op: op}).classify(answer).err
+	return nil, (&call{op: op}).classify(answer, c.space).err
 }
 
 func newStreamRequest(ctx context.Context, method, target string, source *callersBody) (*http.Request, error) {

@@ -75,7 +75,7 @@ func (c *Client) newBulk(ctx context.Context, op string) (*bulk, error) {
 
 // add queues an operation, and waits while too many are on their way. It reports false after an error, which end returns.
 func (b *bulk) add(ctx context.Context, it bulkItem) bool {
-	p := int(b.ring.Partition(it.op.Key))
+	p := int(b.ring.Partition(b.fullKey(&it)))
 	l := &b.lanes[p]
 	size := len(it.op.Key) + len(it.op.Value) + bulkItemBytes
 	if len(l.batch) > 0 && l.bytes+size > bulkBatchBytes && !b.flush(ctx, p) {
@@ -89,6 +89,13 @@ func (b *bulk) add(ctx context.Context, it bulkItem) bool {
 		return b.flush(ctx, b.largest())
 	}
 	return true
+}
+
+func (b *bulk) fullKey(it *bulkItem) []byte {
+	if b.c.space == "" {
+		return it.op.Key
+	}
+	return append([]byte(b.c.space), it.op.Key...)
 }
 
 func (b *bulk) largest() int {
@@ -166,11 +173,12 @@ func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []
 			t.req.If = append(t.req.If, batch[i].when)
 		}
 	}
+	t = b.c.space.txn(t)
 	for n, until := 1, time.Now().Add(maxPending); ; n++ {
 		cl := t.call(ctx, b.op)
 		cl.req.header[api.HeaderPriority] = []string{api.PriorityBackground}
 		if newKey != nil {
-			cl.setIdempotencyKey(newKey(batch[0].op.Key))
+			cl.setIdempotencyKey(newKey(t.req.Then[0].Key))
 		}
 		_, err := b.c.do(ctx, cl)
 		if err == nil || !isTemporary(err) || time.Now().After(until) || !pauseAfterConflict(ctx, n) {

@@ -16,6 +16,12 @@ import (
 
 // Client sends requests to one cluster. Create it with New and close it with Close. It is safe for concurrent use.
 type Client struct {
+	*shared
+	space keySpace
+}
+
+// shared is what a Client has in common with those that WithPrefix derives from it.
+type shared struct {
 	cfg        Config
 	auth       *credential
 	trans      transport
@@ -46,7 +52,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	c := &Client{cfg: cfg, auth: auth, known: make(map[string]*endpoint)}
+	c := &Client{shared: &shared{cfg: cfg, auth: auth, known: make(map[string]*endpoint)}}
 	var seeds []*endpoint
 	for _, node := range cfg.Nodes {
 		scheme, addr, err := cfg.parseNode(node)
@@ -88,7 +94,7 @@ func newStreamingClient(cfg Config) *http.Client {
 	}}
 }
 
-// Close stops background work and closes idle connections. It returns when both are done. Running calls continue;
+// Close stops background work, deletes ephemeral keys and closes idle connections. It returns when that is done. Running calls continue;
 // later calls fail with ErrClosed. Close may be called more than once.
 //
 // Close does not release locks, because their work may still be running. They count as lost, and others get them after their TTL. Call
@@ -139,16 +145,18 @@ func (c *Client) scheme() string {
 
 // call is one operation. All its attempts send the same request.
 type call struct {
-	op         string // as in Error.Op
-	key        string // "" unless the operation is on a single key
-	routingKey string // the leader of its partition is tried first; "" for no preference
-	stale      bool   // any replica may answer
-	write      bool
-	replayable bool          // repeating the request is safe: a second copy has no effect and gets the same response
-	waits      bool          // it waits in a queue on the node; the caller sends it again if the node becomes unresponsive
-	keepsToken bool          // an attempt with an idempotency key is in doubt; under another access token the key would be a new one
-	minTimeout time.Duration // an attempt may last at least this long
-	req        request
+	op          string // as in Error.Op
+	key         string // as the caller names it; "" unless the operation is on a single key
+	routingKey  string // the leader of its partition is tried first; "" for no preference
+	stale       bool   // any replica may answer
+	write       bool
+	replayable  bool          // repeating the request is safe: a second copy has no effect and gets the same response
+	waits       bool          // it waits in a queue on the node; the caller sends it again if the node becomes unresponsive
+	keepsToken  bool          // an attempt with an idempotency key is in doubt; under another access token the key would be a new one
+	conditional bool          // a second copy fails on its condition; the caller sends it if the node becomes unresponsive
+	parting     bool          // it is sent although the client is being closed
+	minTimeout  time.Duration // an attempt may last at least this long
+	req         request
 }
 
 // allowed reports whether status is a success for any operation.

@@ -116,16 +116,20 @@ func (c *Client) Ring(ctx context.Context) (api.Ring, error) {
 // Locate returns the partition of key, its replicas and its leader. Errors: *Error.
 func (c *Client) Locate(ctx context.Context, key string) (api.Location, error) {
 	var v api.Location
-	if err := checkKey(key); err != nil {
+	if err := c.space.check(key); err != nil {
 		return v, &Error{Op: "locate", Key: key, Err: err}
 	}
-	query := url.Values{api.QueryKey: {key}}
-	return v, c.getJSON(ctx, "locate", key, api.PathRingLocate+"?"+query.Encode(), &v)
+	query := url.Values{api.QueryKey: {c.space.full(key)}}
+	err := c.getJSON(ctx, "locate", key, api.PathRingLocate+"?"+query.Encode(), &v)
+	if err == nil {
+		v.Key = []byte(key)
+	}
+	return v, err
 }
 
 // getJSON gets target and decodes the response into v.
 func (c *Client) getJSON(ctx context.Context, op, key, target string, v any) error {
-	return c.decodeJSON(ctx, &call{op: op, key: key, routingKey: key, req: request{method: http.MethodGet, target: target}}, v)
+	return c.decodeJSON(ctx, &call{op: op, key: key, routingKey: c.space.bound(key), req: request{method: http.MethodGet, target: target}}, v)
 }
 
 func (c *Client) decodeJSON(ctx context.Context, cl *call, v any) error {

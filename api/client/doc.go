@@ -33,6 +33,8 @@
 // Watch returns the changes below a prefix, without gaps and repetitions. It continues at another node if its node
 // fails, and WatchFrom continues after a restart of the program. Mirror keeps a live copy of the keys below a prefix.
 //
+// PutEphemeral writes a key that lives as long as the client. WithPrefix confines a client to a part of the keys.
+//
 // # Errors
 //
 // Every failed call returns an *Error. It wraps the sentinels of package api, the most common of which are also declared

@@ -60,8 +60,8 @@ func (s *eventStream) read(resp *http.Response) {
 }
 
 // responseError returns the error of a response that is no stream, and whether to retry.
-func (s *eventStream) responseError() (retry bool, err error) {
-	v := (&call{}).classify(s.errResponse)
+func (s *eventStream) responseError(space keySpace) (retry bool, err error) {
+	v := (&call{}).classify(s.errResponse, space)
 	return v.retry, v.err
 }
 

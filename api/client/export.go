@@ -86,15 +86,18 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 // target returns the request for the keys behind the last one.
 func (e *export) target() (string, error) {
 	query := url.Values{}
-	if e.opts.Prefix != "" {
-		query.Set(api.QueryPrefix, e.opts.Prefix)
+	if prefix := e.c.space.full(e.opts.Prefix); prefix != "" {
+		query.Set(api.QueryPrefix, prefix)
+	}
+	if e.c.space != "" && e.opts.Prefix == "" {
+		query.Set(api.QueryStart, e.c.space.full("\x00")) // behind the key that is the prefix alone
 	}
 	if e.last != nil {
 		var it api.Item
 		if err := it.UnmarshalJSON(e.last); err != nil {
 			return "", fmt.Errorf("%w: %w", errMalformed, err)
 		}
-		query.Set(api.QueryStart, string(it.Key)+"\x00")
+		query.Set(api.QueryStart, e.c.space.full(string(it.Key)+"\x00"))
 	}
 	return api.PathKV + "?" + query.Encode(), nil
 }
@@ -151,6 +154,10 @@ func (e *export) write(lines []byte) (int, error) {
 	if len(lines) == 0 {
 		return 0, nil
 	}
+	lines, err := e.shortened(lines)
+	if err != nil {
+		return 0, err
+	}
 	if _, err := e.w.Write(lines); err != nil {
 		e.writeErr = err
 		return 0, err
@@ -162,6 +169,23 @@ func (e *export) write(lines []byte) (int, error) {
 		e.opts.Progress(e.count)
 	}
 	return n, nil
+}
+
+// shortened returns lines with the keys as the caller names them.
+func (e *export) shortened(lines []byte) ([]byte, error) {
+	if e.c.space == "" {
+		return lines, nil
+	}
+	short := make([]byte, 0, len(lines))
+	for line := range bytes.Lines(lines) {
+		var it api.Item
+		if err := it.UnmarshalJSON(line); err != nil {
+			return nil, fmt.Errorf("%w: %w", errMalformed, err)
+		}
+		it.Key = []byte(e.c.space.short(it.Key))
+		short = append(it.AppendJSON(short), '\n')
+	}
+	return short, nil
 }
 
 // endOfStream returns the number in the last line of a stream. ok says that line is the last one: items begin with their key.

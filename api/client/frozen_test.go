@@ -25,7 +25,19 @@ type step struct {
 
 // steps contains every method of a Client except Close. TestEveryMethodIsAStep checks this.
 var steps = map[string]step{
-	"Get": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err }},
+	"Get":    {call: func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err }},
+	"Exists": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Exists(ctx, "k"); return err }},
+	"WithPrefix": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.WithPrefix("p/").Exists(ctx, "k")
+		return err
+	}},
+	"PutEphemeral": {call: func(ctx context.Context, c *client.Client) error {
+		e, err := c.PutEphemeral(ctx, "new", nil, time.Hour)
+		if err != nil {
+			return err
+		}
+		return e.Close(ctx)
+	}},
 	"Put": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.Put(ctx, "new", nil)
 		return err

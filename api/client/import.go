@@ -48,7 +48,7 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 		if err != nil {
 			return im.finish(b.end(ctx, err))
 		}
-		op, err := importOp(&item)
+		op, err := importOp(&item, c.space)
 		if err != nil {
 			return im.finish(b.end(ctx, &Error{Op: b.op, Key: item.Key, Outcome: api.Aborted, Err: err}))
 		}
@@ -64,7 +64,7 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 }
 
 // importOp returns the operation that writes an item. Errors: *api.InvalidError, *api.LimitError.
-func importOp(it *Item) (api.TxnOp, error) {
+func importOp(it *Item, space keySpace) (api.TxnOp, error) {
 	op := api.TxnOp{
 		Kind: api.OpPut, Key: []byte(it.Key), Value: it.Value, TTL: it.TTL, ContentType: mediatype.Join(it.ContentType, it.ContentEncoding),
 	}
@@ -77,7 +77,7 @@ func importOp(it *Item) (api.TxnOp, error) {
 	if it.Folded {
 		return op, errFolded
 	}
-	return op, checkKey(it.Key)
+	return op, space.check(it.Key)
 }
 
 // importer counts what an Import writes.

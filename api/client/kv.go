@@ -44,26 +44,53 @@ func (it Item) JSON(v any) error { return json.Unmarshal(it.Value, v) }
 
 // Get returns the current value and version of key. Errors: *Error; ErrNotFound.
 func (c *Client) Get(ctx context.Context, key string, opts ...GetOption) (Item, error) {
+	return c.get(ctx, c.readCall("get", key, opts))
+}
+
+// get sends a readCall.
+func (c *Client) get(ctx context.Context, cl *call) (Item, error) {
+	resp, err := c.read(ctx, cl)
+	if err != nil {
+		return Item{}, err
+	}
+	item, err := itemFrom(cl.key, resp)
+	if err != nil {
+		return Item{}, &Error{Op: cl.op, Key: cl.key, Err: err}
+	}
+	return item, nil
+}
+
+// Exists reports whether key exists. Its value is not transferred. Errors: *Error.
+func (c *Client) Exists(ctx context.Context, key string, opts ...GetOption) (bool, error) {
+	cl := c.readCall("exists", key, opts)
+	cl.req.header = http.Header{api.HeaderIfNoneMatch: {"*"}} // the errors of a HEAD would have no problem document
+	_, err := c.read(ctx, cl)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// readCall returns the request that reads key.
+func (c *Client) readCall(op, key string, opts []GetOption) *call {
 	var r getOptions
 	for _, o := range opts {
 		o.forGet(&r)
 	}
-	cl := &call{op: "get", key: key, routingKey: key, stale: r.stale, req: request{method: http.MethodGet, target: keyTarget(key)}}
+	full := c.space.full(key)
+	cl := &call{op: op, key: key, routingKey: full, stale: r.stale, req: request{method: http.MethodGet, target: keyTarget(full)}}
 	if r.stale {
 		cl.req.target += "?" + api.QueryConsistency + "=" + string(api.Stale)
 	}
-	if err := checkKey(key); err != nil {
-		return Item{}, &Error{Op: cl.op, Key: key, Err: err}
+	return cl
+}
+
+// read validates cl and sends it.
+func (c *Client) read(ctx context.Context, cl *call) (*response, error) {
+	if err := c.space.check(cl.key); err != nil {
+		return nil, &Error{Op: cl.op, Key: cl.key, Err: err}
 	}
-	resp, err := c.do(ctx, cl)
-	if err != nil {
-		return Item{}, err
-	}
-	item, err := itemFrom(key, resp)
-	if err != nil {
-		return Item{}, &Error{Op: cl.op, Key: key, Err: err}
-	}
-	return item, nil
+	return c.do(ctx, cl)
 }
 
 // itemFrom reads the response to a GET of key.
@@ -93,18 +120,26 @@ func itemFrom(key string, resp *response) (Item, error) {
 // Put stores value under key. Without options it replaces any value, and the key does not expire. Errors: *Error;
 // ErrConditionFailed; ErrUnknownOutcome if the value may have been stored, or may be later.
 func (c *Client) Put(ctx context.Context, key string, value []byte, opts ...PutOption) (PutResult, error) {
+	return c.put(ctx, c.putCall(key, value, opts...))
+}
+
+func (c *Client) putCall(key string, value []byte, opts ...PutOption) *call {
 	var w writeOptions
 	for _, o := range opts {
 		o.forPut(&w)
 	}
-	cl := &call{op: "put", key: key, routingKey: key, write: true, req: w.request(http.MethodPut, key, value)}
+	return c.writeCall("put", http.MethodPut, key, value, &w)
+}
+
+// put sends a putCall.
+func (c *Client) put(ctx context.Context, cl *call) (PutResult, error) {
 	resp, err := c.write(ctx, cl)
 	if err != nil {
 		return PutResult{}, err
 	}
 	version, err := versionFrom(resp)
 	if err != nil { // stored, but the response has no version
-		return PutResult{}, &Error{Op: cl.op, Key: key, Outcome: api.Committed, Err: err}
+		return PutResult{}, &Error{Op: cl.op, Key: cl.key, Outcome: api.Committed, Err: err}
 	}
 	return PutResult{Version: version, Created: resp.status == http.StatusCreated, Replayed: resp.replayed == "true"}, nil
 }
@@ -122,7 +157,7 @@ func (c *Client) PutJSON(ctx context.Context, key string, v any, opts ...PutOpti
 // ErrNotFound; ErrUnknownOutcome.
 func (c *Client) Touch(ctx context.Context, key string, ttl time.Duration) (api.Version, error) {
 	const op = "touch"
-	if err := checkKey(key); err != nil {
+	if err := c.space.check(key); err != nil {
 		return 0, &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
 	r, err := c.transact(ctx, op, NewTxn(ExactlyOnce()).Touch(key, ttl))
@@ -142,7 +177,7 @@ func (c *Client) Delete(ctx context.Context, key string, opts ...DeleteOption) e
 	for _, o := range opts {
 		o.forDelete(&w)
 	}
-	resp, err := c.write(ctx, &call{op: "delete", key: key, routingKey: key, write: true, req: w.request(http.MethodDelete, key, nil)})
+	resp, err := c.write(ctx, c.writeCall("delete", http.MethodDelete, key, nil, &w))
 	if err == nil && w.absent != nil {
 		*w.absent = resp.existed == "false"
 	}
@@ -151,12 +186,12 @@ func (c *Client) Delete(ctx context.Context, key string, opts ...DeleteOption) e
 
 // write validates cl and sends it.
 func (c *Client) write(ctx context.Context, cl *call) (*response, error) {
-	err := checkKey(cl.key)
+	err := c.space.check(cl.key)
 	if err == nil {
 		err = checkHeader(cl.req.header)
 	}
 	if err == nil && cl.req.header[api.HeaderIdempotencyKey] != nil {
-		cl.replayable = true
+		cl.setIdempotencyKey(c.space.idempotencyKey(cl.req.header[api.HeaderIdempotencyKey][0]))
 		err = c.requireKeysForWrites(ctx)
 	}
 	if err != nil {
@@ -165,12 +200,14 @@ func (c *Client) write(ctx context.Context, cl *call) (*response, error) {
 	return c.do(ctx, cl)
 }
 
-func (w *writeOptions) request(method, key string, body []byte) request {
-	req := request{method: method, target: keyTarget(key), header: w.header, body: body}
+// writeCall returns the request that writes or deletes key.
+func (c *Client) writeCall(op, method, key string, body []byte, w *writeOptions) *call {
+	full := c.space.full(key)
+	req := request{method: method, target: keyTarget(full), header: w.header, body: body}
 	if len(w.query) > 0 {
 		req.target += "?" + w.query.Encode()
 	}
-	return req
+	return &call{op: op, key: key, routingKey: full, write: true, req: req}
 }
 
 // keyTarget returns the path for key.
@@ -178,17 +215,6 @@ func keyTarget(key string) string {
 	dst := make([]byte, 0, len(api.PathKV)+1+len(key)+len(key)/2)
 	dst = append(append(dst, api.PathKV...), '/')
 	return string(api.AppendKeyPath(dst, []byte(key)))
-}
-
-// checkKey rejects keys that every node would reject. Errors: *api.InvalidError, *api.LimitError.
-func checkKey(key string) error {
-	switch {
-	case key == "":
-		return &api.InvalidError{Where: "key", Detail: "is empty"}
-	case len(key) > api.MaxKeyBytes:
-		return &api.LimitError{What: "key", Limit: api.MaxKeyBytes, Actual: int64(len(key))}
-	}
-	return nil
 }
 
 // checkHeader rejects values that would end a header line. Errors: *api.InvalidError.

@@ -340,3 +340,31 @@ func TestJSONAndTouch(t *testing.T) {
 		t.Errorf("no JSON: %v", err)
 	}
 }
+
+func TestExists(t *testing.T) {
+	transports(t, func(t *testing.T, hc *http.Client) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, HTTPClient: hc})
+		mustPut(t, c, "empty", "")
+		mustPut(t, c, "full", "value")
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			answer := httptest.NewRecorder()
+			if cluster.Nodes[0].Answer(answer, r); strings.Contains(answer.Body.String(), "value") {
+				t.Error("the value is transferred")
+			}
+			if strings.HasSuffix(r.URL.Path, "/proxy") {
+				http.NotFound(w, r)
+				return true
+			}
+			return false
+		})
+		for key, want := range map[string]bool{"empty": true, "full": true, "ful": false} {
+			if got, err := c.Exists(t.Context(), key); got != want || err != nil {
+				t.Errorf("%s: %v, %v", key, got, err)
+			}
+		}
+		if got, err := c.Exists(t.Context(), "proxy"); got || err == nil {
+			t.Errorf("a 404 that is not from ringkv: %v, %v", got, err)
+		}
+	})
+}

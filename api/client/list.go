@@ -37,15 +37,16 @@ var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys th
 // key. Errors: *Error.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		left, cursor := opts.Limit, ""
+		left, cursor, full := opts.Limit, "", opts
+		full.Prefix, full.Start, full.End = c.space.full(opts.Prefix), c.space.bound(opts.Start), c.space.bound(opts.End)
 		for {
 			var page api.ListPage
-			target := opts.target(left, cursor)
+			target := full.target(left, cursor)
 			if err := c.getJSON(ctx, "list", "", target, &page); err != nil {
 				yield(Item{}, err)
 				return
 			}
-			items, err := listed(&page, opts.Reverse)
+			items, err := listed(&page, opts.Reverse, c.space)
 			if err != nil {
 				yield(Item{}, err)
 				return
@@ -66,24 +67,26 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 }
 
 // listed returns the items and the folded keys of a page in the order of the listing. Error: *Error.
-func listed(page *api.ListPage, reverse bool) ([]Item, error) {
+func listed(page *api.ListPage, reverse bool, space keySpace) ([]Item, error) {
 	items := make([]Item, 0, len(page.Items)+len(page.Prefixes)+len(page.PrefixesB64))
 	for i := range page.Items {
 		it := &page.Items[i]
-		items = append(items, Item{Key: string(it.Key), Value: it.Value, Version: it.Version, TTL: it.TTL})
+		if key := space.short(it.Key); key != "" {
+			items = append(items, Item{Key: key, Value: it.Value, Version: it.Version, TTL: it.TTL})
+		}
 	}
 	if len(page.Prefixes)+len(page.PrefixesB64) == 0 {
 		return items, nil
 	}
 	for _, prefix := range page.Prefixes {
-		items = append(items, Item{Key: prefix, Folded: true})
+		items = append(items, Item{Key: space.short([]byte(prefix)), Folded: true})
 	}
 	for _, text := range page.PrefixesB64 {
 		prefix, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
 			return nil, &Error{Op: "list", Err: fmt.Errorf("%w: prefixes_b64: %w", errMalformed, err)}
 		}
-		items = append(items, Item{Key: string(prefix), Folded: true})
+		items = append(items, Item{Key: space.short(prefix), Folded: true})
 	}
 	slices.SortFunc(items, func(a, b Item) int {
 		if reverse {

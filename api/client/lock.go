@@ -187,7 +187,7 @@ func (c *Client) acquire(ctx context.Context, name string, l lockOptions, wait t
 	if err != nil {
 		return nil, &Error{Op: op, Key: name, Outcome: api.Aborted, Err: err}
 	}
-	cl := lockCall(op, http.MethodPost, name, "", body)
+	cl := c.lockCall(op, http.MethodPost, name, "", body)
 	cl.write, cl.waits, cl.minTimeout, cl.req.partingWait = true, true, wait+lockSlack, lockPartingWait
 	sent := time.Now()
 	got, err := c.doLock(ctx, cl)
@@ -197,9 +197,10 @@ func (c *Client) acquire(ctx context.Context, name string, l lockOptions, wait t
 	return c.startRenewal(ctx, name, got, sent)
 }
 
-func lockCall(op, method, name, query string, body []byte) *call {
-	target := string(api.AppendKeyPath([]byte(api.PathLocks+"/"), []byte(name))) + query
-	cl := &call{op: op, key: name, routingKey: name, req: request{method: method, target: target, body: body}}
+func (c *Client) lockCall(op, method, name, query string, body []byte) *call {
+	full := c.space.full(name)
+	target := string(api.AppendKeyPath([]byte(api.PathLocks+"/"), []byte(full))) + query
+	cl := &call{op: op, key: name, routingKey: full, req: request{method: method, target: target, body: body}}
 	if body != nil {
 		cl.req.header = http.Header{api.HeaderContentType: {api.TypeJSON}}
 	}
@@ -208,7 +209,7 @@ func lockCall(op, method, name, query string, body []byte) *call {
 
 // doLock sends cl and returns the lock in the response.
 func (c *Client) doLock(ctx context.Context, cl *call) (got api.Lock, err error) {
-	if err := checkKey(cl.key); err != nil {
+	if err := c.space.check(cl.key); err != nil {
 		return got, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
 	}
 	resp, err := c.do(ctx, cl)
@@ -218,6 +219,7 @@ func (c *Client) doLock(ctx context.Context, cl *call) (got api.Lock, err error)
 	if err := json.Unmarshal(resp.body, &got); err != nil || got.Token == 0 || got.TTL <= 0 {
 		return got, &Error{Op: cl.op, Key: cl.key, Outcome: cl.noResponseOutcome(true), Err: fmt.Errorf("%w: %w", errMalformed, cmp.Or(err, errNoLock))}
 	}
+	got.Name = []byte(cl.key)
 	return got, nil
 }
 
@@ -227,7 +229,7 @@ var errNoLock = errors.New("no lock in the response")
 // it renews the lock first. If ctx has ended, it releases the lock.
 func (c *Client) startRenewal(ctx context.Context, name string, got api.Lock, sent time.Time) (*Lock, error) {
 	l := &Lock{c: c, name: name, token: got.Token, ttl: got.TTL, lost: make(chan struct{}), done: make(chan struct{})}
-	until := l.expiry(sent, got.TTL)
+	until := expiry(sent, got.TTL)
 	if end := contextError(ctx, time.Now()); end != nil {
 		l.releaseUnused()
 		return nil, &Error{Op: "lock", Key: name, Outcome: api.Aborted, Err: end}
@@ -259,9 +261,9 @@ func (l *Lock) releaseUnused() {
 	})
 }
 
-// expiry returns when a lock that was acquired or renewed by a request sent at that time counts as lost. The cluster
+// expiry returns when a lock or key whose TTL was started by a request sent at that time counts as lost. The cluster
 // starts the TTL later than this client. The remaining 5 % allow for clocks that run at different speeds.
-func (l *Lock) expiry(sent time.Time, ttl time.Duration) time.Time { return sent.Add(ttl - ttl/20) }
+func expiry(sent time.Time, ttl time.Duration) time.Time { return sent.Add(ttl - ttl/20) }
 
 // Name returns the lock's name.
 func (l *Lock) Name() string { return l.name }
@@ -311,7 +313,7 @@ func (l *Lock) query() string {
 // release may be repeated after any outcome. If a second attempt finds the lock lost, the first may have released it,
 // so the outcome is unknown.
 func (l *Lock) release(ctx context.Context) error {
-	_, err := l.c.do(ctx, lockCall("unlock", http.MethodDelete, l.name, l.query(), nil))
+	_, err := l.c.do(ctx, l.c.lockCall("unlock", http.MethodDelete, l.name, l.query(), nil))
 	var failed *Error
 	if errors.As(err, &failed) {
 		if failed.Attempts > 1 && errors.Is(err, api.ErrLockLost) {
@@ -324,11 +326,11 @@ func (l *Lock) release(ctx context.Context) error {
 // renew restarts the TTL and returns the new expiry. It is safe to repeat.
 func (l *Lock) renew(ctx context.Context) (time.Time, error) {
 	sent := time.Now()
-	got, err := l.c.doLock(ctx, lockCall("renew lock", http.MethodPut, l.name, l.query(), []byte("{}")))
+	got, err := l.c.doLock(ctx, l.c.lockCall("renew lock", http.MethodPut, l.name, l.query(), []byte("{}")))
 	if err != nil {
 		return time.Time{}, err
 	}
-	return l.expiry(sent, got.TTL), nil
+	return expiry(sent, got.TTL), nil
 }
 
 // renewLoop renews the lock until life ends or the lock is lost. All its times are on the monotonic clock.
@@ -358,5 +360,5 @@ func (l *Lock) renewLoop(life context.Context, until time.Time) {
 // LockState returns the holder of the lock called name and the number of waiting requests. Errors: *Error;
 // api.ErrLockNotFound if the lock is free.
 func (c *Client) LockState(ctx context.Context, name string) (api.Lock, error) {
-	return c.doLock(ctx, lockCall("lock state", http.MethodGet, name, "", nil))
+	return c.doLock(ctx, c.lockCall("lock state", http.MethodGet, name, "", nil))
 }

@@ -61,10 +61,13 @@ func (cl *call) noResponseOutcome(sent bool) api.Outcome {
 }
 
 // classify turns an error response into an attemptResult.
-func (cl *call) classify(resp *response) attemptResult {
+func (cl *call) classify(resp *response, space keySpace) attemptResult {
 	v := attemptResult{err: cl.problem(resp), after: retryAfter(resp.retryAfter), replayed: resp.replayed == "true"}
 	var p *api.Problem
 	known := errors.As(v.err, &p)
+	if known {
+		space.shortenProblem(p)
+	}
 	transient := resp.status >= 500 || resp.status == http.StatusTooManyRequests ||
 		resp.status == http.StatusRequestTimeout
 	v.ringStale = transient

@@ -51,6 +51,7 @@ func (c *Client) Transact(ctx context.Context, t *Txn) (*TxnResult, error) {
 
 // transact is Transact with another name in errors.
 func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, error) {
+	t = c.space.txn(t)
 	cl := t.call(ctx, op)
 	if err := cmp.Or(t.err, checkHeader(cl.req.header)); err != nil {
 		return nil, &Error{Op: op, Outcome: api.Aborted, Err: err}
@@ -58,7 +59,7 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 	for n := 1; ; n++ {
 		resp, err := c.do(ctx, cl)
 		if err == nil {
-			return resultFrom(op, resp)
+			return resultFrom(op, resp, c.space)
 		}
 		id, open := inDoubt(err)
 		if !open || cl.replayable {
@@ -130,7 +131,7 @@ func (t *Txn) readOnly() bool {
 }
 
 // resultFrom decodes the response to a transaction.
-func resultFrom(op string, resp *response) (*TxnResult, error) {
+func resultFrom(op string, resp *response, space keySpace) (*TxnResult, error) {
 	w, err := api.DecodeTxnResult(resp.body)
 	if err != nil { // committed, but the results are unreadable
 		return nil, &Error{Op: op, Outcome: api.Committed, Err: fmt.Errorf("%w: %w", errMalformed, err)}
@@ -141,7 +142,7 @@ func resultFrom(op string, resp *response) (*TxnResult, error) {
 	}
 	for i := range w.Results {
 		op := &w.Results[i]
-		r.Results[i] = OpResult{Key: string(op.Key), Exists: op.Exists, Value: op.Value, Version: op.Version}
+		r.Results[i] = OpResult{Key: space.short(op.Key), Exists: op.Exists, Value: op.Value, Version: op.Version}
 	}
 	return r, nil
 }

@@ -55,7 +55,7 @@ func (tx *Tx) checkConflict(err error) {
 	case len(refused.Failed) > 0 && refused.Failed[0].In == api.SectionIf:
 		tx.stale = true
 		for _, f := range refused.Failed {
-			tx.conflictKeys = append(tx.conflictKeys, string(f.Key))
+			tx.conflictKeys = append(tx.conflictKeys, tx.client.space.full(string(f.Key)))
 		}
 	}
 }
@@ -73,7 +73,7 @@ type Tx struct {
 	readRequests int      // number of requests that have read keys
 
 	stale        bool                  // something in readSet has changed: run again
-	conflictKeys []string              // the changed keys, if known
+	conflictKeys []string              // the full names of the changed keys, if known
 	writeSet     map[string]writeEntry // the last write to each key
 	ops          []api.TxnOp           // all writes, in order
 }
@@ -105,7 +105,7 @@ func (tx *Tx) Get(ctx context.Context, key string) ([]byte, error) {
 	tx.mu.Lock()
 	s, ok := tx.readSet[key]
 	if !ok {
-		tx.retrier.beforeRead(ctx, key) // with the lock held: a slot is for the whole run, so concurrent Gets wait for it too
+		tx.retrier.beforeRead(ctx, tx.client.space.full(key)) // with the lock held: a slot is for the whole run, so concurrent Gets wait for it too
 	}
 	tx.mu.Unlock()
 	if ok {
@@ -130,7 +130,7 @@ func (tx *Tx) GetAll(ctx context.Context, keys ...string) ([][]byte, error) {
 			continue
 		}
 		if _, ok := tx.readSet[key]; !ok {
-			tx.retrier.beforeRead(ctx, key)
+			tx.retrier.beforeRead(ctx, tx.client.space.full(key))
 			t.Get(key)
 		}
 	}

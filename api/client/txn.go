@@ -34,7 +34,7 @@ func NewTxn(opts ...TxnOption) *Txn {
 }
 
 // TxnFromJSON returns the transaction that body describes in the JSON format of the HTTP API. The client sends body
-// unchanged, and the node validates it. Nothing can be added to this transaction.
+// unchanged unless it has a prefix, and the node validates it. Nothing can be added to this transaction.
 func TxnFromJSON(body []byte, opts ...TxnOption) *Txn {
 	t := NewTxn(opts...)
 	t.raw = body

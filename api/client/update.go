@@ -22,12 +22,12 @@ func (c *Client) Update(ctx context.Context, key string, fn func(old []byte) ([]
 	r := c.waitQueues.newRetrier()
 	defer r.done()
 	for {
-		r.beforeRead(ctx, key)
+		r.beforeRead(ctx, c.space.full(key))
 		err := c.updateOnce(ctx, key, fn)
 		if !errors.Is(err, errConflicted) {
 			return err
 		}
-		if !r.retry(ctx, key) {
+		if !r.retry(ctx, c.space.full(key)) {
 			return &Error{Op: "update", Key: key, Attempts: r.conflicts, Outcome: api.Aborted, Err: withCause(ErrConflict, c.whyStopped(ctx))}
 		}
 	}

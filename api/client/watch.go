@@ -139,7 +139,9 @@ func (w *Watcher) receive(ctx context.Context) (Event, error) {
 		}
 		switch EventKind(m.event) {
 		case EventPut, EventDelete, EventExpire:
-			return w.event(&m)
+			if e, err := w.event(&m); err != nil || e.Key != "" {
+				return e, err
+			}
 		case api.EventLagged:
 			return Event{}, errLagged
 		}
@@ -151,7 +153,7 @@ func (w *Watcher) event(m *message) (Event, error) {
 	if err := c.UnmarshalJSON(m.data); err != nil {
 		return Event{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
-	return Event{Kind: EventKind(m.event), Key: string(c.Key), Value: c.Value, Version: c.Version, Txn: c.Txn, Cursor: w.cursor, TTL: c.TTL}, nil
+	return Event{Kind: EventKind(m.event), Key: w.c.space.short(c.Key), Value: c.Value, Version: c.Version, Txn: c.Txn, Cursor: w.cursor, TTL: c.TTL}, nil
 }
 
 // connect opens a stream after the cursor at any node. attempts is the maximum number of tries; 0 for no limit.
@@ -201,7 +203,7 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 	}
 	if s.status != http.StatusOK {
 		defer s.close()
-		return s.responseError()
+		return s.responseError(w.c.space)
 	}
 	defer context.AfterFunc(ctx, s.abort)()
 	m, err := s.next()
@@ -222,7 +224,7 @@ func (w *Watcher) request(ctx context.Context, e *endpoint, token string) (*even
 	life, abort := context.WithCancel(w.lifetime)
 	stop := context.AfterFunc(ctx, abort)
 	defer stop()
-	target := e.scheme + "://" + e.addr + api.PathWatch + "?" + api.QueryPrefix + "=" + url.QueryEscape(w.prefix)
+	target := e.scheme + "://" + e.addr + api.PathWatch + "?" + api.QueryPrefix + "=" + url.QueryEscape(w.c.space.full(w.prefix))
 	req, err := http.NewRequestWithContext(life, http.MethodGet, target, nil)
 	if err != nil {
 		abort()

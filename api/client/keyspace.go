@@ -1,0 +1,133 @@
+package client
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// WithPrefix returns a client that is confined to the keys and locks that begin with prefix, and names them without it: in calls, listings,
+// watches, transactions, exports and errors. Its idempotency keys are its own too. If c has a prefix, the new one follows it.
+//
+// It refuses, with ErrInvalid, all that concerns other keys or manages the cluster: backups, tokens, health, changes of nodes. It guards
+// against mistakes; only an access token for the prefix guards against the program itself.
+//
+// The call is cheap. Both clients share their connections, and Close of either closes both.
+func (c *Client) WithPrefix(prefix string) *Client {
+	return &Client{shared: c.shared, space: c.space + keySpace(prefix)}
+}
+
+// keySpace is the prefix of a client. It translates between the names that the caller uses and the full ones that nodes know. The key that
+// is the prefix alone lies outside, since it would have no name.
+type keySpace string
+
+// full returns the full name of a key or lock, or of a prefix.
+func (s keySpace) full(key string) string { return string(s) + key }
+
+// bound is full for a name that may be missing.
+func (s keySpace) bound(key string) string {
+	if key == "" {
+		return ""
+	}
+	return s.full(key)
+}
+
+// short returns the caller's name of a key or lock, "" if it lies outside.
+func (s keySpace) short(full []byte) string {
+	if len(full) < len(s) || string(full[:len(s)]) != string(s) {
+		return ""
+	}
+	return string(full[len(s):])
+}
+
+// check rejects keys that every node would reject. Errors: *api.InvalidError, *api.LimitError.
+func (s keySpace) check(key string) error {
+	switch room := max(0, api.MaxKeyBytes-len(s)); {
+	case key == "":
+		return &api.InvalidError{Where: "key", Detail: "is empty"}
+	case len(key) > room:
+		return &api.LimitError{What: "key", Limit: int64(room), Actual: int64(len(key))}
+	}
+	return nil
+}
+
+// permits returns an error unless a request stays within s. It names what is permitted, so that a new route is not open by mistake.
+func (s keySpace) permits(target string) error {
+	if s == "" {
+		return nil
+	}
+	path, _, _ := strings.Cut(target, "?")
+	for _, open := range [...]string{api.PathKV, api.PathTxn, api.PathLocks, api.PathRing} {
+		if path == open || strings.HasPrefix(path, open+"/") {
+			return nil
+		}
+	}
+	if path == api.PathCluster {
+		return nil
+	}
+	return fmt.Errorf("%w: the call reaches beyond the client's prefix: use the client that WithPrefix was called on", api.ErrInvalid)
+}
+
+// idempotencyKey returns what nodes get for an idempotency key of the caller. The Python client does the same. An invalid key stays as it
+// is, so that it is refused.
+func (s keySpace) idempotencyKey(key string) string {
+	if s == "" || key == "" || len(key) > api.MaxIdempotencyKeyBytes || strings.Contains(key, "\x00") {
+		return key
+	}
+	sum := sha256.Sum256([]byte(key + "\x00" + string(s)))
+	return hex.EncodeToString(sum[:])
+}
+
+// txn returns t with full names. It does not change t.
+func (s keySpace) txn(t *Txn) *Txn {
+	if s == "" {
+		return t
+	}
+	full := *t
+	if t.raw != nil {
+		req, err := api.DecodeTxn(t.raw, 0)
+		if err != nil {
+			return &Txn{err: err}
+		}
+		full.req, full.raw = *req, nil
+	}
+	full.key = s.idempotencyKey(t.key)
+	full.req.If, full.req.Then, full.req.Else = slices.Clone(full.req.If), s.ops(full.req.Then), s.ops(full.req.Else)
+	for i := range full.req.If {
+		full.req.If[i].Key = []byte(s.bound(string(full.req.If[i].Key))) // an empty key stays so, and is refused
+	}
+	return &full
+}
+
+func (s keySpace) ops(ops []api.TxnOp) []api.TxnOp {
+	ops = slices.Clone(ops)
+	for i := range ops {
+		ops[i].Key = []byte(s.bound(string(ops[i].Key)))
+	}
+	return ops
+}
+
+// shortenProblem replaces the full names in an error that a node has answered with.
+func (s keySpace) shortenProblem(p *api.Problem) {
+	if s == "" {
+		return
+	}
+	for i := range p.Failed {
+		if f := &p.Failed[i]; f.Lock != nil {
+			f.Lock = []byte(s.short(f.Lock))
+		} else {
+			f.Key = []byte(s.short(f.Key))
+		}
+	}
+	switch {
+	case len(p.Failed) > 0:
+		p.Detail = (&api.TxnFailedError{Failed: p.Failed}).Error()
+	case p.Code == api.CodeForbidden:
+		p.Detail = strings.Replace(p.Detail, " for "+strings.TrimSuffix(strconv.Quote(string(s)), `"`), ` for "`, 1)
+	}
+}
