@@ -1,6 +1,6 @@
 """Client of ringkv, a distributed key-value store with transactions, locks and watches.
 
-It is one file and needs only the standard library of Python 3.9 or later: copy it beside your program.
+It is one file and needs only the standard library of Python 3.9 or later: install it with pip, or copy it beside your program.
 
     import ringkv
 
@@ -19,6 +19,8 @@ key, and again to the next node until one answers. Durations are seconds or time
 from __future__ import annotations
 
 import base64
+import copy
+import hashlib
 import http.client
 import io
 import ipaddress
@@ -36,9 +38,9 @@ from datetime import timedelta
 from typing import Any, Callable, Dict, Iterator, List, Mapping, Optional, Sequence, Set, Type, TypeVar, Union
 
 __all__ = [
-    "AccessDeniedError", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Error", "Event", "Failure",
-    "InvalidRequestError", "Item", "Lock", "LockHeldError", "LockLostError", "OutcomeUnknownError", "Tx", "Txn", "TxnResult",
-    "UnavailableError", "Watch", "Written",
+    "AccessDeniedError", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Ephemeral", "Error", "Event",
+    "Failure", "InvalidRequestError", "Item", "KeyLostError", "Lock", "LockHeldError", "LockLostError", "OutcomeUnknownError", "Tx",
+    "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 Data = Union[str, bytes]
@@ -56,6 +58,8 @@ _FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addr
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
 _LEARN = 60.0  # how often to ask for the members of the cluster
+_PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+_OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
 # ---------------------------------------------------------------------------------------------------------------- errors
@@ -105,6 +109,10 @@ class LockLostError(Error):
     """The lock is not held any more, and somebody else may have it: stop the work."""
 
 
+class KeyLostError(Error):
+    """An ephemeral key was deleted or overwritten by somebody else, could not be renewed in time, or is closed."""
+
+
 class CursorTooOldError(Error):
     """The changes since the cursor are not stored any more. Start a new watch, then list the keys."""
 
@@ -141,6 +149,7 @@ class Item:
     version: int  # it grows with every change of the key
     ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get or list
     content_type: Optional[str] = None  # only from get
+    content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
 
     @property
     def text(self) -> str:
@@ -253,11 +262,22 @@ def _go_duration(duration: Seconds) -> str:
     return f"{round(_seconds(duration) * 1000)}ms"
 
 
-def _path(base: str, key: Data) -> str:
+def _full(prefix: bytes, key: Data) -> bytes:
+    """The name that nodes know for a key or lock of a client with this prefix."""
     raw = _bytes(key, "key")
     if not raw:
         raise InvalidRequestError("the key is empty: it must have 1 to 1,024 bytes")
-    return base + urllib.parse.quote(raw, safe="/")
+    return prefix + raw
+
+
+def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
+    """The key in an answer as a client with this prefix names it; "" if it has no name there."""
+    full = _from_json(fields, name) or b""
+    return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
+
+
+def _path(base: str, prefix: bytes, key: Data) -> str:
+    return base + urllib.parse.quote(_full(prefix, key), safe="/")
 
 
 def _quoted(what: str, key: Data) -> str:
@@ -277,7 +297,8 @@ class Client:
     RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on this machine.
 
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
-    RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted.
+    RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. The token_file is
+    read again when its token is refused, so the token can be replaced while the program runs.
 
     timeout is the time limit for each call with all its repetitions; most methods take another one.
 
@@ -309,6 +330,9 @@ class Client:
         self._learn_at = 0.0
         self._relearn = False  # a learned address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
+        self._ephemerals: Set[Ephemeral] = set()  # that are not closed
+        self._prefix = b""
+        self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
 
     def __enter__(self) -> Client:
         return self
@@ -317,25 +341,47 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Closes idle connections. Locks and watches have their own end."""
+        """Deletes ephemeral keys, and closes idle connections. It ends no watch and releases no lock: those have their own end."""
+        for key in list(self._ephemerals):
+            try:
+                key.close(timeout=_PARTING)
+            except Error:
+                pass  # the ttl ends it
         for node in list(self._known.values()):
             node.close()
+
+    def with_prefix(self, prefix: Data) -> Client:
+        """Returns a client that is confined to the keys and locks with this prefix, and names them without it.
+
+        That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
+        against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
+        connections, and close of either closes both.
+        """
+        confined = copy.copy(self)
+        confined._prefix, confined._root = self._prefix + _bytes(prefix, "prefix"), self._root or self
+        return confined
 
     # Keys
 
     def get(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> Optional[Item]:
         """Returns the key as it is now, None if it is absent. With stale, the answer may be old, but needs no majority."""
-        target = _path("/v1/kv/", key) + ("?consistency=stale" if stale else "")
-        answer = self._send(_Request(_quoted("get", key), "GET", target, absent="not_found"), timeout)
+        answer = self._read("get", key, stale, {}, timeout)
         if answer.status == 404:
             return None
-        version, ttl = answer.headers.get("ETag", "").strip('"'), answer.headers.get("Ringkv-Ttl-Ms")
-        if not version.isdigit():
-            raise _not_ours(answer)
+        ttl = answer.headers.get("Ringkv-Ttl-Ms")
         return Item(
-            _text(_bytes(key, "key")), answer.body, int(version), int(ttl) / 1000 if ttl else None,
-            answer.headers.get("Content-Type"),
+            _text(_bytes(key, "key")), answer.body, answer.version(), int(ttl) / 1000 if ttl else None,
+            answer.headers.get("Content-Type"), answer.headers.get("Content-Encoding"),
         )
+
+    def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
+        """Returns whether the key exists. Its value is not transferred."""
+        answer = self._read("exists", key, stale, {"If-None-Match": "*"}, timeout)  # the errors of a HEAD would have no text
+        return answer.status != 404 and answer.version() > 0
+
+    def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+        target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")
+        return self._send(_Request(_quoted(op, key), "GET", target, None, headers, absent="not_found"), timeout)
 
     def put(
         self, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
@@ -367,6 +413,14 @@ class Client:
         """Adds to the number in a key, and returns the sum. Arguments as for Txn.add."""
         return self.txn().add(key, by, min=min, max=max, ttl=ttl)._run(_quoted("add", key), None, timeout)[0].number
 
+    def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> Ephemeral:
+        """Creates a key that lives as long as this client, for example to announce a service.
+
+        close of the result or of the client deletes it. If the process dies, it expires after ttl, which is at least 0.1 s. A
+        ConditionFailedError says that the key exists, perhaps from a process that died less than ttl ago.
+        """
+        return Ephemeral(self, key, value, _seconds(ttl), self._limit(timeout))
+
     def _conditions(self, key: Data, version: Optional[int], absent: bool, exists: bool) -> Txn:
         txn = self.txn()
         if version is not None:
@@ -385,7 +439,8 @@ class Client:
 
         It asks for them page by page; timeout is for each. Not even one page is a snapshot: it may show half of a transaction.
         """
-        query = {"prefix": _bytes(prefix, "prefix"), "start": _bytes(start, "start"), "end": _bytes(end, "end")}
+        bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
+        query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
         switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
         params = {name: value for name, value in {**query, **switches}.items() if value}
         while limit is None or limit > 0:
@@ -393,13 +448,10 @@ class Client:
             target = "/v1/kv?" + urllib.parse.urlencode(params)
             page = self._send(_Request(_quoted("list", prefix), "GET", target), timeout).json()
             for fields in page["items"]:
-                ttl = fields.get("ttl_ms")
-                yield Item(
-                    _text(_from_json(fields, "key") or b""), _from_json(fields, "value") or b"", fields["version"],
-                    None if ttl is None else ttl / 1000,
-                )
-            if limit is not None:
-                limit -= len(page["items"])
+                key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
+                if key:
+                    yield Item(key, _from_json(fields, "value") or b"", fields["version"], None if ttl is None else ttl / 1000)
+                    limit = None if limit is None else limit - 1
             if not page.get("next_cursor"):
                 return
             params = {"cursor": page["next_cursor"].encode()}
@@ -443,7 +495,7 @@ class Client:
     ) -> None:
         """Replaces a value by what fn makes of it. fn gets None if the key is absent, and returns None to delete it.
 
-        fn runs again if somebody else has changed the key meanwhile. The key keeps its TTL and its content type.
+        fn runs again if somebody else has changed the key meanwhile. The key keeps its TTL, content type and content encoding.
         """
 
         def change(tx: Tx) -> None:
@@ -451,7 +503,9 @@ class Client:
             new = fn(old)
             if new is not None:
                 kind = old.content_type if old else None
-                tx.put(key, new, keep_ttl=True, content_type=None if kind == "application/octet-stream" else kind)
+                if old and old.content_encoding:  # nodes store it as the last parameter of the media type
+                    kind = f'{kind or _OCTETS}; ringkv-content-encoding="{old.content_encoding}"'
+                tx.put(key, new, keep_ttl=True, content_type=None if kind == _OCTETS else kind)
             elif old is not None:
                 tx.delete(key)
 
@@ -487,35 +541,50 @@ class Client:
             token = file.read().strip()
         if not token:
             raise ValueError(f"the token file {self._token_file} is empty")
+        if not token.isascii() or not token.isprintable():
+            raise ValueError(f"the token file {self._token_file} has a character that a header cannot have")
         return token
 
-    def _has_new_token(self) -> bool:
-        """Reads the token file again. Returns whether it has changed."""
-        old = self._token
-        try:
-            self._token = self._read_token() if self._token_file else old
-        except (OSError, ValueError):
-            pass  # it is being replaced; the error of the request says enough
-        return self._token != old
+    def _replaced(self, sent: str, status: int) -> bool:
+        """Takes the status of an answer to a request with the token sent. Returns whether that was refused, and there is another.
 
-    def _headers(self, node: _Node) -> Dict[str, str]:
+        Nodes refuse with 429 once an address has sent many wrong tokens.
+        """
+        if status not in (401, 429) or not os.path.isfile(self._token_file):  # a pipe would block
+            return False
+        try:
+            self._token = token = self._read_token()
+        except (OSError, ValueError):  # it is being replaced; the error of the request says enough
+            token = self._token
+        return token != sent
+
+    def _headers(self, node: _Node, token: str) -> Dict[str, str]:
         """The headers of every request to a node."""
         headers = {"Ringkv-Cluster": node.cluster} if node.cluster else {}
-        if self._token:
-            headers["Authorization"] = f"Bearer {self._token}"
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
         return headers
 
     def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
         """Sends a request to one node after the other, until one answers it for good or the time is over."""
-        call = _Call(request, time.monotonic() + self._limit(timeout))
+        return (self._root or self)._complete(_Call(request, self._prefix, time.monotonic() + self._limit(timeout)))
+
+    def _complete(self, call: _Call) -> _Answer:
+        request, token = call.request, self._token
         while True:
             node = self._choose(call.tried)
             call.tried.add(node)
-            own = self._headers(node)
+            if not call.keeps_token():
+                token = self._token
+            own = self._headers(node, token)
             headers = {**request.headers, **own}
             try:
                 connection = node.connect(call.deadline, own)
+                if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
+                    connection.ping(min(_CONNECT, max(0.001, call.deadline - time.monotonic())))  # a frozen node would leave us in doubt
             except OSError as e:
+                if isinstance(e, _Unnamed) and self._replaced(token, e.status) and not call.keeps_token():
+                    continue
                 node.failed()
                 if isinstance(e, _WrongCluster):
                     self._drop(node)
@@ -540,7 +609,9 @@ class Client:
                         continue
                     node.answered()
                     self._met = True
-                    if answer.status == 401 and self._has_new_token():
+                    if self._replaced(token, answer.status) and not call.keeps_token():
+                        if request.wait:
+                            raise _NewToken()
                         continue
                     if call.finished(node, answer):
                         self._learn(node, answer.headers.get("Ringkv-Cluster", self._cluster))
@@ -574,7 +645,7 @@ class Client:
         elif now < self._learn_at or node.cluster not in ("", self._cluster):
             return
         self._learn_at = now + _LEARN
-        request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node)
+        request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node, self._token)
         try:
             answer = _exchange(node.connect(now + _CONNECT, headers), node, request, headers, now + _CONNECT)
             if answer.status != 200:
@@ -601,9 +672,9 @@ class _Op:
     value: Optional[bytes]  # of a put
     fields: Dict[str, Any]  # the rest of its JSON
 
-    def json(self) -> Dict[str, Any]:
+    def json(self, prefix: bytes) -> Dict[str, Any]:
         value = {} if self.value is None else _json_field("value", self.value, "value")
-        return {"op": self.kind, **_json_field("key", self.key, "key"), **value, **self.fields}
+        return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
 
     def item(self, result: Mapping[str, Any]) -> Optional[Item]:
         """The key after this operation."""
@@ -639,7 +710,10 @@ class _Operations:
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
         lock.check()
-        return self._require("lock", lock.name, token=lock.token)
+        full, prefix = _full(lock._client._prefix, lock.name), self._client._prefix
+        if not full.startswith(prefix):
+            raise InvalidRequestError(f"{_quoted('lock', lock.name)}: it lies outside the prefix of this client")
+        return self._require("lock", full[len(prefix) :], token=lock.token)
 
     def put(
         self: Ops, key: Data, value: Data, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
@@ -681,7 +755,8 @@ class _Operations:
         return self._do("touch", key, None, {} if ttl is None else {"ttl": _go_duration(ttl)})
 
     def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
-        self._if.append({**_json_field(name, key, name), **test})
+        raw = _bytes(key, name)  # an empty one stays so, and is refused
+        self._if.append({**_json_field(name, raw and self._client._prefix + raw, name), **test})
         return self
 
     def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
@@ -689,17 +764,21 @@ class _Operations:
         return self
 
     def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds]) -> TxnResult:
-        body: Dict[str, Any] = {"if": self._if, "then": [o.json() for o in self._then]}
+        prefix = self._client._prefix
+        body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
-            body["else"] = [o.json() for o in self._else]
+            body["else"] = [o.json(prefix) for o in self._else]
         headers = {"Content-Type": "application/json"}
         write = idempotency_key is not None or any(o.kind != "get" for o in self._then + (self._else or []))
+        if idempotency_key is None and write and self._client._exactly_once:
+            idempotency_key = uuid.uuid4().hex
         if idempotency_key is not None:
             headers["Idempotency-Key"] = _checked(idempotency_key)
-        elif write and self._client._exactly_once:
-            headers["Idempotency-Key"] = uuid.uuid4().hex
+            if prefix:  # as in the Go SDK
+                headers["Idempotency-Key"] = hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
         raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
         request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
+        request.idempotency_key = idempotency_key or ""
         answer = self._client._send(request, timeout)
         result = answer.json()
         succeeded = result["branch"] == "then"
@@ -812,15 +891,18 @@ class Lock:
     name: Data
     token: int  # the fencing token; 0 before acquire
     lost: threading.Event  # set when the lock is lost: wait for it, or ask lost.is_set()
+    done: threading.Event  # set with lost, and by release
 
     def __init__(
         self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
     ) -> None:
-        self.name, self.token, self.lost = name, 0, threading.Event()
+        if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
+            raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
+        self.name, self.token, self.lost, self.done = name, 0, threading.Event(), threading.Event()
         self._client, self._ttl = client, _seconds(ttl)
         self._wait = wait
         self._owner = f"{socket.gethostname()}/{os.getpid()}"[-200:] if owner is None else owner
-        self._target = _path("/v1/locks/", name)
+        self._target = _path("/v1/locks/", client._prefix, name)
         self._expiry = 0.0  # when others may have it, on this process's clock
         self._released = threading.Event()
 
@@ -847,6 +929,7 @@ class Lock:
         """Releases the lock. A LockLostError says that somebody else may have had it before this call."""
         self.check()
         self._released.set()
+        self.done.set()
         self._send("unlock", "DELETE", {}, None)
 
     def check(self) -> None:
@@ -855,6 +938,7 @@ class Lock:
             raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
         if self.lost.is_set() or time.monotonic() >= self._expiry:
             self.lost.set()
+            self.done.set()
             raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
 
     def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
@@ -869,6 +953,8 @@ class Lock:
             held = LockHeldError(f"{_quoted('lock', self.name)}: it was lost at once")
             try:
                 token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)))
+            except _NewToken:
+                continue
             except LockHeldError as e:
                 held = e
             except OutcomeUnknownError as e:
@@ -894,7 +980,7 @@ class Lock:
 
     def _hold(self, token: int, sent: float) -> bool:
         """Starts to renew a lock that was requested at that time. Returns False if it is lost already."""
-        self.token, self.lost, self._released = token, threading.Event(), threading.Event()
+        self.token, self.lost, self.done, self._released = token, threading.Event(), threading.Event(), threading.Event()
         self._expiry = self._until(sent)
         if time.monotonic() - sent > self._ttl / 3:  # it may be anywhere in its ttl
             try:
@@ -904,7 +990,7 @@ class Lock:
                 if isinstance(e, LockLostError):
                     return False
                 raise
-        threading.Thread(target=self._keep, args=(self.lost, self._released), name="ringkv lock", daemon=True).start()
+        threading.Thread(target=self._keep, args=(self.lost, self.done, self._released), name="ringkv lock", daemon=True).start()
         return True
 
     def _until(self, sent: float) -> float:
@@ -916,7 +1002,7 @@ class Lock:
         self._send("renew lock", "PUT", {}, timeout)
         self._expiry = self._until(sent)
 
-    def _keep(self, lost: threading.Event, released: threading.Event) -> None:
+    def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
         """Renews the lock until it is released or lost."""
         pause = self._ttl / 3
         while not released.wait(max(0.0, min(pause, self._expiry - time.monotonic()))):
@@ -931,6 +1017,7 @@ class Lock:
                 pause = self._ttl / 20
             if left <= 0 or lost.is_set():  # check may have been faster, after the process was suspended
                 lost.set()
+                done.set()
                 return
 
     def _send(self, op: str, method: str, fields: Dict[str, str], timeout: Optional[float] = None, wait: float = 0) -> _Answer:
@@ -940,6 +1027,164 @@ class Lock:
         # An acquired lock cannot be acquired again: _acquire finds out what became of a request without an answer.
         request = _Request(_quoted(op, self.name), method, target, body, headers, True, method != "POST", wait)
         return self._client._send(request, self._client._timeout + wait if timeout is None else timeout)
+
+
+class _NewToken(Exception):
+    """A wait for a lock has ended with an access token that has been replaced: ask again for the time that is left."""
+
+
+# -------------------------------------------------------------------------------------------------------- ephemeral keys
+
+
+class Ephemeral:
+    """A key that lives as long as its client. Client.put_ephemeral makes one.
+
+    with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
+        key.done.wait()  # until it is lost
+
+    A thread writes the same value again after half of the ttl, which watchers see as a put. It never overwrites or deletes a key
+    that somebody else has written, and does not create a lost key again. If renewals fail, done is set before the key can expire.
+    Another thread watches the key, so that changes by others are told as watchers see them, and at the latest by the next renewal.
+    """
+
+    key: str
+    done: threading.Event  # set when the key is lost or closed
+
+    def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
+        self.key, self.done = _text(_bytes(key, "key")), threading.Event()
+        self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
+        self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)
+        if not ttl >= 0.1:
+            raise InvalidRequestError(f"{self._op}: the ttl must be at least 0.1 s, so that the key can be renewed")
+        # Ends the media type, and tells the key from a successor's with the same value. The version cannot do that: it is unknown
+        # after a renewal whose answer was lost.
+        self._holder = f"; ringkv-holder={uuid.uuid4().hex}"
+        self._version = 0  # the last one that is known to be ours
+        self._why = ""  # it has ended
+        self._watch: Optional[Watch] = None
+        self._process = os.getpid()
+        self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
+        client._ephemerals.add(self)
+        for target in (self._renew, self._expire, self._observe):
+            threading.Thread(target=target, name="ringkv ephemeral key", daemon=True).start()
+
+    def __enter__(self) -> Ephemeral:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        try:
+            self.close()
+        except (UnavailableError, OutcomeUnknownError):
+            pass  # the ttl ends it
+
+    def check(self) -> None:
+        """Raises a KeyLostError, with the reason, if the key is lost or closed."""
+        if self._left() <= 0:  # the threads may be slower, after the process was suspended
+            self._end("it could not be renewed in time")
+        if self._why:
+            raise KeyLostError(f"{self._op}: {self._why}")
+
+    def close(self, *, timeout: Optional[Seconds] = None) -> None:
+        """Stops the renewals and deletes the key, unless it is somebody else's. Call it also for a lost key: it may still exist."""
+        self._client._ephemerals.discard(self)
+        if self._process != os.getpid():  # the key is the parent's
+            return
+        self._end("it is closed")
+        deadline, version = time.monotonic() + self._client._limit(timeout), self._version
+        while version:
+            try:
+                self._send("DELETE", "", None, {"If-Match": f'"{version}"'}, deadline)
+                return
+            except ConditionFailedError:
+                version = self._own_version(deadline)
+
+    def _left(self) -> float:
+        """The time until others may see the key expire. 5 % are for differences of clocks."""
+        return self._sent + 0.95 * self._ttl - time.monotonic()
+
+    def _end(self, why: str) -> None:
+        self._why = self._why or why
+        self.done.set()
+        if self._watch:
+            self._watch.close()
+
+    def _create(self, deadline: float) -> float:
+        """Writes the key for the first time. Returns when the request was sent that has started the ttl."""
+        while True:
+            try:
+                sent = self._write(deadline)
+            except UnavailableError as e:
+                if not self._version and not isinstance(e.__context__, ConditionFailedError):  # which may be about our own write
+                    raise
+                raise OutcomeUnknownError(f"{self._op}: it may exist until its ttl is over. {e}") from None
+            if time.monotonic() - sent < self._ttl / 2:  # otherwise little of the ttl is left
+                return sent
+            if time.monotonic() >= deadline:
+                raise OutcomeUnknownError(f"{self._op}: a write takes more than half of the ttl; the key may exist until that is over")
+
+    def _write(self, deadline: float) -> float:
+        """Creates or renews the key. Returns when the request was sent. A ConditionFailedError says that the key is not ours."""
+        while True:
+            condition = {"If-Match": f'"{self._version}"'} if self._version else {"If-None-Match": "*"}
+            headers, sent = {**condition, "Content-Type": _OCTETS + self._holder}, time.monotonic()
+            try:
+                self._version = self._send("PUT", "?ttl=" + _go_duration(self._ttl), self._value, headers, deadline).version()
+                return sent
+            except ConditionFailedError:
+                version = self._own_version(deadline)
+                if not version or self.done.is_set():
+                    raise
+                self._version = version  # of a request without an answer; when that was written is unknown, so write again
+
+    def _own_version(self, deadline: Optional[float]) -> int:
+        """Reads the key. Returns 0 if it is absent or not ours."""
+        item = self._client.get(self.key, timeout=None if deadline is None else deadline - time.monotonic())
+        return item.version if item and (item.content_type or "").endswith(self._holder) and item.value == self._value else 0
+
+    def _send(self, method: str, query: str, body: Optional[bytes], headers: Dict[str, str], deadline: float) -> _Answer:
+        request = _Request(self._op, method, self._target + query, body, headers, write=True)  # a second copy fails on its condition
+        return self._client._send(request, deadline - time.monotonic())
+
+    def _renew(self) -> None:
+        """Renews the key until it ends. Each renewal is an event for watchers, so it waits longer than that of a lock."""
+        pause = 0.0
+        while not self.done.wait(max(pause, self._sent + self._ttl / 2 - time.monotonic())):
+            try:
+                self.check()
+                self._sent, pause = self._write(time.monotonic() + self._left()), 0.0
+            except ConditionFailedError:
+                self._end("it has expired, or somebody else has deleted or written it")
+            except Error:
+                pause = self._ttl / 20
+
+    def _expire(self) -> None:
+        """Tells of the end of the ttl, whatever a renewal waits for."""
+        while self._left() > 0:
+            if self.done.wait(self._left()):
+                return
+        self._end("it could not be renewed in time")
+
+    def _observe(self) -> None:
+        """Ends the key when somebody else deletes or overwrites it."""
+        pause = 0.0
+        while not self.done.wait(pause):
+            pause = max(self._ttl / 2, 1.0)
+            try:
+                with self._client.watch(self.key) as self._watch:
+                    if not self.done.is_set() and self._taken(self._watch):
+                        self._end("it has expired, or somebody else has deleted or written it")
+            except Error:
+                pass  # renewals find every loss too, only later
+
+    def _taken(self, changes: Watch) -> bool:
+        """Returns True as soon as the key is not ours, and False when the watch is closed."""
+        if not self._own_version(None):  # it may have changed before the watch began
+            return True
+        for change in changes:
+            if change.key == self.key and change.version > self._version:  # mostly a renewal whose answer has not arrived yet
+                if change.kind != "put" or not self._own_version(None):
+                    return True
+        return False
 
 
 # --------------------------------------------------------------------------------------------------------------- watches
@@ -958,7 +1203,7 @@ class Watch:
         self.cursor = cursor or ""
         self._client = client
         self._op = _quoted("watch", prefix)
-        self._target = "/v1/watch?" + urllib.parse.urlencode({"prefix": _bytes(prefix, "prefix")})
+        self._target = "/v1/watch?" + urllib.parse.urlencode({"prefix": client._prefix + _bytes(prefix, "prefix")})
         self._closed = False
         self._failures = 0  # streams that broke since the last event
         self._stream: Optional[_Stream] = None
@@ -1032,7 +1277,9 @@ class Watch:
         if kind not in ("put", "delete", "expire"):
             return None
         data = json.loads(block["data"])
-        key = _text(_from_json(data, "key") or b"")
+        key = _short(self._client._prefix, data)
+        if not key:
+            return None
         ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
         return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)
 
@@ -1052,6 +1299,7 @@ class _Request:
     wait: float = 0  # how long the node may take in addition
     absent: str = ""  # the code of a problem that is a result, too
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
+    idempotency_key: str = ""  # as the caller names it
 
 
 @dataclass
@@ -1071,11 +1319,17 @@ class _Answer:
         except ValueError:
             raise _not_ours(self) from None
 
+    def version(self) -> int:
+        version = self.headers.get("ETag", "").strip('"')
+        if not version.isdigit():
+            raise _not_ours(self)
+        return int(version)
+
     def problem(self) -> Dict[str, Any]:
         """The problem document; {} if there is none, for example because a proxy has answered."""
         try:
             problem = json.loads(self.body)
-        except ValueError:
+        except (ValueError, RecursionError):
             return {}
         return problem if isinstance(problem, dict) and "code" in problem else {}
 
@@ -1087,13 +1341,18 @@ def _not_ours(answer: _Answer) -> Error:
 class _Call:
     """What is known about one request while it is sent to one node after the other."""
 
-    def __init__(self, request: _Request, deadline: float) -> None:
+    def __init__(self, request: _Request, prefix: bytes, deadline: float) -> None:
         self.request, self.deadline, self.started = request, deadline, time.monotonic()
+        self._prefix = prefix  # of the client
         self.tried: Set[_Node] = set()
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = False  # an attempt without a clear answer may have taken effect, or may do so later
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+
+    def keeps_token(self) -> bool:
+        """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
+        return self._doubt and bool(self.request.idempotency_key)
 
     def not_reached(self, node: _Node, cause: Exception) -> None:
         """Notes that a node did not get the request. What another one has answered says more."""
@@ -1110,9 +1369,11 @@ class _Call:
 
     def finished(self, node: _Node, answer: _Answer) -> bool:
         """Judges an answer: True if it is the result, False if the request is to be sent again. Raises final errors."""
+        if answer.status < 300 or answer.status == 304:
+            return True
         problem = answer.problem()
         code = problem.get("code", "")
-        if answer.status < 300 or code and code == self.request.absent:
+        if code and code == self.request.absent:
             return True
         if code == "lock_lost" and self.request.method == "DELETE" and self._doubt:
             return True  # the first attempt has released it
@@ -1142,7 +1403,7 @@ class _Call:
         op = self.request.op
         if self._doubt:
             unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}")
-            unknown.idempotency_key = self.request.headers.get("Idempotency-Key", "")
+            unknown.idempotency_key = self.request.idempotency_key
             unknown.code, unknown.node = self.failure.code, self.failure.node
             return unknown
         if self.failure.node:
@@ -1164,14 +1425,29 @@ class _Call:
             detail = f"{where} {detail}"
         if b"HTTP request to an HTTPS server" in answer.body:
             detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
+        if self._prefix:
+            detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
         if isinstance(error, ConditionFailedError):
             error.failed = [
-                Failure(f["in"], f["index"], _text(_from_json(f, "key") or b""), f.get("version", 0), f.get("code", ""))
+                Failure(f["in"], f["index"], _short(self._prefix, f), f.get("version", 0), f.get("code", ""))
                 for f in failed
             ]
         return error
+
+    def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
+        """The text of a problem, with the keys as the client names them."""
+        if code == "forbidden":
+            return detail.replace(" for " + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], ' for "', 1)
+        if not failed:
+            return detail
+        first, more = failed[0], f" (and {len(failed) - 1} more)" if len(failed) > 1 else ""
+        place, lock, key = f"/{first['in']}/{first['index']}", _short(self._prefix, first, "lock"), _short(self._prefix, first)
+        if lock:
+            return f"{place}: {_quoted('lock', lock)} is not held with this token{more}"
+        state = f"has version {first['version']}" if first.get("version") else "does not exist"
+        return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
 
 
 class _TLS:
@@ -1193,6 +1469,14 @@ class _WrongCluster(OSError):
 
     def __init__(self) -> None:
         super().__init__("the node there belongs to another cluster")
+
+
+class _Unnamed(OSError):
+    """A node of an older build has not said which cluster it belongs to."""
+
+    def __init__(self, status: int) -> None:
+        super().__init__(f"it does not name its cluster: status {status}")
+        self.status = status
 
 
 class _Connection(http.client.HTTPConnection):
@@ -1218,8 +1502,9 @@ class _Connection(http.client.HTTPConnection):
         if self.sock is None or self._process != os.getpid() or time.monotonic() - self.used > 60:
             return False
         self.sock.settimeout(0)
-        try:  # without TLS, a byte would belong to an answer that nobody has asked for
-            return bool(socket.socket.recv(self.sock, 1, socket.MSG_PEEK)) and self._tls is not None
+        try:
+            socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+            return False  # the end of the stream, the close_notify of TLS, or an answer that nobody has asked for
         except (BlockingIOError, ssl.SSLWantReadError):
             return True
         except OSError:
@@ -1237,7 +1522,7 @@ class _Connection(http.client.HTTPConnection):
             try:
                 found = json.loads(answer.body)["cluster_id"]
             except (ValueError, KeyError, TypeError):
-                raise OSError(f"it does not name its cluster: status {answer.status}") from None
+                raise _Unnamed(answer.status) from None
         if found != cluster:
             raise _WrongCluster()
         self.cluster = cluster
@@ -1343,8 +1628,6 @@ def _exchange(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
     """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
-        connection.ping(min(_CONNECT, max(0.001, deadline - time.monotonic())))  # a frozen node would leave us in doubt
     now = time.monotonic()
     silence = min(_SILENCE, max(0.5, (deadline - now) / 2))  # leaves time to ask another node
     limit = min(deadline, now + (_WRITE if request.write else silence) + request.wait)
@@ -1374,10 +1657,11 @@ def _exchange(
 def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
-    """Opens a stream of events. HTTP/1.0 asks for a body without chunks, so that reading can stop at any byte."""
+    """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
     stream = _Stream(connection)
     until = min(deadline, time.monotonic() + _SILENCE)
-    lines = [f"{request.method} {request.target} HTTP/1.0", f"Host: {node.address}", *(f"{k}: {v}" for k, v in headers.items())]
+    headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
+    lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
     connection.sock.settimeout(_SILENCE)
     connection.sock.sendall("\r\n".join(lines + ["", ""]).encode("latin-1"))
     head = stream.until(b"\r\n\r\n", until)
@@ -1388,6 +1672,8 @@ def _open_stream(
     if not status or not status[0].isdigit():
         raise http.client.BadStatusLine(repr(line))
     answer = _Answer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
+    if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
+        stream.begin_chunks()
     if answer.status == 200:
         answer.stream = stream
     else:
@@ -1404,6 +1690,12 @@ class _Stream:
         self._buffer = bytearray()
         self._seen = 0  # no separator begins before this place in _buffer
         self._silent = 0.0  # seconds of waiting since the last byte
+        self._chunks: Optional[_Chunks] = None
+
+    def begin_chunks(self) -> None:
+        """Says that all which has not been read yet is in chunks."""
+        self._chunks = _Chunks()
+        self._buffer = self._chunks.decode(bytes(self._buffer))
 
     def close(self) -> None:
         """Ends the stream; a thread that reads it gets an OSError."""
@@ -1436,7 +1728,7 @@ class _Stream:
             self._receive(left)
 
     def rest(self, until: float) -> bytes:
-        """Everything until the node closes the connection."""
+        """Everything until the node ends the answer."""
         try:
             while time.monotonic() < until:
                 self._receive(until - time.monotonic())
@@ -1445,6 +1737,8 @@ class _Stream:
         return bytes(self._buffer)
 
     def _receive(self, timeout: float) -> None:
+        if self._chunks and self._chunks.ended:
+            raise ConnectionError("the node has ended the stream")
         wait = max(0.001, min(timeout, _HEARTBEATS - self._silent))
         self._sock.settimeout(wait)
         try:
@@ -1457,4 +1751,32 @@ class _Stream:
         if not data:
             raise ConnectionError("the node has ended the stream")
         self._silent = 0.0
-        self._buffer += data
+        self._buffer += self._chunks.decode(data) if self._chunks else data
+
+
+class _Chunks:
+    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
+
+    def __init__(self) -> None:
+        self.ended = False
+        self._left = 0  # bytes of the current chunk
+        self._line = b""  # the beginning of a line between two chunks
+
+    def decode(self, piece: bytes) -> bytearray:
+        """Returns the data in the next piece."""
+        source, data = io.BytesIO(piece), bytearray()
+        while source.tell() < len(piece) and not self.ended:
+            if self._left:
+                part = source.read(self._left)
+                data += part
+                self._left -= len(part)
+                continue
+            self._line += source.readline()
+            if self._line.endswith(b"\n"):
+                size, self._line = self._line.partition(b";")[0].strip(), b""
+                if size.strip(b"0123456789abcdefABCDEF"):
+                    raise ConnectionError(f"{size[:20]!r} is not the size of a chunk")
+                if size:  # otherwise the line has ended a chunk
+                    self._left = int(size, 16)
+                    self.ended = self._left == 0
+        return data

@@ -2,6 +2,8 @@
 
 import http.server
 import json
+import pathlib
+import tempfile
 import threading
 import time
 import unittest
@@ -9,6 +11,7 @@ from typing import Any, Callable, Dict, List, Optional, Tuple
 from unittest import mock
 
 import ringkv
+from testcluster import PATIENCE, in_threads
 
 Answer = Callable[["Handler"], None]
 
@@ -35,6 +38,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Fake(http.server.ThreadingHTTPServer):
     """A server with prepared answers."""
+
+    request_queue_size = 32
 
     def __init__(self, test: unittest.TestCase, *answers: Answer) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
@@ -204,6 +209,89 @@ class TestFailures(unittest.TestCase):
         with self.client(cut_off, other).watch("k") as watch:
             self.assertEqual(next(watch).version, 2)
         self.assertEqual([r[2].get("Last-Event-ID") for r in other.requests], ["c1"])
+
+    def test_watch_through_a_proxy_without_http_1_0(self) -> None:
+        def chunks(handler: Handler) -> None:
+            if handler.request_version != "HTTP/1.1":
+                return say(426, "Upgrade Required")(handler)
+            handler.send_response(200)
+            handler.send_header("Transfer-Encoding", "chunked")
+            handler.end_headers()
+            text = "".join(line + "\n" for line in READY + put_event(1) + put_event(2)).encode()
+            for at in range(0, len(text), 11):
+                handler.wfile.write(b"%X;x=y\r\n%s\r\n" % (len(text[at : at + 11]), text[at : at + 11]))
+            handler.wfile.write(b"0\r\n\r\n")
+            freeze(handler)
+
+        with self.client(Fake(self, chunks, events(*READY, *put_event(3), then=freeze))).watch("k") as watch:
+            self.assertEqual([next(watch).value for _ in range(3)], [b"1", b"2", b"3"])
+
+    def test_chunks_arrive_in_any_pieces(self) -> None:
+        body = b"3\r\na\r\n\r\n1A\r\n" + b"0\r\n" * 8 + b"xy\r\n0\r\n\r\n"
+        for size in range(1, len(body) + 1):
+            chunks = ringkv._Chunks()
+            data = b"".join(chunks.decode(body[at : at + size]) for at in range(0, len(body), size))
+            self.assertEqual((data, chunks.ended), (b"a\r\n" + b"0\r\n" * 8 + b"xy", True))
+
+    def test_write_after_a_failed_ping_was_not_sent(self) -> None:
+        server = Fake(self, COMMITTED)
+        kv = ringkv.Client(server.address, exactly_once=False)
+        self.addCleanup(kv.close)
+        kv.put("a", "1")
+        connection = kv._nodes[0].idle[0]
+        connection.used -= 2  # so long ago that a ping precedes the next write
+        with mock.patch.object(connection, "ping", side_effect=ConnectionResetError()) as ping:
+            self.assertEqual(kv.put("a", "1").version, 7)
+        self.assertEqual((ping.call_count, len(server.requests)), (1, 2))
+
+    def replaced_token(self, server: Fake) -> ringkv.Client:
+        """A client that has read the token "old" from a file that has "new" by now."""
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        file = pathlib.Path(directory.name, "token")
+        file.write_text("old")
+        with mock.patch.object(ringkv, "_TLS", return_value=None):
+            kv = ringkv.Client(server.address, token_file=str(file))
+        self.addCleanup(kv.close)
+        file.write_text("new")
+        return kv
+
+    def test_all_threads_take_a_new_token(self) -> None:
+        refused = threading.Barrier(8, timeout=PATIENCE)
+
+        def answer(handler: Handler) -> None:
+            if handler.headers["Authorization"] == "Bearer new":
+                return COMMITTED(handler)
+            problem(*((401, "unauthorized") if refused.wait() else (429, "too_many_requests")), "aborted")(handler)
+
+        kv = self.replaced_token(Fake(self, answer))
+        in_threads(*[lambda: self.assertEqual(kv.with_prefix("p/").put("a", "1").version, 7)] * 8)
+
+    def test_wait_for_a_lock_goes_on_with_a_new_token(self) -> None:
+        server = Fake(self, problem(401, "unauthorized", "aborted"), say(201, {"token": 42}), say(204, None))
+        with self.replaced_token(server).lock("l", wait=60) as lock:
+            self.assertEqual(lock.token, 42)
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer new", "Bearer new"])
+
+    def test_write_in_doubt_keeps_its_token(self) -> None:
+        """Each token has idempotency keys of its own, so the write would happen twice."""
+        server = Fake(self, cut, problem(401, "unauthorized", "aborted"), COMMITTED)
+        kv = self.replaced_token(server)
+        with self.assertRaises(ringkv.OutcomeUnknownError):
+            kv.put("a", "1")
+        kv.put("b", "1")
+        self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer old", "Bearer new"])
+
+    def test_ephemeral_key_whose_renewal_hangs(self) -> None:
+        def answer(handler: Handler) -> None:
+            if handler.command == "GET":
+                return problem(403, "forbidden", "")(handler)
+            (say(201, "", ETag='"1"') if "If-None-Match" in handler.headers else freeze)(handler)
+
+        key = self.client(Fake(self, answer)).put_ephemeral("k", "v", ttl=1)
+        self.assertTrue(key.done.wait(PATIENCE))
+        self.assertRaisesRegex(ringkv.KeyLostError, "could not be renewed", key.check)
+        self.assertRaises(ringkv.OutcomeUnknownError, key.close, timeout=0.1)
 
     def test_watch_with_old_cursor(self) -> None:
         server = Fake(self, events(*READY), problem(410, "cursor_too_old", ""))

@@ -1,6 +1,7 @@
 """Tests of the client against real nodes."""
 
 import functools
+import gzip
 import json
 import os
 import ssl
@@ -8,7 +9,9 @@ import subprocess
 import tempfile
 import threading
 import unittest
+import urllib.request
 from typing import Any, List, Optional, cast
+from unittest import mock
 
 import ringkv
 import testcluster
@@ -37,6 +40,25 @@ class TestKeys(NodesTest):
         self.assertEqual((again.key, again.value, again.version), (second.key, second.value, second.version))
         self.assertTrue(3500 < again.ttl <= 3600)
         self.assertIsNone(self.kv.get(self.at))
+
+    def test_values_are_not_parsed(self) -> None:
+        self.kv.put(self.at, "[" * 5000)
+        with mock.patch.object(ringkv._Answer, "problem", side_effect=AssertionError("the value is parsed")):
+            self.assertEqual(getattr(self.kv.get(self.at), "value"), b"[" * 5000)
+
+    def test_exists(self) -> None:
+        self.kv.put(self.at + "empty", "")
+        self.assertEqual([self.kv.exists(self.at + "empty"), self.kv.exists(self.at)], [True, False])
+
+    def test_update_keeps_the_encoding(self) -> None:
+        url = f"http://{self.cluster.addresses[0]}/v1/kv/{self.at}"
+        for kind in ("text/plain", "application/octet-stream"):
+            headers = {"Content-Type": kind, "Content-Encoding": "gzip"}
+            urllib.request.urlopen(urllib.request.Request(url, gzip.compress(b"a"), headers, method="PUT")).close()
+            self.kv.update(self.at, lambda old: gzip.compress(gzip.decompress(old.value) + b"b") if old else None)
+            with urllib.request.urlopen(url) as response:
+                self.assertEqual({name: response.headers[name] for name in headers}, headers)
+                self.assertEqual(gzip.decompress(response.read()), b"ab")
 
     def test_conditions(self) -> None:
         key = self.at + "a"
@@ -173,6 +195,12 @@ class TestLocks(NodesTest):
             self.kv.txn().if_lock(lock)
         with self.kv.lock(self.at, wait=0) as later:
             self.assertGreater(later.token, lock.token)
+            self.assertFalse(later.done.is_set())
+        self.assertEqual([later.done.is_set(), later.lost.is_set()], [True, False])
+
+    def test_owner_is_not_replaced(self) -> None:
+        for owner in ("", "caf\udce9"):
+            self.assertRaisesRegex(ringkv.InvalidRequestError, "owner", self.kv.lock, self.at, owner=owner)
 
     def test_loss_is_told(self) -> None:
         with self.assertRaisesRegex(ringkv.LockLostError, "stop the work"):
@@ -181,7 +209,7 @@ class TestLocks(NodesTest):
                 lock._send("take away", "DELETE", {})
                 with self.assertRaises(ringkv.LockLostError):
                     txn.commit()
-                self.assertTrue(lock.lost.wait(PATIENCE))
+                self.assertTrue(lock.done.wait(PATIENCE) and lock.lost.is_set())
 
 
 class TestKill(NodesTest):
@@ -252,6 +280,16 @@ class TestSecured(unittest.TestCase):
                 watch.close()
                 with self.assertRaisesRegex(ringkv.AccessDeniedError, "other"):
                     kv.get("other")
+                with self.assertRaisesRegex(ringkv.AccessDeniedError, 'for "k"$'):
+                    kv.with_prefix("other/").get("k")
+            with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE, exactly_once=False) as kv:
+                kv.put("shop/a", "1")
+                assert node.process
+                node.process.terminate()  # it sends a close_notify
+                node.process.wait()
+                self.assertEqual([connection.usable() for connection in kv._nodes[0].idle], [False])
+                node.start()
+                kv.put("shop/a", "1")
             write(token, "x" * 40)
             with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE) as kv:
                 with self.assertRaisesRegex(ringkv.AccessDeniedError, "token"):
