@@ -248,6 +248,7 @@ var layers = []layer{
 			"api", "api/client", "api/server",
 		},
 	},
+	{pkg: "recipes/discovery", deps: []string{"api/client"}},
 	{pkg: "recipes/leader", deps: []string{"api/client"}},
 	{pkg: "recipes/outbox", deps: []string{"api/client"}},
 	{pkg: "recipes/queue", deps: []string{"api/client"}},
