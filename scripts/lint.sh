@@ -2,7 +2,7 @@
 # Runs golangci-lint, of the version that scripts/tools/go.mod pins, over the whole tree with .golangci.yml; then the
 # shell scripts, Python and the Prometheus rules through shellcheck, mypy, pyflakes3 and promtool, where those are
 # installed, the served OpenAPI document and the Grafana dashboard through libraries that read such documents, and the
-# tests of scripts/tools/compare. Arguments go to golangci-lint, for example:
+# tests of the programs in scripts/tools. Arguments go to golangci-lint, for example:
 #   scripts/lint.sh --fix ./ring/...
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -38,6 +38,7 @@ fi
 go -C scripts/openapi test .
 go -C scripts/grafana test .
 go -C scripts/tools/compare test .
+go -C scripts/tools test ./testreport
 
 # Programs that use the Go packages of released builds still compile.
 go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released"

@@ -1,0 +1,54 @@
+// Command testreport turns the events of "go test -json" into text. It reads them from standard input.
+//
+// By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
+// the result of several runs together: the slowest tests, the tests that no run executed with their reasons, and the counts.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"time"
+)
+
+// event is a line of "go test -json".
+type event struct {
+	Time                          time.Time
+	Action, Package, Test, Output string
+}
+
+func main() {
+	summary := flag.Bool("summary", false, "print a summary at the end, and no progress")
+	flag.Parse()
+	if err := run(os.Stdin, os.Stdout, *summary); err != nil {
+		fmt.Fprintln(os.Stderr, "testreport:", err)
+		os.Exit(1)
+	}
+}
+
+func run(in io.Reader, out io.Writer, summary bool) error {
+	r := &report{progress: out, running: map[name]*running{}, results: map[name]result{}}
+	if summary {
+		r.progress = io.Discard
+		defer r.summarize(out)
+	}
+	for lines := bufio.NewReader(in); ; {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) == nil {
+			r.add(e)
+		} else {
+			fmt.Fprintf(r.progress, "%s", line)
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read events: %w", err)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// events has two runs of package a, a package b that crashes, and a package c that does not compile.
+const events = `{"Action":"run","Package":"a","Test":"TestSlow","Time":"2026-01-01T00:00:00Z"}
+{"Action":"cont","Package":"a","Test":"TestSlow","Time":"2026-01-01T00:00:10Z"}
+{"Action":"output","Package":"a","Test":"TestSlow","Output":"chatter\n"}
+{"Action":"pass","Package":"a","Test":"TestSlow","Time":"2026-01-01T00:00:13Z"}
+{"Action":"output","Package":"a","Test":"TestRoot","Output":"=== RUN   TestRoot\n"}
+{"Action":"output","Package":"a","Test":"TestRoot","Output":"    a_test.go:1: needs root\n"}
+{"Action":"output","Package":"a","Test":"TestRoot","Output":"--- SKIP: TestRoot (0.00s)\n"}
+{"Action":"skip","Package":"a","Test":"TestRoot"}
+{"Action":"output","Package":"a","Output":"PASS\n"}
+{"Action":"output","Package":"a","Output":"ok a 13s\n"}
+{"Action":"pass","Package":"a"}
+{"Action":"skip","Package":"a","Test":"TestSlow"}
+{"Action":"output","Package":"b","Test":"TestCrash","Output":"panic: boom\n"}
+{"Action":"output","Package":"b","Output":"FAIL b 1s\n"}
+{"Action":"fail","Package":"b"}
+{"Action":"build-output","ImportPath":"c","Output":"c.go:1: syntax error\n"}
+{"Action":"output","Package":"c","Output":"FAIL c [build failed]\n"}
+{"Action":"fail","Package":"c"}
+no event
+`
+
+func TestReport(t *testing.T) {
+	for summary, want := range map[bool]string{
+		false: `    3.0 s  a TestSlow
+ok a 13s
+    0.0 s  b TestCrash FAILED
+panic: boom
+FAIL b 1s
+c.go:1: syntax error
+FAIL c [build failed]
+no event
+`,
+		true: `    3.0 s  a TestSlow
+ok a 13s
+FAIL b 1s
+FAIL c [build failed]
+skipped: a TestRoot: a_test.go:1: needs root
+failed: b TestCrash
+1 passed, 1 failed, 1 skipped
+`,
+	} {
+		var out strings.Builder
+		if err := run(strings.NewReader(events), &out, summary); err != nil || out.String() != want {
+			t.Errorf("summary %t: %v\n%s\nwant\n%s", summary, err, &out, want)
+		}
+	}
+}
