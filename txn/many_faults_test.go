@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -50,6 +51,7 @@ const (
 // TestConvicts checks that a limited number of random runs detects each shortcut:
 // otherwise TestMany would miss it too.
 func TestConvicts(t *testing.T) {
+	tier.Long(t)
 	auto, two, three := []command.Protocol{command.Auto}, []command.Protocol{command.TwoPhase}, []command.Protocol{command.ThreePhase}
 	for name, c := range map[string]struct {
 		faults    faults

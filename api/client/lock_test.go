@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 func lost(l *client.Lock) bool { return isClosed(l.Lost()) }
@@ -37,6 +38,7 @@ func awaitLost(t *testing.T, l *client.Lock) {
 }
 
 func TestLockIsHandedOn(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	_, c := bank(t, 2)
 	ctx := t.Context()
@@ -110,6 +112,7 @@ func TestLockTakenAway(t *testing.T) {
 
 // This test shows that failed renewals are retried, and that the client reports the lock as lost before its TTL ends.
 func TestLockThatCannotBeRenewed(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	cluster, c := bank(t, 1)
 	const ttl = 3 * time.Second

@@ -17,7 +17,7 @@ import (
 
 // TestPython runs the test_*.py files beside this one against real nodes. Arguments after -args select tests:
 //
-//	go test -count=1 ./api/python -v -args test_ringkv.TestKill
+//	go test -count=1 ./api/python -run TestPython -v -args test_ringkv.TestKill
 //
 // Without -count=1, Go may repeat the result of the last run, because it does not know the Python files.
 func TestPython(t *testing.T) {

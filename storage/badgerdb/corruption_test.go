@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -215,6 +216,7 @@ func readContent(path string) ([]byte, error) {
 // TestFlippedBits flips single bits in every file of a crashed directory. Open must refuse the directory or find all synced
 // commits. Unsynced commits may be lost from the damaged one on.
 func TestFlippedBits(t *testing.T) {
+	tier.Long(t)
 	t.Run("today", func(t *testing.T) {
 		flipBits(t, crashedToday(t), crashedCommits, "table refused", "manifest refused", "state refused")
 	})
@@ -316,6 +318,7 @@ func classify(t *testing.T, kind, name string, at int64, got string, synced uint
 
 // TestMissingAndCutFiles removes and truncates each file.
 func TestMissingAndCutFiles(t *testing.T) {
+	tier.Long(t)
 	t.Run("today", func(t *testing.T) { removeAndCut(t, crashedToday(t)) })
 	t.Run("first release", func(t *testing.T) { removeAndCut(t, crashed(t, crashedCommits)) })
 }

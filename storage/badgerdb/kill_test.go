@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 )
 
@@ -62,6 +63,7 @@ func numbered(prefix string, n uint64) []byte {
 // TestKill kills a process that commits and compacts, several times. All commits that it printed must exist completely, and at most one
 // more.
 func TestKill(t *testing.T) {
+	tier.Long(t)
 	const times, most = 18, 60
 	dir := t.TempDir()
 	var reported uint64

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -81,6 +82,7 @@ func crashInto(t *testing.T, from, to string) *badgerdb.Engine {
 
 // TestLargeWrite: a large write of an older build is there as a whole, whatever number of its commits a crash leaves.
 func TestLargeWrite(t *testing.T) {
+	tier.Long(t)
 	for commits := range 5 {
 		root := t.TempDir()
 		live := filepath.Join(root, "live")
@@ -127,6 +129,7 @@ func TestLargeWriteNotBegun(t *testing.T) {
 
 // TestOpenFirstRelease opens what a killed node of the first release left: a log of 36 MB.
 func TestOpenFirstRelease(t *testing.T) {
+	tier.Long(t)
 	root := t.TempDir()
 	live := filepath.Join(root, "live")
 	e := mustOpenOld(t, live)

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 const emptyLog = 128 << 20 // length of a new log file
@@ -52,6 +54,7 @@ func writeLog(t *testing.T, path string, b []byte) {
 
 // TestTwoLogs damages directories with two log files: commits 41 to 50 are in the first, 51 to 60 in the second.
 func TestTwoLogs(t *testing.T) {
+	tier.Long(t)
 	const first, second = "00001.mem", "00002.mem"
 	synced := []uint64{60, 50, 45}
 	var victims []*victim
@@ -96,6 +99,7 @@ func TestTwoLogs(t *testing.T) {
 // TestReturnedLog: after a power loss, a removed log whose commits are in a table may be back, complete or torn. It must be
 // ignored.
 func TestReturnedLog(t *testing.T) {
+	tier.Long(t)
 	for _, c := range []struct {
 		name  string
 		alone bool // there is no newer log

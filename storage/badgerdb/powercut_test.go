@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 )
 
@@ -118,6 +119,7 @@ func padded(b []byte, size int) []byte { return append(bytes.Clone(b), make([]by
 // TestPowerCutsOfOldBuilds commits as the first release did, sometimes syncs, and cuts the power. Open must find the commits up to some
 // number, with all synced ones.
 func TestPowerCutsOfOldBuilds(t *testing.T) {
+	tier.Long(t)
 	f := &oldFixture{t: t, root: t.TempDir(), rng: rand.New(rand.NewPCG(7, 8))}
 	var lost, kept uint64
 	last := uint64(0)

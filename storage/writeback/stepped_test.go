@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/enginetest"
 	"github.com/ringkv/ringkv/storage/memdb"
@@ -43,6 +44,7 @@ func (f steppedFixture) Open() (engine.Engine, error) {
 }
 
 func TestSteppedConformance(t *testing.T) {
+	tier.Long(t)
 	for _, memTable := range []int{1, 2 << 10, math.MaxInt} {
 		t.Run(fmt.Sprint(memTable), func(t *testing.T) {
 			enginetest.Run(t, func(*testing.T) enginetest.Fixture {
