@@ -12,6 +12,13 @@ import (
 // TestDiscovery registers a service in Python and finds it from Go, and the other way round.
 func TestDiscovery(t *testing.T) {
 	tier.Long(t)
+	inTurn(t, testDiscovery, mixed, today)
+}
+
+func testDiscovery(t *testing.T) {
+	if wayOf(t) == secured {
+		t.Skip("the programs get no token")
+	}
 	python, err := exec.LookPath("python3")
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
@@ -44,6 +51,13 @@ func TestDiscovery(t *testing.T) {
 
 	c := r.client()
 	defer c.Close()
+	for _, key := range []string{"services/shop/c:1", "services/shop/d:1"} {
+		first, err := c.Get(t.Context(), key)
+		r.eventually(key+" is renewed", func() bool {
+			item, _ := c.Get(t.Context(), key)
+			return err == nil && item.Version > first.Version && item.ContentType == first.ContentType // the same holder
+		})
+	}
 	for i, address := range []string{"a:1", "b:1"} {
 		_ = running[i].Process.Signal(syscall.SIGTERM)
 		err := running[i].Wait()
