@@ -3,6 +3,7 @@ package systemtest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,11 +54,11 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 		})
 	}
 	sees("k-before")
-	f.awaitWaiters(c, "m", 0)
+	f.awaitQueue(c, "m", 0)
 	if err := waiter.Start(); err != nil {
 		t.Fatal(err)
 	}
-	f.awaitWaiters(c, "m", 1)
+	f.awaitQueue(c, "m", 1)
 
 	newToken()
 	if err := c.RevokeToken(t.Context(), old); err != nil {
@@ -68,7 +69,7 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 		return strings.Contains(metrics, `route="/v1/locks/{name}",status="401"} 1`) && strings.Contains(metrics, `route="none",status="401"} 2`)
 	})
 	sees("k-after")
-	f.awaitWaiters(c, "m", 1)
+	f.awaitQueue(c, "m", 1)
 	if err := errors.Join(input.Close(), holder.Wait(), waiter.Wait()); err != nil {
 		t.Errorf("%v\nholder: %s\nwaiter: %s", err, held.String(), waited.String())
 	}
@@ -92,7 +93,7 @@ func TestGivingUpOnALock(t *testing.T) {
 			ended <- err
 		}()
 	}
-	f.awaitWaiters(c, "m", callers)
+	f.awaitQueue(c, "m", callers)
 	giveUp()
 	for range callers {
 		if err := <-ended; !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrUnavailable) {
@@ -105,4 +106,13 @@ func TestGivingUpOnALock(t *testing.T) {
 	if !strings.Contains(f.nodes[0].metrics(), "ringkv_refused_writes_total 0\n") {
 		t.Error("the node counts refused writes")
 	}
+}
+
+// awaitQueue waits until a lock is held, and n requests wait for it.
+func (f *fleet) awaitQueue(c *client.Client, name string, n int) {
+	f.t.Helper()
+	f.eventually(fmt.Sprintf("%d wait for lock %s", n, name), func() bool {
+		l, err := c.LockState(f.t.Context(), name)
+		return err == nil && *l.Waiters == n
+	})
 }
