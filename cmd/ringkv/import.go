@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"os"
 	"strconv"
 	"strings"
 
@@ -23,6 +22,7 @@ type importFlags struct {
 	prefix   string
 	ifAbsent bool
 	skipBad  bool
+	partial  bool
 	dryRun   bool
 	asJSON   bool
 }
@@ -35,7 +35,8 @@ func (a *app) importCommand() *cobra.Command {
 		Long: `Write the keys and values of a file, or with - of standard input. The format is
 recognised:
 
-  JSON lines   from "ringkv export"
+  JSON lines   from "ringkv export", or objects such as {"key":"a","value":"1"}
+  JSON array   of such objects
   CSV          from a spreadsheet, separated by commas, semicolons or tabs. The
                first line names the columns key and value, and perhaps ttl (such
                as 24h) and content_type
@@ -45,8 +46,8 @@ recognised:
 Values are stored as they are written: 01067 and 0,5 stay text.
 
 The whole file is checked first. If a row cannot be imported, its line is printed
-and nothing is written, unless --skip-bad is given. Standard input is copied to a
-temporary file for that.
+and nothing is written, unless --skip-bad is given. Notes name the other lines
+and columns that are left out. Standard input is copied to a file in TMPDIR.
 
 The import is not atomic. If it fails midway, run it again: that is safe. If a key
 occurs more than once, the last row counts, or with --if-absent the first.`,
@@ -58,12 +59,12 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 			if _, err := importfile.Encoding(f.encoding); f.encoding != "" && err != nil {
 				return usageError(cmd, fmt.Errorf("--encoding: %w", err))
 			}
-			file, end, err := a.openImport(cmd.Context(), args[0])
+			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
 			if err != nil {
 				return err
 			}
-			defer end()
-			return a.runImport(cmd, &f, args[0], file)
+			defer in.close()
+			return a.runImport(cmd, &f, args[0], in)
 		},
 		ValidArgsFunction: completeFiles,
 	}
@@ -71,65 +72,21 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "put this in front of every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
-	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and count them")
+	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
+	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or has only empty values")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
-// openImport opens a file that can be read twice. The caller must call end.
-func (a *app) openImport(ctx context.Context, name string) (file *os.File, end func(), err error) {
-	if name != stream {
-		if file, err = os.Open(name); err != nil {
-			return nil, nil, err
-		}
-		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-			return file, func() { _ = file.Close() }, nil
-		}
-		defer func() { _ = file.Close() }() // a pipe
-		return spool(ctx, file)
-	}
-	if stdin, ok := a.stdin.(*os.File); ok && isWholeFile(stdin) {
-		return stdin, func() {}, nil
-	}
-	return spool(ctx, a.stdin)
-}
-
-// spool copies in to a temporary file.
-func spool(ctx context.Context, in io.Reader) (copied *os.File, end func(), err error) {
-	file, err := os.CreateTemp("", "ringkv-import-")
-	if err != nil {
-		return nil, nil, err
-	}
-	end = func() {
-		_ = file.Close()
-		_ = os.Remove(file.Name())
-	}
-	done := make(chan error, 1)
-	go func() {
-		_, err := io.Copy(file, in)
-		if err == nil {
-			_, err = file.Seek(0, io.SeekStart)
-		}
-		done <- err
-	}()
-	select {
-	case err = <-done:
-	case <-ctx.Done(): // the read cannot be cancelled
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		end()
-		return nil, nil, fmt.Errorf("copy of the input in %s: %w", os.TempDir(), err)
-	}
-	return file, end, nil
-}
-
 // runImport checks a file, and then writes its keys.
-func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, file *os.File) error {
-	found, err := a.checkImport(cmd.Context(), f, file)
+func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *importInput) error {
+	found, err := a.checkImport(cmd.Context(), f, in.first)
 	if interrupted(cmd.Context(), err) {
 		return err
+	}
+	if failed := (*spoolError)(nil); errors.As(err, &failed) {
+		return failed
 	}
 	if err != nil {
 		return &codedError{code: exitUsage, err: fmt.Errorf("%s: nothing was written: %w", name, err)}
@@ -140,7 +97,7 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, file *o
 	return a.withStream(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
 		p := a.newKeyProgress("imported")
 		defer p.end()
-		result, err := c.Import(ctx, f.items(file), client.ImportOptions{
+		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
 			IfAbsent: f.ifAbsent, Progress: func(r client.ImportResult) { p.set(int64(r.Written+r.Existed), int64(found.keys)) },
 		})
 		p.end()
@@ -157,11 +114,11 @@ type fileCheck struct {
 	keys, bad int
 }
 
-// maxBadRows is how many bad rows are printed.
+// maxBadRows is how many bad rows are printed if they stop the import.
 const maxBadRows = 20
 
 // checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
-func (a *app) checkImport(ctx context.Context, f *importFlags, file *os.File) (fileCheck, error) {
+func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
 	var found fileCheck
 	r := importfile.New(file, f.encoding)
 	p := a.newKeyProgress("checked")
@@ -170,6 +127,12 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file *os.File) (f
 		if err == nil {
 			err = ctx.Err()
 		}
+		if errors.Is(err, importfile.ErrPartial) {
+			if !f.partial {
+				return found, fmt.Errorf("%w: export it again without that flag, or import it as it is with --allow-partial", err)
+			}
+			break
+		}
 		if err != nil {
 			return found, err
 		}
@@ -177,7 +140,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file *os.File) (f
 			found.keys++
 			p.set(int64(found.keys), 0)
 			continue
-		} else if found.bad++; found.bad <= maxBadRows {
+		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
 			p.end()
 			_, _ = fmt.Fprintf(a.stderr, "ringkv: line %d: %v\n", row.Line, err)
 		}
@@ -190,7 +153,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file *os.File) (f
 	switch {
 	case found.bad > 0 && !f.skipBad:
 		return found, fmt.Errorf("%d of %d rows cannot be imported: mend them, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
-	case found.keys == 0 && found.bad == 0:
+	case found.keys == 0 && found.bad == 0 && found.format != "JSON lines": // which then are a whole export of no keys
 		return found, fmt.Errorf("it has no keys (read as %s)", found.format)
 	}
 	return found, nil
@@ -208,24 +171,28 @@ func (f *importFlags) prepare(row *importfile.Row) error {
 // errChanged is returned if a file has other rows when it is read again.
 var errChanged = errors.New("the file was changed during the import")
 
-// items reads the file again, and yields its valid rows.
-func (f *importFlags) items(file *os.File) iter.Seq2[client.Item, error] {
+// items reads the file again, and yields its valid rows. The check has found so many keys.
+func (f *importFlags) items(file io.ReadSeeker, keys int) iter.Seq2[client.Item, error] {
 	return func(yield func(client.Item, error) bool) {
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
 			yield(client.Item{}, err)
 			return
 		}
+		left := keys
 		for row, err := range importfile.New(file, f.encoding).Rows() {
 			bad := err == nil && f.prepare(&row) != nil
-			if bad && f.skipBad {
+			if bad && f.skipBad || f.partial && errors.Is(err, importfile.ErrPartial) {
 				continue
 			}
-			if bad || err != nil {
+			if left--; bad || err != nil || left < 0 {
 				err = errors.Join(errChanged, err)
 			}
 			if !yield(row.Item, err) || err != nil {
 				return
 			}
+		}
+		if left > 0 {
+			yield(client.Item{}, errChanged)
 		}
 	}
 }

@@ -4,7 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"runtime"
+	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // TestInputEndsWithItsContext shows that Ctrl-C ends a command that reads standard input, even if that never ends.
@@ -16,5 +22,96 @@ func TestInputEndsWithItsContext(t *testing.T) {
 	cancel()
 	if _, err := a.input(ctx, 1); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
 		t.Fatalf("%v", err)
+	}
+}
+
+func TestImportEndsWithItsContext(t *testing.T) {
+	stdin, typed := io.Pipe()
+	defer func() { _ = typed.Close() }()
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		_, _ = io.WriteString(typed, "key,value\na,")
+		cancel()
+	}()
+	root := (&app{stdin: stdin, stdout: io.Discard, stderr: io.Discard}).rootCommand()
+	root.SetArgs([]string{"import", "-"})
+	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
+		t.Fatalf("%v", err)
+	}
+}
+
+// endless is an input without an end, like /dev/zero. It counts what is read.
+type endless struct{ read atomic.Int64 }
+
+func (e *endless) Read(p []byte) (int, error) {
+	clear(p)
+	e.read.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// failureOf runs a command that must fail before it needs a node, and returns its error.
+func failureOf(t *testing.T, stdin io.Reader, args string) string {
+	t.Helper()
+	var stderr strings.Builder
+	if code := (&app{stdin: stdin, stdout: io.Discard, stderr: &stderr}).main(strings.Fields(args)); code == exitOK {
+		t.Errorf("%s succeeded", args)
+	}
+	return stderr.String()
+}
+
+func TestEndlessInputIsRefused(t *testing.T) {
+	for args, want := range map[string]struct {
+		bytes int64
+		says  string
+	}{
+		"put k -":         {api.DefaultMaxValueBytes + 1, "standard input"},
+		"txn -":           {maxTxnInput + 1, "standard input"},
+		"import -":        {256 << 10, "lacks a first line"},
+		"backup verify -": {64, "backup"},
+	} {
+		var in endless
+		if text := failureOf(t, &in, args); !strings.Contains(text, want.says) || in.read.Load() > want.bytes {
+			t.Errorf("%s read %d bytes, want at most %d: %s", args, in.read.Load(), want.bytes, text)
+		}
+	}
+}
+
+// TestHugeFileIsRefused gives a file of 2 GiB to all that read one.
+func TestHugeFileIsRefused(t *testing.T) {
+	t.Chdir(t.TempDir())
+	file, err := os.OpenFile("huge", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if err := file.Truncate(2 << 30); err != nil { // a hole, which takes no space
+		t.Fatal(err)
+	}
+	for args, says := range map[string]string{
+		"put k": "2147483648", "txn": "2147483648", "txn huge": "2147483648", "import huge": "lacks a first line", "restore huge": "Nothing was restored",
+		"backup verify huge": "huge: ", "serve --config huge": "more than 1048576 bytes", "ca --secret-file huge": "more than 65536 bytes",
+		"get k --secret-file huge": "more than 65536 bytes",
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		text := failureOf(t, file, args)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; !strings.Contains(text, says) || allocated > 16<<20 {
+			t.Errorf("%s allocated %d bytes: %s", args, allocated, text)
+		}
+	}
+	if at, err := file.Seek(0, io.SeekCurrent); at != 0 || err != nil {
+		t.Errorf("%d bytes of standard input were read: %v", at, err)
+	}
+}
+
+// TestImportSeesShorterFile shows that a file that loses rows after its check is not taken for whole.
+func TestImportSeesShorterFile(t *testing.T) {
+	var last error
+	for _, err := range new(importFlags).items(strings.NewReader("key,value\na,1\n"), 2) {
+		last = err
+	}
+	if !errors.Is(last, errChanged) {
+		t.Errorf("%v", last)
 	}
 }

@@ -1,8 +1,9 @@
-// Package importfile reads keys and values from the files of other tools: CSV tables as spreadsheets save them, the JSON of
-// `consul kv export` and `etcdctl get -w json`, and the lines of `ringkv export`.
+// Package importfile reads keys and values from the files of other tools: CSV tables as spreadsheets save them, JSON arrays and lines, the
+// JSON of `consul kv export` and `etcdctl get -w json`, and the lines of `ringkv export`.
 //
-// It recognises format and encoding by the contents. It reads a file as a stream, so the memory does not depend on its size. Values are
-// never interpreted: 01067 and 0,5 stay as they are written. What would be lost is an error or a note.
+// It recognises format and encoding by the contents. It reads a file as a stream, and refuses a row as soon as it is too long. Values are
+// never interpreted: 01067 and 0,5 stay as they are written. Every line with contents becomes a row, or is named in a note or an error.
+// What is ambiguous is an error.
 package importfile
 
 import (
@@ -37,6 +38,9 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
+// ErrPartial is returned after all rows of an export of etcd if keys or values seem to be missing. The rows are valid.
+var ErrPartial = errors.New("the export seems to be partial")
+
 // atLine adds a line to err, unless it has one.
 func atLine(line int, err error) error {
 	if known := (*LineError)(nil); errors.As(err, &known) {
@@ -50,7 +54,8 @@ type Reader struct {
 	in       io.Reader
 	encoding string
 	format   string
-	notes    []string
+	notes    []*note
+	seen     seenKeys
 }
 
 // New returns a Reader of in. encoding is the name of the text's encoding, such as windows-1252; "" stands for UTF-8, and for UTF-16, which
@@ -60,18 +65,20 @@ func New(in io.Reader, encoding string) *Reader { return &Reader{in: in, encodin
 // Format describes the format of the file, once Rows has begun.
 func (r *Reader) Format() string { return r.format }
 
-// Notes returns what Rows has left out without loss of keys and values, such as columns that have no meaning here.
-func (r *Reader) Notes() []string { return r.notes }
-
-func (r *Reader) note(format string, args ...any) {
-	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+// Notes returns what Rows has left out or may surprise, such as a title and columns that have no meaning here.
+func (r *Reader) Notes() []string {
+	var texts []string
+	for _, n := range r.notes {
+		texts = append(texts, n.String())
+	}
+	return texts
 }
 
 // Rows returns the rows in their order. An error ends them: the file cannot be read to its end, or the format is not known. The caller may
 // keep the items. It can be called once.
 func (r *Reader) Rows() iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		text, err := decoded(r.in, r.encoding)
+		text, err := r.decoded()
 		if err != nil {
 			yield(Row{}, err)
 			return
@@ -80,6 +87,9 @@ func (r *Reader) Rows() iter.Seq2[Row, error] {
 		err = read(text, func(row Row) bool {
 			if row.Err == nil {
 				row.Err = Check(&row.Item)
+			}
+			if row.Err == nil {
+				r.noteRepeated(&row)
 			}
 			return yield(row, nil)
 		})
@@ -92,10 +102,17 @@ func (r *Reader) Rows() iter.Seq2[Row, error] {
 // errStopped is returned by a format's reader if yield has returned false.
 var errStopped = errors.New("stopped")
 
+const formatConsul = "JSON of consul kv export"
+
 // recognise returns the reader for the format of text.
 func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) bool) error {
-	begin, _ := text.Peek(text.Size()) // at the end of the file there is less
-	begin = bytes.TrimLeft(begin, " \t\r\n")
+	all, _ := text.Peek(text.Size()) // at the end of the file there is less
+	begin := bytes.TrimLeft(all, jsonSpace)
+	refuse := func(why string) func(*bufio.Reader, func(Row) bool) error {
+		line := 1 + bytes.Count(all[:len(all)-len(begin)], []byte{'\n'})
+		return func(*bufio.Reader, func(Row) bool) error { return &LineError{line, errors.New(why)} }
+	}
+	_, headerErr := findHeader(all)
 	switch {
 	case len(begin) == 0:
 		r.format = "an empty file"
@@ -105,18 +122,31 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 			}
 			return errors.New("the file is empty")
 		}
-	case begin[0] == '[':
-		r.format = "JSON of consul kv export"
-		return r.readConsul
-	case begin[0] == '{' && isEtcd(begin):
+	case opens(begin, '[', "{]"):
+		r.format = "JSON array"
+		return r.readArray
+	case opens(begin, '{', `"}`) && isEtcd(begin):
 		r.format = "JSON of etcdctl"
 		return r.readEtcd
-	case begin[0] == '{':
+	case opens(begin, '{', `"}`), begin[0] == '{' && headerErr != nil:
 		r.format = "JSON lines"
-		return r.readLines
+		return r.readObjects
+	case bytes.HasPrefix(begin, []byte("```")):
+		return refuse("this is a code fence of Markdown: remove it, and the one at the end")
+	case headerErr != nil && (bytes.HasPrefix(begin, []byte("//")) || bytes.HasPrefix(begin, []byte("/*"))):
+		return refuse("this is a comment, which JSON does not have: remove it")
+	case begin[0] == '[' && headerErr != nil:
+		r.format = "JSON array"
+		return r.readArray
 	}
 	r.format = "CSV"
 	return r.readTable
+}
+
+// opens reports whether text begins with a bracket, and goes on with one of next. A title such as [Settings] does not.
+func opens(text []byte, bracket byte, next string) bool {
+	rest := bytes.TrimLeft(text[1:], jsonSpace)
+	return text[0] == bracket && (len(rest) == 0 || strings.IndexByte(next, rest[0]) >= 0)
 }
 
 // Check returns why a node would refuse an item, nil if it would not.
@@ -130,11 +160,17 @@ func Check(it *client.Item) error {
 		return fmt.Errorf("the value of %q has %d bytes: at most %d are possible", it.Key, len(it.Value), api.DefaultMaxValueBytes)
 	case it.TTL < 0 || it.TTL > api.MaxTTL:
 		return fmt.Errorf("the TTL %v of %q is not from 1ms to 87600h", it.TTL, it.Key)
-	case len(it.ContentType) > api.MaxContentTypeBytes || strings.Trim(it.ContentType, " ") != it.ContentType ||
-		strings.ContainsFunc(it.ContentType, func(r rune) bool { return r < ' ' || r > '~' }):
-		return fmt.Errorf("the content type %q of %q is no media type, such as text/plain", it.ContentType, it.Key)
+	case it.ContentType != "" && !isMediaType(it.ContentType):
+		return fmt.Errorf("the content type %.80q of %q is no media type, such as text/plain", it.ContentType, it.Key)
 	}
 	return nil
+}
+
+// isMediaType reports whether nodes store a content type. It asks their decoder, so that there is one rule.
+func isMediaType(text string) bool {
+	it := api.Item{Key: []byte("k"), Value: []byte{}, ContentType: text}
+	_, err := api.DecodeExport(it.AppendJSON(nil))
+	return err == nil
 }
 
 // parseTTL parses the text of a TTL; "" stands for none.
@@ -144,7 +180,7 @@ func parseTTL(text string) (time.Duration, error) {
 	}
 	ttl, err := time.ParseDuration(text)
 	if err != nil || ttl < api.MinTTL || ttl > api.MaxTTL {
-		return 0, fmt.Errorf("the TTL %q is no duration from 1ms to 87600h, such as 30s or 24h", text)
+		return 0, fmt.Errorf("the TTL %.40q is no duration from 1ms to 87600h, such as 30s or 24h", text)
 	}
 	return ttl, nil
 }

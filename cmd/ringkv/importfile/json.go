@@ -7,200 +7,144 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/ringkv/ringkv/api/client"
 )
 
-// isEtcd reports whether a JSON object begins like an answer of etcd. JSON lines begin with a key or a value.
-func isEtcd(begin []byte) bool {
-	dec := json.NewDecoder(bytes.NewReader(begin))
-	_, _ = dec.Token() // the brace
-	name, _ := dec.Token()
-	return name == "header" || name == "kvs" || name == "count" || name == "more"
-}
-
-// foreign is an element of the other tools' JSON. Names match in any letter case, as in Consul's HTTP API.
-type foreign struct {
-	Key   *string `json:"key"`
-	Value []byte  `json:"value"` // base64
-	Flags *uint64 `json:"flags"` // Consul
-	Lease int64   `json:"lease"` // etcd
-}
-
-// elements reads a JSON array, element by element, and reports the line of each.
+// elements reads JSON value by value, and reports the line of each.
 type elements struct {
 	*json.Decoder
-	lines *lineIndex
+	in    io.Reader
+	read  int64 // bytes
+	lines lineCount
 }
 
 func newElements(text *bufio.Reader) *elements {
-	lines := &lineIndex{in: text, line: 1}
-	return &elements{json.NewDecoder(lines), lines}
+	e := &elements{in: text}
+	e.Decoder = json.NewDecoder(readerFunc(e.fill))
+	return e
 }
 
-// each calls yield for the elements of the array that begins next. row converts an element.
-func (e *elements) each(yield func(Row) bool, row func(*foreign) (client.Item, error)) error {
-	if t, err := e.Token(); err != nil || t != json.Delim('[') {
-		return e.malformed(err, "a list")
-	}
-	for e.More() {
-		var (
-			raw json.RawMessage
-			f   foreign
-		)
-		if err := e.Decode(&raw); err != nil {
-			return e.malformed(err, "an object")
-		}
-		r := Row{Line: e.lines.at(e.InputOffset() - int64(len(raw)))}
-		if err := json.Unmarshal(raw, &f); err != nil {
-			r.Err = fmt.Errorf("the element is not as expected: %w", err)
-		} else if f.Key == nil {
-			r.Err = errors.New("the element has no key")
-		} else {
-			r.Item, r.Err = row(&f)
-		}
-		if !yield(r) {
-			return errStopped
-		}
-	}
-	_, err := e.Token() // the bracket
-	return e.malformed(err, "")
-}
-
-// malformed returns the error for JSON that cannot be read on, nil if err and wanted are empty.
-func (e *elements) malformed(err error, wanted string) error {
-	line := e.lines.at(e.InputOffset())
-	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return &LineError{e.lines.at(e.lines.read), errors.New("the JSON is cut off: the file is incomplete")}
-	case err != nil:
-		return atLine(line, err)
-	case wanted != "":
-		return &LineError{line, errors.New("want " + wanted)}
-	}
-	return nil
-}
-
-// end checks that nothing follows.
-func (e *elements) end() error {
-	if _, err := e.Token(); !errors.Is(err, io.EOF) {
-		return &LineError{e.lines.at(e.InputOffset()), errors.New("something follows the end of the JSON")}
-	}
-	return nil
-}
-
-// readConsul reads the output of `consul kv export`, or of Consul's GET /v1/kv/?recurse.
-func (r *Reader) readConsul(text *bufio.Reader, yield func(Row) bool) error {
-	flags := 0
-	e := newElements(text)
-	err := e.each(yield, func(f *foreign) (client.Item, error) {
-		if f.Flags == nil {
-			return client.Item{}, errors.New(`the element has no "flags", so it is not from Consul, whose values are base64`)
-		}
-		if *f.Flags != 0 {
-			flags++
-		}
-		return client.Item{Key: *f.Key, Value: f.Value}, nil
-	})
-	if flags > 0 {
-		r.note("the flags of %d keys are not imported", flags)
-	}
-	if err != nil {
-		return err
-	}
-	return e.end()
-}
-
-// readEtcd reads the output of `etcdctl get --prefix -w json`.
-func (r *Reader) readEtcd(text *bufio.Reader, yield func(Row) bool) error {
-	e := newElements(text)
-	if _, err := e.Token(); err != nil { // the brace
-		return e.malformed(err, "")
-	}
-	leases, keys, values, more := 0, 0, 0, false
-	for e.More() {
-		name, err := e.Token()
-		if err != nil {
-			return e.malformed(err, "")
-		}
-		switch name {
-		case "kvs":
-			if err := e.each(yield, func(f *foreign) (client.Item, error) {
-				keys++
-				if f.Lease != 0 {
-					leases++
-				}
-				if len(f.Value) > 0 {
-					values++
-				}
-				return etcdItem(f)
-			}); err != nil {
-				return err
-			}
-		case "more":
-			err = e.Decode(&more)
-		default:
-			var ignored json.RawMessage
-			err = e.Decode(&ignored)
-		}
-		if err != nil {
-			return e.malformed(err, "")
-		}
-	}
-	if _, err := e.Token(); err != nil {
-		return e.malformed(err, "")
-	}
-	r.noteEtcd(leases, keys, values, more)
-	return e.end()
-}
-
-// etcdItem decodes a key of etcd, which is base64.
-func etcdItem(f *foreign) (client.Item, error) {
-	var key []byte
-	if err := json.Unmarshal([]byte(`"`+*f.Key+`"`), &key); err != nil {
-		return client.Item{}, fmt.Errorf("the key %q is not base64", *f.Key)
-	}
-	return client.Item{Key: string(key), Value: f.Value}, nil
-}
-
-func (r *Reader) noteEtcd(leases, keys, values int, more bool) {
-	if leases > 0 {
-		r.note("%d keys had a lease in etcd: here they do not expire", leases)
-	}
-	if keys > 0 && values == 0 {
-		r.note("all values are empty: if they should not be, export without --keys-only")
-	}
-	if more {
-		r.note("etcd had more keys: export without --limit to have all")
-	}
-}
-
-// lineIndex finds the lines of a decoder that reads ahead.
-type lineIndex struct {
-	in       io.Reader
-	read     int64
-	newlines []int64 // offsets behind those that were passed
-	line     int     // of the last call of at
-}
+type readerFunc func([]byte) (int, error)
 
 // Read implements io.Reader.
-func (l *lineIndex) Read(p []byte) (int, error) {
-	n, err := l.in.Read(p)
-	for i, c := range p[:n] {
-		if c == '\n' {
-			l.newlines = append(l.newlines, l.read+int64(i))
-		}
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// fill reads for the decoder, which keeps a whole value in memory. So it fails as soon as a value is too long.
+func (e *elements) fill(p []byte) (int, error) {
+	if e.read-e.InputOffset() > maxLineBytes {
+		return 0, fmt.Errorf("an element is longer than %d MiB: %s", maxLineBytes>>20, valueLimit)
 	}
-	l.read += int64(n)
+	n, err := e.in.Read(p)
+	e.read += int64(n)
+	_, _ = e.lines.Write(p[:n])
 	return n, err
 }
 
-// at returns the line of an offset. Offsets must ascend.
-func (l *lineIndex) at(offset int64) int {
-	passed := 0
-	for passed < len(l.newlines) && l.newlines[passed] < offset {
-		passed++
+// lineCount counts the line ends that are written to it.
+type lineCount int
+
+// Write implements io.Writer.
+func (c *lineCount) Write(p []byte) (int, error) {
+	*c += lineCount(bytes.Count(p, []byte{'\n'}))
+	return len(p), nil
+}
+
+// line returns the line that the decoder has reached.
+func (e *elements) line() int {
+	var ahead lineCount
+	_, _ = io.Copy(&ahead, e.Buffered()) // from memory
+	return 1 + int(e.lines-ahead)
+}
+
+// valueFunc takes a JSON value and the line where it begins. It returns false to stop.
+type valueFunc func(line int, value []byte) bool
+
+// values calls each for all values up to the end of the list or of the file.
+func (e *elements) values(each valueFunc) error {
+	for e.More() {
+		var raw json.RawMessage
+		if err := e.Decode(&raw); err != nil {
+			return e.malformed(err)
+		}
+		if !each(e.line()-bytes.Count(raw, []byte{'\n'}), raw) {
+			return errStopped
+		}
 	}
-	l.newlines, l.line = l.newlines[passed:], l.line+passed
-	return l.line
+	return nil
+}
+
+// list calls each for the elements of the array that begins next.
+func (e *elements) list(each valueFunc) error {
+	if t, err := e.Token(); err != nil {
+		return e.malformed(err)
+	} else if t != json.Delim('[') {
+		return &LineError{e.line(), errors.New("want a list")}
+	}
+	if err := e.values(each); err != nil {
+		return err
+	}
+	_, err := e.Token() // the bracket
+	return e.malformed(err)
+}
+
+// malformed returns the error for JSON that cannot be read on, nil if err is nil.
+func (e *elements) malformed(err error) error {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return &LineError{1 + int(e.lines), errors.New("the JSON is cut off: the file is incomplete")}
+	}
+	if errors.As(err, new(*json.SyntaxError)) {
+		err = fmt.Errorf("%w: JSON has no comments, and no comma after the last item", err)
+	}
+	rest, _ := io.ReadAll(io.LimitReader(e.Buffered(), bufferBytes)) // from memory
+	space := rest[:len(rest)-len(bytes.TrimLeft(rest, jsonSpace))]
+	return atLine(e.line()+bytes.Count(space, []byte{'\n'}), err)
+}
+
+const jsonSpace = " \t\r\n"
+
+// end checks that nothing follows.
+func (e *elements) end() error {
+	_, err := e.Token()
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil
+	case err != nil && !errors.As(err, new(*json.SyntaxError)):
+		return e.malformed(err)
+	}
+	return &LineError{e.line(), errors.New("something follows the end of the JSON: remove it, or import it by itself")}
+}
+
+// member is a member of a JSON object.
+type member struct {
+	name  string
+	value json.RawMessage
+}
+
+// maxMembers bounds the memory for an object.
+const maxMembers = 1000
+
+// membersOf returns all members of an object in their order, also repeated ones. object must be valid JSON.
+func membersOf(object []byte) ([]member, error) {
+	dec := json.NewDecoder(bytes.NewReader(object))
+	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
+		return nil, errors.New(`want an object, such as {"key":"a","value":"1"}`)
+	}
+	var members []member
+	for dec.More() {
+		if len(members) == maxMembers {
+			return nil, fmt.Errorf("the object has more than %d members: %s", maxMembers, entriesAdvice)
+		}
+		name, err := dec.Token()
+		if err != nil {
+			return nil, err
+		}
+		m := member{name: fmt.Sprint(name)}
+		if err := dec.Decode(&m.value); err != nil {
+			return nil, err
+		}
+		members = append(members, m)
+	}
+	return members, nil
 }

@@ -3,56 +3,69 @@ package importfile
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-
-	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/client"
 )
 
 // maxLineBytes bounds a row. The longest valid one has a value of 1 MiB with every byte escaped.
 const maxLineBytes = 8 << 20
 
-// readLines reads JSON lines, as `ringkv export` writes them. An export ends with a line that has the number of its items; exports may follow
-// each other.
-func (r *Reader) readLines(text *bufio.Reader, yield func(Row) bool) error {
-	count, exported := 0, false // since the last end
+const valueLimit = "a value can have at most 1 MiB"
+
+var errLongLine = errors.New("the row is longer than 8 MiB: " + valueLimit)
+
+// readObjects reads JSON objects that follow each other, as `ringkv export` writes them.
+func (r *Reader) readObjects(text *bufio.Reader, yield func(Row) bool) error {
+	read := readLines
+	if begin, _ := text.Peek(text.Size()); !hasObjectPerLine(begin) {
+		read = readStream
+	}
+	o := objects{Reader: r, yield: yield}
+	end, err := read(text, o.add)
+	if err != nil {
+		return err
+	}
+	o.noteBase64()
+	if o.exported {
+		yield(Row{Line: end, Err: errors.New(`the last line of the export is missing, {"end":true,…}: the file was cut off`)})
+	}
+	return nil
+}
+
+// hasObjectPerLine reports false if the first object is spread over lines, as jq prints it, or shares its line with the next one.
+func hasObjectPerLine(begin []byte) bool {
+	begin = bytes.TrimLeft(begin, jsonSpace)
+	line, _, _ := bytes.Cut(begin, []byte{'\n'})
+	var first json.RawMessage
+	if json.NewDecoder(bytes.NewReader(begin)).Decode(&first) != nil {
+		return string(bytes.TrimSpace(line)) != "{"
+	}
+	return len(first) <= len(line) && !bytes.HasPrefix(bytes.TrimSpace(line[len(first):]), []byte("{"))
+}
+
+// readStream calls each for all values, and returns the last line. Unlike readLines it cannot go on after malformed JSON.
+func readStream(text *bufio.Reader, each valueFunc) (end int, err error) {
+	e := newElements(text)
+	if err := e.values(each); err != nil {
+		return 0, err
+	}
+	return e.line(), e.end()
+}
+
+// readLines calls each for all lines that are not empty, and returns the line behind them.
+func readLines(text *bufio.Reader, each valueFunc) (end int, err error) {
 	for line := 1; ; line++ {
 		b, err := readLine(text)
 		if errors.Is(err, io.EOF) && len(b) == 0 {
-			if exported {
-				yield(Row{Line: line, Err: errors.New(`the last line of the export is missing, {"end":true,…}: the file was cut off`)})
-			}
-			return nil
+			return line, nil
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
-			return atLine(line, err)
+			return 0, atLine(line, err)
 		}
-		if len(bytes.TrimSpace(b)) == 0 {
-			continue
-		}
-		row := Row{Line: line}
-		l, err := api.DecodeExport(b)
-		switch {
-		case err != nil:
-			row.Err = err
-		case l.End != nil && l.End.Count == count:
-			count, exported = 0, false
-			continue
-		case l.End != nil:
-			row.Err = fmt.Errorf("the export had %d keys, but the file has %d: lines are missing or were added", l.End.Count, count)
-			count, exported = 0, false
-		default:
-			it := &l.Item
-			row.Item = client.Item{Key: string(it.Key), Value: it.Value, TTL: it.TTL, ContentType: it.ContentType}
-			exported = exported || it.Version != 0
-		}
-		if l.End == nil {
-			count++
-		}
-		if !yield(row) {
-			return errStopped
+		b = bytes.TrimPrefix(b, []byte(byteOrderMark)) // files were joined
+		if len(bytes.TrimSpace(b)) > 0 && !each(line, b) {
+			return 0, errStopped
 		}
 	}
 }
@@ -67,7 +80,7 @@ func readLine(text *bufio.Reader) ([]byte, error) {
 			return line, err
 		}
 		if len(line) > maxLineBytes {
-			return nil, fmt.Errorf("the line is longer than %d MiB", maxLineBytes>>20)
+			return nil, errLongLine
 		}
 	}
 }

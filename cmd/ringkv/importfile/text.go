@@ -20,25 +20,36 @@ import (
 // bufferBytes is how much of a file is looked at to recognise its format.
 const bufferBytes = 64 << 10
 
+const byteOrderMark = "\ufeff"
+
 // decoded returns the text of a file in UTF-8 without a byte-order mark. A byte-order mark is more certain than the name of an encoding.
-func decoded(in io.Reader, name string) (*bufio.Reader, error) {
-	raw := bufio.NewReaderSize(in, bufferBytes)
+func (r *Reader) decoded() (*bufio.Reader, error) {
+	raw := bufio.NewReaderSize(r.in, bufferBytes)
 	begin, _ := raw.Peek(64) // the error comes again
 	if err := checkText(begin); err != nil {
 		return nil, err
 	}
-	enc, err := encodingOf(begin, name)
+	enc, err := encodingOf(begin, r.encoding)
 	if err != nil {
 		return nil, err
 	}
 	if enc == nil {
-		if bytes.HasPrefix(begin, []byte("\xef\xbb\xbf")) {
+		if bytes.HasPrefix(begin, []byte(byteOrderMark)) {
 			_, _ = raw.Discard(3) // they were read
 		}
 		return bufio.NewReaderSize(&validReader{in: raw, line: 1}, bufferBytes), nil
 	}
+	if begin, _ = raw.Peek(bufferBytes); isWideUTF8(begin) {
+		r.note("the file looks like UTF-8: if it is, leave out --encoding, which garbles its letters")
+	}
 	text := transform.NewReader(raw, utf.BOMOverride(enc.NewDecoder()))
 	return bufio.NewReaderSize(&validReader{in: bufio.NewReaderSize(text, bufferBytes), line: 1, decoded: true}, bufferBytes), nil
+}
+
+// isWideUTF8 reports whether the beginning of a text is UTF-8 with letters beyond ASCII, which other encodings hardly ever are.
+func isWideUTF8(begin []byte) bool {
+	n := validBytes(begin)
+	return !utf8.FullRune(begin[n:]) && utf8.RuneCount(begin[:n]) < n && bytes.IndexByte(begin, 0) < 0
 }
 
 // checkText refuses files that are no text.
@@ -56,7 +67,7 @@ func checkText(begin []byte) error {
 func encodingOf(begin []byte, name string) (encoding.Encoding, error) {
 	zeroAt := func(i int) bool { return i < len(begin) && begin[i] == 0 }
 	switch {
-	case bytes.HasPrefix(begin, []byte("\xef\xbb\xbf")):
+	case bytes.HasPrefix(begin, []byte(byteOrderMark)):
 		return nil, nil //nolint:nilnil // UTF-8 needs none
 	case bytes.HasPrefix(begin, []byte("\xff\xfe")), zeroAt(1) && zeroAt(3) && !zeroAt(0):
 		return utf.UTF16(utf.LittleEndian, utf.IgnoreBOM), nil

@@ -1,0 +1,124 @@
+package importfile
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+// objects converts JSON objects with a key and a value to rows. An export ends with an object that has the number of its items; exports may
+// follow each other.
+type objects struct {
+	*Reader
+	yield func(Row) bool
+
+	count    int  // of items since the last end
+	exported bool // one of them has a version
+
+	padded, readable bool // some value is base64 with padding; some value is no base64 of a text
+}
+
+// add yields the row of an object. It returns false to stop.
+func (o *objects) add(line int, object []byte) bool {
+	l, err := api.DecodeExport(object)
+	if (err != nil || l.End == nil && bytes.Contains(object, []byte(`"count"`))) && json.Valid(object) { // count belongs to the end
+		if object, err = o.strict(line, object); err == nil {
+			l, err = api.DecodeExport(object)
+		}
+	}
+	if invalid := (*api.InvalidError)(nil); errors.As(err, &invalid) && invalid.Where == "body" {
+		invalid.Where = "the object"
+	}
+	it := &l.Item
+	switch {
+	case err != nil:
+	case l.End != nil && (it.Key != nil || it.Value != nil):
+		err = errors.New(`an object with a key or a value cannot have "end": remove that member`)
+	case l.End != nil:
+		count := o.count
+		o.count, o.exported = 0, false
+		return count == l.End.Count ||
+			o.yield(Row{Line: line, Err: fmt.Errorf("the export had %d keys, but the file has %d: lines are missing or were added", l.End.Count, count)})
+	default:
+		o.exported = o.exported || it.Version != 0
+		o.checkBase64(it)
+	}
+	o.count++
+	return o.yield(Row{line, client.Item{Key: string(it.Key), Value: it.Value, TTL: it.TTL, ContentType: it.ContentType}, err})
+}
+
+const entriesAdvice = `want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}`
+
+// strict rewrites an object of another program for api.DecodeExport: names in lower case, keys and values as strings, and no members
+// that have no meaning here.
+func (o *objects) strict(line int, object []byte) ([]byte, error) {
+	members, err := membersOf(object)
+	if err != nil {
+		return nil, err
+	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(members, func(m member) bool { return strings.EqualFold(m.name, name) })
+	}
+	if !has("key") && !has("key_b64") && !has("end") {
+		return nil, errors.New("the object has no key: " + entriesAdvice)
+	}
+	var kept []string
+	for _, m := range members {
+		name := strings.ToLower(m.name)
+		switch name {
+		case "flags", "lockindex", "createindex", "modifyindex", "create_revision", "mod_revision":
+			return nil, fmt.Errorf("%q is a member of Consul or etcd, whose values are base64: import their output as it is, or remove the member", m.name)
+		case "key", "value":
+			if m.value[0] != '"' && m.value[0] != 'n' {
+				o.noteLine(line, "the "+name+" is no string: its JSON is imported as text")
+				m.value = quoted(m.value)
+			}
+		case "contenttype", "content-type":
+			name = "content_type"
+		case "key_b64", "value_b64", "version", "ttl", "ttl_ms", "content_type", "content_type_b64", "end":
+		case "count":
+			if !has("end") {
+				o.noteMember(m.name)
+				continue
+			}
+		default:
+			o.noteMember(m.name)
+			continue
+		}
+		if isEmpty := string(m.value) == `""`; !isEmpty || name != "ttl" && name != "content_type" { // as an empty cell of a table
+			kept = append(kept, `"`+name+`":`+string(m.value))
+		}
+	}
+	return []byte("{" + strings.Join(kept, ",") + "}"), nil
+}
+
+// quoted returns a string with the text of a valid JSON value, without white space. Numbers keep their digits.
+func quoted(value []byte) []byte {
+	var text bytes.Buffer
+	_ = json.Compact(&text, value)
+	return []byte(`"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text.String()) + `"`)
+}
+
+func (o *objects) checkBase64(it *api.Item) {
+	if o.readable {
+		return
+	}
+	text, err := base64.StdEncoding.AppendDecode(nil, it.Value)
+	o.readable = it.Version != 0 || err != nil || !utf8.Valid(text)
+	o.padded = o.padded || bytes.HasSuffix(it.Value, []byte("="))
+}
+
+// noteBase64 warns of what is left of an export of Consul after its flags were filtered out.
+func (o *objects) noteBase64() {
+	if o.padded && !o.readable {
+		o.note(`all values look like base64, and are imported as they are: to decode them, call them "value_b64"`)
+	}
+}
