@@ -3,12 +3,11 @@ package api
 import (
 	"encoding/json"
 	"strconv"
-	"strings"
 	"time"
 )
 
 // Item is a key in a listing. In JSON it has key or key_b64, value or value_b64 (omitted if Value is nil), version,
-// ttl_ms if the key expires, and in streams content_type if one is stored.
+// ttl_ms if the key expires, and in streams content_type or content_type_b64 if one is stored.
 type Item struct {
 	Key     []byte
 	Value   []byte // nil if only keys were requested
@@ -39,7 +38,7 @@ func (it *Item) AppendJSON(dst []byte) []byte {
 		dst = strconv.AppendInt(append(dst, `,"size":`...), int64(*it.Size), 10)
 	}
 	if it.ContentType != "" {
-		dst = appendString(append(dst, `,"content_type":`...), strings.ToValidUTF8(it.ContentType, "\ufffd"))
+		dst = appendText(append(dst, ','), "content_type", []byte(it.ContentType))
 	}
 	return append(dst, '}')
 }
@@ -60,7 +59,8 @@ type wireItem struct {
 	TTLMs    int64   `json:"ttl_ms"`
 	Size     *int    `json:"size"`
 
-	ContentType string `json:"content_type"`
+	ContentType    *string `json:"content_type"`
+	ContentTypeB64 *string `json:"content_type_b64"`
 }
 
 // item validates w and converts it. Errors: *InvalidError.
@@ -76,8 +76,12 @@ func (w *wireItem) item() (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
+	contentType, err := text("content_type", w.ContentType, w.ContentTypeB64)
+	if err != nil {
+		return Item{}, err
+	}
 	return Item{
-		Key: key, Value: value, Version: w.Version, TTL: time.Duration(w.TTLMs) * time.Millisecond, ContentType: w.ContentType, Size: w.Size,
+		Key: key, Value: value, Version: w.Version, TTL: time.Duration(w.TTLMs) * time.Millisecond, ContentType: string(contentType), Size: w.Size,
 	}, nil
 }
 

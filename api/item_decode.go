@@ -17,13 +17,15 @@ const (
 	exportTTLMs
 	exportTTL
 	exportContentType
+	exportContentTypeB64
 	exportEnd
 	exportCount
 )
 
 var exportMembers = [...]string{
 	exportKey: "key", exportKeyB64: "key_b64", exportValue: "value", exportValueB64: "value_b64", exportVersion: "version",
-	exportTTLMs: "ttl_ms", exportTTL: "ttl", exportContentType: "content_type", exportEnd: "end", exportCount: "count",
+	exportTTLMs: "ttl_ms", exportTTL: "ttl", exportContentType: "content_type", exportContentTypeB64: "content_type_b64",
+	exportEnd: "end", exportCount: "count",
 }
 
 // DecodeExport decodes a line of a streamed listing that is to be written again. It is as strict as DecodeTxn, so that nothing in the line
@@ -66,8 +68,8 @@ func (d *txnDecoder) exported(it *Item, end *StreamEnd, place int) (err error) {
 		it.TTL = time.Duration(n) * time.Millisecond
 	case exportTTL:
 		it.TTL, err = d.duration(MinTTL, MaxTTL, "must be a duration from 1ms to 87600h, such as 30s or 1h30m")
-	case exportContentType:
-		it.ContentType, err = d.contentType()
+	case exportContentType, exportContentTypeB64:
+		it.ContentType, err = d.contentType(place == exportContentTypeB64)
 	case exportEnd:
 		end.End, err = d.Bool()
 	case exportCount:
@@ -83,6 +85,9 @@ func (d *txnDecoder) checkExported(seen strictjson.Members) error {
 	}
 	if err := d.exactlyOne(seen, exportMembers[:], "value and value_b64", exportValue, exportValueB64); err != nil {
 		return err
+	}
+	if seen.Has(exportContentType) && seen.Has(exportContentTypeB64) {
+		return d.ErrorAt("cannot be combined with content_type", "content_type_b64")
 	}
 	if seen.Has(exportTTL) && seen.Has(exportTTLMs) {
 		return d.ErrorAt("cannot be combined with ttl_ms", "ttl")

@@ -165,7 +165,7 @@ func (o *TxnOp) appendPut(dst []byte) []byte {
 		dst = append(dst, `,"keepttl":true`...)
 	}
 	if o.ContentType != "" {
-		dst = appendString(append(dst, `,"content_type":`...), o.ContentType)
+		dst = appendText(append(dst, ','), "content_type", []byte(o.ContentType))
 	}
 	return dst
 }

@@ -1,11 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
 
+	"github.com/ringkv/ringkv/api/internal/mediatype"
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
@@ -126,12 +126,14 @@ const (
 	opMin
 	opMax
 	opContentType
+	opContentTypeB64
 	opJSON
 )
 
 var opMembers = [...]string{
 	opOp: "op", opKey: "key", opKeyB64: "key_b64", opValue: "value", opValueB64: "value_b64",
-	opTTL: "ttl", opKeepTTL: "keepttl", opBy: "by", opMin: "min", opMax: "max", opContentType: "content_type", opJSON: "json",
+	opTTL: "ttl", opKeepTTL: "keepttl", opBy: "by", opMin: "min", opMax: "max", opContentType: "content_type",
+	opContentTypeB64: "content_type_b64", opJSON: "json",
 }
 
 // ops parses a branch. The result is never nil.
@@ -174,8 +176,8 @@ func (d *txnDecoder) opMember(op *TxnOp, place int) (err error) {
 		op.Min, err = d.bound()
 	case opMax:
 		op.Max, err = d.bound()
-	case opContentType:
-		op.ContentType, err = d.contentType()
+	case opContentType, opContentTypeB64:
+		op.ContentType, err = d.contentType(place == opContentTypeB64)
 	case opJSON:
 		op.ContentType = TypeJSON
 		op.Value, err = d.json()
@@ -196,20 +198,34 @@ func (d *txnDecoder) opKind() (TxnOpKind, error) {
 	return "", d.ErrorAt("must be get, put, delete, add or touch")
 }
 
-// contentType parses a media type, which is sent as a header of responses later.
-func (d *txnDecoder) contentType() (string, error) {
+// contentType parses a media type, in base64 if b64 is set. It takes all that a PUT can store, so that every value can be copied.
+func (d *txnDecoder) contentType(b64 bool) (string, error) {
 	parsed, err := d.Text()
 	if err != nil {
 		return "", err
 	}
-	if parsed.Len() > MaxContentTypeBytes {
-		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(parsed.Len())}
+	size := parsed.Len()
+	if b64 {
+		size = parsed.Base64Len()
+	}
+	if size > mediatype.MaxJoined(MaxContentTypeBytes) {
+		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(size)}
 	}
 	text := parsed.Bytes()
-	if len(text) == 0 || text[0] == ' ' || text[len(text)-1] == ' ' || bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+	if b64 {
+		if text, err = decodeBase64(text); err != nil {
+			return "", d.ErrorAt(err.Error())
+		}
+	}
+	stored := string(text)
+	mediaType, coding := mediatype.Split(stored)
+	if size = max(len(mediaType), len(coding)); size > MaxContentTypeBytes {
+		return "", &LimitError{What: d.Pointer(), Limit: MaxContentTypeBytes, Actual: int64(size)}
+	}
+	if !mediatype.IsValid(stored) {
 		return "", d.ErrorAt("must be a media type, such as text/plain")
 	}
-	return string(text), nil
+	return stored, nil
 }
 
 // json parses a value of any type, and returns it as it is stored.
@@ -262,6 +278,9 @@ func (d *txnDecoder) checkPut(op *TxnOp, seen strictjson.Members) error {
 	}
 	if seen.Has(opJSON) && seen.Has(opContentType) {
 		return d.ErrorAt("cannot be combined with json", "content_type")
+	}
+	if seen.Has(opContentTypeB64) && (seen.Has(opJSON) || seen.Has(opContentType)) {
+		return d.ErrorAt("cannot be combined with content_type or json", "content_type_b64")
 	}
 	if op.KeepTTL && seen.Has(opTTL) {
 		return d.ErrorAt("cannot be combined with ttl", "keepttl")

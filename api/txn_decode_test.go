@@ -194,6 +194,8 @@ func TestDecodeTxnRefuses(t *testing.T) {
 		{"broken json", `{"then":[{"op":"put","key":"a","json":[1,]}]}`, "/then/0/json", "expected a value"},
 		{"lone surrogate in json", `{"then":[{"op":"put","key":"a","json":{"\ud800":1}}]}`, "/then/0/json", "lone surrogate"},
 		{"empty media type", `{"then":[{"op":"put","key":"a","value":"","content_type":""}]}`, "/then/0/content_type", "must be a media type"},
+		{"header in base64", `{"then":[{"op":"put","key":"a","value":"","content_type_b64":"YQpi"}]}`, "/then/0/content_type_b64", "must be a media type"},
+		{"two media types", `{"then":[{"op":"put","key":"a","value":"","content_type":"a","content_type_b64":"YQ=="}]}`, "/then/0/content_type_b64", "cannot be combined"},
 		{"header in a media type", `{"then":[{"op":"put","key":"a","value":"","content_type":"a/b\r\nX: y"}]}`, "/then/0/content_type", "must be a media type"},
 		{"add with a value", `{"then":[{"op":"add","key":"a","by":1,"value_b64":""}]}`, "/then/0/value_b64", `does not apply to op "add"`},
 		{"add without by", `{"then":[{"op":"add","key":"a","min":1}]}`, "/then/0/by", "is missing"},
@@ -331,14 +333,15 @@ type laxOp struct {
 	By         int64
 	Min, Max   *int64
 
-	ContentType string `json:"content_type"`
-	JSON        json.RawMessage
+	ContentType    *string `json:"content_type"`
+	ContentTypeB64 []byte  `json:"content_type_b64"`
+	JSON           json.RawMessage
 }
 
 // value returns the value and its media type.
 func (lax *laxOp) value() ([]byte, string) {
 	if lax.JSON == nil {
-		return either(lax.Value, lax.ValueB64), lax.ContentType
+		return either(lax.Value, lax.ValueB64), string(either(lax.ContentType, lax.ContentTypeB64))
 	}
 	var b bytes.Buffer
 	_ = json.Compact(&b, lax.JSON)

@@ -47,7 +47,7 @@ func anyOp() *rapid.Generator[api.TxnOp] {
 			if o.KeepTTL = rapid.Bool().Draw(t, "keepttl"); !o.KeepTTL {
 				o.TTL = anyMillis(t, "ttl", api.MaxTTL)
 			}
-			o.ContentType = rapid.SampledFrom([]string{"", "text/plain; x=\"y\""}).Draw(t, "type")
+			o.ContentType = rapid.SampledFrom([]string{"", "text/plain; x=\"y\"", "a/b;\tn=Grüße", "a/b; n=Gr\xfc\xdfe"}).Draw(t, "type")
 		case api.OpTouch:
 			o.TTL = anyMillis(t, "ttl", api.MaxTTL)
 		case api.OpAdd:

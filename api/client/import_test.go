@@ -156,7 +156,7 @@ func TestImportNamesTheKey(t *testing.T) {
 	c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs()})
 	for name, bad := range map[string]client.Item{
 		"value":        {Key: "bad", Value: make([]byte, api.DefaultMaxValueBytes+1)},
-		"content type": {Key: "bad", ContentType: "ü"},
+		"content type": {Key: "bad", ContentType: "a\nb"},
 		"ttl":          {Key: "bad", TTL: -1},
 	} {
 		items := func(yield func(client.Item, error) bool) {

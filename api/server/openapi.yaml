@@ -2089,6 +2089,7 @@ components:
           description: >-
             Stored media type, in streams only; absent if it is application/octet-stream. A Content-Encoding is its last parameter,
             ringkv-content-encoding. A put with this content_type restores both.
+        content_type_b64: {type: string, contentEncoding: base64, description: In place of a content_type that is not UTF-8.}
     ListPage:
       type: object
       required: [items]
@@ -2472,7 +2473,8 @@ components:
         value: {type: string, description: "put: required, or value_b64 or json."}
         value_b64: {type: string, contentEncoding: base64}
         json: {description: "put: any JSON value in place of value. It is stored without white space, as `application/json`."}
-        content_type: {type: string, minLength: 1, maxLength: 256, description: "put: the media type of value. The default is application/octet-stream."}
+        content_type: {type: string, minLength: 1, maxLength: 540, description: "put: the media type of value, as in the header of a PUT: up to 256 bytes, and as many for a ringkv-content-encoding. The default is application/octet-stream."}
+        content_type_b64: {type: string, contentEncoding: base64}
         ttl:
           type: string
           description: >-

@@ -210,7 +210,7 @@ var layers = []layer{
 	{pkg: "api/internal/idempotency"},
 	{pkg: "api/internal/mediatype"},
 	{pkg: "api/internal/strictjson"},
-	{pkg: "api", deps: []string{"ring", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
+	{pkg: "api", deps: []string{"ring", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
 	{pkg: "api/server/http1"},
@@ -231,7 +231,7 @@ var layers = []layer{
 	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/bench", deps: []string{"ring", "cluster/backup/backupfile", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/importfile", deps: []string{"api", "api/client"}},
+	{pkg: "cmd/ringkv/importfile", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{
 		pkg: "cmd/ringkv",
 		deps: []string{

@@ -42,6 +42,14 @@ func Split(stored string) (mediaType, coding string) {
 	return stored[:at], coding
 }
 
+// MaxJoined returns the length of the longest result of Join for a media type and a coding of at most limit bytes each.
+func MaxJoined(limit int) int { return 2*limit + len(codingParam) + len(codingEnd) }
+
+// IsValid reports whether s is what a PUT can store: the value of a header field (RFC 9110, 5.5). It need not be ASCII or UTF-8.
+func IsValid(s string) bool {
+	return s != "" && strings.Trim(s, " \t") == s && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
+}
+
 // IsCodingList reports whether s can be a list of codings. Such a list needs no escapes in a quoted string.
 func IsCodingList(s string) bool {
 	for i := range len(s) {
