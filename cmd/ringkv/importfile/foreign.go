@@ -72,7 +72,7 @@ func (r *Reader) foreignOf(element []byte) (*foreign, error) {
 
 // isConsul reports whether an element of an array is from `consul kv export` or Consul's GET /v1/kv/?recurse.
 func isConsul(element []byte) bool {
-	var f struct{ Flags *uint64 }
+	var f struct{ Flags json.RawMessage }
 	return json.Unmarshal(element, &f) == nil && f.Flags != nil
 }
 

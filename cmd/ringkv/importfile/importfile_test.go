@@ -148,7 +148,7 @@ func TestFiles(t *testing.T) {
 		{name: "array of PowerShell", text: `[{"Key":"a","Value":"x","TTL":"","ContentType":"a/b"}]`, want: `"a"="x" as a/b`},
 		{name: "member twice", text: `[{"key":"a","value":"1","Value":"2"},{"key":"b","value":"1"}]`, want: "1: /value is repeated\n" + `"b"="1"`},
 		{name: "array of texts", text: `["a"]`, want: `1: want an object, such as {"key":"a","value":"1"}`},
-		{name: "comma at the end", text: "[\n{\"key\":\"a\",\"value\":\"1\"},\n]", want: `"a"="1"`, err: "line 3: invalid character ']' looking for beginning of value: JSON has no comments, and no comma"},
+		{name: "comma at the end", text: "[\n{\"key\":\"a\",\"value\":\"1\"},\n]", want: `"a"="1"`, err: "line 3: invalid character ']' looking for beginning of value: look for a comma after"},
 		{name: "two arrays", text: "[]\n[]", err: "line 2: something follows the end of the JSON"},
 		{name: "Consul without flags", text: `[{"key":"a","value":"MQ=="}]`, want: `"a"="MQ=="`, notes: "all values look like base64"},
 		{name: "etcd's list alone", text: `[{"key":"YQ==","mod_revision":2,"value":"MQ=="}]`,
@@ -159,6 +159,8 @@ func TestFiles(t *testing.T) {
 		{name: "mixed list", text: "[\n{\"key\":\"b\",\"flags\":0,\"value\":\"?\"},\n{\"key\":\"a\",\n\"value\":\"8080\"},\n{\"key\":\"c\",\"flags\":0}]",
 			want: `2: "value" is not as Consul and etcd write it: illegal base64 data at input byte 0` + "\n" +
 				`3: only some elements have "flags", which marks Consul's values in base64: import the two kinds from separate files` + "\n5: the element has no value"},
+		{name: "odd flags", text: `[{"key":"a","flags":null,"value":""},{"key":"b","flags":0,"value":"MQ=="}]`,
+			want: `1: only some elements have "flags", which marks Consul's values in base64: import the two kinds from separate files` + "\n" + `"b"="1"`},
 		{name: "namespaces", text: `[{"key":"u","flags":0,"value":"YQ==","namespace":"a"},{"key":"v","flags":0,"value":"","namespace":"b"},` +
 			`{"key":"u","flags":0,"value":"Yg==","namespace":"b"}]`, notes: "not imported: the namespaces",
 			want: `"u"="a"` + "\n" + `"v"=""` + "\n" + `1: the key "u" is in the namespaces "default/a" and "default/b": export each by itself, and import it with a --prefix`},

@@ -95,7 +95,7 @@ func (e *elements) malformed(err error) error {
 		return &LineError{1 + int(e.lines), errors.New("the JSON is cut off: the file is incomplete")}
 	}
 	if errors.As(err, new(*json.SyntaxError)) {
-		err = fmt.Errorf("%w: JSON has no comments, and no comma after the last item", err)
+		err = fmt.Errorf("%w: look for a comma after the last item, a comment, or text without quotes", err)
 	}
 	rest, _ := io.ReadAll(io.LimitReader(e.Buffered(), bufferBytes)) // from memory
 	space := rest[:len(rest)-len(bytes.TrimLeft(rest, jsonSpace))]
