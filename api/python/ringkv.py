@@ -371,7 +371,8 @@ class Client:
         ttl = answer.headers.get("Ringkv-Ttl-Ms")
         return Item(
             _text(_bytes(key, "key")), answer.body, answer.version(), int(ttl) / 1000 if ttl else None,
-            answer.headers.get("Content-Type"), answer.headers.get("Content-Encoding"),
+            _text(answer.headers.get("Content-Type", "").encode("latin-1")) or None,  # the header's own bytes
+            answer.headers.get("Content-Encoding"),
         )
 
     def exists(self, key: Data, *, stale: bool = False, timeout: Optional[Seconds] = None) -> bool:
@@ -726,7 +727,7 @@ class _Operations:
         if keep_ttl:
             fields["keepttl"] = True
         if content_type is not None:
-            fields["content_type"] = content_type
+            fields.update(_json_field("content_type", content_type, "content_type"))
         return self._do("put", key, _bytes(value, "value"), fields)
 
     def delete(self: Ops, key: Data) -> Ops:

@@ -74,6 +74,13 @@ class TestKeys(NodesTest):
             self.kv.put(key, "3", if_exists=True)
         self.assertEqual(caught.exception.version, 0)
 
+    def test_update_keeps_any_content_type(self) -> None:
+        key = self.at + "a"
+        for kind in ('application/pdf; name="Grüße.pdf"', 'application/pdf; name="Gr\udcfcn.pdf"'):
+            self.kv.put(key, "1", content_type=kind)
+            self.kv.update(key, lambda old: "2")
+            self.assertEqual(getattr(self.kv.get(key), "content_type"), kind)
+
     def test_expiry_and_content_type(self) -> None:
         key = self.at + "a"
         self.kv.put(key, "{}", ttl=3600, content_type="application/json")
