@@ -28,12 +28,12 @@ func ConfigFromEnv() (Config, error) {
 	}
 	if cfg.TokenFile = os.Getenv("RINGKV_TOKEN_FILE"); cfg.TokenFile != "" {
 		var err error
-		if cfg.Token, err = readToken(cfg.TokenFile); err != nil {
+		if cfg.Token, err = secret.ReadToken(cfg.TokenFile); err != nil {
 			return Config{}, fmt.Errorf("RINGKV_TOKEN_FILE: %w", err)
 		}
 	}
 	if file := os.Getenv("RINGKV_CA"); file != "" {
-		text, err := os.ReadFile(file)
+		text, err := secret.ReadCA(file)
 		if err != nil {
 			return Config{}, fmt.Errorf("RINGKV_CA: %w", err)
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ringkv/ringkv/internal/secret"
 )
 
 // credential is the access token of a client. It is safe for concurrent use.
@@ -21,7 +23,7 @@ func newCredential(cfg *Config) (*credential, error) {
 	c, token := &credential{file: cfg.TokenFile}, cfg.Token
 	if token == "" && c.file != "" {
 		var err error
-		if token, err = readToken(c.file); err != nil {
+		if token, err = secret.ReadToken(c.file); err != nil {
 			return nil, fmt.Errorf("TokenFile: %w", err)
 		}
 	}
@@ -41,26 +43,11 @@ func (c *credential) replaced(sent string, status int) bool {
 	c.reading.Lock()
 	defer c.reading.Unlock()
 	if info, err := os.Stat(c.file); err == nil && info.Mode().IsRegular() { // a pipe would block
-		if token, err := readToken(c.file); err == nil { // otherwise it is being replaced; the refusal says enough
+		if token, err := secret.ReadToken(c.file); err == nil { // otherwise it is being replaced; the refusal says enough
 			c.current.Store(&token)
 		}
 	}
 	return c.token() != sent
-}
-
-func readToken(file string) (string, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	token := strings.TrimSpace(string(text))
-	if token == "" {
-		return "", fmt.Errorf("%s is empty", file)
-	}
-	if err := checkToken(token); err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
-	}
-	return token, nil
 }
 
 func checkToken(token string) error {

@@ -538,8 +538,12 @@ class Client:
         return self._timeout if timeout is None else _seconds(timeout)
 
     def _read_token(self) -> str:
-        with open(self._token_file, encoding="utf-8") as file:
-            token = file.read().strip()
+        with open(self._token_file, "rb") as file:
+            raw = file.read(65537)
+        if len(raw) > 65536:
+            raise ValueError(f"the token file {self._token_file} has more than 65536 bytes")
+        text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")  # as Windows saves it
+        token = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#")).strip()
         if not token:
             raise ValueError(f"the token file {self._token_file} is empty")
         if not token.isascii() or not token.isprintable():

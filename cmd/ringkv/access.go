@@ -4,8 +4,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -64,17 +62,14 @@ func (f *access) credentials(a *app) (*tls.Config, string, error) {
 	}
 	token := a.getenv(tokenVariable)
 	if tokenFile != "" {
-		text, err := os.ReadFile(tokenFile)
-		if err != nil {
+		var err error
+		if token, err = secret.ReadToken(tokenFile); err != nil {
 			return nil, "", fmt.Errorf("read the access token: %w", err)
-		}
-		if token = strings.TrimSpace(string(text)); token == "" {
-			return nil, "", fmt.Errorf("the token file %s is empty", tokenFile)
 		}
 	}
 	switch {
 	case ca != "":
-		text, err := os.ReadFile(ca)
+		text, err := secret.ReadCA(ca)
 		if err != nil {
 			return nil, "", fmt.Errorf("read the certificates of --ca: %w", err)
 		}
