@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -120,6 +122,9 @@ func (a *app) transaction(cmd *cobra.Command, f *txnFlags, args []string) (*clie
 		if err != nil {
 			return nil, err
 		}
+		if err := checkSyntax(body); err != nil {
+			return nil, err
+		}
 		t = client.TxnFromJSON(body, opts...)
 		f.timeout = api.MaxTxnTimeout + slack
 	}
@@ -182,6 +187,19 @@ func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
 		return nil, errors.New("no transaction: there are no flags, no file, and standard input is empty")
 	}
 	return textfile.Decode(body)
+}
+
+// checkSyntax names the line of malformed JSON. A node would name only the byte.
+func checkSyntax(body []byte) error {
+	var malformed *json.SyntaxError
+	if json.Valid(body) || !errors.As(json.Unmarshal(body, new(struct{})), &malformed) {
+		return nil
+	}
+	if _, err := api.DecodeTxn(body, 0); err == nil { // values may be nested deeper than encoding/json allows
+		return nil
+	}
+	line := 1 + bytes.Count(body[:max(malformed.Offset-1, 0)], []byte("\n"))
+	return fmt.Errorf("line %d of the transaction: %w: look for a comma after the last item, a comment, or text without quotes", line, malformed)
 }
 
 func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn, asJSON bool) error {
