@@ -259,6 +259,18 @@ class TestKill(NodesTest):
 
 
 class TestSecured(unittest.TestCase):
+    def test_token_files_of_windows(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            path = os.path.join(directory, "token")
+            for encoding in ("utf-8-sig", "utf-16"):
+                with open(path, "wb") as file:
+                    file.write("# shop\r\nt0k\r\n".encode(encoding))
+                with ringkv.Client("127.0.0.1:1", token_file=path) as kv:
+                    self.assertEqual(kv._read_token(), "t0k")
+            write(path, "t0k" + " " * 65536)
+            with self.assertRaisesRegex(ValueError, "more than 65536 bytes"):
+                ringkv.Client("127.0.0.1:1", token_file=path)
+
     def test_token_and_certificates(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             secret, ca, token = (os.path.join(directory, name) for name in ("secret", "ca.pem", "token"))
