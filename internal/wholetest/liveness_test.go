@@ -161,7 +161,7 @@ func (w *world) checkHealthy(n *node) error {
 	return nil
 }
 
-// probe writes and reads a key of every partition at n, and runs a transaction over all of them.
+// probe writes and reads a key of every partition at n, asks the metadata group, and runs a transaction over all partitions.
 func (w *world) probe(n *node) error {
 	keys := w.probeKeys()
 	errs := make([]error, len(keys))
@@ -178,7 +178,10 @@ func (w *world) probe(n *node) error {
 	}
 	wg.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-		return fmt.Errorf("%w: partition %d at %v: %w", errKeys, i, n, errs[i])
+		return fmt.Errorf("%w: partition %d at %v: %w", errGroup, i, n, errs[i])
+	}
+	if err := n.admin.HoldUpgrade(w.within(patience), false); err != nil { // changes nothing, but needs the group's majority
+		return fmt.Errorf("%w: the metadata group at %v: %w", errGroup, n, err)
 	}
 	if _, err := n.admin.Transact(w.within(patience), all); err != nil {
 		return fmt.Errorf("transaction at %v: %w", n, err)
@@ -186,7 +189,7 @@ func (w *world) probe(n *node) error {
 	return nil
 }
 
-var errKeys = errors.New("keys are unavailable")
+var errGroup = errors.New("a group is unavailable")
 
 // probeKeys returns a key for each partition.
 func (w *world) probeKeys() []string {
@@ -235,7 +238,7 @@ func (w *world) checkHealthIsTrue(at *node) error {
 	switch err := w.probe(at); {
 	case err != nil && intact && 2*len(down) < min(w.shape.replicas, holders, 3):
 		return fmt.Errorf("only %v are down, but: %w", down, err)
-	case errors.Is(err, errKeys) && h.State == api.HealthOK, errors.Is(err, errKeys) && h.State != api.HealthOutage && w.flipped == nil:
+	case errors.Is(err, errGroup) && h.State == api.HealthOK, errors.Is(err, errGroup) && h.State != api.HealthOutage && w.flipped == nil:
 		return fmt.Errorf("%v reports %s, %q, but: %w", at, h.State, h.Summary, err)
 	case err == nil && h.State == api.HealthOutage:
 		return fmt.Errorf("%v reports an outage, %q, but requests succeed", at, h.Summary)
