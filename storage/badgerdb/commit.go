@@ -24,6 +24,7 @@ func (e *Engine) WriteAll(writes []engine.Write) error {
 		}
 	}
 	e.compactor.pacer.throttle(size, e.compactor.backlog())
+	e.compactor.sweeper.written.Add(int64(size))
 	defer e.compactor.wake()
 	return e.commit(writes)
 }

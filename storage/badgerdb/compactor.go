@@ -18,7 +18,7 @@ const (
 	retryAfter = 2 * time.Second
 )
 
-// compactor runs one merge at a time: in its goroutine those that the policy asks for, or those of compactAll.
+// compactor runs one merge at a time: in its goroutine those that the policy or the sweeper asks for, or those of compactAll.
 type compactor struct {
 	tree   *tree
 	free   func(dir string) (int64, error)
@@ -30,10 +30,12 @@ type compactor struct {
 
 	merging sync.Mutex // held during a merge; guards policy.lastMerged
 	policy  policy
+	sweeper sweeper
 }
 
 func startCompactor(t *tree, p policy, free func(dir string) (int64, error), logger *slog.Logger) *compactor {
 	c := &compactor{tree: t, policy: p, free: free, logger: logger, pacer: newPacer(), woken: make(chan struct{}, 1), done: make(chan struct{})}
+	c.sweeper.tree, c.sweeper.policy, c.sweeper.began = t, &c.policy, time.Now()
 	go c.run()
 	return c
 }
@@ -57,7 +59,8 @@ func (c *compactor) run() {
 	defer c.pacer.idle()
 	for failing := false; ; {
 		c.merging.Lock()
-		merged, err := c.mergeOnce(c.policy.next)
+		merged, err := c.mergeOnce(c.next)
+		sweepIn := time.Until(c.sweeper.due())
 		c.merging.Unlock()
 		woken, retry := c.woken, (<-chan time.Time)(nil)
 		switch {
@@ -68,6 +71,8 @@ func (c *compactor) run() {
 				c.logger.Warn("compaction failed and is repeated; reads get slower until it succeeds", "err", err)
 			}
 			woken, retry = nil, time.After(retryAfter)
+		case c.policy.sweepEvery > 0:
+			retry = time.After(sweepIn)
 		}
 		if failing = err != nil; merged {
 			continue
@@ -80,6 +85,17 @@ func (c *compactor) run() {
 		case <-retry:
 		}
 	}
+}
+
+// next returns the merge that the policy asks for, or else one that frees the space of garbage.
+func (c *compactor) next(l *levels, room int64) (merge, bool) {
+	if m, needed := c.policy.next(l, room); needed || c.policy.sweepEvery == 0 {
+		return m, needed
+	}
+	if s := &c.sweeper; len(s.left) == 0 && !time.Now().Before(s.due()) {
+		s.begin(l)
+	}
+	return c.sweeper.next(l, room)
 }
 
 // compactAll merges all commits so far into the last level, without rests.

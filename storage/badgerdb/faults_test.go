@@ -304,6 +304,12 @@ func writerOperations() []operation {
 		name: "Close", prepare: commit, run: (*trial).close, syncs: true,
 	}, {
 		name: "merge", prepare: commit, run: func(tr *trial) error { return tr.Compact() }, // in several steps
+	}, {
+		name: "sweep", run: func(tr *trial) error { return tr.sweep() },
+		prepare: func(tr *trial) { // the values go first, then the deletions
+			tr.write(4, 14, 'c')
+			tr.write(6, 14, absent)
+		},
 	}}
 }
 

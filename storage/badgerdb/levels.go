@@ -67,6 +67,15 @@ func (l *levels) release() {
 
 func (l *levels) all() []*tableFile { return slices.Concat(l.tables[:]...) }
 
+// has reports whether a table is on a level.
+func (l *levels) has(t *tableFile, level int) bool {
+	if level == 0 {
+		return slices.Contains(l.tables[0], t)
+	}
+	rest := from(l.tables[level], t.firstKey())
+	return len(rest) > 0 && rest[0] == t
+}
+
 // lastCommit returns the number of the newest commit in the tables.
 func (l *levels) lastCommit() (last uint64) {
 	for _, t := range l.all() {
@@ -82,7 +91,13 @@ func (l *levels) get(key []byte, commit uint64) (y.ValueStruct, error) {
 
 // getOutside is get without some tables. It does not rely on newer versions being on lower levels: Badger's compactions within level 0
 // can mix old and new ones.
-func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (newest y.ValueStruct, err error) {
+func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (y.ValueStruct, error) {
+	return l.getBetween(without, key, 0, commit)
+}
+
+// getBetween is getOutside for the versions after a commit. If there is none, the result has that commit as its Version.
+func (l *levels) getBetween(without []*tableFile, key []byte, after, commit uint64) (newest y.ValueStruct, err error) {
+	newest.Version = after
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
 	var (
 		c      *cursor

@@ -181,7 +181,7 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 	for newest := true; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
 		commit, value := y.ParseTs(it.Key()), it.Value()
 		size += len(it.Key()) + len(value.Value)
-		if hidden {
+		if hidden = hidden || m.sweep && s.superseded(key, commit, m.oldestView); hidden {
 			continue
 		}
 		hidden = commit <= m.oldestView

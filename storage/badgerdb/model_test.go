@@ -145,6 +145,9 @@ func TestMergesKeepContents(t *testing.T) {
 		if life == 2 {
 			must(t, e.Compact())
 		}
+		if life == 1 || life == 3 {
+			must(t, e.sweep())
+		}
 		for _, v := range views {
 			expectView(t, rng, v, v.want)
 			v.Close()

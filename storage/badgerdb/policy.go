@@ -3,20 +3,22 @@ package badgerdb
 import (
 	"bytes"
 	"slices"
+	"time"
 )
 
 // policy decides which tables are merged next.
 type policy struct {
-	tableBytes      int64 // size of the tables that compactions write, while there are few
-	levelZeroTables int   // level 0 is merged into the base level when it has so many tables,
-	levelZeroBytes  int64 // or so many bytes; one merge takes no more
-	baseLevelBytes  int64 // the highest target size of the base level
+	tableBytes      int64         // size of the tables that compactions write, while there are few
+	levelZeroTables int           // level 0 is merged into the base level when it has so many tables,
+	levelZeroBytes  int64         // or so many bytes; one merge takes no more
+	baseLevelBytes  int64         // the highest target size of the base level
+	sweepEvery      time.Duration // the least time between two sweeps for garbage; 0 means that there are none
 
 	lastMerged [lastLevel][]byte // by level: the last key of the table that was merged into the next level last
 }
 
 func defaultPolicy() policy {
-	return policy{tableBytes: 4 << 20, levelZeroTables: 16, levelZeroBytes: 64 << 20, baseLevelBytes: 128 << 20}
+	return policy{tableBytes: 4 << 20, levelZeroTables: 16, levelZeroBytes: 64 << 20, baseLevelBytes: 128 << 20, sweepEvery: 10 * time.Second}
 }
 
 const (
@@ -33,6 +35,7 @@ const (
 type merge struct {
 	tables []*tableFile
 	level  int
+	sweep  bool // it also drops versions that other tables hide, which takes a read for each key
 }
 
 // outputBytes returns the size of the tables that a merge writes.
@@ -79,7 +82,7 @@ func (p *policy) nextOfAll(l *levels, room int64, commit uint64, rewrite func(*t
 		}
 	}
 	if i := slices.IndexFunc(l.tables[lastLevel], rewrite); i >= 0 {
-		return merge{l.tables[lastLevel][i : i+1], lastLevel}, true
+		return merge{tables: l.tables[lastLevel][i : i+1], level: lastLevel}, true
 	}
 	return merge{}, false
 }
@@ -103,7 +106,7 @@ func (p *policy) mergeLevelZero(l *levels, room int64) merge {
 	for len(tables) > 1 && totalBytes(tables) > min(room, p.levelZeroBytes) {
 		tables = tables[1:]
 	}
-	return merge{tables, p.baseLevel(l)}
+	return merge{tables: tables, level: p.baseLevel(l)}
 }
 
 // baseLevel returns the level into which level 0 is merged. The levels between the two are empty.
@@ -125,5 +128,5 @@ func (p *policy) mergeLevel(l *levels, level int) merge {
 	tables := l.tables[level]
 	i := max(0, slices.IndexFunc(tables, func(t *tableFile) bool { return bytes.Compare(t.firstKey(), p.lastMerged[level]) > 0 }))
 	p.lastMerged[level] = tables[i].lastKey()
-	return merge{tables[i : i+1], level + 1}
+	return merge{tables: tables[i : i+1], level: level + 1}
 }
