@@ -10,13 +10,17 @@ type mover struct {
 	next   uint32 // the next pass starts when this segment exists
 }
 
-// minSegments is the number of segments up to which Reclaim does not move entries.
+// minSegments is the number of segments up to which Reclaim does not move entries, unless the log is nearly dead.
 const minSegments = 4
 
+// A log is nearly dead if it is so many times larger than its live entries. Moving them then costs little, and must not wait for the log
+// to grow: it may never.
+const nearlyDead = 4
+
 // Reclaim frees disk space in a bounded step. It deletes the oldest segments if they have no live entries. Otherwise, if the
-// log has over four segments and more than half of it is dead, it reads about maxBytes of the oldest segment and copies the
-// live entries to the end. So a group that is not compacted does not keep old segments. Reclaim reports whether another call
-// can free more. Every error is final.
+// log has over four segments and more than half of it is dead, or if three quarters are dead, it reads about maxBytes of the
+// oldest segment and copies the live entries to the end. So a group that is not compacted does not keep old segments. Reclaim
+// reports whether another call can free more. Every error is final.
 func (l *Log) Reclaim(maxBytes int) (more bool, err error) {
 	if l.err != nil {
 		return false, l.err
@@ -37,13 +41,18 @@ func (l *Log) Reclaim(maxBytes int) (more bool, err error) {
 // shouldMove reports whether to move the live entries of the oldest segment: a whole pass must free at least as many bytes as
 // it writes.
 func (l *Log) shouldMove() bool {
-	passing := l.segments[0].info.number < l.mover.end
-	if len(l.segments) <= minSegments || !passing && l.active().info.number < l.mover.next {
-		return false
-	}
 	var used int64
 	for _, s := range l.segments {
 		used += s.end
+	}
+	// If checkpoints fill the segments, the log is nearly dead after every pass.
+	smallCheckpoints := int64(len(l.index.groups))*checkpointOpBytes < l.options.SegmentBytes/16
+	if len(l.segments) > 1 && l.index.bytes < used/nearlyDead && smallCheckpoints {
+		return true
+	}
+	passing := l.segments[0].info.number < l.mover.end
+	if len(l.segments) <= minSegments || !passing && l.active().info.number < l.mover.next {
+		return false
 	}
 	return 2*l.index.bytes < used
 }

@@ -104,3 +104,17 @@ func TestReclaimEnds(t *testing.T) {
 		t.Errorf("moved for nothing: %+v", s)
 	}
 }
+
+// A few live entries do not keep the segments of a log that has stopped growing.
+func TestNearlyDeadLogShrinksToOneSegment(t *testing.T) {
+	l := open(t, newFS(), raftlog.Options{SegmentBytes: 16 << 10})
+	write(t, l, func(b *raftlog.Batch) { b.Append(1, run(1, 1, 2, 200)) })
+	for i := range uint64(50) {
+		write(t, l, func(b *raftlog.Batch) { b.Append(2, run(1+i, 1, 1, 1000)) })
+	}
+	write(t, l, func(b *raftlog.Batch) { b.Compact(2, 50) })
+	reclaim(t, l, 4096)
+	if s := l.Stats(); s.Segments != 1 || !reflect.DeepEqual(entries(t, l, 1), run(1, 1, 2, 200)) {
+		t.Errorf("%+v", s)
+	}
+}
