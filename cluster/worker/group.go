@@ -23,6 +23,7 @@ type group struct {
 	// The log must keep entries after durable, since the engine may lose them in a crash.
 	durable  uint64 // applied index that the engine has synced
 	syncedTo uint64 // what durable will be after the running background sync
+	age      logAge
 
 	leader, term uint64 // as reported to Config.OnLead
 	leaderLost   leaderLost

@@ -17,6 +17,10 @@ const (
 	compactEvery    = 16        // ticks
 	reclaimEvery    = 16        // ticks
 	reclaimBytes    = 1 << 20   // of log segments to check in one turn
+	// An entry is old one to two such periods after it was applied. Old entries stay only while they are smaller than their
+	// partition, since a snapshot is cheaper otherwise. So deleted and overwritten values leave the log without new writes.
+	ageEvery     = 200     // ticks
+	keepBytesOld = 2 << 20 // of old entries that all groups together may keep, however small their partitions are
 )
 
 // logRetention decides which entries stay in the log although they are applied, for members that may still need them.
@@ -25,6 +29,7 @@ type logRetention struct {
 	keepEntries uint64 // Config.KeepEntries
 	budget      int64  // Config.LogBytes
 	share       int64  // bytes that each group may keep
+	oldShare    int64  // of keepBytesOld for each group
 	reclaiming  bool   // log segments may be without live entries
 }
 
@@ -36,6 +41,7 @@ func (r *logRetention) divide(groups []*group, diskUsage DiskUsage) {
 		sizes[i] = r.log.Bytes(g.id)
 	}
 	r.share = fairShare(sizes, r.budget/8*3)
+	r.oldShare = fairShare(sizes, keepBytesOld)
 	if diskUsage > Normal {
 		r.share = min(r.share, keepBytesLow)
 	}
@@ -57,11 +63,14 @@ func fairShare(sizes []int64, total int64) int64 {
 // delete. All entries that the engine may lose in a crash stay.
 func (r *logRetention) compactTo(g *group, diskUsage DiskUsage) (index uint64, ok bool) {
 	first, applied := r.log.FirstIndex(g.id), g.rep.AppliedIndex()
-	if applied < first || applied-first < 2*r.keepEntries && r.log.Bytes(g.id) <= r.share {
+	if applied < first {
 		return 0, false
 	}
-	to := max(applied-min(applied, r.keepEntries), r.log.CompactionIndex(g.id, r.share/4*3))
-	if g.rep.Leading() && diskUsage == Normal {
+	to := r.obsolete(g)
+	if applied-first >= 2*r.keepEntries || r.log.Bytes(g.id) > r.share {
+		to = max(to, applied-min(applied, r.keepEntries), r.log.CompactionIndex(g.id, r.share/4*3))
+	}
+	if to >= first && g.rep.Leading() && diskUsage == Normal {
 		to = min(to, r.neededAfter(g, first))
 	}
 	if g.pins > 0 {
@@ -71,15 +80,28 @@ func (r *logRetention) compactTo(g *group, diskUsage DiskUsage) (index uint64, o
 	return to, to >= first
 }
 
+// obsolete returns the index up to which the entries of a group are old, and larger than the partition together with the later ones.
+func (r *logRetention) obsolete(g *group) uint64 {
+	keep := max(r.oldShare, int64(g.part.Meta().Bytes))
+	if r.log.Bytes(g.id) <= keep {
+		return 0
+	}
+	return min(g.age.old, r.log.CompactionIndex(g.id, keep))
+}
+
+// logAge has the applied indexes of a group at the last two multiples of ageEvery.
+type logAge struct{ old, recent uint64 }
+
 // neededAfter returns the index after which some member needs the log of a group, which begins at first. It ignores members that
 // will get a snapshot: those that lack more bytes than the partition has, or need entries that are already deleted.
 func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	least := uint64(math.MaxUint64)
 	worth := r.log.CompactionIndex(g.id, max(r.share, int64(g.part.Meta().Bytes)))
 	full := r.log.Stats().Entries >= mostEntries
+	obsolete := r.obsolete(g)
 	g.rep.Members(func(id replica.ID, m replica.Member) {
 		has := max(m.Match, g.retained.of(id, m, first-1))
-		if has >= worth && has+1 >= first && (m.Active || !full) {
+		if has >= worth && has+1 >= first && (m.Active || !full && has >= obsolete) {
 			least = min(least, has)
 		}
 	})

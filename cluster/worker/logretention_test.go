@@ -73,3 +73,22 @@ func TestLogWaitsForAbsentMember(t *testing.T) {
 		t.Errorf("the log keeps %d bytes for a member that should get a snapshot", kept)
 	}
 }
+
+// Overwritten values leave the log of an idle node within a minute, also after a restart. Entries stay if the partition is as large.
+func TestOldEntriesLargerThanTheirPartitionGo(t *testing.T) {
+	const values = 24
+	for _, keys := range []int{1, values} {
+		m := ready(t)
+		for i := range values {
+			m.askAndSettle(put(0, fmt.Sprint(i%keys), strings.Repeat("v", 512<<10)))
+		}
+		m.passTicks(10 * time.Second)
+		before := m.log.Stats().DiskBytes
+		m.powerCut()
+		m.open()
+		m.passTicks(time.Minute)
+		if after := m.log.Stats().DiskBytes; before < values*512<<10 || keys == 1 && after > before/5 || keys > 1 && after < before/10*9 {
+			t.Errorf("%d keys: the log had %d bytes, and has %d", keys, before, after)
+		}
+	}
+}

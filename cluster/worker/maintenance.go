@@ -35,6 +35,9 @@ func (w *Worker) maintain(g *group) {
 	} else {
 		g.proposed = maintenanceProposals{}
 	}
+	if w.ticks%ageEvery == 0 {
+		g.age = logAge{old: g.age.recent, recent: g.rep.AppliedIndex()}
+	}
 	if w.diskUsage < Full && (w.ticks+int(g.id))%compactEvery == 0 {
 		w.compact(g)
 	}
