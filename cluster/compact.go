@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
@@ -16,28 +17,39 @@ const (
 	compactPause    = 10 * time.Second
 	// compactGain is how many bytes must have been deleted since the last compaction.
 	compactGain = 32 << 20
+
+	// The change log holds deleted values too. Every shrinkInterval it is cut to the size of the node's keys and values, or to
+	// minChangeBytes. The changes of the last interval stay.
+	shrinkInterval = 40 * time.Second
+	minChangeBytes = 32 << 20
 )
 
-// compactor merges the engine's tables while the disk is nearly full. Deletions free space only then, and the engine itself
-// merges tables only as new data arrives. It merges when the disk becomes low, and after every 32 MiB of deletions. On a full
-// disk there is not even space for that.
+// compactor merges all of the engine's tables while the disk is nearly full: the engine's own sweeps take their time, and leave some
+// garbage. It merges when the disk becomes low, and after every 32 MiB of deletions. On a full disk there is not even space for that.
+// It also shrinks the change log.
 type compactor struct {
 	*localNode
 	disk     *diskspace.Monitor
 	executor *executor.Executor
 	engine   *writeback.Engine
 	tables   *badgerdb.Engine // below engine
+	changes  *changelog.Log
 }
 
 // run compacts until the node stops.
 func (c *compactor) run() {
 	ticker := time.NewTicker(compactInterval)
 	defer ticker.Stop()
+	shrink := time.NewTicker(shrinkInterval)
+	defer shrink.Stop()
 	stored := uint64(math.MaxUint64) // bytes at the last compaction
 	for {
 		select {
 		case <-c.ctx.Done():
 			return
+		case <-shrink.C:
+			c.shrinkChanges()
+			continue
 		case <-ticker.C:
 		}
 		switch usage := c.disk.Usage(); {
@@ -59,6 +71,15 @@ func (c *compactor) run() {
 			return
 		case <-time.After(compactPause):
 		}
+	}
+}
+
+func (c *compactor) shrinkChanges() {
+	if !c.isMember() {
+		return
+	}
+	if stored, err := executor.Ask(c.ctx, c.executor, (*worker.Worker).StoredBytes); err == nil {
+		c.changes.Shrink(max(int64(stored), minChangeBytes))
 	}
 }
 

@@ -184,7 +184,7 @@ func (n *Node) connect() (err error) {
 
 	n.disk = diskGuard{localNode: l, Monitor: n.space, router: n.router, executor: n.executor}
 	n.compactor = compactor{
-		localNode: l, disk: n.space, executor: n.executor, engine: n.engine, tables: n.tables,
+		localNode: l, disk: n.space, executor: n.executor, engine: n.engine, tables: n.tables, changes: n.changes,
 	}
 	n.restorer = restorer{l, n.router, n.executor, n.snapshots}
 	n.scrubber = scrub.New(scrub.Config{

@@ -362,3 +362,24 @@ func FuzzOpen(f *testing.F) {
 		must(t, l.Close())
 	})
 }
+
+// Shrink drops only changes from before its last call, and only as many as needed.
+func TestShrink(t *testing.T) {
+	n := newNode(t, t.TempDir(), changelog.Options{SegmentBytes: 100}, 1)
+	defer n.log.Close()
+	write := func() {
+		for range 10 {
+			n.log.Write([]change.Batch{n.apply(1, 10)})
+			n.log.Publish()
+		}
+	}
+	write()
+	n.log.Shrink(0)
+	if n.log.Shrink(1 << 20); n.check(1, 0, 1<<20) {
+		t.Fatal("changes are gone that are new, or within the limit")
+	}
+	write()
+	if n.log.Shrink(0); !n.check(1, 50, 1<<20) || n.check(1, 100, 1<<20) {
+		t.Error("old changes are left, or new ones are gone")
+	}
+}

@@ -85,16 +85,34 @@ const maxSegments = 64
 // dropOldSegments removes the oldest segments, but never the last, until the log is within its limits.
 func (l *Log) dropOldSegments() {
 	for len(l.segments) > 1 && (l.bytes > l.opts.MaxBytes-l.opts.SegmentBytes || len(l.segments) > maxSegments) {
-		s := l.segments[0]
-		l.segments = l.segments[1:]
-		l.bytes -= s.size
-		for _, p := range l.partitions {
-			p.dropSegment(s)
-		}
-		if err := s.remove(); err != nil {
-			l.opts.Logger.Warn("old change log file could not be removed", "path", s.path, "err", err)
-		}
+		l.dropOldest()
 	}
+}
+
+func (l *Log) dropOldest() {
+	s := l.segments[0]
+	l.segments = l.segments[1:]
+	l.bytes -= s.size
+	for _, p := range l.partitions {
+		p.dropSegment(s)
+	}
+	if err := s.remove(); err != nil {
+		l.opts.Logger.Warn("old change log file could not be removed", "path", s.path, "err", err)
+	}
+}
+
+// Shrink removes the oldest files while the log has more than maxBytes. It spares all changes that were written since the call before,
+// so the first call removes nothing.
+func (l *Log) Shrink(maxBytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed || len(l.segments) == 0 {
+		return
+	}
+	for len(l.segments) > 1 && l.bytes > maxBytes && l.segments[0].number < l.spared {
+		l.dropOldest()
+	}
+	l.spared = l.segments[len(l.segments)-1].number
 }
 
 // undoWrite cuts off what a failed write may have left at the end of the active segment. If that fails as well, the next write
