@@ -97,11 +97,14 @@ func (b *Balancer) Fsync(took time.Duration) {
 	b.meter.Fsync(took)
 }
 
-// Deposed notes that this node has lost a leadership that it did not hand over.
+// Deposed notes that this node has lost a leadership that it did not hand over. That does not count while another node is sick:
+// the leader may have needed that one for its majority.
 func (b *Balancer) Deposed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.meter.Deposed(b.cfg.Now())
+	if !slices.ContainsFunc(b.sick, func(v leaders.Verdict) bool { return v.Node != b.cfg.Self() }) {
+		b.meter.Deposed(b.cfg.Now())
+	}
 }
 
 // Sick returns the sick nodes, ascending. The caller must not change the result.

@@ -12,10 +12,8 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-const (
-	planInterval = 10 * time.Second // for which the nodes count requests
-	planSteps    = 3                // intervals whose mean load counts. A plan changes only if as many in a row call for a change.
-)
+// planInterval is the time for which the nodes count requests.
+const planInterval = 10 * time.Second
 
 // plan says which leaders are moved for their load. A planner continues from the newest plan that it knows. If two plan at once, the
 // one with the higher ID wins.
@@ -36,7 +34,7 @@ func (b *Balancer) adopt(p plan) {
 func (b *Balancer) RunPlanner(ctx context.Context) {
 	ticker := time.NewTicker(planInterval)
 	defer ticker.Stop()
-	p := planner{Balancer: b}
+	var planner leaders.Planner
 	for {
 		select {
 		case <-ctx.Done():
@@ -44,56 +42,44 @@ func (b *Balancer) RunPlanner(ctx context.Context) {
 		case <-ticker.C:
 		}
 		if s := b.state(); s != nil && b.cfg.Router.Leader(ring.MetaPartition) == b.cfg.Self() {
-			p.step(ctx, s)
+			b.replan(ctx, s, &planner)
 		} else {
-			p.loads, p.calls = nil, 0
+			planner = leaders.Planner{}
 		}
 	}
 }
 
-type planner struct {
-	*Balancer
-	loads [][]float64 // of the last steps
-	calls int         // steps in a row that called for another plan
-}
-
-func (p *planner) step(ctx context.Context, s *meta.State) {
-	weights := p.weights(s)
-	load, silent := p.cfg.Load(ctx, s)
+func (b *Balancer) replan(ctx context.Context, s *meta.State, planner *leaders.Planner) {
+	weights := b.weights(s)
+	load, silent := b.cfg.Load(ctx, s)
 	if slices.ContainsFunc(silent, func(id ring.NodeID) bool { return weights[id] > 0 }) {
 		return // its partitions would seem idle
 	}
-	p.loads = append(p.loads[max(0, len(p.loads)+1-planSteps):], load)
-	p.mu.Lock()
-	old := p.plan
-	p.mu.Unlock()
-	moved := leaders.Balance(leaders.Cluster{Placement: nodesOf(s), Weights: weights, Load: mean(p.loads)}, old.Moved)
+	b.mu.Lock()
+	old := b.plan
+	b.mu.Unlock()
+	moved := planner.Step(leaders.Cluster{Placement: nodesOf(s), Weights: weights, Load: load}, old.Moved)
 	if maps.Equal(moved, old.Moved) {
-		p.calls = 0
 		return
 	}
-	if p.calls++; p.calls < planSteps {
-		return
-	}
-	p.calls = 0
-	p.cfg.Logger.Info("moving leaders to even out the load", "led_away_from_placement", len(moved))
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.adopt(plan{Version: old.Version + 1, Author: p.cfg.Self(), Moved: moved})
+	b.cfg.Logger.Info("moving leaders to even out the load", "led_away_from_placement", len(moved))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.adopt(plan{Version: old.Version + 1, Author: b.cfg.Self(), Moved: moved})
 }
 
 // weights returns those of the nodes that can lead.
-func (p *planner) weights(s *meta.State) map[ring.NodeID]uint32 {
+func (b *Balancer) weights(s *meta.State) map[ring.NodeID]uint32 {
 	weights := make(map[ring.NodeID]uint32)
 	for _, n := range s.Present() {
-		if p.cfg.Alive(n.ID) {
+		if b.cfg.Alive(n.ID) {
 			weights[n.ID] = n.Weight
 		}
 	}
-	for _, v := range p.Sick() {
+	for _, v := range b.Sick() {
 		delete(weights, v.Node)
 	}
-	for _, id := range p.cfg.LowDisk() {
+	for _, id := range b.cfg.LowDisk() {
 		delete(weights, id)
 	}
 	return weights
@@ -104,16 +90,6 @@ func nodesOf(s *meta.State) [][]ring.NodeID {
 	for p, ids := range s.Placement {
 		for _, id := range ids {
 			out[p] = append(out[p], id.Node())
-		}
-	}
-	return out
-}
-
-func mean(loads [][]float64) []float64 {
-	out := make([]float64, len(loads[0]))
-	for _, load := range loads {
-		for p := range out {
-			out[p] += load[p] / float64(len(loads))
 		}
 	}
 	return out

@@ -73,6 +73,20 @@ func TestBalance(t *testing.T) {
 	}
 }
 
+func TestPlannerIgnoresBursts(t *testing.T) {
+	calm, burst := []float64{10, 10}, []float64{900, 900}
+	var planner leaders.Planner
+	var moved leaders.Moved
+	var got []int
+	for _, load := range [][]float64{burst, burst, calm, burst, burst, burst, calm, burst, calm, calm, calm} {
+		moved = planner.Step(leaders.Cluster{Placement: placement{{1, 2}, {1, 2}}, Weights: weights{1: 1, 2: 1}, Load: load}, moved)
+		got = append(got, len(moved))
+	}
+	if want := []int{0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 0}; !slices.Equal(got, want) {
+		t.Errorf("moved partitions after each step: %v, want %v", got, want)
+	}
+}
+
 func drawCluster(t *rapid.T) leaders.Cluster {
 	nodes := []ring.NodeID{1, 2, 3, 4, 5, 6, 7, 8}[:rapid.IntRange(1, 8).Draw(t, "nodes")]
 	replicas := min(len(nodes), rapid.SampledFrom([]int{1, 2, 3, 5}).Draw(t, "replicas"))
