@@ -28,7 +28,7 @@ func leaderScript(t *testing.T, nodes, partitions int, play func(*world)) {
 		t.Skip("the flags ask for random runs")
 	}
 	s := shape{
-		seed: rand.Uint64(), nodes: nodes, replicas: 3, partitions: partitions, expect: true, threads: 1,
+		seed: 1, nodes: nodes, replicas: 3, partitions: partitions, expect: true, threads: 1,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: 2 * time.Millisecond,
 	}
 	runHere(t, s, func(w *world) {
@@ -196,6 +196,43 @@ func (w *world) wantRecovery(at *node, placed []string) {
 	if w.event("the leaders are back"); err != nil {
 		w.fail("%v after the recovery: %v", bound, err)
 	}
+}
+
+// Each cut is too short to make the node's links count as lossy.
+func TestNodeThatLosesElectionsIsSick(t *testing.T) {
+	leaderScript(t, 3, 4, func(w *world) {
+		sick, well, placed := w.nodes[:1], w.nodes[1:], w.leaders(w.nodes[0])
+		for range 3 {
+			w.setLinks(sick, well, memnet.Link{Cut: true})
+			w.setLinks(well, sick, memnet.Link{Cut: true})
+			w.pass(4 * time.Second)
+			w.mendNetwork()
+			w.pass(16 * time.Second)
+		}
+		w.wantSick(sick[0], well, "lost elections")
+		w.wantRecovery(well[0], placed)
+	})
+}
+
+// The sick node is needed for every majority once another node is dead.
+func TestSickNodeStandsInForDeadOne(t *testing.T) {
+	leaderScript(t, 3, 4, func(w *world) {
+		sick, well := w.nodes[0], w.nodes[1:]
+		load := w.startEvenTraffic(well[:1])
+		defer load.stop()
+		slowDown(w, sick, well)
+		w.pass(25 * time.Second)
+		w.wantSick(sick, well, "a slow disk")
+		w.kill(well[1], true)
+		w.pass(15 * time.Second)
+		w.wantStill(well[:1], func() {
+			if err := w.probe(well[0]); err != nil {
+				w.fail("%v", err)
+			}
+			w.pass(40 * time.Second)
+		})
+		w.wantSick(sick, well[:1], "a slow disk")
+	})
 }
 
 func TestNothingMovesIfAllNodesAreSlow(t *testing.T) {

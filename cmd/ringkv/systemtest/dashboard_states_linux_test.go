@@ -93,6 +93,7 @@ func testDashboardStates(t *testing.T) {
 	f.fill(f.nodes[1], diskBytes)
 	says(now, "n3 is slow: its fsyncs take up to ", "No data is at risk.")
 	now.UntilText("Look at its disk")
+	now.UntilText("n3 is sick with a slow disk: its fsyncs take ")
 	stop()
 
 	f.nodes[2].kill()
