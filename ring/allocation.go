@@ -45,6 +45,7 @@ type allocation struct {
 	count       []int      // by node: its slots
 	inZone      []uint16   // slots, by partition*zones+zone
 	empty       int        // slots without a node; valid after trim
+	shrinks     bool       // the degree has fallen; valid after trim
 	slack       int        // how many slots above its share a node may have; see balance
 }
 
@@ -129,9 +130,10 @@ func (a *allocation) copyCost(p int, v uint16) int {
 	return 1
 }
 
-// trim removes holders from partitions that have too many, in total or in one zone. Those furthest above their share go first.
+// trim removes holders from partitions that have too many, in total or in one zone.
 func (a *allocation) trim() {
 	for p := range a.holders {
+		a.shrinks = a.shrinks || len(a.holders[p]) > a.degree
 		for {
 			v, found := a.surplusHolder(p)
 			if !found {
@@ -142,12 +144,14 @@ func (a *allocation) trim() {
 	}
 }
 
-// surplusHolder returns the holder to remove from p, if p has too many.
+// surplusHolder returns the holder to remove from p, if p has too many. Holders in a crowded zone go first, and among them those furthest
+// above their share. If the degree has fallen, the first holder stays: it leads, so it has all writes.
 func (a *allocation) surplusHolder(p int) (worst uint16, found bool) {
-	many := len(a.holders[p]) > a.degree
-	for _, v := range a.holders[p] {
-		crowded := int(a.inZone[a.cell(p, v)]) > a.zoneLimit
-		if (crowded || many) && (!found || a.surplus(v, worst) > 0) {
+	crowded := func(v uint16) bool { return int(a.inZone[a.cell(p, v)]) > a.zoneLimit }
+	many, anyCrowded := len(a.holders[p]) > a.degree, slices.ContainsFunc(a.holders[p], crowded)
+	for i, v := range a.holders[p] {
+		mayGo := (crowded(v) || many && !anyCrowded) && (i > 0 || !a.shrinks)
+		if mayGo && (!found || a.surplus(v, worst) > 0) {
 			worst, found = v, true
 		}
 	}

@@ -70,10 +70,11 @@ func (a *allocation) balanced() bool {
 	return !a.hasSource(rebalancePass{isSource: a.aboveCeiling})
 }
 
-// rebalance makes all direct moves that the pass allows, then chains of moves until there are none left.
+// rebalance makes all direct moves that the pass allows, then chains of moves until there are none left. If the degree has fallen,
+// it makes only chains: these prefer the holders that trim has removed, which need no copy.
 func (a *allocation) rebalance(pass rebalancePass) {
 	for _, lowest := range []priority{highPriority, mediumPriority, lowPriority} {
-		for a.moveDirectly(pass, lowest) {
+		for !a.shrinks && a.moveDirectly(pass, lowest) {
 		}
 	}
 	if _, left := a.targets(pass, lowPriority); left == 0 || !a.hasSource(pass) {
