@@ -210,6 +210,12 @@ func (n *Node) Refill(ctx context.Context, id ring.NodeID) (Member, error) {
 	return n.members.refill(ctx, id)
 }
 
+// FindMember returns the node with an ID, in decimal, or else with a name: see meta.State.Find. Errors: ErrUnknownNode, ErrNotMember,
+// ErrUnavailable.
+func (n *Node) FindMember(ctx context.Context, idOrName string) (ring.NodeID, error) {
+	return n.members.find(ctx, idOrName)
+}
+
 // Moves asks the leaders which partitions are not where they belong, and returns them in order: after a change of members, all that
 // it moves until they have arrived. Errors: ErrNotMember, ErrUnavailable if a partition has no leader.
 func (n *Node) Moves(ctx context.Context) ([]Move, error) { return n.groups.moves(ctx) }
@@ -231,9 +237,9 @@ func (n *Node) History(ctx context.Context, minutes int) (monitor.Stats, error) 
 // Hot returns what is busy, large or stuck. Error: ErrNotMember.
 func (n *Node) Hot(ctx context.Context) (monitor.Hot, error) { return n.monitor.Hot(ctx) }
 
-// Plan returns what a change of the members would move. Nothing changes. Errors: those of the change itself, ErrNameTaken among them.
+// Plan returns what a change would move. Nothing changes. Errors: those of the change itself, ErrNameTaken among them.
 func (n *Node) Plan(ctx context.Context, c Change) (Plan, error) {
-	return n.members.plan(ctx, n.monitor, c)
+	return n.members.plan(ctx, &n.groups, c)
 }
 
 // Recorder counts the requests of this node's clients.

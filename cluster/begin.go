@@ -123,6 +123,7 @@ func (n *Node) serve() error {
 	n.tasks.Go(n.incarnation.begin)
 	n.tasks.Go(n.readiness.catchUp)
 	n.tasks.Go(n.dateTokens)
+	n.tasks.Go(n.warnOfIgnoredSettings)
 	return nil
 }
 

@@ -94,6 +94,8 @@ type Config struct {
 	// Machine is for tests of this module. Other modules cannot set it.
 	Machine machine.Machine
 
+	given struct{ partitions, replicas int } // before the defaults; a node warns if its cluster has others
+
 	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -102,6 +104,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.given.partitions, c.given.replicas = c.Partitions, c.Replicas
 	setDefault(&c.Partitions, 64)
 	setDefault(&c.Replicas, 3)
 	setDefault(&c.Weight, 1)
@@ -157,14 +160,15 @@ func (c Config) validate() error {
 		return errors.New("no data directory")
 	case c.Partitions > MaxPartitions:
 		return fmt.Errorf("%d partitions, at most %d", c.Partitions, MaxPartitions)
-	case c.Replicas < 1 || c.Replicas > MaxReplicas:
-		return fmt.Errorf("%d replicas, must be 1 to %d", c.Replicas, MaxReplicas)
 	case c.RaftLogBytes < MinRaftLogBytes:
 		return fmt.Errorf("%d bytes for the raft log, must be %d or more", c.RaftLogBytes, MinRaftLogBytes)
 	case c.CopyBytesPerSecond < MinCopyRate:
 		return fmt.Errorf("%d bytes a second for copies, must be %d or more", c.CopyBytesPerSecond, MinCopyRate)
 	case c.HeartbeatTicks >= c.ElectionTicks:
 		return errors.New("heartbeats must be more frequent than elections")
+	}
+	if err := checkReplicas(c.Replicas); err != nil {
+		return err
 	}
 	if _, err := ring.New(c.Partitions); err != nil {
 		return err

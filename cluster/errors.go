@@ -47,6 +47,10 @@ var (
 	ErrLastNode = meta.ErrLastNode
 	// ErrNameTaken is returned when a new node would have the name of a member that is alive. Nothing was done.
 	ErrNameTaken = meta.ErrNameTaken
+	// ErrReplicasRefused is returned when the number of replicas cannot be changed safely. Nothing was done.
+	ErrReplicasRefused = meta.ErrReplicasRefused
+	// ErrChangeUnderWay is returned for a change of the number of replicas while replicas move. Nothing was done.
+	ErrChangeUnderWay = errors.New("another change is under way")
 	// ErrDuplicateNode is why a node stopped that found another process running with its identity.
 	ErrDuplicateNode = errors.New("another process runs with this node's identity")
 	// ErrConflictingLog is why a node stopped, and does not start again, whose replica has committed other entries than its leader.

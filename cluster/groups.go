@@ -43,6 +43,11 @@ func (g *groups) moves(ctx context.Context) ([]Move, error) {
 	if err != nil {
 		return nil, router.ReadError(err)
 	}
+	return g.movesTo(ctx, s)
+}
+
+// movesTo returns the partitions whose groups do not match the placement of s.
+func (g *groups) movesTo(ctx context.Context, s *meta.State) ([]Move, error) {
 	out, unknown := g.monitor.Moves(ctx, s)
 	all := make([]worker.Members, len(unknown))
 	calls, ctx := errgroup.WithContext(ctx)

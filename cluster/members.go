@@ -121,6 +121,17 @@ func (m *members) alive(id ring.NodeID) bool {
 	return false
 }
 
+func (m *members) find(ctx context.Context, idOrName string) (ring.NodeID, error) {
+	if !m.isMember() {
+		return 0, ErrNotMember
+	}
+	s, _, err := m.clusterState.read(ctx) // a name passes to a new node when a disk is replaced
+	if err != nil {
+		return 0, router.ReadError(err)
+	}
+	return s.Find(idOrName)
+}
+
 func (m *members) drain(ctx context.Context, id ring.NodeID) (Member, error) {
 	return m.change(ctx, id, meta.WhileOthersRun((*meta.State).Drain, m.alive))
 }

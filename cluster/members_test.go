@@ -78,12 +78,17 @@ func place(s *meta.State, p int, nodes ...int) {
 // found writes the data directories of all members of s, as if they had formed the cluster and stopped.
 func (r *roster) found(s *meta.State) {
 	r.t.Helper()
+	r.foundAt(s, feature.Newest)
+}
+
+func (r *roster) foundAt(s *meta.State, level feature.Level) {
+	r.t.Helper()
 	for _, m := range s.Nodes {
 		c := r.configs[int(m.ID)]
 		c.Join = []string{c.Gossip} // it finds no cluster, and forms none
 		n, err := Start(c)
 		r.must("start", err)
-		r.must("found", errors.Join(n.found(s, feature.Newest), n.Close()))
+		r.must("found", errors.Join(n.found(s, level), n.Close()))
 	}
 }
 

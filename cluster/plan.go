@@ -15,10 +15,11 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Change is a change of the members that somebody considers.
+// Change is a change of the members or of the number of replicas that somebody considers.
 type Change struct {
 	Add           []NewNode
 	Drain, Remove []string // names
+	Replicas      int      // of each partition, after the members have changed; 0: as it is
 }
 
 // NewNode is a node that could join.
@@ -52,7 +53,10 @@ type PlannedNode struct {
 }
 
 // plan places the replicas as the change itself would.
-func (m *members) plan(ctx context.Context, mon *monitor.Monitor, c Change) (Plan, error) {
+func (m *members) plan(ctx context.Context, g *groups, c Change) (Plan, error) {
+	if err := checkReplicas(c.Replicas); c.Replicas != 0 && err != nil {
+		return Plan{}, err
+	}
 	if !m.isMember() {
 		return Plan{}, ErrNotMember
 	}
@@ -60,7 +64,7 @@ func (m *members) plan(ctx context.Context, mon *monitor.Monitor, c Change) (Pla
 	if err != nil {
 		return Plan{}, router.ReadError(err)
 	}
-	change := meta.Change{Drain: c.Drain, Remove: c.Remove}
+	change := meta.Change{Drain: c.Drain, Remove: c.Remove, Replicas: c.Replicas}
 	for _, a := range c.Add {
 		change.Add = append(change.Add, meta.JoinRequest{UUID: uuid.NewString(), Name: a.Name, Zone: a.Zone, Weight: max(a.Weight, 1)})
 	}
@@ -68,12 +72,19 @@ func (m *members) plan(ctx context.Context, mon *monitor.Monitor, c Change) (Pla
 	if err != nil {
 		return Plan{}, err
 	}
-	hot, err := mon.Hot(ctx)
+	hot, err := m.monitor.Hot(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
 	p := comparePlacements(now, next, hot.Partitions)
 	p.Seconds = m.copySeconds(&p, hot.Partitions)
+	if next.Replicas != now.Replicas {
+		checked, err := g.checkReplicaChange(ctx, now, next)
+		if err != nil {
+			return Plan{}, err
+		}
+		p.Warnings = append(p.Warnings, checked.Warnings(func(id ring.PartitionID) int64 { return int64(hot.Partitions[id].Bytes) })...)
+	}
 	return p, nil
 }
 

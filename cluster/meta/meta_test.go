@@ -161,8 +161,25 @@ func TestInvariantsOfChanges(t *testing.T) {
 			"undrain":  h.undrain,
 			"leave":    h.leave,
 			"replace":  h.replace,
+			"replicas": h.setReplicas,
 		})
 	})
+}
+
+// setReplicas changes N. That needs as many members that do not drain, unless it is the present number.
+func (h *history) setReplicas(t *rapid.T) {
+	n := rapid.IntRange(1, 5).Draw(t, "N")
+	var want error
+	switch {
+	case n == h.s.Replicas:
+		want = meta.ErrNoChange
+	case n > len(h.staying()):
+		want = meta.ErrReplicasRefused
+	}
+	err := h.change(t, "set replicas", func(s *meta.State) (*meta.State, error) { return s.SetReplicas(n) })
+	if !errors.Is(err, want) || err == nil && (h.s.Replicas != n || len(h.s.Placement[0]) != n) {
+		t.Fatalf("%d replicas: %v, want %v; placed: %v", n, err, want, h.s.Placement)
+	}
 }
 
 func never(ring.NodeID) bool  { return false }

@@ -8,14 +8,15 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Change is what a Preview assumes: nodes that join, and members that are drained or removed, by name.
+// Change is what a Preview assumes: nodes that join, members that are drained or removed, by name, and then another number of replicas.
 type Change struct {
 	Add           []JoinRequest
 	Drain, Remove []string
+	Replicas      int // 0: as it is
 }
 
 // Preview returns the State after a change, which it does not make. Errors are those that the change itself would return:
-// ErrNameTaken, ErrUnknownNode, ErrLeft, ErrLastNode. Nodes that join run.
+// ErrNameTaken, ErrUnknownNode, ErrLeft, ErrLastNode, ErrReplicasRefused. Nodes that join run.
 func (s *State) Preview(c Change, alive func(ring.NodeID) bool) (*State, error) {
 	next := s
 	for _, a := range c.Add {
@@ -51,6 +52,9 @@ func (s *State) Preview(c Change, alive func(ring.NodeID) bool) (*State, error) 
 		if err := next.replaces(s, id, runs); err != nil {
 			return nil, err
 		}
+	}
+	if c.Replicas != 0 && c.Replicas != s.Replicas {
+		return next.SetReplicas(c.Replicas)
 	}
 	return next, nil
 }

@@ -23,6 +23,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
@@ -113,6 +114,22 @@ func (s *State) Member(uuid string) (Node, bool) {
 		return Node{}, false
 	}
 	return s.Nodes[i], true
+}
+
+// Find returns the node with an ID, in decimal, or else the last one that got a name. That is the member with the name, unless it has
+// left. IDs come first, so that an ID never means another node. Error: ErrUnknownNode.
+func (s *State) Find(idOrName string) (ring.NodeID, error) {
+	if id, err := strconv.ParseUint(idOrName, 10, 32); err == nil {
+		if n, ok := s.Node(ring.NodeID(id)); ok {
+			return n.ID, nil
+		}
+	}
+	for _, n := range slices.Backward(s.Nodes) {
+		if n.Name == idOrName {
+			return n.ID, nil
+		}
+	}
+	return 0, fmt.Errorf("%w: %.64q", ErrUnknownNode, idOrName)
 }
 
 // Present returns the members that have not left.

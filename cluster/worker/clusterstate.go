@@ -44,6 +44,10 @@ func (w *Worker) loadState() error {
 	if err != nil {
 		return err
 	}
+	if w.state != nil && w.state.Replicas != s.Replicas {
+		// The metadata group goes first: operators see only the partitions move, and rely on the new number once these have arrived.
+		w.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
+	}
 	w.state = s
 	if w.cfg.OnState != nil {
 		w.cfg.OnState(s)

@@ -166,6 +166,7 @@ var layers = []layer{
 		},
 	},
 	{pkg: "cluster/health"}, // rules only: facts in, problems out
+	{pkg: "cluster/internal/replicacount", deps: []string{"ring", "cluster/replica", "cluster/meta", "cluster/health"}},
 	{
 		pkg: "cluster/monitor",
 		deps: []string{
@@ -187,7 +188,7 @@ var layers = []layer{
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
 			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
 			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
-			"cluster/internal/control", "cluster/internal/leaders", "cluster/internal/balancer", "internal/sched",
+			"cluster/internal/control", "cluster/internal/leaders", "cluster/internal/balancer", "cluster/internal/replicacount", "internal/sched",
 			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
 		},
 		tests: []string{"internal/freeport", "cluster/replicacheck"},

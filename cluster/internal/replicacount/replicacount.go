@@ -1,0 +1,122 @@
+// Package replicacount judges a change of the number of replicas: what forbids it, and what an operator should know first. It is pure.
+//
+// No data depends on these rules: a leader removes voters only while a majority of the remaining ones is healthy and has caught up
+// (replica.NextAction). The rules refuse changes that would stall, or leave partitions more fragile than their number promises.
+package replicacount
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// Change leads from the State Now to Next, which has another number of replicas. Nodes that only Next has count as healthy.
+type Change struct {
+	Now, Next *meta.State
+	Figures   map[ring.NodeID]*health.Figures // of the members that have answered just now
+}
+
+// Check returns a meta.ErrReplicasRefused with the reason and the remedy, or nil.
+func (c Change) Check() error {
+	var down, full, damaged []string
+	unequal := false
+	for _, n := range c.Now.Present() {
+		f := c.Figures[n.ID]
+		if f == nil {
+			if slices.ContainsFunc(groups(c.Next), func(g []replica.ID) bool { return isOn(g, n.ID) }) {
+				down = append(down, n.Name)
+			}
+			continue
+		}
+		if f.DiskLevel > 0 && len(c.gains(n.ID)) > 0 {
+			full = append(full, n.Name)
+		}
+		if f.DamagedReplicas > 0 {
+			damaged = append(damaged, n.Name)
+		}
+		unequal = unequal || len(f.UnequalPartitions) > 0
+	}
+	switch {
+	case len(down) > 0:
+		return refuse("partitions would depend on nodes that are down or do not answer: %s. Start them, or remove those that won't come back", down)
+	case len(full) > 0:
+		return refuse("nodes that would get replicas have too little disk space: %s. Free space there first", full)
+	case len(damaged) > 0:
+		return refuse(`nodes have damaged replicas: %s. Wait until these are replaced; "ringkv status" says what to do`, damaged)
+	case unequal:
+		return fmt.Errorf(`%w: the replicas of a partition are not equal. Wait until they are; "ringkv status" says what to do`, meta.ErrReplicasRefused)
+	}
+	return nil
+}
+
+func refuse(format string, nodes []string) error {
+	slices.Sort(nodes)
+	return fmt.Errorf("%w: %s", meta.ErrReplicasRefused, fmt.Sprintf(format, strings.Join(nodes, ", ")))
+}
+
+// Warnings says what the change costs in tolerance of failures, and which disks may not hold it. size returns the bytes of a partition.
+func (c Change) Warnings(size func(ring.PartitionID) int64) []string {
+	var out []string
+	switch n := c.Next.Replicas; {
+	case n == 1:
+		out = append(out, "Each key would have one copy. If a disk is lost or damaged, so are its keys.")
+	case n == 2:
+		out = append(out, "A partition needs both of 2 replicas. If any one node fails, some keys are unavailable.")
+	case n%2 == 0:
+		out = append(out, fmt.Sprintf("%d replicas tolerate no more failed nodes than %d.", n, n-1))
+	}
+	if zone, found := vitalZone(c.Next); found && c.Next.Replicas > 2 {
+		if _, before := vitalZone(c.Now); !before {
+			out = append(out, fmt.Sprintf("Some keys would be unavailable if zone %q fails. Add nodes to the other zones first.", zone))
+		}
+	}
+	for _, n := range c.Now.Present() {
+		var bytes int64
+		for _, p := range c.gains(n.ID) {
+			bytes += size(p)
+		}
+		if f := c.Figures[n.ID]; f != nil && bytes > max(0, f.DiskFree-f.DiskReserve) {
+			out = append(out, fmt.Sprintf("%s would receive more data than its disk has room for, unless that compresses. Free space there first.", n.Name))
+		}
+	}
+	return out
+}
+
+// gains returns the partitions that get a replica on a node.
+func (c Change) gains(id ring.NodeID) []ring.PartitionID {
+	var out []ring.PartitionID
+	for p, next := range c.Next.Placement {
+		if isOn(next, id) && !isOn(c.Now.Placement[p], id) {
+			out = append(out, ring.PartitionID(p))
+		}
+	}
+	return out
+}
+
+// vitalZone returns a zone without which some group has no majority.
+func vitalZone(s *meta.State) (zone string, found bool) {
+	for _, voters := range groups(s) {
+		inZone := make(map[string]int)
+		for _, id := range voters {
+			n, _ := s.Node(id.Node())
+			if inZone[n.Zone]++; 2*inZone[n.Zone] >= len(voters) {
+				return n.Zone, true
+			}
+		}
+	}
+	return "", false
+}
+
+// groups returns the voters of all partitions and of the metadata group.
+func groups(s *meta.State) [][]replica.ID {
+	return append(slices.Clip(s.Placement), s.MetaVoters)
+}
+
+func isOn(replicas []replica.ID, id ring.NodeID) bool {
+	return slices.ContainsFunc(replicas, func(r replica.ID) bool { return r.Node() == id })
+}
