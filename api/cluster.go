@@ -57,7 +57,7 @@ const (
 	UpgradeFinish = "finish" // POST: raise it now
 )
 
-// Operations on a node. They follow PathNodes, the node's id and a slash.
+// Operations on a node. They follow PathNodes, the node's id or name, and a slash.
 const (
 	NodeDrain  = "drain"  // POST: move all replicas off the node; DELETE: cancel drain and remove
 	NodeRemove = "remove" // POST: drain the node, which then stops and leaves the cluster

@@ -41,6 +41,9 @@ const (
 	CodeNameTaken    Code = "name_taken"
 	CodeOldBuilds    Code = "old_builds"
 
+	CodeReplicasRefused Code = "replicas_refused"
+	CodeChangeUnderWay  Code = "change_under_way"
+
 	CodeUpgradePending Code = "upgrade_pending"
 	CodeWrongCluster   Code = "wrong_cluster"
 
@@ -86,6 +89,8 @@ var codeTable = [...]codeInfo{
 	{CodeNodeNotFound, http.StatusNotFound, "Node not found", false, Aborted, ErrNodeNotFound},
 	{CodeLastNode, http.StatusConflict, "Last node", false, Aborted, ErrLastNode},
 	{CodeNameTaken, http.StatusConflict, "Name taken", false, Aborted, ErrNameTaken},
+	{CodeReplicasRefused, http.StatusConflict, "Number of replicas not changed", false, Aborted, ErrReplicasRefused},
+	{CodeChangeUnderWay, http.StatusConflict, "Another change under way", false, Aborted, ErrChangeUnderWay},
 	{CodeOldBuilds, http.StatusConflict, "Old builds", false, Aborted, ErrOldBuilds},
 	{CodeUpgradePending, http.StatusConflict, "Upgrade not finished", false, Aborted, ErrUpgradePending},
 	{CodeRestoring, http.StatusServiceUnavailable, "Restoring a backup", true, Aborted, ErrRestoring},

@@ -39,12 +39,16 @@ var (
 	ErrLockLost = errors.New("the lock is not held under this token")
 	// ErrLockNotFound is returned if the lock is free.
 	ErrLockNotFound = errors.New("nobody holds the lock")
-	// ErrNodeNotFound is returned if no member of the cluster has the given id.
+	// ErrNodeNotFound is returned if no member of the cluster has the given id or name.
 	ErrNodeNotFound = errors.New("node not found")
 	// ErrNameTaken is returned by a plan that adds a node with the name of a member that is alive.
 	ErrNameTaken = errors.New("a member that is alive has this name")
 	// ErrLastNode is returned for a drain or removal if no other node could take the replicas, or too few others run.
 	ErrLastNode = errors.New("no other node could take its replicas")
+	// ErrReplicasRefused is returned if the number of replicas cannot be changed safely. The error says why, and what helps.
+	ErrReplicasRefused = errors.New("the number of replicas cannot be changed now")
+	// ErrChangeUnderWay is returned for a change of the number of replicas while replicas move.
+	ErrChangeUnderWay = errors.New("another change is under way")
 	// ErrUnauthorized is returned if a request has no access token, or one that is not valid.
 	ErrUnauthorized = errors.New("no valid access token")
 	// ErrForbidden is returned if the sender may not do this, for example a web page of another origin.

@@ -13,11 +13,12 @@ const (
 	PathProblems   = "/v1/cluster/health"
 	PathHot        = "/v1/cluster/hot"
 	PathPlan       = "/v1/admin/plan"
+	PathReplicas   = "/v1/admin/replicas"
 	PathStats      = "/v1/cluster/stats"
 	PathRing       = "/v1/ring"
 	PathRingLocate = "/v1/ring/locate"
 	PathUpgrade    = "/v1/admin/upgrade" // a slash and UpgradeHold or UpgradeFinish follow
-	PathNodes      = "/v1/admin/nodes"   // a node's id and an operation follow, as in /v1/admin/nodes/4/drain
+	PathNodes      = "/v1/admin/nodes"   // a node's id or name and an operation follow, as in /v1/admin/nodes/4/drain
 	PathBackup     = "/v1/admin/backup"
 	PathRestore    = "/v1/admin/restore"
 	PathTokens     = "/v1/auth/tokens" // a slash and a token's id follow

@@ -1,11 +1,12 @@
 package api
 
-// PlanRequest is the body of POST /v1/admin/plan: a change of the members that is not made. Nodes are given by name. At least one of the
-// lists must not be empty.
+// PlanRequest is the body of POST /v1/admin/plan: a change that is not made. Nodes are given by name. At least one field must be set.
 type PlanRequest struct {
 	Add    []NewNode `json:"add,omitempty"`
 	Drain  []string  `json:"drain,omitempty"`
 	Remove []string  `json:"remove,omitempty"`
+	// Replicas is the number of replicas of each partition after the nodes have changed, 1 to MaxReplicas; 0: as it is.
+	Replicas int `json:"replicas,omitempty"`
 }
 
 // NewNode is a node that could join.

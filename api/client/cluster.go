@@ -36,8 +36,8 @@ func (c *Client) Hot(ctx context.Context) (api.Hot, error) {
 	return v, c.getJSON(ctx, "hot", "", api.PathHot, &v)
 }
 
-// Plan returns what a change of the nodes would move. Nothing changes. Errors: as Health, and those of the change itself:
-// api.ErrNodeNotFound, api.ErrLastNode, api.ErrNameTaken.
+// Plan returns what a change of the nodes or of the number of replicas would move. Nothing changes. Errors: as Health, and those of the change itself:
+// api.ErrNodeNotFound, api.ErrLastNode, api.ErrNameTaken, and those of SetReplicas.
 func (c *Client) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
 	var v api.Plan
 	body, err := json.Marshal(&r)
@@ -62,7 +62,7 @@ func (c *Client) Moves(ctx context.Context) ([]api.Move, error) {
 	return v.Moves, err
 }
 
-// DrainNode moves all replicas off the node with this id (api.Node.ID). It returns at once; Moves lists what is left
+// DrainNode moves all replicas off the node with this id (api.Node.ID) or name. It returns at once; Moves lists what is left
 // to do. The node stays a member and continues to answer requests. Errors: *Error with api.ErrNodeNotFound, or
 // api.ErrLastNode if too few other nodes run to take the replicas.
 func (c *Client) DrainNode(ctx context.Context, id string) (api.Node, error) {
@@ -85,6 +85,15 @@ func (c *Client) changeNode(ctx context.Context, op, method, id, what string) (a
 	var v api.Node
 	target := api.PathNodes + "/" + url.PathEscape(id) + "/" + what
 	return v, c.decodeJSON(ctx, &call{op: op, write: true, replayable: true, req: request{method: method, target: target}}, &v)
+}
+
+// SetReplicas changes the number of replicas of every partition to n, 1 to api.MaxReplicas. It returns once the change is recorded;
+// Moves lists what is left to do, and Cluster has the number. Asking for the present number succeeds. Errors: *Error with
+// ErrReplicasRefused, ErrChangeUnderWay or api.ErrUpgradePending; api.ErrNoRoute from nodes of older builds.
+func (c *Client) SetReplicas(ctx context.Context, n int) error {
+	body := fmt.Appendf(nil, `{"replicas":%d}`, n)
+	_, err := c.do(ctx, &call{op: "set replicas", write: true, replayable: true, req: request{method: http.MethodPut, target: api.PathReplicas, body: body}})
+	return err
 }
 
 // HoldUpgrade forbids raising the cluster's feature level, or allows it again. Errors: *Error.

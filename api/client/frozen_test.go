@@ -145,6 +145,9 @@ var steps = map[string]step{
 		_, err := c.Plan(ctx, api.PlanRequest{Drain: []string{"n1"}})
 		return expect(err, api.ErrLastNode)
 	}},
+	"SetReplicas": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.SetReplicas(ctx, 9), api.ErrReplicasRefused)
+	}},
 	"HoldUpgrade":   {call: func(ctx context.Context, c *client.Client) error { return c.HoldUpgrade(ctx, true) }},
 	"FinishUpgrade": {call: func(ctx context.Context, c *client.Client) error { return c.FinishUpgrade(ctx) }},
 	"CreateToken": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {

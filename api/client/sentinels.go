@@ -82,6 +82,10 @@ var (
 	ErrNodeNotFound = api.ErrNodeNotFound
 	// ErrLastNode is returned by DrainNode and RemoveNode when no other node could take the replicas.
 	ErrLastNode = api.ErrLastNode
+	// ErrReplicasRefused is returned by SetReplicas when the change is not safe, for example with too few nodes.
+	ErrReplicasRefused = api.ErrReplicasRefused
+	// ErrChangeUnderWay is returned by SetReplicas while replicas move.
+	ErrChangeUnderWay = api.ErrChangeUnderWay
 	// ErrOldBuilds is returned by FinishUpgrade when some nodes run older builds.
 	ErrOldBuilds = api.ErrOldBuilds
 )

@@ -9,13 +9,14 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// nodeRoutes are the routes that change the cluster's members and feature level.
+// nodeRoutes are the routes that change the cluster's members, number of replicas and feature level.
 func (s *Server) nodeRoutes() []route {
 	const node = api.PathNodes + "/{id}/"
 	return []route{
 		{http.MethodPost, node + api.NodeDrain, s.nodeOperation(s.store.DrainNode)},
 		{http.MethodDelete, node + api.NodeDrain, s.nodeOperation(s.store.RefillNode)},
 		{http.MethodPost, node + api.NodeRemove, s.nodeOperation(s.store.RemoveNode)},
+		{http.MethodPut, api.PathReplicas, s.putReplicas},
 		{http.MethodPost, api.PathUpgrade + "/" + api.UpgradeHold, s.changeUpgrade(func(ctx context.Context) error { return s.store.HoldUpgrade(ctx, true) })},
 		{http.MethodDelete, api.PathUpgrade + "/" + api.UpgradeHold, s.changeUpgrade(func(ctx context.Context) error { return s.store.HoldUpgrade(ctx, false) })},
 		{http.MethodPost, api.PathUpgrade + "/" + api.UpgradeFinish, s.changeUpgrade(s.store.FinishUpgrade)},

@@ -15,7 +15,7 @@ type auditEntry struct {
 	Time        time.Time `json:"time"`
 	Msg         string    `json:"msg"`                    // always "audit", to find the lines among others
 	Action      string    `json:"action"`                 // method and path, as in openapi.yaml
-	Subject     string    `json:"subject,omitempty"`      // ID of the node or token that was changed
+	Subject     string    `json:"subject,omitempty"`      // the node or token that was changed, or the new number of replicas
 	SubjectName string    `json:"subject_name,omitempty"` // of a new token
 	TokenID     string    `json:"token_id,omitempty"`     // of the client; "operator" for the cluster's secret
 	TokenName   string    `json:"token_name,omitempty"`

@@ -225,15 +225,15 @@ func translated(to, err error) error {
 }
 
 func (s nodeStore) DrainNode(ctx context.Context, id string) (api.Node, error) {
-	return changeNode(ctx, id, s.n.Drain)
+	return s.changeNode(ctx, id, s.n.Drain)
 }
 
 func (s nodeStore) RefillNode(ctx context.Context, id string) (api.Node, error) {
-	return changeNode(ctx, id, s.n.Refill)
+	return s.changeNode(ctx, id, s.n.Refill)
 }
 
 func (s nodeStore) RemoveNode(ctx context.Context, id string) (api.Node, error) {
-	return changeNode(ctx, id, s.n.Remove)
+	return s.changeNode(ctx, id, s.n.Remove)
 }
 
 func (s nodeStore) HoldUpgrade(ctx context.Context, hold bool) error {
@@ -242,12 +242,12 @@ func (s nodeStore) HoldUpgrade(ctx context.Context, hold bool) error {
 
 func (s nodeStore) FinishUpgrade(ctx context.Context) error { return nodeError(s.n.FinishUpgrade(ctx)) }
 
-func changeNode(ctx context.Context, id string, change func(context.Context, ring.NodeID) (cluster.Member, error)) (api.Node, error) {
-	number, err := strconv.ParseUint(id, 10, 32)
+func (s nodeStore) changeNode(ctx context.Context, id string, change func(context.Context, ring.NodeID) (cluster.Member, error)) (api.Node, error) {
+	number, err := s.n.FindMember(ctx, id)
 	if err != nil {
-		return api.Node{}, fmt.Errorf("%w: %q", api.ErrNodeNotFound, id)
+		return api.Node{}, nodeError(err)
 	}
-	m, err := change(ctx, ring.NodeID(number))
+	m, err := change(ctx, number)
 	if err != nil {
 		return api.Node{}, nodeError(err)
 	}

@@ -907,7 +907,7 @@ paths:
     post:
       operationId: planChange
       tags: [cluster]
-      summary: See what a change of the nodes would move
+      summary: See what a change of the nodes or replicas would move
       description: |
         Nothing changes. The placement is the one that the real change leads to, and what can't be done has the same answer as the real
         request. `seconds` is the least time that the copies take with `--copy-bytes-per-second`.
@@ -982,7 +982,7 @@ paths:
 
   /v1/admin/nodes/{id}/drain:
     parameters:
-      - {name: id, in: path, required: true, description: "As in `GET /v1/cluster`.", schema: {type: string, example: "4"}}
+      - {name: id, in: path, required: true, description: "The `id` or the `name` in `GET /v1/cluster`. An id comes before a name that is a number.", schema: {type: string, example: "4"}}
     post:
       operationId: drainNode
       tags: [cluster]
@@ -1017,7 +1017,7 @@ paths:
 
   /v1/admin/nodes/{id}/remove:
     parameters:
-      - {name: id, in: path, required: true, description: "As in `GET /v1/cluster`.", schema: {type: string, example: "4"}}
+      - {name: id, in: path, required: true, description: "The `id` or the `name` in `GET /v1/cluster`. An id comes before a name that is a number.", schema: {type: string, example: "4"}}
     post:
       operationId: removeNode
       tags: [cluster]
@@ -1032,6 +1032,51 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404": {$ref: "#/components/responses/NodeNotFound"}
         "409": {$ref: "#/components/responses/LastNode"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
+  /v1/admin/replicas:
+    put:
+      operationId: setReplicas
+      tags: [cluster]
+      summary: Change the number of replicas
+      description: |
+        Changes the number of replicas of every partition while the cluster serves. The response comes once the change is recorded;
+        `GET /v1/cluster/moves` lists what is left to do, and `replication` of `GET /v1/cluster` is the number. Asking for the present
+        number succeeds and changes nothing, so the request can be repeated.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Replication"}
+            example: {replicas: 5}
+      responses:
+        "200":
+          description: The change is recorded.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Replication"}
+              example: {replicas: 5}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: >-
+            `replicas_refused`: too few nodes, nodes that are down or lack disk space, or damaged replicas. `change_under_way`: replicas
+            are moving. `upgrade_pending`: the upgrade is not finished. `detail` names the remedy.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#replicas_refused
+                title: Number of replicas not changed
+                status: 409
+                detail: "the number of replicas cannot be changed now: 5 replicas need 5 nodes that take data, and the cluster has 3. Start 2 more with --join"
+                code: replicas_refused
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
@@ -2318,9 +2363,14 @@ components:
               waits_for: {type: string, description: The key or the lock for which it waits. Missing if it waits for none or the caller may not read it.}
               waits_for_b64: {type: string, contentEncoding: base64}
               blocked_by: {type: string, description: The transaction that holds it.}
+    Replication:
+      type: object
+      required: [replicas]
+      properties:
+        replicas: {type: integer, minimum: 1, maximum: 9, description: Of each partition.}
     PlanRequest:
       type: object
-      description: Nodes are given by name. At least one list must not be empty.
+      description: Nodes are given by name. It needs a list that is not empty, or `replicas`.
       properties:
         add:
           type: array
@@ -2333,6 +2383,7 @@ components:
               weight: {type: integer, minimum: 1, maximum: 1000, default: 1}
         drain: {type: array, items: {type: string}}
         remove: {type: array, items: {type: string}}
+        replicas: {type: integer, minimum: 1, maximum: 9, description: "The number of replicas, after the nodes have changed. It is refused as by `PUT /v1/admin/replicas`."}
     Plan:
       type: object
       required: [moves, leaders, replicas_moved, least_possible, bytes, nodes, warnings]
@@ -2568,6 +2619,8 @@ components:
             - name_taken
             - unauthorized
             - forbidden
+            - replicas_refused
+            - change_under_way
             - old_builds
             - upgrade_pending
             - wrong_cluster

@@ -131,6 +131,7 @@ func TestExamples(t *testing.T) {
 		"GET /v1/cluster/moves":             func() any { return new(api.Moves) },
 		"GET /v1/cluster/hot":               func() any { return new(api.Hot) },
 		"POST /v1/admin/plan":               func() any { return new(api.Plan) },
+		"PUT /v1/admin/replicas":            func() any { return new(api.Replication) },
 		"GET /v1/admin/diagnostics":         func() any { return new(api.Diagnostics) },
 		"GET /v1/cluster/health":            func() any { return new(api.Health) },
 		"GET /v1/cluster/stats":             func() any { return new(api.Stats) },

@@ -36,11 +36,20 @@ func readPlan(c echo.Context) (req api.PlanRequest, err error) {
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&req); err != nil || d.More() {
-		return req, &api.InvalidError{Where: "body", Detail: `must be like {"add":[{"name":"n4"}],"drain":["n2"],"remove":["n3"]}`}
+	given := struct {
+		*api.PlanRequest
+		Replicas *int `json:"replicas"` // 0 is a bad number, not an absent one
+	}{PlanRequest: &req}
+	if err := d.Decode(&given); err != nil || d.More() {
+		return req, &api.InvalidError{Where: "body", Detail: `must be like {"add":[{"name":"n4"}],"drain":["n2"],"remove":["n3"],"replicas":3}`}
 	}
-	if len(req.Add)+len(req.Drain)+len(req.Remove) == 0 {
-		return req, &api.InvalidError{Where: "body", Detail: "names no node to add, drain or remove"}
+	if given.Replicas != nil {
+		if req.Replicas = *given.Replicas; req.Replicas < 1 || req.Replicas > api.MaxReplicas {
+			return req, &api.InvalidError{Where: "/replicas", Detail: fmt.Sprintf("must be 1 to %d", api.MaxReplicas)}
+		}
+	}
+	if len(req.Add)+len(req.Drain)+len(req.Remove)+req.Replicas == 0 {
+		return req, &api.InvalidError{Where: "body", Detail: "names no node to add, drain or remove, and no number of replicas"}
 	}
 	if len(req.Add) > maxPlanNodes {
 		return req, &api.LimitError{What: "add", Limit: maxPlanNodes, Actual: int64(len(req.Add)), Unit: "nodes"}
@@ -57,13 +66,13 @@ func readPlan(c echo.Context) (req api.PlanRequest, err error) {
 }
 
 func (m nodeMonitor) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
-	change := cluster.Change{Drain: r.Drain, Remove: r.Remove}
+	change := cluster.Change{Drain: r.Drain, Remove: r.Remove, Replicas: r.Replicas}
 	for _, n := range r.Add {
 		change.Add = append(change.Add, cluster.NewNode{Name: n.Name, Zone: n.Zone, Weight: uint32(n.Weight)})
 	}
 	p, err := m.n.Plan(ctx, change)
 	if err != nil {
-		return api.Plan{}, nodeError(err)
+		return api.Plan{}, replicasError(err)
 	}
 	out := api.Plan{
 		Moves: make([]api.PlannedMove, len(p.Moves)), Leaders: p.Leaders, ReplicasMoved: p.ReplicasMoved, LeastPossible: p.LeastPossible,

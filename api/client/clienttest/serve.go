@@ -38,6 +38,8 @@ func (n *Node) route(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(api.Hot{Partitions: []api.PartitionLoad{}, Keys: []api.ContendedKey{}, Locks: []api.WaitedLock{}, Transactions: []api.OpenTxn{}})
 	case path == api.PathPlan:
 		err = api.ErrLastNode // its nodes do not change
+	case path == api.PathReplicas:
+		err = api.ErrReplicasRefused
 	case path == api.PathDiagnostics:
 		_ = json.NewEncoder(w).Encode(api.Diagnostics{Name: "n1", Version: "test", Settings: map[string]string{}, Log: []string{}})
 	case path == api.PathStats:

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const maxReplicasBody = 1 << 10 // bytes
+
+// replicaSetter is a Store whose number of replicas can change.
+type replicaSetter interface {
+	SetReplicas(ctx context.Context, n int) error
+}
+
+// putReplicas answers PUT /v1/admin/replicas.
+func (s *Server) putReplicas(c echo.Context) error {
+	r := c.Request()
+	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
+		return err
+	}
+	body, err := readAll(r.Body, nil, maxReplicasBody)
+	if err != nil {
+		return bodyError(err)
+	}
+	if len(body) > maxReplicasBody {
+		return &api.LimitError{What: "body", Limit: maxReplicasBody}
+	}
+	req, err := api.DecodeReplication(body)
+	if err != nil {
+		return err
+	}
+	store, ok := s.store.(replicaSetter)
+	if !ok {
+		return fmt.Errorf("%w: this node's store has a fixed number", api.ErrReplicasRefused)
+	}
+	c.Set(auditSubject, strconv.Itoa(req.Replicas))
+	ctx, cancel := s.withTimeout(r)
+	defer cancel()
+	if err := store.SetReplicas(ctx, req.Replicas); err != nil {
+		return err
+	}
+	return s.writeJSON(c, &req)
+}
+
+func (s nodeStore) SetReplicas(ctx context.Context, n int) error {
+	return replicasError(s.n.SetReplicas(ctx, n))
+}
+
+// replicasError converts an error of a change of the number of replicas, or of its plan, to one of package api.
+func replicasError(err error) error {
+	switch {
+	case errors.Is(err, cluster.ErrUpgradePending):
+		return upgradeError(txn.ErrUpgradePending, "changing the number of replicas")
+	case errors.Is(err, cluster.ErrReplicasRefused):
+		return translated(api.ErrReplicasRefused, err)
+	case errors.Is(err, cluster.ErrChangeUnderWay):
+		return translated(api.ErrChangeUnderWay, err)
+	}
+	return nodeError(err)
+}
