@@ -46,6 +46,8 @@ type serveConfig struct {
 	LogLevel      string // debug, info, warn, error
 	LogFormat     string // text, json
 
+	DefaultPartitions, DefaultReplicas bool // the setting was not given
+
 	secretConfig
 	httpsConfig
 
@@ -68,7 +70,7 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	fs.IntVar(&c.Expect, "expect", 0, "number of nodes that form a new cluster together, if there is none to join; --join must name all of them, in the same way on each node")
 	fs.StringVar(&c.ForceReplace, "force-replace", "", "UUID of the dead member with this name, from the log: with an empty data directory, replace it even if partitions lose their majority for good")
 	fs.IntVar(&c.Partitions, "partitions", 64, "number of partitions, a power of two up to 4096; cannot be changed later")
-	fs.IntVar(&c.Replicas, "replicas", 3, "number of replicas of each partition; cannot be changed later")
+	fs.IntVar(&c.Replicas, "replicas", 3, "number of replicas of each partition of a new cluster; ringkv replicas changes it later")
 	fs.StringVar(&c.Zone, "zone", "", "failure zone; the replicas of a partition are placed in different zones")
 	fs.IntVar(&c.Weight, "weight", 1, "share of the data, relative to the weights of the other nodes; 1 to 1000")
 	fs.IntVar(&c.MaxValueBytes, "max-value-bytes", api.DefaultMaxValueBytes, "maximum size of a value in bytes, up to 1048576")

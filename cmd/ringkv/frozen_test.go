@@ -45,6 +45,8 @@ var asked = []struct {
 	{command: "ring", args: "ring"},
 	{command: "drain", args: "drain none", code: exitNotFound},
 	{command: "remove", args: "remove none", code: exitNotFound},
+	{command: "replicas", args: "replicas"},
+	{command: "replicas", args: "replicas 9", code: exitError},
 	{command: "upgrade", args: "upgrade"},
 	{command: "upgrade hold", args: "upgrade hold"},
 	{command: "upgrade finish", args: "upgrade finish"},

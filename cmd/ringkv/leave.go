@@ -14,13 +14,13 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
-// movesInterval is how often drain and remove ask how many partitions are left to move.
+// movesInterval is how often drain, remove and replicas ask how many partitions are left to move.
 const movesInterval = 500 * time.Millisecond
 
 // stalledRounds is after how many of these questions without any progress they say what the node waits for.
 const stalledRounds = 10
 
-// leaveFlags are the flags of drain and remove.
+// leaveFlags are the flags of drain, remove and replicas.
 type leaveFlags struct {
 	target
 	noWait bool
@@ -131,34 +131,39 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	return a.awaitNode(ctx, c, &node, cmd)
+	return a.awaitMoves(ctx, name, cmd.message, func() (progressOf, error) {
+		now, err := updateNode(ctx, c, &node)
+		now.state, now.done = string(node.State), cmd.done(node, now.left)
+		return now, err
+	})
 }
 
-// awaitNode waits until cmd is complete for a node, and shows the progress.
-func (a *app) awaitNode(ctx context.Context, c *client.Client, node *api.Node, cmd nodeCommand) error {
+// awaitMoves waits until a change of the subject is complete, and shows the progress that poll returns. Then it prints the subject and
+// the message.
+func (a *app) awaitMoves(ctx context.Context, subject, message string, poll func() (progressOf, error)) error {
 	show := output.Progress(a.stderr)
 	defer show("")
-	name, last := node.Name, progressOf{}
+	var last progressOf
 	for rounds := 0; ; rounds++ {
-		now, err := updateNode(ctx, c, node)
+		now, err := poll()
 		if now != last {
 			rounds, last = 0, now
 		}
 		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("%s: timed out; the operation continues: %w", name, context.Cause(ctx))
+			return fmt.Errorf("%s: timed out; the operation continues: %w", subject, context.Cause(ctx))
 		case err != nil: // for example during an election
-			show(fmt.Sprintf("%s: %v", name, err))
-		case cmd.done(*node, now.left):
+			show(fmt.Sprintf("%s: %v", subject, err))
+		case now.done:
 			show("")
-			_, err := fmt.Fprintf(a.stdout, "%s %s\n", name, cmd.message)
+			_, err := fmt.Fprintf(a.stdout, "%s %s\n", subject, message)
 			return err
 		default:
-			show(fmt.Sprintf("%s is %s: %s to move", name, node.State, counted(now.left, "partition")))
+			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, counted(now.left, "partition")))
 		}
 		if rounds == stalledRounds && now.waitsFor != "" {
 			show("")
-			_, _ = fmt.Fprintf(a.stderr, "%s is still %s: %s to move, waiting for %s\n", name, node.State, counted(now.left, "partition"), output.Escape(now.waitsFor))
+			_, _ = fmt.Fprintf(a.stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, counted(now.left, "partition"), output.Escape(now.waitsFor))
 		}
 		select {
 		case <-ctx.Done():
@@ -178,9 +183,11 @@ func (f *leaveFlags) clientForAll(a *app, nodes []api.Node) (*client.Client, err
 	return a.newClient(&f.target, client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cliAttempts})
 }
 
-// progressOf is how far the change of a node is.
+// progressOf is how far a change is.
 type progressOf struct {
-	left     int    // partitions that still have to move to or from the node
+	state    string // of what changes, such as "draining"
+	done     bool
+	left     int    // partitions that still have to move
 	waitsFor string // why one of them does not move; "" if they all do
 }
 

@@ -16,27 +16,34 @@ import (
 
 func (a *app) planCommand() *cobra.Command {
 	var (
-		t      target
-		r      api.PlanRequest
-		add    []string
-		asJSON bool
+		t        target
+		r        api.PlanRequest
+		add      []string
+		replicas string
+		asJSON   bool
 	)
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "Show what adding, draining or removing nodes would move",
-		Long: `Show what a change of the nodes would move, without making it. What can't be
-done fails as the change itself would.
+		Short: "Show what a change of nodes or replicas would move",
+		Long: `Show what a change of the nodes or of the number of replicas would move,
+without making it. What can't be done fails as the change itself would.
 
 A new node is given as NAME or NAME=ZONE.`,
-		Example: examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3"),
+		Example: examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, n := range add {
 				name, zone, _ := strings.Cut(n, "=")
 				r.Add = append(r.Add, api.NewNode{Name: name, Zone: zone})
 			}
-			if len(r.Add)+len(r.Drain)+len(r.Remove) == 0 {
-				return usageError(cmd, errors.New("name a change: --add, --drain or --remove"))
+			if cmd.Flags().Changed("replicas") {
+				var err error
+				if r.Replicas, err = parseReplicas(replicas); err != nil {
+					return usageError(cmd, fmt.Errorf("--replicas: %w", err))
+				}
+			}
+			if len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas == 0 {
+				return usageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
 			}
 			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
@@ -46,7 +53,7 @@ A new node is given as NAME or NAME=ZONE.`,
 				case asJSON:
 					return a.printJSON(p)
 				}
-				return a.printPlan(&p)
+				return a.printPlan(&r, &p)
 			})
 		},
 	}
@@ -54,12 +61,13 @@ A new node is given as NAME or NAME=ZONE.`,
 	cmd.Flags().StringSliceVar(&add, "add", nil, "new node, as NAME or NAME=ZONE; repeatable")
 	cmd.Flags().StringSliceVar(&r.Drain, "drain", nil, "node to drain; repeatable")
 	cmd.Flags().StringSliceVar(&r.Remove, "remove", nil, "node to remove; repeatable")
+	cmd.Flags().StringVar(&replicas, "replicas", "", "new `number` of replicas of each partition")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *app) printPlan(p *api.Plan) error {
-	_, _ = fmt.Fprintf(a.stdout, "%s\n\n", planText(p))
+func (a *app) printPlan(r *api.PlanRequest, p *api.Plan) error {
+	_, _ = fmt.Fprintf(a.stdout, "%s\n\n", planText(r, p))
 	w := a.table()
 	_, _ = fmt.Fprintln(w, "NAME\tREPLICAS\tLEADERS")
 	for _, n := range p.Nodes {
@@ -77,21 +85,24 @@ func (a *app) printPlan(p *api.Plan) error {
 }
 
 // planText is a plan in a sentence.
-func planText(p *api.Plan) string {
+func planText(r *api.PlanRequest, p *api.Plan) string {
 	text := fmt.Sprintf("%s, %s, to copy", counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
+	if deleted := len(p.Moves) - p.ReplicasMoved; r.Replicas != 0 && deleted > 0 {
+		text += fmt.Sprintf("; %d to delete", deleted)
+	}
 	if d := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second); d > 0 {
 		text += fmt.Sprintf("; takes %v or more", d)
 	}
 	return text
 }
 
-// showPlan prints what a drain or removal is about to move, on standard error. It prints nothing if the node can't tell.
+// showPlan prints what a change is about to move, on standard error. It prints nothing if the node can't tell.
 func (a *app) showPlan(ctx context.Context, c *client.Client, r api.PlanRequest) {
 	p, err := c.Plan(ctx, r)
 	if err != nil {
 		return // the change itself says why it can't be made
 	}
-	_, _ = fmt.Fprintln(a.stderr, planText(&p))
+	_, _ = fmt.Fprintln(a.stderr, planText(&r, &p))
 	for _, warning := range p.Warnings {
 		_, _ = fmt.Fprintln(a.stderr, "warning: "+output.Escape(warning))
 	}

@@ -67,6 +67,7 @@ override variables, and variables override the file.`,
 				return usageError(cmd, err)
 			}
 			cfg.Settings = settingsOf(cmd.Flags())
+			cfg.DefaultPartitions, cfg.DefaultReplicas = !cmd.Flags().Changed("partitions"), !cmd.Flags().Changed("replicas")
 			return a.serve(cmd.Context(), cfg)
 		},
 	}

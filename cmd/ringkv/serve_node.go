@@ -66,6 +66,12 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 		OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn, Version: readVersion().Version,
 		Logger: log,
 	}
+	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have
+		clusterConfig.Partitions = 0
+	}
+	if cfg.DefaultReplicas {
+		clusterConfig.Replicas = 0
+	}
 	serverConfig := server.Config{
 		MaxValueBytes: int64(cfg.MaxValueBytes), IdleTimeout: cfg.IdleTimeout,
 		AllowedOrigins: cfg.AllowOrigin,

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+func (a *app) replicasCommand() *cobra.Command {
+	var f leaveFlags
+	cmd := &cobra.Command{
+		Use:   "replicas [NUMBER]",
+		Short: "Show or change the number of replicas",
+		Long: `Show the number of replicas of each partition, or change it to NUMBER, 1 to 9,
+and wait until that is done. Requests continue meanwhile. With 3 replicas one
+node can fail, with 5 two. "ringkv plan --replicas NUMBER" shows first what
+would be copied.
+
+The change is refused if the cluster has fewer nodes than NUMBER, if a node that
+would hold replicas is down or lacks disk space, while replicas are damaged or
+moving, and until an upgrade is finished. If the command is interrupted, the
+change continues; run it again to wait for the end.`,
+		Example: examples("ringkv replicas", "ringkv replicas 5"),
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				if !cmd.Flags().Changed("timeout") {
+					f.timeout = showReplicasTimeout
+				}
+				return a.withClient(cmd, &f.target, a.showReplicas)
+			}
+			n, err := parseReplicas(args[0])
+			if err != nil {
+				return usageError(cmd, err)
+			}
+			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, &f) })
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+// showReplicasTimeout replaces the default of --timeout, which is meant for a change.
+const showReplicasTimeout = 15 * time.Second
+
+func parseReplicas(text string) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > api.MaxReplicas {
+		return 0, fmt.Errorf("%q is no number of replicas: want 1 to %d; with 3, one node can fail", text, api.MaxReplicas)
+	}
+	return n, nil
+}
+
+func (a *app) showReplicas(ctx context.Context, c *client.Client) error {
+	cluster, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(a.stdout, "%s of each partition\n", counted(cluster.Replication, "replica"))
+	if held, _ := countReplicas(&cluster); held != cluster.Partitions*cluster.Replication {
+		_, _ = fmt.Fprintf(a.stderr, "the nodes hold %s now, not %d; see ringkv status\n", counted(held, "replica"), cluster.Partitions*cluster.Replication)
+	}
+	return err
+}
+
+// countReplicas returns how many replicas the nodes hold, and how many they will hold once all have moved.
+func countReplicas(c *api.Cluster) (held, placed int) {
+	taking := 0
+	for _, n := range c.Nodes {
+		held += n.Replicas
+		if n.State == api.NodeActive || n.State == api.NodeJoining {
+			taking++
+		}
+	}
+	return held, c.Partitions * min(c.Replication, taking)
+}
+
+// setReplicas changes the number of replicas. Unless f.noWait is set, it waits until the change is complete.
+func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, f *leaveFlags) error {
+	before, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	if before.Replication != n {
+		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
+	}
+	switch err := c.SetReplicas(ctx, n); {
+	case errors.Is(err, api.ErrNoRoute):
+		return fmt.Errorf("the node's build cannot change the number of replicas; upgrade all nodes first: %w", err)
+	case err != nil:
+		return err
+	}
+	number := counted(n, "replica")
+	if held, placed := countReplicas(&before); before.Replication == n && held == placed { // other moves are not waited for
+		_, err = fmt.Fprintf(a.stdout, "the cluster is set to %s already\n", number)
+		return err
+	}
+	state := "changing to " + number
+	if f.noWait {
+		_, err = fmt.Fprintf(a.stdout, "the cluster is %s\n", state)
+		return err
+	}
+	c, err = f.clientForAll(a, before.Nodes)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return a.awaitMoves(ctx, "the cluster", "has changed to "+number, func() (progressOf, error) {
+		now, err := replicasProgress(ctx, c)
+		now.state = state
+		return now, err
+	})
+}
+
+// replicasProgress tells how far a change of the number of replicas is.
+func replicasProgress(ctx context.Context, c *client.Client) (now progressOf, err error) {
+	moves, err := c.Moves(ctx)
+	if err != nil {
+		return now, err
+	}
+	now.left = len(moves)
+	for i := range moves {
+		now.waitsFor = cmp.Or(now.waitsFor, moves[i].WaitsFor)
+	}
+	cluster, err := c.Cluster(ctx)
+	held, placed := countReplicas(&cluster) // these lag behind the moves, and the next command shows them
+	now.done = now.left == 0 && held == placed
+	return now, err
+}
