@@ -13,27 +13,28 @@ import (
 
 // Config configures one run. Fields that are zero get their defaults; Seed is required.
 type Config struct {
-	Seed          uint64
-	Replicas      int              // of each group; default 1 to 5, from the seed
-	Nodes         int              // maximum number of members at a time, at least 3; default max(3, Replicas) plus 0 to 2, from the seed
-	Zones         int              // 1: nodes have no zone; default 1 to 3, from the seed
-	MaxFsyncTime  time.Duration    // of a raft log on a healthy disk; default 0, 2 or 20 ms, from the seed. Negative: 0
-	Partitions    int              // a power of two; default 2, 4 or 8, from the seed
-	Clients       int              // clients that read and write single keys; default 5
-	Keys          int              // that these clients use; default 6
-	TxnClients    int              // clients that run transactions; default 8. Negative: none, and no transaction service runs
-	Protocol      command.Protocol // of all transactions; default a mix of all protocols
-	LockClients   int              // clients that take locks and write the guarded keys; default none. They require TxnClients
-	TTLs          bool             // some puts of plain clients have a TTL
-	FaultTime     time.Duration    // virtual time with faults; default 12 s
-	SettleTime    time.Duration    // virtual time within which the cluster must settle after the faults; default 120 s
-	FaultInterval time.Duration    // approximate time between two faults; default 100 to 900 ms, from the seed
-	NoBackups     bool             // otherwise backups are taken beside the transactions
-	Restore       bool             // a backup is restored before the clients start
-	AlterReplicas bool             // values change in single replicas; checks must find and replace them
-	NoMemtables   bool             // nodes write to their disks directly, without package writeback
-	Bugs          Bugs
-	Log           io.Writer // receives a line for every traced event; default none
+	Seed           uint64
+	Replicas       int              // of each group; default 1 to 5, from the seed
+	Nodes          int              // maximum number of members at a time, at least 3; default max(3, Replicas) plus 0 to 2, from the seed
+	Zones          int              // 1: nodes have no zone; default 1 to 3, from the seed
+	MaxFsyncTime   time.Duration    // of a raft log on a healthy disk; default 0, 2 or 20 ms, from the seed. Negative: 0
+	Partitions     int              // a power of two; default 2, 4 or 8, from the seed
+	Clients        int              // clients that read and write single keys; default 5
+	Keys           int              // that these clients use; default 6
+	TxnClients     int              // clients that run transactions; default 8. Negative: none, and no transaction service runs
+	Protocol       command.Protocol // of all transactions; default a mix of all protocols
+	LockClients    int              // clients that take locks and write the guarded keys; default none. They require TxnClients
+	TTLs           bool             // some puts of plain clients have a TTL
+	FaultTime      time.Duration    // virtual time with faults; default 12 s
+	SettleTime     time.Duration    // virtual time within which the cluster must settle after the faults; default 120 s
+	FaultInterval  time.Duration    // approximate time between two faults; default 100 to 900 ms, from the seed
+	NoBackups      bool             // otherwise backups are taken beside the transactions
+	Restore        bool             // a backup is restored before the clients start
+	AlterReplicas  bool             // values change in single replicas; checks must find and replace them
+	ChangeReplicas bool             // the number of replicas changes
+	NoMemtables    bool             // nodes write to their disks directly, without package writeback
+	Bugs           Bugs
+	Log            io.Writer // receives a line for every traced event; default none
 }
 
 // Bugs breaks the code under test on purpose, to show that the checks find such bugs. The zero value breaks nothing.

@@ -59,6 +59,9 @@ func (w *world) startFaults() {
 	if !w.cfg.NoMemtables {
 		all = append(all, fault{8, (*world).fillDisk})
 	}
+	if w.cfg.ChangeReplicas {
+		all = append(all, fault{16, (*world).changeReplicas})
+	}
 	if w.style.fewFaults {
 		all = w.fewOf(all)
 	}

@@ -172,7 +172,7 @@ func (w *world) loseDisk() {
 // canLoseDisk reports whether every group has three voters with intact disks, so that one more may be lost.
 func (w *world) canLoseDisk() bool {
 	s := w.latestState()
-	if s == nil {
+	if s == nil || w.cfg.Replicas < 3 { // see changeReplicas
 		return false
 	}
 	for _, p := range w.allGroups() {

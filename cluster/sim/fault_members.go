@@ -25,6 +25,16 @@ func (w *world) drainMember() {
 	w.changeMember(n.id, fn)
 }
 
+// changeReplicas sets another number of replicas, also while nodes are down or replicas move. Runs that begin with three or more may
+// lose disks, so they keep three.
+func (w *world) changeReplicas() {
+	n := 1 + w.rng.IntN(5)
+	if w.cfg.Replicas >= 3 {
+		n = 3 + w.rng.IntN(3)
+	}
+	w.changeState(w.randomNode(), func(s *meta.State) (*meta.State, error) { return s.SetReplicas(n) }, func(error) {})
+}
+
 // markDownOrUp marks a random node as down or up in the cluster metadata, whether that is true or not.
 func (w *world) markDownOrUp() {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]

@@ -23,6 +23,7 @@ func TestMain(m *testing.M) {
 	flag.Bool("direct", false, "nodes have no memtables, as in the oldest regression seeds")
 	flag.Bool("backups", true, "take backups beside the transactions")
 	flag.Bool("ttls", true, "let plain clients put keys with a TTL")
+	flag.Bool("change-replicas", true, "change the number of replicas in runs with an odd seed")
 	flag.Int("seeds", 0, "run only this many new seeds")
 	flag.Duration("duration", 0, "run new seeds for this long")
 	flag.Parse()
@@ -46,6 +47,7 @@ func configOf(t *testing.T, seed uint64) sim.Config {
 	return sim.Config{
 		Seed: seed, Replicas: option[int](t, "replicas"), TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
 		NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups"),
+		ChangeReplicas: option[bool](t, "change-replicas") && seed%2 == 1,
 	}
 }
 
@@ -69,8 +71,8 @@ func TestSim(t *testing.T) {
 		rep := sim.Run(cfg)
 		if rep.Err != nil {
 			t.Errorf("run %d; repeat with: go test ./cluster/sim -run TestSim "+
-				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t\n%v",
-				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, rep.Err)
+				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t\n%v",
+				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, cfg.ChangeReplicas, rep.Err)
 		}
 		sum = sum.Add(rep.Stats)
 		runs++

@@ -45,6 +45,7 @@ func actions() []action {
 		{"revoke-token", (*world).revokeToken},
 		{"ask-health", (*world).askHealth},
 		{"one-sick-node", (*world).oneSickNode},
+		{"replicas", (*world).changeReplicas},
 	}
 }
 
@@ -271,7 +272,7 @@ func (w *world) mayDestroy() bool {
 		w.ruined = true
 		return true
 	}
-	enough := func() bool { return w.shape.replicas >= 3 && len(w.filter((*node).takesReplicas)) >= 3 }
+	enough := func() bool { return w.replicas >= 3 && len(w.filter((*node).takesReplicas)) >= 3 }
 	if w.flipped != nil || !enough() {
 		return false // nobody knows when all flipped bits have been found
 	}

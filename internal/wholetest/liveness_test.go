@@ -48,7 +48,7 @@ func (w *world) makeWhole() bool {
 		return false
 	}
 	w.event("the cluster is whole")
-	w.changed, w.destroyed = false, false
+	w.changed, w.destroyed, w.maybeReplicas = false, false, nil
 	for _, n := range w.nodes {
 		n.spare = nil
 	}
@@ -101,6 +101,9 @@ func (w *world) checkWishes() error {
 	if err != nil {
 		return err
 	}
+	if slices.Contains(w.maybeReplicas, c.Replication) {
+		w.replicas = c.Replication
+	}
 	var open error
 	for _, n := range w.nodes {
 		m, ok := member(c, n.name)
@@ -122,6 +125,9 @@ func (w *world) checkMembers(n *node) error {
 	if err != nil {
 		return err
 	}
+	if c.Replication != w.replicas {
+		return fmt.Errorf("%v is set to %d replicas, want %d", n, c.Replication, w.replicas)
+	}
 	replicas := 0
 	for _, other := range w.nodes {
 		m, ok := member(c, other.name)
@@ -134,7 +140,7 @@ func (w *world) checkMembers(n *node) error {
 		}
 		replicas += m.Replicas
 	}
-	if want := w.shape.partitions * min(w.shape.replicas, len(w.filter((*node).takesReplicas))); replicas != want {
+	if want := w.shape.partitions * min(w.replicas, len(w.filter((*node).takesReplicas))); replicas != want {
 		return fmt.Errorf("%v counts %d replicas, want %d", n, replicas, want)
 	}
 	if moves, err := n.admin.Moves(w.within(patience)); err != nil || len(moves) > 0 {
@@ -153,7 +159,7 @@ func (w *world) checkHealthy(n *node) error {
 		switch {
 		case p.Code == "slow_fsync", p.Code == "refused_writes": // about the last minutes
 		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
-		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.shape.replicas:
+		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.replicas:
 		default:
 			return fmt.Errorf("%v reports %s: %s", n, p.Code, p.Summary)
 		}
@@ -236,7 +242,7 @@ func (w *world) checkHealthIsTrue(at *node) error {
 	holders := len(w.filter((*node).takesReplicas))
 	intact := !w.changed && !w.destroyed && !w.ruined && w.flipped == nil
 	switch err := w.probe(at); {
-	case err != nil && intact && 2*len(down) < min(w.shape.replicas, holders, 3):
+	case err != nil && intact && 2*len(down) < min(w.replicas, holders, 3):
 		return fmt.Errorf("only %v are down, but: %w", down, err)
 	case errors.Is(err, errGroup) && h.State == api.HealthOK, errors.Is(err, errGroup) && h.State != api.HealthOutage && w.flipped == nil:
 		return fmt.Errorf("%v reports %s, %q, but: %w", at, h.State, h.Summary, err)
@@ -251,7 +257,7 @@ func (w *world) checkHealthIsTrue(at *node) error {
 
 // oneSickNode gives one node of a whole cluster a fault that lasts. Within the bound all other nodes must answer for all partitions.
 func (w *world) oneSickNode() bool {
-	if w.ruined || w.flipped != nil || w.shape.replicas < 3 || len(w.filter((*node).takesReplicas)) < 3 || !w.makeWhole() {
+	if w.ruined || w.flipped != nil || w.replicas < 3 || len(w.filter((*node).takesReplicas)) < 3 || !w.makeWhole() || w.replicas < 3 {
 		return false
 	}
 	sick := []*node{w.any((*node).takesReplicas)}

@@ -56,7 +56,7 @@ func (w *world) join() *node {
 func (w *world) maySpare() bool {
 	least := 1
 	if w.destroyed || w.flipped != nil {
-		least = w.shape.replicas
+		least = w.replicas
 	}
 	return len(w.filter((*node).takesReplicas)) > least
 }

@@ -43,7 +43,10 @@ type world struct {
 	tokens    []*token
 	backup    *backup // the last one that succeeded
 
-	changed   bool // since the cluster was last whole, members may have changed
+	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes
+	maybeReplicas []int // the numbers that it may have after a change of unknown outcome, until it is whole
+
+	changed   bool // since the cluster was last whole, members or the number of replicas may have changed
 	destroyed bool // since then, a disk was destroyed or may have been replaced
 	flipped   *node
 	ruined    bool // faults may have destroyed a majority, so nothing has to work any more
@@ -88,7 +91,7 @@ func clientIP(i int) netip.Addr { return netip.AddrFrom4([4]byte{198, 51, 100, b
 func newWorld(t *testing.T, s shape, tr *trace, scratch string) *world {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // virtual time begins before certificates are valid
 	tr.start = time.Now()
-	w := &world{trace: tr, t: t, shape: s, scratch: scratch, net: memnet.New(s.seed, s.latency), secret: secret.New()}
+	w := &world{trace: tr, t: t, shape: s, replicas: s.replicas, scratch: scratch, net: memnet.New(s.seed, s.latency), secret: secret.New()}
 	w.rng = rand.New(rand.NewPCG(s.seed, 1))
 	w.desk = w.net.Host(clientIP(200))
 	return w
