@@ -21,6 +21,7 @@ var layers = []layer{
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/textfile", "internal/secret"}},
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/sched"},
+	{pkg: "internal/budget"},
 	{pkg: "internal/rawsocket"},
 	{pkg: "internal/network"},
 	{pkg: "internal/memnet"}, // for tests

@@ -1,0 +1,170 @@
+package budget_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
+)
+
+const mib = 1 << 20
+
+// inPool runs a test in virtual time with a pool of 16 MiB, 14 of them for large claims. All must be given back in the end.
+func inPool(t *testing.T, test func(t *testing.T, p *budget.Pool)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		p := budget.NewPool(16 * mib)
+		if test(t, p); p.Used() != 0 {
+			t.Errorf("%d bytes were not given back", p.Used())
+		}
+	})
+}
+
+func holding(t *testing.T, p *budget.Pool, n int64) *budget.Claim {
+	t.Helper()
+	c := &budget.Claim{Pool: p}
+	if err := c.Wait(t.Context(), n); err != nil {
+		t.Error(err)
+	}
+	return c
+}
+
+func TestLargeClaimsWaitAndSmallOnesGoOn(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		full, began := holding(t, p, 14*mib), time.Now()
+		defer full.Release()
+		refused := make(chan error)
+		go func() { refused <- (&budget.Claim{Pool: p}).Wait(t.Context(), mib) }()
+		synctest.Wait()
+		if holding(t, p, budget.Small); p.Used() != 14*mib {
+			t.Error("a small claim has touched the pool")
+		}
+		if holding(t, p, 100<<10).Release(); time.Since(began) != 0 {
+			t.Error("a modest claim has waited")
+		}
+		if err := <-refused; !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxWait {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+		time.AfterFunc(time.Second, full.Release)
+		holding(t, p, mib).Release()
+		if want := (budget.Stats{Waits: 2, Refused: 1}); p.Stats() != want {
+			t.Errorf("%+v, want %+v", p.Stats(), want)
+		}
+	})
+}
+
+// Later claims that would fit do not starve a large one, and go on when it gives up.
+func TestOrderOfArrival(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		defer holding(t, p, 8*mib).Release()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		go func() { _ = (&budget.Claim{Pool: p}).Wait(ctx, 8*mib) }()
+		synctest.Wait()
+		began := time.Now()
+		if holding(t, p, mib).Release(); time.Since(began) != time.Second {
+			t.Errorf("served after %v", time.Since(began))
+		}
+	})
+}
+
+func TestSecondTakesDoNotDeadlock(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		var wg sync.WaitGroup
+		for _, c := range []*budget.Claim{holding(t, p, 7*mib), holding(t, p, 7*mib)} {
+			wg.Go(func() {
+				defer c.Release()
+				if err := c.Wait(t.Context(), 4*mib); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+func TestBeyondThePool(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		holding(t, p, 20*mib).Release() // it has the pool to itself
+		c := &budget.Claim{Pool: p}
+		if err := c.Take(17 * mib); !errors.Is(err, budget.ErrTooLarge) {
+			t.Errorf("Take: %v", err)
+		}
+		if c.Set(17 * mib); !c.Overdrawn() {
+			t.Error("Set has not overdrawn the pool")
+		}
+		c.Release()
+	})
+}
+
+// Reads that learn their size on the way all get their turn, and never hold more than the pool together.
+func TestRun(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		var wg sync.WaitGroup
+		var allocated atomic.Int64
+		for range 50 {
+			wg.Go(func() {
+				ctx, values := budget.NewContext(t.Context(), p), 1+rand.N(8)
+				defer ctx.Claim.Release()
+				err := ctx.Claim.Run(ctx, func() error {
+					for range values {
+						if err := budget.Of(ctx).Take(mib); err != nil {
+							return err
+						}
+						if allocated.Add(mib) > p.Size() {
+							t.Errorf("%d bytes are allocated", allocated.Load())
+						}
+						defer allocated.Add(-mib)
+						<-time.After(time.Millisecond)
+					}
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+func TestRunDoesNotRepeatAWait(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		defer holding(t, p, 14*mib).Release()
+		c, began := &budget.Claim{Pool: p}, time.Now()
+		err := c.Run(t.Context(), func() error { return c.Wait(t.Context(), mib) })
+		if !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxWait {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestSlowClientsAreEvictedOnlyForOthers(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		slow := holding(t, p, 14*mib)
+		stop := p.EvictIfSlow(14*mib, slow.Release)
+		if <-time.After(time.Hour); p.Used() == 0 {
+			t.Fatal("evicted though nobody waited")
+		}
+		holding(t, p, mib).Release()
+		if !stop() || p.Stats().Evicted != 1 {
+			t.Errorf("no eviction was reported: %+v", p.Stats())
+		}
+	})
+}
+
+func TestSharesLeaveRoom(t *testing.T) {
+	for _, bytes := range []int64{budget.MinBytes, 2 << 30, 1 << 40} {
+		b := budget.New(bytes)
+		sum := b.Clients.Size() + b.Peers.Size() + b.Watches.Size() + int64(b.TxnBytes) + 3*int64(b.QueueBytes)
+		if sum > bytes/5*3 || b.QueueBytes < 16*mib || b.Peers.Size() < 24*mib { // the largest entry, and the largest read of a partition
+			t.Errorf("%d bytes: shares of %d: %+v", bytes, sum, b)
+		}
+	}
+}
