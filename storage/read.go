@@ -13,6 +13,11 @@ import (
 
 // Get returns the item of a key, or ErrNotFound if the key is absent or has expired. The item owns its memory.
 func Get(r engine.Reader, id ring.PartitionID, key []byte) (Item, error) {
+	return GetIf(r, id, key, func(int64) error { return nil })
+}
+
+// GetIf is Get that calls admit with the length of the value before it allocates that. An error of admit ends it.
+func GetIf(r engine.Reader, id ring.PartitionID, key []byte, admit func(bytes int64) error) (Item, error) {
 	s := liveReader{r: r, id: id}
 	rec, err := s.get(key)
 	if err != nil {
@@ -20,6 +25,9 @@ func Get(r engine.Reader, id ring.PartitionID, key []byte) (Item, error) {
 	}
 	if !rec.Exists() {
 		return Item{}, engine.ErrNotFound
+	}
+	if err := admit(int64(min(rec.Length, command.MaxValueBytes))); err != nil { // a longer one is damage, which newItem reports
+		return Item{}, err
 	}
 	return newItem(&rec, r, id, key, false)
 }

@@ -63,6 +63,11 @@ func (s readSource) fencingToken(name []byte) (command.Version, error) {
 // ReadKeys reads the items of keys and the fencing tokens of leases at one moment. The result owns its memory. It returns
 // ErrTooLarge if the values have more than MaxApplyBytes, because messages between nodes have a limit.
 func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
+	return ReadKeysIf(r, id, keys, locks, func(int64) error { return nil })
+}
+
+// ReadKeysIf is ReadKeys that calls admit with the length of each value before it allocates that. An error of admit ends it.
+func ReadKeysIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
 	meta, err := layout.ReadMeta(r, id)
 	if err != nil {
 		return command.ReadSet{}, err
@@ -79,6 +84,9 @@ func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte) (comma
 		if rec.Exists() {
 			if size += rec.Length; size > engine.MaxApplyBytes {
 				return command.ReadSet{}, engine.ErrTooLarge
+			}
+			if err := admit(int64(rec.Length)); err != nil {
+				return command.ReadSet{}, err
 			}
 			if it.Value, err = rec.Value(r, id, key); err != nil {
 				return command.ReadSet{}, err
