@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"unicode/utf8"
+
+	"github.com/ringkv/ringkv/api/internal/jsontext"
 )
 
 // appendText appends a JSON string member: name with b itself, or name_b64 with b in base64 if b is not UTF-8.
@@ -22,34 +24,7 @@ func appendText(dst []byte, name string, b []byte) []byte {
 
 // appendString appends b, which must be valid UTF-8, as a JSON string.
 func appendString[T string | []byte](dst []byte, b T) []byte {
-	dst = append(dst, '"')
-	start := 0
-	for i := range len(b) {
-		c := b[i]
-		if c >= 0x20 && c != '"' && c != '\\' {
-			continue
-		}
-		dst = append(dst, b[start:i]...)
-		dst = appendEscape(dst, c)
-		start = i + 1
-	}
-	dst = append(dst, b[start:]...)
-	return append(dst, '"')
-}
-
-func appendEscape(dst []byte, c byte) []byte {
-	switch c {
-	case '"', '\\':
-		return append(dst, '\\', c)
-	case '\n':
-		return append(dst, '\\', 'n')
-	case '\r':
-		return append(dst, '\\', 'r')
-	case '\t':
-		return append(dst, '\\', 't')
-	default:
-		return append(dst, '\\', 'u', '0', '0', upperHex[c>>4], upperHex[c&15])
-	}
+	return append(jsontext.AppendEscaped(append(dst, '"'), b), '"')
 }
 
 // text decodes a member that has the forms name and name_b64; nil if both are absent.

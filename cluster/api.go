@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -241,6 +242,9 @@ func (n *Node) Hot(ctx context.Context) (monitor.Hot, error) { return n.monitor.
 func (n *Node) Plan(ctx context.Context, c Change) (Plan, error) {
 	return n.members.plan(ctx, &n.groups, c)
 }
+
+// Memory is the node's budget, for the server and the transactions of this module.
+func (n *Node) Memory() *budget.Budget { return n.memory }
 
 // Recorder counts the requests of this node's clients.
 func (n *Node) Recorder() *history.Recorder { return &n.recorder }

@@ -102,7 +102,7 @@ func (n *Node) serve() error {
 		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
 		Losses: losses{n.tables, n.engine}, OnDamage: n.scrubber.Report,
-		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes,
+		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, GroupCommitDelay: groupCommitDelay,
 	}, n.executor.Now())

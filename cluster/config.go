@@ -68,6 +68,10 @@ type Config struct {
 	// ScrubInterval is the approximate time between two passes that verify everything on disk. Default 24 h; negative: never.
 	ScrubInterval time.Duration
 
+	// MemoryBytes is the memory of the whole node, of which requests and queues get shares. Less than 512 MiB counts as that. Default
+	// 4 GiB. The node does not set the limit of Go's garbage collector.
+	MemoryBytes int64
+
 	MaxWatchers int // of this node. Default 10,000.
 
 	// CertificateExpiry returns when the certificate of the node's API expires. Default: it does not.

@@ -37,7 +37,7 @@ func TestFollowersServeReads(t *testing.T) {
 				t.Errorf("a missing key at node %d: %v", n.self(), err)
 			}
 			c.wait("several keys at a follower", func() bool {
-				set, ok := n.txns.readKeysAsFollower(t.Context(), p, [][]byte{[]byte(key), []byte("missing")})
+				set, ok, _ := n.txns.readKeysAsFollower(t.Context(), p, [][]byte{[]byte(key), []byte("missing")})
 				return ok && len(set.Items) == 2 && set.Items[0].Version == item.Version && set.Items[1].Version == 0
 			})
 		}

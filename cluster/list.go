@@ -42,11 +42,9 @@ type Page struct {
 // Large values are read only if a page needs them: reading one per partition would cost a listing of a single key many megabytes. A
 // page is a GET of each of its items, so keys that a transaction holds exclusively are read again one by one.
 type lister struct {
-	self     func() ring.NodeID
-	router   *router.Router
-	store    *store
-	listings byteBudget // of this node's clients
-	scans    byteBudget // for listings of other nodes and of this one
+	self   func() ring.NodeID
+	router *router.Router
+	store  *store
 }
 
 // List reads one page.
@@ -55,11 +53,6 @@ func (r *lister) List(ctx context.Context, l List) (Page, error) {
 	if s == nil {
 		return Page{}, ErrNotMember
 	}
-	release, err := r.listings.reserve(ctx, &l)
-	if err != nil {
-		return Page{}, err
-	}
-	defer release()
 	open := make([]ring.PartitionID, s.Partitions)
 	for i := range open {
 		open[i] = ring.PartitionID(i)

@@ -3,12 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -16,31 +13,12 @@ import (
 )
 
 const (
-	// maxListingBytes bounds the keys and values that the listings of a node's clients hold together, and, separately, those that
-	// its answers to scans hold. Further listings wait in the order of arrival.
-	maxListingBytes = 64 << 20
 	// scanValueBytes is how many bytes of large values a node sends in answer to a scan. The other node may not need them.
 	scanValueBytes = 256 << 10
 	// reservedValueBytes is what a listing reserves for the value of each item, up to its MaxBytes.
 	reservedValueBytes = 1 << 20
 	maxValueReads      = 4 // values that one listing reads at once
 )
-
-// byteBudget bounds memory to maxListingBytes. The zero value is ready for use.
-type byteBudget struct {
-	once sync.Once
-	free *semaphore.Weighted
-}
-
-// reserve waits until the memory that a listing may need is free, in order of arrival. Error: ErrOverloaded if ctx ends first.
-func (b *byteBudget) reserve(ctx context.Context, l *List) (release func(), err error) {
-	b.once.Do(func() { b.free = semaphore.NewWeighted(maxListingBytes) })
-	size := int64(min(l.memory(), maxListingBytes))
-	if err := b.free.Acquire(ctx, size); err != nil {
-		return nil, fmt.Errorf("%w: other listings hold %d MiB of keys and values: %w", ErrOverloaded, maxListingBytes>>20, err)
-	}
-	return func() { b.free.Release(size) }, nil
-}
 
 // memory is about how many bytes of keys and values the page takes at most.
 func (l *List) memory() int {

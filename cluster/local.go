@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -25,6 +26,7 @@ type localNode struct {
 	instanceID string // random: no other process has it
 	identity   atomic.Pointer[datadir.Identity]
 
+	memory *budget.Budget
 	peers  *transport.Transport
 	gossip *gossip.Gossip
 
@@ -38,6 +40,7 @@ type localNode struct {
 
 func (l *localNode) init(c Config) {
 	l.cfg, l.logger, l.startTime, l.instanceID = c, c.Logger, time.Now(), rand.Text()
+	l.memory = budget.New(c.MemoryBytes)
 	l.member = make(chan struct{})
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.doneCtx, l.cancelDone = context.WithCancelCause(l.ctx)

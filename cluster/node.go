@@ -101,7 +101,7 @@ func Start(cfg Config) (*Node, error) {
 	n := &Node{stopped: make(chan struct{})}
 	n.init(cfg)
 	n.router = router.New(n.self)
-	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: n.startTime, Router: n.router})
+	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: n.startTime, Router: n.router, QueueBytes: n.memory.QueueBytes})
 	if err := n.start(); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
@@ -203,7 +203,7 @@ func (n *Node) connect() (err error) {
 		self: l.self, router: n.router, methods: &n.methods, executor: n.executor, incarnation: &n.incarnation, admit: n.disk.admit,
 	}
 	n.watches = watchSource{l, n.router, &n.methods, n.executor, n.changes, n.engine, n.disk.Usage}
-	n.hub = watch.New(watch.Config{Cluster: &n.watches, MaxWatchers: n.cfg.MaxWatchers, Logger: n.logger})
+	n.hub = watch.New(watch.Config{Cluster: &n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger})
 	n.groups = groups{localNode: l, router: n.router, methods: &n.methods, executor: n.executor, clusterState: &n.clusterState}
 	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: &n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}
 	n.backups = backups{localNode: l, router: n.router, methods: &n.methods, lister: &n.lister, txns: &n.txns}

@@ -114,6 +114,8 @@ func (n *Node) openPeers() error {
 		Dial:            n.cfg.dial,
 
 		StallTimeout: n.cfg.stallTimeout,
+		// Beside the entries of the writes that this node leads, a stream carries those that it passes on.
+		MaxQueueBytes: min(2*n.memory.QueueBytes, 64<<20), Answers: n.memory.Peers,
 	})
 	return err
 }
@@ -134,7 +136,7 @@ func (n *Node) newFormation() (*formation.Formation, error) {
 func (n *Node) newSnapshots() *transfer.Service {
 	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
 	return transfer.New(transfer.Config{
-		Context: n.ctx, Go: n.tasks.Go, Files: n.files,
+		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Memory: n.memory.Peers,
 		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
 		Member: n.isMember, ClusterID: n.ClusterID,
 		LedElsewhere: func(p ring.PartitionID) ring.NodeID {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -27,11 +28,10 @@ func (r *lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, 
 	if err != nil {
 		return scanResponse{}, err
 	}
-	release, err := r.scans.reserve(ctx, &req.List)
-	if err != nil {
+	// Another node's request takes memory for the items and their encoding. This node's own has it already, and no claim in ctx.
+	if err := budget.Of(ctx).Wait(ctx, 2*int64(req.memory())); err != nil {
 		return scanResponse{}, err
 	}
-	defer release()
 	v := r.store.engine.View()
 	defer v.Close()
 	if r.store.clientsWait() && !slices.Contains(req.partitions, ring.MetaPartition) {

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -96,9 +97,19 @@ func (s *store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, sta
 		}
 	}
 	o := router.Options{Repeatable: true, Stale: stale}
-	item, err := router.Call(ctx, s.router, &s.methods.get, p, o, getRequest{key, stale})
+	item, err := router.Read(ctx, s.router, &s.methods.get, p, o, getRequest{key, stale}, func(it Item) error {
+		return claimFor(ctx, p).Take(int64(len(it.Value)))
+	})
 	item.Key, item.Partition = key, p
 	return item, router.ReadError(err)
+}
+
+// claimFor returns the claim for values of p. The metadata are never refused, since the cluster needs them to recover.
+func claimFor(ctx context.Context, p ring.PartitionID) *budget.Claim {
+	if p == ring.MetaPartition {
+		return nil
+	}
+	return budget.Of(ctx)
 }
 
 // Write executes a put or a delete. It returns the key's partition.
@@ -139,9 +150,9 @@ func (s *store) getAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 		return Item{}, false, nil
 	}
 	defer v.Close()
-	it, err := storage.Get(v, p, key)
+	it, err := storage.GetIf(v, p, key, claimFor(ctx, p).Take)
 	switch {
-	case errors.Is(err, engine.ErrNotFound):
+	case errors.Is(err, engine.ErrNotFound), errors.Is(err, budget.ErrExhausted):
 		return Item{}, true, err
 	case err != nil:
 		s.corrupt(p, err)
@@ -175,7 +186,7 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	if r.stale {
 		clock = m.Clock
 	}
-	it, err := storage.Get(v, p, r.key)
+	it, err := storage.GetIf(v, p, r.key, claimFor(ctx, p).Take)
 	if err != nil {
 		s.corrupt(p, err)
 		return Item{}, err

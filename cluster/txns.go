@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -134,24 +135,31 @@ func (t *txns) admit(p ring.PartitionID, cmd []byte) error {
 // ReadKeys reads keys and client locks of p as of one moment.
 func (t *txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
 	if len(locks) == 0 && t.router.Follows(p) {
-		if set, ok := t.readKeysAsFollower(ctx, p, keys); ok {
-			return set, nil
+		if set, ok, err := t.readKeysAsFollower(ctx, p, keys); ok {
+			return set, err
 		}
 	}
-	set, err := router.Call(ctx, t.router, &t.methods.readKeys, p, router.Options{Repeatable: true}, readKeysRequest{keys, locks})
+	admit := func(set command.ReadSet) error {
+		size := 0
+		for i := range set.Items {
+			size += len(set.Items[i].Value)
+		}
+		return budget.Of(ctx).Take(int64(size))
+	}
+	set, err := router.Read(ctx, t.router, &t.methods.readKeys, p, router.Options{Repeatable: true}, readKeysRequest{keys, locks}, admit)
 	return set, router.ReadError(err)
 }
 
 // readKeysAsFollower reads keys of a partition that another node leads from this node's replica. It returns false if the request must go
 // to the leader.
-func (t *txns) readKeysAsFollower(ctx context.Context, p ring.PartitionID, keys [][]byte) (command.ReadSet, bool) {
+func (t *txns) readKeysAsFollower(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, ok bool, err error) {
 	v, _, ok := t.executor.FollowerView(ctx, p, keys...)
 	if !ok {
-		return command.ReadSet{}, false
+		return command.ReadSet{}, false, nil
 	}
 	defer v.Close()
-	set, err := storage.ReadKeys(v, p, keys, nil)
-	return set, err == nil
+	set, err = storage.ReadKeysIf(v, p, keys, nil, budget.Of(ctx).Take)
+	return set, err == nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, budget.ErrTooLarge), err
 }
 
 func (t *txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeysRequest) (command.ReadSet, error) {
@@ -163,7 +171,7 @@ func (t *txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeys
 	if t.executor.ClientsWait() {
 		return command.ReadSet{}, ErrRestoring
 	}
-	return storage.ReadKeys(v, p, r.keys, r.locks)
+	return storage.ReadKeysIf(v, p, r.keys, r.locks, budget.Of(ctx).Take)
 }
 
 // State returns what p knows of a transaction.

@@ -6,45 +6,92 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"time"
+
+	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // initialBody is the buffer size for a body of unknown length, in bytes.
 const initialBody = 4 << 10
 
-// bodyHint returns the buffer size for the body of r, in bytes. It is at most 64 KiB: a client could declare a large
-// body and never send it.
-func (s *Server) bodyHint(r *http.Request) int {
-	const trusted = 64 << 10
+// bodyHint returns the buffer size for the body of r, in bytes. It is 0 for a body that must wait for its memory.
+func bodyHint(r *http.Request, memory func(int64) int64) int {
 	switch n := r.ContentLength; {
 	case n < 0:
 		return initialBody
-	case n > s.cfg.MaxValueBytes:
+	case n > budget.Small || memory(n) > budget.Small:
 		return 0
 	default:
-		return int(min(n, trusted))
+		return int(n)
 	}
 }
 
-// readBody appends the whole body of r to dst, which must be empty. The result is never nil. Errors: *api.LimitError,
-// api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid.
-func (s *Server) readBody(r *http.Request, dst []byte) ([]byte, error) {
-	if r.Header["Content-Range"] != nil { // RFC 9110, 14.5: a partial body must not replace the value
+// bodyKind describes the bodies of a route.
+type bodyKind struct {
+	name   string            // in errors
+	limit  int64             // in bytes
+	memory func(int64) int64 // that a request with so many bytes needs
+}
+
+// readValue reads the body of a PUT. See readBody.
+func (s *Server) readValue(c echo.Context, claim *budget.Claim, dst []byte) ([]byte, error) {
+	if c.Request().Header["Content-Range"] != nil { // RFC 9110, 14.5: a partial body must not replace the value
 		return nil, &api.InvalidError{Where: "header Content-Range", Detail: "is not supported: put the whole value"}
 	}
-	limit := s.cfg.MaxValueBytes
-	if r.ContentLength > limit {
-		return nil, &api.LimitError{What: "value", Limit: limit, Actual: r.ContentLength}
+	return s.readBody(c, bodyKind{"value", s.cfg.MaxValueBytes, putMemory}, claim, dst)
+}
+
+// readBody appends the whole body to dst, which must be empty, after claim has got the memory for it. The result is never nil. Errors:
+// *api.LimitError, api.ErrOverloaded, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid.
+func (s *Server) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) ([]byte, error) {
+	r := c.Request()
+	if r.ContentLength > kind.limit {
+		return nil, &api.LimitError{What: kind.name, Limit: kind.limit, Actual: r.ContentLength}
 	}
-	value, err := readAll(r.Body, dst, int(limit))
-	if err != nil {
+	size := r.ContentLength
+	if size < 0 { // it gets its memory in steps
+		size = min(initialBody, kind.limit)
+	}
+	for ; ; size = min(max(4*size, initialBody), kind.limit) {
+		err := takeMemory(r.Context(), claim, kind.memory(size)-claim.Bytes())
+		if err != nil && len(dst) == 0 && r.Header["Expect"] != nil {
+			return nil, err // the client has sent nothing
+		}
+		if err == nil {
+			dst, err = readPart(c, claim, slices.Grow(dst, max(int(size)-len(dst), 0)), size)
+		}
+		switch {
+		case errors.Is(err, api.ErrOverloaded):
+			claim.Release()
+			s.discardBody(c, kind.limit)
+			return nil, err
+		case err != nil || int64(len(dst)) <= size:
+			return dst, err
+		case size == kind.limit:
+			return nil, &api.LimitError{What: kind.name, Limit: kind.limit}
+		}
+	}
+}
+
+// readPart reads the body until dst has more than size bytes, or to its end.
+func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]byte, error) {
+	evicted := func() bool { return false }
+	if claim.Bytes() > budget.Small {
+		conn := http.NewResponseController(c.Response().Writer)
+		evicted = claim.Pool.EvictIfSlow(size, func() { _ = conn.SetReadDeadline(time.Now()) })
+	}
+	dst, err := readAll(c.Request().Body, dst, int(size))
+	switch {
+	case evicted():
+		c.Response().Header().Set("Connection", "close") // net/http cancels all later requests of a connection whose read has timed out
+		return nil, errSlowBody
+	case err != nil:
 		return nil, bodyError(err)
 	}
-	if int64(len(value)) > limit {
-		return nil, &api.LimitError{What: "value", Limit: limit}
-	}
-	return value, nil
+	return dst, nil
 }
 
 // readAll appends body to dst and stops after limit+1 bytes.

@@ -26,7 +26,7 @@ type Config struct {
 	WriteTimeout      time.Duration // from the end of the header to the end of the response, or for each page of a stream; default 60 s
 	IdleTimeout       time.Duration // between two requests on a connection; default DefaultIdleTimeout
 	MaxHeaderBytes    int           // default 32 KiB: three escaped keys and a cursor
-	MaxConns          int           // open connections of clients, beside up to 1,024 of strangers; default: half of the process's file limit
+	MaxConns          int           // open connections of clients, beside up to 1,024 of strangers; default: half of the process's file limit, or what memory allows
 
 	// Local says that the node serves only programs of this machine or of a private network. Requests for a host name
 	// other than localhost and AllowedHosts are then refused, because a web page could point its own host name to

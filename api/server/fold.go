@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"net/http"
 	"slices"
 	"unicode/utf8"
 
@@ -28,11 +27,12 @@ func (s *Server) listFolded(c echo.Context, l *listing) error {
 	page := l.fold(res.Items)
 	buf := s.buffer()
 	defer s.release(buf)
-	*buf = appendPage((*buf)[:0], page.items, l)
+	items, values := detachItems(page.items, l.keysOnly)
+	*buf = appendPage((*buf)[:0], items, l)
 	if len(page.prefixes) > 0 {
 		*buf = appendPrefixes((*buf)[:len(*buf)-len("}\n")], page.prefixes)
 	}
-	return s.writeBody(c, http.StatusOK, s.fixed.json, *buf)
+	return s.writeAnswer(c, &l.memory, 0, *buf, values)
 }
 
 // fold replaces the items in folders by their prefixes. It advances l.position behind the folder of the last item.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 const (
@@ -51,11 +53,23 @@ func (s *Server) getKey(c echo.Context) error {
 	}
 	s.allowTimeout(c, timeout)
 	ctx := s.contexts.open(r.Context(), timeout)
-	item, err := s.store.Get(ctx, key, consistency)
+	claim := &ctx.Claim
+	claim.Pool = s.memory.Clients
+	defer claim.Release()
+	var item Item
+	err = claim.Run(ctx, func() (err error) {
+		item, err = s.store.Get(ctx, key, consistency)
+		return err
+	})
 	s.contexts.close(ctx)
+	if errors.Is(err, budget.ErrExhausted) {
+		return errNoMemory
+	}
 	if err != nil {
 		return err
 	}
+	claim.Set(int64(len(item.Value)))
+	defer evictIfSlow(c, claim)()
 	return s.answerItem(c, &item, &cond)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/mediatype"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -30,14 +31,16 @@ func (s *Server) putKey(c echo.Context) error {
 		return err
 	}
 	p.ContentType = mediatype.Join(p.ContentType, coding)
-	// The value shares an allocation with the key.
-	if p.Key, err = keyOf(r.URL, keyPrefix, s.bodyHint(r)); err != nil {
+	// A small value shares an allocation with the key.
+	if p.Key, err = keyOf(r.URL, keyPrefix, bodyHint(r, putMemory)); err != nil {
 		return err
 	}
 	if err := mayChange(r, p.Key); err != nil {
 		return err
 	}
-	if p.Value, err = s.readBody(r, p.Key[len(p.Key):]); err != nil {
+	claim := budget.Claim{Pool: s.memory.Clients}
+	defer claim.Release()
+	if p.Value, err = s.readValue(c, &claim, p.Key[len(p.Key):]); err != nil {
 		return err
 	}
 	s.allowTimeout(c, timeout)

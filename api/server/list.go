@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // listing is the decoded query of GET /v1/kv.
@@ -18,6 +19,7 @@ type listing struct {
 	limit   int           // of items; 0 for a stream without limit
 	timeout time.Duration // of the whole request; 0 for the default, which applies to each page
 	end     time.Time     // when timeout is over
+	memory  budget.Claim  // for the current page
 }
 
 // list answers GET /v1/kv.
@@ -28,6 +30,8 @@ func (s *Server) list(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	l.memory.Pool = s.memory.Clients
+	defer l.memory.Release()
 	if l.timeout > 0 {
 		l.end = time.Now().Add(l.timeout)
 		s.allowTimeout(c, l.timeout)
@@ -44,8 +48,9 @@ func (s *Server) list(c echo.Context) error {
 	}
 	buf := s.buffer()
 	defer s.release(buf)
-	*buf = appendPage((*buf)[:0], res.Items, l)
-	return s.writeBody(c, http.StatusOK, s.fixed.json, *buf)
+	items, values := detachItems(res.Items, l.keysOnly)
+	*buf = appendPage((*buf)[:0], items, l)
+	return s.writeAnswer(c, &l.memory, 0, *buf, values)
 }
 
 // parseListing parses the query of a listing. Errors: *api.InvalidError, *api.LimitError.
@@ -131,6 +136,10 @@ func (s *Server) page(r *http.Request, l *listing, limit int) (ListResult, error
 	}
 	ctx, cancel := context.WithDeadline(r.Context(), end)
 	defer cancel()
+	l.memory.Release()
+	if err := takeMemory(ctx, &l.memory, s.pageMemory(limit, l.keysOnly)); err != nil {
+		return ListResult{}, err
+	}
 	res, err := s.store.List(ctx, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: s.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix),
@@ -193,7 +202,7 @@ func wireItem(item *Item, keysOnly bool) api.Item {
 }
 
 // maxPooledBuffer is the size limit for buffers that are reused, in bytes.
-const maxPooledBuffer = 8 << 20
+const maxPooledBuffer = 1 << 20
 
 func (s *Server) buffer() *[]byte {
 	if buf, ok := s.buffers.Get().(*[]byte); ok {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -22,6 +23,8 @@ type nodeStore struct{ n *cluster.Node }
 
 // ForNode returns n as a Store.
 func ForNode(n *cluster.Node) Store { return nodeStore{n} }
+
+func (s nodeStore) memory() *budget.Budget { return s.n.Memory() }
 
 func (s nodeStore) Get(ctx context.Context, key []byte, c api.Consistency) (Item, error) {
 	it, err := s.n.Get(ctx, key, c == api.Stale)

@@ -203,5 +203,5 @@ func (p *places) giveUp(c *openConn) bool {
 }
 
 func (p *places) full() error {
-	return detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: use another node, or raise its limit of open files (ulimit -n)", p.clientLimit)}
+	return detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", p.clientLimit)}
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // requestContexts makes the contexts of requests for single keys. Such a context ends after a timeout, or when the
@@ -22,10 +24,10 @@ const scanInterval = 50 * time.Millisecond
 
 // requestContext is the context of one request.
 type requestContext struct {
-	context.Context // of the HTTP request
-	deadline        time.Time
-	done            chan struct{} // closed after state was set
-	state           atomic.Uint32
+	budget.Context // of the HTTP request
+	deadline       time.Time
+	done           chan struct{} // closed after state was set
+	state          atomic.Uint32
 }
 
 // Values of requestContext.state; it is 0 until the context has ended.
@@ -41,7 +43,7 @@ func newRequestContexts() *requestContexts {
 
 // open returns a context for a request. The caller must pass it to close.
 func (c *requestContexts) open(request context.Context, timeout time.Duration) *requestContext {
-	w := &requestContext{Context: request, deadline: time.Now().Add(timeout), done: make(chan struct{})}
+	w := &requestContext{Context: budget.Context{Context: request}, deadline: time.Now().Add(timeout), done: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.active[w] = struct{}{}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/http1"
 	"github.com/ringkv/ringkv/cluster/deadline"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // Server serves the HTTP API of a node. Create it with New. Serve and Shutdown run it on a listener; tests can call
@@ -32,9 +33,9 @@ type Server struct {
 	fixed      fixedHeaders
 	clusterID  atomic.Pointer[[]string] // see clusterHeader
 	buffers    sync.Pool                // of *[]byte, for responses
-	bodies     budget                   // for the bodies of large transactions
-	backups    Backups                  // nil without WithBackups
-	diagnose   func() api.Diagnostics   // nil without WithDiagnostics
+	memory     *budget.Budget
+	backups    Backups                // nil without WithBackups
+	diagnose   func() api.Diagnostics // nil without WithDiagnostics
 	httpServer *http1.Server
 
 	ctx         context.Context //nolint:containedctx // base context of all requests; ends when the context of Shutdown does
@@ -42,6 +43,7 @@ type Server struct {
 	waitCtx     context.Context //nolint:containedctx // of watches, which never end by themselves, and of waits for locks; ends when Shutdown starts
 	cancelWaits context.CancelFunc
 	conns       conns
+	turns       turns
 	places      *places
 	warnFull    sync.Once
 
@@ -62,25 +64,30 @@ func WithTransactor(t Transactor) Option { return func(s *Server) { s.txns = t }
 
 // New returns a Server for store. It fails if cfg is invalid.
 func New(cfg Config, store Store, options ...Option) (*Server, error) {
+	memory := budgetOf(store)
+	byDefault := cfg.MaxConns == 0
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("configure HTTP server: %w", err)
 	}
-	s := &Server{cfg: cfg, store: store, guesses: newGuesses(), paths: make(map[string]string), auditLog: auditLog{out: cfg.AuditLog}, fixed: newFixedHeaders()}
-	s.bodies.release(txnBodyBudget)
+	s := &Server{cfg: cfg, store: store, memory: memory, guesses: newGuesses(), paths: make(map[string]string), auditLog: auditLog{out: cfg.AuditLog}, fixed: newFixedHeaders()}
 	for _, option := range options {
 		option(s)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)
 	s.deadlines, s.contexts = deadline.NewContextCache(s.ctx), newRequestContexts()
-	s.places = newPlaces(cfg.MaxConns)
+	s.places, s.turns = newPlaces(cfg.MaxConns), newTurns()
+	if byDefault { // strangers keep their limit, or a burst of new connections would be closed instead of answered
+		s.places.clientLimit = min(cfg.MaxConns, memory.Connections)
+	}
 	origins, err := newOrigins(&cfg)
 	if err != nil {
 		return nil, fmt.Errorf("configure HTTP server: %w", err)
 	}
 	s.origins = origins
-	s.metrics = newMetrics(store, cfg.MaxConns)
+	s.metrics = newMetrics(store, s.places.clientLimit)
+	s.metrics.registry.MustRegister(memoryCollectors(memory)...)
 	if cfg.LogDropped != nil {
 		s.metrics.registry.MustRegister(newLogCollector(cfg.LogDropped))
 	}

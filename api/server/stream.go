@@ -1,9 +1,11 @@
 package server
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -30,20 +32,32 @@ func (s *Server) streamPages(c echo.Context, l *listing, long *longRequest) erro
 			}
 		}
 		res, err := s.page(r, l, l.remaining(count))
+		for since := time.Now(); count > 0 && errors.Is(err, errNoMemory) && l.mayWait(r, since, s.cfg.WriteTimeout); {
+			res, err = s.page(r, l, l.remaining(count))
+		}
 		if err != nil {
 			return err
 		}
 		count += len(res.Items)
 		last := l.position == nil || l.remaining(count) == 0
-		*buf = appendLines((*buf)[:0], res.Items, l.keysOnly)
+		items, values := detachItems(res.Items, l.keysOnly)
+		*buf = appendLines((*buf)[:0], items, l.keysOnly)
 		if last {
 			*buf = appendEnd(*buf, count)
 		}
 		long.allowWrite(s.cfg.WriteTimeout)
-		if err := s.writeChunk(c, long.conn, *buf); err != nil || last {
+		l.memory.Set(values.memory(*buf))
+		stop := evictIfSlow(c, &l.memory)
+		err = s.writeChunk(c, long.conn, *buf, values)
+		if stop(); err != nil || last {
 			return err
 		}
 	}
+}
+
+// mayWait reports whether a stream that has begun goes on waiting for memory. It cannot be refused any more, only broken off.
+func (l *listing) mayWait(r *http.Request, since time.Time, limit time.Duration) bool {
+	return r.Context().Err() == nil && time.Since(since) < limit && (l.end.IsZero() || time.Now().Before(l.end))
 }
 
 // streamedItems is how many items a page of a stream without limit may have. Large pages save work: every page asks all partitions.
@@ -76,7 +90,7 @@ func appendEnd(dst []byte, count int) []byte {
 }
 
 // writeChunk sends a part of a stream, with the header before the first. It fails if the client has disconnected.
-func (s *Server) writeChunk(c echo.Context, out *http.ResponseController, b []byte) error {
+func (s *Server) writeChunk(c echo.Context, out *http.ResponseController, text []byte, values detached) error {
 	w := c.Response()
 	if !w.Committed {
 		h := w.Header()
@@ -85,7 +99,9 @@ func (s *Server) writeChunk(c echo.Context, out *http.ResponseController, b []by
 		h[headerBuffering] = s.fixed.noBuffering
 		w.WriteHeader(http.StatusOK)
 	}
-	if _, err := w.Write(b); err != nil {
+	buf := s.buffer()
+	defer s.release(buf)
+	if err := values.write(w, text, buf); err != nil {
 		return err
 	}
 	return out.Flush()

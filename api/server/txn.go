@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -40,8 +42,9 @@ func (s *Server) txnRoutes() []route {
 
 // transact answers POST /v1/txn.
 func (s *Server) transact(c echo.Context) error {
-	req, taken, err := s.readTxn(c.Request())
-	defer s.bodies.release(taken)
+	ctx := budget.NewContext(s.ctx, s.memory.Clients)
+	defer ctx.Claim.Release()
+	req, err := s.readTxn(c, &ctx.Claim)
 	if err != nil {
 		return err
 	}
@@ -56,14 +59,18 @@ func (s *Server) transact(c echo.Context) error {
 	}
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
-	ctx, done := s.deadlines.Until(started.Add(req.Timeout + responseGrace))
+	limited, done := s.deadlines.Until(started.Add(req.Timeout + responseGrace))
 	defer done()
+	ctx.Context = limited
+	bodyMemory := ctx.Claim.Bytes()
 	s.extendWriteDeadline(c, req.Timeout+responseGrace)
 	out, err := s.txns.Transact(ctx, req)
 	if err == nil && out.Decision == command.DecideNothing {
 		err = failedError(out, req.ReadOnly())
 	}
-	if err != nil {
+	if errors.Is(err, budget.ErrTooLarge) {
+		err = &api.LimitError{What: "what the transaction reads, for the --memory-bytes of this node,", Limit: ctx.Claim.Limit() / 2}
+	} else if err != nil {
 		err = txnError(upgradeError(err, newestPart(req)), req.ReadOnly())
 		if req.IdempotencyKey != nil {
 			err = repeatable(err)
@@ -74,16 +81,17 @@ func (s *Server) transact(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.answerTxn(c, out)
+	return s.answerTxn(c, out, &ctx.Claim, bodyMemory)
 }
 
-// answerTxn sends the result of a committed transaction.
-func (s *Server) answerTxn(c echo.Context, out *txn.Outcome) error {
+// answerTxn sends the result of a committed transaction, whether it fits into memory or not.
+func (s *Server) answerTxn(c echo.Context, out *txn.Outcome, claim *budget.Claim, bodyMemory int64) error {
 	result := txnResult(out)
+	values := detachResults(result.Results)
 	buf := s.buffer()
 	defer s.release(buf)
 	*buf = append(result.AppendJSON((*buf)[:0]), '\n')
-	return s.writeBody(c, http.StatusOK, s.fixed.json, *buf)
+	return s.writeAnswer(c, claim, bodyMemory, *buf, values)
 }
 
 // txnStatus answers GET /v1/txn/{id}.

@@ -206,44 +206,6 @@ func TestTxnBodyLimit(t *testing.T) {
 	}
 }
 
-// gate is the end of a body, which arrives when open is closed. It reports when it is reached.
-type gate struct {
-	reached chan<- struct{}
-	open    <-chan struct{}
-}
-
-func (g gate) Read([]byte) (int, error) {
-	g.reached <- struct{}{}
-	<-g.open
-	return 0, io.EOF
-}
-
-// TestLargeTxnsAreBounded shows that the memory for large bodies is limited. It fills the limit with bodies that do not end.
-func TestLargeTxnsAreBounded(t *testing.T) {
-	const fits = 5 // of 256 MiB, each that does not say how long it is and passes 16 may take 50
-	reached, open := make(chan struct{}, fits+1), make(chan struct{})
-	s := txnServer(t, &fakeTxns{})
-	large := func() *httptest.ResponseRecorder {
-		return send(s, io.MultiReader(noJSON(17<<20), gate{reached, open}), -1)
-	}
-	var running sync.WaitGroup
-	for range fits {
-		running.Go(func() { large() })
-		<-reached
-	}
-	if p := problem(t, "POST", large()); p.Code != api.CodeOverloaded || !p.Retryable || p.Outcome != api.Aborted {
-		t.Errorf("one too many: %+v", p)
-	}
-	if w := do(t, s, post(oneGet)); w.Code != http.StatusOK {
-		t.Errorf("a small one beside them: %d %s", w.Code, w.Body)
-	}
-	close(open)
-	running.Wait()
-	if w := large(); w.Code != http.StatusBadRequest {
-		t.Errorf("after the room was given back: %d %s", w.Code, w.Body)
-	}
-}
-
 func TestTxnBodyThatEndsEarly(t *testing.T) {
 	txns := &fakeTxns{}
 	r := httptest.NewRequest("POST", api.PathTxn, io.MultiReader(strings.NewReader(oneGet), brokenReader{}))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
@@ -159,6 +160,9 @@ func newestPart(r *txn.Request) string {
 // txnCause converts the sentinels of package txn to those of package api. Unknown outcomes come first, because they
 // take precedence over other sentinels in the same error.
 func txnCause(err error) error {
+	if errors.Is(err, budget.ErrExhausted) {
+		return errNoMemory
+	}
 	for _, m := range []struct{ from, to error }{
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
 		{engine.ErrCorrupt, api.ErrCorrupt},

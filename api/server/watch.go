@@ -45,7 +45,9 @@ const (
 	// current cursor.
 	heartbeatInterval = 10 * time.Second
 	// watchChunk is the size in bytes at which collected events are sent, even if more are available.
-	watchChunk = 32 << 10
+	watchChunk = 16 << 10
+	// sharedEvent is the size in bytes above which an event is sent from the bytes that all watchers share, and not from a copy.
+	sharedEvent = 8 << 10
 )
 
 // watch answers GET /v1/watch. The stream continues in its own goroutine after the handler has returned.
@@ -106,7 +108,7 @@ func (s *Server) encodeChange(e *watch.Event) []byte {
 	if !e.Txn.IsZero() {
 		c.Txn = s.watches.TxnID(e)
 	}
-	b := make([]byte, 0, 64+len(e.Key)+len(e.Value)+len(c.Txn))
+	b := make([]byte, 0, 128+encodedLen(e.Key)+encodedLen(e.Value)+len(c.Txn))
 	b = append(append(append(b, "event: "...), e.Kind.String()...), "\ndata: "...)
 	return append(c.AppendJSON(b), '\n')
 }

@@ -25,6 +25,9 @@ type watchConn struct {
 	origin  string // see originLines
 }
 
+// watchUnsent limits what the kernel copies of an event for each watcher, in bytes. Its memory counts for the node's cgroup too.
+const watchUnsent = 32 << 10
+
 // hijack takes a request's connection from net/http. The caller must close it, and then call connEnded.
 func (s *Server) hijack(c echo.Context) (*watchConn, error) {
 	s.connBegun() // in addition to that of net/http, which ends with Hijack
@@ -34,6 +37,11 @@ func (s *Server) hijack(c echo.Context) (*watchConn, error) {
 		return nil, err
 	}
 	c.Response().Committed = true
+	if open := connOf(c.Request().Context()); open != nil {
+		if tcp, ok := open.Conn.(interface{ LimitUnsent(bytes int) }); ok {
+			tcp.LimitUnsent(watchUnsent)
+		}
+	}
 	return &watchConn{s: s, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
 }
 
@@ -81,16 +89,37 @@ func (l *watchConn) writeHeader() error {
 	return l.write([]byte(head))
 }
 
-// send sends a part of the response.
-func (l *watchConn) send(b []byte) error {
-	if !l.chunked {
-		return l.write(b)
+// chunkHead is the room for the size line of a chunk.
+const chunkHead = len("ffffffff\r\n")
+
+// beginChunk returns buf with room for the size line, for send.
+func beginChunk(buf []byte) []byte { return append(buf[:0], make([]byte, chunkHead)...) }
+
+// send sends a part of the response: what was appended to beginChunk, and then, unless shared is nil, shared and tail. It copies none of
+// them. The watcher holds its events meanwhile, so it is cut off if it is slow while others need that memory.
+func (l *watchConn) send(chunk, shared, tail []byte) error {
+	if shared != nil {
+		defer l.s.turns.take()()
 	}
-	buf := l.s.buffer()
-	defer l.s.release(buf)
-	*buf = strconv.AppendInt((*buf)[:0], int64(len(b)), 16)
-	*buf = append(append(append(*buf, "\r\n"...), b...), "\r\n"...)
-	return l.write(*buf)
+	start := chunkHead
+	if l.chunked {
+		var space [chunkHead]byte
+		line := append(strconv.AppendInt(space[:0], int64(len(chunk)-chunkHead+len(shared)+len(tail)), 16), "\r\n"...)
+		start -= len(line)
+		copy(chunk[start:], line)
+		if shared == nil {
+			chunk = append(chunk, "\r\n"...)
+		} else {
+			tail = append(tail, "\r\n"...)
+		}
+	}
+	defer l.s.memory.Watches.EvictIfSlow(int64(len(shared)), func() { _ = l.conn.SetWriteDeadline(time.Now()) })()
+	if shared == nil {
+		return l.write(chunk[start:])
+	}
+	_ = l.conn.SetWriteDeadline(time.Now().Add(l.s.cfg.WriteTimeout))
+	_, err := (&net.Buffers{chunk[start:], shared, tail}).WriteTo(l.conn)
+	return err
 }
 
 // end sends the end of the response.

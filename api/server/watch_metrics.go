@@ -16,7 +16,7 @@ func newWatchCollector(w Watches) *watchCollector {
 	return &watchCollector{
 		watches:  w,
 		watchers: desc("watchers", "Open watches."),
-		held:     desc("watch_queue_bytes", "Size of queued events in bytes. Events that several watchers share count once."),
+		held:     desc("watch_queue_bytes", "Memory of the events that watchers have yet to send, in bytes. Events that several watchers share count once."),
 		events:   desc("watch_events_total", "Events sent to watchers."),
 		lagged:   desc("watch_lagged_total", "Watches that were closed because the client read too slowly."),
 		resumed:  desc("watch_resumed_total", "Watches that continued from a cursor."),

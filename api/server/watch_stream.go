@@ -79,10 +79,13 @@ func (st *watchStream) end(ctx context.Context, err error) error {
 func (st *watchStream) events(ctx context.Context, e *watch.Event) error {
 	buf := st.s.buffer()
 	defer st.s.release(buf)
-	*buf = (*buf)[:0]
+	*buf = beginChunk(*buf)
 	for e != nil {
-		*buf = append(*buf, e.Encoded(st.s.encodeChange)...)
-		*buf = appendID(*buf, st.watch.Cursor())
+		encoded := e.Encoded(st.s.encodeChange)
+		if len(encoded) > sharedEvent {
+			return st.conn.send(*buf, encoded, appendID(nil, st.watch.Cursor()))
+		}
+		*buf = appendID(append(*buf, encoded...), st.watch.Cursor())
 		if len(*buf) >= watchChunk {
 			break
 		}
@@ -91,12 +94,12 @@ func (st *watchStream) events(ctx context.Context, e *watch.Event) error {
 			break // the next call returns the error again
 		}
 	}
-	return st.conn.send(*buf)
+	return st.conn.send(*buf, nil, nil)
 }
 
 // heartbeat sends a comment and the current cursor.
 func (st *watchStream) heartbeat() error {
-	return st.conn.send(appendID([]byte(": \n"), st.watch.Cursor()))
+	return st.conn.send(appendID(append(beginChunk(nil), ": \n"...), st.watch.Cursor()), nil, nil)
 }
 
 func (st *watchStream) position(event string) error {
@@ -105,6 +108,6 @@ func (st *watchStream) position(event string) error {
 	if err != nil {
 		return err
 	}
-	b := append(append([]byte("event: "+event+"\ndata: "), data...), '\n')
-	return st.conn.send(appendID(b, cursor))
+	b := append(append(append(beginChunk(nil), "event: "+event+"\ndata: "...), data...), '\n')
+	return st.conn.send(appendID(b, cursor), nil, nil)
 }

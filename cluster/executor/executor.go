@@ -6,14 +6,15 @@
 //
 //	queue                                             limit                                                     beyond it
 //	requests, and reads that wait for ReadIndex       16,384 each                                               ErrOverloaded
-//	commands of writes that are not answered yet      64 MiB; always let in: under 1 KiB, as they end
-//	                                                  transactions and free space                               ErrOverloaded
-//	raft messages                                     65,536, with 64 MiB of entries                            dropped; raft repeats them
+//	commands of writes that are not answered yet      QueueBytes, an eighth more for small ones; always let
+//	                                                  in: under 1 KiB, as they end transactions and free space  ErrOverloaded
+//	raft messages                                     65,536, with QueueBytes of entries                        dropped; raft repeats them
 //
 // A request waits for key locks for at most 7/8 of its remaining time, so that its client still hears that it had no effect.
 package executor
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -26,11 +27,13 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Config is what an Executor is made of. All fields are required.
+// Config is what an Executor is made of. Fields without a default are required.
 type Config struct {
 	Tick      time.Duration // of the raft groups
 	StartTime time.Time     // of the node; Now counts from it
 	Router    *router.Router
+
+	QueueBytes int // see the package comment; default 64 MiB
 }
 
 // Engine is the storage of the worker's replicas.
@@ -52,6 +55,7 @@ type Executor struct {
 // New returns an Executor that refuses requests with ErrNotMember until Start.
 func New(c Config) *Executor {
 	e := &Executor{loop: newLoop(c.Tick, c.StartTime)}
+	e.loop.queueBytes = cmp.Or(c.QueueBytes, defaultQueueBytes)
 	e.reads = newReads(c.Router, e.loop)
 	e.samples.now = e.loop.now
 	e.requests.New, e.asyncWrites.New = newRequest, newAsyncWrite

@@ -15,19 +15,17 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
 const (
 	maxWaitingOps      = 16 << 10
 	maxWaitingMessages = 64 << 10
-	// maxWriteBytes bounds the commands of all writes from their submission to their answer, and with them what the groups that
-	// this node leads keep of their logs in memory and on the way to other nodes.
-	maxWriteBytes = 64 << 20
+	// defaultQueueBytes is the default of Config.QueueBytes.
+	defaultQueueBytes = 64 << 20
 	// shortCommand is the size of commands that are always let in.
 	shortCommand = 1 << 10
-	// maxMessageBytes bounds the entries of the waiting messages.
-	maxMessageBytes = 64 << 20
 )
 
 // loop is the worker's goroutine and its queue.
@@ -36,6 +34,9 @@ type loop struct {
 	reads  *reads
 	tick   time.Duration
 	now    func() time.Duration // monotonic, since the node started
+	// queueBytes bounds the entries of the waiting messages. It also bounds the commands of all writes from their submission to their
+	// answer, and with them what the groups that this node leads keep of their logs in memory and on the way to other nodes.
+	queueBytes int
 
 	paused  atomic.Bool  // the raft groups stand still
 	writing atomic.Int64 // bytes of the commands that were submitted and not answered yet
@@ -65,7 +66,7 @@ func (b *inbox) reset() {
 
 func newLoop(tick time.Duration, startTime time.Time) *loop {
 	since := func() time.Duration { return time.Since(startTime) }
-	return &loop{tick: tick, now: since, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	return &loop{tick: tick, now: since, queueBytes: defaultQueueBytes, wake: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // run owns the worker until ctx ends or a turn fails.
@@ -208,8 +209,11 @@ func (l *loop) submit(op *worker.Op) error {
 
 // admit counts the bytes of a submitted command. It reports false if there are too many. Op.Done must call release.
 func (l *loop) admit(op *worker.Op) bool {
-	size := int64(len(op.Data))
-	if total := l.writing.Add(size); total > maxWriteBytes && size > shortCommand {
+	size, limit := int64(len(op.Data)), int64(l.queueBytes)
+	if size <= budget.Small {
+		limit += limit / 8
+	}
+	if total := l.writing.Add(size); total > limit && size > shortCommand {
 		l.writing.Add(-size)
 		return false
 	}
@@ -225,7 +229,7 @@ func (l *loop) deliver(batch []wire.RaftMessage) {
 		size += entryBytes(m.Message)
 	}
 	l.mu.Lock()
-	full := len(l.in.messages) >= maxWaitingMessages || size > 0 && l.in.bytes >= maxMessageBytes
+	full := len(l.in.messages) >= maxWaitingMessages || size > 0 && l.in.bytes >= l.queueBytes
 	if l.closed || full {
 		l.mu.Unlock()
 		return

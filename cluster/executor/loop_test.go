@@ -33,7 +33,7 @@ func TestWritesAreBoundedByBytes(t *testing.T) {
 	}
 	large := func() *request { return write(1 << 20) }
 	var waiting []*request
-	for range maxWriteBytes >> 20 {
+	for range defaultQueueBytes >> 20 {
 		r := large()
 		if err := l.submit(&r.Op); err != nil {
 			t.Fatalf("after %d MiB: %v", len(waiting), err)
@@ -63,15 +63,15 @@ func TestWritesAreBoundedByBytes(t *testing.T) {
 func TestMessagesAreBoundedByBytes(t *testing.T) {
 	l := newLoop(time.Second, time.Now())
 	large := wire.RaftMessage{Message: &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{Data: make([]byte, 1<<20)}}}}
-	for range 3 * maxMessageBytes >> 20 {
+	for range 3 * defaultQueueBytes >> 20 {
 		l.deliver([]wire.RaftMessage{large})
 	}
-	if got := len(l.in.messages); got != maxMessageBytes>>20 {
-		t.Errorf("%d MiB wait, want %d", got, maxMessageBytes>>20)
+	if got := len(l.in.messages); got != defaultQueueBytes>>20 {
+		t.Errorf("%d MiB wait, want %d", got, defaultQueueBytes>>20)
 	}
 	committed := []*raftpb.Entry{{Data: make([]byte, 4)}} // every heartbeat names an entry
 	l.deliver([]wire.RaftMessage{{Message: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), Entries: committed}}})
-	if got := len(l.in.messages); got != maxMessageBytes>>20+1 {
+	if got := len(l.in.messages); got != defaultQueueBytes>>20+1 {
 		t.Error("a heartbeat was dropped")
 	}
 	var work inbox

@@ -68,6 +68,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 
 	"go.etcd.io/raft/v3"
@@ -91,16 +92,19 @@ type Config struct {
 	ElectionTicks  int // default 15
 	HeartbeatTicks int // default 5
 
+	// InflightBytes limits the entries under way to one member; a Ready has a quarter as many bytes of committed ones. One entry is always
+	// allowed. Default 16 MiB.
+	InflightBytes uint64
+
 	Logger raft.Logger
 }
 
 // Limits of one group's memory and messages.
 const (
-	maxUncommittedBytes = 32 << 20
-	maxInflightBytes    = 16 << 20
-	maxInflightMsgs     = 256
-	maxMessageBytes     = 1 << 20
-	maxCommittedBytes   = 4 << 20
+	maxUncommittedBytes  = 32 << 20
+	defaultInflightBytes = 16 << 20
+	maxInflightMsgs      = 256
+	maxMessageBytes      = 1 << 20
 )
 
 // Replica is one member of one raft group. It is not safe for concurrent use.
@@ -181,6 +185,7 @@ func New(c Config) (*Replica, error) {
 }
 
 func (r *Replica) raftConfig(c Config) *raft.Config {
+	inflight := cmp.Or(c.InflightBytes, defaultInflightBytes)
 	return &raft.Config{
 		ID:                        uint64(c.ID),
 		ElectionTick:              c.ElectionTicks,
@@ -188,10 +193,10 @@ func (r *Replica) raftConfig(c Config) *raft.Config {
 		Storage:                   r.view,
 		Applied:                   c.Applied,
 		MaxSizePerMsg:             maxMessageBytes,
-		MaxCommittedSizePerReady:  maxCommittedBytes,
+		MaxCommittedSizePerReady:  inflight / 4,
 		MaxUncommittedEntriesSize: maxUncommittedBytes,
 		MaxInflightMsgs:           maxInflightMsgs,
-		MaxInflightBytes:          maxInflightBytes,
+		MaxInflightBytes:          inflight,
 		CheckQuorum:               true,
 		PreVote:                   true,
 		DisableProposalForwarding: true,

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -63,7 +64,7 @@ func EncodeError(err error) (status uint8, body []byte) {
 		return statusDropped, nil
 	case errors.Is(err, engine.ErrNotFound):
 		return statusNotFound, nil
-	case errors.Is(err, ErrOverloaded):
+	case errors.Is(err, ErrOverloaded), errors.Is(err, budget.ErrExhausted):
 		return statusOverloaded, nil
 	case errors.Is(err, diskspace.ErrFull):
 		return statusDiskFull, nil
@@ -161,7 +162,8 @@ func UnknownOutcome(err error) error { return fmt.Errorf("%w: %v", ErrUnknownOut
 func ReadError(err error) error {
 	switch {
 	case err == nil, errors.Is(err, engine.ErrNotFound), errors.Is(err, ErrOverloaded), errors.Is(err, worker.ErrLocked),
-		errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrTooLarge), errors.Is(err, worker.ErrRestoring):
+		errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrTooLarge), errors.Is(err, worker.ErrRestoring),
+		errors.Is(err, budget.ErrExhausted), errors.Is(err, budget.ErrTooLarge):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)

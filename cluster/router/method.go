@@ -108,3 +108,24 @@ func Call[Req, Resp any](ctx context.Context, r *Router, m *Method[Req, Resp], p
 	})
 	return resp, err
 }
+
+// Read is Call for a request whose response needs memory. This node's replicas take that before they read. If another node has answered,
+// Read calls admit, and drops the response after an error.
+func Read[Req, Resp any](
+	ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, o Options, req Req, admit func(Resp) error,
+) (resp Resp, err error) {
+	var from ring.NodeID
+	err = r.Route(ctx, p, o, func(ctx context.Context, to ring.NodeID) (err error) {
+		from = to
+		resp, err = CallNode(ctx, r, to, m, p, req)
+		return err
+	})
+	if err == nil && from != r.self() {
+		err = admit(resp)
+	}
+	if err != nil {
+		var none Resp
+		return none, err
+	}
+	return resp, nil
+}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -65,12 +66,16 @@ type Handler func(ctx context.Context, from ring.NodeID, p ring.PartitionID, bod
 // Handle sets the handler of a method. It must be called before the transport starts.
 func (r *Router) Handle(number Number, h Handler) { r.handlers[number] = h }
 
-// HandleRequest dispatches another node's request (transport.Handler).
+// HandleRequest dispatches another node's request (transport.Handler). A read whose answer does not fit into memory waits, and runs again.
 func (r *Router) HandleRequest(ctx context.Context, from ring.NodeID, method uint8, body []byte) (uint8, []byte) {
 	if len(body) < 2 || method > uint8(maxNumber) || r.handlers[method] == nil {
 		return statusMalformed, nil
 	}
-	resp, err := r.handlers[method](ctx, from, ring.PartitionID(binary.BigEndian.Uint16(body)), body[2:])
+	var resp []byte
+	err := budget.Of(ctx).Run(ctx, func() (err error) {
+		resp, err = r.handlers[method](ctx, from, ring.PartitionID(binary.BigEndian.Uint16(body)), body[2:])
+		return err
+	})
 	if err != nil {
 		return EncodeError(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/snapshot"
@@ -37,6 +38,7 @@ type source struct {
 	reading chan struct{} // holds a token while a request uses what follows
 	piece   []byte        // the last one; never changed, since an interrupted request may still be sending it
 	start   int64         // its offset
+	memory  budget.Claim  // for the last piece and the next one
 }
 
 // read returns what follows offset from, up to the end of a piece; nothing at the end of the copy.
@@ -53,6 +55,9 @@ func (s *source) read(ctx context.Context, from int64) ([]byte, error) {
 		return nil, fmt.Errorf("%w: offset %d, it is at %d to %d", errNoSource, from, s.start, end)
 	}
 	if from == end {
+		if s.memory.Bytes() == 0 && s.memory.Wait(ctx, 2*pieceBytes) != nil {
+			s.memory.Set(2 * pieceBytes) // a copy restores redundancy, so it is only delayed; each node fetches a few at most
+		}
 		next, err := io.ReadAll(io.LimitReader(s.body, pieceBytes))
 		if err != nil {
 			return nil, err
@@ -86,6 +91,7 @@ func (s *sources) get(id string) *source {
 func (t *Service) openSource(p ring.PartitionID, v engine.View) *source {
 	body, closed := t.stream(p, v)
 	s := &source{id: rand.Text(), group: p, body: body, closed: closed, reading: make(chan struct{}, 1)}
+	s.memory.Pool = t.cfg.Memory
 	s.touch()
 	t.sources.mu.Lock()
 	defer t.sources.mu.Unlock()
@@ -103,6 +109,10 @@ func (t *Service) closeSource(s *source) {
 	t.sources.mu.Unlock()
 	_ = s.body.Close()
 	<-s.closed
+	s.reading <- struct{}{}
+	s.memory.Release()
+	s.memory.Pool = nil // for a request that has found s before
+	<-s.reading
 }
 
 // stream writes a partition's snapshot from a view, as fast as the returned reader is read. It closes the view, and then closed,

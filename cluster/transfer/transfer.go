@@ -28,6 +28,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -50,6 +51,7 @@ type Config struct {
 	Context context.Context // ends when the node stops
 	Go      func(func())    // starts a goroutine that the node waits for before it closes its storage
 	Files   *Dir            // received snapshots
+	Memory  *budget.Pool    // for the pieces that this node sends; nil: no limit
 
 	// StallTimeout is for how long a request may make no progress.
 	StallTimeout time.Duration

@@ -337,17 +337,29 @@ func TestRequestTooLarge(t *testing.T) {
 	})
 }
 
-// If a response cannot be queued, the stream ends, so that the caller does not wait for it.
+// A response that exceeds a frame fails its own call, with an unknown outcome, and no other.
 func TestResponseTooLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
 		a, _ := pair(t, newNetwork(), func(_, b *transport.Config) {
-			b.Handler = handlerFunc(func(context.Context, ring.NodeID, uint8, []byte) (uint8, []byte) {
-				return transport.StatusOK, make([]byte, wire.MaxFrame)
+			b.Handler = handlerFunc(func(_ context.Context, _ ring.NodeID, _ uint8, body []byte) (uint8, []byte) {
+				if len(body) > 0 {
+					return transport.StatusOK, make([]byte, wire.MaxFrame)
+				}
+				<-release
+				return transport.StatusOK, nil
 			})
 		})
-		_, err := a.Call(t.Context(), 2, 1, nil)
-		if !errors.Is(err, transport.ErrConnLost) || transport.Unsent(err) {
-			t.Fatalf("got %v", err)
+		other := make(chan error)
+		go func() { _, err := a.Call(t.Context(), 2, 1, nil); other <- err }()
+		synctest.Wait()
+		_, err := a.Call(t.Context(), 2, 1, []byte("large"))
+		if _, ok := errors.AsType[*transport.StatusError](err); !ok || transport.Unsent(err) {
+			t.Errorf("got %v", err)
+		}
+		close(release)
+		if err := <-other; err != nil {
+			t.Errorf("the call beside it: %v", err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -26,6 +27,7 @@ const (
 	StatusOK       uint8 = 0
 	StatusReserved uint8 = 0xF0
 
+	statusTooLarge   uint8 = 0xFE // the request was handled, but its response exceeds a frame
 	statusOverloaded uint8 = 0xFF
 )
 
@@ -102,7 +104,11 @@ type Config struct {
 	// StallTimeout is how long a plain HTTP request may make no progress. Default 30 s.
 	StallTimeout time.Duration
 
-	// MaxQueueBytes limits the bytes queued for one stream, in each direction. Default 64 MiB.
+	// Answers is the memory for responses. The context of a Handler has a claim on it, and responses count while they are queued.
+	// Default: MaxQueueBytes.
+	Answers *budget.Pool
+	// MaxQueueBytes limits the messages and requests queued for one stream; its last eighth is for small ones. A peer's requests are
+	// refused while its queued responses exceed Answers by so much. Default 64 MiB.
 	MaxQueueBytes int
 	// FrameBytes is the maximum payload of a frame with several envelopes. A larger envelope gets its own frame. Default
 	// 1 MiB.
@@ -124,6 +130,9 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.FrameBytes, 1<<20)
 	setDefault(&c.MaxCalls, 4096)
 	setDefault(&c.MaxHandlers, 4096)
+	if c.Answers == nil {
+		c.Answers = budget.NewPool(int64(c.MaxQueueBytes))
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -12,11 +12,19 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/deadline"
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
-var errReplaced = errors.New("replaced by a newer stream of the same node")
+var (
+	errReplaced = errors.New("replaced by a newer stream of the same node")
+	errNotRead  = errors.New("the peer sends requests, but reads no responses")
+)
+
+// maxBacklogRefusals is how many requests in a row are refused for a backlog of responses, before the stream ends. Refusals are queued
+// too.
+const maxBacklogRefusals = 1 << 20
 
 // inbound is a stream that another node dialed. It receives messages and requests, and sends responses.
 type inbound struct {
@@ -29,6 +37,7 @@ type inbound struct {
 	ctx        context.Context // ends with the stream; parent of the contexts of requests
 	cancel     context.CancelCauseFunc
 	handlers   sync.WaitGroup
+	refusals   int // in a row, for a backlog of responses; used by the reader only
 
 	deadlines *deadline.ContextCache // contexts of requests
 }
@@ -41,7 +50,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 		instanceID: instanceID,
 		renewal:    renewal,
 		conn:       newStreamConn(conn, t.cfg.ReadTimeout, &t.counters),
-		out:        newOutbox(&t.cfg, &t.counters),
+		out:        t.newResponseOutbox(),
 	}
 	in.ctx, in.cancel = context.WithCancelCause(t.ctx)
 	in.deadlines = deadline.NewContextCache(in.ctx)
@@ -65,6 +74,12 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 	in.out.close()
 	in.handlers.Wait()
 	t.cfg.Logger.Debug("stream from a peer ended", "node", from, "error", err)
+}
+
+func (t *Transport) newResponseOutbox() *outbox {
+	o := newOutbox(&t.cfg, &t.counters)
+	o.answers = t.cfg.Answers
+	return o
 }
 
 // register makes in the current stream of its node and ends the previous one. It returns false if the stream must not start.
@@ -190,13 +205,21 @@ func (in *inbound) handleLeaders(body []byte) error {
 }
 
 // handleRequest offers a request to HandleInline and HandleAsync, then starts a goroutine with Handler. It refuses the request
-// if MaxHandlers are running.
+// if MaxHandlers are running, or if too many responses are queued.
 func (in *inbound) handleRequest(body []byte) error {
 	req, err := wire.DecodeRequest(body)
 	if err != nil {
 		return err
 	}
 	n := &in.t.counters
+	if in.out.charged.Load() > in.t.cfg.Answers.Size()+int64(in.t.cfg.MaxQueueBytes) {
+		if in.refusals++; in.refusals > maxBacklogRefusals {
+			return errNotRead
+		}
+		in.refuse(req.ID)
+		return nil
+	}
+	in.refusals = 0
 	if handle := in.t.cfg.HandleInline; handle != nil {
 		if resp, ok := handle(in.from, req.Method, req.Body); ok {
 			n.inline.Add(1)
@@ -206,16 +229,27 @@ func (in *inbound) handleRequest(body []byte) error {
 	}
 	if n.handling.Add(1) > int64(in.t.cfg.MaxHandlers) {
 		n.handling.Add(-1)
-		n.requestsRefused.Add(1)
-		in.respond(wire.Response{ID: req.ID, Status: statusOverloaded})
+		in.refuse(req.ID)
 		return nil
 	}
 	n.requests.Add(1)
 	req.Body = bytes.Clone(req.Body) // the handler owns it
 	if !in.handleAsync(req) {
-		in.handlers.Go(func() { in.handle(req) })
+		in.handlers.Add(1)
+		go in.handle(&handling{Request: req})
 	}
 	return nil
+}
+
+func (in *inbound) refuse(id uint64) {
+	in.t.counters.requestsRefused.Add(1)
+	in.respond(wire.Response{ID: id, Status: statusOverloaded})
+}
+
+// handling is a request with the context of its handler, in one allocation.
+type handling struct {
+	wire.Request
+	ctx budget.Context
 }
 
 func (in *inbound) handleAsync(req wire.Request) bool {
@@ -226,33 +260,38 @@ func (in *inbound) handleAsync(req wire.Request) bool {
 	})
 }
 
-func (in *inbound) handle(req wire.Request) {
+func (in *inbound) handle(req *handling) {
+	defer in.handlers.Done()
 	ctx := in.ctx
 	if req.Timeout > 0 {
 		var done context.CancelFunc
 		ctx, done = in.deadlines.Until(time.Now().Add(req.Timeout))
 		defer done()
 	}
-	status, body := in.t.cfg.Handler.HandleRequest(ctx, in.from, req.Method, req.Body)
+	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.t.cfg.Answers
+	defer req.ctx.Claim.Release()
+	status, body := in.t.cfg.Handler.HandleRequest(&req.ctx, in.from, req.Method, req.Body)
 	in.t.counters.handling.Add(-1) // before the response, so that a caller that has it does not see itself counted
 	in.respond(wire.Response{ID: req.ID, Status: status, Body: body})
 }
 
 func (in *inbound) respond(r wire.Response) { in.queueResponse(r, false) }
 
-// queueResponse queues a response. An inline response overtakes queued ones and is written by the flush after its frame.
+// queueResponse queues a response. An inline response overtakes queued ones and is written by the flush after its frame. A small one
+// overtakes a backlog.
 //
-// If the queue is full, the stream ends: the caller then gets ErrConnLost instead of waiting for a response that never comes.
-// After the stream has ended nothing is sent, even if the connection is still open: the contexts of the handlers were
-// canceled, so their results may be wrong.
+// A response is never dropped for lack of room, since its request may have had an effect. After the stream has ended nothing is sent,
+// even if the connection is still open: the contexts of the handlers were canceled, so their results may be wrong.
 func (in *inbound) queueResponse(r wire.Response, inline bool) {
 	if in.ctx.Err() != nil {
 		return
 	}
-	_, err := in.out.add(item{size: wire.ResponseOverhead + len(r.Body), urgent: inline, lazy: inline}, func(dst []byte) []byte {
+	if wire.ResponseOverhead+len(r.Body) > wire.MaxFrame {
+		r.Status, r.Body = statusTooLarge, fmt.Appendf(nil, "the response of %d bytes exceeds the limit of %d", len(r.Body), wire.MaxFrame)
+	}
+	urgent := inline || len(r.Body) <= budget.Small && in.out.charged.Load() > 0
+	// The only error left is that the stream has just ended.
+	_, _ = in.out.add(item{size: wire.ResponseOverhead + len(r.Body), urgent: urgent, lazy: inline}, func(dst []byte) []byte {
 		return wire.AppendResponse(dst, r)
 	})
-	if err != nil {
-		in.cancel(fmt.Errorf("send response: %w", err))
-	}
 }

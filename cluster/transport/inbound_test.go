@@ -59,7 +59,7 @@ func (stubHandler) HandleRequest(context.Context, ring.NodeID, uint8, []byte) (u
 func readFrames(t *testing.T, tr *Transport, conn *fullConn, frames ...[]byte) *inbound {
 	t.Helper()
 	local, remote := net.Pipe()
-	in := &inbound{t: tr, from: 2, conn: newStreamConn(local, time.Minute, &tr.counters), out: newOutbox(&tr.cfg, &tr.counters)}
+	in := &inbound{t: tr, from: 2, conn: newStreamConn(local, time.Minute, &tr.counters), out: tr.newResponseOutbox()}
 	in.ctx, in.cancel = context.WithCancelCause(tr.ctx)
 	in.out.conn = conn
 	go func() {
@@ -207,13 +207,31 @@ func TestOrderOfHandlers(t *testing.T) {
 	}
 }
 
-// If a response cannot be queued, the stream ends, so that the caller does not wait for it.
-func TestResponseTooLargeEndsStream(t *testing.T) {
-	tr, conn := newIdle(t, func(c *Config) {
-		c.HandleInline = func(ring.NodeID, uint8, []byte) ([]byte, bool) { return make([]byte, wire.MaxFrame), true }
-	}), &fullConn{room: 1000}
-	if in := readFrames(t, tr, conn, requestFrame(1)); !errors.Is(context.Cause(in.ctx), ErrTooLarge) || len(conn.got) > 0 {
-		t.Errorf("the stream's end: %v", context.Cause(in.ctx))
+// Responses are queued beyond every limit, and count until they are written. Meanwhile new requests are refused, ahead of them.
+func TestBacklogOfResponses(t *testing.T) {
+	const size = 1 << 20
+	tr := newIdle(t, func(c *Config) { c.MaxQueueBytes = size })
+	in := readFrames(t, tr, &fullConn{})
+	for id := range uint64(3) {
+		in.respond(wire.Response{ID: 10 + id, Body: make([]byte, size)})
+	}
+	if used := tr.cfg.Answers.Used(); used < 3*size || in.ctx.Err() != nil {
+		t.Fatalf("%d bytes count; the stream's end: %v", used, context.Cause(in.ctx))
+	}
+	if err := in.dispatch(requestFrame(1)[wire.FrameHeader:]); err != nil {
+		t.Fatal(err)
+	}
+	conn := &fullConn{}
+	if err := in.out.drain(conn); err != nil {
+		t.Fatal(err)
+	}
+	var got [][2]uint64
+	forEachEnvelope(t, conn.got, func(_ int, _ wire.Kind, body []byte) {
+		resp, _ := wire.DecodeResponse(body)
+		got = append(got, [2]uint64{resp.ID, uint64(resp.Status)})
+	})
+	if want := [][2]uint64{{1, uint64(statusOverloaded)}, {10}, {11}, {12}}; !slices.Equal(got, want) || tr.cfg.Answers.Used() != 0 {
+		t.Errorf("written: %v, want %v; %d bytes still count", got, want, tr.cfg.Answers.Used())
 	}
 }
 

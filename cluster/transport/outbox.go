@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // maxSpare is the largest buffer that an idle outbox keeps for the next frame, in bytes.
@@ -26,6 +27,8 @@ type outbox struct {
 	maxBytes   int // limit of queuedBytes
 	frameBytes int // Config.FrameBytes
 	counters   *counters
+	answers    *budget.Pool  // set if the queue has responses: they are never refused, and count there
+	charged    atomic.Int64  // what counts in answers; changed with mu held
 	wake       chan struct{} // holds a token if the writer has work
 	done       chan struct{} // closed by close
 	unflushed  atomic.Bool   // lazy envelopes were added since the last flush
@@ -87,9 +90,10 @@ func (o *outbox) append(it item, encode func(dst []byte) []byte) (uint64, error)
 		return 0, ErrUnreachable
 	case it.size > wire.MaxFrame:
 		return 0, ErrTooLarge
-	case o.bytes+it.size > o.maxBytes:
+	case o.answers == nil && o.bytes+it.size > o.limit(it.size):
 		return 0, ErrOverloaded
 	}
+	defer o.charge()
 	if it.urgent && len(o.queue) > 1 && len(o.urgent)+it.size <= o.frameBytes {
 		if len(o.urgent) == 0 {
 			o.urgent = wire.BeginFrame(o.urgent)
@@ -104,6 +108,29 @@ func (o *outbox) append(it item, encode func(dst []byte) []byte) (uint64, error)
 	*tail = encode(*tail)
 	o.bytes += len(*tail) - before
 	return o.dequeued + uint64(len(o.queue)), nil
+}
+
+// limit returns up to how many bytes the queue takes an envelope of this size.
+func (o *outbox) limit(size int) int {
+	if size > budget.Small {
+		return o.maxBytes - o.maxBytes/8
+	}
+	return o.maxBytes
+}
+
+// charge makes answers count the queued bytes, unless they are few. The caller holds mu.
+func (o *outbox) charge() {
+	if o.answers == nil {
+		return
+	}
+	now := int64(o.bytes)
+	if now <= budget.Small {
+		now = 0
+	}
+	if was := o.charged.Load(); was != now {
+		o.charged.Store(now)
+		o.answers.Add(now - was)
+	}
 }
 
 // tail returns the last queued frame, or a new one if that has no room for size more bytes. The caller holds mu.
@@ -185,6 +212,7 @@ func (o *outbox) close() (dequeued uint64) {
 		close(o.done)
 	}
 	o.queue, o.urgent, o.spare, o.bytes = nil, nil, nil, 0
+	o.charge()
 	return o.dequeued
 }
 
@@ -205,6 +233,7 @@ func (o *outbox) dequeue() (urgent, frame []byte) {
 	if len(o.queue) > 0 {
 		frame = o.pop()
 	}
+	o.charge()
 	return urgent, frame
 }
 
@@ -218,7 +247,9 @@ func (o *outbox) dequeueSingle() (frame []byte, more bool) {
 	case len(o.queue) == 0:
 		return nil, false
 	}
-	return o.pop(), false
+	frame = o.pop()
+	o.charge()
+	return frame, false
 }
 
 // pop removes the first frame of the queue. The caller holds mu.

@@ -12,6 +12,7 @@
 //   - A request carries the remaining time, so clocks need not agree. Its handler is not told if the caller gives up early.
 //   - A dead link is detected within ReadTimeout + PingInterval (3.2 s).
 //   - If a queue is full, raft messages are dropped and calls get ErrOverloaded, instead of blocking.
+//   - No response ends a stream. One that exceeds a frame becomes a *StatusError.
 package transport
 
 import (

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -26,8 +27,10 @@ type catchUp struct {
 
 const (
 	catchUpBytes = 256 << 10 // approximate limit of one read
-	shortRound   = 256       // events; after a round with fewer the watcher registers
-	maxRounds    = 10        // the watcher registers after this many rounds in any case
+	// catchUpMemory is what a read takes before it begins: it may end with a value of 1 MiB, and its events are copies.
+	catchUpMemory = 2 * (catchUpBytes + 1<<20)
+	shortRound    = 256 // events; after a round with fewer the watcher registers
+	maxRounds     = 10  // the watcher registers after this many rounds in any case
 )
 
 func (c *catchUp) releaseSlot() { c.once.Do(func() { <-c.hub.slots }) }
@@ -196,14 +199,18 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 		return err
 	}
 	after, target := w.pos.through[p], w.catch.target[p]
-	a, err := w.hub.readOne(ctx, w, Want{p, after})
+	memory := budget.Claim{Pool: w.hub.cfg.Memory}
+	defer memory.Release()
+	a, err := w.hub.readOne(ctx, w, Want{p, after}, &memory)
 	if err != nil {
 		return err
 	}
 	for i := range a.Changes {
 		c := &a.Changes[i]
 		if c.Index <= target && bytes.HasPrefix(c.Key, w.prefix) && !w.pos.covers(p, c) {
-			w.batch = append(w.batch, newEvent(p, c))
+			e := w.hub.newEvent(p, c)
+			e.hold()
+			w.batch = append(w.batch, e)
 		}
 	}
 	w.catch.events += len(w.batch)
@@ -215,12 +222,13 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	return nil
 }
 
-// readOne asks the sources of a partition in turn until one has the changes. If none keeps them, it closes the watcher.
-func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want) (*Answer, error) {
+// readOne asks the sources of a partition in turn until one has the changes. If none keeps them, it closes the watcher. It holds memory
+// only while it reads, and for its answer.
+func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want, memory *budget.Claim) (*Answer, error) {
 	s := search{hub: h, partition: want.Partition}
 	q := Query{Wants: []Want{want}, Wait: h.cfg.Poll, MaxBytes: catchUpBytes, Prefix: w.prefix}
 	for attempt := 0; ; attempt++ {
-		if nodes := h.cluster.Sources(want.Partition); len(nodes) > 0 {
+		if nodes := h.cluster.Sources(want.Partition); len(nodes) > 0 && memory.Wait(ctx, catchUpMemory) == nil {
 			node := nodes[attempt%len(nodes)]
 			answers, err := h.cluster.Read(ctx, node, q)
 			switch {
@@ -234,6 +242,7 @@ func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want) (*Answer, erro
 				s.note(node, NoReplica)
 			}
 		}
+		memory.Release()
 		if s.failed() {
 			w.closeWith(ErrLagged)
 			return nil, ErrLagged

@@ -111,7 +111,7 @@ func (f *feed) deliver(after uint64, a *Answer) {
 			}
 			for _, w := range f.byPrefix[string(key[:length])] {
 				if e == nil {
-					e = newEvent(a.Partition, &a.Changes[i])
+					e = f.hub.newEvent(a.Partition, &a.Changes[i])
 				}
 				w.push(e)
 			}

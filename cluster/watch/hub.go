@@ -15,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // Config configures a Hub. Zero fields get their defaults.
@@ -28,9 +30,12 @@ type Config struct {
 	// A watcher is closed with ErrLagged if its queue exceeds one of these limits. All changes of one log entry count as one.
 	QueueEvents int // default 8192
 	QueueBytes  int // keys and values; default 4 MiB
-	// TotalQueueBytes limits the memory of all queues together. An event in several queues counts once. Beyond the limit, each watcher
-	// with queued events is closed at its next event. Default 256 MiB.
+	// TotalQueueBytes limits the memory of all events, until the last watcher has moved on to the next one. An event of several watchers
+	// counts once. Beyond the limit, a watcher is closed at its next event, unless that is small and the watcher's queue is empty.
+	// Watchers that catch up wait. Default 256 MiB.
 	TotalQueueBytes int64
+	// Memory is for nodes of this module: it takes the place of TotalQueueBytes.
+	Memory *budget.Pool
 
 	Poll        time.Duration // how long a read waits for new changes; default 2 s
 	Retry       time.Duration // the pause after a failed read; default 100 ms
@@ -49,6 +54,9 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Poll, 2*time.Second)
 	setDefault(&c.Retry, 100*time.Millisecond)
 	setDefault(&c.IdleTimeout, 5*time.Second)
+	if c.Memory == nil {
+		c.Memory = budget.NewPool(c.TotalQueueBytes)
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -73,10 +81,9 @@ type Hub struct {
 	indexes indexReader
 	outages outages
 
-	queuedBytes atomic.Int64 // of all queues, see Config.TotalQueueBytes
-	events      atomic.Uint64
-	lagged      atomic.Uint64
-	resumed     atomic.Uint64
+	events  atomic.Uint64
+	lagged  atomic.Uint64
+	resumed atomic.Uint64
 
 	mu       sync.Mutex // guards the fields below and the feed's
 	closed   bool
@@ -110,7 +117,7 @@ func (h *Hub) Close() {
 // Stats holds current values and totals since New.
 type Stats struct {
 	Watchers    int    // current
-	QueuedBytes int64  // current memory of all queues
+	QueuedBytes int64  // current memory of all events
 	Events      uint64 // returned by Watcher.Next
 	Lagged      uint64 // watchers closed with ErrLagged
 	Resumed     uint64 // watchers started with a cursor
@@ -122,7 +129,7 @@ func (h *Hub) Stats() Stats {
 	n := h.watchers
 	h.mu.Unlock()
 	return Stats{
-		Watchers: n, QueuedBytes: h.queuedBytes.Load(),
+		Watchers: n, QueuedBytes: h.cfg.Memory.Used(),
 		Events: h.events.Load(), Lagged: h.lagged.Load(), Resumed: h.resumed.Load(),
 	}
 }

@@ -4,33 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/change"
 )
-
-// Event is a change. Several watchers share it, so it must not be modified.
-type Event struct {
-	change.Change
-	Partition ring.PartitionID
-
-	once    sync.Once
-	encoded []byte
-	queues  atomic.Int32 // number of queues that hold the event
-}
-
-// Encoded returns the result of encode, which is called once for all watchers.
-func (e *Event) Encoded(encode func(*Event) []byte) []byte {
-	e.once.Do(func() { e.encoded = encode(e) })
-	return e.encoded
-}
-
-// newEvent copies c, which is part of a larger buffer.
-func newEvent(p ring.PartitionID, c *change.Change) *Event {
-	return &Event{Change: c.Clone(), Partition: p}
-}
 
 // Watcher returns the changes under a prefix. One goroutine may use it at a time. Close may be called from any goroutine after the
 // last other call has returned.
@@ -41,6 +16,7 @@ type Watcher struct {
 
 	// Used by the reader only.
 	pos      position
+	last     *Event   // which Next has returned, and the reader may still be sending
 	batch    []*Event // to be returned by Next
 	batchEnd []uint64 // by partition: the index reached after batch; nil if the events of batch say it all
 	catch    *catchUp // nil once all further changes come through queue
@@ -59,9 +35,6 @@ type Watcher struct {
 	wake  chan struct{} // holds a token if queue or err changed
 }
 
-// queueSlot is the memory that a queue needs for an event in addition to the event itself, in bytes.
-const queueSlot = 16
-
 // push queues an event. If the queue is full, it closes the watcher with ErrLagged. It never blocks.
 func (w *Watcher) push(e *Event) {
 	if w.ahead != nil && w.ahead.covers(e.Partition, &e.Change) {
@@ -78,18 +51,21 @@ func (w *Watcher) push(e *Event) {
 	}
 	w.queue = append(w.queue, e)
 	w.bytes += e.Size()
-	w.hub.addQueued(e)
+	e.hold()
 	w.signal()
 }
 
 // full reports whether the queue has no room for e. The changes of one log entry are always queued together.
 func (w *Watcher) full(e *Event) bool {
-	n := len(w.queue)
-	if n == 0 || w.queue[n-1].Index == e.Index && w.queue[n-1].Partition == e.Partition {
+	n, c := len(w.queue), &w.hub.cfg
+	exhausted := c.Memory.Used() >= c.Memory.Size()
+	switch {
+	case n == 0:
+		return exhausted && e.large() && e.holders.Load() == 0
+	case w.queue[n-1].Index == e.Index && w.queue[n-1].Partition == e.Partition:
 		return false
 	}
-	c := &w.hub.cfg
-	return n >= c.QueueEvents || w.bytes >= c.QueueBytes || w.hub.queuedBytes.Load() >= c.TotalQueueBytes
+	return n >= c.QueueEvents || w.bytes >= c.QueueBytes || exhausted
 }
 
 func (w *Watcher) signal() {
@@ -114,7 +90,7 @@ func (w *Watcher) fail(err error) {
 	if err == ErrLagged { //nolint:errorlint // never wrapped here
 		w.hub.lagged.Add(1)
 	}
-	w.hub.removeQueued(w.queue)
+	release(w.queue...)
 	w.queue, w.bytes = nil, 0
 	w.signal()
 }
@@ -125,30 +101,11 @@ func (w *Watcher) closeErr() error {
 	return w.err
 }
 
-// addQueued and removeQueued update queuedBytes. An event counts once, however many queues hold it.
-func (h *Hub) addQueued(e *Event) {
-	size := int64(queueSlot)
-	if e.queues.Add(1) == 1 {
-		size += int64(e.Size())
-	}
-	h.queuedBytes.Add(size)
-}
-
-func (h *Hub) removeQueued(events []*Event) {
-	size := int64(0)
-	for _, e := range events {
-		size += queueSlot
-		if e.queues.Add(-1) == 0 {
-			size += int64(e.Size())
-		}
-	}
-	h.queuedBytes.Add(-size)
-}
-
 // Next returns the next event, or nil if there is none within wait.
 //
 // Errors: ErrLagged, ErrClosed, and ctx's. The watch can be resumed from Cursor after each of them.
 func (w *Watcher) Next(ctx context.Context, wait time.Duration) (*Event, error) {
+	w.releaseLast()
 	for {
 		if len(w.batch) > 0 {
 			return w.pop(), nil
@@ -174,9 +131,16 @@ func (w *Watcher) Next(ctx context.Context, wait time.Duration) (*Event, error) 
 	}
 }
 
+func (w *Watcher) releaseLast() {
+	if w.last != nil {
+		release(w.last)
+		w.last = nil
+	}
+}
+
 func (w *Watcher) pop() *Event {
 	e := w.batch[0]
-	w.batch[0] = nil
+	w.last, w.batch[0] = e, nil
 	w.batch = w.batch[1:]
 	w.pos.pass(e)
 	if len(w.batch) == 0 {
@@ -202,7 +166,6 @@ func (w *Watcher) takeQueue() error {
 		return w.err
 	}
 	w.batch, w.batchEnd = w.queue, through
-	w.hub.removeQueued(w.queue)
 	w.queue, w.bytes = nil, 0
 	if len(w.batch) == 0 {
 		w.finishBatch()
@@ -250,6 +213,9 @@ func (w *Watcher) Close() {
 	}
 	w.hub.mu.Unlock()
 	w.closeWith(ErrClosed)
+	w.releaseLast()
+	release(w.batch...)
+	w.batch = nil
 	if w.catch != nil {
 		w.catch.releaseSlot()
 		w.catch = nil

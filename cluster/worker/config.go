@@ -95,6 +95,8 @@ type Config struct {
 	// LogBytes is the approximate size of the raft log on disk, in bytes, shared by all groups. Entries kept for snapshot
 	// receivers and absent members may exceed it. Default 256 MiB.
 	LogBytes int64
+	// InflightBytes is that of replica.Config.
+	InflightBytes uint64
 	// BatchDelay is the maximum delay of work that no client awaits: commits of decided transactions, and messages that only
 	// carry a commit index. 0 disables the delay.
 	BatchDelay time.Duration

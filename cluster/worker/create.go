@@ -89,7 +89,7 @@ func (w *Worker) start(id ring.PartitionID, rid replica.ID, part *storage.Partit
 	rep, err := replica.New(replica.Config{
 		Group: id, ID: rid, Log: w.log,
 		Applied: m.Applied, AppliedTerm: m.AppliedTerm, Conf: m.Conf,
-		ElectionTicks: w.cfg.ElectionTicks, HeartbeatTicks: w.cfg.HeartbeatTicks,
+		ElectionTicks: w.cfg.ElectionTicks, HeartbeatTicks: w.cfg.HeartbeatTicks, InflightBytes: w.cfg.InflightBytes,
 		Logger: raftLogger{w.logger, id},
 	})
 	if err != nil {

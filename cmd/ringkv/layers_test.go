@@ -75,7 +75,7 @@ var layers = []layer{
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
+	{pkg: "cluster/transport", deps: []string{"internal/budget", "internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
 	{
 		pkg:   "cluster/meta",
@@ -84,7 +84,7 @@ var layers = []layer{
 	},
 	{pkg: "cluster/bootstrap", deps: []string{"internal/feature", "cluster/meta"}},
 	{pkg: "cluster/readindex", deps: []string{"ring", "cluster/replica"}},
-	{pkg: "cluster/watch", deps: []string{"internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
+	{pkg: "cluster/watch", deps: []string{"internal/budget", "internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
 	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
 	{pkg: "cluster/hotkeys"},
 	{pkg: "cluster/internal/leaders", deps: []string{"ring"}},
@@ -127,7 +127,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/transfer",
 		deps: []string{
-			"ring", "storage/engine", "storage/layout", "storage/snapshot", "storage/datasync", "cluster/replica",
+			"internal/budget", "ring", "storage/engine", "storage/layout", "storage/snapshot", "storage/datasync", "cluster/replica",
 			"cluster/worker", "cluster/diskspace",
 		},
 		tests: []string{"storage/command", "storage", "storage/badgerdb", "storage/writeback"},
@@ -135,14 +135,14 @@ var layers = []layer{
 	{
 		pkg: "cluster/router",
 		deps: []string{
-			"internal/feature", "ring", "storage/engine", "cluster/wire", "cluster/transport", "cluster/replica",
+			"internal/budget", "internal/feature", "ring", "storage/engine", "cluster/wire", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/worker", "cluster/diskspace",
 		},
 	},
 	{
 		pkg: "cluster/executor",
 		deps: []string{
-			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/lease",
+			"internal/budget", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/lease",
 			"storage", "cluster/wire", "cluster/replica", "cluster/readindex", "cluster/hotkeys", "cluster/worker", "cluster/router",
 		},
 		tests: []string{
@@ -183,7 +183,7 @@ var layers = []layer{
 	{
 		pkg: "cluster",
 		deps: []string{
-			"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
+			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
 			"storage/change", "storage/lease", "storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
 			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
@@ -196,7 +196,7 @@ var layers = []layer{
 	},
 	{
 		pkg:   "txn/service",
-		deps:  []string{"internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
+		deps:  []string{"internal/budget", "internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
 		tests: []string{"storage/memdb"},
 	},
 	{
@@ -210,9 +210,10 @@ var layers = []layer{
 	},
 
 	{pkg: "api/internal/idempotency"},
+	{pkg: "api/internal/jsontext"},
 	{pkg: "api/internal/mediatype"},
 	{pkg: "api/internal/strictjson"},
-	{pkg: "api", deps: []string{"ring", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
+	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
 	{pkg: "api/server/http1"},
@@ -221,8 +222,8 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
-			"internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
-			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api", "api/server/http1", "api/web",
+			"internal/budget", "internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
+			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
 	},

@@ -62,6 +62,7 @@ func (w *world) startProcess(n *node) *process {
 	w.processes.Go(func() {
 		defer close(p.ended)
 		p.err = p.serve(ctx, cfg, serverCfg)
+		w.checkMemory(n.name, p)
 		p.host.Kill()
 		if abandoned != nil {
 			_ = abandoned.Close()
@@ -88,6 +89,17 @@ func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg serve
 	err = serveHTTP(ctx, ln, n, txns, serverCfg)
 	txns.Close()
 	return errors.Join(err, n.Close())
+}
+
+// checkMemory fails the test if a node that has stopped has not got all its memory back.
+func (w *world) checkMemory(name string, p *process) {
+	if n := p.node.Load(); n != nil {
+		for pool, memory := range n.Memory().Pools() {
+			if memory.Used() != 0 {
+				w.t.Errorf("%s has stopped with %d bytes taken from its pool %s", name, memory.Used(), pool)
+			}
+		}
+	}
 }
 
 func serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *service.Service, cfg server.Config) error {

@@ -73,6 +73,9 @@ type Config struct {
 	// MaxRunning limits the unfinished transactions, and separately those that wait for an unavailable group before they start.
 	// Others get ErrOverloaded. Default 8192.
 	MaxRunning int
+	// MaxRunningBytes limits the keys and values of all unfinished transactions; small ones get an eighth more. Others get ErrOverloaded.
+	// Default 256 MiB.
+	MaxRunningBytes int
 	// MaxRecoveries limits the recoveries that run at once. Others start when a leader reports the transaction again. Default
 	// 256.
 	MaxRecoveries int
@@ -90,9 +93,6 @@ type observer interface {
 	Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects)
 	Recovery(id command.TxnID, r *txn.Recovery) func(txn.Event, *txn.Effects)
 }
-
-// maxRunningBytes limits the keys and values of all unfinished transactions. Others get ErrOverloaded.
-const maxRunningBytes = 256 << 20
 
 const (
 	defaultTimeout        = 5 * time.Second

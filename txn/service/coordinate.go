@@ -54,6 +54,9 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 			return o, err
 		}
 	}
+	if o, err := s.reserveResults(ctx, plan, deadline); o != nil || err != nil {
+		return o, err
+	}
 	for restarts := 0; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
 			return o, err
@@ -105,7 +108,7 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 	switch {
 	case s.identity == nil, s.closed:
 		return nil, "", &txn.Error{Err: fmt.Errorf("%w: the node is starting or stopping", txn.ErrUnavailable)}
-	case len(s.coordinating) >= s.cfg.MaxRunning, s.bytes+plan.Bytes() > maxRunningBytes:
+	case len(s.coordinating) >= s.cfg.MaxRunning, !s.hasRoom(plan.Bytes()):
 		return nil, "", &txn.Error{Err: txn.ErrOverloaded}
 	case s.tracker.Full():
 		s.renewIncarnation()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -189,7 +190,7 @@ func (g *groups) get(key string) string {
 
 func (g *groups) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
 	for {
-		set, free, err := g.tryRead(p, keys, locks)
+		set, free, err := g.tryRead(p, keys, locks, budget.Of(ctx))
 		if free || err != nil {
 			return set, err
 		}
@@ -201,7 +202,7 @@ func (g *groups) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [
 	}
 }
 
-func (g *groups) tryRead(p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, bool, error) {
+func (g *groups) tryRead(p ring.PartitionID, keys, locks [][]byte, claim *budget.Claim) (command.ReadSet, bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.lost[p] {
@@ -214,7 +215,7 @@ func (g *groups) tryRead(p ring.PartitionID, keys, locks [][]byte) (command.Read
 	}
 	v := g.engine.View()
 	defer v.Close()
-	set, err := storage.ReadKeys(v, p, keys, locks)
+	set, err := storage.ReadKeysIf(v, p, keys, locks, claim.Take)
 	return set, true, err
 }
 

@@ -3,8 +3,11 @@ package service
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -19,12 +22,49 @@ var errNeedsLocks = errors.New("the transaction cannot be read without locks")
 // maxReadRounds is how often a read-only transaction compares versions before it takes shared locks.
 const maxReadRounds = 3
 
+// parallelReads is how many groups a transaction reads at a time.
+const parallelReads = 16
+
 // read runs a read-only transaction without a log entry (PROTOCOL.md, section 7). It reads everything, and reads again after
 // all groups have answered. If nothing has changed, all values were valid at one moment between the two rounds.
+//
+// The values take their memory from the claim of ctx. Two rounds are in memory at a time, so a result gets half of the claim's limit.
 func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) (*txn.Outcome, error) {
 	ctx, cancel := s.sched.WithDeadline(ctx, deadline)
 	defer cancel()
-	first, err := s.readAll(ctx, plan)
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	var o *txn.Outcome
+	err := claim.Run(ctx, func() (err error) {
+		o, err = s.readRounds(ctx, plan)
+		return err
+	})
+	if err != nil {
+		claim.Set(before)
+	}
+	if refusal := memoryError(err); refusal != nil {
+		return nil, refusal
+	}
+	return o, err
+}
+
+// memoryError returns the error for a transaction that a node has no room for, nil if err is another one.
+func memoryError(err error) error {
+	switch {
+	case errors.Is(err, budget.ErrTooLarge):
+		return &txn.Error{Err: errors.Join(txn.ErrTooLarge, budget.ErrTooLarge)}
+	case errors.Is(err, budget.ErrExhausted):
+		return &txn.Error{Err: errors.Join(txn.ErrOverloaded, budget.ErrExhausted)}
+	case errors.Is(err, cluster.ErrOverloaded):
+		return &txn.Error{Err: txn.ErrOverloaded}
+	}
+	return nil
+}
+
+func (s *Service) readRounds(ctx context.Context, plan *txn.Plan) (*txn.Outcome, error) {
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	first, err := s.readAll(ctx, plan, len(plan.Parts) > 1)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +72,8 @@ func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) 
 		if len(plan.Parts) == 1 {
 			return s.readOutcome(plan, first, round)
 		}
-		second, err := s.readAll(ctx, plan)
+		claim.Reuse(before + valueBytes(first...))
+		second, err := s.readAll(ctx, plan, false)
 		if err != nil {
 			return nil, err
 		}
@@ -46,13 +87,31 @@ func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) 
 	}
 }
 
-// readAll reads the plan's keys in all groups in parallel.
-func (s *Service) readAll(ctx context.Context, plan *txn.Plan) ([]command.ReadSet, error) {
+// eachPart calls read with the index of each part, parallelReads at a time. The first error ends the others, and is returned.
+func (s *Service) eachPart(ctx context.Context, plan *txn.Plan, read func(ctx context.Context, i int) error) error {
+	var next atomic.Int64
+	next.Store(parallelReads - 1)
+	return sched.Parallel(ctx, s.sched, min(len(plan.Parts), parallelReads), func(ctx context.Context, i int) error {
+		for ; i < len(plan.Parts); i = int(next.Add(1)) {
+			if err := read(ctx, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readAll reads the plan's keys in all groups. With twice it takes the memory for the next round too, so that a transaction without room
+// for both ends early.
+func (s *Service) readAll(ctx context.Context, plan *txn.Plan, twice bool) ([]command.ReadSet, error) {
 	sets := make([]command.ReadSet, len(plan.Parts))
-	err := sched.Parallel(ctx, s.sched, len(sets), func(ctx context.Context, i int) (err error) {
+	err := s.eachPart(ctx, plan, func(ctx context.Context, i int) (err error) {
 		part := &plan.Parts[i]
 		keys, locks := part.Prepare.Keys()
 		sets[i], err = s.cfg.Groups.ReadKeys(ctx, part.Partition, keys, locks)
+		if err == nil && twice {
+			err = budget.Of(ctx).Take(valueBytes(sets[i]))
+		}
 		return err
 	})
 	if err != nil {

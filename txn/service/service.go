@@ -48,6 +48,7 @@ type Service struct {
 // New starts the service. It accepts transactions as soon as the node's identity is known.
 func New(cfg Config) *Service {
 	cfg.MaxRunning = cmp.Or(cfg.MaxRunning, 8192)
+	cfg.MaxRunningBytes = cmp.Or(cfg.MaxRunningBytes, 256<<20)
 	cfg.MaxRecoveries = cmp.Or(cfg.MaxRecoveries, 256)
 	if cfg.Level == nil {
 		cfg.Level = func() feature.Level { return feature.Newest }

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
+)
+
+// A request takes the memory for its body before it reads that, and keeps it until it is answered. The Store and the Transactor find the
+// request's claim in their context, and take the memory for values before they read them.
+
+// budgetOf returns the budget of the node behind store, or a default one if store is no node.
+func budgetOf(store Store) *budget.Budget {
+	if node, ok := store.(interface{ memory() *budget.Budget }); ok {
+		return node.memory()
+	}
+	return budget.New(0)
+}
+
+var (
+	errNoMemory = detailed{api.ErrOverloaded, "other large requests hold this node's memory: send fewer at a time, or raise --memory-bytes"}
+	errSlowBody = detailed{api.ErrOverloaded, "the body arrived too slowly while other requests waited for this node's memory"}
+)
+
+// putMemory is what a PUT needs for a value of n bytes: the body, the command, and the messages that carry it to other nodes.
+func putMemory(n int64) int64 { return 4 * n }
+
+// txnMemory is what a transaction needs for a body of n bytes. Its keys and values are copied as those of a PUT. A decoded operation is
+// many times larger than the shortest JSON for it.
+func txnMemory(n int64) int64 { return n + 3*min(n, api.MaxTxnBytes) + min(16*n, api.MaxTxnItems<<10) }
+
+// pageMemory is what a listing needs at most for a page: the nodes send more than the page keeps.
+func (s *Server) pageMemory(limit int, keysOnly bool) int64 {
+	each := int64(api.MaxKeyBytes)
+	if !keysOnly {
+		each += s.cfg.MaxValueBytes
+	}
+	return 2 * min(int64(limit)*each, int64(s.cfg.PageBytes)+each)
+}
+
+// takeMemory waits until a request has n more bytes. Error: errNoMemory.
+func takeMemory(ctx context.Context, claim *budget.Claim, n int64) error {
+	if claim.Wait(ctx, n) != nil {
+		return errNoMemory
+	}
+	return nil
+}
+
+// discardBody reads the rest of a refused body. A client that is still sending would get a broken connection, and could not know that
+// nothing was done.
+func (s *Server) discardBody(c echo.Context, limit int64) {
+	defer s.turns.take()()
+	_ = http.NewResponseController(c.Response().Writer).SetReadDeadline(time.Now().Add(s.cfg.ReadTimeout))
+	_, _ = io.CopyN(io.Discard, c.Request().Body, limit)
+	s.extendWriteDeadline(c, 0)
+}
+
+// evictIfSlow ends the response if the client takes it slowly while others wait for its memory. Call stop once it is written.
+func evictIfSlow(c echo.Context, claim *budget.Claim) (stop func() bool) {
+	if claim.Bytes() <= budget.Small {
+		return func() bool { return false }
+	}
+	conn := http.NewResponseController(c.Response().Writer)
+	return claim.Pool.EvictIfSlow(claim.Bytes(), func() { _ = conn.SetWriteDeadline(time.Now()) })
+}
+
+// memoryCollectors exports a budget.
+func memoryCollectors(b *budget.Budget) []prometheus.Collector {
+	all := []prometheus.Collector{prometheus.NewGaugeFunc(
+		prometheus.GaugeOpts{Name: "ringkv_memory_limit_bytes", Help: "Memory of the node, as --memory-bytes says."},
+		func() float64 { return float64(b.Bytes) },
+	)}
+	for name, p := range b.Pools() {
+		opts := func(metric, help string) prometheus.Opts {
+			return prometheus.Opts{Name: "ringkv_memory_" + metric, Help: help, ConstLabels: prometheus.Labels{"pool": name}}
+		}
+		gauge := func(metric, help string, value func() int64) prometheus.Collector {
+			return prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(metric, help)), func() float64 { return float64(value()) })
+		}
+		counter := func(metric, help string, value func() uint64) prometheus.Collector {
+			return prometheus.NewCounterFunc(prometheus.CounterOpts(opts(metric, help)), func() float64 { return float64(value()) })
+		}
+		all = append(all,
+			gauge("pool_bytes", "Share of the node's memory for large requests of clients, answers to other nodes, or watch events.", p.Size),
+			gauge("used_bytes", "Bytes of the pool that are taken.", p.Used),
+			counter("waits_total", "Requests that had to wait for memory.", func() uint64 { return p.Stats().Waits }),
+			counter("refused_total", "Requests that waited for memory in vain.", func() uint64 { return p.Stats().Refused }),
+			counter("evicted_total", "Slow clients that were cut off because others needed their memory.", func() uint64 { return p.Stats().Evicted }),
+		)
+	}
+	return all
+}

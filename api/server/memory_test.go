@@ -1,0 +1,124 @@
+package server_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const mib = 1 << 20
+
+// leaveMemory takes all of the memory for large requests but so many bytes. giveBack checks that the server has kept nothing.
+func leaveMemory(t *testing.T, s *server.Server, free int64) (giveBack func()) {
+	t.Helper()
+	pool := s.Memory().Clients
+	taken := pool.Size() - pool.Size()/8 - free
+	pool.Add(taken)
+	return func() {
+		t.Helper()
+		synctest.Wait()
+		if pool.Add(-taken); pool.Used() != 0 {
+			t.Errorf("%d bytes were not given back", pool.Used())
+		}
+	}
+}
+
+func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, txns := newFakeStore(), &fakeTxns{}
+		s := newServer(t, server.Config{}, store, server.WithTransactor(txns))
+		largeTxn := post(strings.Repeat(" ", mib) + oneGet)
+		large := []call{{method: "PUT", target: "/v1/kv/large", body: strings.Repeat("x", mib)}, largeTxn, {method: "GET", target: "/v1/kv"}}
+		giveBack := leaveMemory(t, s, 0)
+		for _, c := range large {
+			began := time.Now()
+			p := problem(t, c.method, do(t, s, c))
+			if p.Code != api.CodeOverloaded || c.method != "GET" && p.Outcome != api.Aborted || time.Since(began) != budget.MaxWait {
+				t.Errorf("%s %s after %v: %+v", c.method, c.target, time.Since(began), p)
+			}
+		}
+		if p := problem(t, "POST", send(s, strings.NewReader(largeTxn.body), -1)); p.Code != api.CodeOverloaded {
+			t.Errorf("a body of unknown length: %+v", p)
+		}
+		if len(store.keys()) > 0 || txns.count() > 0 {
+			t.Error("a refused request has had an effect")
+		}
+		began := time.Now()
+		put(t, s, "/v1/kv/small", strings.Repeat("x", 20<<10))
+		for _, c := range []call{{method: "GET", target: "/v1/kv/small"}, post(oneGet), {method: "GET", target: "/v1/kv?keys_only=true"}} {
+			if w := do(t, s, c); w.Code != http.StatusOK || time.Since(began) != 0 {
+				t.Errorf("%s %s after %v: %d", c.method, c.target, time.Since(began), w.Code)
+			}
+		}
+		giveBack()
+		for _, c := range large {
+			if w := do(t, s, c); w.Code/100 != 2 || s.Memory().Clients.Used() != 0 {
+				t.Errorf("%s %s with memory: %d, and %d bytes stay taken", c.method, c.target, w.Code, s.Memory().Clients.Used())
+			}
+		}
+	})
+}
+
+func TestResultOfAWriteIsNeverRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		result := command.OpResult{Kind: command.OpGet, Key: []byte("k"), Exists: true, Value: make([]byte, mib)}
+		s := txnServer(t, answering(&txn.Outcome{Decision: command.DecideThen, Results: []command.OpResult{result}}, nil))
+		defer leaveMemory(t, s, 0)()
+		if w := do(t, s, post(`{"then":[{"op":"delete","key":"d"}]}`)); w.Code != http.StatusOK || strings.Count(w.Body.String(), `\u0000`) != mib {
+			t.Errorf("%d with %d bytes", w.Code, w.Body.Len())
+		}
+	})
+}
+
+func TestStalledClientsLoseTheirMemory(t *testing.T) {
+	for name, request := range map[string]string{
+		"sends no body":   fmt.Sprintf("PUT /v1/kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\nhalf", mib),
+		"reads no value":  "GET /v1/kv/a HTTP/1.1\r\nHost: x\r\n\r\n",
+		"reads no page":   "GET /v1/kv?limit=1 HTTP/1.1\r\nHost: x\r\n\r\n",
+		"reads no stream": "GET /v1/kv?limit=1 HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := newFakeStore()
+			store.items["a"] = server.Item{Key: []byte("a"), Value: make([]byte, mib), Version: 1}
+			bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
+				defer leaveMemory(t, s, 4*mib)()
+				conn := l.dial()
+				defer conn.Close()
+				if _, err := io.WriteString(conn, request); err != nil {
+					t.Fatal(err)
+				}
+				wait, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				if <-wait.Done(); s.Memory().Clients.Stats().Evicted > 0 {
+					t.Fatal("cut off though nobody needed its memory")
+				}
+				answered := make(chan int, 1)
+				if strings.HasPrefix(request, "PUT") {
+					go func() {
+						line, _ := bufio.NewReader(conn).ReadString('\n')
+						answered <- strings.Index(line, " 503 ")
+						_ = conn.Close()
+					}()
+				} else {
+					answered <- 0
+				}
+				put(t, s, "/v1/kv/c", strings.Repeat("x", mib))
+				if <-answered < 0 || s.Memory().Clients.Stats().Evicted != 1 {
+					t.Errorf("no 503, or no eviction: %+v", s.Memory().Clients.Stats())
+				}
+			})
+		})
+	}
+}
