@@ -39,6 +39,7 @@ type serveConfig struct {
 	DeadAfter     time.Duration
 	MinFreeBytes  int64
 	RaftLogBytes  int64
+	MemoryBytes   int64 // 0: see settleMemory
 
 	CopyBytesPerSecond int64
 
@@ -75,6 +76,7 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	fs.IntVar(&c.Weight, "weight", 1, "share of the data, relative to the weights of the other nodes; 1 to 1000")
 	fs.IntVar(&c.MaxValueBytes, "max-value-bytes", api.DefaultMaxValueBytes, "maximum size of a value in bytes, up to 1048576")
 	fs.DurationVar(&c.DeadAfter, "dead-after", 5*time.Minute, "replace the replicas of a node that has been unreachable for this long")
+	fs.Int64Var(&c.MemoryBytes, "memory-bytes", 0, "memory of the node in bytes, at least 512 MiB (default: the limit of its cgroup, else half of the machine's memory)")
 	fs.Int64Var(&c.MinFreeBytes, "min-free-bytes", 512<<20, "free disk space to keep, in bytes; below half of it the node rejects puts, below a quarter all writes")
 	fs.Int64Var(&c.RaftLogBytes, "raft-log-bytes", 256<<20, "disk space for the raft logs of all partitions, in bytes; they can exceed it temporarily while replicas are copied or unreachable")
 	fs.Int64Var(&c.CopyBytesPerSecond, "copy-bytes-per-second", 32<<20, "how fast this node receives replicas from other nodes, in bytes per second")

@@ -24,7 +24,7 @@ const (
 // validate checks c, and splits and cleans c.Join. The error names the flag and says what is valid.
 func (c *serveConfig) validate() error {
 	for _, check := range []func() error{
-		c.checkIdentity, c.checkAddresses, c.checkJoin, c.checkShape, c.checkLimits,
+		c.checkIdentity, c.checkAddresses, c.checkJoin, c.checkShape, c.checkLimits, c.checkMemory,
 		c.secretConfig.check, c.httpsConfig.check, c.checkCertificate, c.checkLog,
 	} {
 		if err := check(); err != nil {

@@ -230,6 +230,7 @@ var layers = []layer{
 
 	{pkg: "cmd/ringkv/demo", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output"},
+	{pkg: "cmd/ringkv/internal/sysmem"},
 	{pkg: "cmd/ringkv/process"},
 	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
@@ -240,6 +241,7 @@ var layers = []layer{
 		deps: []string{
 			"internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "txn/service", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
 			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "internal/textfile",
+			"internal/budget", "cmd/ringkv/internal/sysmem",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
@@ -289,7 +291,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }

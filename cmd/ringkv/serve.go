@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,6 +88,8 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 		a.logQueue.SetReport(cfg.droppedLines)
 		cfg.LogDropped = a.logQueue.Dropped
 	}
+	cfg.settleMemory(os.DirFS("/"), log)
+	defer limitHeap(cfg.MemoryBytes, a.env)()
 	n, err := a.start(ctx, cfg, log)
 	if err != nil {
 		if interrupted(ctx, err) {
@@ -103,7 +106,7 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 		}()
 		defer func() { stopTuner(); <-tuned }()
 	}
-	log.Info("node is up", "name", cfg.Name, "http", cfg.HTTP, "data_dir", cfg.DataDir)
+	log.Info("node is up", "name", cfg.Name, "http", cfg.HTTP, "data_dir", cfg.DataDir, "memory_bytes", cfg.MemoryBytes)
 	a.notify(log, "READY=1\nSTATUS="+cfg.Name+" serves "+cfg.HTTP)
 	select {
 	case <-ctx.Done():

@@ -63,7 +63,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 		HTTP: ln.Addr().String(), Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
 		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
 		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
-		OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn, Version: readVersion().Version,
+		MemoryBytes: cfg.MemoryBytes, OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn, Version: readVersion().Version,
 		Logger: log,
 	}
 	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have

@@ -77,9 +77,6 @@ spec:
           value: /run/secrets/ringkv/cluster.secret
         - name: RINGKV_TLS_NAME
           value: ringkv,ringkv.$(POD_NAMESPACE),ringkv.$(POD_NAMESPACE).svc,ringkv.$(POD_NAMESPACE).svc.cluster.local
-        # Go reads no memory limit from the cgroup. Keep this at four fifths of the limit below.
-        - name: GOMEMLIMIT
-          value: 1600MiB
         ports:
         - name: https
           containerPort: 8080

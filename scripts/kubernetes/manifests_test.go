@@ -2,7 +2,6 @@ package kubernetes_test
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -145,18 +144,15 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// TestGoKnowsTheMemoryLimit shows that the collector keeps the heap below the limit at which the pod is killed.
-func TestGoKnowsTheMemoryLimit(t *testing.T) {
+// TestNodesFollowTheMemoryLimit shows that a patch of the limit is enough: no setting keeps a node from using that of its cgroup.
+func TestNodesFollowTheMemoryLimit(t *testing.T) {
 	container := build(t).set.Spec.Template.Spec.Containers[0]
-	limit, mib := container.Resources.Limits.Memory().Value()>>20, int64(0)
-	for _, v := range container.Env {
-		if v.Name == "GOMEMLIMIT" {
-			if _, err := fmt.Sscanf(v.Value, "%dMiB", &mib); err != nil {
-				t.Fatal(err)
-			}
-		}
+	if mib := container.Resources.Limits.Memory().Value() >> 20; mib < 512 {
+		t.Errorf("the limit is %d MiB, want 512 or more", mib)
 	}
-	if mib < limit*7/10 || mib > limit*9/10 {
-		t.Errorf("GOMEMLIMIT is %d MiB, want about four fifths of %d MiB", mib, limit)
+	for _, v := range container.Env {
+		if v.Name == "GOMEMLIMIT" || v.Name == "RINGKV_MEMORY_BYTES" {
+			t.Errorf("%s is set", v.Name)
+		}
 	}
 }
