@@ -254,6 +254,7 @@ var layers = []layer{
 		},
 	},
 	{pkg: "recipes/discovery", deps: []string{"api/client"}},
+	{pkg: "cmd/ringkv/internal/memorytest", tests: []string{"api"}},
 	{pkg: "recipes/leader", deps: []string{"api/client"}},
 	{pkg: "recipes/outbox", deps: []string{"api/client"}},
 	{pkg: "recipes/queue", deps: []string{"api/client"}},

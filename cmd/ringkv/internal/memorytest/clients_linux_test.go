@@ -1,0 +1,125 @@
+package memorytest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// response is what a request got. The status is 0 if it got none.
+type response struct {
+	status int
+	body   []byte
+}
+
+func (r response) String() string { return fmt.Sprintf("%d %.300s", r.status, r.body) }
+
+func (r response) ok() bool { return r.status/100 == 2 }
+
+// refused reports whether the node has said that it is overloaded, and that a write was not done.
+func (r response) refused(write bool) bool {
+	return r.status == http.StatusServiceUnavailable && bytes.Contains(r.body, []byte(`"overloaded"`)) &&
+		(!write || bytes.Contains(r.body, []byte(`"outcome":"aborted"`)))
+}
+
+// transportKey is the key of a context's own http.RoundTripper.
+type transportKey struct{}
+
+// open sends a request once. The caller must close the body.
+func open(ctx context.Context, method, url string, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if own, ok := ctx.Value(transportKey{}).(http.RoundTripper); ok {
+		return own.RoundTrip(req)
+	}
+	return http.DefaultTransport.RoundTrip(req)
+}
+
+// send sends a request once, and reads the response.
+func send(ctx context.Context, method, url string, body []byte) response {
+	resp, err := open(ctx, method, url, body)
+	if err != nil {
+		return response{body: []byte(err.Error())}
+	}
+	defer resp.Body.Close()
+	got := bytes.NewBuffer(make([]byte, 0, max(resp.ContentLength, 0)+bytes.MinRead))
+	if _, err := io.Copy(got, resp.Body); err != nil {
+		return response{body: []byte(err.Error())}
+	}
+	return response{resp.StatusCode, got.Bytes()}
+}
+
+// insist repeats a request while the node is overloaded.
+func insist(ctx context.Context, method, url string, body []byte) response {
+	for {
+		if r := send(ctx, method, url, body); !r.refused(false) {
+			return r
+		}
+	}
+}
+
+// parallel calls fn with 0 to n-1, so many at a time.
+func parallel(n, atOnce int, fn func(i int)) {
+	var wg sync.WaitGroup
+	var next atomic.Int64
+	for range atOnce {
+		wg.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+				fn(i)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// every calls fn at intervals until stop is called.
+func every(interval time.Duration, fn func()) (stop func()) {
+	var wg sync.WaitGroup
+	done := make(chan struct{})
+	wg.Go(func() {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			fn()
+			select {
+			case <-done:
+				return
+			case <-ticker.C:
+			}
+		}
+	})
+	return func() { close(done); wg.Wait() }
+}
+
+// smallClient puts a small value at one node and gets it at the next, again and again. It has its own connections, and repeats no request.
+type smallClient struct {
+	conns    http.Transport
+	requests int
+	slowest  time.Duration
+}
+
+func (s *smallClient) step(t *testing.T, c *cluster) {
+	t.Helper()
+	key, value := fmt.Sprint("small/", c.serial.Add(1)), bytes.Repeat([]byte{byte(s.requests)}, 2000)
+	for i, method := range []string{http.MethodPut, http.MethodGet} {
+		began, body := time.Now(), value
+		if method == http.MethodGet {
+			body = nil
+		}
+		r := send(context.WithValue(t.Context(), transportKey{}, &s.conns), method, c.urls[(s.requests/2+i)%len(c.urls)]+"/v1/kv/"+key, body)
+		s.requests, s.slowest = s.requests+1, max(s.slowest, time.Since(began))
+		if !r.ok() || method == http.MethodGet && !bytes.Equal(r.body, value) {
+			t.Errorf("small %s after %v: %v", method, time.Since(began), r)
+			return
+		}
+		c.acknowledged.Store(key, value)
+	}
+}
