@@ -2667,7 +2667,7 @@ components:
           type: integer
           minimum: 1
           maximum: 9007199254740991
-        ttl_ms: {type: integer, minimum: 1, description: "After an acquisition or renewal the full TTL, otherwise the remaining TTL."}
+        ttl_ms: {type: integer, minimum: 1, description: "The full TTL after an acquisition or renewal. The remaining TTL for GET, and for an acquisition that is repeated with its `Idempotency-Key`."}
         waiters: {type: integer, minimum: 0, description: Number of waiting requests; only for GET.}
     LockRequest:
       type: object
