@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Usage: scripts/dashboard-picture.sh FILE.png
+#
+# Takes the README's picture with Chromium. It starts three nodes, sends them a light load for LOAD_SECONDS (default 900, which fills the
+# dashboard's curves), and kills n3 after three quarters of that time. RINGKV names a binary to use in place of this checkout's.
+set -euo pipefail
+
+if [ $# -ne 1 ] || [[ $1 == -* ]]; then
+	sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"
+	exit 2
+fi
+seconds=${LOAD_SECONDS:-900}
+work=$(mktemp -d)
+pids=()
+trap 'kill "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+ringkv=${RINGKV:-$work/ringkv}
+[ -n "${RINGKV:-}" ] || go -C "$(dirname "$0")/.." build -o "$ringkv" ./cmd/ringkv
+
+# The ports are not those of a plain "ringkv dev", which may be running.
+touch "$work/log"
+"$ringkv" dev --restart=false --http-port 8181 --peer-port 7181 --gossip-port 7281 >>"$work/log" 2>&1 &
+pids+=($!)
+until grep -q 'Ctrl-C stops all nodes' "$work/log"; do
+	kill -0 "${pids[0]}" 2>/dev/null || { cat "$work/log" >&2 && exit 1; }
+	sleep 1
+done
+n3=$(awk '$1 == "n3" && $3 == "pid" { print $4; exit }' "$work/log")
+
+"$ringkv" bench mix --node 127.0.0.1:8181,127.0.0.1:8182 --clients 4 --rate 40 --keys 1000 --duration 24h >/dev/null &
+pids+=($!)
+sleep $((seconds * 3 / 4))
+kill -9 "$n3"
+sleep $((seconds / 4))
+
+# Root has no sandbox. The browser resolves no name, so it reaches only the node.
+chromium --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$work/browser" --window-size=1400,730 \
+	--host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' --virtual-time-budget=1500 --screenshot="$1" http://127.0.0.1:8181/ui/
