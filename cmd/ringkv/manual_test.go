@@ -1,0 +1,107 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// repository returns the files of this checkout.
+func repository() fs.FS { return os.DirFS("../..") }
+
+func readPage(t *testing.T, name string) string {
+	t.Helper()
+	text, err := fs.ReadFile(repository(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// submatches returns the first group of each match.
+func submatches(pattern, text string) []string {
+	var groups []string
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		groups = append(groups, match[1])
+	}
+	return groups
+}
+
+func TestManualNamesCommandsAndExitCodes(t *testing.T) {
+	page := readPage(t, "docs/cli.md")
+	root := (&app{}).rootCommand()
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		named := regexp.MustCompile("ringkv " + cmd.Name() + `\b|` + "`" + cmd.Name() + "`")
+		if !cmd.Hidden && !named.MatchString(page) {
+			t.Errorf("docs/cli.md does not name the command %s", cmd.Name())
+		}
+	}
+	inHelp, inPage := submatches(`(?m)^  (\d+) `, root.Long), submatches(`(?m)^\| (\d+) \|`, page)
+	if len(inHelp) == 0 || !slices.Equal(inHelp, inPage) {
+		t.Errorf("the help has the exit codes %v, docs/cli.md has %v", inHelp, inPage)
+	}
+}
+
+// TestLinksResolve follows the relative links of all Markdown files, and the links of alerts and packages to the repository.
+func TestLinksResolve(t *testing.T) {
+	links := 0
+	err := fs.WalkDir(repository(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && slices.Contains([]string{".git", "testdata", "dist"}, entry.Name()) {
+			return fs.SkipDir
+		}
+		switch path.Ext(name) {
+		case ".md":
+			for _, link := range submatches(`\]\(([^):\s]+)\)`, prose(readPage(t, name))) {
+				links++
+				checkLink(t, name, path.Dir(name), link)
+			}
+		case ".yml", ".yaml", ".toml", ".service":
+			for _, link := range submatches(`github\.com/ringkv/ringkv/blob/main/([\w./#-]+)`, readPage(t, name)) {
+				checkLink(t, name, ".", link)
+			}
+		}
+		return nil
+	})
+	if err != nil || links == 0 {
+		t.Fatalf("found %d links: %v", links, err)
+	}
+}
+
+// checkLink checks a link in the file from, which is relative to dir.
+func checkLink(t *testing.T, from, dir, link string) {
+	t.Helper()
+	file, anchor, _ := strings.Cut(link, "#")
+	target := from
+	if file != "" {
+		target = path.Join(dir, file)
+	}
+	if _, err := fs.Stat(repository(), target); err != nil {
+		t.Errorf("%s links to %s: %v", from, link, err)
+	} else if anchor != "" && !slices.Contains(anchors(readPage(t, target)), anchor) {
+		t.Errorf("%s links to %s, but %s has no such heading", from, link, target)
+	}
+}
+
+// prose returns a page without its blocks of code.
+func prose(page string) string {
+	return regexp.MustCompile("(?ms)^ *```.*?^ *```").ReplaceAllString(page, "")
+}
+
+// anchors returns the names that GitHub gives to the headings of a page.
+func anchors(page string) []string {
+	punctuation := regexp.MustCompile(`[^\pL\pN _-]`)
+	names := submatches(`(?m)^#+ (.+)$`, prose(page))
+	for i, heading := range names {
+		names[i] = strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+	}
+	return names
+}
