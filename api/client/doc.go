@@ -1,4 +1,4 @@
-// Package client is the Go SDK of ringkv. docs/go-sdk.md explains how to use it, with all rules for retries.
+// Package client is the Go SDK of ringkv. docs/go-sdk.md explains how to use it.
 //
 //	c, err := client.New(client.Config{Nodes: []string{"127.0.0.1:8081", "127.0.0.1:8082"}})
 //	defer c.Close()
@@ -21,6 +21,28 @@
 // ExactlyOnce avoids the problem.
 //
 // A call ends when its context does. Close returns after the last goroutine of the Client has ended.
+//
+// # Retries
+//
+//	result of an attempt                     read                     write
+//	no connection                            next node                next node
+//	request sent, no complete answer         retry                    ErrUnknownOutcome
+//	outcome "aborted", retryable             retry                    retry
+//	outcome "aborted", not retryable         error; retry after 5xx   error
+//	outcome "unknown"                        retry                    ErrUnknownOutcome
+//	5xx without a problem document           retry                    ErrUnknownOutcome
+//	context ended                            error                    ErrUnknownOutcome if the request was sent
+//
+// A node whose process is stopped or hangs still accepts connections. So a read asks another node after Config.ReadTimeout. A write is
+// sent only to a node that has answered within the last second, or answers GET /healthz now. During a transaction, a watch or a wait
+// for a lock the client checks the node, and gives it up after two unanswered checks.
+//
+// # Learned addresses
+//
+// Config.Nodes define the cluster: the client follows a cluster that is rebuilt behind them. It verifies each connection to an
+// address that it has learned. A Config.HTTPClient reconnects unseen, so with it an address is verified after a failure or a second
+// of silence. If the address passes to another cluster of an older build within that second, requests can arrive there. Set
+// Config.Direct to exclude that.
 //
 // # Transactions, locks and watches
 //
