@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // asked contains every command that has the flag --node, with arguments and the expected exit code. The key k exists, and no
@@ -84,6 +85,7 @@ func TestEveryCommandIsAsked(t *testing.T) {
 // TestFrozenFirstNode shows that every command uses the next node if the first one accepts connections but never responds, or
 // freezes when it receives the first request.
 func TestFrozenFirstNode(t *testing.T) {
+	tier.Long(t)
 	for _, c := range asked {
 		for _, midway := range []bool{false, true} {
 			name := c.args + " never answered"

@@ -14,6 +14,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2/z"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -389,6 +390,7 @@ func TestPowerCutAtEveryCall(t *testing.T) {
 // TestFailureOfEveryCall fails each call of the file system in turn, and then cuts the power. It also goes on without the power cut, and
 // repeats or undoes the operation. That must succeed, in a new engine if the old one has failed.
 func TestFailureOfEveryCall(t *testing.T) {
+	tier.Long(t)
 	forEachOperation(t, func(base *trial, op *operation) {
 		for n := 0; failCall(base, op, n); {
 			n++

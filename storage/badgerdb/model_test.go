@@ -13,6 +13,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -122,6 +123,7 @@ func usedLevels(t *testing.T, e *Engine) (used int) {
 // TestMergesKeepContents writes at random while merges run, and compares new and old views with a model. Close interrupts merges between
 // their steps. Badger must find the same contents in the directory.
 func TestMergesKeepContents(t *testing.T) {
+	tier.Long(t)
 	type oldView struct {
 		engine.View
 		want map[string]string
