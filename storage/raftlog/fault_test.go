@@ -105,6 +105,34 @@ func powerFailsAfterTheNextProcess(t *testing.T, forgetFailedSyncs bool) {
 	}
 }
 
+// Open writes the records again that a killed process had not synced. A power loss during that is no damage.
+func TestPowerFailsWhileRecordsAreWrittenAgain(t *testing.T) {
+	for seed := range uint64(300) {
+		fs := newFS()
+		l := open(t, fs, small)
+		var b raftlog.Batch
+		b.Append(1, run(1, 1, 1, 1200))
+		if err := l.Write(&b, false); err != nil {
+			t.Fatal(err)
+		}
+		fs.Kill()
+		fs.Fail = func(op memfs.Op, _ string) error {
+			if op == memfs.OpSync {
+				return errInjected
+			}
+			return nil
+		}
+		if _, err := raftlog.Open(fs, dir, small); !errors.Is(err, errInjected) {
+			t.Fatal(err)
+		}
+		fs.Fail = nil
+		fs.Crash(rand.New(rand.NewPCG(seed, 1)))
+		if _, err := raftlog.Open(fs, dir, small); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // scenario writes a few segments and reclaims some. It returns the number of acknowledged entries.
 func scenario(fs raftlog.FS) (uint64, error) {
 	l, err := raftlog.Open(fs, dir, small)

@@ -36,8 +36,8 @@ func (n *inode) sync() {
 }
 
 func (n *inode) crash(rng *rand.Rand) {
-	for _, c := range n.changes {
-		for _, part := range c.survivors(rng) {
+	for i, c := range n.changes {
+		for _, part := range c.survivors(rng, slices.Concat(n.changes[:i], n.changes[i+1:])) {
 			n.durable = part.apply(n.durable)
 		}
 	}
@@ -56,8 +56,8 @@ func (c change) apply(b []byte) []byte {
 	return b
 }
 
-// survivors returns the parts of the change that a power loss leaves.
-func (c change) survivors(rng *rand.Rand) []change {
+// survivors returns the parts of the change that a power loss leaves. others has the other unsynced changes of the file.
+func (c change) survivors(rng *rand.Rand, others []change) []change {
 	switch rng.IntN(4) {
 	case 0:
 		return nil
@@ -68,9 +68,29 @@ func (c change) survivors(rng *rand.Rand) []change {
 		return []change{c}
 	}
 	if rng.IntN(2) == 0 {
-		return []change{{c.off, c.data[:1+rng.IntN(len(c.data))]}}
+		return []change{c.prefix(int64(1+rng.IntN(len(c.data))), others)}
 	}
 	return c.sectors(rng)
+}
+
+// prefix returns a write that was cut after n bytes. If another write has the same bytes there, the page cache held all of them, so the
+// disk got that sector whole. Otherwise the two writes together could leave a hole within a sector, which no disk does.
+func (c change) prefix(n int64, others []change) change {
+	cut := c.off + n
+	rest := c.data[n:min(int64(len(c.data)), n+(sector-cut%sector)%sector)] // of the sector
+	if slices.ContainsFunc(others, func(o change) bool { return o.agrees(cut, rest) }) {
+		n += int64(len(rest))
+	}
+	return change{c.off, c.data[:n]}
+}
+
+// agrees reports whether c writes at off, and there as much of b as it reaches.
+func (c change) agrees(off int64, b []byte) bool {
+	if off < c.off || off >= c.off+int64(len(c.data)) {
+		return false
+	}
+	own := c.data[off-c.off:]
+	return bytes.HasPrefix(own, b[:min(len(b), len(own))])
 }
 
 func (c change) sectors(rng *rand.Rand) []change {
