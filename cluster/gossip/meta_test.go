@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/hashicorp/memberlist"
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/ring"
@@ -58,6 +59,7 @@ func FuzzDecodeMeta(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(b)
+	f.Add(append(append(b[:len(b)-1:len(b)-1], 0x80, 4), make([]byte, 512)...)) // with a Security of 512 bytes
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMeta(b)
 		if err != nil {
@@ -66,6 +68,11 @@ func FuzzDecodeMeta(f *testing.F) {
 		again, err := m.append(nil)
 		if errors.Is(err, ErrMetaTooLarge) {
 			return
+		}
+		if len(b) >= memberlist.MetaMaxSize && len(again)+len(m.Security) >= memberlist.MetaMaxSize-1 {
+			if got, _ := decodeMeta(again); got.Security == "" {
+				m.Security = "" // it is left out if it does not fit
+			}
 		}
 		if got, err := decodeMeta(again); err != nil || got != m || len(again) > len(b)+1 { // the first versions lack one length
 			t.Fatalf("%x decodes to %+v, encoded as %x, decoded to %+v, %v", b, m, again, got, err)
