@@ -87,11 +87,13 @@ var exchanges = []exchange{
 	{operation: "DELETE /v1/admin/upgrade/hold", status: 204},
 	{operation: "POST /v1/admin/upgrade/finish", status: 204},
 	{operation: "POST /v1/admin/plan", body: `{"add":[{"name":"n3"}]}`, status: 200},
+	{operation: "PUT /v1/admin/replicas", body: `{"replicas":1}`, status: 200},
+	{operation: "PUT /v1/admin/replicas", body: `{"replicas":5}`, status: 409},
 	{operation: "POST /v1/admin/nodes/{id}/remove", target: "/v1/admin/nodes/9/remove", status: 404},
-	{operation: "POST /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/2/drain", status: 200},
+	{operation: "POST /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/n2/drain", status: 200},
 	{operation: "GET /v1/cluster/moves", status: 200},
-	{operation: "POST /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/1/drain", status: 409},
-	{operation: "DELETE /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/2/drain", status: 200},
+	{operation: "POST /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/n1/drain", status: 409},
+	{operation: "DELETE /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/n2/drain", status: 200},
 }
 
 // TestAnswersOfASecuredNode validates status, headers and body of real answers against the document. It asks for every operation with the
