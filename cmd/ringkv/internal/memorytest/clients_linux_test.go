@@ -1,11 +1,14 @@
 package memorytest
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -49,12 +52,40 @@ func send(ctx context.Context, method, url string, body []byte) response {
 	if err != nil {
 		return response{body: []byte(err.Error())}
 	}
+	return read(resp)
+}
+
+func read(resp *http.Response) response {
 	defer resp.Body.Close()
 	got := bytes.NewBuffer(make([]byte, 0, max(resp.ContentLength, 0)+bytes.MinRead))
 	if _, err := io.Copy(got, resp.Body); err != nil {
 		return response{body: []byte(err.Error())}
 	}
 	return response{resp.StatusCode, got.Bytes()}
+}
+
+// announce connects and sends the header of a request with a body. With net/http, a client that opens thousands of connections on a
+// busy machine can take longer for a header than the node allows.
+func announce(ctx context.Context, n *node, method, path string, length int) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", strings.TrimPrefix(n.url, "http://"))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	_, err = fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n", method, path, length)
+	return conn, err
+}
+
+// complete sends the body of an announced request, and reads the response.
+func complete(conn net.Conn, body []byte) response {
+	if _, err := conn.Write(body); err != nil {
+		return response{body: []byte(err.Error())}
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // read does
+	if err != nil {
+		return response{body: []byte(err.Error())}
+	}
+	return read(resp)
 }
 
 // insist repeats a request while the node is overloaded.

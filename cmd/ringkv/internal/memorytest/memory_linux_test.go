@@ -85,13 +85,9 @@ func killWithoutBudget(t *testing.T, project string) {
 	n.awaitReady(t)
 	body := make([]byte, 40*mib)
 	parallel(30, 30, func(int) { // bodies that lack their last byte
-		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(n.url, "http://"))
-		if err != nil {
-			return // it is dead already
+		if conn, err := announce(t.Context(), n, http.MethodPost, api.PathTxn, len(body)+1); err == nil { // else it is dead already
+			_, _ = conn.Write(body)
 		}
-		t.Cleanup(func() { _ = conn.Close() })
-		_, _ = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n", api.PathTxn, len(body)+1)
-		_, _ = conn.Write(body)
 	})
 	eventually(t, "the kernel has killed the node", func() bool { return n.inspect(t, "{{.State.ExitCode}}") == "137" })
 }
@@ -162,11 +158,19 @@ func countLargeLines(r *bufio.Reader, want int) (found int) {
 	return found
 }
 
+// puts sends all headers first, so that the puts are certain to be in flight at once.
 func (c *cluster) puts(t *testing.T) {
 	var stored, failed atomic.Int64
-	parallel(2500, 2500, func(i int) {
+	conns := make([]net.Conn, 2500)
+	for i := range conns {
+		var err error
+		if conns[i], err = announce(t.Context(), c.nodes[0], http.MethodPut, fmt.Sprintf("/v1/kv/flood/%d?timeout=1m", i), mib); err != nil {
+			t.Fatal(err)
+		}
+	}
+	parallel(len(conns), len(conns), func(i int) {
 		key := fmt.Sprint("flood/", i)
-		switch r := send(t.Context(), http.MethodPut, c.urls[0]+"/v1/kv/"+key+"?timeout=1m", c.value(i)); {
+		switch r := complete(conns[i], c.value(i)); {
 		case r.ok():
 			stored.Add(1)
 			c.acknowledged.Store(key, c.value(i))
