@@ -18,7 +18,7 @@ const (
 	reclaimEvery    = 16        // ticks
 	reclaimBytes    = 1 << 20   // of log segments to check in one turn
 	// An entry is old one to two such periods after it was applied. Old entries stay only while they are smaller than their
-	// partition, since a snapshot is cheaper otherwise. So deleted and overwritten values leave the log without new writes.
+	// partition, or a member lacks them. So deleted and overwritten values leave the log without new writes.
 	ageEvery     = 200     // ticks
 	keepBytesOld = 2 << 20 // of old entries that all groups together may keep, however small their partitions are
 )
@@ -98,10 +98,9 @@ func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	least := uint64(math.MaxUint64)
 	worth := r.log.CompactionIndex(g.id, max(r.share, int64(g.part.Meta().Bytes)))
 	full := r.log.Stats().Entries >= mostEntries
-	obsolete := r.obsolete(g)
 	g.rep.Members(func(id replica.ID, m replica.Member) {
 		has := max(m.Match, g.retained.of(id, m, first-1))
-		if has >= worth && has+1 >= first && (m.Active || !full && has >= obsolete) {
+		if has >= worth && has+1 >= first && (m.Active || !full) {
 			least = min(least, has)
 		}
 	})

@@ -74,6 +74,23 @@ func TestLogWaitsForAbsentMember(t *testing.T) {
 	}
 }
 
+// A member that is away for a minute catches up from the log, however small its partition is. A snapshot would empty its change log.
+func TestLogKeepsOldEntriesForAbsentMember(t *testing.T) {
+	m := followerWithData(t)
+	m.lead()
+	tick := func() { m.tickAsLeader(1) }
+	m.fill(1, 1, tick)
+	has := m.meta(0).Applied
+	m.worker.Deliver(0, &raftpb.Message{ // its last message
+		Type: raftpb.MsgAppResp.Enum(), To: new(uint64(follower)), From: new(uint64(other)), Term: new(m.term()), Index: new(has),
+	})
+	m.fill(600, 1, tick)
+	m.tickAsLeader(600)
+	if first := m.log.FirstIndex(0); first > has+1 {
+		t.Errorf("the log begins at %d, an absent member has entries up to %d", first, has)
+	}
+}
+
 // Overwritten values leave the log of an idle node within a minute, also after a restart. Entries stay if the partition is as large.
 func TestOldEntriesLargerThanTheirPartitionGo(t *testing.T) {
 	const values = 24
