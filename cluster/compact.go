@@ -18,8 +18,8 @@ const (
 	// compactGain is how many bytes must have been deleted since the last compaction.
 	compactGain = 32 << 20
 
-	// The change log holds deleted values too. Every shrinkInterval it is cut to the size of the node's keys and values, or to
-	// minChangeBytes. The changes of the last interval stay.
+	// The change log holds deleted values too. After a shrinkInterval in which it was idle, it is cut to the size of the node's keys
+	// and values, or to minChangeBytes.
 	shrinkInterval = 40 * time.Second
 	minChangeBytes = 32 << 20
 )

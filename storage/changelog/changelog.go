@@ -9,7 +9,7 @@
 //   - Readers see only committed changes: the worker calls Write, commits the batch, and calls Publish.
 //   - Writers never wait and never fail because of the log. Nothing is synced. On a full disk new changes are lost.
 //   - Bounded size: 128 MiB in files of 8 MiB, and 24 bytes of memory for each record. Values over 64 KiB are left out; a reader
-//     takes them from the engine while the key has that version. Shrink applies a lower limit to older changes.
+//     takes them from the engine while the key has that version. Shrink applies a lower limit to an idle log.
 //
 // The log is not part of the replicated state, since an LSM tree would rewrite this queue with every compaction. So a new replica
 // begins with an empty log, and a power loss may cut the end of the log. Readers then ask other replicas.
@@ -64,7 +64,7 @@ type Log struct {
 	partitions map[ring.PartitionID]*partitionRecords
 	segments   []*segment // oldest first, the active one last
 	bytes      int64
-	spared     uint64 // number of the last segment at the last Shrink
+	traffic    int64 // bytes that were found, written or read since the last Shrink
 	listeners  map[*Listener]struct{}
 	closed     bool
 }
@@ -104,6 +104,7 @@ func Open(dir string, o Options) (*Log, error) {
 		}
 	}
 	l.dropOldSegments()
+	l.traffic = l.bytes // watchers have yet to resume
 	return l, nil
 }
 

@@ -363,23 +363,34 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// Shrink drops only changes from before its last call, and only as many as needed.
+// Shrink drops changes only while the log is idle, and only as many as needed.
 func TestShrink(t *testing.T) {
-	n := newNode(t, t.TempDir(), changelog.Options{SegmentBytes: 100}, 1)
-	defer n.log.Close()
-	write := func() {
-		for range 10 {
-			n.log.Write([]change.Batch{n.apply(1, 10)})
+	n := newNode(t, t.TempDir(), changelog.Options{MaxBytes: 32 << 10, SegmentBytes: 100}, 1)
+	defer func() { must(t, n.log.Close()) }()
+	write := func(records int) {
+		for range records {
+			n.log.Write([]change.Batch{n.apply(1, 5)})
 			n.log.Publish()
 		}
 	}
-	write()
-	n.log.Shrink(0)
-	if n.log.Shrink(1 << 20); n.check(1, 0, 1<<20) {
-		t.Fatal("changes are gone that are new, or within the limit")
+	for _, c := range []struct {
+		since    string
+		do       func()
+		maxBytes int64
+	}{
+		{"writes", func() { write(10) }, 0},
+		{"more writes", func() { write(10) }, 0},
+		{"a read of old changes", func() { n.check(1, 0, 1<<20) }, 0},
+		{"a restart", func() { must(t, n.log.Close()); n.open() }, 0},
+		{"nothing, within the limit", func() {}, 1 << 20},
+	} {
+		c.do()
+		if n.log.Shrink(c.maxBytes); n.log.Check(1, 0) != nil {
+			t.Fatalf("changes are gone after %s", c.since)
+		}
 	}
-	write()
+	write(1)
 	if n.log.Shrink(0); !n.check(1, 50, 1<<20) || n.check(1, 100, 1<<20) {
-		t.Error("old changes are left, or new ones are gone")
+		t.Error("old changes are left, or the last ones are gone")
 	}
 }

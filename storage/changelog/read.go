@@ -58,6 +58,7 @@ func (l *Log) find(p ring.PartitionID, after uint64, maxBytes int) ([]recordRef,
 		size += int(recs.records[end].size)
 		recs.records[end].seg.readers++
 	}
+	l.traffic += int64(size)
 	through := recs.through
 	if end < len(recs.records) {
 		through = recs.records[end-1].through

@@ -60,6 +60,7 @@ func (l *Log) append(records []stagedRecord) error {
 	l.failing = false
 	l.mu.Lock()
 	l.bytes += int64(len(l.buf))
+	l.traffic += int64(len(l.buf))
 	l.mu.Unlock()
 	return nil
 }
@@ -101,18 +102,19 @@ func (l *Log) dropOldest() {
 	}
 }
 
-// Shrink removes the oldest files while the log has more than maxBytes. It spares all changes that were written since the call before,
-// so the first call removes nothing.
+// idleFraction is the part of Options.MaxBytes that an idle log writes and reads at most between two calls of Shrink: 1 MiB by default.
+const idleFraction = 128
+
+// Shrink removes the oldest files while the log has more than maxBytes, if it has been idle since the call before. A busy log keeps its
+// size, which covers little time anyway. So does a log in which a watcher catches up.
 func (l *Log) Shrink(maxBytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || len(l.segments) == 0 {
-		return
-	}
-	for len(l.segments) > 1 && l.bytes > maxBytes && l.segments[0].number < l.spared {
+	idle := !l.closed && l.traffic <= l.opts.MaxBytes/idleFraction
+	l.traffic = 0
+	for idle && len(l.segments) > 1 && l.bytes > maxBytes {
 		l.dropOldest()
 	}
-	l.spared = l.segments[len(l.segments)-1].number
 }
 
 // undoWrite cuts off what a failed write may have left at the end of the active segment. If that fails as well, the next write
