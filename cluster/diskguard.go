@@ -17,7 +17,8 @@ import (
 // diskInterval is the time between two measurements of the disk. At full speed a node writes some ten MiB in that time.
 const diskInterval = 200 * time.Millisecond
 
-// diskGuard restricts the node while disks fill up: this node's, or those of other nodes, which gossip tells.
+// diskGuard restricts the node while disks fill up: this node's, or those of other nodes, which gossip tells. The
+// reserve is --min-free-bytes.
 //
 //	free space               usage   as a leader                                           as a follower
 //	the reserve or more      normal  everything                                            everything

@@ -12,7 +12,7 @@ type RecoveryPhase uint8
 // The phases. DESIGN.md has the state diagram.
 const (
 	RecoveryIdle       RecoveryPhase = iota
-	RecoveryAsking                   // sends Refuse to every group; 3pc: Inquire with a ballot
+	RecoveryAsking                   // sends Refuse, which returns a group's vote or makes it NO; 3pc: Inquire with a ballot
 	RecoveryPausing                  // 3pc: another ballot was higher; waits before the next one
 	RecoveryProposing                // 3pc: a majority has promised; it must accept a value
 	RecoveryCommitting               // committed; waits for all acks

@@ -12,7 +12,8 @@ import (
 	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
-// boundedListener accepts connections as long as there is room for strangers.
+// boundedListener accepts connections as long as there is room for strangers. A stranger is a connection on which no request has been
+// accepted yet; health checks and metrics do not count.
 type boundedListener struct {
 	net.Listener
 	s      *Server
