@@ -61,14 +61,32 @@ func newMeasure(cause Cause, limit int64) measure {
 
 // measuresOf returns the measures, the most telling cause first: a slow disk or a lossy network also makes a node lose elections.
 func measuresOf(figures map[ring.NodeID]Figures) []measure {
-	disk, elections := newMeasure(SlowDisk, int64(fsyncLimit)), newMeasure(LostElections, deposedLimit)
+	disk, links := newMeasure(SlowDisk, int64(fsyncLimit)), measureLinks(figures)
 	for id, f := range figures {
 		if f.Fsync > 0 {
 			disk.own[id], disk.usual[id] = int64(f.Fsync), int64(f.FsyncHigh)
 		}
-		elections.own[id], elections.usual[id] = int64(f.Deposed), int64(f.Deposed)
 	}
-	return []measure{disk, measureLinks(figures), elections}
+	return []measure{disk, links, measureElections(figures, links)}
+}
+
+// measureElections blames a node only if at least two others are known, and all of them are calm: none was deposed, or has stalled for
+// its neighbours. Elections are few, so on an overloaded machine one node may lose most of them by chance.
+func measureElections(figures map[ring.NodeID]Figures, links measure) measure {
+	m := newMeasure(LostElections, deposedLimit)
+	troubled := 0
+	for id, f := range figures {
+		if f.Deposed > 0 || links.usual[id] >= stallWeight {
+			troubled++
+		}
+	}
+	if troubled > 1 || len(figures) < 3 {
+		return m
+	}
+	for id, f := range figures {
+		m.own[id], m.usual[id] = int64(f.Deposed), 0
+	}
+	return m
 }
 
 // measureLinks gives each node the lower median of its links. So a node is not blamed for its link to a sick one, and one bad link

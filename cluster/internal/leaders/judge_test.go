@@ -98,9 +98,12 @@ func TestWhoIsSick(t *testing.T) {
 		"two lossy nodes of five":     {links(5, touching(1, 4)), "1 lossy_network, 4 lossy_network"},
 		"the uplink of a zone":        {links(6, func(a, b ring.NodeID) bool { return a > 4 != (b > 4) }), "5 lossy_network, 6 lossy_network"},
 
-		"one loses elections": {with(disks(ms, ms, ms), 1, deposed), "1 lost_elections"},
-		"two lose elections":  {with(with(disks(ms, ms, ms), 1, deposed), 2, deposed), ""},
-		"because of its disk": {with(disks(time.Second, ms, ms), 1, deposed), "1 slow_fsync"},
+		"one loses elections":  {with(disks(ms, ms, ms), 1, deposed), "1 lost_elections"},
+		"two lose elections":   {with(with(disks(ms, ms, ms), 1, deposed), 2, deposed), ""},
+		"another has lost one": {with(with(disks(ms, ms, ms, ms), 1, deposed), 2, func(f *leaders.Figures) { f.Deposed = 1 }), ""},
+		"all of them stall":    {with(links(3, touching(1, 2)), 1, deposed), ""},
+		"one other is heard":   {with(disks(ms, ms), 1, deposed), ""},
+		"because of its disk":  {with(disks(time.Second, ms, ms), 1, deposed), "1 slow_fsync"},
 	} {
 		if got := judgeFor(&leaders.Judge{}, 10, c.figures); got != c.want {
 			t.Errorf("%s: sick: %q, want %q", name, got, c.want)
