@@ -2,6 +2,7 @@ package worker
 
 import (
 	"errors"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
@@ -49,6 +50,8 @@ type group struct {
 	expireAll bool
 	// Ticks from which on the leadership may be transferred to a node that reaches more members, and to the preferred leader.
 	yieldNext, preferNext int
+	// handOverAt is when a sick leader tries to hand over next.
+	handOverAt time.Duration
 }
 
 // installing reports whether the replica's state is being replaced, for raft or by Restore.

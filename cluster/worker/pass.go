@@ -186,7 +186,7 @@ func (w *Worker) updateLeader(g *group) {
 	if g.leader == uint64(g.rep.ID()) && !g.rep.HandingOver() && w.cfg.OnDeposed != nil {
 		w.cfg.OnDeposed()
 	}
-	g.leader, g.term = uint64(lead), term
+	g.leader, g.term, g.handOverAt = uint64(lead), term, w.now+handOverEvery
 	g.proposed = maintenanceProposals{}
 	w.dropHeld(g)
 	w.rejectDelayed(g, &replica.NotLeaderError{Partition: g.id, Leader: lead})

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -14,18 +15,15 @@ const (
 	// A sick leader has oustAfter ticks to hand over. Then its followers campaign, and again after every oustEvery ticks.
 	oustAfter = 50
 	oustEvery = 100
+	// handOverEvery is how long a sick leader waits after its election, and between two attempts to hand over. It is no number of
+	// ticks, since a worker that waits for its disk misses most of them.
+	handOverEvery = 3 * time.Second
 )
 
 // Advise reports which nodes are sick, ascending, and which partitions are to be led by another node than the placement prefers.
 // The worker keeps both.
 func (w *Worker) Advise(sick []ring.NodeID, moved map[ring.PartitionID]ring.NodeID) {
-	fellSick := !w.advice.IsSick(w.cfg.Node) && slices.Contains(sick, w.cfg.Node)
 	w.advice = leaders.Advice{Sick: sick, Moved: moved}
-	for _, g := range w.sorted {
-		if fellSick && g.rep.Leading() {
-			g.rep.SkipReconfigureDelay()
-		}
-	}
 }
 
 // rankedTarget returns the group's target with its voters in the order in which they should lead.
@@ -65,6 +63,10 @@ func (w *Worker) yieldsElections(g *group) bool {
 func (w *Worker) tickReplica(g *group) {
 	if w.ticks%sickTickEvery == 0 || !w.yieldsElections(g) {
 		g.rep.Tick()
+	}
+	if w.advice.IsSick(w.cfg.Node) && g.rep.Leading() && w.now >= g.handOverAt {
+		g.handOverAt = w.now + handOverEvery
+		g.rep.SkipReconfigureDelay()
 	}
 }
 

@@ -3,6 +3,7 @@ package worker_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -103,5 +104,18 @@ func TestFollowersOustSickLeader(t *testing.T) {
 		if c.ousts && first < 40 || !c.ousts && first >= 0 {
 			t.Errorf("%s: the first campaign is at tick %d", name, first)
 		}
+	}
+}
+
+func TestSickLeaderHandsOverAlthoughItMissesTicks(t *testing.T) {
+	m := leading(t)
+	m.setPlacement(follower, follower, leader, other)
+	m.worker.Advise([]ring.NodeID{2}, nil)
+	if _, to := m.transfers(1); len(to) > 0 {
+		t.Errorf("right after its election, it asked %v to lead", to)
+	}
+	m.now += 3 * time.Second
+	if _, to := m.transfers(1); !slices.Equal(to, []replica.ID{leader}) {
+		t.Errorf("asked %v to lead", to)
 	}
 }

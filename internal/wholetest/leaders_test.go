@@ -224,7 +224,7 @@ func TestSickNodeStandsInForDeadOne(t *testing.T) {
 		w.pass(25 * time.Second)
 		w.wantSick(sick, well, "a slow disk")
 		w.kill(well[1], true)
-		w.pass(15 * time.Second)
+		w.pass(20 * time.Second) // the sick node may win elections, and then hands over
 		w.wantStill(well[:1], func() {
 			if err := w.probe(well[0]); err != nil {
 				w.fail("%v", err)
