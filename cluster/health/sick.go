@@ -28,11 +28,16 @@ func checkSick(f *Facts) (Check, []Problem) {
 
 func (f *Facts) sickNodes(match func(*Sickness) bool) (problems []Problem) {
 	for i := range f.Nodes {
-		if n := &f.Nodes[i]; n.Alive && n.Sick != nil && match(n.Sick) {
+		if n := &f.Nodes[i]; n.Sick != nil && match(n.Sick) && (n.Alive || f.onlySeemsDown(n)) {
 			problems = append(problems, sickNode(f, i))
 		}
 	}
 	return problems
+}
+
+// onlySeemsDown reports whether a node that is not alive may have lost only messages: it is known to, and had a stream just now.
+func (f *Facts) onlySeemsDown(n *Node) bool {
+	return n.Sick.Late > 0 && (n.LastSeen.IsZero() || f.Now.Sub(n.LastSeen) < 30*time.Second)
 }
 
 func sickNode(f *Facts, node int) Problem {
