@@ -57,7 +57,8 @@ func (s *sweeper) due() time.Time {
 func (s *sweeper) begin(l *levels) {
 	busy := float64(s.written.Swap(0)) > busyBytesPerSecond*time.Since(s.began).Seconds()
 	before := s.seen
-	s.began, s.sampling, s.seen = time.Now(), 0, treeState{s.tree.lastID.Load(), s.tree.oldestView()}
+	s.began, s.sampling = time.Now(), 0
+	s.seen = treeState{s.tree.lastID.Load(), min(s.tree.oldestView(), l.lastCommit())} // l may lack the last commit
 	if s.settled && s.seen == before {
 		return
 	}

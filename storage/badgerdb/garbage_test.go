@@ -151,6 +151,43 @@ func TestGarbageWaitsForViews(t *testing.T) {
 	})
 }
 
+// A sweep may begin with levels that lack the last commit. Then the next one must not be left out.
+func TestSweepRepeatsForCommitThatItMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGarbageTest(t)
+		g.compactor.merging.Lock()
+		defer g.compactor.merging.Unlock()
+		s := &sweeper{tree: g.tree, policy: &g.policy}
+		sweep := func(meanwhile func()) (found bool) {
+			l, err := g.tree.acquire()
+			must(t, err)
+			defer l.release()
+			meanwhile()
+			s.begin(l)
+			_, found = s.next(l, 1<<40)
+			return found
+		}
+		first := sweep(func() { g.write(func(int) bool { return true }, -1) })
+		if second := sweep(func() {}); first || !second {
+			t.Errorf("the first sweep found garbage: %v, the second: %v", first, second)
+		}
+	})
+}
+
+// In a lost range only the deletion tells that a key is absent.
+func TestSweepKeepsDeletionsInLostRanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGarbageTest(t)
+		before, all := g.DiskBytes(), func(int) bool { return true }
+		must(t, g.RecordLost(engine.KeyRange{Start: garbageKey(500), End: garbageKey(1000)}))
+		g.write(all, -1)
+		if g.pass(time.Minute); g.DiskBytes() > before/5 {
+			t.Errorf("%d of %d bytes are left", g.DiskBytes(), before)
+		}
+		g.expect(g.View(), all, -1)
+	})
+}
+
 func TestFewDeletionsRewriteNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGarbageTest(t)
