@@ -27,7 +27,7 @@ func (w *world) endFaults() {
 	w.faultsEnded, w.faultsEndedAt = true, w.now
 	w.net.endFaults()
 	for _, n := range w.nodes {
-		n.diskUsage, n.slowFsyncTime = worker.Normal, 0
+		n.diskUsage, n.slowFsyncTime, n.starvedUntil = worker.Normal, 0, 0
 		n.diskFault = diskFault{remaining: -1, triggered: n.diskFault.triggered}
 		if n.paused {
 			n.resume()

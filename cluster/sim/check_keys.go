@@ -88,6 +88,11 @@ func (h *history) end(w *world, e *pendingOp, rep reply) {
 	e.key.ops = append(e.key.ops, e.op)
 }
 
+// withdraw leaves out a write that has ended with an unknown outcome, and is now known to have no effect.
+func (e *pendingOp) withdraw() {
+	e.key.ops = slices.DeleteFunc(e.key.ops, func(op porcupine.Operation) bool { return op.Call == e.op.Call })
+}
+
 // shorten replaces a long value by its hash.
 func shorten(v string) string {
 	if len(v) <= 16 {

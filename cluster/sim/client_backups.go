@@ -80,12 +80,16 @@ func (w *world) backup(then func()) {
 		}
 	})
 	for _, n := range w.runningNodes() {
-		delay := time.Duration(0)
-		if w.chance(0.3) {
-			delay = w.randomDuration(0, backupHold/2)
-		}
-		w.after(delay, func() { b.hold(n) })
+		w.after(b.delay(), func() { b.hold(n) })
 	}
+}
+
+// delay returns how late a round reaches a node. Whole transactions fit between an early node and a late one.
+func (b *simBackup) delay() time.Duration {
+	if b.w.chance(0.3) {
+		return b.w.randomDuration(0, backupHold/2)
+	}
+	return 0
 }
 
 // void ends an attempt without a result.
@@ -140,7 +144,9 @@ func (b *simBackup) held(n *node, led []worker.Led) {
 	b.asked += len(shares)
 	for _, id := range slices.Sorted(maps.Keys(shares)) {
 		to := b.w.nodeByID(id)
-		b.w.sendOnce(b.gateway, to, func() { to.runConcurrently(0, func() { b.confirm(to, shares[id]) }) })
+		b.w.after(b.delay(), func() {
+			b.w.sendOnce(b.gateway, to, func() { to.runConcurrently(0, func() { b.confirm(to, shares[id]) }) })
+		})
 	}
 }
 

@@ -68,6 +68,27 @@ func (w *world) writeBurst(gateway *node, p ring.PartitionID) {
 	}
 }
 
+// outgrowLog overwrites one key of a partition with long values, one after the other. A leader keeps its log for an absent member
+// until it is larger than the partition's data, so new keys do not make it send a snapshot.
+func (w *world) outgrowLog(gateway *node, p ring.PartitionID) {
+	if w.cfg.Restore && !w.clientsStarted {
+		return
+	}
+	key := ""
+	for ; key == "" || w.ring.Partition([]byte(key)) != p; w.burstKeys++ {
+		key = "burst/" + strconv.Itoa(w.burstKeys)
+	}
+	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
+	left := 8
+	var next func(reply)
+	next = func(reply) {
+		if left--; left >= 0 && !w.faultsEnded {
+			c.execute(gateway, p, key, input{kind: put, value: w.history.newValue(w) + strings.Repeat("0", logBytes/4)}, next)
+		}
+	}
+	next(reply{})
+}
+
 // readThroughOthers reads a key through random other nodes right after a write, to find stale reads.
 func (c *client) readThroughOthers(key string) {
 	for i, n := range c.w.runningNodes() {
@@ -117,6 +138,7 @@ func (c *client) execute(gateway *node, p ring.PartitionID, key string, in input
 	if in.kind == get {
 		r.kind, r.data = readKey, nil
 	}
+	r.refusedLate = entry.withdraw
 	r.done = func(rep reply) {
 		c.recordVersion(key, in, rep)
 		h.end(c.w, entry, rep)

@@ -14,6 +14,7 @@ func faults() []fault {
 	return []fault{
 		{14, (*world).cutNetwork},
 		{24, (*world).cutOffLeader},
+		{20, (*world).deafenLeader},
 		{3, (*world).loseZone},
 		{8, (*world).degradeNetwork},
 		{10, func(w *world) { w.crashNodes(1, true) }},

@@ -27,7 +27,8 @@ func (w *world) cutNetwork() {
 }
 
 // cutOffLeader cuts half of a group's members, with its leader, from all other nodes for about the time of an election, so that logs
-// diverge. Often the old leader gets a burst of writes, and its followers have slow disks. Their links heal before its own.
+// diverge. Often the old leader gets a burst of writes, and its followers are starved or have slow disks. Their links heal before
+// its own.
 func (w *world) cutOffLeader() {
 	groups := w.allGroups()
 	p := groups[w.rng.IntN(len(groups))]
@@ -39,10 +40,13 @@ func (w *world) cutOffLeader() {
 	w.traceEvent("cut off leader", uint64(leader.index), uint64(p))
 	members, _ := leader.worker.Members(p)
 	side := map[int]bool{leader.index: true}
+	d := w.randomDuration(500*time.Millisecond, 1500*time.Millisecond)
 	for _, i := range w.rng.Perm(len(members.Current)) {
 		if n := w.nodeByID(members.Current[i].Node()); len(side) < len(members.Current)/2 && n != nil && n != leader {
 			side[n.index] = true
-			if w.chance(0.7) {
+			if w.chance(0.5) {
+				n.starve(d + time.Second)
+			} else if w.chance(0.7) {
 				n.slowDisk()
 			}
 		}
@@ -58,9 +62,27 @@ func (w *world) cutOffLeader() {
 			followerLinks = append(followerLinks, l)
 		}
 	}
-	d := w.randomDuration(500*time.Millisecond, 1500*time.Millisecond)
 	w.cut(followerLinks, d)
 	w.cut(leaderLinks, d+w.randomDuration(0, 1500*time.Millisecond))
+}
+
+// deafenLeader cuts the links to the leader of a partition, but not those from it, while it gets a burst of writes. The next leader
+// commits them and compacts its log, so the old one learns of them only from a snapshot.
+func (w *world) deafenLeader() {
+	p := ring.PartitionID(w.rng.IntN(w.cfg.Partitions))
+	leader, _ := w.leaderOf(p)
+	if leader == nil {
+		return
+	}
+	w.stats.LeadersCutOff++
+	w.traceEvent("deafen leader", uint64(leader.index), uint64(p))
+	w.writeBurst(leader, p)
+	w.cut(w.linksBetween(func(i int) bool { return i != leader.index }, true), w.randomDuration(2*time.Second, 5*time.Second))
+	w.after(1800*time.Millisecond, func() { // after the election
+		if next, _ := w.leaderOf(p); next != nil && next != leader && !w.faultsEnded {
+			w.outgrowLog(next, p)
+		}
+	})
 }
 
 // loseZone cuts the nodes of one zone from the others, or cuts their power.

@@ -50,6 +50,13 @@ func (w *world) pauseNode() {
 	})
 }
 
+// starve gives the worker only a few turns a second for d, as on an overloaded machine. Each turn then has messages that are far
+// apart in time, such as the entries of a new leader and the request for a vote of the old one.
+func (n *node) starve(d time.Duration) {
+	n.w.traceEvent("starve", uint64(n.index), uint64(d))
+	n.starvedUntil = n.w.now + d
+}
+
 // crashAfterStart crashes some processes soon after their start, while they replay the log or continue interrupted work.
 func (n *node) crashAfterStart() {
 	if !n.w.triggersCrash(0.1) {

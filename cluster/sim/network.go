@@ -75,6 +75,7 @@ var _ worker.Outbox = (*outbox)(nil)
 // Send implements worker.Outbox. It encodes the message at once, like the transport, because raft reuses its memory.
 func (o *outbox) Send(to ring.NodeID, group ring.PartitionID, m *raftpb.Message) bool {
 	o.queue = append(o.queue, packet{to, wire.AppendRaft(nil, uint16(group), m), m.GetType()})
+	o.n.noteVote(group, m)
 	if m.GetType() == raftpb.MsgVoteResp && !m.GetReject() && o.n.w.triggersCrash(voteCrashRate) {
 		o.n.crashAfterVote()
 	}

@@ -27,6 +27,9 @@ type node struct {
 	left     bool // the node was removed and has stopped
 
 	slowFsyncTime time.Duration // maximum time of an fsync while the disk is slow, else 0
+	starvedUntil  time.Duration // see starve
+
+	votes map[ring.PartitionID]raftlog.HardState // the last ones that it has sent
 
 	// The process.
 	pid         int // counts the processes; events planned by an earlier one are ignored
@@ -55,6 +58,7 @@ type node struct {
 
 func (w *world) addNode(name string, first bool) *node {
 	n := &node{w: w, index: len(w.nodes), name: name, disk: newDisk(), diskFault: diskFault{remaining: -1}}
+	n.votes = make(map[ring.PartitionID]raftlog.HardState)
 	n.uuid = fmt.Sprintf("uuid-%d", n.index)
 	if w.cfg.Zones > 1 {
 		n.zone = fmt.Sprintf("zone-%d", w.rng.IntN(w.cfg.Zones))
@@ -98,6 +102,7 @@ func (n *node) start() {
 		n.w.violate("node %s cannot start: %w", n.name, err)
 		return
 	}
+	n.checkVotes()
 	n.sched = newScheduler(n)
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)

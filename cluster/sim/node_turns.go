@@ -119,6 +119,9 @@ func (n *node) turn() {
 	n.inbox = nil
 	installing := n.worker.Installing()
 	err := n.runTurn(inbox)
+	if n.w.now < n.starvedUntil {
+		n.busyUntil = max(n.busyUntil, n.w.now+n.w.randomDuration(2*tick, electionTicks*tick))
+	}
 	if n.w.violation != nil {
 		return
 	}

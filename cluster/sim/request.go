@@ -66,10 +66,12 @@ type request struct {
 	deadline       time.Duration                  // default: requestTimeout from now
 	attemptTimeout time.Duration                  // default: defaultAttemptTimeout
 	done           func(reply)
+	refusedLate    func() // of writeKey, optional: after done was told "unknown", the leader has said that the write has no effect
 	oneAttempt     bool
 
 	attempt       int // number of attempts
 	serial        int // of the current attempt; replies to others are ignored
+	overdue       int // of writeKey: the serial of the attempt that has timed out
 	finished      bool
 	inFlight      bool // the current attempt was sent, and has no reply yet
 	mayHaveEffect bool // an earlier attempt may have taken effect
@@ -210,6 +212,7 @@ func (r *request) attemptTimedOut(serial int) {
 	r.serial++
 	switch {
 	case r.kind == writeKey:
+		r.overdue = serial
 		r.finish(reply{outcome: unknown})
 	case r.repeatable():
 		r.mayHaveEffect = true
@@ -217,6 +220,14 @@ func (r *request) attemptTimedOut(serial int) {
 		r.retry(0)
 	default:
 		r.retry(0)
+	}
+}
+
+// noteLateResult takes a leader at its word also if no client waits any more. A deposed leader answers long after attempts time out.
+func (r *request) noteLateResult(serial int, err error) {
+	var elsewhere *replica.NotLeaderError
+	if serial == r.overdue && r.refusedLate != nil && (errors.Is(err, replica.ErrDropped) || errors.As(err, &elsewhere)) {
+		r.refusedLate()
 	}
 }
 

@@ -75,6 +75,7 @@ func (n *node) submit(wk *worker.Worker, r *request, serial int, op *worker.Op) 
 			return
 		}
 		n.unanswered--
+		r.noteLateResult(serial, op.Err)
 		n.applied(r)
 		n.probeCommand(Leader, r, StepReply, false)
 		n.opDone(op, r, serial)
