@@ -130,7 +130,7 @@ func (m *member) read() {
 
 // readAsFollower starts a read at a member that may know a leader.
 func (m *member) readAsFollower() {
-	b := &pendingRead{member: m, run: m.node.run, committed: m.group.committed, follower: true}
+	b := &pendingRead{member: m, run: m.node.run, elected: m.group.elected, committed: m.group.committed, follower: true}
 	for _, o := range m.group.members {
 		b.shown = max(b.shown, o.applied)
 	}
@@ -168,6 +168,8 @@ func (w *world) check(b *pendingRead, end readindex.Result) {
 	case b.over:
 		w.t.Fatalf("a read ends twice")
 	case b.follower && end.Err == readindex.ErrUnconfirmed:
+	case b.follower && end.Err == nil && b.elected > m.term:
+		w.t.Fatalf("group %d: follower %d reads in term %d, but term %d had a leader", m.group.id, m.node.id, m.term, b.elected)
 	case b.follower && end.Err == nil:
 		if end.Index < uint64(max(b.committed, b.shown)) {
 			w.t.Fatalf("group %d: node %d reads at index %d, but %d was acknowledged and %d applied", m.group.id, m.node.id, end.Index,
