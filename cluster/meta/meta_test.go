@@ -51,6 +51,7 @@ func (h *history) change(t *rapid.T, what string, fn func(*meta.State) (*meta.St
 	h.checkNodes(t, old)
 	h.checkPlacement(t, old)
 	h.checkMeta(t)
+	h.checkMetaZones(t)
 	decoded, err := meta.Decode(encode(t, next))
 	if err != nil || !bytes.Equal(encode(t, decoded), encode(t, next)) {
 		t.Fatalf("round trip: %v", err)
@@ -115,6 +116,21 @@ func (h *history) checkPlacement(t *rapid.T, old *meta.State) {
 		}
 		if want := min(h.s.Replicas, len(present)); len(ids) > want || len(ids) == 0 {
 			t.Fatalf("partition %d has %d replicas, %d members, N %d", p, len(ids), len(present), h.s.Replicas)
+		}
+	}
+}
+
+// checkMetaZones checks that no member that is up could take the vote of another, and spread the metadata voters more evenly.
+func (h *history) checkMetaZones(t *rapid.T) {
+	voters := make(map[string]int)
+	for _, n := range h.staying() {
+		if slices.Contains(h.s.MetaVoters, n.Meta) {
+			voters[n.Zone]++
+		}
+	}
+	for _, n := range h.staying() {
+		if !n.Down && !slices.Contains(h.s.MetaVoters, n.Meta) && slices.Max(slices.Collect(maps.Values(voters))) > voters[n.Zone]+1 {
+			t.Fatalf("the metadata voters by zone are %v, but node %d in zone %q has no vote", voters, n.ID, n.Zone)
 		}
 	}
 }
