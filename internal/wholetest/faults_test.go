@@ -234,11 +234,15 @@ func (w *world) loss() bool {
 	})
 }
 
+// reset breaks the connections of a node, often many times in a row: few resets fall between a write's effect and its answer.
 func (w *world) reset() bool {
 	return w.withRunning(func(n *node) {
-		w.awaitFsync(n)
-		w.event("reset the connections of %v", n)
-		w.net.Reset(n.ip)
+		for range pick(w.rng, 1, 10, 30) {
+			w.awaitFsync(n)
+			w.event("reset the connections of %v", n)
+			w.net.Reset(n.ip)
+			w.pass(between(w.rng, 0, w.shape.pause))
+		}
 	})
 }
 

@@ -116,6 +116,9 @@ func (l *lists) step(ctx context.Context, c *worker) {
 			reads[i] = l.parse(keys[i], result.Results[i].Value)
 		}
 		h.Commit(reads...)
+		if c.rng.IntN(2) == 0 { // at once, while the commit is on its way to the participants
+			_, _ = l.read(ctx, c, []string{pick(c.rng, keys[:written]...)})
+		}
 	}
 }
 
@@ -170,7 +173,7 @@ func (l *lists) readAll(ctx context.Context, c *worker) error {
 }
 
 func (l *lists) sawSnapshot(values map[string][]byte, began, end time.Duration) {
-	t := serial.Txn{ID: 1 << 40, Invoked: serial.Time(began), Returned: serial.Time(end), Outcome: serial.Committed}
+	t := serial.Txn{ID: 1<<40 + serial.TxnID(len(l.snapshots)), Invoked: serial.Time(began), Returned: serial.Time(end), Outcome: serial.Committed}
 	for _, key := range l.all {
 		t.Ops = append(t.Ops, serial.Read(serial.Key(key), l.parse(key, values[key])...))
 	}
@@ -183,7 +186,9 @@ func (l *lists) check() {
 	if err != nil {
 		l.fail("%v", err)
 	}
-	if report, err := serial.Check(append(history, l.snapshots...)); err != nil || len(report.Findings) > 0 {
-		l.fail("transactions are not strictly serializable: %v\n%v", err, report)
+	if report, err := serial.Check(append(history, l.snapshots...)); err != nil {
+		l.fail("the history of transactions cannot be checked: %v", err)
+	} else if len(report.Findings) > 0 {
+		l.fail("transactions are not strictly serializable:\n%v", report)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 const (
@@ -184,37 +185,82 @@ type backup struct {
 	began, end time.Duration
 }
 
+// takeBackup takes one backup or several: few meet a transaction that has committed in only some of its partitions.
 func (w *world) takeBackup() bool {
 	return w.withRunning(func(at *node) {
-		b := &backup{began: w.now()}
-		stream, err := at.admin.Backup(w.within(20*time.Second), "")
-		if err == nil {
-			b.file, err = io.ReadAll(stream)
-			stream.Close()
-		}
-		if err == nil {
-			_, _, err = backupfile.Verify(bytes.NewReader(b.file), func(*backupfile.Header, int) {})
-		}
-		w.event("backup at %v: %d bytes, %v", at, len(b.file), err)
-		if b.end = w.now(); err == nil {
-			w.backup = b
+		for range pick(w.rng, 1, 2, 10) {
+			w.takeBackupAt(at)
 		}
 	})
 }
 
-// checkBackup restores the last backup into a new cluster of one node. What that has must be one read of all keys during the backup.
-func (w *world) checkBackup() {
-	if w.backup == nil {
-		return
+func (w *world) takeBackupAt(at *node) {
+	w.awaitFsync(at)
+	b := &backup{began: w.now()}
+	stream, err := at.admin.Backup(w.within(20*time.Second), "")
+	if err == nil {
+		b.file, err = io.ReadAll(stream)
+		stream.Close()
 	}
+	if err == nil {
+		_, _, err = backupfile.Verify(bytes.NewReader(b.file), func(*backupfile.Header, int) {})
+	}
+	w.event("backup at %v: %d bytes, %v", at, len(b.file), err)
+	if b.end = w.now(); err == nil {
+		w.backups = append(w.backups, b)
+	}
+}
+
+// checkBackups requires that each backup is one read of all keys while it was taken. It restores the last one, and reads the files of
+// the others, which is cheaper.
+func (w *world) checkBackups() {
+	for i, b := range w.backups {
+		if i == len(w.backups)-1 {
+			w.restore(b)
+		} else if values, err := b.read(); err != nil {
+			w.fail("read a backup that verifies: %v", err)
+		} else {
+			w.load.sawSnapshot(values, b.began, b.end)
+		}
+	}
+}
+
+func (b *backup) read() (map[string][]byte, error) {
+	r, err := backupfile.NewReader(bytes.NewReader(b.file))
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	values := map[string][]byte{}
+	for {
+		records, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return values, nil
+		}
+		if err == nil {
+			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
+				if r.Item != nil {
+					values[string(r.Item.Key)] = bytes.Clone(r.Item.Value)
+				}
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// restore restores a backup into a new cluster of one node, and reads that.
+func (w *world) restore(b *backup) {
 	n := w.addNode()
-	w.event("restore the backup of %v into the new cluster of %v", w.backup.began, n)
+	w.event("restore the backup of %v into the new cluster of %v", b.began, n)
 	w.start(n)
 	if err := w.await(func() error { return w.checkReady(n) }); err != nil {
 		w.fail("the new cluster does not start: %v", err)
 		return
 	}
-	if _, err := n.admin.Restore(w.within(time.Minute), bytes.NewReader(w.backup.file)); err != nil {
+	if _, err := n.admin.Restore(w.within(time.Minute), bytes.NewReader(b.file)); err != nil {
 		w.fail("restore a backup that verifies: %v", err)
 		return
 	}
@@ -226,6 +272,6 @@ func (w *world) checkBackup() {
 		}
 		values[item.Key] = item.Value
 	}
-	w.load.sawSnapshot(values, w.backup.began, w.backup.end)
+	w.load.sawSnapshot(values, b.began, b.end)
 	w.add("restored backups", 1)
 }

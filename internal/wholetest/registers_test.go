@@ -151,6 +151,9 @@ func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...
 	result, err := c.Put(ctx, op.key, valueOf(op.value, length), opts...)
 	op.version, op.refused = result.Version, errors.Is(err, client.ErrConditionFailed)
 	r.record(c, op, err)
+	if c.rng.IntN(2) == 0 { // at once, before followers have caught up, and before the next write hides what this one did
+		r.get(ctx, c, op.key, "get")
+	}
 }
 
 func (r *registers) record(c *worker, op *registerOp, err error) {

@@ -60,7 +60,6 @@ func (w *watcher) follow(ctx context.Context, c *worker) {
 	if err != nil {
 		return
 	}
-	defer stream.Close()
 	current := &watch{began: w.now(), events: map[string][]client.Event{}}
 	w.line("watch begins")
 	w.guard.Lock()
@@ -71,7 +70,11 @@ func (w *watcher) follow(ctx context.Context, c *worker) {
 		if e, err = stream.Next(ctx); err == nil {
 			w.saw(current, e)
 		}
+		if err == nil && c.rng.IntN(10) == 0 {
+			stream, err = w.resume(ctx, c, stream)
+		}
 	}
+	stream.Close()
 	w.line("watch ends: %v", err)
 	w.guard.Lock()
 	w.open = false
@@ -80,6 +83,22 @@ func (w *watcher) follow(ctx context.Context, c *worker) {
 		w.add("watches whose cursor was too old", 1)
 	} else if ctx.Err() == nil {
 		w.fail("the watch ended: %v", err)
+	}
+}
+
+// resume closes a stream, and continues at its cursor after a pause, as a program does that restarts. With an error it returns old.
+func (w *watcher) resume(ctx context.Context, c *worker, old *client.Watcher) (*client.Watcher, error) {
+	old.Close()
+	for {
+		time.Sleep(between(c.rng, 0, time.Second))
+		stream, err := c.Watch(ctx, registerPrefix, client.WatchFrom(old.Cursor()))
+		switch {
+		case err == nil:
+			w.add("watches resumed at a cursor", 1)
+			return stream, nil
+		case errors.Is(err, client.ErrCursorTooOld), ctx.Err() != nil:
+			return old, err
+		}
 	}
 }
 

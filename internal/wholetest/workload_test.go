@@ -65,7 +65,9 @@ func (w *world) newWorker(id int) *worker {
 
 func (w *world) startWorkload() *workload {
 	regs := newRegisters(w.trace, w.shape.largestValue)
-	l := &workload{w: w, parts: []part{regs, newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace}}}
+	l := &workload{w: w, parts: []part{
+		regs, newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace}, newReceipts(w.trace, w.shape),
+	}}
 	first := w.newWorker(workers + 1)
 	for _, p := range l.parts {
 		if err := w.await(func() error { return p.setUp(w.within(patience), first) }); err != nil {
@@ -95,7 +97,7 @@ func (l *workload) work(ctx context.Context, c *worker) {
 			return
 		case <-time.After(pause):
 		}
-		p := l.parts[pick(c.rng, 0, 0, 0, 0, 1, 1, 1, 2, 2, 3, 4)]
+		p := l.parts[pick(c.rng, 0, 0, 0, 0, 1, 1, 1, 2, 2, 3, 4, 5)]
 		limit := pick(c.rng, between(c.rng, 0, 8*s.latency+2*s.fsync), time.Second, 3*time.Second, 3*time.Second, 3*time.Second, 20*time.Second)
 		step, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		p.step(step, c)

@@ -41,7 +41,7 @@ type world struct {
 	clients   []*client.Client
 	load      *workload
 	tokens    []*token
-	backup    *backup // the last one that succeeded
+	backups   []*backup // those that succeeded
 
 	replicas      int   // the cluster's number; shape.replicas is the first one, and stays the flag of all nodes
 	maybeReplicas []int // the numbers that it may have after a change of unknown outcome, until it is whole
@@ -119,7 +119,7 @@ func (w *world) run() {
 	w.load.stop()
 	if !w.failed() {
 		w.load.readEverything(whole)
-		w.checkBackup()
+		w.checkBackups()
 	}
 	w.load.check()
 }
