@@ -20,6 +20,7 @@ var layers = []layer{
 	{pkg: "internal/secret", deps: []string{"internal/textfile"}, tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/textfile", "internal/secret"}},
 	{pkg: "internal/mixedtls"},
+	{pkg: "internal/mutation"}, // runs the tests of other packages
 	{pkg: "internal/sched"},
 	{pkg: "internal/budget"},
 	{pkg: "internal/rawsocket"},

@@ -1,0 +1,128 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// runTimeout ends a run that hangs. That is an error, not a conviction.
+const runTimeout = 15 * time.Minute
+
+var errBuild = errors.New("the code with the bugs does not compile")
+
+// lab builds each test once with all bugs, and runs it with one of them switched on.
+type lab struct {
+	root, dir, overlay string
+	binaries           map[string]string // by package
+	passed             map[string]bool   // control runs, by package and arguments
+}
+
+// newLab returns a lab that keeps its files in dir.
+func newLab(root, dir string, bugs []*bug) (*lab, error) {
+	if _, err := os.Stat(filepath.Join(root, "internal", "mutation")); err != nil {
+		return nil, fmt.Errorf("run this in the root of the repository: %w", err)
+	}
+	changed, err := mutate(root, bugs)
+	if err != nil {
+		return nil, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	overlay, err := writeOverlay(dir, changed)
+	return &lab{root: root, dir: dir, overlay: overlay, binaries: map[string]string{}, passed: map[string]bool{}}, err
+}
+
+func (l *lab) build(ctx context.Context, pkg string) error {
+	if l.binaries[pkg] != "" {
+		return nil
+	}
+	binary := filepath.Join(l.dir, filepath.Base(pkg)+".test")
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", l.overlay, "-o", binary, "./"+pkg)
+	cmd.Dir = l.root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w\n%s", errBuild, err, out))
+	}
+	l.binaries[pkg] = binary
+	return nil
+}
+
+// result is the end of a search.
+type result struct {
+	firstSeed string // "" for a test without seeds
+	runs      int
+	cpu       time.Duration // without the build and the control run
+	verdict   string        // "" if the bug has survived
+}
+
+// search runs the test of b with one seed after the other, until it fails or its CPU time is used up.
+func (l *lab) search(ctx context.Context, b *bug, o options) (r result, err error) {
+	t, _ := findTest(b.test)
+	if err := l.build(ctx, t.pkg); err != nil {
+		return r, err
+	}
+	for first := cmp.Or(o.seed, b.seed); r.runs == 0 || t.seedFlag != "" && r.cpu < cmp.Or(o.cpu, b.cpu); {
+		args := slices.Concat([]string{"-test.run=^" + t.name + "$"}, t.flags, b.flags)
+		if t.seedFlag != "" {
+			r.firstSeed = strconv.FormatUint(first, 10)
+			args = append(args, fmt.Sprintf(t.seedFlag, first+uint64(r.runs)))
+		}
+		run, err := l.run(ctx, t, args, b.name)
+		if r.runs, r.cpu = r.runs+1, r.cpu+run.cpu; err != nil {
+			return r, err
+		}
+		if run.failed {
+			if r.verdict = t.verdictIn(run.output); r.verdict == "" {
+				return r, fmt.Errorf("%s %v fails without a verdict:\n%s", t.pkg, args, run.output)
+			}
+			return r, l.control(ctx, t, args)
+		}
+	}
+	return r, nil
+}
+
+// control repeats a failed run without any bug. If it fails too, the failure says nothing about the bug.
+func (l *lab) control(ctx context.Context, t test, args []string) error {
+	key := t.pkg + " " + strings.Join(args, " ")
+	if l.passed[key] {
+		return nil
+	}
+	run, err := l.run(ctx, t, args, "")
+	if err == nil && run.failed {
+		err = fmt.Errorf("%s fails without the bug too:\n%s", key, run.output)
+	}
+	l.passed[key] = err == nil
+	return err
+}
+
+type outcome struct {
+	failed bool
+	output string
+	cpu    time.Duration
+}
+
+// run runs a test binary with the named bug, or with none.
+func (l *lab) run(ctx context.Context, t test, args []string, name string) (outcome, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, runTimeout, fmt.Errorf("%s %v has not ended after %v", t.pkg, args, runTimeout))
+	defer cancel()
+	cmd := exec.CommandContext(ctx, l.binaries[t.pkg], args...)
+	cmd.Dir = filepath.Join(l.root, t.pkg)
+	cmd.Env = append(os.Environ(), switchVariable+"="+name, "TMPDIR="+l.dir) // failed runs leave their traces there
+	out, err := cmd.CombinedOutput()
+	if ctx.Err() != nil || cmd.ProcessState == nil {
+		return outcome{}, cmp.Or(context.Cause(ctx), err)
+	}
+	return outcome{err != nil, string(out), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}, nil
+}

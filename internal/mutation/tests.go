@@ -1,0 +1,67 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+)
+
+// test is a general test: it draws its cases at random or tries all of them, and was not written for one bug.
+type test struct {
+	pkg, name string
+	seedFlag  string   // a format; "" if the test has one run, which tries all its cases
+	flags     []string // make one process run one seed
+	verdict   string   // matches the line that names the broken promise; the first group is kept
+}
+
+func tests() []test {
+	const logged = `^\s+\w+_test\.go:\d+: (.*)`
+	once := func(pkg, name string) test { return test{pkg: pkg, name: name, verdict: logged} }
+	// rapid derives the seeds of a run's cases by adding small numbers, so those of two runs must be far apart.
+	rapid := func(pkg, name string) test {
+		flags := []string{"-rapid.checks=20", "-rapid.nofailfile", "-rapid.shrinktime=0s"}
+		return test{pkg, name, "-rapid.seed=%d0000", flags, `\[rapid\] (?:failed|panic) after \d+ tests: (.*)`}
+	}
+	return []test{
+		{"cluster/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
+		{"internal/wholetest", "TestWholeNodes", "-seed=%d", nil, `^ *[\d.]+ FAILURE: (.*)`},
+		{"txn", "TestMany", "-seed=%d", nil, `_test\.go:\d+: seed \d+: (.*)`},
+		rapid("ring", "TestLaws"),
+		rapid("storage", "TestTxnModel"),
+		rapid("storage", "TestLeaseModel"),
+		rapid("storage", "TestBatchesDoNotMatter"),
+		rapid("storage/changelog", "TestModel"),
+		rapid("storage/raftlog", "TestLogAgainstModel"),
+		rapid("cluster/meta", "TestInvariantsOfChanges"),
+		rapid("cluster/readindex", "TestReadsAreLinearizable"),
+		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
+		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
+		once("storage/badgerdb", "TestPowerCutAtEveryCall"),
+		once("storage/badgerdb", "TestMergesKeepContents"),
+		once("storage/badgerdb", "TestFlipCensus"),
+	}
+}
+
+// findTest finds a test by a name such as "sim.TestSim".
+func findTest(name string) (test, bool) {
+	for _, t := range tests() {
+		if t.pkg[strings.LastIndex(t.pkg, "/")+1:]+"."+t.name == name {
+			return t, true
+		}
+	}
+	return test{}, false
+}
+
+// verdictIn returns the first broken promise that the output of a failed run names, cut to fit into a table. It returns "" if the run
+// has failed for another reason, such as a bad flag or a panic that the test does not report itself.
+func (t test) verdictIn(output string) string {
+	const most = 110
+	m := regexp.MustCompile("(?m)" + t.verdict).FindStringSubmatch(output)
+	if m == nil {
+		return ""
+	}
+	line := []rune(strings.NewReplacer("|", "/", "`", "'").Replace(strings.TrimSpace(m[1])))
+	if len(line) > most {
+		line = append(line[:most], '…')
+	}
+	return string(line)
+}
