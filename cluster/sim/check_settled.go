@@ -232,7 +232,7 @@ func (x *txnRecords) remembered() error {
 			if err != nil {
 				return err
 			}
-			if st.State != command.TxnForgotten {
+			if !f.isForgotten(st.State) {
 				return fmt.Errorf("transaction %v: partition %d still has it in state %d", f.id, p, st.State)
 			}
 		}

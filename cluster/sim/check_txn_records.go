@@ -26,6 +26,13 @@ type txnRecord struct {
 	plan       *txn.Plan
 	result     txnResult
 	finishedBy string // the first that completed it in every group: "coordinator", or the node of a recovery
+	sent       bool   // its coordinator has sent a command
+}
+
+// isForgotten reports whether a group in this state keeps nothing of f, and will get no command that it could take for a new one. A
+// transaction whose deadline has passed at its start sends nothing, so no watermark needs to follow it.
+func (f *txnRecord) isForgotten(state command.TxnState) bool {
+	return state == command.TxnForgotten || state == command.TxnAbsent && !f.sent
 }
 
 // setResult records a reported result. Contradicting reports are a violation (invariants I3 and I4).

@@ -72,7 +72,7 @@ func (v *txnChecker) checkTxn(f *txnRecord) error {
 		if p == f.plan.Primary() {
 			decision = st.Decision
 		}
-		if st.State != command.TxnForgotten {
+		if !f.isForgotten(st.State) {
 			return fmt.Errorf("transaction %v: partition %d still has it in state %d", f.id, p, st.State)
 		}
 	}

@@ -199,6 +199,7 @@ func (o txnObserver) Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects) 
 			s.crashDuringSends()
 		}
 		sendsLeft -= len(e.Commands)
+		record.sent = record.sent || len(e.Commands) > 0
 		if e.Restart {
 			w.stats.Restarts++
 			record.setResult(w, resultAborted)
