@@ -46,6 +46,10 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 		pending pendingOutcome
 		reached bool // any node
 	)
+	key := cl.req.header.Get(api.HeaderIdempotencyKey)
+	if cl.req.token, cl.keepsToken = c.auth.inDoubt(key); cl.keepsToken {
+		pending.since = time.Now()
+	}
 	for n := 1; ; n++ {
 		e := r.next()
 		v := c.attempt(ctx, cl, e, r.hasUntried())
@@ -53,6 +57,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 			v = c.attempt(ctx, cl, e, r.hasUntried())
 		}
 		if v.err == nil {
+			c.auth.ended(key, cl.req.token, false)
 			return v.resp, nil
 		}
 		if v.ringStale {
@@ -60,7 +65,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 		}
 		if cl.replayable {
 			pending.record(&v, time.Now())
-			cl.keepsToken = pending.open() && cl.req.header[api.HeaderIdempotencyKey] != nil
+			cl.keepsToken = pending.open() && key != ""
 		}
 		switch {
 		case lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(lastErr.Err)):
@@ -81,6 +86,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 			if pending.open() {
 				lastErr.Outcome = api.Unknown
 			}
+			c.auth.ended(key, cl.req.token, pending.open())
 			return nil, lastErr
 		}
 	}

@@ -58,6 +58,8 @@ type Config struct {
 	// So the token can be replaced while the program runs. If Token is set too, the client begins with that.
 	TokenFile string
 
+	envFile, envToken string // TokenFile and Token as ConfigFromEnv has set them
+
 	// HTTPClient, if set, sends all requests in place of the client's own HTTP/1.1 transport. Use it for proxies, TLS
 	// or instrumentation. It needs two to three times the CPU. Its Timeout and CheckRedirect apply.
 	HTTPClient *http.Client

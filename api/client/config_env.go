@@ -19,6 +19,8 @@ const localNodes = "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082,127.0.0.1:8083"
 //	RINGKV_CA          a file with the certificates from `ringkv ca`, for a secured cluster
 //	RINGKV_TOKEN_FILE  a file with an access token, which may be replaced while the program runs
 //	RINGKV_TOKEN       the access token itself
+//
+// If the program then sets another Token, the client does not use the file of RINGKV_TOKEN_FILE.
 func ConfigFromEnv() (Config, error) {
 	cfg := Config{Token: os.Getenv("RINGKV_TOKEN")}
 	for node := range strings.SplitSeq(cmp.Or(os.Getenv("RINGKV_NODES"), localNodes), ",") {
@@ -31,6 +33,7 @@ func ConfigFromEnv() (Config, error) {
 		if cfg.Token, err = secret.ReadToken(cfg.TokenFile); err != nil {
 			return Config{}, fmt.Errorf("RINGKV_TOKEN_FILE: %w", err)
 		}
+		cfg.envFile, cfg.envToken = cfg.TokenFile, cfg.Token
 	}
 	if file := os.Getenv("RINGKV_CA"); file != "" {
 		text, err := secret.ReadCA(file)

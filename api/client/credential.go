@@ -17,10 +17,19 @@ type credential struct {
 	file    string                 // "" if the token cannot be replaced
 	current atomic.Pointer[string] // never nil; "" for none
 	reading sync.Mutex             // so that an older content of the file does not replace a newer one
+
+	mu     sync.Mutex        // guards doubts
+	doubts map[string]string // the token of each idempotency key whose call has ended with an unknown outcome
 }
 
+// maxDoubts bounds credential.doubts. Beyond it, any one is forgotten for a new one.
+const maxDoubts = 10_000
+
 func newCredential(cfg *Config) (*credential, error) {
-	c, token := &credential{file: cfg.TokenFile}, cfg.Token
+	c, token := &credential{file: cfg.TokenFile, doubts: make(map[string]string)}, cfg.Token
+	if c.file == cfg.envFile && token != cfg.envToken { // the program has put its own token in place of the environment's
+		c.file = ""
+	}
 	if token == "" && c.file != "" {
 		var err error
 		if token, err = secret.ReadToken(c.file); err != nil {
@@ -48,6 +57,38 @@ func (c *credential) replaced(sent string, status int) bool {
 		}
 	}
 	return c.token() != sent
+}
+
+// inDoubt returns the token of an earlier call with this idempotency key, if its outcome is unknown. Nodes keep the keys of each token
+// apart, so under another one the write could happen twice.
+func (c *credential) inDoubt(key string) (token string, ok bool) {
+	if key == "" || c.file == "" {
+		return "", false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	token, ok = c.doubts[key]
+	return token, ok
+}
+
+// ended records for inDoubt how a call with this idempotency key and token has ended.
+func (c *credential) ended(key, token string, unknown bool) {
+	if key == "" || c.file == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.doubts, key)
+	if !unknown {
+		return
+	}
+	for other := range c.doubts {
+		if len(c.doubts) < maxDoubts {
+			break
+		}
+		delete(c.doubts, other)
+	}
+	c.doubts[key] = token
 }
 
 func checkToken(token string) error {

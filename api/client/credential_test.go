@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -109,6 +110,65 @@ func TestWriteInDoubtKeepsItsToken(t *testing.T) {
 	}
 	if _, err := c.Transact(t.Context(), pay); err != nil || old.Load() != 2 {
 		t.Errorf("the next call: %v, after %d requests with the old token", err, old.Load())
+	}
+}
+
+// In this test a program repeats a payment of unknown outcome with its idempotency key, and the token has ended meanwhile.
+func TestRepeatedCallKeepsItsToken(t *testing.T) {
+	node := liveNode(t)
+	var others atomic.Int32
+	var ended atomic.Bool
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case !hasToken(r, "old"):
+			others.Add(1)
+			return false
+		case !ended.Swap(true):
+			cancel()
+			panic(http.ErrAbortHandler)
+		}
+		clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+		return true
+	})
+	c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}})
+	for i, ctx := range []context.Context{ctx, t.Context(), t.Context()} {
+		_, err := c.Transact(ctx, client.NewTxn().Add("acct", 1).IdempotencyKey("pay-1"))
+		if !errors.Is(err, client.ErrUnknownOutcome) || others.Load() != 0 {
+			t.Fatalf("call %d: %v, after %d requests with the new token", i, err, others.Load())
+		}
+	}
+	if _, err := c.Transact(t.Context(), client.NewTxn().Add("acct", 1).IdempotencyKey("pay-2")); err != nil {
+		t.Errorf("another payment: %v", err)
+	}
+}
+
+// This test shows that a program which puts a token of its own into the configuration never acts with that of the environment.
+func TestOwnTokenIsNotReplaced(t *testing.T) {
+	node := liveNode(t)
+	node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if !hasToken(r, "admin") {
+			clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+		}
+		return !hasToken(r, "admin")
+	})
+	file := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, []byte("admin"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("RINGKV_NODES", node.Addr())
+	t.Setenv("RINGKV_TOKEN_FILE", file)
+	cfg, err := client.ConfigFromEnv()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Direct, cfg.TLS = true, nil
+	for token, want := range map[string]error{"admin": nil, "revoked": client.ErrUnauthorized, "": client.ErrUnauthorized} {
+		cfg.Token = token
+		if _, err := newClient(t, cfg).Put(t.Context(), "k", nil); !errors.Is(err, want) {
+			t.Errorf("token %q: %v, want %v", token, err, want)
+		}
 	}
 }
 
