@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -140,9 +141,19 @@ func (c *Client) refused(ctx context.Context, cl *call, resp *response) attemptR
 	v.newToken = c.auth.replaced(cl.req.token, resp.status)
 	withdrawn := resp.status == http.StatusServiceUnavailable || resp.status == http.StatusGatewayTimeout
 	if withdrawn && cl.req.partingWait > 0 && ctx.Err() != nil { // the node confirms that the caller has left
-		return attemptResult{err: endOf(ctx), outcome: v.outcome, ended: endOf(ctx)}
+		return attemptResult{err: withOutage(endOf(ctx), v.err), outcome: v.outcome, ended: endOf(ctx)}
 	}
 	return v
+}
+
+// withOutage adds to the text of err what a node says about an outage, which follows the first sentence of its answer.
+func withOutage(err, answer error) error {
+	if p := (*api.Problem)(nil); errors.As(answer, &p) {
+		if _, outage, ok := strings.Cut(p.Detail, ". "); ok {
+			return fmt.Errorf("%w. %s", err, outage)
+		}
+	}
+	return err
 }
 
 // exchange sends cl to e and reads the response. It protects calls from unresponsive nodes: writes and long requests

@@ -251,13 +251,13 @@ func (c *Client) startRenewal(ctx context.Context, name string, got api.Lock, se
 }
 
 // releaseUnused releases, in the background, a lock that the caller did not get. Otherwise others would wait for its
-// TTL.
+// TTL. Client.Close waits for that, because a program that gives up often ends at once.
 func (l *Lock) releaseUnused() {
 	const timeout = 5 * time.Second
 	l.c.background(func() {
-		ctx, cancel := context.WithTimeout(l.c.lifetime, timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		_ = l.release(ctx) // if it fails, the TTL ends the lock
+		_ = l.release(ctx, true) // if it fails, the TTL ends the lock
 	})
 }
 
@@ -301,7 +301,7 @@ func (l *Lock) Unlock(ctx context.Context) (err error) {
 	l.once.Do(func() {
 		l.cancel()
 		<-l.done
-		err = l.release(ctx)
+		err = l.release(ctx, false)
 	})
 	return err
 }
@@ -311,9 +311,11 @@ func (l *Lock) query() string {
 }
 
 // release may be repeated after any outcome. If a second attempt finds the lock lost, the first may have released it,
-// so the outcome is unknown.
-func (l *Lock) release(ctx context.Context) error {
-	_, err := l.c.do(ctx, l.c.lockCall("unlock", http.MethodDelete, l.name, l.query(), nil))
+// so the outcome is unknown. parting is as in call.
+func (l *Lock) release(ctx context.Context, parting bool) error {
+	cl := l.c.lockCall("unlock", http.MethodDelete, l.name, l.query(), nil)
+	cl.parting = parting
+	_, err := l.c.do(ctx, cl)
 	var failed *Error
 	if errors.As(err, &failed) {
 		if failed.Attempts > 1 && errors.Is(err, api.ErrLockLost) {

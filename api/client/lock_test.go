@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -280,6 +281,46 @@ func TestLockGrantedWhileTheCallerLeaves(t *testing.T) {
 			t.Fatalf("nobody has the lock, and it was not given back: %v", err)
 		}
 		if err := next.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// In this test the program ends as after Ctrl-C: it closes the client as soon as Lock has returned.
+func TestUnusedLockIsReleasedDespiteClose(t *testing.T) {
+	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		node, released := m.node, false
+		m.node = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete {
+				time.Sleep(time.Second) // on synctest's clock
+				released = r.Context().Err() == nil
+			}
+			node.ServeHTTP(w, r)
+			if r.Method == http.MethodPost {
+				cancel()
+			}
+		})
+		_, err := c.Lock(ctx, "m")
+		_ = c.Close()
+		if !errors.Is(err, context.Canceled) || !released {
+			t.Errorf("released %v: %v", released, err)
+		}
+	})
+}
+
+func TestGivingUpHidesNoOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		m.node = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				<-ctx.Done()
+				clienttest.WriteProblem(w, r, fmt.Errorf("%w: the request was withdrawn. n2 and n3 are down", api.ErrUnavailable))
+			}
+		})
+		if _, err := c.Lock(ctx, "m"); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "n2 and n3 are down") {
 			t.Error(err)
 		}
 	})
