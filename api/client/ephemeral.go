@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -200,12 +201,22 @@ func (e *Ephemeral) run(sent time.Time) {
 
 // renewLoop renews the key until e.life ends. Each renewal is an event for watchers, so it waits longer than that of a lock.
 func (e *Ephemeral) renewLoop(sent time.Time) {
-	expired := time.AfterFunc(time.Until(expiry(sent, e.ttl)), func() { e.end(errNotRenewed) })
+	var refusal atomic.Pointer[api.Problem] // the last one since the last renewal
+	expired := time.AfterFunc(time.Until(expiry(sent, e.ttl)), func() {
+		why := errNotRenewed
+		if p := refusal.Load(); p != nil {
+			why = fmt.Errorf("%w: %w", why, p)
+		}
+		e.end(why)
+	})
 	defer expired.Stop()
 	for pause := e.ttl/2 - time.Since(sent); wait(e.life, pause); {
 		ctx, cancel := context.WithDeadline(e.life, expiry(sent, e.ttl))
 		renewed, err := e.write(ctx, true)
 		cancel()
+		if p := (*api.Problem)(nil); err == nil || errors.As(err, &p) {
+			refusal.Store(p)
+		}
 		switch {
 		case err == nil:
 			sent, pause = renewed, e.ttl/2-time.Since(renewed)

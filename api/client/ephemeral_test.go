@@ -124,6 +124,24 @@ func TestEphemeralKeyIsRenewedTwiceInATTL(t *testing.T) {
 	})
 }
 
+func TestEphemeralKeySaysWhyItWasNotRenewed(t *testing.T) {
+	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
+		node := m.node
+		m.node = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("If-Match") != "" {
+				clienttest.WriteProblem(w, r, api.ErrUnauthorized)
+				return
+			}
+			node.ServeHTTP(w, r)
+		})
+		e := ephemeral(t, c, 10*time.Second)
+		<-e.Done()
+		if err := e.Err(); !errors.Is(err, client.ErrKeyLost) || !errors.Is(err, client.ErrUnauthorized) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestEphemeralKeySurvivesLostResponses(t *testing.T) {
 	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
 		m.spoil = func(n int32) bool { return n%2 == 1 } // also that of the first write
