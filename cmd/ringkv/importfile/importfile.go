@@ -106,7 +106,7 @@ const formatConsul = "JSON of consul kv export"
 
 // recognise returns the reader for the format of text.
 func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) bool) error {
-	all, _ := text.Peek(text.Size()) // at the end of the file there is less
+	all, readErr := text.Peek(text.Size()) // at the end of the file there is less
 	begin := bytes.TrimLeft(all, jsonSpace)
 	refuse := func(why string) func(*bufio.Reader, func(Row) bool) error {
 		line := 1 + bytes.Count(all[:len(all)-len(begin)], []byte{'\n'})
@@ -114,14 +114,13 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 	}
 	_, headerErr := findHeader(all)
 	switch {
+	case len(begin) == 0 && readErr == nil:
+		return refuse("the file begins with 64 KiB of white space: remove it")
 	case len(begin) == 0:
-		r.format = "an empty file"
-		return func(text *bufio.Reader, _ func(Row) bool) error {
-			if _, err := text.Peek(1); !errors.Is(err, io.EOF) {
-				return err
-			}
-			return errors.New("the file is empty")
+		if errors.Is(readErr, io.EOF) {
+			readErr = errors.New("the file is empty")
 		}
+		return func(*bufio.Reader, func(Row) bool) error { return readErr }
 	case opens(begin, '[', "{]"):
 		r.format = "JSON array"
 		return r.readArray

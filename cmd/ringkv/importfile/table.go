@@ -52,8 +52,8 @@ func headerOf(cells []string) (columns, error) {
 	return cols, err
 }
 
-var errNoHeader = errors.New(`this is no JSON with objects of "key" and "value", and as CSV it lacks a first line with the names of the columns, ` +
-	"such as key,value")
+var errNoHeader = errors.New(`this is no JSON with objects of "key" and "value", and as CSV it lacks a first line that names the columns ` +
+	"key and value: rename two columns, or add the line key,value at the top")
 
 // headerRows is how many records are searched for the header. Some tables have a title above it.
 const headerRows = 10
@@ -132,6 +132,11 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 			return atLine(line, err)
 		case line == t.line, !malformed && isEmptyRow(cells):
 			continue
+		case slices.Equal(cells, []string{separatorLine, ""}):
+			if line > t.line { // files were joined, or this is a key
+				r.noteLine(line, "not imported: the name of the separator")
+			}
+			continue
 		case line < t.line && !t.looksLikeData(cells):
 			r.noteLine(line, "not imported: above the header")
 			continue
@@ -152,12 +157,8 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 	}
 }
 
-// isEmptyRow reports whether all cells are empty, the whole line is white space, or the line only names the separator. A row of several
-// cells may have spaces as its value.
+// isEmptyRow reports whether all cells are empty, or the whole line is white space. A row of several cells may have spaces as its value.
 func isEmptyRow(cells []string) bool {
-	if len(cells) == 2 && cells[0] == separatorLine && cells[1] == "" {
-		return true
-	}
 	return !slices.ContainsFunc(cells, isFilled) || len(cells) == 1 && strings.TrimSpace(cells[0]) == ""
 }
 
