@@ -27,6 +27,7 @@ import ipaddress
 import json
 import os
 import random
+import re
 import socket
 import ssl
 import threading
@@ -59,6 +60,7 @@ _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send som
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
 _LEARN = 60.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+_DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
@@ -80,7 +82,7 @@ class UnavailableError(Error):
 class OutcomeUnknownError(Error):
     """The write may have happened, or may still happen. The same call with this idempotency_key finds out, for 24 hours.
 
-    If there is no such key, read the keys before you write again.
+    If there is no such key, or the access token has ended meanwhile, read the keys before you write again.
     """
 
     idempotency_key = ""
@@ -277,7 +279,9 @@ def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
 
 
 def _path(base: str, prefix: bytes, key: Data) -> str:
-    return base + urllib.parse.quote(_full(prefix, key), safe="/")
+    """The path of a key or lock. It has no //, . or .. segments, which proxies would normalise to the path of another key."""
+    path = urllib.parse.quote(_full(prefix, key), safe="/")
+    return base + re.sub(r"(?<![^/.])\.|(?<![^/])/|/$", lambda found: f"%{ord(found[0]):X}", path)
 
 
 def _quoted(what: str, key: Data) -> str:
@@ -331,6 +335,7 @@ class Client:
         self._relearn = False  # a learned address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
+        self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
         self._prefix = b""
         self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
 
@@ -572,15 +577,28 @@ class Client:
 
     def _send(self, request: _Request, timeout: Optional[Seconds]) -> _Answer:
         """Sends a request to one node after the other, until one answers it for good or the time is over."""
-        return (self._root or self)._complete(_Call(request, self._prefix, time.monotonic() + self._limit(timeout)))
+        key = request.headers.get("Idempotency-Key", "")
+        call = _Call(request, self._prefix, time.monotonic() + self._limit(timeout), self._doubts.get(key))
+        try:
+            answer = (self._root or self)._complete(call)
+        except OutcomeUnknownError:
+            if key and self._token_file:
+                self._doubts[key] = call.token
+                for oldest in list(self._doubts)[:-_DOUBTS]:
+                    self._doubts.pop(oldest, None)
+            raise
+        except Error:  # which holds for the earlier call too
+            self._doubts.pop(key, None)
+            raise
+        self._doubts.pop(key, None)
+        return answer
 
     def _complete(self, call: _Call) -> _Answer:
-        request, token = call.request, self._token
+        request = call.request
         while True:
             node = self._choose(call.tried)
             call.tried.add(node)
-            if not call.keeps_token():
-                token = self._token
+            token = call.token = call.token if call.keeps_token() else self._token
             own = self._headers(node, token)
             headers = {**request.headers, **own}
             try:
@@ -1066,6 +1084,7 @@ class Ephemeral:
         self._holder = f"; ringkv-holder={uuid.uuid4().hex}"
         self._version = 0  # the last one that is known to be ours
         self._why = ""  # it has ended
+        self._refusal = ""  # the last one since the last renewal, after a colon
         self._watch: Optional[Watch] = None
         self._process = os.getpid()
         self._sent = self._create(time.monotonic() + timeout)  # of the request that has started the ttl
@@ -1085,7 +1104,7 @@ class Ephemeral:
     def check(self) -> None:
         """Raises a KeyLostError, with the reason, if the key is lost or closed."""
         if self._left() <= 0:  # the threads may be slower, after the process was suspended
-            self._end("it could not be renewed in time")
+            self._end("it could not be renewed in time" + self._refusal)
         if self._why:
             raise KeyLostError(f"{self._op}: {self._why}")
 
@@ -1118,6 +1137,11 @@ class Ephemeral:
         while True:
             try:
                 sent = self._write(deadline)
+            except ConditionFailedError:
+                if not self._version:
+                    raise
+                self._version = 0  # a slow write of ours has expired
+                continue
             except UnavailableError as e:
                 if not self._version and not isinstance(e.__context__, ConditionFailedError):  # which may be about our own write
                     raise
@@ -1156,18 +1180,18 @@ class Ephemeral:
         while not self.done.wait(max(pause, self._sent + self._ttl / 2 - time.monotonic())):
             try:
                 self.check()
-                self._sent, pause = self._write(time.monotonic() + self._left()), 0.0
+                self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
             except ConditionFailedError:
                 self._end("it has expired, or somebody else has deleted or written it")
-            except Error:
-                pause = self._ttl / 20
+            except Error as e:
+                self._refusal, pause = f": {e}" if e.node else self._refusal, self._ttl / 20
 
     def _expire(self) -> None:
         """Tells of the end of the ttl, whatever a renewal waits for."""
         while self._left() > 0:
             if self.done.wait(self._left()):
                 return
-        self._end("it could not be renewed in time")
+        self._end("it could not be renewed in time" + self._refusal)
 
     def _observe(self) -> None:
         """Ends the key when somebody else deletes or overwrites it."""
@@ -1346,12 +1370,14 @@ def _not_ours(answer: _Answer) -> Error:
 class _Call:
     """What is known about one request while it is sent to one node after the other."""
 
-    def __init__(self, request: _Request, prefix: bytes, deadline: float) -> None:
+    def __init__(self, request: _Request, prefix: bytes, deadline: float, token: Optional[str]) -> None:
+        """token is that of an earlier call with the same idempotency key whose outcome is unknown, if there is one."""
+        self.token = token or ""  # of the last attempt
         self.request, self.deadline, self.started = request, deadline, time.monotonic()
         self._prefix = prefix  # of the client
         self.tried: Set[_Node] = set()
         self.failure: Error = UnavailableError("there was no time to ask a node")
-        self._doubt = False  # an attempt without a clear answer may have taken effect, or may do so later
+        self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
 
@@ -1407,7 +1433,8 @@ class _Call:
     def _given_up(self, nodes: List[str]) -> Error:
         op = self.request.op
         if self._doubt:
-            unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}")
+            advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
+            unknown = OutcomeUnknownError(f"{op}: it may have happened, or may still happen. {self.failure}{advice}")
             unknown.idempotency_key = self.request.idempotency_key
             unknown.code, unknown.node = self.failure.code, self.failure.node
             return unknown

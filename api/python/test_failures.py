@@ -282,6 +282,37 @@ class TestFailures(unittest.TestCase):
         kv.put("b", "1")
         self.assertEqual([r[2]["Authorization"] for r in server.requests], ["Bearer old", "Bearer old", "Bearer new"])
 
+    def test_repeated_call_keeps_its_token(self) -> None:
+        """The program repeats a payment of unknown outcome as the error advises, and the token has ended meanwhile."""
+
+        def answer(handler: Handler) -> None:
+            (COMMITTED if handler.headers["Authorization"] == "Bearer new" else problem(401, "unauthorized", "aborted"))(handler)
+
+        kv = self.replaced_token(Fake(self, cut, answer))
+        for _ in range(3):
+            self.assertRaisesRegex(ringkv.OutcomeUnknownError, "read the keys", kv.put, "a", "1", idempotency_key="pay-1")
+        kv.put("a", "1", idempotency_key="pay-2")
+
+    def test_paths_have_nothing_that_a_proxy_would_normalise(self) -> None:
+        server = Fake(self, problem(404, "not_found", ""))
+        self.client(server).with_prefix("/app/").get("../a.b//./")
+        self.assertEqual(server.requests[0][1], "/v1/kv/%2Fapp/%2E%2E/a.b/%2F%2E%2F")
+
+    def test_ephemeral_key_expires_while_it_is_created(self) -> None:
+        def slow(handler: Handler) -> None:
+            threading.Event().wait(0.06)  # more than half of the ttl
+            say(201, "", ETag='"1"')(handler)
+
+        gone = problem(412, "condition_failed", "aborted"), problem(404, "not_found", "")
+        server = Fake(self, slow, *gone, problem(403, "forbidden", "aborted"))
+        self.assertRaises(ringkv.AccessDeniedError, self.client(server).put_ephemeral, "k", "v", ttl=0.1)  # not: the key exists
+        self.assertEqual(server.requests[-1][2]["If-None-Match"], "*")
+
+    def test_ephemeral_key_says_why_it_was_not_renewed(self) -> None:
+        key = self.client(Fake(self, say(201, "", ETag='"1"'), problem(401, "unauthorized", "aborted"))).put_ephemeral("k", "v", ttl=2)
+        self.assertTrue(key.done.wait(PATIENCE))
+        self.assertRaisesRegex(ringkv.KeyLostError, "could not be renewed in time: .*unauthorized", key.check)
+
     def test_ephemeral_key_whose_renewal_hangs(self) -> None:
         def answer(handler: Handler) -> None:
             if handler.command == "GET":
