@@ -147,7 +147,7 @@ func (l *List) behind(p part) []byte {
 	next := p.next
 	if n := len(p.items); n > 0 && next != nil {
 		if folder := l.folders().Of(p.items[n-1].Key); folder != nil && bytes.HasPrefix(next, folder) {
-			next = storage.Behind(folder, l.Reverse)
+			next = storage.PastFolder(folder, l.Reverse)
 		}
 	}
 	if next == nil || !l.includes(next) {

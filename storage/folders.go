@@ -20,9 +20,9 @@ func (f Folders) Of(key []byte) []byte {
 	return key[:f.PrefixBytes+at+len(f.Delimiter)]
 }
 
-// Behind returns where a scan continues that skips a folder: its next start, or with reverse its next end. It returns nil if no key can
+// PastFolder returns where a scan continues that skips a folder: its next start, or with reverse its next end. It returns nil if no key can
 // follow. The result owns its memory.
-func Behind(folder []byte, reverse bool) []byte {
+func PastFolder(folder []byte, reverse bool) []byte {
 	if reverse {
 		return bytes.Clone(folder)
 	}

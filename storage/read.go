@@ -149,7 +149,7 @@ func (s *scan) visitFolder(folder, key []byte, rec *layout.Item) (bool, error) {
 		return true, nil
 	}
 	it, err := newItem(rec, s.r, s.id, key, true)
-	s.items, s.size, s.seek = append(s.items, it), s.size+len(key), Behind(folder, s.o.Reverse)
+	s.items, s.size, s.seek = append(s.items, it), s.size+len(key), PastFolder(folder, s.o.Reverse)
 	return false, err
 }
 
