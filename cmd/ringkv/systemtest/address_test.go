@@ -46,7 +46,7 @@ func startThreeWithKeys(t *testing.T, n int) *fleet {
 func TestNewAddresses(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testNewAddresses, secured, today)
+	inWay(t, testNewAddresses, secured, today)
 }
 
 func testNewAddresses(t *testing.T) {
@@ -93,7 +93,7 @@ func (f *fleet) restartElsewhere(what string, changeAddresses func(), nodes ...i
 func TestCopyOfAHangingNode(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testCopyOfAHangingNode, today, secured)
+	inWay(t, testCopyOfAHangingNode, today, secured)
 }
 
 func testCopyOfAHangingNode(t *testing.T) {

@@ -32,7 +32,7 @@ var backupsFlag = flag.Int("backups", 4, "how many backups TestDisasterDrill tak
 func TestDisasterDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDisasterDrill, secured, today)
+	inWay(t, testDisasterDrill, secured, today)
 }
 
 func testDisasterDrill(t *testing.T) {

@@ -45,7 +45,7 @@ func account(i int) string { return fmt.Sprintf("bank/%d", i) }
 // snapshot of all accounts has the same total, during the test and at the end.
 func TestBank(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testBank, today, mixed, secured)
+	inWay(t, testBank, today, mixed, secured)
 }
 
 func testBank(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // that is never read.
 func TestBlockedLog(t *testing.T) {
 	t.Parallel()
-	inTurn(t, testBlockedLog, today, secured)
+	inWay(t, testBlockedLog, today, secured)
 }
 
 func testBlockedLog(t *testing.T) {

@@ -24,7 +24,7 @@ var picturesFlag = flag.String("pictures", "", "existing directory in which Test
 func TestDashboardStates(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDashboardStates, today, secured)
+	inWay(t, testDashboardStates, today, secured)
 }
 
 func testDashboardStates(t *testing.T) {

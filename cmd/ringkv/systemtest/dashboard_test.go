@@ -15,7 +15,7 @@ import (
 // TestDashboard uses the dashboard of real nodes in a real browser, while other clients write and a node restarts.
 func TestDashboard(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testDashboard, secured, today)
+	inWay(t, testDashboard, secured, today)
 }
 
 func testDashboard(t *testing.T) {
@@ -42,7 +42,7 @@ func testDashboard(t *testing.T) {
 func TestDashboardLogin(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDashboardLogin, secured)
+	inWay(t, testDashboardLogin, secured)
 }
 
 func testDashboardLogin(t *testing.T) {

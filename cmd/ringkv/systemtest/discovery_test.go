@@ -12,7 +12,7 @@ import (
 // TestDiscovery registers a service in Python and finds it from Go, and the other way round.
 func TestDiscovery(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testDiscovery, mixed, today)
+	inWay(t, testDiscovery, mixed, today)
 }
 
 func testDiscovery(t *testing.T) {

@@ -108,7 +108,7 @@ func (f *fleet) awaitFullness(p *process, want string) {
 func TestFullDisks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testFullDisks, secured, today)
+	inWay(t, testFullDisks, secured, today)
 }
 
 func testFullDisks(t *testing.T) {
@@ -176,7 +176,7 @@ func (f *fleet) clientOf(i int) *client.Client {
 func TestDeletesFreeSpace(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDeletesFreeSpace, today, secured)
+	inWay(t, testDeletesFreeSpace, today, secured)
 }
 
 func testDeletesFreeSpace(t *testing.T) {
@@ -232,7 +232,7 @@ func testDeletesFreeSpace(t *testing.T) {
 // space, and that no acknowledged write is lost.
 func TestNoSpaceLeft(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testNoSpaceLeft, today, secured)
+	inWay(t, testNoSpaceLeft, today, secured)
 }
 
 func testNoSpaceLeft(t *testing.T) {

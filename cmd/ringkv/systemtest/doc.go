@@ -7,5 +7,5 @@
 // Tests whose only time limits are long ones run in parallel after the others. The others allow no request to fail, or need the
 // processors for themselves.
 //
-// Most tests can run in several ways, and have a usual one: see inTurn. Add -secured to run them with TLS and credentials.
+// Most tests can run in several ways, and have a usual one: see inWay. Add -secured to run them with TLS and credentials.
 package systemtest

@@ -15,7 +15,7 @@ import (
 // how long the first reads take.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	inTurn(t, testFailover, today, mixed, secured)
+	inWay(t, testFailover, today, mixed, secured)
 }
 
 func testFailover(t *testing.T) {

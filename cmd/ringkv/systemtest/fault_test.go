@@ -38,7 +38,7 @@ func (f *fleet) startAll() *client.Client {
 func TestPausedNodes(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testPausedNodes, mixed, today, secured)
+	inWay(t, testPausedNodes, mixed, today, secured)
 }
 
 func testPausedNodes(t *testing.T) {
@@ -69,7 +69,7 @@ func testPausedNodes(t *testing.T) {
 func TestDeadNodeIsReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDeadNodeIsReplaced, mixed, today, secured)
+	inWay(t, testDeadNodeIsReplaced, mixed, today, secured)
 }
 
 func testDeadNodeIsReplaced(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // loses its disk, and its replacement gets the data from the others, so that another node can fail.
 func TestAddNodesUnderLoad(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testAddNodesUnderLoad, mixed, today, secured)
+	inWay(t, testAddNodesUnderLoad, mixed, today, secured)
 }
 
 func testAddNodesUnderLoad(t *testing.T) {
@@ -84,7 +84,7 @@ func check(t *testing.T, c *client.Client, n int) {
 func TestDuplicateNodeName(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testDuplicateNodeName, mixed, today, secured)
+	inWay(t, testDuplicateNodeName, mixed, today, secured)
 }
 
 func testDuplicateNodeName(t *testing.T) {
@@ -106,7 +106,7 @@ func testDuplicateNodeName(t *testing.T) {
 // TestStopAndRestart shows that a node ends soon after SIGTERM, and has all data when it starts again.
 func TestStopAndRestart(t *testing.T) {
 	t.Parallel()
-	inTurn(t, testStopAndRestart, secured, today)
+	inWay(t, testStopAndRestart, secured, today)
 }
 
 func testStopAndRestart(t *testing.T) {

@@ -17,7 +17,7 @@ var killFor = flag.Duration("kill-for", 60*time.Second, "how long TestKill kills
 func TestKill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testKill, secured, today, mixed)
+	inWay(t, testKill, secured, today, mixed)
 }
 
 func testKill(t *testing.T) {

@@ -64,7 +64,7 @@ func (w *lockTest) fail(format string, args ...any) {
 // an election takes, and holders are paused for longer than the TTL of their locks.
 func TestLocksUnderFaults(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testLocksUnderFaults, mixed, today, secured)
+	inWay(t, testLocksUnderFaults, mixed, today, secured)
 }
 
 func testLocksUnderFaults(t *testing.T) {

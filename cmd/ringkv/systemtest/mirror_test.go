@@ -19,7 +19,7 @@ import (
 func TestMirror(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testMirror, mixed, today, secured)
+	inWay(t, testMirror, mixed, today, secured)
 }
 
 func testMirror(t *testing.T) {

@@ -31,7 +31,7 @@ type record struct {
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
 // same data. It also makes them private.
 func TestReleasedData(t *testing.T) {
-	inTurn(t, testReleasedData, today, secured)
+	inWay(t, testReleasedData, today, secured)
 }
 
 func testReleasedData(t *testing.T) {

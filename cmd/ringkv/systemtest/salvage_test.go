@@ -24,7 +24,7 @@ import (
 func TestSalvageDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inTurn(t, testSalvageDrill, today, secured)
+	inWay(t, testSalvageDrill, today, secured)
 }
 
 func testSalvageDrill(t *testing.T) {

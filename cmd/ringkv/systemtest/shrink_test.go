@@ -14,7 +14,7 @@ import (
 // is dead. It shows that no request fails when a running node leaves, and that no data is lost.
 func TestRemoveNodesUnderLoad(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testRemoveNodesUnderLoad, secured, today, mixed)
+	inWay(t, testRemoveNodesUnderLoad, secured, today, mixed)
 }
 
 func testRemoveNodesUnderLoad(t *testing.T) {

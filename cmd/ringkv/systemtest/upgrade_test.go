@@ -25,7 +25,7 @@ func TestUpgrade(t *testing.T) {
 				upgradeFrom(t, released(t), true)
 				return
 			}
-			inTurn(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, secured, today)
+			inWay(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, secured, today)
 		})
 	}
 }

@@ -47,7 +47,7 @@ type watchTest struct {
 // again and again with its cursor.
 func TestWatch(t *testing.T) {
 	tier.Long(t)
-	inTurn(t, testWatch, secured, today, mixed)
+	inWay(t, testWatch, secured, today, mixed)
 }
 
 func testWatch(t *testing.T) {

@@ -22,9 +22,9 @@ var (
 	securedFlag = flag.Bool("secured", false, "run the nodes of all tests with --secret-file")
 )
 
-// inTurn runs a test in one of the given ways. The flags, or -run with the name of a subtest like TestKill/secured, select the way.
+// inWay runs a test in one of the given ways. The flags, or -run with the name of a subtest like TestKill/secured, select the way.
 // Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that CI covers all three.
-func inTurn(t *testing.T, test func(*testing.T), ways ...way) {
+func inWay(t *testing.T, test func(*testing.T), ways ...way) {
 	t.Helper()
 	if run := flag.Lookup("test.run").Value.String(); *securedFlag || !strings.Contains(run, "/") {
 		ways = []way{choose(t, ways)}
@@ -59,7 +59,7 @@ func choose(t *testing.T, ways []way) way {
 	return ways[0]
 }
 
-// wayOf returns the way in which inTurn runs a test; today's for other tests.
+// wayOf returns the way in which inWay runs a test; today's for other tests.
 func wayOf(t *testing.T) way {
 	for _, name := range strings.Split(t.Name(), "/")[1:] {
 		if w := way(name); w == mixed || w == secured {
