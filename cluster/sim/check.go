@@ -73,6 +73,12 @@ func (w *world) revertMemberFaults() {
 			n.start()
 		}
 	}
+	for _, n := range w.runningNodes() {
+		// A node that has left while it was down learns that when it asks for an incarnation. Without transactions it asks for none.
+		if m, ok := s.Node(n.id); ok && m.State == meta.Left && n.txns == nil {
+			n.leaveCluster()
+		}
+	}
 	for _, m := range s.Present() {
 		if m.State == meta.Draining && !m.Removing {
 			w.changeMember(m.ID, (*meta.State).Undrain)
