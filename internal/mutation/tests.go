@@ -51,6 +51,9 @@ func findTest(name string) (test, bool) {
 	return test{}, false
 }
 
+// directories matches those of an absolute path, which are temporary ones.
+var directories = regexp.MustCompile(` /\S+/`)
+
 // verdictIn returns the first broken promise that the output of a failed run names, cut to fit into a table. It returns "" if the run
 // has failed for another reason, such as a bad flag or a panic that the test does not report itself.
 func (t test) verdictIn(output string) string {
@@ -59,7 +62,8 @@ func (t test) verdictIn(output string) string {
 	if m == nil {
 		return ""
 	}
-	line := []rune(strings.NewReplacer("|", "/", "`", "'").Replace(strings.TrimSpace(m[1])))
+	text := directories.ReplaceAllString(strings.TrimSpace(m[1]), " ")
+	line := []rune(strings.NewReplacer("|", "/", "`", "'").Replace(text))
 	if len(line) > most {
 		line = append(line[:most], '…')
 	}
