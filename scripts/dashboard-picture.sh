@@ -32,6 +32,9 @@ sleep $((seconds * 3 / 4))
 kill -9 "$n3"
 sleep $((seconds / 4))
 
-# Root has no sandbox. The browser resolves no name, so it reaches only the node.
-chromium --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$work/browser" --window-size=1400,730 \
-	--host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' --virtual-time-budget=1500 --screenshot="$1" http://127.0.0.1:8181/ui/
+# Root has no sandbox. The browser resolves no name, so it reaches only the node. On a busy machine it sometimes hangs.
+for attempt in 1 2 3; do
+	timeout 60 chromium --headless --no-sandbox --disable-gpu --hide-scrollbars --user-data-dir="$work/browser$attempt" --window-size=1400,860 \
+		--host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' --virtual-time-budget=1500 --screenshot="$1" http://127.0.0.1:8181/ui/ && exit
+done
+exit 1
