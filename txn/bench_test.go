@@ -11,6 +11,8 @@ import (
 )
 
 // BenchmarkTransaction runs a transaction without conflicts: plan, prepares, votes, response, commits, acks.
+//
+// On two cores of an AMD EPYC, the coordinator takes 11 µs for one partition, 7 µs for two and 24 µs for five.
 func BenchmarkTransaction(b *testing.B) {
 	rg, err := ring.New(64)
 	if err != nil {

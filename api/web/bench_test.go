@@ -25,6 +25,8 @@ const drawing = `(async () => {
 })()`
 
 // BenchmarkDraw measures how long the views of 100 nodes and 1,024 partitions take to draw.
+//
+// On two cores of an AMD EPYC, the view Now takes 31 ms, and Ring 39 ms.
 func BenchmarkDraw(b *testing.B) {
 	_, url := start(b, "big")
 	tab := browser.New(b).Open(b, url+"/ui/#now", browser.Look{Width: 1400, Height: 900})

@@ -131,6 +131,8 @@ func testStream(t *testing.T, secured func() (*tls.Config, error)) {
 }
 
 // BenchmarkCall measures calls with 256 bytes by 64 callers over loopback TCP.
+//
+// On two cores of an AMD EPYC, a call takes 7 to 16 µs.
 func BenchmarkCall(b *testing.B) {
 	b.Run("tcp", func(b *testing.B) { benchmarkCall(b, nil) })
 	b.Run("tls", func(b *testing.B) { benchmarkCall(b, withTLS) })

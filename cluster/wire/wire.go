@@ -5,7 +5,7 @@
 //	envelope: Kind u8, length of the body u32, body
 //
 // Integers are little-endian if a width is given, else shortest-form unsigned varints. Byte strings follow their length, except at the
-// end of an envelope. Protobuf would be slower and allocate more (docs/performance.md).
+// end of an envelope. Protobuf would be slower and allocate more (BenchmarkRaft).
 //
 // Every value has exactly one encoding, and decoders accept nothing else. No input makes a decoder panic, or allocate more than a
 // constant times the input's length. A frame header costs at most 1 MiB. Decoded byte slices alias the input, so its buffer must not be

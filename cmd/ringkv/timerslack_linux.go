@@ -17,7 +17,8 @@ const (
 
 // relaxTimers increases the timer slack of this process, to save CPU time. While system calls are slow, as in a busy node, Go's
 // monitor thread sleeps for only 20 µs at a time. With the default slack it wakes up 14,000 times a second and interrupts the
-// threads that do the work. This program does not need such exact timers.
+// threads that do the work. This program does not need such exact timers. With more slack, puts and gets take a fifth less CPU time: compare
+// "ringkv bench --local put get" with the same after "echo 50001 >/proc/$$/timerslack_ns".
 //
 // A thread inherits the slack of the thread that created it, and the monitor thread starts before main. So relaxTimers sets the
 // slack and then executes the program again, with the same arguments and process id. Call it before anything else. It does

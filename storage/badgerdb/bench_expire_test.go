@@ -11,6 +11,8 @@ import (
 
 // BenchmarkExpire expires keys with values of 256 bytes. The cases differ in keys for each partition and partitions for each
 // batch. An operation is one key.
+//
+// On two cores of an AMD EPYC, a key takes 0.36 µs in batches of 1,024.
 func BenchmarkExpire(b *testing.B) {
 	for _, c := range []struct{ keys, partitions int }{{16, 1}, {64, 16}, {1024, 1}} {
 		b.Run(fmt.Sprintf("%dx%d", c.keys, c.partitions), func(b *testing.B) { benchExpire(b, c.keys, c.partitions, false) })

@@ -84,6 +84,8 @@ func (p *putter) fill() {
 
 // BenchmarkPut overwrites random keys out of 100,000 with values of 256 bytes, 64 in a batch, and syncs once a second as a node
 // does. The CPU time includes compactions.
+//
+// Without a memory limit the process peaks at 309 MiB.
 func BenchmarkPut(b *testing.B) {
 	p := newPutter(b, b.TempDir())
 	p.fill()

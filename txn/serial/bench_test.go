@@ -10,6 +10,8 @@ import (
 
 // BenchmarkCheck checks histories of 100,000 transactions by 64 clients: correct ones, and some with many anomalies, which take
 // longest.
+//
+// On two cores of an AMD EPYC, a history takes 0.2 to 0.8 s.
 func BenchmarkCheck(b *testing.B) {
 	tests := []struct {
 		name  string

@@ -13,6 +13,9 @@ import (
 
 // BenchmarkRequest sends requests over a loopback socket. It reports the CPU time of both sides including system time. The client
 // only makes one write and one read call per request.
+//
+// On two cores of an AMD EPYC, a GET or PUT takes 9 µs, and 17 to 18 µs with net/http. On a busy machine the gain is about a third. A
+// request has 5 to 12 allocations instead of 20 to 27.
 func BenchmarkRequest(b *testing.B) {
 	value := []byte(strings.Repeat("v", 256))
 	length := []string{strconv.Itoa(len(value))}
