@@ -268,7 +268,7 @@ func (in *inbound) handle(req *handling) {
 		ctx, done = in.deadlines.Until(time.Now().Add(req.Timeout))
 		defer done()
 	}
-	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.t.cfg.Answers
+	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.t.cfg.Answers //nolint:fatcontext // set once for each request
 	defer req.ctx.Claim.Release()
 	status, body := in.t.cfg.Handler.HandleRequest(&req.ctx, in.from, req.Method, req.Body)
 	in.t.counters.handling.Add(-1) // before the response, so that a caller that has it does not see itself counted

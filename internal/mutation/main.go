@@ -88,7 +88,7 @@ func choose(all []*bug, names []string) ([]*bug, error) {
 // printTable searches for the bugs of one list, and prints each row in Markdown as soon as it is known.
 func printTable(ctx context.Context, l *lab, o options, bugs []*bug, out io.Writer) (failures error) {
 	if len(bugs) == 0 || ctx.Err() != nil {
-		return nil
+		return ctx.Err()
 	}
 	fmt.Fprintf(out, "| %s | bug | test | first seed | runs | CPU | verdict |\n|---|---|---|--:|--:|--:|---|\n", bugs[0].list)
 	found, cpu := 0, time.Duration(0)

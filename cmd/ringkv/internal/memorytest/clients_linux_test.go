@@ -81,7 +81,7 @@ func complete(conn net.Conn, body []byte) response {
 	if _, err := conn.Write(body); err != nil {
 		return response{body: []byte(err.Error())}
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // read does
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		return response{body: []byte(err.Error())}
 	}
