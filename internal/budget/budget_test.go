@@ -168,3 +168,83 @@ func TestSharesLeaveRoom(t *testing.T) {
 		}
 	}
 }
+
+// flood has so many clients take n bytes for 50 ms, again and again, until stop is called. stop returns how often they got them.
+func flood(t *testing.T, p *budget.Pool, clients int, n int64) (stop func() (served int64)) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	var served atomic.Int64
+	for i := range clients {
+		wg.Go(func() {
+			<-time.After(time.Duration(i) * time.Microsecond)
+			for ctx.Err() == nil {
+				if c := (&budget.Claim{Pool: p}); c.Wait(ctx, n) == nil {
+					<-time.After(50 * time.Millisecond)
+					served.Add(1)
+					c.Release()
+				}
+			}
+		})
+	}
+	<-time.After(10 * time.Millisecond)
+	return func() int64 {
+		n := served.Load()
+		cancel()
+		wg.Wait()
+		return n
+	}
+}
+
+func TestModestClaimsDoNotStarveALargeOne(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		defer flood(t, p, 60, 256<<10)()
+		holding(t, p, 4*mib).Release()
+	})
+}
+
+// A modest claim that finds the reserve in use waits for the reserve, and not for the large claims before it.
+func TestLargeClaimsDoNotStarveAModestOne(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		defer holding(t, p, 14*mib).Release()
+		defer flood(t, p, 10, 4*mib)()
+		for range 8 {
+			time.AfterFunc(time.Millisecond, holding(t, p, 256<<10).Release)
+		}
+		began := time.Now()
+		if holding(t, p, 256<<10).Release(); time.Since(began) != time.Millisecond {
+			t.Errorf("served after %v", time.Since(began))
+		}
+		<-time.After(time.Millisecond)
+	})
+}
+
+// Claims that wait in vain cost the others nothing.
+func TestOverloadKeepsThroughput(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		served := func(clients int) int64 {
+			stop := flood(t, p, clients, 4*mib)
+			<-time.After(5 * time.Second)
+			return stop()
+		}
+		if few, many := served(3), served(2500); many != few || p.Stats().Refused < 2500 {
+			t.Errorf("%d claims of 2500 clients were served, and %d of 3: %+v", many, few, p.Stats())
+		}
+	})
+}
+
+// Parts of a read run in parallel, so one can get its memory after another one has got none.
+func TestRunRepeatsAfterAnyFailedTake(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		full, c := holding(t, p, 14*mib), &budget.Claim{Pool: p}
+		defer c.Release()
+		err := c.Run(t.Context(), func() error {
+			first := c.Take(mib)
+			full.Release()
+			return errors.Join(first, c.Take(mib))
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}

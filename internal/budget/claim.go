@@ -13,8 +13,9 @@ import (
 type Claim struct {
 	Pool *Pool
 
-	need atomic.Int64 // what the request uses
-	held atomic.Int64 // what it has of the pool
+	need  atomic.Int64 // what the request uses
+	held  atomic.Int64 // what it has of the pool
+	short atomic.Bool  // a Take has returned ErrExhausted
 }
 
 func (c *Claim) unlimited() bool { return c == nil || c.Pool == nil }
@@ -56,6 +57,7 @@ func (c *Claim) Take(n int64) error {
 	defer p.mu.Unlock()
 	if held := c.held.Load(); need > held {
 		if !p.tryGrow(held, need) {
+			c.short.Store(true)
 			return ErrExhausted
 		}
 		c.held.Store(need)
@@ -101,7 +103,7 @@ func (c *Claim) Run(ctx context.Context, read func() error) error {
 		if err == nil || c.unlimited() || !errors.Is(err, ErrExhausted) {
 			return err
 		}
-		if c.need.Load() <= max(c.held.Load(), Small) { // no Take has failed, but a Wait
+		if !c.short.Swap(false) { // no Take has failed, but a Wait
 			return err
 		}
 		want, began := min(2*c.need.Load(), c.Pool.size), time.Now()
@@ -125,7 +127,8 @@ func (c *Claim) Set(n int64) {
 	}
 	if held := c.held.Load(); held != n {
 		c.held.Store(n)
-		c.Pool.Add(n - held)
+		c.Pool.count(held, n)
+		c.Pool.wake()
 	}
 }
 

@@ -15,6 +15,7 @@ const modest = 256 << 10
 type Pool struct {
 	size    int64
 	used    atomic.Int64
+	modest  atomic.Int64 // the part of used that modest claims hold
 	waiting atomic.Int64 // length of queue
 	waits   atomic.Uint64
 	refused atomic.Uint64
@@ -23,6 +24,7 @@ type Pool struct {
 	mu     sync.Mutex // guards the fields below
 	queue  list.List  // of *waiter: those that hold bytes, then the others in the order of arrival
 	parked int64      // bytes that the waiters hold
+	quick  int        // waiters that are modest
 }
 
 type waiter struct {
@@ -43,8 +45,25 @@ func (p *Pool) reserve() int64 { return p.size / 8 }
 
 // Add counts n more bytes, whether they fit or not: they are for what cannot be refused. A negative n gives them back.
 func (p *Pool) Add(n int64) {
-	p.used.Add(n)
-	if n < 0 && p.waiting.Load() > 0 {
+	if p.used.Add(n); n < 0 {
+		p.wake()
+	}
+}
+
+// count records that a claim has want bytes instead of held.
+func (p *Pool) count(held, want int64) {
+	p.used.Add(want - held)
+	if held <= modest {
+		p.modest.Add(-held)
+	}
+	if want <= modest {
+		p.modest.Add(want)
+	}
+}
+
+// wake serves the waiters after bytes were given back.
+func (p *Pool) wake() {
+	if p.waiting.Load() > 0 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.grant()
@@ -58,27 +77,36 @@ func (p *Pool) fits(held, want, idle int64) bool {
 	return used+want-held <= p.size-p.reserve() || used-idle <= p.reserve()
 }
 
+// overtakes reports whether a claim is modest and has room. While others wait, modest claims have only the reserve: otherwise a steady
+// stream of them would keep the pool full. mu is held.
+func (p *Pool) overtakes(held, want int64) bool {
+	return want <= modest && p.used.Load()+want-held <= p.size && (p.queue.Len() == 0 || p.modest.Load()+want-held <= p.reserve())
+}
+
 // tryGrow takes what a claim lacks, if that needs no wait. A claim that holds bytes overtakes the queue: the sooner it ends, the sooner
 // they are free. mu is held.
 func (p *Pool) tryGrow(held, want int64) bool {
 	first := held > modest || p.queue.Len() == 0
-	if first && p.fits(held, want, held) || want <= modest && p.used.Load()+want-held <= p.size {
-		p.used.Add(want - held)
+	if first && p.fits(held, want, held) || p.overtakes(held, want) {
+		p.count(held, want)
 		return true
 	}
 	return false
 }
 
-// grant serves the waiters that fit, in their order. mu is held.
+// grant serves the waiters that fit, in their order. Behind one that does not fit, it serves only modest ones. mu is held.
 func (p *Pool) grant() {
-	for e := p.queue.Front(); e != nil; e = p.queue.Front() {
+	var next *list.Element
+	for e := p.queue.Front(); e != nil; e = next {
 		w, _ := e.Value.(*waiter)
-		if !p.fits(w.held, w.want, p.parked) {
+		switch next = e.Next(); {
+		case e == p.queue.Front() && p.fits(w.held, w.want, p.parked), p.overtakes(w.held, w.want):
+			p.count(w.held, w.want)
+			p.dequeue(e, w)
+			close(w.granted)
+		case p.quick == 0 || w.want <= modest:
 			return
 		}
-		p.used.Add(w.want - w.held)
-		p.dequeue(e, w)
-		close(w.granted)
 	}
 }
 
@@ -86,6 +114,9 @@ func (p *Pool) dequeue(e *list.Element, w *waiter) {
 	p.queue.Remove(e)
 	p.waiting.Add(-1)
 	p.parked -= w.held
+	if w.want <= modest {
+		p.quick--
+	}
 }
 
 // await takes what a claim lacks. It reports false if that has not happened within patience, or when ctx ends.
@@ -101,9 +132,12 @@ func (p *Pool) await(ctx context.Context, held, want int64, patience time.Durati
 		p.queue.MoveToFront(e)
 	}
 	p.parked += held
+	if want <= modest {
+		p.quick++
+	}
 	p.waiting.Add(1)
 	p.waits.Add(1)
-	p.grant() // Add may have seen no waiter
+	p.grant() // wake may have seen no waiter
 	p.mu.Unlock()
 
 	timer := time.NewTimer(patience)
