@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -54,8 +55,14 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 			return o, err
 		}
 	}
-	if o, err := s.reserveResults(ctx, plan, deadline); o != nil || err != nil {
-		return o, err
+	switch claim, gets := budget.Of(ctx), countGets(r.Then)+countGets(r.Else); {
+	case claim == nil || gets == 0:
+	case s.trust(claim, gets):
+		defer s.unmeasured.Add(-gets)
+	default:
+		if o, err := s.reserveResults(ctx, plan, deadline); o != nil || err != nil {
+			return o, err
+		}
 	}
 	for restarts := 0; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {

@@ -28,32 +28,41 @@ func (s *Service) hasRoom(bytes int) bool {
 	return s.bytes+bytes <= limit
 }
 
-// reserveResults takes the memory for the values that the votes will bring, since a vote cannot be refused. For a few gets that would
-// cost more than it saves, so they wait only while earlier results have overdrawn the memory. It returns an outcome if the request turns
-// out to repeat an earlier one.
+// trust lets a transaction with a few gets run without reserveResults, which would cost it more than it saves. It reports false if
+// memory is short, or could be once all such transactions have their results. Otherwise the caller must subtract gets from s.unmeasured
+// at the end.
+func (s *Service) trust(claim *budget.Claim, gets int64) bool {
+	if gets > unmeasuredGets || claim.Overdrawn() {
+		return false
+	}
+	if s.unmeasured.Add(gets) > claim.Limit()/2/largestValue {
+		s.unmeasured.Add(-gets)
+		return false
+	}
+	return true
+}
+
+// reserveResults takes the memory for the values that the votes will bring, since a vote cannot be refused. It returns an outcome if the
+// request turns out to repeat an earlier one.
 func (s *Service) reserveResults(ctx context.Context, plan *txn.Plan, deadline time.Time) (*txn.Outcome, error) {
-	claim, gets := budget.Of(ctx), countGets(plan.Request.Then)+countGets(plan.Request.Else)
-	if claim == nil || gets == 0 || gets <= unmeasuredGets && !claim.Overdrawn() {
-		return nil, nil //nolint:nilnil // it may run
+	if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
+		return o, err
 	}
 	limited, cancel := s.sched.WithDeadline(ctx, deadline)
 	defer cancel()
-	var err error
-	if gets <= unmeasuredGets {
-		err = claim.Wait(limited, int64(gets)*largestValue)
-	} else {
-		err = claim.Run(limited, func() error { return s.measure(limited, plan) })
-	}
-	if key := plan.Request.IdempotencyKey; key != nil && errors.Is(err, budget.ErrTooLarge) { // the values may have grown since it committed
-		if o, _ := s.Recall(limited, key); o != nil {
+	err := budget.Of(ctx).Run(limited, func() error { return s.measure(limited, plan) })
+	refusal := memoryError(err)
+	// Since an earlier request with the key has committed, the values may have grown, or their partitions failed.
+	if key := plan.Request.IdempotencyKey; key != nil && err != nil && !errors.Is(refusal, txn.ErrOverloaded) {
+		switch o, err := s.Recall(ctx, key); {
+		case o != nil:
 			o.SetKeys(plan.Request)
 			return o, nil
+		case err != nil && !errors.Is(err, txn.ErrUpgradePending):
+			return nil, err
 		}
 	}
-	if refusal := memoryError(err); refusal != nil {
-		return nil, refusal
-	}
-	return nil, nil //nolint:nilnil // the protocol reports other errors better
+	return nil, refusal // the protocol reports other errors better
 }
 
 // measure reads the values of all gets, and drops them. It takes twice their memory: a vote is copied on its way.
@@ -89,7 +98,7 @@ func valueBytes(sets ...command.ReadSet) (n int64) {
 	return n
 }
 
-func countGets(ops []command.TxnOp) (n int) {
+func countGets(ops []command.TxnOp) (n int64) {
 	for i := range ops {
 		if ops[i].Kind == command.OpGet {
 			n++

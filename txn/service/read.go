@@ -42,6 +42,9 @@ func (s *Service) read(ctx context.Context, plan *txn.Plan, deadline time.Time) 
 	if err != nil {
 		claim.Set(before)
 	}
+	if errors.Is(err, budget.ErrTooLarge) && len(plan.Request.If) > 0 {
+		return nil, errNeedsLocks // votes do not bring the values of conditions
+	}
 	if refusal := memoryError(err); refusal != nil {
 		return nil, refusal
 	}

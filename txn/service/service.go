@@ -23,6 +23,7 @@ type Service struct {
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
 	nonce      atomic.Uint64
+	unmeasured atomic.Int64 // gets of running transactions, see trust
 	contention contention
 	replies    replyQueue
 
