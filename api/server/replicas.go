@@ -26,12 +26,9 @@ func (s *Server) putReplicas(c echo.Context) error {
 	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
 		return err
 	}
-	body, err := readAll(r.Body, nil, maxReplicasBody)
+	body, err := readSmallBody(r, maxReplicasBody)
 	if err != nil {
-		return bodyError(err)
-	}
-	if len(body) > maxReplicasBody {
-		return &api.LimitError{What: "body", Limit: maxReplicasBody}
+		return err
 	}
 	req, err := api.DecodeReplication(body)
 	if err != nil {
