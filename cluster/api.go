@@ -35,21 +35,21 @@ func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.Partiti
 func (n *Node) List(ctx context.Context, l List) (Page, error) { return n.lister.List(ctx, l) }
 
 // Backup writes a backup of the keys with a prefix, of everything if that is empty, as of one moment between the call and the first
-// byte. start is called before that byte. Errors before it: ErrUnavailable, ErrNotMember.
+// byte. start is called before that byte. Errors before it: ErrUnavailable, ErrOverloaded, ErrNotMember.
 func (n *Node) Backup(ctx context.Context, prefix []byte, start func() io.Writer) error {
 	return n.backups.Write(ctx, prefix, start)
 }
 
 // Restore restores a backup into this cluster, which must have no keys. Requests for keys get ErrRestoring until it is complete. After
 // any error the same backup may be sent again, or GiveUpRestore deletes what came. Errors: ErrNotEmpty, ErrBadBackup, ErrDiskFull,
-// ErrUnavailable, ErrNotMember.
+// ErrUnavailable, ErrOverloaded, ErrNotMember.
 func (n *Node) Restore(ctx context.Context, backup io.Reader) (Restored, error) {
 	return n.restores.Restore(ctx, backup)
 }
 
 // Import writes the keys of a backup that begin with prefix, with into in its place, beside those that the cluster has. Keys that exist
-// are left as they are. Errors: ErrBadBackup, ErrDiskFull, ErrUnavailable, ErrNotMember: nothing was done; ErrUnknownOutcome: some keys
-// were written, and the backup may be sent again.
+// are left as they are. Errors: ErrBadBackup, ErrDiskFull, ErrUnavailable, ErrOverloaded, ErrNotMember: nothing was done;
+// ErrUnknownOutcome: some keys were written, and the backup may be sent again.
 func (n *Node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (Restored, error) {
 	return n.restores.Import(ctx, backup, prefix, into)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,6 +40,15 @@ type backups struct {
 	lister  *lister
 	txns    *txns
 	ask     func(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) // has a node execute a step; askNode
+	running atomic.Int64
+}
+
+// tooMany returns an ErrOverloaded if more backups or restores would run than the node has memory for.
+func tooMany(running int64, limit int, what string) error {
+	if running <= int64(limit) {
+		return nil
+	}
+	return fmt.Errorf("%w: this node runs %d %s already: wait for one to end, use another node, or raise --memory-bytes", ErrOverloaded, limit, what)
 }
 
 // taken is a backup whose views are open.
@@ -70,6 +80,10 @@ func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writ
 	s := b.router.State()
 	if s == nil {
 		return ErrNotMember
+	}
+	defer b.running.Add(-1)
+	if err := tooMany(b.running.Add(1), b.memory.Backups, "backups"); err != nil {
+		return err
 	}
 	t, err := b.cut(ctx, s)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -20,6 +21,7 @@ import (
 
 const (
 	importWriters = 64               // keys that are written at the same time
+	importBytes   = 8 << 20          // of their values
 	importRetries = 30 * time.Second // for one key
 )
 
@@ -37,6 +39,10 @@ type importer struct {
 func (r *restores) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
 	if r.router.State() == nil {
 		return Restored{}, ErrNotMember
+	}
+	defer r.running.Add(-1)
+	if err := r.enter(); err != nil {
+		return Restored{}, err
 	}
 	file, err := r.spool(body)
 	if err != nil {
@@ -131,13 +137,20 @@ func (i *importer) check(it *command.RestoredItem) error {
 
 func (i *importer) write(ctx context.Context, file *os.File) error {
 	g, writeCtx := errgroup.WithContext(ctx)
-	g.SetLimit(importWriters)
+	room := semaphore.NewWeighted(importBytes)
 	err := i.eachItem(file, func(it *command.RestoredItem) error {
+		size := int64(min(max(len(it.Value), importBytes/importWriters), importBytes))
+		if err := room.Acquire(writeCtx, size); err != nil {
+			return err
+		}
 		w := Write{
 			Key: it.Key, Value: slices.Clone(it.Value), ContentType: it.ContentType,
 			Cond: command.Condition{IfNoneMatchAny: true}, TTL: time.Duration(it.TTL) * time.Millisecond,
 		}
-		g.Go(func() error { return i.put(writeCtx, w) })
+		g.Go(func() error {
+			defer room.Release(size)
+			return i.put(writeCtx, w)
+		})
 		return writeCtx.Err()
 	})
 	return errors.Join(g.Wait(), err)

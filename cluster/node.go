@@ -208,7 +208,7 @@ func (n *Node) connect() (err error) {
 	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: &n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}
 	n.backups = backups{localNode: l, router: n.router, methods: &n.methods, lister: &n.lister, txns: &n.txns}
 	n.backups.ask = n.backups.askNode
-	n.restores = restores{l, n.router, &n.methods, &n.store, n.disk.Usage}
+	n.restores = restores{localNode: l, router: n.router, methods: &n.methods, store: &n.store, usage: n.disk.Usage}
 	n.registerMethods()
 
 	n.clusterState = clusterState{&n.store}

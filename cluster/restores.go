@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,6 +36,8 @@ const (
 	loadBytes   = 256 << 10
 	loadRecords = 1024 // that one log entry has at most, since each record costs some writes
 	maxLoads    = 16   // log entries that are not applied yet
+	// maxPendingBytes limits the records that wait for more of their partition. With many partitions it makes the entries shorter.
+	maxPendingBytes = 16 << 20
 	// restoreStepTime is how long a partition may be without a leader.
 	restoreStepTime = 30 * time.Second
 	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds.
@@ -48,6 +51,7 @@ type restores struct {
 	methods *methods
 	store   *store
 	usage   func() worker.DiskUsage
+	running atomic.Int64 // restores and imports
 }
 
 // Restored says what a restore brought.
@@ -70,11 +74,20 @@ func (r *restores) awaitLevel(ctx context.Context) error {
 	return nil
 }
 
+// enter counts a restore or an import, also if it refuses it.
+func (r *restores) enter() error {
+	return tooMany(r.running.Add(1), r.memory.Restores, "restores and imports")
+}
+
 // Restore restores a backup. It may be repeated with the same backup after any error.
 func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error) {
 	s := r.router.State()
 	if s == nil {
 		return Restored{}, ErrNotMember
+	}
+	defer r.running.Add(-1)
+	if err := r.enter(); err != nil {
+		return Restored{}, err
 	}
 	if err := r.awaitLevel(ctx); err != nil {
 		return Restored{}, err
@@ -92,7 +105,7 @@ func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err != nil {
 		return Restored{}, err
 	}
-	l := loader{restores: r, id: id, finished: make([]bool, s.Partitions), pending: make([][]byte, s.Partitions), count: make([]int, s.Partitions)}
+	l := loader{restores: r, id: id, finished: make([]bool, s.Partitions)}
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
@@ -280,9 +293,43 @@ func (r *restores) restoreTokens(ctx context.Context, tokens []backupfile.Token)
 type loader struct {
 	*restores
 	id       uint64
-	finished []bool   // partitions that clients use already, after an interruption at the end
-	pending  [][]byte // records that were not sent yet, by partition
-	count    []int    // of pending records
+	finished []bool // partitions that clients use already, after an interruption at the end
+}
+
+// loads collects records, and passes them to send in the size of log entries.
+type loads struct {
+	send    func(p ring.PartitionID, records []byte)
+	pending [][]byte // records that were not sent yet, by partition
+	count   []int    // of pending records
+	bytes   int      // of all pending records
+}
+
+func newLoads(partitions int, send func(ring.PartitionID, []byte)) *loads {
+	return &loads{send: send, pending: make([][]byte, partitions), count: make([]int, partitions)}
+}
+
+func (l *loads) add(p ring.PartitionID, record []byte) {
+	if l.count[p] >= loadRecords || len(l.pending[p])+len(record) > loadBytes {
+		l.flush(p)
+	}
+	l.pending[p] = append(l.pending[p], record...)
+	l.count[p]++
+	if l.bytes += len(record); l.bytes > maxPendingBytes {
+		l.flushAll()
+	}
+}
+
+func (l *loads) flush(p ring.PartitionID) {
+	if records := l.pending[p]; len(records) > 0 {
+		l.pending[p], l.count[p], l.bytes = nil, 0, l.bytes-len(records)
+		l.send(p, records)
+	}
+}
+
+func (l *loads) flushAll() {
+	for p := range l.pending {
+		l.flush(ring.PartitionID(p))
+	}
 }
 
 func (l *loader) begin(ctx context.Context, states []command.Result) error {
@@ -297,17 +344,15 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 	g, loadCtx := errgroup.WithContext(ctx)
 	g.SetLimit(maxLoads)
 	rg := l.router.Ring()
-	send := func(p ring.PartitionID) {
-		records := l.pending[p]
-		l.pending[p], l.count[p] = nil, 0
-		if len(records) == 0 || l.finished[p] {
+	entries := newLoads(len(l.finished), func(p ring.PartitionID, records []byte) {
+		if l.finished[p] {
 			return
 		}
 		g.Go(func() error {
 			_, err := l.step(loadCtx, p, command.Restore{Step: command.RestoreLoad, ID: l.id, Records: records})
 			return err
 		})
-	}
+	})
 	var keys uint64
 	for loadCtx.Err() == nil {
 		records, err := file.Next()
@@ -323,11 +368,7 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 				} else {
 					p = rg.Partition(r.Response.Hash[:])
 				}
-				if l.count[p] >= loadRecords || len(l.pending[p])+len(r.Encoded) > loadBytes {
-					send(p)
-				}
-				l.count[p]++
-				l.pending[p] = append(l.pending[p], r.Encoded...)
+				entries.add(p, r.Encoded)
 				return nil
 			})
 		}
@@ -335,9 +376,7 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 			return errors.Join(badBackup(err), g.Wait())
 		}
 	}
-	for p := range l.pending {
-		send(ring.PartitionID(p))
-	}
+	entries.flushAll()
 	if err := g.Wait(); err != nil {
 		return err
 	}

@@ -54,6 +54,8 @@ type Budget struct {
 	TxnBytes int
 	// Connections limits the connections of clients.
 	Connections int
+	// Backups limits the backups that this node sends at once, and Restores the restores and imports that it receives.
+	Backups, Restores int
 }
 
 // New divides so many bytes, at least MinBytes. 0 means 4 GiB.
@@ -73,6 +75,8 @@ func New(bytes int64) *Budget {
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
 		TxnBytes:      int(min(rest/10, 256<<20)),
 		Connections:   int(min(bytes/connectionShare, 1<<30)),
+		Backups:       int(min(bytes/(128<<20), 1<<10)),
+		Restores:      int(min(bytes/(256<<20), 1<<10)),
 	}
 }
 

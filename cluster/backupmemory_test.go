@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+	"testing"
+
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/ring"
+)
+
+func TestRestoreKeepsFewRecordsOfManyPartitions(t *testing.T) {
+	kept, record := 0, make([]byte, 10<<10)
+	l := newLoads(MaxPartitions, func(_ ring.PartitionID, records []byte) { kept -= len(records) })
+	for p := range ring.PartitionID(MaxPartitions) {
+		kept += len(record)
+		if l.add(p, record); kept > maxPendingBytes {
+			t.Fatalf("%d bytes are kept after %d records", kept, p+1)
+		}
+	}
+	if l.flushAll(); kept != 0 {
+		t.Errorf("%d bytes were not sent", kept)
+	}
+}
+
+func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 1, func(c *Config) { c.MemoryBytes = budget.MinBytes })
+	n, file := c.nodes[0], c.backup("")
+	backUp := func(stall func()) error {
+		return n.Backup(t.Context(), nil, func() io.Writer { stall(); return io.Discard })
+	}
+	importFile := func(stall func()) error {
+		_, err := n.Import(t.Context(), io.MultiReader(emptyReader(stall), bytes.NewReader(file)), nil, []byte("new/"))
+		return err
+	}
+	for limit, run := range map[int]func(stall func()) error{n.memory.Backups: backUp, n.memory.Restores: importFile} {
+		var wg sync.WaitGroup
+		proceed := make(chan struct{})
+		for range limit {
+			stalled := make(chan struct{}, 2)
+			wg.Go(func() {
+				if err := run(func() { stalled <- struct{}{}; <-proceed }); err != nil {
+					t.Error(err)
+					stalled <- struct{}{}
+				}
+			})
+			<-stalled
+		}
+		if err := run(func() {}); !errors.Is(err, ErrOverloaded) {
+			t.Errorf("one more than %d: %v", limit, err)
+		}
+		close(proceed)
+		wg.Wait()
+		c.must("run after the others", run(func() {}))
+	}
+}
+
+// emptyReader calls its function when it is read.
+type emptyReader func()
+
+func (r emptyReader) Read([]byte) (int, error) {
+	r()
+	return 0, io.EOF
+}
