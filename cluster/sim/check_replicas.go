@@ -125,6 +125,9 @@ func (c *replicaChecks) compare(id checkID) {
 		}
 	}
 	r := replicacheck.Compare(len(voters), answers)
+	if r.Unequal != nil && !r.Replace && id.p != ring.MetaPartition && c.isDrawn(id.p) {
+		c.put(id.p, func(reply) {}) // as an operator would; the next check repeats it if it fails
+	}
 	if !r.Replace {
 		return
 	}
@@ -133,6 +136,14 @@ func (c *replicaChecks) compare(id checkID) {
 			c.replace(n, id.p, r.Majority, replaceTries)
 		}
 	}
+}
+
+// isDrawn reports whether exactly half of the replicas are altered, so that no check may replace any. That happens with four replicas:
+// an altered leader sends snapshots, and a second replica may be altered while the first is down.
+func (c *replicaChecks) isDrawn(p ring.PartitionID) bool {
+	all := c.values(p)
+	right := slices.DeleteFunc(slices.Clone(all), func(v string) bool { return v == "wrong" })
+	return len(all) >= 4 && 2*len(right) == len(all)
 }
 
 // replace restores a replica from a leader that belongs to the majority. If the node leads, it transfers the leadership first.
@@ -186,20 +197,24 @@ func (c *replicaChecks) ballast(p ring.PartitionID) []byte {
 // putBallast puts the key, and has its value altered in a replica some time later, again and again.
 func (c *replicaChecks) putBallast(p ring.PartitionID) {
 	w := c.w
-	again := func() { w.after(requestTimeout, func() { c.putBallast(p) }) }
-	gateway := w.randomNode()
-	if gateway == nil {
-		again()
-		return
-	}
-	cmd := command.Append(nil, &command.Command{Kind: command.KindPut, Key: c.ballast(p), Value: []byte("right")})
-	w.send(gateway, &request{kind: txnCommand, group: p, data: cmd, done: func(rep reply) {
+	c.put(p, func(rep reply) {
 		if rep.outcome != answered {
-			again()
+			w.after(requestTimeout, func() { c.putBallast(p) })
 			return
 		}
 		w.after(w.randomDuration(0, 5*time.Second), func() { c.alter(p) })
-	}})
+	})
+}
+
+// put gives the key its right value.
+func (c *replicaChecks) put(p ring.PartitionID, done func(reply)) {
+	gateway := c.w.randomNode()
+	if gateway == nil {
+		done(reply{outcome: noEffect})
+		return
+	}
+	cmd := command.Append(nil, &command.Command{Kind: command.KindPut, Key: c.ballast(p), Value: []byte("right")})
+	c.w.send(gateway, &request{kind: txnCommand, group: p, data: cmd, done: done})
 }
 
 // alter changes the value in the engine of one node, behind the state machine's back, unless another one is altered still.
