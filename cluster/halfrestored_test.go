@@ -59,8 +59,11 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		}
 	})
 	t.Run("backups at a node that does not know of the restore", func(t *testing.T) {
-		unaware := c.nodes[1].backups
-		unaware.txns = &txns{executor: new(executor.Executor)}
+		b := &c.nodes[1].backups
+		unaware := backups{
+			localNode: b.localNode, router: b.router, methods: b.methods, lister: b.lister, ask: b.ask,
+			txns: &txns{executor: new(executor.Executor)},
+		}
 		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
 			t.Errorf("got %v, want ErrRestoring", err)
 		}
