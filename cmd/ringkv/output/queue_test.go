@@ -57,6 +57,7 @@ func TestQueueBlocked(t *testing.T) {
 			if n, err := q.Write([]byte(line)); n != len(line) || err != nil {
 				t.Fatalf("Write = %d, %v", n, err)
 			}
+			synctest.Wait() // a queue that begins only after the first dropped line reports two gaps
 		}
 		const kept = maxQueued / 1024
 		if got := q.Dropped(); got != lines-kept {
