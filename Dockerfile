@@ -19,8 +19,8 @@ RUN go mod download
 COPY . .
 # The version is VERSION if that is given, else "dev" and the commit: of .git only the files that name it are copied.
 ARG VERSION=
-# The build cache would only swell the layer. /out/empty gives directories their owner, below.
-RUN mkdir -p /out/empty \
+# The build cache would only swell the layer. /out/data is empty: it gives the volume its owner, below.
+RUN mkdir -p /out/data /out/root/tmp && chmod 1777 /out/root/tmp \
  && commit=$(sh scripts/commit.sh) \
  && version=${VERSION:-dev${commit:+-$commit}} \
  && CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=${version}" -o /out/ringkv ./cmd/ringkv \
@@ -29,9 +29,9 @@ RUN mkdir -p /out/empty \
 FROM scratch
 COPY --from=build /out/ringkv /ringkv
 # A new named volume takes over the owner of the directory it is mounted on.
-COPY --from=build --chown=65532:65532 /out/empty /data
-# "ringkv import -" keeps its input here. With --read-only, add --tmpfs /tmp.
-COPY --from=build --chown=65532:65532 /out/empty /tmp
+COPY --from=build --chown=65532:65532 /out/data /data
+# "ringkv import -" keeps its input here. With --read-only, add --tmpfs /tmp, which takes over the mode of this directory.
+COPY --from=build /out/root/ /
 
 ENV RINGKV_DATA_DIR=/data \
     RINGKV_HTTP=0.0.0.0:8080 \
