@@ -49,8 +49,8 @@ type garbageTest struct {
 func newGarbageTest(t *testing.T) *garbageTest {
 	t.Helper()
 	p := policy{tableBytes: 64 << 10, levelZeroTables: 4, levelZeroBytes: 256 << 10, baseLevelBytes: 256 << 10, sweepEvery: defaultPolicy().sweepEvery}
-	g := &garbageTest{t: t, dir: diskDir, policy: p, keys: 2000, valueBytes: 500}
-	g.open(newDisk(image{}))
+	g := &garbageTest{t: t, dir: t.TempDir(), policy: p, keys: 2000, valueBytes: 500}
+	g.open(newOSFS()) // a disk in memory is not safe for the merges that run beside the test
 	g.write(func(int) bool { return true }, g.valueBytes)
 	g.pass(time.Minute)
 	return g
