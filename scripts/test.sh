@@ -36,8 +36,9 @@ run_sequential() { [ ${#sequential[@]} -eq 0 ] || run sequential 19 -p 1 "${sequ
 
 run_others() {
 	local status=0
+	local -r lanes=$(($(getconf _NPROCESSORS_ONLN) + 1)) # the system tests take one from the start to the end, and mostly wait
 	[ ${#plain[@]} -eq 0 ] || run plain 0 "${plain[@]}" || status=1
-	[ ${#raced[@]} -eq 0 ] || run raced 0 -race "${raced[@]}" || status=1
+	[ ${#raced[@]} -eq 0 ] || run raced 0 -race -p "$lanes" "${raced[@]}" || status=1
 	return $status
 }
 
