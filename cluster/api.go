@@ -8,12 +8,33 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+)
+
+// The types of requests and answers. Package keys documents their fields.
+type (
+	// Item is a key as a read found it.
+	Item = keys.Item
+	// Write is a put or a delete.
+	Write = keys.Write
+	// List asks for one page of the keys in [Start, End), in byte order over all partitions.
+	List = keys.List
+	// Page is the result of a List.
+	Page = keys.Page
+	// LockRequest asks for a client lock.
+	LockRequest = keys.LockRequest
+	// Lock is a client lock that is held.
+	Lock = keys.Lock
+	// TokenRights is what the bearer of an access token may do.
+	TokenRights = keys.TokenRights
+	// Token is an access token as operators see it.
+	Token = keys.Token
 )
 
 // The requests of clients and coordinators. Each part of the node serves its own.
@@ -156,6 +177,14 @@ func (n *Node) AskTxn(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	return n.txns.Ask(ctx, to, body)
 }
 
+// answerTxn has the coordinator of this node answer an AskTxn.
+func (n *Node) answerTxn(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if n.cfg.OnTxn == nil || !n.isMember() {
+		return nil, ErrNotMember
+	}
+	return n.cfg.OnTxn(ctx, from, body)
+}
+
 // Who this node is, and the members of its cluster.
 
 // ID is this node's number, 0 until it is a member.
@@ -186,6 +215,29 @@ func (n *Node) RenewIncarnation(ctx context.Context) (uint64, error) { return n.
 
 // Incarnations lists those of all nodes that ever were members, as this node has heard, by number. Error: ErrNotMember.
 func (n *Node) Incarnations() ([]Incarnations, error) { return incarnationsOf(n.router.State()) }
+
+// TxnKey returns the key with which transaction IDs are signed, "" until the node is a member. Clients must not learn it.
+func (n *Node) TxnKey() string {
+	if s := n.router.State(); s != nil {
+		return s.TxnKey()
+	}
+	return ""
+}
+
+// HasIncarnation reports whether the metadata group has given a node this incarnation. It needs no other node for the answer yes.
+func (n *Node) HasIncarnation(ctx context.Context, node ring.NodeID, number uint64) (bool, error) {
+	if s := n.router.State(); s != nil {
+		if m, _ := s.Node(node); m.Incarnation >= number {
+			return true, nil
+		}
+	}
+	s, _, err := n.clusterState.read(ctx)
+	if err != nil {
+		return false, err
+	}
+	m, _ := s.Node(node)
+	return m.Incarnation >= number, nil
+}
 
 // SetForgotten has the metadata group record that all incarnations of a node below first are forgotten in every group. It may be
 // repeated. Errors: meta.ErrAlive, ErrUnavailable; ErrUnknownOutcome.
@@ -280,16 +332,22 @@ func (n *Node) Ready(ctx context.Context) error { return n.readiness.check(ctx) 
 
 // CreateToken stores an access token by its hash. ttl 0 means that it does not expire. Errors: as Write.
 func (n *Node) CreateToken(ctx context.Context, hash [32]byte, t TokenRights, ttl time.Duration) (Token, error) {
-	return n.tokens.create(ctx, hash, t, ttl)
+	return n.tokens.Create(ctx, hash, t, ttl)
 }
 
 // FindToken returns the access token with this hash, as this node knows it. Errors: ErrNotFound.
 func (n *Node) FindToken(ctx context.Context, hash [32]byte) (Token, error) {
-	return n.tokens.find(ctx, hash, time.Now())
+	return n.tokens.Find(ctx, hash, time.Now())
 }
 
 // Tokens returns all access tokens, as this node knows them.
-func (n *Node) Tokens() ([]Token, error) { return n.tokens.list(time.Now()) }
+func (n *Node) Tokens() ([]Token, error) { return n.tokens.List(time.Now()) }
 
 // RevokeToken deletes an access token. Errors: ErrNotFound, and as Write.
-func (n *Node) RevokeToken(ctx context.Context, id string) error { return n.tokens.revoke(ctx, id) }
+func (n *Node) RevokeToken(ctx context.Context, id string) error { return n.tokens.Revoke(ctx, id) }
+
+// TokensAreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
+// metadata group, and returns false if it is not sure when ctx ends.
+func (n *Node) TokensAreCurrent(ctx context.Context) bool {
+	return n.isMember() && n.tokens.AreCurrent(ctx)
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -35,12 +36,13 @@ const (
 // backups takes backups of the whole cluster.
 type backups struct {
 	*localNode
-	router  *router.Router
-	methods *methods
-	lister  *lister
-	txns    *txns
-	ask     func(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) // has a node execute a step; askNode
-	running atomic.Int64
+	router      *router.Router
+	methods     *methods
+	tokenStore  *keys.Tokens
+	clientsWait func() bool
+	txns        *keys.Txns
+	ask         func(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) // has a node execute a step; askNode
+	running     atomic.Int64
 }
 
 // tooMany returns an ErrOverloaded if more backups or restores would run than the node has memory for.
@@ -90,7 +92,7 @@ func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writ
 		return backupError(err)
 	}
 	defer t.close()
-	if b.txns.executor.ClientsWait() { // describe checks every view, but not on nodes of older builds
+	if b.clientsWait() { // describe checks every view, but not on nodes of older builds
 		return ErrRestoring
 	}
 	switch err := t.settle(ctx); {
@@ -380,30 +382,12 @@ func prefixEnd(prefix []byte) []byte {
 
 // tokens returns all access tokens.
 func (b *backups) tokens(ctx context.Context) ([]backupfile.Token, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
-	defer cancel()
+	items, err := b.tokenStore.AtLeader(ctx)
 	var tokens []backupfile.Token
-	l := List{Start: []byte(meta.TokenPrefix), End: prefixEnd([]byte(meta.TokenPrefix)), Limit: 1000, MaxBytes: 1 << 20}
-	for l.Start != nil {
-		parts, rest, err := b.lister.scanLeaders(ctx, []ring.PartitionID{ring.MetaPartition}, l)
-		if err != nil {
-			return nil, router.ReadError(err)
-		}
-		if len(rest) > 0 { // no leader: ask again
-			select {
-			case <-ctx.Done():
-				return nil, context.Cause(ctx)
-			case <-time.After(router.MaxPause):
-			}
-			continue
-		}
-		page := merge(parts, l)
-		for _, it := range page.Items {
-			tokens = append(tokens, backupfile.Token{
-				Hash: strings.TrimPrefix(string(it.Key), meta.TokenPrefix), Rights: json.RawMessage(it.Value), TTL: it.TTL.Milliseconds(),
-			})
-		}
-		l.Start = page.Next
+	for _, it := range items {
+		tokens = append(tokens, backupfile.Token{
+			Hash: strings.TrimPrefix(string(it.Key), meta.TokenPrefix), Rights: json.RawMessage(it.Value), TTL: it.TTL.Milliseconds(),
+		})
 	}
-	return tokens, nil
+	return tokens, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -79,7 +80,7 @@ type backupPosition struct {
 type backupViews struct {
 	*localNode
 	executor *executor.Executor
-	txns     *txns
+	txns     *keys.Txns
 	usage    func() worker.DiskUsage
 	corrupt  func(p ring.PartitionID, err error)
 

@@ -122,7 +122,7 @@ func (n *Node) serve() error {
 	close(n.member)
 	n.tasks.Go(n.incarnation.begin)
 	n.tasks.Go(n.readiness.catchUp)
-	n.tasks.Go(n.dateTokens)
+	n.tasks.Go(func() { n.tokens.KeepDated(n.ctx, n.logger) })
 	n.tasks.Go(n.warnOfIgnoredSettings)
 	return nil
 }

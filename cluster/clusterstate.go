@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -14,11 +16,14 @@ import (
 
 // clusterState reads and changes what the metadata group stores: members and placement (meta.State), and the state of an upgrade
 // (meta.Upgrade). Any node may change them, by compare-and-set.
-type clusterState struct{ store *store }
+type clusterState struct {
+	store  *keys.Store
+	engine executor.Engine
+}
 
 // read returns the State as it is now. The one that this node has applied may be older.
 func (c *clusterState) read(ctx context.Context) (*meta.State, command.Version, error) {
-	it, err := c.store.getFrom(ctx, ring.MetaPartition, []byte(meta.Key), false)
+	it, err := c.store.GetMeta(ctx, meta.Key)
 	if err != nil {
 		return nil, 0, fmt.Errorf("read cluster state: %w", err)
 	}
@@ -29,7 +34,7 @@ func (c *clusterState) read(ctx context.Context) (*meta.State, command.Version, 
 // stored returns the State as this node last applied it. It is nil if the node was admitted and has applied nothing since, or if
 // damage has destroyed it.
 func (c *clusterState) stored() (*meta.State, error) {
-	v := c.store.engine.View()
+	v := c.engine.View()
 	defer v.Close()
 	item, err := storage.Get(v, ring.MetaPartition, []byte(meta.Key))
 	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrCorrupt) {
@@ -76,7 +81,7 @@ func (c *clusterState) replace(ctx context.Context, key string, value []byte, ve
 	if version == 0 {
 		put.Cond = command.Condition{IfNoneMatchAny: true}
 	}
-	res, err := c.store.writeTo(ctx, ring.MetaPartition, put)
+	res, err := c.store.WriteMeta(ctx, put)
 	if err != nil {
 		return false, err
 	}
@@ -109,9 +114,9 @@ func (c *clusterState) readUpgrade(ctx context.Context, local bool) (*meta.Upgra
 
 func (c *clusterState) getUpgradeKey(ctx context.Context, key string, local bool) (Item, error) {
 	if local {
-		return c.store.getLocal(ctx, ring.MetaPartition, getRequest{key: []byte(key), stale: true})
+		return c.store.GetMetaLocal(ctx, key)
 	}
-	return c.store.getFrom(ctx, ring.MetaPartition, []byte(key), false)
+	return c.store.GetMeta(ctx, key)
 }
 
 // changeUpgrade changes the state of the upgrade. fn may run several times; its meta.ErrNoChange counts as success.

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -43,7 +44,9 @@ func (c *testCluster) writeLedger() (p ring.PartitionID) {
 		}
 		for i, n := range c.nodes {
 			c.wait("the last value", func() bool {
-				it, err := n.store.getLocal(c.t.Context(), p, getRequest{ledgerKey(ledgerKeys - 1), true})
+				v := n.engine.View()
+				defer v.Close()
+				it, err := storage.Get(v, p, ledgerKey(ledgerKeys-1))
 				return err == nil && bytes.HasPrefix(it.Value, []byte(age))
 			})
 			c.flush(i)

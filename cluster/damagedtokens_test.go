@@ -28,7 +28,7 @@ func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
 	if list, err := n.Tokens(); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("listing: %v, %v", list, err)
 	}
-	if err := n.RevokeToken(t.Context(), "0200000000000000"[:tokenIDLength]); !errors.Is(err, ErrUnavailable) {
+	if err := n.RevokeToken(t.Context(), "0200000000000000"); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("revoking a token that may not be installed yet: %v", err)
 	}
 	c.wait("another leader", func() bool { return n.router.Follows(ring.MetaPartition) })

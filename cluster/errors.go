@@ -2,14 +2,12 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -28,9 +26,9 @@ var (
 	// waited for it already. Nothing was done.
 	ErrLocked = worker.ErrLocked
 	// ErrLockLost is returned when a client's lock is no longer held under the token. Nothing was done.
-	ErrLockLost = errors.New("lock is not held under this token")
+	ErrLockLost = keys.ErrLockLost
 	// ErrUpgradePending is returned for a request that members of an older build do not understand. Nothing was done.
-	ErrUpgradePending = errors.New("a member runs an older build")
+	ErrUpgradePending = keys.ErrUpgradePending
 	// ErrSuperseded is returned when another request with the same idempotency key waits for a client's lock.
 	ErrSuperseded = worker.ErrSuperseded
 	// ErrDiskFull is returned for writes that need space while the leader's disk has too little. Nothing was done.
@@ -66,20 +64,7 @@ type OldBuildsError = meta.OldBuildsError
 type ReplicasStayError = meta.ReplicasStayError
 
 // LockHeldError is returned when a client lock was held by others for as long as the request could wait. Nothing was done.
-type LockHeldError struct {
-	Owner string
-	TTL   time.Duration // left to the holder, at least 1 ms
-}
-
-func (e *LockHeldError) Error() string {
-	return fmt.Sprintf("the lock is held by %q, for another %v unless it is renewed", e.Owner, e.TTL)
-}
+type LockHeldError = keys.LockHeldError
 
 // ConditionError is returned when a write's condition does not hold; nothing was changed.
-type ConditionError struct {
-	Version command.Version // the present one, 0 if the key is absent
-}
-
-func (e *ConditionError) Error() string {
-	return fmt.Sprintf("condition does not hold: the key is at version %d", e.Version)
-}
+type ConditionError = keys.ConditionError

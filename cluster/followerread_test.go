@@ -23,21 +23,21 @@ func TestFollowersServeReads(t *testing.T) {
 			served++
 			var item Item
 			c.wait("a read at a follower", func() (ok bool) {
-				item, ok, err = n.store.getAsFollower(t.Context(), p, []byte(key))
+				item, ok, err = n.store.GetAsFollower(t.Context(), p, []byte(key))
 				return ok
 			})
 			if err != nil || string(item.Value) != key || item.Partition != p || item.TTL <= 0 || item.TTL > time.Hour+time.Millisecond {
 				t.Errorf("%s at node %d: %+v, %v", key, n.self(), item, err)
 			}
 			c.wait("a read of a missing key at a follower", func() (ok bool) {
-				_, ok, err = n.store.getAsFollower(t.Context(), p, []byte("missing"))
+				_, ok, err = n.store.GetAsFollower(t.Context(), p, []byte("missing"))
 				return ok
 			})
 			if !errors.Is(err, engine.ErrNotFound) {
 				t.Errorf("a missing key at node %d: %v", n.self(), err)
 			}
 			c.wait("several keys at a follower", func() bool {
-				set, ok, _ := n.txns.readKeysAsFollower(t.Context(), p, [][]byte{[]byte(key), []byte("missing")})
+				set, ok, _ := n.txns.ReadKeysAsFollower(t.Context(), p, [][]byte{[]byte(key), []byte("missing")})
 				return ok && len(set.Items) == 2 && set.Items[0].Version == item.Version && set.Items[1].Version == 0
 			})
 		}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -61,8 +60,8 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 	t.Run("backups at a node that does not know of the restore", func(t *testing.T) {
 		b := &c.nodes[1].backups
 		unaware := backups{
-			localNode: b.localNode, router: b.router, methods: b.methods, lister: b.lister, ask: b.ask,
-			txns: &txns{executor: new(executor.Executor)},
+			localNode: b.localNode, router: b.router, methods: b.methods, tokenStore: b.tokenStore, ask: b.ask,
+			clientsWait: func() bool { return false },
 		}
 		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
 			t.Errorf("got %v, want ErrRestoring", err)

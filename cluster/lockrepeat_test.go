@@ -16,10 +16,13 @@ func abandonGrant(t *testing.T, n *Node, r LockRequest) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &acquisition{req: &r, id: command.SharedWaiter(r.Key, 1), sent: true}
+	id := command.SharedWaiter(r.Key, 1)
+	acquire := command.Append(nil, &command.Command{Kind: command.KindAcquireLease, Lease: &command.Lease{
+		Name: r.Name, Waiter: id, Retried: true, Owner: r.Owner, TTL: command.Millis(r.TTL.Milliseconds()),
+	}})
 	done := make(chan error, 1)
 	op := &worker.Op{
-		Group: p, Kind: worker.Write, Data: a.command(), Acquire: &worker.PendingAcquire{Waiter: a.id},
+		Group: p, Kind: worker.Write, Data: acquire, Acquire: &worker.PendingAcquire{Waiter: id},
 		Done: func(op *worker.Op) { done <- op.Err },
 	}
 	op.Acquire.Canceled.Store(true)

@@ -7,11 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/lease"
 )
 
 type locked struct {
@@ -122,27 +118,4 @@ func TestWaitersSurviveTheirLeader(t *testing.T) {
 	if first.Token >= l2.Token || l2.Token >= l3.Token || l2.Owner != "second" || l3.Owner != "third" {
 		t.Fatalf("%+v, %+v, %+v", first, l2, l3)
 	}
-}
-
-func TestLeaseRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		l := lease.Lease{
-			FencingToken: command.Version(rapid.Uint64Range(1, 1<<53).Draw(t, "token")), TTL: command.Millis(rapid.Uint64Range(0, 1<<53).Draw(t, "ttl")),
-			Waiters: rapid.IntRange(0, 1<<31).Draw(t, "waiters"), Owner: rapid.String().Draw(t, "owner"),
-		}
-		got, err := decodeLease(encodeLease(l))
-		if err != nil || got.Owner != l.Owner || got.FencingToken != l.FencingToken || got.TTL != l.TTL || got.Waiters != l.Waiters {
-			t.Fatalf("%+v became %+v, %v", l, got, err)
-		}
-	})
-}
-
-// FuzzDecodeLease: no bytes make it do anything but return a lease or an error.
-func FuzzDecodeLease(f *testing.F) {
-	f.Add(encodeLease(lease.Lease{FencingToken: 1, TTL: 2, Waiters: 3, Owner: "o"}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if l, err := decodeLease(b); err == nil && l.FencingToken == 0 {
-			t.Fatalf("%+v", l)
-		}
-	})
 }

@@ -4,8 +4,8 @@
 // committed by raft (cluster/replica), what is stored by the state machine (storage). What a node knows of other nodes are
 // hints: a wrong one costs a round trip, never a wrong answer.
 //
-// Requests take this way: a part of this package (store, lister, txns, locks, watchSource, groups) has cluster/router find a
-// node that can answer. That node's cluster/executor executes the request on its replicas. methods.go lists the requests.
+// Requests take this way: api.go passes them to a part such as cluster/internal/keys, which has cluster/router find a node that
+// can answer. That node's cluster/executor executes the request on its replicas.
 package cluster
 
 import (
@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/scrub"
@@ -55,11 +56,12 @@ type Node struct {
 	hub       *watch.Hub
 
 	methods methods
-	store   store
-	lister  lister
-	txns    txns
-	locks   locks
-	watches watchSource
+	store   *keys.Store
+	lister  *keys.Lister
+	txns    *keys.Txns
+	locks   *keys.Locks
+	watches *keys.WatchSource
+	tokens  *keys.Tokens
 	groups  groups
 
 	backupViews backupViews
@@ -74,7 +76,6 @@ type Node struct {
 	incarnation  incarnation
 	controller   controller
 	upgrades     upgrades
-	tokens       tokens
 	readiness    readiness
 
 	disk      diskGuard
@@ -196,22 +197,25 @@ func (n *Node) connect() (err error) {
 		Limit: n.scrubber.Limit, Usage: n.disk.Usage, Corrupt: n.scrubber.Report, Replace: n.replaceReplica, Logger: n.logger,
 	})
 
-	n.store = store{n.router, &n.methods, n.executor, n.engine, n.disk.admitWrite, n.scrubber.Report, n.executor.ClientsWait}
-	n.lister = lister{self: l.self, router: n.router, store: &n.store}
-	n.txns = txns{l, n.router, &n.methods, n.executor, &n.disk}
-	n.locks = locks{
-		self: l.self, router: n.router, methods: &n.methods, executor: n.executor, incarnation: &n.incarnation, admit: n.disk.admit,
+	data := keys.Config{
+		Router: n.router, Executor: n.executor, Engine: n.engine,
+		Admit: n.disk.admit, AdmitWrite: n.disk.admitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
-	n.watches = watchSource{l, n.router, &n.methods, n.executor, n.changes, n.engine, n.disk.Usage}
-	n.hub = watch.New(watch.Config{Cluster: &n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger})
+	n.store = keys.NewStore(data)
+	n.lister = keys.NewLister(n.store)
+	n.tokens = keys.NewTokens(n.lister)
+	n.txns = keys.NewTxns(data, n.answerTxn)
+	n.locks = keys.NewLocks(data, n.incarnation.wait)
+	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
+	n.hub = watch.New(watch.Config{Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger})
 	n.groups = groups{localNode: l, router: n.router, methods: &n.methods, executor: n.executor, clusterState: &n.clusterState}
-	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: &n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}
-	n.backups = backups{localNode: l, router: n.router, methods: &n.methods, lister: &n.lister, txns: &n.txns}
+	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}
+	n.backups = backups{localNode: l, router: n.router, methods: &n.methods, tokenStore: n.tokens, clientsWait: n.executor.ClientsWait, txns: n.txns}
 	n.backups.ask = n.backups.askNode
-	n.restores = restores{localNode: l, router: n.router, methods: &n.methods, store: &n.store, usage: n.disk.Usage}
+	n.restores = restores{localNode: l, router: n.router, methods: &n.methods, store: n.store, executor: n.executor, admit: n.disk.admitWrite, usage: n.disk.Usage}
 	n.registerMethods()
 
-	n.clusterState = clusterState{&n.store}
+	n.clusterState = clusterState{n.store, n.engine}
 	n.members = members{localNode: l, router: n.router, clusterState: &n.clusterState}
 	n.joiner = joiner{l, &n.clusterState, &n.members, &n.groups, n.formation}
 	n.addresses = addresses{localNode: l, router: n.router, duplicates: &n.duplicates}
@@ -229,14 +233,13 @@ func (n *Node) connect() (err error) {
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
 	})
 	n.groups.monitor, n.members.monitor = n.monitor, n.monitor
-	n.tokens = tokens{&n.store}
 	n.upgrades = upgrades{l, n.router, n.executor, &n.clusterState, &n.duplicates}
 	n.controller = controller{
 		localNode: l, router: n.router, executor: n.executor, clusterState: &n.clusterState, members: &n.members, groups: &n.groups,
 		joiner: &n.joiner, addresses: &n.addresses, incarnation: &n.incarnation, upgrades: &n.upgrades,
 	}
 	n.readiness = readiness{
-		localNode: l, router: n.router, executor: n.executor, engine: n.engine, clusterState: &n.clusterState, watches: &n.watches,
+		localNode: l, router: n.router, executor: n.executor, engine: n.engine, clusterState: &n.clusterState, watches: n.watches,
 		duplicates: &n.duplicates, incarnation: &n.incarnation,
 	}
 

@@ -104,7 +104,7 @@ func (n *Node) openPeers() error {
 		Listener:        ln,
 		Handler:         n.router,
 		HandleInline:    n.answerInline,
-		HandleAsync:     n.txns.BeginRequest,
+		HandleAsync:     n.router.BeginRequest,
 		OnRaft:          func(_ ring.NodeID, batch []wire.RaftMessage) { n.executor.Deliver(batch) },
 		OnLeaders:       n.router.LearnAnnounced,
 		OnPeer:          n.onPeer,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -36,7 +37,7 @@ type readiness struct {
 	executor     *executor.Executor
 	engine       *writeback.Engine
 	clusterState *clusterState
-	watches      *watchSource
+	watches      *keys.WatchSource
 	duplicates   *duplicates
 	incarnation  *incarnation
 
@@ -155,7 +156,7 @@ func placedOn(s *meta.State, p ring.PartitionID, node ring.NodeID) bool {
 // answers until deadline, it does not wait for the replica.
 func (r *readiness) catchUpWith(p ring.PartitionID, deadline time.Time) {
 	ctx, cancel := context.WithTimeout(r.ctx, max(time.Until(deadline), minIndexTimeout))
-	index, err := r.watches.appliedIndex(ctx, p)
+	index, err := r.watches.AppliedIndex(ctx, p)
 	cancel()
 	if err != nil {
 		r.logger.Debug("partition without a leader", "partition", p, "err", err)

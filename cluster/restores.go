@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -47,11 +49,13 @@ const (
 // restores restores backups into this cluster. All of their state is in the partitions, so any node may continue.
 type restores struct {
 	*localNode
-	router  *router.Router
-	methods *methods
-	store   *store
-	usage   func() worker.DiskUsage
-	running atomic.Int64 // restores and imports
+	router   *router.Router
+	methods  *methods
+	store    *keys.Store
+	executor *executor.Executor
+	admit    func(p ring.PartitionID, cmd []byte) error
+	usage    func() worker.DiskUsage
+	running  atomic.Int64 // restores and imports
 }
 
 // Restored says what a restore brought.
@@ -264,11 +268,10 @@ func (r *restores) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte
 	if command.KindOf(cmd) != command.KindRestore {
 		return command.Result{}, router.ErrMalformed
 	}
-	cmd = append([]byte(nil), cmd...) // the worker changes it in place, also after an attempt was abandoned
-	if err := r.store.admit(p, cmd); err != nil {
+	if err := r.admit(p, cmd); err != nil {
 		return command.Result{}, err
 	}
-	return r.store.replicas.Apply(ctx, p, cmd)
+	return r.executor.Apply(ctx, p, cmd)
 }
 
 // restoreTokens stores the access tokens of the backup beside those that the cluster has.
@@ -282,7 +285,7 @@ func (r *restores) restoreTokens(ctx context.Context, tokens []backupfile.Token)
 			return badBackup(backupfile.ErrDamaged)
 		}
 		w := Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
-		if _, err := r.store.writeTo(ctx, ring.MetaPartition, w); err != nil {
+		if _, err := r.store.WriteMeta(ctx, w); err != nil {
 			return fmt.Errorf("store access token: %w", err)
 		}
 	}
@@ -387,4 +390,17 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 		return badBackup(backupfile.ErrDamaged)
 	}
 	return nil
+}
+
+type tokenRefusalKey struct{}
+
+// RefuseTokens returns a context with which Node.Restore fails with refusal if the backup has access tokens. It then stores none of them.
+func RefuseTokens(ctx context.Context, refusal error) context.Context {
+	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
+}
+
+// tokenRefusal returns the error that RefuseTokens has set, or nil.
+func tokenRefusal(ctx context.Context) error {
+	refusal, _ := ctx.Value(tokenRefusalKey{}).(error)
+	return refusal
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/ring"
 )
 
 // n3 returns alone, so its replica of the metadata applies no expiry. One token was stored as released builds do it.
@@ -23,15 +22,16 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 	n1 := r.running[1]
 	expiring, released, lasting := [32]byte{1}, [32]byte{2}, [32]byte{3}
 	releasedKey := []byte(meta.TokenPrefix + hex.EncodeToString(released[:]))
-	_, err := n1.store.writeTo(t.Context(), ring.MetaPartition, Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
+	_, err := n1.store.WriteMeta(t.Context(), Write{Key: releasedKey, Value: []byte(`{"name":"old","monitor":true}`), TTL: time.Hour})
 	r.must("store token", err)
 	_, err = n1.CreateToken(t.Context(), lasting, TokenRights{Name: "lasting"}, 0)
 	r.must("create token", err)
 	_, err = n1.CreateToken(t.Context(), expiring, TokenRights{Name: "expiring"}, time.Hour)
 	r.must("create token", err)
 	r.wait("n3 has all tokens with their dates", func() bool {
-		all, _ := r.running[3].tokens.all()
-		return len(all) == 3 && all[0].ExpiresAt != 0 && all[1].ExpiresAt != 0
+		all, _ := r.running[3].tokens.List(time.Now())
+		undated, _ := r.running[3].tokens.List(time.Now().Add(2 * time.Hour))
+		return len(all) == 3 && len(undated) == 1
 	})
 	current := func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -48,15 +48,15 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		t.Error("n3 is alone, and takes its tokens for current")
 	}
 	for _, hash := range [][32]byte{expiring, released} {
-		token, err := n3.tokens.find(t.Context(), hash, time.Now().Add(30*time.Minute))
+		token, err := n3.tokens.Find(t.Context(), hash, time.Now().Add(30*time.Minute))
 		if err != nil || token.TTL <= 20*time.Minute || token.TTL > 31*time.Minute || token.Monitor != (hash == released) {
 			t.Errorf("after half of its time: %+v, %v", token, err)
 		}
-		if token, err := n3.tokens.find(t.Context(), hash, time.Now().Add(70*time.Minute)); !errors.Is(err, ErrNotFound) {
+		if token, err := n3.tokens.Find(t.Context(), hash, time.Now().Add(70*time.Minute)); !errors.Is(err, ErrNotFound) {
 			t.Errorf("after its time: %+v, %v", token, err)
 		}
 	}
-	if list, err := n3.tokens.list(time.Now().Add(70 * time.Minute)); err != nil || len(list) != 1 || list[0].Name != "lasting" || list[0].TTL != 0 {
+	if list, err := n3.tokens.List(time.Now().Add(70 * time.Minute)); err != nil || len(list) != 1 || list[0].Name != "lasting" || list[0].TTL != 0 {
 		t.Errorf("listed after that time: %+v, %v", list, err)
 	}
 }

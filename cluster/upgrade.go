@@ -10,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/ring"
 )
 
 const (
@@ -142,7 +141,7 @@ func (u *upgrades) advance(s *meta.State) error {
 	}
 	if step == meta.StepBeginWait {
 		wait := Write{Key: []byte(meta.UpgradeWaitKey), Value: []byte{}, TTL: u.cfg.UpgradeWait}
-		if _, err := u.clusterState.store.writeTo(ctx, ring.MetaPartition, wait); err != nil {
+		if _, err := u.clusterState.store.WriteMeta(ctx, wait); err != nil {
 			return err
 		}
 		u.logger.Info("all members understand a higher feature level", "level", next.Next, "rises_in", u.cfg.UpgradeWait)

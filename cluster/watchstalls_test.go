@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"testing"
 	"time"
 
@@ -17,7 +16,7 @@ func TestWatchReadsLongValuesInParts(t *testing.T) {
 	const count, valueBytes, maxBytes = 12, 100 << 10, 256 << 10
 	c := newTestCluster(t, 1, func(c *Config) { c.Partitions = 1 })
 	n := c.nodes[0]
-	start, err := n.watches.appliedIndex(t.Context(), 0)
+	start, err := n.watches.AppliedIndex(t.Context(), 0)
 	c.must("index", err)
 	for i := range count {
 		_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "blob/%d", i), Value: make([]byte, valueBytes)})
@@ -47,15 +46,6 @@ func TestWatchReadsLongValuesInParts(t *testing.T) {
 	for _, got := range read(start, "flag").Changes {
 		if got.Value != nil {
 			t.Errorf("a read for another prefix has loaded %s", got.Key)
-		}
-	}
-}
-
-func TestHistoryQueryCarriesPrefix(t *testing.T) {
-	for _, prefix := range [][]byte{nil, []byte("a/")} {
-		want := watch.Query{Wants: []watch.Want{{Partition: 3, After: 9}}, Wait: time.Second, MaxBytes: 5, Prefix: prefix}
-		if got, err := decodeHistoryQuery(encodeHistoryQuery(0, want)[2:]); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 	}
 }

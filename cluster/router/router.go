@@ -18,6 +18,7 @@ import (
 	"context"
 	"encoding/binary"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/transport"
@@ -39,6 +40,7 @@ type Router struct {
 	reach       reach
 	hasMajority func(ring.PartitionID) bool // see SetMajority; nil: every partition has one
 	handlers    [maxNumber + 1]Handler
+	async       [maxNumber + 1]AsyncHandler
 }
 
 // New returns a Router. self is this node's number, 0 until it is a member.
@@ -52,6 +54,9 @@ func New(self func() ring.NodeID) *Router {
 	})
 	return r
 }
+
+// Self is this node's number, 0 until it is a member.
+func (r *Router) Self() ring.NodeID { return r.self() }
 
 // Connect sets the connections to the other nodes. It must be called before requests are sent.
 func (r *Router) Connect(peers *transport.Transport) { r.peers = peers }
@@ -80,4 +85,24 @@ func (r *Router) HandleRequest(ctx context.Context, from ring.NodeID, method uin
 		return EncodeError(err)
 	}
 	return transport.StatusOK, resp
+}
+
+// AsyncHandler takes another node's request that needs no goroutine while it waits. It must not block. within is the caller's
+// remaining time.
+type AsyncHandler func(p ring.PartitionID, body []byte, within time.Duration, respond transport.Respond)
+
+// HandleAsync has h take the requests of a method in place of its Handler. It must be called before the transport starts.
+func (r *Router) HandleAsync(number Number, h AsyncHandler) { r.async[number] = h }
+
+// BeginRequest takes calls to be relayed, and requests that have an AsyncHandler (transport.Config.HandleAsync).
+func (r *Router) BeginRequest(_ ring.NodeID, method uint8, within time.Duration, body []byte, respond transport.Respond) bool {
+	switch {
+	case method == uint8(NumberRelay):
+		r.Relay(within, body, respond)
+	case len(body) >= 2 && method <= uint8(maxNumber) && r.async[method] != nil:
+		r.async[method](ring.PartitionID(binary.BigEndian.Uint16(body)), body[2:], within, respond)
+	default:
+		return false
+	}
+	return true
 }

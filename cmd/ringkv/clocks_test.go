@@ -22,7 +22,7 @@ var timeless = []string{"ring", "txn",
 var wallClocks = map[string]string{
 	"cluster/restorefloor.go":           "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/transfer/file.go":          "a file's name",
-	"cluster/tokens.go":                 "the expiry of an access token on a node without a majority",
+	"cluster/internal/keys/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":         "the age of a transaction: who waits for whom",
 	"api/server/collector.go":           "a metric",
 	"api/server/metrics.go":             "a metric",

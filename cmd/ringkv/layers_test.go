@@ -136,7 +136,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/router",
 		deps: []string{
-			"internal/budget", "internal/feature", "ring", "storage/engine", "cluster/wire", "cluster/transport", "cluster/replica",
+			"internal/budget", "internal/feature", "ring", "storage/engine", "storage/command", "cluster/wire", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/worker", "cluster/diskspace",
 		},
 	},
@@ -157,6 +157,15 @@ var layers = []layer{
 			"cluster/replica", "cluster/meta", "cluster/backup/backupfile", "cluster/datadir", "storage/datasync", "txn",
 		},
 		tests: []string{"internal/feature", "storage/memdb", "storage/raftlog/memfs", "cluster/worker"},
+	},
+	{
+		pkg: "cluster/internal/keys",
+		deps: []string{
+			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
+			"storage/change", "storage/lease", "storage", "storage/changelog", "cluster/transport", "cluster/replica", "cluster/meta",
+			"cluster/watch", "cluster/worker", "cluster/diskspace", "cluster/router", "cluster/executor",
+		},
+		tests: []string{"storage/snapshot", "storage/badgerdb", "storage/writeback"},
 	},
 	{pkg: "cluster/history"},
 	{pkg: "cluster/internal/control", deps: []string{"internal/sched", "ring", "cluster/meta", "cluster/worker"}},
@@ -185,11 +194,11 @@ var layers = []layer{
 		pkg: "cluster",
 		deps: []string{
 			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
-			"storage/change", "storage/lease", "storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
+			"storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
 			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
 			"cluster/backup", "cluster/backup/backupfile", "internal/machine", "internal/network",
-			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
+			"cluster/internal/keys", "cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
 			"cluster/internal/control", "cluster/internal/leaders", "cluster/internal/balancer", "cluster/internal/replicacount", "internal/sched",
 			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
 		},
@@ -292,7 +301,7 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"cluster", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sync", []string{"cluster", "cluster/internal/keys", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},

@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"encoding/binary"
@@ -36,7 +36,7 @@ func decodeHistoryQuery(b []byte) (watch.Query, error) {
 		Wait:     time.Duration(r.UpTo(uint64(maxHistoryWait/time.Millisecond))) * time.Millisecond,
 		MaxBytes: int(r.UpTo(maxHistoryBytes)),
 	}
-	for n := r.UpTo(MaxPartitions); n > 0 && r.Err == nil; n-- {
+	for n := r.UpTo(maxHistoryWants); n > 0 && r.Err == nil; n-- {
 		q.Wants = append(q.Wants, watch.Want{Partition: ring.PartitionID(r.UpTo(math.MaxUint16)), After: r.Uvarint()})
 	}
 	if r.Err == nil && len(r.Rest) > 0 {
@@ -79,4 +79,13 @@ func decodeHistoryAnswers(b []byte) ([]watch.Answer, error) {
 		return nil, router.ErrMalformed
 	}
 	return answers, nil
+}
+
+func encodeIndex(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
+
+func decodeIndex(b []byte) (uint64, error) {
+	if len(b) != 8 {
+		return 0, router.ErrMalformed
+	}
+	return binary.BigEndian.Uint64(b), nil
 }

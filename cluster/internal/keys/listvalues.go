@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func (l *List) memory() int {
 }
 
 // readOmitted reads up to limit bytes of the values that a scan of v has omitted, from the first item on.
-func (r *lister) readOmitted(v engine.View, items []Item, limit int) error {
+func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 	for i := range items {
 		it := &items[i]
 		if it.Omitted == 0 {
@@ -44,7 +44,7 @@ func (r *lister) readOmitted(v engine.View, items []Item, limit int) error {
 		}
 		full, err := storage.Get(v, it.Partition, it.Key)
 		if err != nil {
-			r.store.corrupt(it.Partition, err)
+			r.cfg.Corrupt(it.Partition, err)
 			return err
 		}
 		it.Value, it.Omitted = full.Value, 0
@@ -53,7 +53,7 @@ func (r *lister) readOmitted(v engine.View, items []Item, limit int) error {
 }
 
 // getOmitted replaces items whose values other nodes have omitted by what a GET finds now.
-func (r *lister) getOmitted(ctx context.Context, page *Page, l *List) error {
+func (r *Lister) getOmitted(ctx context.Context, page *Page, l *List) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxValueReads)
 	removed := make([]bool, len(page.Items))
@@ -66,7 +66,7 @@ func (r *lister) getOmitted(ctx context.Context, page *Page, l *List) error {
 		got = true
 		g.Go(func() error {
 			now, err := r.store.getFrom(ctx, it.Partition, it.Key, false)
-			if errors.Is(err, ErrNotFound) {
+			if errors.Is(err, engine.ErrNotFound) {
 				removed[i] = true
 				return nil
 			}

@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -33,9 +34,18 @@ type Token struct {
 	TTL time.Duration // left; 0 if it does not expire
 }
 
-// tokens stores access tokens in the metadata group, by the hash of each token. Every node has a replica of that group and looks tokens
+// Tokens stores access tokens in the metadata group, by the hash of each token. Every node has a replica of that group and looks tokens
 // up there, so requests need no other node.
-type tokens struct{ store *store }
+type Tokens struct {
+	cfg    Config
+	store  *Store
+	lister *Lister
+}
+
+// NewTokens returns the Tokens of a node.
+func NewTokens(lister *Lister) *Tokens {
+	return &Tokens{cfg: lister.cfg, store: lister.store, lister: lister}
+}
 
 // storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
 // has the end of the token by the wall clock, which every node can check alone. The earlier end counts.
@@ -74,21 +84,21 @@ func (t *storedToken) at(now time.Time) (Token, bool) {
 	return token, left > 0
 }
 
-// create stores a token. ttl 0 means that it does not expire.
-func (t *tokens) create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
+// Create stores a token. ttl 0 means that it does not expire.
+func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, ttl time.Duration) (Token, error) {
 	value, err := encodeToken(token, ttl)
 	if err != nil {
 		return Token{}, err
 	}
 	key := meta.TokenPrefix + hex.EncodeToString(hash[:])
-	if _, err := t.store.writeTo(ctx, ring.MetaPartition, Write{Key: []byte(key), Value: value, TTL: ttl}); err != nil {
+	if _, err := t.store.WriteMeta(ctx, Write{Key: []byte(key), Value: value, TTL: ttl}); err != nil {
 		return Token{}, fmt.Errorf("store access token: %w", err)
 	}
 	return Token{TokenRights: token, ID: tokenID(key), TTL: ttl}, nil
 }
 
-// find returns the token with this hash as this node knows it. Errors: ErrNotFound.
-func (t *tokens) find(ctx context.Context, hash [32]byte, now time.Time) (Token, error) {
+// Find returns the token with this hash as this node knows it. Errors: ErrNotFound.
+func (t *Tokens) Find(ctx context.Context, hash [32]byte, now time.Time) (Token, error) {
 	key := []byte(meta.TokenPrefix + hex.EncodeToString(hash[:]))
 	item, err := t.read(ctx, key)
 	if err != nil {
@@ -102,7 +112,7 @@ func (t *tokens) find(ctx context.Context, hash [32]byte, now time.Time) (Token,
 	if token, valid := stored.at(now); valid {
 		return token, nil
 	}
-	return Token{}, ErrNotFound
+	return Token{}, engine.ErrNotFound
 }
 
 // leaderTimeout is how long a node with damaged metadata waits for the leader's record of a token.
@@ -110,11 +120,11 @@ const leaderTimeout = 3 * time.Second
 
 // read returns a record from this node's replica. If that is damaged, it asks the leader first: the replica may have lost the record,
 // or have stopped applying revocations.
-func (t *tokens) read(ctx context.Context, key []byte) (Item, error) {
-	if t.store.replicas.Damaged(ring.MetaPartition) {
+func (t *Tokens) read(ctx context.Context, key []byte) (Item, error) {
+	if t.cfg.Executor.Damaged(ring.MetaPartition) {
 		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 		defer cancel()
-		if item, err := t.store.getFrom(ctx, ring.MetaPartition, key, false); err == nil || errors.Is(err, ErrNotFound) {
+		if item, err := t.store.getFrom(ctx, ring.MetaPartition, key, false); err == nil || errors.Is(err, engine.ErrNotFound) {
 			return item, err
 		}
 	}
@@ -122,18 +132,18 @@ func (t *tokens) read(ctx context.Context, key []byte) (Item, error) {
 }
 
 // view shows this node's replica, unless that is being replaced: then it lacks tokens, and may show revoked ones.
-func (t *tokens) view() (engine.View, error) {
-	v := t.store.engine.View()
+func (t *Tokens) view() (engine.View, error) {
+	v := t.cfg.Engine.View()
 	marker, err := layout.ReadMarker(v, ring.MetaPartition)
 	if err == nil && marker.Kind == layout.NoMarker {
 		return v, nil
 	}
 	v.Close()
-	return nil, cmp.Or(err, fmt.Errorf("%w: this node is replacing its copy of the access tokens", ErrUnavailable))
+	return nil, cmp.Or(err, fmt.Errorf("%w: this node is replacing its copy of the access tokens", router.ErrUnavailable))
 }
 
-// list returns all valid tokens as this node knows them.
-func (t *tokens) list(now time.Time) ([]Token, error) {
+// List returns all valid tokens as this node knows them.
+func (t *Tokens) List(now time.Time) ([]Token, error) {
 	all, err := t.all()
 	var list []Token
 	for i := range all {
@@ -145,7 +155,7 @@ func (t *tokens) list(now time.Time) ([]Token, error) {
 }
 
 // all returns the records in this node's replica.
-func (t *tokens) all() ([]storedToken, error) {
+func (t *Tokens) all() ([]storedToken, error) {
 	v, err := t.view()
 	if err != nil {
 		return nil, err
@@ -174,10 +184,10 @@ func (t *tokens) all() ([]storedToken, error) {
 	return list, nil
 }
 
-// revoke deletes the token with this ID. Errors: ErrNotFound.
-func (t *tokens) revoke(ctx context.Context, id string) error {
+// Revoke deletes the token with this ID. Errors: ErrNotFound.
+func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	if len(id) != tokenIDLength {
-		return ErrNotFound
+		return engine.ErrNotFound
 	}
 	v, err := t.view()
 	if err != nil {
@@ -191,11 +201,11 @@ func (t *tokens) revoke(ctx context.Context, id string) error {
 		return fmt.Errorf("find access token: %w", err)
 	}
 	if len(items) == 0 {
-		return ErrNotFound
+		return engine.ErrNotFound
 	}
-	res, err := t.store.writeTo(ctx, ring.MetaPartition, Write{Delete: true, Key: items[0].Key})
+	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: items[0].Key})
 	if err == nil && res.Status == command.StatusAbsent {
-		return ErrNotFound
+		return engine.ErrNotFound
 	}
 	return err
 }
@@ -203,32 +213,34 @@ func (t *tokens) revoke(ctx context.Context, id string) error {
 func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefix)[:tokenIDLength] }
 
 // replicaMeta describes this node's replica of the metadata group.
-func (t *tokens) replicaMeta() (layout.Meta, error) {
-	v := t.store.engine.View()
+func (t *Tokens) replicaMeta() (layout.Meta, error) {
+	v := t.cfg.Engine.View()
 	defer v.Close()
 	return layout.ReadMeta(v, ring.MetaPartition)
 }
 
-// dateInterval is how often the leader of the metadata group looks for tokens of older builds.
-const dateInterval = time.Second
+const (
+	dateInterval = time.Second // how often the leader of the metadata group looks for tokens of older builds
+	dateTimeout  = 5 * time.Second
+)
 
-// dateTokens adds ExpiresAt to the tokens that older builds have created or backed up, while this node leads the metadata group. It
-// returns when the node stops.
-func (n *Node) dateTokens() {
+// KeepDated adds ExpiresAt to the tokens that older builds have created or backed up, while this node leads the metadata group. It
+// returns when ctx ends.
+func (t *Tokens) KeepDated(ctx context.Context, logger *slog.Logger) {
 	ticker := time.NewTicker(dateInterval)
 	defer ticker.Stop()
 	for done := command.Version(0); ; {
 		select {
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		if !n.LeadsMeta() {
+		if t.cfg.Router.Leader(ring.MetaPartition) != t.cfg.Router.Self() {
 			continue
 		}
-		if m, err := n.tokens.replicaMeta(); err == nil && m.Revision != done {
-			if err := n.tokens.date(n.ctx); err != nil {
-				n.logger.Debug("add expiry times to access tokens", "err", err)
+		if m, err := t.replicaMeta(); err == nil && m.Revision != done {
+			if err := t.date(ctx); err != nil {
+				logger.Debug("add expiry times to access tokens", "err", err)
 				continue
 			}
 			done = m.Revision
@@ -237,8 +249,8 @@ func (n *Node) dateTokens() {
 }
 
 // date adds ExpiresAt to each token that has only a TTL. The condition keeps it from bringing back one that was revoked meanwhile.
-func (t *tokens) date(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+func (t *Tokens) date(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, dateTimeout)
 	defer cancel()
 	all, err := t.all()
 	if err != nil {
@@ -252,28 +264,44 @@ func (t *tokens) date(ctx context.Context) error {
 		if w.Value, err = encodeToken(old.TokenRights, old.item.TTL); err != nil {
 			return err
 		}
-		if _, err := t.store.writeTo(ctx, ring.MetaPartition, w); err != nil {
+		if _, err := t.store.WriteMeta(ctx, w); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// TokensAreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
-// metadata group, and returns false if it is not sure when ctx ends.
-func (n *Node) TokensAreCurrent(ctx context.Context) bool {
-	if !n.isMember() {
-		return false
+// atLeaderTimeout is how long AtLeader waits for a leader.
+const atLeaderTimeout = 20 * time.Second
+
+// AtLeader returns the records of all tokens as they are now.
+func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) {
+	ctx, cancel := context.WithTimeout(ctx, atLeaderTimeout)
+	defer cancel()
+	var items []Item
+	l := List{Start: []byte(meta.TokenPrefix), End: storage.PastFolder([]byte(meta.TokenPrefix), false), Limit: 1000, MaxBytes: 1 << 20}
+	for l.Start != nil {
+		page, err := t.lister.listIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
+		if err != nil {
+			return nil, err
+		}
+		items, l.Start = append(items, page.Items...), page.Next
 	}
-	atLeader, err := n.backups.tokens(ctx)
+	return items, nil
+}
+
+// AreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
+// metadata group, and returns false if it is not sure when ctx ends.
+func (t *Tokens) AreCurrent(ctx context.Context) bool {
+	atLeader, err := t.AtLeader(ctx)
 	if err != nil {
 		return false
 	}
 	valid := make(map[string]bool, len(atLeader))
-	for _, t := range atLeader {
-		valid[meta.TokenPrefix+t.Hash] = true
+	for _, it := range atLeader {
+		valid[string(it.Key)] = true
 	}
-	local, err := n.tokens.all()
+	local, err := t.all()
 	if err != nil {
 		return false
 	}
@@ -284,19 +312,6 @@ func (n *Node) TokensAreCurrent(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	case <-time.After(router.MaxPause):
-		return n.TokensAreCurrent(ctx)
+		return t.AreCurrent(ctx)
 	}
-}
-
-type tokenRefusalKey struct{}
-
-// RefuseTokens returns a context with which Node.Restore fails with refusal if the backup has access tokens. It then stores none of them.
-func RefuseTokens(ctx context.Context, refusal error) context.Context {
-	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
-}
-
-// tokenRefusal returns the error that RefuseTokens has set, or nil.
-func tokenRefusal(ctx context.Context) error {
-	refusal, _ := ctx.Value(tokenRefusalKey{}).(error)
-	return refusal
 }

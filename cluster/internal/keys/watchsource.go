@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/watch"
@@ -20,41 +19,48 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/changelog"
-	"github.com/ringkv/ringkv/storage/writeback"
 )
 
-// watchSource gives the watchers of this node the changes of all partitions (watch.Cluster). It reads those of this node's replicas
+// WatchSource gives the watchers of this node the changes of all partitions (watch.Cluster). It reads those of this node's replicas
 // from the change log, and others from other nodes.
-type watchSource struct {
-	*localNode
-	router   *router.Router
-	methods  *methods
-	executor *executor.Executor
-	changes  *changelog.Log
-	engine   *writeback.Engine
-	usage    func() worker.DiskUsage
+type WatchSource struct {
+	cfg       Config
+	changes   *changelog.Log
+	clusterID func() string
+	stop      <-chan struct{}
+
+	appliedIndex router.Method[struct{}, uint64]
+	history      router.Method[watch.Query, []watch.Answer]
 }
 
-var _ watch.Cluster = (*watchSource)(nil)
+// NewWatchSource returns the WatchSource of a node. stop is closed when the node stops.
+func NewWatchSource(cfg Config, changes *changelog.Log, clusterID func() string, stop <-chan struct{}) *WatchSource {
+	s := &WatchSource{cfg: cfg, changes: changes, clusterID: clusterID, stop: stop}
+	s.appliedIndex = router.Register(cfg.Router, router.NumberAppliedIndex,
+		router.EncodeNothing, router.DecodeNothing, encodeIndex, decodeIndex, s.appliedIndexLocal)
+	s.history = router.Register(cfg.Router, router.NumberHistory,
+		encodeHistoryQuery, decodeHistoryQuery, encodeHistoryAnswers, decodeHistoryAnswers, s.historyLocal)
+	return s
+}
 
 // ID implements watch.Cluster.
-func (s *watchSource) ID() string { return s.identity.Load().ClusterID }
+func (s *WatchSource) ID() string { return s.clusterID() }
 
 // Partitions implements watch.Cluster.
-func (s *watchSource) Partitions() int {
-	if state := s.router.State(); state != nil {
+func (s *WatchSource) Partitions() int {
+	if state := s.cfg.Router.State(); state != nil {
 		return state.Partitions
 	}
 	return 0
 }
 
 // AppliedIndexes implements watch.Cluster.
-func (s *watchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
+func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	indexes := make([]uint64, s.Partitions())
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range indexes {
 		g.Go(func() (err error) {
-			indexes[i], err = s.appliedIndex(ctx, ring.PartitionID(i))
+			indexes[i], err = s.AppliedIndex(ctx, ring.PartitionID(i))
 			return err
 		})
 	}
@@ -68,13 +74,13 @@ func (s *watchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 // has just lost its leader. Then their changes reach the watcher, although they may have been acknowledged before.
 const maxCommitWait = 2 * time.Second
 
-// appliedIndex asks the leader of p for an index at or above everything acknowledged before the call.
-func (s *watchSource) appliedIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
-	return router.Call(ctx, s.router, &s.methods.appliedIndex, p, router.Options{Repeatable: true}, struct{}{})
+// AppliedIndex asks the leader of p for an index at or above everything acknowledged before the call.
+func (s *WatchSource) AppliedIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
+	return router.Call(ctx, s.cfg.Router, &s.appliedIndex, p, router.Options{Repeatable: true}, struct{}{})
 }
 
-func (s *watchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (uint64, error) {
-	open, err := s.executor.ConfirmRangeRead(ctx, p, nil, nil)
+func (s *WatchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (uint64, error) {
+	open, err := s.cfg.Executor.ConfirmRangeRead(ctx, p, nil, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -82,7 +88,7 @@ func (s *watchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID,
 	wait, cancel := context.WithTimeout(ctx, maxCommitWait)
 	defer cancel()
 	for _, key := range open.Locked {
-		if _, err := s.executor.ConfirmKeyRead(wait, p, key); err != nil {
+		if _, err := s.cfg.Executor.ConfirmKeyRead(wait, p, key); err != nil {
 			break
 		}
 	}
@@ -94,16 +100,16 @@ func (s *watchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID,
 }
 
 // Sources implements watch.Cluster: this node if it can, then the leader, then the other replicas.
-func (s *watchSource) Sources(p ring.PartitionID) []ring.NodeID {
-	all := s.router.ReplicaNodes(p)
+func (s *WatchSource) Sources(p ring.PartitionID) []ring.NodeID {
+	all := s.cfg.Router.ReplicaNodes(p)
 	out := make([]ring.NodeID, 0, len(all)+1)
-	for _, node := range []ring.NodeID{s.self(), s.router.Leader(p)} {
-		if node != 0 && !slices.Contains(out, node) && (node != s.self() || s.keepsUp(p)) {
+	for _, node := range []ring.NodeID{s.cfg.Router.Self(), s.cfg.Router.Leader(p)} {
+		if node != 0 && !slices.Contains(out, node) && (node != s.cfg.Router.Self() || s.keepsUp(p)) {
 			out = append(out, node)
 		}
 	}
 	for _, node := range all {
-		if node != s.self() && !slices.Contains(out, node) {
+		if node != s.cfg.Router.Self() && !slices.Contains(out, node) {
 			out = append(out, node)
 		}
 	}
@@ -112,47 +118,48 @@ func (s *watchSource) Sources(p ring.PartitionID) []ring.NodeID {
 
 // keepsUp reports whether this node's replica of p is in the placement and hears from its leader. A replica that other nodes reach
 // and this node does not gets no entries. On a nearly full disk a follower refuses snapshots, and then entries.
-func (s *watchSource) keepsUp(p ring.PartitionID) bool {
-	leader := s.router.Leader(p)
+func (s *WatchSource) keepsUp(p ring.PartitionID) bool {
+	leader := s.cfg.Router.Leader(p)
 	switch {
 	case s.changes.Through(p) == 0:
 		return false
-	case leader == s.self():
+	case leader == s.cfg.Router.Self():
 		return true
-	case s.usage() > worker.Normal:
+	case s.cfg.DiskUsage() > worker.Normal:
 		return false
 	}
-	return slices.Contains(s.router.ReplicaNodes(p), s.self()) && (leader == 0 || s.router.RelayTo(leader) == 0)
+	return slices.Contains(s.cfg.Router.ReplicaNodes(p), s.cfg.Router.Self()) && (leader == 0 || s.cfg.Router.RelayTo(leader) == 0)
 }
 
 // CutOff returns an error if this node may miss changes that other nodes get: it reaches no leader, or it lacks one and reaches less
 // than half of the members. If it reaches more, a partition whose leader it lacks most likely has none, and thus no changes.
-func (s *watchSource) CutOff() error {
-	state := s.router.State()
+func (s *WatchSource) CutOff() error {
+	state := s.cfg.Router.State()
 	if state == nil {
-		return ErrNotMember
+		return router.ErrNotMember
 	}
 	members := state.Present()
 	reached, led := 0, 0
 	for _, m := range members {
-		if s.router.Reaches(m.ID) {
+		if s.cfg.Router.Reaches(m.ID) {
 			reached++
 		}
 	}
 	for p := range ring.PartitionID(state.Partitions) {
-		if leader := s.router.Leader(p); leader != 0 && s.router.Reaches(leader) {
+		if leader := s.cfg.Router.Leader(p); leader != 0 && s.cfg.Router.Reaches(leader) {
 			led++
 		}
 	}
 	if led == 0 || led < state.Partitions && 2*reached < len(members) {
 		return fmt.Errorf("%w: this node reaches %d of %d members and the leaders of %d of %d partitions; watch at another node",
-			ErrUnavailable, reached, len(members), led, state.Partitions)
+			router.ErrUnavailable, reached, len(members), led, state.Partitions)
 	}
 	return nil
 }
 
 // The most that another node may ask for.
 const (
+	maxHistoryWants = 4096 // as many as a cluster can have partitions
 	maxHistoryWait  = 30 * time.Second
 	maxHistoryBytes = 4 << 20
 )
@@ -161,20 +168,20 @@ const (
 const historyGrace = 2 * time.Second
 
 // Read implements watch.Cluster.
-func (s *watchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query) ([]watch.Answer, error) {
-	if node != s.self() {
+func (s *WatchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query) ([]watch.Answer, error) {
+	if node != s.cfg.Router.Self() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, q.Wait+historyGrace)
 		defer cancel()
-		if s.router.Level(node) < feature.WatchPrefixes {
+		if s.cfg.Router.Level(node) < feature.WatchPrefixes {
 			q.Prefix = nil
 		}
 	}
-	return router.CallNode(ctx, s.router, node, &s.methods.history, 0, q)
+	return router.CallNode(ctx, s.cfg.Router, node, &s.history, 0, q)
 }
 
 // historyLocal answers from this node's change log. It waits for changes for up to q.Wait.
-func (s *watchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q watch.Query) ([]watch.Answer, error) {
+func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q watch.Query) ([]watch.Answer, error) {
 	listener := s.changes.Listen()
 	defer listener.Close()
 	timer := time.NewTimer(q.Wait)
@@ -189,14 +196,14 @@ func (s *watchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 			return nil, nil
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case <-s.ctx.Done():
-			return nil, ErrClosed
+		case <-s.stop:
+			return nil, router.ErrClosed
 		}
 	}
 }
 
 // answerAll returns the changes that are there now, up to q.MaxBytes.
-func (s *watchSource) answerAll(q watch.Query) ([]watch.Answer, error) {
+func (s *WatchSource) answerAll(q watch.Query) ([]watch.Answer, error) {
 	var answers []watch.Answer
 	left := q.MaxBytes
 	for _, want := range q.Wants {
@@ -220,7 +227,7 @@ func (s *watchSource) answerAll(q watch.Query) ([]watch.Answer, error) {
 
 // answer answers for one partition; ok is false if there are no changes. With check it only checks that the change log still
 // has all changes behind want.After.
-func (s *watchSource) answer(want watch.Want, prefix []byte, maxBytes int, check bool) (a watch.Answer, ok bool, err error) {
+func (s *WatchSource) answer(want watch.Want, prefix []byte, maxBytes int, check bool) (a watch.Answer, ok bool, err error) {
 	a = watch.Answer{Partition: want.Partition}
 	switch {
 	case !s.keepsUp(want.Partition):
@@ -245,14 +252,14 @@ func (s *watchSource) answer(want watch.Want, prefix []byte, maxBytes int, check
 
 // findValues adds the values under a prefix that are too long for the change log, unless they were replaced since. It shortens the
 // answer to the entry with which it reaches maxBytes. The limits of a transaction bound one entry.
-func (s *watchSource) findValues(a *watch.Answer, prefix []byte, maxBytes int) error {
+func (s *WatchSource) findValues(a *watch.Answer, prefix []byte, maxBytes int) error {
 	missing := func(c change.Change) bool {
 		return c.Kind == change.Put && c.Value == nil && bytes.HasPrefix(c.Key, prefix)
 	}
 	if !slices.ContainsFunc(a.Changes, missing) {
 		return nil
 	}
-	v := s.engine.View()
+	v := s.cfg.Engine.View()
 	defer v.Close()
 	for i := range a.Changes {
 		c := &a.Changes[i]

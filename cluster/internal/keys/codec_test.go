@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -9,13 +9,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/lease"
 )
 
 func drawItem(t *rapid.T) Item {
@@ -85,23 +84,6 @@ func TestScanAnswerRoundTrip(t *testing.T) {
 		got, err := decodeScanResponse(want.append(nil, req), req)
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%+v became %+v, %v", want, got, err)
-		}
-	})
-}
-
-func TestMembersRoundTrip(t *testing.T) {
-	ids := rapid.SliceOf(rapid.Custom(func(t *rapid.T) replica.ID { return replica.ID(rapid.Uint64().Draw(t, "id")) }))
-	rapid.Check(t, func(t *rapid.T) {
-		want := worker.Members{
-			Current: ids.Draw(t, "now"), Target: ids.Draw(t, "target"), AtTarget: rapid.Bool().Draw(t, "settled"), Epoch: rapid.Uint32().Draw(t, "epoch"),
-		}
-		b := encodeMembers(want)
-		got, err := decodeMembers(b)
-		if err != nil || got.AtTarget != want.AtTarget || got.Epoch != want.Epoch || !slices.Equal(got.Current, want.Current) || !slices.Equal(got.Target, want.Target) {
-			t.Fatalf("%+v became %+v, %v", want, got, err)
-		}
-		if _, err := decodeMembers(b[:rapid.IntRange(0, len(b)-1).Draw(t, "cut")]); err == nil {
-			t.Fatal("a part is taken for an answer")
 		}
 	})
 }
@@ -285,4 +267,36 @@ func FuzzHistoryAnswers(f *testing.F) {
 			t.Fatalf("%+v became %+v, %v", answers, again, err)
 		}
 	})
+}
+
+func TestLeaseRoundTrip(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		l := lease.Lease{
+			FencingToken: command.Version(rapid.Uint64Range(1, 1<<53).Draw(t, "token")), TTL: command.Millis(rapid.Uint64Range(0, 1<<53).Draw(t, "ttl")),
+			Waiters: rapid.IntRange(0, 1<<31).Draw(t, "waiters"), Owner: rapid.String().Draw(t, "owner"),
+		}
+		got, err := decodeLease(encodeLease(l))
+		if err != nil || got.Owner != l.Owner || got.FencingToken != l.FencingToken || got.TTL != l.TTL || got.Waiters != l.Waiters {
+			t.Fatalf("%+v became %+v, %v", l, got, err)
+		}
+	})
+}
+
+// FuzzDecodeLease: no bytes make it do anything but return a lease or an error.
+func FuzzDecodeLease(f *testing.F) {
+	f.Add(encodeLease(lease.Lease{FencingToken: 1, TTL: 2, Waiters: 3, Owner: "o"}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if l, err := decodeLease(b); err == nil && l.FencingToken == 0 {
+			t.Fatalf("%+v", l)
+		}
+	})
+}
+
+func TestHistoryQueryCarriesPrefix(t *testing.T) {
+	for _, prefix := range [][]byte{nil, []byte("a/")} {
+		want := watch.Query{Wants: []watch.Want{{Partition: 3, After: 9}}, Wait: time.Second, MaxBytes: 5, Prefix: prefix}
+		if got, err := decodeHistoryQuery(encodeHistoryQuery(0, want)[2:]); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+	}
 }

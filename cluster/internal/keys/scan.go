@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -23,7 +24,7 @@ import (
 const minPartBytes = 64 << 10
 
 // scanLocal reads those of the requested partitions that this node leads.
-func (r *lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, error) {
+func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, error) {
 	confirmed, resp, err := r.confirmAll(ctx, req)
 	if err != nil {
 		return scanResponse{}, err
@@ -32,10 +33,10 @@ func (r *lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, 
 	if err := budget.Of(ctx).Wait(ctx, 2*int64(req.memory())); err != nil {
 		return scanResponse{}, err
 	}
-	v := r.store.engine.View()
+	v := r.cfg.Engine.View()
 	defer v.Close()
-	if r.store.clientsWait() && !slices.Contains(req.partitions, ring.MetaPartition) {
-		return scanResponse{}, ErrRestoring
+	if r.cfg.Executor.ClientsWait() && !slices.Contains(req.partitions, ring.MetaPartition) {
+		return scanResponse{}, worker.ErrRestoring
 	}
 	parts, err := r.scanConfirmed(ctx, v, confirmed, &resp, req.List)
 	if err != nil {
@@ -72,7 +73,7 @@ func likelyShare(limit, partitions int) int {
 
 // scanConfirmed reads what the first l.Limit items of all partitions together need. It asks each partition for somewhat more than
 // its share, and then some of them for the rest.
-func (r *lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
+func (r *Lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
 	if l.Delimiter != "" {
 		return r.scanFolders(ctx, v, confirmed, resp, l)
 	}
@@ -135,7 +136,7 @@ func (l *List) includes(next []byte) bool {
 }
 
 // extend reads on in a partition until the range of l ends. bound is the end if there may be keys behind it.
-func (r *lister) extend(ctx context.Context, v engine.View, p *run, l List, bound []byte) error {
+func (r *Lister) extend(ctx context.Context, v engine.View, p *run, l List, bound []byte) error {
 	more, err := r.scanPartition(ctx, v, p.from, l.from(p.next))
 	if err != nil {
 		return err
@@ -152,7 +153,7 @@ func (r *lister) extend(ctx context.Context, v engine.View, p *run, l List, boun
 }
 
 // scanPartition reads one partition: each key as it was at some moment since the leadership was confirmed.
-func (r *lister) scanPartition(ctx context.Context, v engine.View, c confirmedRead, l List) (part, error) {
+func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRead, l List) (part, error) {
 	if _, err := executor.ReplicaMeta(v, c.p); err != nil {
 		return part{}, err
 	}
@@ -162,7 +163,7 @@ func (r *lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 			Folders: l.folders(), Unsure: c.Locked,
 		})
 		if err != nil {
-			r.store.corrupt(c.p, err)
+			r.cfg.Corrupt(c.p, err)
 			return part{}, err
 		}
 		p := part{next: next}
@@ -186,7 +187,7 @@ func (r *lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 const maxRereads = 16
 
 // reread reads those keys of a part again that a transaction held exclusively, since the scan may have found outdated values.
-func (r *lister) reread(ctx context.Context, c confirmedRead, p *part, l List) error {
+func (r *Lister) reread(ctx context.Context, c confirmedRead, p *part, l List) error {
 	keys := c.lockedIn(&l)
 	if p.next != nil { // the others belong to the next page
 		at := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], p.next) >= 0 })
@@ -203,7 +204,7 @@ func (r *lister) reread(ctx context.Context, c confirmedRead, p *part, l List) e
 	for i, k := range keys {
 		g.Go(func() error {
 			item, err := r.store.getLocal(ctx, c.p, getRequest{key: k})
-			if errors.Is(err, ErrNotFound) {
+			if errors.Is(err, engine.ErrNotFound) {
 				return nil
 			}
 			item.Key, item.Partition = k, c.p
@@ -255,14 +256,14 @@ func (c *confirmedRead) lockedIn(l *List) [][]byte {
 }
 
 // confirmAll confirms the leadership of each partition that this node leads. The others go into the response.
-func (r *lister) confirmAll(ctx context.Context, req scanRequest) ([]confirmedRead, scanResponse, error) {
+func (r *Lister) confirmAll(ctx context.Context, req scanRequest) ([]confirmedRead, scanResponse, error) {
 	var mu sync.Mutex // guards confirmed and resp
 	var confirmed []confirmedRead
 	var resp scanResponse
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range req.partitions {
 		g.Go(func() error {
-			locked, err := r.store.replicas.ConfirmRangeRead(ctx, p, req.Start, req.End)
+			locked, err := r.cfg.Executor.ConfirmRangeRead(ctx, p, req.Start, req.End)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -293,7 +294,7 @@ func (r *scanResponse) skip(p ring.PartitionID, err error) bool {
 }
 
 // handleScan answers another node's scan.
-func (r *lister) handleScan(ctx context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
+func (r *Lister) handleScan(ctx context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
 	req, err := decodeScanRequest(body)
 	if err != nil {
 		return nil, err

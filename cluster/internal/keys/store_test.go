@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -25,19 +26,14 @@ const (
 )
 
 // confirming confirms every read. before runs at that moment: what it changes happens between the confirmation and the read.
-type confirming struct{ before func() }
-
-func (c confirming) Apply(context.Context, ring.PartitionID, []byte) (command.Result, error) {
-	return command.Result{}, errors.New("only reads")
+type confirming struct {
+	Executor
+	before func()
 }
 
 func (c confirming) ConfirmKeyRead(context.Context, ring.PartitionID, []byte) (command.Millis, error) {
 	c.before()
 	return 1, nil
-}
-
-func (c confirming) FollowerView(context.Context, ring.PartitionID, ...[]byte) (engine.View, command.Millis, bool) {
-	return nil, 0, false
 }
 
 func (c confirming) ConfirmRangeRead(context.Context, ring.PartitionID, []byte, []byte) (executor.LockedRange, error) {
@@ -47,7 +43,7 @@ func (c confirming) ConfirmRangeRead(context.Context, ring.PartitionID, []byte, 
 
 // confirmedStore is the store of a node that leads the test partition, with testKeys keys. Each of its reads is confirmed, and
 // before changes the engine then.
-func confirmedStore(t *testing.T, before func(engine.Engine)) *lister {
+func confirmedStore(t *testing.T, before func(engine.Engine)) *Lister {
 	t.Helper()
 	tables, err := badgerdb.Open(badgerdb.Config{Dir: t.TempDir()})
 	if err != nil {
@@ -71,11 +67,10 @@ func confirmedStore(t *testing.T, before func(engine.Engine)) *lister {
 	if err := errors.Join(part.Flush(b), b.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	s := &store{
-		clientsWait: func() bool { return false },
-		engine:      e, replicas: confirming{func() { before(e) }}, corrupt: func(p ring.PartitionID, err error) { t.Logf("partition %d: %v", p, err) },
-	}
-	return &lister{store: s}
+	return NewLister(NewStore(Config{
+		Router: router.New(func() ring.NodeID { return 1 }), Engine: e, Executor: confirming{before: func() { before(e) }},
+		Corrupt: func(p ring.PartitionID, err error) { t.Logf("partition %d: %v", p, err) },
+	}))
 }
 
 // drop removes the test partition's replica, step by step, up to so many steps.
@@ -148,7 +143,7 @@ func TestReadOfReplica(t *testing.T) {
 		if it, err := l.store.getLocal(t.Context(), testPartition, getRequest{[]byte("k1"), stale}); err != nil || len(it.Value) != testValue {
 			t.Errorf("get, stale %t: %d bytes, %v", stale, len(it.Value), err)
 		}
-		if _, err := l.store.getLocal(t.Context(), testPartition, getRequest{[]byte("absent"), stale}); !errors.Is(err, ErrNotFound) {
+		if _, err := l.store.getLocal(t.Context(), testPartition, getRequest{[]byte("absent"), stale}); !errors.Is(err, engine.ErrNotFound) {
 			t.Errorf("get, stale %t: %v", stale, err)
 		}
 	}
@@ -159,6 +154,7 @@ func TestReadOfReplica(t *testing.T) {
 }
 
 func (confirming) Damaged(ring.PartitionID) bool { return false }
+func (confirming) ClientsWait() bool             { return false }
 
 // Once the engine has forgotten its losses, a replica that is being replaced shows overwritten values.
 func TestReadFindsNoKeyOfAReplicaThatIsReplaced(t *testing.T) {

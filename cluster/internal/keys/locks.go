@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"context"
@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -46,22 +46,29 @@ const (
 	cancelTimeout = 2 * time.Second
 )
 
-// locks serves client locks.
-type locks struct {
-	self        func() ring.NodeID
-	router      *router.Router
-	methods     *methods
-	executor    *executor.Executor
-	incarnation *incarnation
-	admit       func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
+// Locks serves client locks.
+type Locks struct {
+	cfg         Config
+	incarnation func(ctx context.Context) (uint64, error)
+	lock        router.Method[[]byte, command.Result]
+	readLock    router.Method[[]byte, lease.Lease]
 
 	lastNumber atomic.Uint64 // of an acquisition through this node
 	waiting    atomic.Int64  // acquisitions that wait here, or may have to
 }
 
+// NewLocks returns the Locks of a node. incarnation waits for the number of the node's start.
+func NewLocks(cfg Config, incarnation func(ctx context.Context) (uint64, error)) *Locks {
+	l := &Locks{cfg: cfg, incarnation: incarnation}
+	l.lock = router.RegisterCommand(cfg.Router, router.NumberLease, l.applyLocal)
+	l.readLock = router.Register(cfg.Router, router.NumberReadLease,
+		router.EncodeBytes, decodeName, encodeLease, decodeLease, cfg.Executor.ReadLock)
+	return l
+}
+
 // acquisition is the acquisition of a lock for a client. All attempts have one ID, so they take one place in the lock's queue.
 type acquisition struct {
-	*locks
+	*Locks
 	req  *LockRequest
 	p    ring.PartitionID
 	id   command.WaiterID
@@ -71,37 +78,41 @@ type acquisition struct {
 }
 
 // Acquire takes a lock, or waits for it.
-func (l *locks) Acquire(ctx context.Context, r LockRequest) (Lock, error) {
-	p, err := l.router.Partition(r.Name)
+func (l *Locks) Acquire(ctx context.Context, r LockRequest) (Lock, error) {
+	p, err := l.cfg.Router.Partition(r.Name)
 	if err != nil {
 		return Lock{}, err
 	}
-	if _, err := l.incarnation.wait(ctx); err != nil {
-		return Lock{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	a := &acquisition{locks: l, req: &r, p: p, end: time.Now().Add(r.Wait)}
-	a.begin()
-	for {
-		reply, err := a.try(ctx)
+	a := &acquisition{Locks: l, req: &r, p: p}
+	for err = a.begin(ctx); err == nil; {
+		reply, failed := a.try(ctx)
 		switch {
-		case err == nil && reply.Kind == command.LeaseEnded:
-			a.begin() // the group has removed it, because no attempt arrived in time: it starts at the end of the queue
-		case err == nil:
+		case failed == nil && reply.Kind == command.LeaseEnded:
+			err = a.begin(ctx) // the group has removed it, because no attempt arrived in time: it starts at the end of the queue
+		case failed == nil:
 			return a.outcome(reply)
-		case ctx.Err() != nil || !errors.Is(err, errAttemptTimeout):
-			return Lock{}, a.cancel(ctx, err)
+		case ctx.Err() != nil || !errors.Is(failed, errAttemptTimeout):
+			return Lock{}, a.cancel(ctx, failed)
 		}
 	}
+	return Lock{}, err
 }
 
 // begin gives the acquisition a new ID: of its own, or that of all requests with its idempotency key.
-func (a *acquisition) begin() {
-	a.sent, a.runs = false, a.runs+1
+func (a *acquisition) begin(ctx context.Context) error {
+	incarnation, err := a.incarnation(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	if a.sent, a.runs = false, a.runs+1; a.runs == 1 {
+		a.end = time.Now().Add(a.req.Wait)
+	}
 	if a.req.Key != nil {
 		a.id = command.SharedWaiter(a.req.Key, a.runs)
-		return
+	} else {
+		a.id = command.WaiterID{Node: a.cfg.Router.Self(), Incarnation: uint32(incarnation), Number: a.lastNumber.Add(1)}
 	}
-	a.id = command.WaiterID{Node: a.self(), Incarnation: uint32(a.incarnation.current()), Number: a.lastNumber.Add(1)}
+	return nil
 }
 
 var errAttemptTimeout = errors.New("no answer yet")
@@ -110,7 +121,7 @@ var errAttemptTimeout = errors.New("no answer yet")
 func (a *acquisition) try(ctx context.Context) (reply *command.LeaseReply, err error) {
 	part, cancel := context.WithTimeout(ctx, acquireAttempt)
 	defer cancel()
-	err = a.router.Route(part, a.p, router.Options{Repeatable: true, Patient: true}, func(ctx context.Context, to ring.NodeID) error {
+	err = a.cfg.Router.Route(part, a.p, router.Options{Repeatable: true, Patient: true}, func(ctx context.Context, to ring.NodeID) error {
 		reply, err = a.applyAt(ctx, to, a.p, a.command())
 		a.sent = a.sent || err != nil && a.mayBeKnown(err)
 		return err
@@ -125,7 +136,7 @@ func (a *acquisition) try(ctx context.Context) (reply *command.LeaseReply, err e
 // leadership answers waiting acquisitions with an error that otherwise means that nothing was done.
 func (a *acquisition) mayBeKnown(err error) bool {
 	if a.req.Wait > 0 {
-		return !errors.Is(err, ErrNotMember) && !transport.Unsent(err)
+		return !errors.Is(err, router.ErrNotMember) && !transport.Unsent(err)
 	}
 	return !router.NotApplied(err)
 }
@@ -144,7 +155,7 @@ func (a *acquisition) outcome(r *command.LeaseReply) (Lock, error) {
 	case command.LeaseHeld:
 		return Lock{}, &LockHeldError{Owner: r.Owner, TTL: millis(r.TTL)}
 	case command.LeaseQueueFull:
-		return Lock{}, fmt.Errorf("%w: too many wait for locks", ErrOverloaded)
+		return Lock{}, fmt.Errorf("%w: too many wait for locks", router.ErrOverloaded)
 	}
 	return Lock{}, errUnexpectedReply(r)
 }
@@ -152,7 +163,7 @@ func (a *acquisition) outcome(r *command.LeaseReply) (Lock, error) {
 // cancel removes an acquisition that has failed from the group, since its client would not hear that the lock was granted.
 func (a *acquisition) cancel(ctx context.Context, err error) error {
 	switch {
-	case errors.Is(err, ErrSuperseded):
+	case errors.Is(err, worker.ErrSuperseded):
 		return err
 	case !a.sent:
 		return router.WriteError(err)
@@ -167,8 +178,8 @@ func (a *acquisition) cancel(ctx context.Context, err error) error {
 	if failed != nil {
 		return router.UnknownOutcome(err)
 	}
-	if err = router.WriteError(err); errors.Is(err, ErrUnknownOutcome) {
-		return fmt.Errorf("%w: %v", ErrUnavailable, err) // %v: the outcome is known now
+	if err = router.WriteError(err); errors.Is(err, router.ErrUnknownOutcome) {
+		return fmt.Errorf("%w: %v", router.ErrUnavailable, err) // %v: the outcome is known now
 	}
 	return err
 }
@@ -184,8 +195,8 @@ func errUnexpectedReply(r *command.LeaseReply) error {
 }
 
 // Renew restarts a lock's TTL.
-func (l *locks) Renew(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (Lock, error) {
-	p, err := l.router.Partition(name)
+func (l *Locks) Renew(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (Lock, error) {
+	p, err := l.cfg.Router.Partition(name)
 	if err != nil {
 		return Lock{}, err
 	}
@@ -204,8 +215,8 @@ func (l *locks) Renew(ctx context.Context, name []byte, token command.Version, t
 }
 
 // Release releases a lock.
-func (l *locks) Release(ctx context.Context, name []byte, token command.Version) error {
-	p, err := l.router.Partition(name)
+func (l *Locks) Release(ctx context.Context, name []byte, token command.Version) error {
+	p, err := l.cfg.Router.Partition(name)
 	if err != nil {
 		return err
 	}
@@ -214,7 +225,7 @@ func (l *locks) Release(ctx context.Context, name []byte, token command.Version)
 	case err != nil:
 		return err
 	case r.Kind == command.LeaseLost && repeated:
-		return fmt.Errorf("%w: the lock has ended, by this release or before it", ErrUnknownOutcome)
+		return fmt.Errorf("%w: the lock has ended, by this release or before it", router.ErrUnknownOutcome)
 	case r.Kind == command.LeaseLost:
 		return ErrLockLost
 	case r.Kind != command.LeaseReleased:
@@ -225,21 +236,21 @@ func (l *locks) Release(ctx context.Context, name []byte, token command.Version)
 
 // apply has the leader of p apply a command that may be repeated. repeated reports whether an attempt before the answered one
 // may have had an effect.
-func (l *locks) apply(ctx context.Context, p ring.PartitionID, c *command.Command) (r *command.LeaseReply, repeated bool, err error) {
+func (l *Locks) apply(ctx context.Context, p ring.PartitionID, c *command.Command) (r *command.LeaseReply, repeated bool, err error) {
 	cmd := command.Append(nil, c)
-	err = l.router.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) error {
+	err = l.cfg.Router.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) error {
 		r, err = l.applyAt(ctx, to, p, cmd)
 		repeated = repeated || err != nil && !router.NotApplied(err)
 		return err
 	})
-	if err = router.WriteError(err); err != nil && repeated && !errors.Is(err, ErrUnknownOutcome) {
+	if err = router.WriteError(err); err != nil && repeated && !errors.Is(err, router.ErrUnknownOutcome) {
 		err = router.UnknownOutcome(err)
 	}
 	return r, repeated, err
 }
 
-func (l *locks) applyAt(ctx context.Context, to ring.NodeID, p ring.PartitionID, cmd []byte) (*command.LeaseReply, error) {
-	res, err := router.CallNode(ctx, l.router, to, &l.methods.lock, p, cmd)
+func (l *Locks) applyAt(ctx context.Context, to ring.NodeID, p ring.PartitionID, cmd []byte) (*command.LeaseReply, error) {
+	res, err := router.CallNode(ctx, l.cfg.Router, to, &l.lock, p, cmd)
 	if err == nil && res.Lease == nil {
 		err = fmt.Errorf("command about a lock: %s", res.Status)
 	}
@@ -247,40 +258,35 @@ func (l *locks) applyAt(ctx context.Context, to ring.NodeID, p ring.PartitionID,
 }
 
 // applyLocal has a group that this node leads apply a command. An acquisition is answered when its wait is over.
-func (l *locks) applyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
-	cmd = append([]byte(nil), cmd...) // the worker changes it in place, also after an attempt was abandoned
+func (l *Locks) applyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
 	c, err := command.Decode(cmd)
 	if err != nil || c.Kind < command.KindAcquireLease || c.Kind > command.KindReleaseLease {
 		return command.Result{}, router.ErrMalformed
 	}
-	if err := l.admit(p, cmd); err != nil {
+	if err := l.cfg.Admit(p, cmd); err != nil {
 		return command.Result{}, err
 	}
 	// The leader must know of every acquisition whose waiter another request may have abandoned. Otherwise it would cancel a lock
 	// that this request reports.
 	if c.Kind != command.KindAcquireLease || c.Lease.Wait == 0 && !c.Lease.Retried && !c.Lease.Waiter.Shared() {
-		return l.executor.Apply(ctx, p, cmd)
+		return l.cfg.Executor.Apply(ctx, p, cmd)
 	}
 	if l.waiting.Add(1) > maxWaitingAcquires {
 		l.waiting.Add(-1)
-		return command.Result{}, ErrOverloaded
+		return command.Result{}, router.ErrOverloaded
 	}
 	defer l.waiting.Add(-1)
-	return l.executor.ApplyAcquire(ctx, p, cmd, c.Lease.Waiter)
+	return l.cfg.Executor.ApplyAcquire(ctx, p, cmd, c.Lease.Waiter)
 }
 
 // Read returns who holds a lock.
-func (l *locks) Read(ctx context.Context, name []byte) (Lock, error) {
-	p, err := l.router.Partition(name)
+func (l *Locks) Read(ctx context.Context, name []byte) (Lock, error) {
+	p, err := l.cfg.Router.Partition(name)
 	if err != nil {
 		return Lock{}, err
 	}
-	held, err := router.Call(ctx, l.router, &l.methods.readLock, p, router.Options{Repeatable: true}, name)
+	held, err := router.Call(ctx, l.cfg.Router, &l.readLock, p, router.Options{Repeatable: true}, name)
 	return Lock{Name: name, Owner: held.Owner, Token: held.FencingToken, TTL: millis(held.TTL), Waiters: held.Waiters}, router.ReadError(err)
-}
-
-func (l *locks) readLocal(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error) {
-	return l.executor.ReadLock(ctx, p, name)
 }
 
 // encodeLease encodes all of a lease but its name.
@@ -299,4 +305,11 @@ func decodeLease(b []byte) (lease.Lease, error) {
 	}
 	l.Owner = string(r.Rest)
 	return l, nil
+}
+
+func decodeName(b []byte) ([]byte, error) {
+	if len(b) == 0 {
+		return nil, router.ErrMalformed
+	}
+	return b, nil
 }

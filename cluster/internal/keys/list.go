@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -37,26 +37,37 @@ type Page struct {
 	Next  []byte
 }
 
-// lister reads pages of keys over all partitions.
+// Lister reads pages of keys over all partitions.
 //
 // Large values are read only if a page needs them: reading one per partition would cost a listing of a single key many megabytes. A
 // page is a GET of each of its items, so keys that a transaction holds exclusively are read again one by one.
-type lister struct {
-	self   func() ring.NodeID
-	router *router.Router
-	store  *store
+type Lister struct {
+	cfg   Config
+	store *Store
+}
+
+// NewLister returns the Lister of a node.
+func NewLister(store *Store) *Lister {
+	r := &Lister{cfg: store.cfg, store: store}
+	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
+	return r
 }
 
 // List reads one page.
-func (r *lister) List(ctx context.Context, l List) (Page, error) {
-	s := r.router.State()
+func (r *Lister) List(ctx context.Context, l List) (Page, error) {
+	s := r.cfg.Router.State()
 	if s == nil {
-		return Page{}, ErrNotMember
+		return Page{}, router.ErrNotMember
 	}
 	open := make([]ring.PartitionID, s.Partitions)
 	for i := range open {
 		open[i] = ring.PartitionID(i)
 	}
+	return r.listIn(ctx, open, l)
+}
+
+// listIn reads one page of the keys in some partitions.
+func (r *Lister) listIn(ctx context.Context, open []ring.PartitionID, l List) (Page, error) {
 	var parts []part
 	var damage router.DamageRetries
 	pause := router.MinPause
@@ -94,10 +105,10 @@ type part struct {
 }
 
 // scanLeaders asks every leader once for its partitions among open. rest are those that must be asked for again.
-func (r *lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l List) (parts []part, rest []ring.PartitionID, err error) {
+func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l List) (parts []part, rest []ring.PartitionID, err error) {
 	byNode := make(map[ring.NodeID][]ring.PartitionID)
 	for i, p := range open {
-		to := r.router.Pick(p, false, i)
+		to := r.cfg.Router.Pick(p, false, i)
 		byNode[to] = append(byNode[to], p)
 	}
 	var mu sync.Mutex // guards parts and rest
@@ -130,17 +141,17 @@ func (r *lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l Lis
 }
 
 // omits reports whether a node's build can omit large values.
-func (r *lister) omits(to ring.NodeID) bool {
-	return to == r.self() || r.router.Level(to) >= feature.SmallListings
+func (r *Lister) omits(to ring.NodeID) bool {
+	return to == r.cfg.Router.Self() || r.cfg.Router.Level(to) >= feature.SmallListings
 }
 
 // reverses reports whether a node's build can scan in reverse.
-func (r *lister) reverses(to ring.NodeID) bool {
-	return to == r.self() || r.router.Level(to) >= feature.ReversedListings
+func (r *Lister) reverses(to ring.NodeID) bool {
+	return to == r.cfg.Router.Self() || r.cfg.Router.Level(to) >= feature.ReversedListings
 }
 
 // scanNode asks one node for its partitions. It returns those that must be asked for again.
-func (r *lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) (part, []ring.PartitionID, error) {
+func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) (part, []ring.PartitionID, error) {
 	ps := req.partitions
 	if to == 0 {
 		return part{}, ps, nil
@@ -153,29 +164,29 @@ func (r *lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) 
 		return part{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
 	if err != nil {
-		if r.router.ShouldRetry(ps[0], to, router.Options{Repeatable: true}, err) {
+		if r.cfg.Router.ShouldRetry(ps[0], to, router.Options{Repeatable: true}, err) {
 			for _, p := range ps {
-				r.router.Invalidate(p, to, 0)
+				r.cfg.Router.Invalidate(p, to, 0)
 			}
 			return part{}, ps, nil
 		}
 		return part{}, nil, err
 	}
 	for i, p := range resp.notLed {
-		r.router.Invalidate(p, to, resp.leaders[i])
+		r.cfg.Router.Invalidate(p, to, resp.leaders[i])
 	}
 	return resp.part, resp.notLed, nil
 }
 
-func (r *lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
-	if to == r.self() {
+func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
+	if to == r.cfg.Router.Self() {
 		return r.scanLocal(ctx, req)
 	}
 	req.sizes = req.KeysOnly && r.omits(to)
-	b, err := r.router.Send(ctx, to, router.NumberScan, req.append(nil))
+	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {
 		req.sizes = false // an older build
-		b, err = r.router.Send(ctx, to, router.NumberScan, req.append(nil))
+		b, err = r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	}
 	if err != nil {
 		return scanResponse{}, router.DecodeError(req.partitions[0], err)

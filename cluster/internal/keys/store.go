@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"context"
@@ -8,12 +8,12 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/writeback"
 )
 
 // Item is a key as a read found it.
@@ -59,45 +59,49 @@ func (w *Write) command(prefix ...byte) []byte {
 	return command.Append(append(room, prefix...), &c)
 }
 
-// replicas executes requests on groups that this node leads; an executor.Executor.
-type replicas interface {
-	Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error)
-	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
-	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
-	ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (executor.LockedRange, error)
-	Damaged(p ring.PartitionID) bool
+// Store reads and writes single keys.
+type Store struct {
+	cfg   Config
+	get   router.Method[getRequest, Item]
+	write router.Method[writeRequest, command.Result]
 }
 
-// store reads and writes single keys.
-type store struct {
-	router   *router.Router
-	methods  *methods
-	replicas replicas
-	engine   *writeback.Engine
-	admit    func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
-	corrupt  func(p ring.PartitionID, err error)        // is called with every error of reading a partition
-	// clientsWait reports whether a backup is being restored. It must be called after a view was opened.
-	clientsWait func() bool
+// NewStore returns the Store of a node.
+func NewStore(cfg Config) *Store {
+	s := &Store{cfg: cfg}
+	s.get = router.Register(cfg.Router, router.NumberGet, encodeGet, decodeGet, encodeItem, decodeItem, s.getLocal)
+	s.write = router.Register(cfg.Router, router.NumberWrite, encodeWrite, decodeWrite, router.EncodeResult, command.DecodeResult, s.writeLocal)
+	return s
 }
 
 // Get reads a key.
-func (s *store) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
-	p, err := s.router.Partition(key)
+func (s *Store) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
+	p, err := s.cfg.Router.Partition(key)
 	if err != nil {
 		return Item{}, err
 	}
 	return s.getFrom(ctx, p, key, stale)
 }
 
+// GetMeta reads a key of the metadata group as it is now.
+func (s *Store) GetMeta(ctx context.Context, key string) (Item, error) {
+	return s.getFrom(ctx, ring.MetaPartition, []byte(key), false)
+}
+
+// GetMetaLocal reads a key of the metadata group as this node has applied it.
+func (s *Store) GetMetaLocal(ctx context.Context, key string) (Item, error) {
+	return s.getLocal(ctx, ring.MetaPartition, getRequest{key: []byte(key), stale: true})
+}
+
 // getFrom reads a key of partition p, which may be the metadata partition.
-func (s *store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, stale bool) (Item, error) {
-	if !stale && s.router.Follows(p) {
-		if item, ok, err := s.getAsFollower(ctx, p, key); ok {
+func (s *Store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, stale bool) (Item, error) {
+	if !stale && s.cfg.Router.Follows(p) {
+		if item, ok, err := s.GetAsFollower(ctx, p, key); ok {
 			return item, err
 		}
 	}
 	o := router.Options{Repeatable: true, Stale: stale}
-	item, err := router.Read(ctx, s.router, &s.methods.get, p, o, getRequest{key, stale}, func(it Item) error {
+	item, err := router.Read(ctx, s.cfg.Router, &s.get, p, o, getRequest{key, stale}, func(it Item) error {
 		return claimFor(ctx, p).Take(int64(len(it.Value)))
 	})
 	item.Key, item.Partition = key, p
@@ -113,8 +117,8 @@ func claimFor(ctx context.Context, p ring.PartitionID) *budget.Claim {
 }
 
 // Write executes a put or a delete. It returns the key's partition.
-func (s *store) Write(ctx context.Context, w Write) (command.Result, ring.PartitionID, error) {
-	p, err := s.router.Partition(w.Key)
+func (s *Store) Write(ctx context.Context, w Write) (command.Result, ring.PartitionID, error) {
+	p, err := s.cfg.Router.Partition(w.Key)
 	if err != nil {
 		return command.Result{}, 0, err
 	}
@@ -125,27 +129,31 @@ func (s *store) Write(ctx context.Context, w Write) (command.Result, ring.Partit
 	return res, p, err
 }
 
-// writeTo writes a key of partition p, which may be the metadata partition.
-func (s *store) writeTo(ctx context.Context, p ring.PartitionID, w Write) (command.Result, error) {
-	res, err := router.Call(ctx, s.router, &s.methods.write, p, router.Options{}, writeRequest{Write: w})
+// WriteMeta writes a key of the metadata group. A condition that does not hold is no error, but the status of the result.
+func (s *Store) WriteMeta(ctx context.Context, w Write) (command.Result, error) {
+	return s.writeTo(ctx, ring.MetaPartition, w)
+}
+
+func (s *Store) writeTo(ctx context.Context, p ring.PartitionID, w Write) (command.Result, error) {
+	res, err := router.Call(ctx, s.cfg.Router, &s.write, p, router.Options{}, writeRequest{Write: w})
 	return res, router.WriteError(err)
 }
 
-func (s *store) writeLocal(ctx context.Context, p ring.PartitionID, r writeRequest) (command.Result, error) {
+func (s *Store) writeLocal(ctx context.Context, p ring.PartitionID, r writeRequest) (command.Result, error) {
 	cmd := r.encoded
 	if cmd == nil {
 		cmd = r.Write.command()
 	}
-	if err := s.admit(p, cmd); err != nil {
+	if err := s.cfg.AdmitWrite(p, cmd); err != nil {
 		return command.Result{}, err
 	}
-	return s.replicas.Apply(ctx, p, cmd)
+	return s.cfg.Executor.Apply(ctx, p, cmd)
 }
 
-// getAsFollower reads a key of a partition that another node leads from this node's replica. It returns false if the request must go
+// GetAsFollower reads a key of a partition that another node leads from this node's replica. It returns false if the request must go
 // to the leader.
-func (s *store) getAsFollower(ctx context.Context, p ring.PartitionID, key []byte) (item Item, ok bool, err error) {
-	v, clock, ok := s.replicas.FollowerView(ctx, p, key)
+func (s *Store) GetAsFollower(ctx context.Context, p ring.PartitionID, key []byte) (item Item, ok bool, err error) {
+	v, clock, ok := s.cfg.Executor.FollowerView(ctx, p, key)
 	if !ok {
 		return Item{}, false, nil
 	}
@@ -155,7 +163,7 @@ func (s *store) getAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 	case errors.Is(err, engine.ErrNotFound), errors.Is(err, budget.ErrExhausted):
 		return Item{}, true, err
 	case err != nil:
-		s.corrupt(p, err)
+		s.cfg.Corrupt(p, err)
 		return Item{}, false, nil
 	}
 	item = newItem(it, clock)
@@ -163,24 +171,24 @@ func (s *store) getAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 	return item, true, nil
 }
 
-func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
+func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
 	var clock command.Millis
 	if !r.stale {
 		var err error
-		if clock, err = s.replicas.ConfirmKeyRead(ctx, p, r.key); err != nil {
+		if clock, err = s.cfg.Executor.ConfirmKeyRead(ctx, p, r.key); err != nil {
 			return Item{}, err
 		}
 	} else if err := s.refuseStale(p); err != nil {
 		return Item{}, err
 	}
-	v := s.engine.View()
+	v := s.cfg.Engine.View()
 	defer v.Close()
-	if p != ring.MetaPartition && s.clientsWait() {
-		return Item{}, ErrRestoring
+	if p != ring.MetaPartition && s.cfg.Executor.ClientsWait() {
+		return Item{}, worker.ErrRestoring
 	}
 	m, err := executor.ReplicaMeta(v, p) // also if the key exists: while a damaged replica is replaced, it shows overwritten values
 	if err != nil {
-		s.corrupt(p, err)
+		s.cfg.Corrupt(p, err)
 		return Item{}, err
 	}
 	if r.stale {
@@ -188,7 +196,7 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 	}
 	it, err := storage.GetIf(v, p, r.key, claimFor(ctx, p).Take)
 	if err != nil {
-		s.corrupt(p, err)
+		s.cfg.Corrupt(p, err)
 		return Item{}, err
 	}
 	return newItem(it, clock), nil
@@ -196,8 +204,8 @@ func (s *store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 
 // refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what
 // verifies of the metadata partition, since it checks tokens there if the leader does not answer.
-func (s *store) refuseStale(p ring.PartitionID) error {
-	if p == ring.MetaPartition || !s.replicas.Damaged(p) || !s.router.Follows(p) {
+func (s *Store) refuseStale(p ring.PartitionID) error {
+	if p == ring.MetaPartition || !s.cfg.Executor.Damaged(p) || !s.cfg.Router.Follows(p) {
 		return nil
 	}
 	return replica.ErrDropped

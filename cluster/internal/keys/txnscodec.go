@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"encoding/binary"
@@ -70,3 +70,7 @@ func decodeIdempotencyKey(b []byte) (*command.IdempotencyKey, error) {
 	copy(t.BodyHash[:], b[copy(t.Hash[:], b):])
 	return t, nil
 }
+
+func encodeKeyRecord(r command.KeyRecord) []byte      { return command.AppendKeyRecord(nil, &r) }
+func encodeReadSet(set command.ReadSet) []byte        { return command.AppendReadSet(nil, &set) }
+func encodeTxnStatus(status command.TxnStatus) []byte { return command.AppendTxnStatus(nil, &status) }

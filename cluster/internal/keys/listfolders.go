@@ -1,4 +1,4 @@
-package cluster
+package keys
 
 import (
 	"bytes"
@@ -70,7 +70,7 @@ func (l *List) until(position []byte) List {
 
 // scanFolders is scanConfirmed with a delimiter. Every partition may have keys of every folder, so none can be asked for only its share.
 // Instead each one is read up to where the page of the partitions before it ends.
-func (r *lister) scanFolders(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
+func (r *Lister) scanFolders(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
 	var all part
 	for _, c := range confirmed {
 		p, err := r.scanPartition(ctx, v, c, l)
@@ -92,8 +92,8 @@ func (r *lister) scanFolders(ctx context.Context, v engine.View, confirmed []con
 }
 
 // folds reports whether a node's build can skip the keys in folders.
-func (r *lister) folds(to ring.NodeID) bool {
-	return to == r.self() || r.router.Level(to) >= feature.FoldedListings
+func (r *Lister) folds(to ring.NodeID) bool {
+	return to == r.cfg.Router.Self() || r.cfg.Router.Level(to) >= feature.FoldedListings
 }
 
 // maxFolderScans ends a folderWalk early, so that thousands of folders do not exceed the request's time.
@@ -102,11 +102,11 @@ const maxFolderScans = 100
 // folderWalk lists the folders of a node whose build does not know them. It asks for a few keys without values, and continues behind
 // the last folder among them. It asks for values only in ranges without folders.
 type folderWalk struct {
-	scan       func(List) (part, []ring.PartitionID, error) // as lister.scanNode
+	scan       func(List) (part, []ring.PartitionID, error) // as Lister.scanNode
 	partitions []ring.PartitionID
 }
 
-// run is lister.scanNode for a listing with a delimiter. If a leader changes meanwhile, all partitions must be asked for again.
+// run is Lister.scanNode for a listing with a delimiter. If a leader changes meanwhile, all partitions must be asked for again.
 func (w folderWalk) run(l List) (part, []ring.PartitionID, error) {
 	var found part
 	scans, size, batch := 0, 0, 2

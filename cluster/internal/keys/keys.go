@@ -1,0 +1,48 @@
+// Package keys serves the requests for a node's data: single keys (Store), listings (Lister), the messages of transactions (Txns),
+// client locks (Locks), changes for watchers (WatchSource) and access tokens (Tokens).
+//
+// Each request has two halves, which stand side by side. The exported method has cluster/router find a node that can answer. On that
+// node, which may be this one, a method whose name ends in Local has cluster/executor execute the request. Constructors register the
+// local halves with the router, so they must be called before the transport starts.
+//
+// The package stores nothing itself, and knows of members only what the router tells it. All types are safe for concurrent use.
+package keys
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/lease"
+)
+
+// Config is what the types of this package need of their node. All fields are required.
+type Config struct {
+	Router   *router.Router
+	Executor Executor
+	Engine   executor.Engine
+
+	Admit      func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
+	AdmitWrite func(p ring.PartitionID, cmd []byte) error // Admit for writes outside of transactions and locks
+	DiskUsage  func() worker.DiskUsage
+	Corrupt    func(p ring.PartitionID, err error) // is called with every error of reading a partition
+}
+
+// Executor executes requests on this node's replicas. executor.Executor documents the methods.
+type Executor interface {
+	Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error)
+	ApplyAsync(p ring.PartitionID, cmd []byte, within time.Duration, done func(command.Result, error)) error
+	ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []byte, waiter command.WaiterID) (command.Result, error)
+	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
+	ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (executor.LockedRange, error)
+	View(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (engine.View, error)
+	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
+	ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error)
+	Damaged(p ring.PartitionID) bool
+	ClientsWait() bool
+}

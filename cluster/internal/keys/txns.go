@@ -1,0 +1,252 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// Txns carries the commit protocol: between coordinators and groups, and between coordinators.
+type Txns struct {
+	cfg   Config
+	onAsk func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
+
+	transact     router.Method[[]byte, command.Result]
+	readKeys     router.Method[readKeysRequest, command.ReadSet]
+	txnState     router.Method[command.TxnID, command.TxnStatus]
+	storedAnswer router.Method[*command.IdempotencyKey, []byte]
+	keyRecord    router.Method[*command.IdempotencyKey, command.KeyRecord]
+}
+
+// NewTxns returns the Txns of a node. onAsk has the node's coordinator answer an Ask.
+func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)) *Txns {
+	t, r := &Txns{cfg: cfg, onAsk: onAsk}, cfg.Router
+	t.transact = router.RegisterCommand(r, router.NumberTransact, t.transactLocal)
+	t.readKeys = router.Register(r, router.NumberReadKeys,
+		encodeReadKeys, decodeReadKeys, encodeReadSet, command.DecodeReadSet, t.readKeysLocal)
+	t.txnState = router.Register(r, router.NumberTxnState,
+		encodeTxnID, decodeTxnID, encodeTxnStatus, command.DecodeTxnStatus, t.stateLocal)
+	t.storedAnswer = router.Register(r, router.NumberStoredAnswer,
+		encodeIdempotencyKey, decodeIdempotencyKey, router.SameBytes, router.DecodeBytes, t.storedAnswerLocal)
+	t.keyRecord = router.Register(r, router.NumberKeyRecord,
+		encodeIdempotencyKey, decodeIdempotencyKey, encodeKeyRecord, command.DecodeKeyRecord, t.keyRecordLocal)
+	r.HandleAsync(router.NumberTransact, t.handleTransact)
+	r.Handle(router.NumberAskTxn, func(ctx context.Context, from ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
+		return onAsk(ctx, from, body)
+	})
+	return t
+}
+
+// Transact sends a command to the leader of p.
+func (t *Txns) Transact(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
+	var res command.Result
+	sent := false // an attempt may have had an effect
+	err := t.cfg.Router.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) (err error) {
+		res, err = router.CallNode(ctx, t.cfg.Router, to, &t.transact, p, cmd)
+		sent = sent || err != nil && !router.NotApplied(err)
+		return err
+	})
+	err = router.WriteError(err)
+	if err != nil && sent && !errors.Is(err, router.ErrUnknownOutcome) {
+		return command.Result{}, router.UnknownOutcome(err)
+	}
+	return res, err
+}
+
+// Begin is the first attempt of Transact, without waiting.
+func (t *Txns) Begin(p ring.PartitionID, cmd []byte, until time.Time, done func(command.Result, error)) {
+	to, within := t.cfg.Router.Pick(p, false, 0), time.Until(until)
+	switch {
+	case within <= 0:
+		done(command.Result{}, t.attemptError(p, to, replica.ErrDropped))
+	case to == 0:
+		done(command.Result{}, t.attemptError(p, to, router.ErrNotMember))
+	case to == t.cfg.Router.Self():
+		t.beginLocal(p, cmd, within, func(res command.Result, err error) { done(res, t.attemptError(p, to, err)) })
+	default:
+		t.cfg.Router.SendAsync(to, router.NumberTransact, until, router.EncodeBytes(p, cmd), func(resp []byte, err error) {
+			var res command.Result
+			if err != nil {
+				err = router.DecodeError(p, err)
+			} else {
+				res, err = command.DecodeResult(resp)
+			}
+			done(res, t.attemptError(p, to, err))
+		})
+	}
+}
+
+// attemptError turns the error of one attempt into one for the coordinator. The router notes if the node does not lead p.
+func (t *Txns) attemptError(p ring.PartitionID, to ring.NodeID, err error) error {
+	if err == nil {
+		return nil
+	}
+	t.cfg.Router.ShouldRetry(p, to, router.Options{Repeatable: true}, err)
+	if router.NotApplied(err) {
+		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
+	}
+	return router.UnknownOutcome(err)
+}
+
+// beginLocal is transactLocal without waiting. within is how long the coordinator waits.
+func (t *Txns) beginLocal(p ring.PartitionID, cmd []byte, within time.Duration, done func(command.Result, error)) {
+	err := t.admit(p, cmd)
+	if err == nil {
+		err = t.cfg.Executor.ApplyAsync(p, cmd, within, done)
+	}
+	if err != nil {
+		done(command.Result{}, err)
+	}
+}
+
+// handleTransact takes a command of another node's coordinator.
+func (t *Txns) handleTransact(p ring.PartitionID, cmd []byte, within time.Duration, respond transport.Respond) {
+	t.beginLocal(p, cmd, within, func(res command.Result, err error) {
+		if err != nil {
+			respond(router.EncodeError(err))
+			return
+		}
+		respond(transport.StatusOK, router.EncodeResult(res))
+	})
+}
+
+func (t *Txns) transactLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
+	if err := t.admit(p, cmd); err != nil {
+		return command.Result{}, err
+	}
+	return t.cfg.Executor.Apply(ctx, p, cmd)
+}
+
+// admit refuses commands that there is no disk space for. A prepare is not refused, but denied in place: only a refusal in the raft
+// log is a vote (R3).
+func (t *Txns) admit(p ring.PartitionID, cmd []byte) error {
+	if h, err := command.Inspect(cmd, nil); err != nil || h.Kind < command.KindPrepare || h.Kind > command.KindForget {
+		return router.ErrMalformed // other commands must not be repeated
+	}
+	if err := t.cfg.Admit(p, cmd); err != nil {
+		if !errors.Is(err, diskspace.ErrFull) || t.cfg.DiskUsage() == worker.Full || !command.NeedsSpace(cmd) {
+			return err
+		}
+		command.SetRejectReason(cmd, command.ReasonDiskFull)
+	}
+	return nil
+}
+
+// ReadKeys reads keys and client locks of p as of one moment.
+func (t *Txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (command.ReadSet, error) {
+	if len(locks) == 0 && t.cfg.Router.Follows(p) {
+		if set, ok, err := t.ReadKeysAsFollower(ctx, p, keys); ok {
+			return set, err
+		}
+	}
+	admit := func(set command.ReadSet) error {
+		size := 0
+		for i := range set.Items {
+			size += len(set.Items[i].Value)
+		}
+		return budget.Of(ctx).Take(int64(size))
+	}
+	set, err := router.Read(ctx, t.cfg.Router, &t.readKeys, p, router.Options{Repeatable: true}, readKeysRequest{keys, locks}, admit)
+	return set, router.ReadError(err)
+}
+
+// ReadKeysAsFollower reads keys of a partition that another node leads from this node's replica. It returns false if the request must go
+// to the leader.
+func (t *Txns) ReadKeysAsFollower(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, ok bool, err error) {
+	v, _, ok := t.cfg.Executor.FollowerView(ctx, p, keys...)
+	if !ok {
+		return command.ReadSet{}, false, nil
+	}
+	defer v.Close()
+	set, err = storage.ReadKeysIf(v, p, keys, nil, budget.Of(ctx).Take)
+	return set, err == nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, budget.ErrTooLarge), err
+}
+
+func (t *Txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeysRequest) (command.ReadSet, error) {
+	v, err := t.cfg.Executor.View(ctx, p, r.keys, r.locks)
+	if err != nil {
+		return command.ReadSet{}, err
+	}
+	defer v.Close()
+	if t.cfg.Executor.ClientsWait() {
+		return command.ReadSet{}, worker.ErrRestoring
+	}
+	return storage.ReadKeysIf(v, p, r.keys, r.locks, budget.Of(ctx).Take)
+}
+
+// State returns what p knows of a transaction.
+func (t *Txns) State(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
+	status, err := router.Call(ctx, t.cfg.Router, &t.txnState, p, router.Options{Repeatable: true}, id)
+	return status, router.ReadError(err)
+}
+
+func (t *Txns) stateLocal(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
+	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
+	if err != nil {
+		return command.TxnStatus{}, err
+	}
+	defer v.Close()
+	return storage.ReadTxn(v, p, id)
+}
+
+// StoredAnswer returns the stored answer to an idempotency key.
+func (t *Txns) StoredAnswer(ctx context.Context, p ring.PartitionID, token *command.IdempotencyKey) ([]byte, error) {
+	answer, err := router.Call(ctx, t.cfg.Router, &t.storedAnswer, p, router.Options{Repeatable: true}, token)
+	if len(answer) == 0 {
+		answer = nil
+	}
+	return answer, router.ReadError(err)
+}
+
+func (t *Txns) storedAnswerLocal(ctx context.Context, p ring.PartitionID, token *command.IdempotencyKey) ([]byte, error) {
+	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	return storage.StoredResponse(v, p, token)
+}
+
+// KeyRecord returns what p has stored for an idempotency key.
+func (t *Txns) KeyRecord(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) (command.KeyRecord, error) {
+	record, err := router.Call(ctx, t.cfg.Router, &t.keyRecord, p, router.Options{Repeatable: true}, key)
+	return record, router.ReadError(err)
+}
+
+func (t *Txns) keyRecordLocal(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) (command.KeyRecord, error) {
+	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
+	if err != nil {
+		return command.KeyRecord{}, err
+	}
+	defer v.Close()
+	return storage.ReadKeyRecord(v, p, key)
+}
+
+// Ask asks the coordinator of a node.
+func (t *Txns) Ask(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+	if to == t.cfg.Router.Self() {
+		return t.onAsk(ctx, to, body)
+	}
+	resp, err := t.cfg.Router.Send(ctx, to, router.NumberAskTxn, router.EncodeBytes(0, body))
+	var status *transport.StatusError
+	switch {
+	case err == nil:
+		return resp, nil
+	case errors.As(err, &status):
+		return nil, fmt.Errorf("ask node %d: %w", to, router.DecodeError(0, err))
+	case transport.Unsent(err):
+		return nil, fmt.Errorf("ask node %d: %w: %w", to, router.ErrUnavailable, err)
+	}
+	return nil, fmt.Errorf("ask node %d: %w: %w", to, router.ErrUnknownOutcome, err)
+}
