@@ -13,14 +13,13 @@ import (
 // delayed is work of a group that no client awaits. It is sent with the next work of its group, or together with the delayed
 // work of all groups after Config.BatchDelay:
 //
-//   - Commits of transactions whose clients have their answer. A request that comes for their locks ends the delay.
+//   - Commits of transactions whose clients have their answer (leader.commits). A request that comes for their locks ends the delay.
 //   - Messages that only carry a higher commit index. Messages with entries include it, so most of these messages become
 //     unnecessary. Without the delay they are half of all messages between nodes.
 //
 // Followers, and with them stale reads and watchers, may therefore be behind by Config.BatchDelay.
 type delayed struct {
-	listed        bool              // the group is in Worker.delayedGroups
-	ops           []*Op             // commits, in order of arrival
+	listed        bool              // the group is in host.delayedGroups
 	commitUpdates []*raftpb.Message // at most one for each member
 }
 
@@ -29,44 +28,44 @@ const maxDelayedOps = 256
 
 // admitCommit takes the commit of a decided transaction. If requests wait for locks it is proposed at once, followed by the
 // requests that it unblocks.
-func (w *Worker) admitCommit(g *group, op *Op, t command.TxnID) {
+func (l *leader) admitCommit(op *Op, t command.TxnID) {
 	op.commits = t
-	if w.cfg.BatchDelay == 0 || g.lockQueue.Waiting() > 0 || len(g.delayed.ops) >= maxDelayedOps {
-		w.proposeDelayed(g)
-		w.proposeCommit(g, op)
-		w.recheckQueue(g)
+	if l.g.host.cfg.BatchDelay == 0 || l.lockQueue.Waiting() > 0 || len(l.commits) >= maxDelayedOps {
+		l.proposeDelayed()
+		l.proposeCommit(op)
+		l.recheckQueue()
 		return
 	}
-	w.startDelay(g)
-	g.delayed.ops = append(g.delayed.ops, op)
+	l.g.startDelay()
+	l.commits = append(l.commits, op)
 }
 
 // proposeCommit proposes a commit. Requests proposed after it no longer wait for the transaction's locks.
-func (w *Worker) proposeCommit(g *group, op *Op) {
-	g.lockQueue.CommitProposed(op.commits)
-	w.propose(g, op)
+func (l *leader) proposeCommit(op *Op) {
+	l.lockQueue.CommitProposed(op.commits)
+	l.propose(op)
 }
 
 // proposeDelayed proposes the delayed commits of a group before anything else.
-func (w *Worker) proposeDelayed(g *group) {
-	if len(g.delayed.ops) == 0 {
+func (l *leader) proposeDelayed() {
+	if len(l.commits) == 0 {
 		return
 	}
-	for _, op := range g.delayed.ops {
-		w.proposeCommit(g, op)
+	for _, op := range l.commits {
+		l.proposeCommit(op)
 	}
-	g.delayed.ops = reuse(g.delayed.ops)
+	l.commits = reuse(l.commits)
 }
 
 // isCommitUpdate reports whether a message only carries a higher commit index. A probe for the end of a member's log looks the
 // same, and may be late as well.
-func (w *Worker) isCommitUpdate(g *group, m *raftpb.Message) bool {
-	return w.cfg.BatchDelay > 0 && m.GetType() == raftpb.MsgApp && len(m.GetEntries()) == 0 && g.id != ring.MetaPartition
+func (g *group) isCommitUpdate(m *raftpb.Message) bool {
+	return g.host.cfg.BatchDelay > 0 && m.GetType() == raftpb.MsgApp && len(m.GetEntries()) == 0 && g.id != ring.MetaPartition
 }
 
 // delayUpdate delays a message. It replaces an earlier one to the same member.
-func (w *Worker) delayUpdate(g *group, m *raftpb.Message) {
-	w.startDelay(g)
+func (g *group) delayUpdate(m *raftpb.Message) {
+	g.startDelay()
 	g.delayed.removeUpdate(m.GetTo())
 	g.delayed.commitUpdates = append(g.delayed.commitUpdates, m)
 }
@@ -76,23 +75,23 @@ func (l *delayed) removeUpdate(to uint64) {
 	l.commitUpdates = slices.DeleteFunc(l.commitUpdates, func(m *raftpb.Message) bool { return m.GetTo() == to })
 }
 
-func (w *Worker) sendUpdates(g *group) {
+func (g *group) sendUpdates() {
 	for _, m := range g.delayed.commitUpdates {
-		w.send(g, m)
+		g.send(m)
 	}
 	g.delayed.commitUpdates = reuse(g.delayed.commitUpdates)
 }
 
 // startDelay adds a group to delayedGroups.
-func (w *Worker) startDelay(g *group) {
+func (g *group) startDelay() {
 	if g.delayed.listed {
 		return
 	}
-	if len(w.delayedGroups) == 0 {
-		w.delayEnd = w.now + w.cfg.BatchDelay
+	if len(g.host.delayedGroups) == 0 {
+		g.host.delayEnd = g.host.now + g.host.cfg.BatchDelay
 	}
 	g.delayed.listed = true
-	w.delayedGroups = append(w.delayedGroups, g)
+	g.host.delayedGroups = append(g.host.delayedGroups, g)
 }
 
 // Delayed reports whether work is delayed, and when the next Turn is due for it.
@@ -104,32 +103,25 @@ func (w *Worker) Delayed() (until time.Duration, ok bool) {
 	}
 	note(len(w.delayedGroups) > 0, w.delayEnd)
 	note(len(w.pass) > 0, w.groupCommit.until)
-	note(w.lastAgentEnd != 0, w.lastAgentEnd)
+	note(w.leaders.lastAgentEnd != 0, w.leaders.lastAgentEnd)
 	return until, ok
 }
 
 // endDelay proposes all delayed commits if the delay is over. It returns their groups. Delayed messages are sent after the
 // pass, since its messages may replace them.
-func (w *Worker) endDelay() []*group {
-	if len(w.delayedGroups) == 0 || w.now < w.delayEnd {
+func (h *host) endDelay() []*group {
+	if len(h.delayedGroups) == 0 || h.now < h.delayEnd {
 		return nil
 	}
-	late := w.delayedGroups
-	w.delayedGroups = nil
+	late := h.delayedGroups
+	h.delayedGroups = nil
 	for _, g := range late {
 		g.delayed.listed = false
-		w.proposeDelayed(g)
+		if g.lead != nil {
+			g.lead.proposeDelayed()
+		}
 	}
 	return late
-}
-
-// rejectDelayed fails the delayed commits and drops the delayed messages of a group that this node no longer leads.
-func (w *Worker) rejectDelayed(g *group, err error) {
-	ops := g.delayed.ops
-	g.delayed.ops, g.delayed.commitUpdates = nil, nil
-	for _, op := range ops {
-		w.finish(g, op, err)
-	}
 }
 
 // reuse empties a slice and keeps its memory.

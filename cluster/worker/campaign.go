@@ -91,7 +91,7 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 		}
 		g.rep.ForgetLeader()
 		w.campaign(g)
-		w.schedule(g)
+		g.schedule()
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// clock estimates the partition clock between two stamps: the last stamp plus the time since this node received it, on the
-// worker's monotonic clock. Leaders stamp entries with their estimate, and expire keys and client locks by it. While no node
+// Clock estimates the partition clock between two stamps: the last stamp, Base, plus the time since At, when this node received it
+// on the worker's monotonic clock. Leaders stamp entries with their estimate, and expire keys and client locks by it. While no node
 // runs, the partition clock stands still.
 //
 // No deadline passes early, because of an invariant: a node's estimate is never ahead of the last stamp in its log plus the real
@@ -18,9 +18,6 @@ import (
 // The estimates of leaders differ. A leader that restarted while its group was idle counts from its start, so its stamps are
 // too low until it has applied its log. Therefore a follower replaces its estimate by every stamp that it receives, even by a
 // lower one. A new leader has all committed entries in its log, so it has followed all their stamps.
-type clock struct{ Clock }
-
-// Clock is the value Base of the partition clock at the time At on the worker's clock.
 type Clock struct {
 	Base command.Millis
 	At   time.Duration
@@ -32,7 +29,7 @@ func (c Clock) Now(t time.Duration) command.Millis {
 }
 
 // observe raises the estimate to a value that the partition clock has reached.
-func (c *clock) observe(stamp command.Millis, t time.Duration) {
+func (c *Clock) observe(stamp command.Millis, t time.Duration) {
 	if stamp > c.Now(t) {
 		c.Base, c.At = stamp, t
 	}
@@ -40,8 +37,8 @@ func (c *clock) observe(stamp command.Millis, t time.Duration) {
 
 // follow replaces the estimate by the stamp of another leader's entry. applied is the clock of the state machine, which never
 // goes back.
-func (c *clock) follow(stamp, applied command.Millis, t time.Duration) {
-	c.Clock = Clock{max(stamp, applied), t}
+func (c *Clock) follow(stamp, applied command.Millis, t time.Duration) {
+	*c = Clock{max(stamp, applied), t}
 }
 
 // followClocks follows the stamps of entries that are appended to a group's log. It cannot wait until they are applied, since a
@@ -57,6 +54,6 @@ func (w *Worker) followClocks(g *group, entries []*raftpb.Entry) {
 			continue
 		}
 		g.clock.follow(stamp, g.part.Meta().Clock, w.now)
-		w.noteClientWrite(g, e)
+		w.janitor.noteEntry(g, e)
 	}
 }

@@ -24,7 +24,7 @@ func (w *Worker) readState() error {
 	}
 	err := w.loadState()
 	if errors.Is(err, engine.ErrCorrupt) {
-		w.foundDamage(g, err)
+		g.foundDamage(err)
 		return nil
 	}
 	return err
@@ -34,7 +34,7 @@ func (w *Worker) loadState() error {
 	v := w.engine.View()
 	defer v.Close()
 	item, err := storage.Get(v, ring.MetaPartition, []byte(meta.Key))
-	if isNotFound(err) {
+	if errors.Is(err, engine.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
@@ -117,7 +117,7 @@ func (w *Worker) Raise(level feature.Level) error {
 	}
 	w.logger.Info("adopted a higher feature level of the cluster", "level", level)
 	for _, g := range w.groups {
-		w.recordTTLs(g)
+		g.recordTTLs()
 	}
 	w.notifyLevel()
 	return nil
@@ -132,7 +132,7 @@ func (w *Worker) notifyLevel() {
 // readLevel adopts the feature level in the metadata partition.
 func (w *Worker) readLevel(r engine.Reader) error {
 	item, err := storage.Get(r, ring.MetaPartition, []byte(meta.UpgradeKey))
-	if isNotFound(err) {
+	if errors.Is(err, engine.ErrNotFound) {
 		return nil
 	}
 	if err != nil {

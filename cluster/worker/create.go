@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -33,7 +32,7 @@ func (w *Worker) openGroup(id ring.PartitionID) error {
 func (w *Worker) openReplica(id ring.PartitionID, rid replica.ID) (*group, error) {
 	part, err := w.openPartition(id)
 	if errors.Is(err, engine.ErrCorrupt) {
-		w.reportDamage(id, err)
+		w.cfg.reportDamage(id, err)
 		return w.openHalted(id, rid)
 	}
 	if err != nil {
@@ -42,7 +41,7 @@ func (w *Worker) openReplica(id ring.PartitionID, rid replica.ID) (*group, error
 	condition := replica.Healthy
 	if w.hasLoss(id) {
 		condition = replica.Damaged
-		w.reportDamage(id, errLost)
+		w.cfg.reportDamage(id, errLost)
 	}
 	return w.start(id, rid, part, part.Meta(), condition)
 }
@@ -97,23 +96,19 @@ func (w *Worker) start(id ring.PartitionID, rid replica.ID, part *storage.Partit
 	}
 	rep.SetCondition(c)
 	g := &group{
-		id: id, rep: rep, part: part, clock: clock{Clock: Clock{m.Clock, w.now}},
-		durable:   part.Meta().Applied, // the caller has synced the engine
-		lockQueue: lockqueue.New(lockqueue.Limits{}),
-		inDoubt:   make(inDoubtTxns),
-		retained:  make(retainedIndexes),
-		acquires:  newPendingAcquires(),
+		id: id, rep: rep, part: part, host: &w.host, clock: Clock{m.Clock, w.now},
+		durable: part.Meta().Applied, // the caller has synced the engine
 	}
 	w.groups[id] = g
-	w.startChangeLog(g)
+	g.startChangeLog()
 	at, _ := slices.BinarySearchFunc(w.sorted, id, func(g *group, id ring.PartitionID) int { return int(g.id) - int(id) })
 	w.sorted = slices.Insert(w.sorted, at, g)
 	if v := rep.Conf().GetVoters(); len(v) == 1 && v[0] == uint64(rid) {
 		rep.Campaign() // the only voter need not wait for an election timeout
 	}
-	w.updateState(g)
+	g.updateState()
 	w.publish()
-	w.schedule(g)
+	g.schedule()
 	return g, nil
 }
 

@@ -32,9 +32,15 @@ func (w *Worker) MarkDamaged(p ring.PartitionID) {
 
 // Distrust treats the replica of p as damaged until its state is replaced or the node restarts.
 func (w *Worker) Distrust(p ring.PartitionID) {
-	if g := w.groups[p]; g != nil && g.install == nil && g.healthy() {
+	if g := w.groups[p]; g != nil {
+		g.distrust()
+	}
+}
+
+func (g *group) distrust() {
+	if g.install == nil && g.healthy() {
 		g.rep.SetCondition(replica.Damaged)
-		w.handOver(g)
+		g.handOver()
 	}
 }
 
@@ -56,7 +62,7 @@ func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
 		w.err = cmp.Or(w.err, w.reopen(g))
 	default:
 		g.rep.SetCondition(replica.Healthy)
-		w.handOver(g)
+		g.handOver()
 	}
 }
 
@@ -70,35 +76,34 @@ func (g *group) healthy() bool { return g.rep.Condition() == replica.Healthy }
 func (g *group) halted() bool  { return g.rep.Condition() == replica.Halted }
 
 // foundDamage handles an ErrCorrupt after which the state machine can go on.
-func (w *Worker) foundDamage(g *group, err error) {
-	w.Distrust(g.id)
-	w.reportDamage(g.id, err)
+func (g *group) foundDamage(err error) {
+	g.distrust()
+	g.host.cfg.reportDamage(g.id, err)
 }
 
-func (w *Worker) reportDamage(p ring.PartitionID, err error) {
-	if w.cfg.OnDamage != nil {
-		w.cfg.OnDamage(p, err)
+func (c *Config) reportDamage(p ring.PartitionID, err error) {
+	if c.OnDamage != nil {
+		c.OnDamage(p, err)
 	}
 }
 
 // halt stops the state machine of a replica. raft goes on. The engine must have no writes of a half-applied entry.
-func (w *Worker) halt(g *group) {
-	w.failPending(g)
+func (g *group) halt() {
+	g.failPending()
 	g.part = emptyPartition(g.id)
-	clear(g.inDoubt)
-	w.pauseChangeLog(g)
+	g.pauseChangeLog()
 	g.rep.SetCondition(replica.Halted)
-	w.handOver(g)
+	g.handOver()
 }
 
 // handOver transfers the leadership of a damaged replica if a voter is in a better condition, and publishes what readers may do.
-func (w *Worker) handOver(g *group) {
+func (g *group) handOver() {
 	if g.rep.HealthierVoter() {
 		g.rep.TransferLeadership()
 	}
-	w.updateState(g)
-	w.publish()
-	w.schedule(g)
+	g.updateState()
+	g.host.publish()
+	g.schedule()
 }
 
 // refusal returns why a replica answers no linearizable read and takes no write, nil if it does. A damaged leader serves only if no
@@ -119,11 +124,11 @@ var errHalted = fmt.Errorf("%w: no replica of the partition that runs can apply 
 
 // verifyKeys returns ErrCorrupt if a command names a key that this leader cannot read, and no healthy replica could apply it instead.
 // The entry would halt the replica. Without it the other keys stay available.
-func (w *Worker) verifyKeys(g *group, data []byte) (err error) {
-	if conf := g.rep.Conf(); g.healthy() && (len(conf.GetVoters()) > 1 || w.cfg.Losses == nil) {
+func (g *group) verifyKeys(data []byte) (err error) {
+	if conf := g.rep.Conf(); g.healthy() && (len(conf.GetVoters()) > 1 || g.host.cfg.Losses == nil) {
 		return nil
 	}
-	b := w.engine.Batch() // unlike a view, it fills the cache that the entry will use
+	b := g.host.cfg.Engine.Batch() // unlike a view, it fills the cache that the entry will use
 	defer b.Discard()
 	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) { // the state machine refuses a malformed command
 		if space == command.ItemSpace && err == nil {
@@ -133,7 +138,7 @@ func (w *Worker) verifyKeys(g *group, data []byte) (err error) {
 	if !errors.Is(err, engine.ErrCorrupt) {
 		return nil
 	}
-	w.foundDamage(g, err)
+	g.foundDamage(err)
 	return err
 }
 

@@ -67,10 +67,10 @@ func (w *Worker) removeGroup(g *group) {
 		w.cfg.States.ReplicaRemoved(g.id)
 	}
 	delete(w.groups, g.id)
-	w.sorted = slices.DeleteFunc(w.sorted, func(o *group) bool { return o == g })
-	w.scheduled = slices.DeleteFunc(w.scheduled, func(o *group) bool { return o == g })
-	w.expireAgain = slices.DeleteFunc(w.expireAgain, func(o *group) bool { return o == g })
-	w.delayedGroups = slices.DeleteFunc(w.delayedGroups, func(o *group) bool { return o == g })
+	w.sorted = without(w.sorted, g)
+	w.scheduled = without(w.scheduled, g)
+	w.janitor.expireAgain = without(w.janitor.expireAgain, g)
+	w.delayedGroups = without(w.delayedGroups, g)
 }
 
 // deletion deletes the data of a destroyed replica in steps.

@@ -41,7 +41,7 @@ func (w *Worker) GroupMembers() []GroupMembers {
 			}
 		}
 		if leads {
-			w.describeLed(g, &m)
+			g.describeLed(&m)
 		}
 		out = append(out, m)
 	}
@@ -72,7 +72,7 @@ func nodesOf(members []uint64) []ring.NodeID {
 }
 
 // describeLed adds what only the leader of a group knows.
-func (w *Worker) describeLed(g *group, m *GroupMembers) {
+func (g *group) describeLed(m *GroupMembers) {
 	m.Behind, m.Joint = g.behind(), len(g.rep.Conf().GetVotersOutgoing()) > 0
 	m.Learners = nodesOf(g.rep.Conf().GetLearners())
 	meta := g.part.Meta()

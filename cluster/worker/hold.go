@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -20,7 +21,7 @@ type hold struct {
 
 // heldProposal is a command to be proposed when the hold ends. op is nil for maintenance.
 type heldProposal struct {
-	g    *group
+	l    *leader
 	data []byte
 	op   *Op
 }
@@ -36,14 +37,15 @@ type Led struct {
 // a tick. Writes wait meanwhile. It returns the partitions that this node leads, and false if another hold is in force or this one
 // has ended: a request that arrives twice must not make it look unbroken.
 func (w *Worker) Hold(id uint64, limit time.Duration) (led []Led, ok bool) {
-	w.endLateHold()
-	if w.hold.id != 0 && w.hold.id != id || w.hold.ended == id {
+	h := &w.leaders.hold
+	h.endIfLate(w.now)
+	if h.id != 0 && h.id != id || h.ended == id {
 		return nil, false
 	}
-	w.hold.id, w.hold.until = id, w.now+limit
+	h.id, h.until = id, w.now+limit
 	for _, g := range w.sorted {
 		if g.id != ring.MetaPartition && g.install == nil && g.rep.Leading() {
-			led = append(led, Led{g.id, g.rep.Term(), g.clock.Now(w.now)})
+			led = append(led, Led{g.id, g.rep.Term(), g.clockNow()})
 		}
 	}
 	return led, true
@@ -52,8 +54,8 @@ func (w *Worker) Hold(id uint64, limit time.Duration) (led []Led, ok bool) {
 // ViewHeld opens a view and ends the hold. The view has nothing that was proposed after Hold, if this node still leads the
 // partitions in the same terms. It sets their clocks. It returns nil if the hold has ended before or a leadership has.
 func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
-	w.endLateHold()
-	if w.hold.id != id {
+	w.leaders.hold.endIfLate(w.now)
+	if w.leaders.hold.id != id {
 		return nil
 	}
 	defer w.Release(id)
@@ -63,56 +65,52 @@ func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
 		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term || g.refusal() != nil {
 			return nil
 		}
-		l.Clock = g.clock.Now(w.now)
+		l.Clock = g.clockNow()
 	}
 	return w.engine.View()
 }
 
 // Release ends a hold and proposes what has waited.
 func (w *Worker) Release(id uint64) {
-	if id == 0 || w.hold.id != id {
-		return
+	if id != 0 && w.leaders.hold.id == id {
+		w.leaders.hold.release()
 	}
-	waiting := w.hold.proposals
-	w.hold = hold{ended: id}
-	for _, h := range waiting {
-		if h.op != nil {
-			w.propose(h.g, h.op)
-		} else if !w.proposeData(h.g, h.data) {
-			h.g.proposed = maintenanceProposals{} // it may be among them
+}
+
+func (h *hold) release() {
+	waiting := h.proposals
+	*h = hold{ended: h.id}
+	for _, p := range waiting {
+		if p.op != nil {
+			p.l.propose(p.op)
+		} else if !p.l.proposeData(p.data) {
+			p.l.proposed = maintenanceProposals{} // it may be among them
 		}
 	}
 }
 
-// endLateHold ends a hold whose time is over.
-func (w *Worker) endLateHold() {
-	if w.hold.id != 0 && w.now >= w.hold.until {
-		w.Release(w.hold.id)
+// endIfLate ends a hold whose time is over.
+func (h *hold) endIfLate(now time.Duration) {
+	if h.id != 0 && now >= h.until {
+		h.release()
 	}
 }
 
 // delayHeld reports whether a proposal must wait for the end of a hold. It keeps the proposal.
-func (w *Worker) delayHeld(g *group, data []byte, op *Op) bool {
-	if w.hold.id == 0 || g.id == ring.MetaPartition {
+func (l *leader) delayHeld(data []byte, op *Op) bool {
+	if l.shared.hold.id == 0 || l.g.id == ring.MetaPartition {
 		return false
 	}
-	w.hold.proposals = append(w.hold.proposals, heldProposal{g, data, op})
+	l.shared.hold.proposals = append(l.shared.hold.proposals, heldProposal{l, data, op})
 	return true
 }
 
-// dropHeld fails the held proposals of a group whose leadership has ended. They had no effect.
-func (w *Worker) dropHeld(g *group) {
-	if len(w.hold.proposals) == 0 {
-		return
-	}
-	waiting := w.hold.proposals
-	w.hold.proposals = nil
-	for _, h := range waiting {
-		switch {
-		case h.g != g:
-			w.hold.proposals = append(w.hold.proposals, h)
-		case h.op != nil:
-			w.finish(g, h.op, replica.ErrDropped)
+// dropHeld fails the held proposals of a leader that closes. They had no effect.
+func (l *leader) dropHeld() {
+	l.shared.hold.proposals = slices.DeleteFunc(l.shared.hold.proposals, func(p heldProposal) bool {
+		if p.l == l && p.op != nil {
+			l.g.finish(p.op, replica.ErrDropped)
 		}
-	}
+		return p.l == l
+	})
 }

@@ -41,22 +41,22 @@ type OpenTxn struct {
 
 // ContendedKeys returns up to n keys for which writes and transactions have waited most often in the last minute.
 func (w *Worker) ContendedKeys(n int) []hotkeys.Key {
-	return w.conflicts.Top(w.now, conflictWindow, 1, n)
+	return w.leaders.conflicts.Top(w.now, conflictWindow, 1, n)
 }
 
 // noteConflict starts the measurement of a request that met a conflict.
-func (w *Worker) noteConflict(g *group, op *Op) {
-	op.queuedAt = w.now
-	c := g.lockQueue.ConflictOf(op.queueEntry, g.part.Locks())
+func (l *leader) noteConflict(op *Op) {
+	op.queuedAt = l.now
+	c := l.lockQueue.ConflictOf(op.queueEntry, l.g.part.Locks())
 	if c.Lock != nil && c.Lock.Space == command.ItemSpace {
 		op.conflictKey = c.Lock.Key
 	}
 }
 
 // noteConflictEnd ends the measurement, if there is one.
-func (w *Worker) noteConflictEnd(op *Op) {
+func (l *leader) noteConflictEnd(op *Op) {
 	if op.conflictKey != nil {
-		w.conflicts.Add(op.conflictKey, w.now, w.now-op.queuedAt)
+		l.shared.conflicts.Add(op.conflictKey, l.now, l.now-op.queuedAt)
 		op.conflictKey = nil
 	}
 }
@@ -64,9 +64,9 @@ func (w *Worker) noteConflictEnd(op *Op) {
 // AddContention completes the groups that this node leads with their transactions and waiting clients.
 func (w *Worker) AddContention(members []GroupMembers) {
 	for i := range members {
-		if m := &members[i]; m.Leads {
-			g := w.groups[m.Partition]
-			m.Locks, m.Txns = g.waitingLocks(), w.openTxns(g)
+		m := &members[i]
+		if g := w.groups[m.Partition]; m.Leads && g.lead != nil {
+			m.Locks, m.Txns = g.waitingLocks(), g.lead.openTxns()
 			m.HeldLocks, _ = g.part.Leases().Count()
 		}
 	}
@@ -85,20 +85,20 @@ func (g *group) waitingLocks() []WaitingLock {
 }
 
 // openTxns are the transactions in doubt and those that wait for a lock.
-func (w *Worker) openTxns(g *group) []OpenTxn {
+func (l *leader) openTxns() []OpenTxn {
 	var out []OpenTxn
-	for _, o := range g.part.InDoubt() {
-		if t, ok := g.inDoubt[o.ID]; ok && w.now-t.since > openFor {
-			out = append(out, OpenTxn{ID: o.ID, Primary: o.Primary, Millis: (w.now - t.since).Milliseconds()})
+	for _, o := range l.g.part.InDoubt() {
+		if t, ok := l.inDoubt[o.ID]; ok && l.now-t.since > openFor {
+			out = append(out, OpenTxn{ID: o.ID, Primary: o.Primary, Millis: (l.now - t.since).Milliseconds()})
 		}
 	}
-	g.lockQueue.EachWaiting(func(r *lockqueue.Request) {
+	l.lockQueue.EachWaiting(func(r *lockqueue.Request) {
 		op, ok := r.Owner.(*Op)
-		if !ok || r.Txn.IsZero() || w.now-op.queuedAt <= openFor || len(out) >= maxOpenTxns {
+		if !ok || r.Txn.IsZero() || l.now-op.queuedAt <= openFor || len(out) >= maxOpenTxns {
 			return
 		}
-		t := OpenTxn{ID: r.Txn, Primary: primaryOf(r), Millis: (w.now - op.queuedAt).Milliseconds()}
-		t.setConflict(g.lockQueue.ConflictOf(r, g.part.Locks()))
+		t := OpenTxn{ID: r.Txn, Primary: primaryOf(r), Millis: (l.now - op.queuedAt).Milliseconds()}
+		t.setConflict(l.lockQueue.ConflictOf(r, l.g.part.Locks()))
 		out = append(out, t)
 	})
 	return out

@@ -52,30 +52,30 @@ func (m inDoubtTxns) due(id command.TxnID, timeout, now time.Duration) bool {
 }
 
 // checkInDoubt reports transactions that are in doubt for longer than maxInDoubt, or inDoubtTimeout if requests wait for them.
-func (w *Worker) checkInDoubt(g *group) {
-	open := g.part.InDoubt()
+func (l *leader) checkInDoubt() {
+	open := l.g.part.InDoubt()
 	if len(open) == 0 {
-		clear(g.inDoubt)
+		clear(l.inDoubt)
 		return
 	}
-	g.inDoubt.update(open, w.now, w.ticks)
+	l.inDoubt.update(open, l.now, l.ticks)
 	report := func(o *command.InDoubtTxn, timeout time.Duration) {
-		if w.cfg.OnInDoubt != nil && g.inDoubt.due(o.ID, timeout, w.now) {
-			w.cfg.OnInDoubt(g.id, *o)
+		if l.g.host.cfg.OnInDoubt != nil && l.inDoubt.due(o.ID, timeout, l.now) {
+			l.g.host.cfg.OnInDoubt(l.g.id, *o)
 		}
 	}
 	for _, o := range open {
 		report(o, maxInDoubt)
 	}
-	g.lockQueue.BlockingTxns(g.part.Locks(), func(o *command.InDoubtTxn) { report(o, w.inDoubtTimeout()) })
+	l.lockQueue.BlockingTxns(l.g.part.Locks(), func(o *command.InDoubtTxn) { report(o, l.inDoubtTimeout()) })
 }
 
 // inDoubtTimeout is how long a transaction that requests wait for may be in doubt.
-func (w *Worker) inDoubtTimeout() time.Duration {
-	return min(max(minInDoubt, inDoubtFactor*w.commitLatency), maxInDoubt)
+func (l *leader) inDoubtTimeout() time.Duration {
+	return min(max(minInDoubt, inDoubtFactor*l.shared.commitLatency), maxInDoubt)
 }
 
 // recordLatency adds the time from proposing to applying an op to the moving average.
-func (w *Worker) recordLatency(op *Op) {
-	w.commitLatency += (w.now - op.proposedAt - w.commitLatency) / latencyWeight
+func (s *leaderShared) recordLatency(d time.Duration) {
+	s.commitLatency += (d - s.commitLatency) / latencyWeight
 }

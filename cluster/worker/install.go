@@ -48,12 +48,12 @@ type install struct {
 
 // beginInstall starts to install a snapshot that raft has accepted. Its file is the one of the last DeliverSnapshot, since raft
 // gets snapshots from nowhere else.
-func (w *Worker) beginInstall(g *group, rd replica.Ready) {
+func (g *group) beginInstall(rd replica.Ready) {
 	g.install = &install{rd: rd, file: g.received}
 	g.received = nil
 	g.part.Close()
-	w.pauseChangeLog(g)
-	w.logger.Debug("installing snapshot", "partition", g.id, "index", rd.Snapshot.GetMetadata().GetIndex())
+	g.pauseChangeLog()
+	g.host.cfg.Logger.Debug("installing snapshot", "partition", g.id, "index", rd.Snapshot.GetMetadata().GetIndex())
 }
 
 // stepInstalls takes one step of one installation.
@@ -128,16 +128,16 @@ func (w *Worker) endInstall(g *group) error {
 	}
 	in.file.Remove()
 	g.part, g.install, g.durable = part, nil, part.Meta().Applied
-	w.startChangeLog(g)
-	g.clock = clock{Clock: Clock{part.Meta().Clock, w.now}}
+	g.startChangeLog()
+	g.clock = Clock{part.Meta().Clock, w.now}
 	w.followClocks(g, in.rd.Entries)
-	w.finishAll(g, g.rep.Installed(in.rd.Snapshot), replica.ErrOutcomeUnknown)
+	g.finishAll(g.rep.Installed(in.rd.Snapshot), replica.ErrOutcomeUnknown)
 	g.rep.SetCondition(replica.Healthy)
 	if openErr != nil {
-		w.halt(g)
-		w.reportDamage(g.id, openErr)
+		g.halt()
+		w.cfg.reportDamage(g.id, openErr)
 	} else if w.hasLoss(g.id) {
-		w.foundDamage(g, errLost)
+		g.foundDamage(errLost)
 	}
 	w.logger.Debug("snapshot installed", "partition", g.id, "index", md.GetIndex())
 	return w.resume(g, in.rd)
@@ -168,12 +168,9 @@ func (w *Worker) resume(g *group, rd replica.Ready) error {
 	w.pass = append(w.pass[:0], groupReady{g, rd})
 	w.sendAll(&w.pass[0], rd.BeforeSync)
 	w.sendAll(&w.pass[0], rd.AfterSync)
-	if err := w.apply(); err != nil {
+	if err := w.endPass(); err != nil {
 		return err
 	}
-	w.advance(&w.pass[0])
-	w.publish()
-	w.pass = reuse(w.pass)
 	if g.id == ring.MetaPartition {
 		return w.readState()
 	}

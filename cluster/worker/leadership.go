@@ -30,7 +30,7 @@ func (w *Worker) TransferLeaderships() int {
 	n := 0
 	for _, g := range w.sorted {
 		if g.install == nil && w.transferAway(g) {
-			w.schedule(g)
+			g.schedule()
 			n++
 		}
 	}
@@ -44,7 +44,7 @@ func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 		return false
 	}
 	w.transferAway(g)
-	w.schedule(g)
+	g.schedule()
 	return true
 }
 

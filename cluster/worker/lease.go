@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -35,10 +36,6 @@ type abandonedWaiter struct {
 	since time.Duration
 }
 
-func newPendingAcquires() pendingAcquires {
-	return pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)}
-}
-
 // seen notes that the state machine has a waiter. Without a pending request it counts as abandoned.
 func (p *pendingAcquires) seen(id command.WaiterID, name string, now time.Duration) {
 	if p.waiting[id] != nil {
@@ -64,26 +61,26 @@ type PendingAcquire struct {
 
 // leadsTerm reports whether this replica is the present leader, and has been since it proposed an entry of that term. Otherwise
 // another leader may have told a holder, or canceled a waiter, in entries that are not applied here yet.
-func (g *group) leadsTerm(term uint64) bool { return g.rep.Leading() && g.rep.Term() == term }
+func (g *group) leadsTerm(term uint64) bool { return g.lead != nil && g.rep.Term() == term }
 
 // waitForLease keeps an acquisition, whose entry has that term, until its lock is granted. An earlier request of the same waiter
 // is obsolete.
-func (w *Worker) waitForLease(g *group, op *Op, term uint64) {
+func (g *group) waitForLease(op *Op, term uint64) {
 	id := op.Acquire.Waiter
 	switch {
 	case op.Acquire.Canceled.Load():
-		w.finish(g, op, replica.ErrDropped)
+		g.finish(op, replica.ErrDropped)
 	case !g.leadsTerm(term):
-		w.finish(g, op, &replica.NotLeaderError{Partition: g.id, Leader: g.rep.Leader()})
+		g.finish(op, g.notLeader())
 	default:
-		if earlier := g.acquires.waiting[id]; earlier != nil {
+		if earlier := g.lead.acquires.waiting[id]; earlier != nil {
 			err := replica.ErrDropped
 			if id.Shared() {
 				err = ErrSuperseded // it may be that of another client, which would repeat it after ErrDropped
 			}
-			w.finish(g, earlier, err)
+			g.finish(earlier, err)
 		}
-		g.acquires.waiting[id] = op
+		g.lead.acquires.waiting[id] = op
 	}
 }
 
@@ -91,74 +88,43 @@ func (w *Worker) waitForLease(g *group, op *Op, term uint64) {
 // client may come back by another connection.
 func (w *Worker) CancelAcquire(p ring.PartitionID, acquire *PendingAcquire) {
 	g := w.groups[p]
-	if g == nil {
+	if g == nil || g.lead == nil {
 		return
 	}
-	if op := g.acquires.waiting[acquire.Waiter]; op != nil && op.Acquire == acquire {
-		delete(g.acquires.waiting, acquire.Waiter)
-		w.finish(g, op, replica.ErrDropped)
+	if op := g.lead.acquires.waiting[acquire.Waiter]; op != nil && op.Acquire == acquire {
+		delete(g.lead.acquires.waiting, acquire.Waiter)
+		g.finish(op, replica.ErrDropped)
 	}
 }
 
 // answerWaiter answers the waiter of an event, which an entry of that term has caused. If a new holder has no pending request, it
 // counts as abandoned. An event of an earlier term does not count, since the leader of that term may have answered.
-func (w *Worker) answerWaiter(g *group, e *command.LeaseEvent, term uint64) {
-	delete(g.acquires.abandoned, e.Waiter)
-	op := g.acquires.waiting[e.Waiter]
+func (l *leader) answerWaiter(e *command.LeaseEvent, term uint64) {
+	delete(l.acquires.abandoned, e.Waiter)
+	op := l.acquires.waiting[e.Waiter]
 	switch {
 	case op != nil:
-		delete(g.acquires.waiting, e.Waiter)
+		delete(l.acquires.waiting, e.Waiter)
 		op.Result = command.Result{Status: command.StatusLease, Lease: e.Reply()}
-		w.finish(g, op, nil)
-	case e.Kind == command.LeaseGranted && g.leadsTerm(term):
-		g.acquires.abandoned[e.Waiter] = abandonedWaiter{e.Name, w.now}
+		l.g.finish(op, nil)
+	case e.Kind == command.LeaseGranted && l.g.leadsTerm(term):
+		l.acquires.abandoned[e.Waiter] = abandonedWaiter{e.Name, l.now}
 	}
-}
-
-// rejectAcquires fails all pending acquisitions because the leadership has ended.
-func (w *Worker) rejectAcquires(g *group, err error) {
-	clear(g.acquires.abandoned)
-	if len(g.acquires.waiting) == 0 {
-		return
-	}
-	waiting := g.acquires.waiting
-	g.acquires.waiting = make(map[command.WaiterID]*Op)
-	for _, id := range sortedWaiters(waiting) {
-		w.finish(g, waiting[id], err)
-	}
-}
-
-func sortedWaiters[V any](m map[command.WaiterID]V) []command.WaiterID {
-	ids := make([]command.WaiterID, 0, len(m))
-	for id := range m {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, command.WaiterID.Compare)
-	return ids
 }
 
 // expireLeases proposes to expire locks and waits whose time is over, in so many commands.
-func (w *Worker) expireLeases(g *group, commands int) {
-	next, ok := g.part.Leases().NextExpiry()
-	now := g.clock.Now(w.now)
-	if !ok || g.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !g.rep.Serving() {
+func (l *leader) expireLeases(commands int) {
+	next, ok := l.g.part.Leases().NextExpiry()
+	now := l.g.clockNow()
+	if !ok || l.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
 		return
 	}
 	c := command.Command{Kind: command.KindExpireLeases, Clock: now - expireSlack, Limit: lease.MaxExpire}
-	if w.Level() >= feature.ExactLockExpiry {
+	if l.g.level() >= feature.ExactLockExpiry {
 		c.Level = feature.ExactLockExpiry
 	}
-	for g.proposed.expireLeases < commands && w.proposeMaintenance(g, &c) {
-		g.proposed.expireLeases++
-	}
-}
-
-// noteLeasesExpired is called when a command has expired so many locks and waits. If it reached its limit, the next turn proposes
-// more.
-func (w *Worker) noteLeasesExpired(g *group, count uint32) {
-	g.proposed.expireLeases = max(g.proposed.expireLeases-1, 0)
-	if count == lease.MaxExpire {
-		w.expireSoon(g)
+	for l.proposed.expireLeases < commands && l.proposeMaintenance(&c) {
+		l.proposed.expireLeases++
 	}
 }
 
@@ -167,23 +133,23 @@ func (w *Worker) noteLeasesExpired(g *group, count uint32) {
 // This cannot cancel a lock whose client believes to hold it. An acquisition that follows the cancellation in the log finds its
 // waiter canceled. One that precedes it may be granted, so nothing is canceled while an acquisition is proposed, or may wait
 // for the end of a hold. Grants of this term are answered by this leader only, so it knows which holders were not told.
-func (w *Worker) cancelAbandoned(g *group) {
-	if (w.ticks+int(g.id))%cancelInterval != 0 {
+func (l *leader) cancelAbandoned() {
+	if (l.ticks+int(l.g.id))%cancelInterval != 0 {
 		return
 	}
-	for _, x := range g.part.Leases().Waiters() {
-		g.acquires.seen(x.ID, x.Name, w.now)
+	for _, x := range l.g.part.Leases().Waiters() {
+		l.acquires.seen(x.ID, x.Name, l.now)
 	}
-	abandoned := g.acquires.abandoned
-	if len(abandoned) == 0 || !g.rep.Serving() || w.hold.id != 0 {
+	abandoned := l.acquires.abandoned
+	if len(abandoned) == 0 || !l.g.rep.Serving() || l.shared.hold.id != 0 {
 		return
 	}
-	now := g.clock.Now(w.now)
-	for _, id := range sortedWaiters(abandoned) {
-		if w.now-abandoned[id].since < cancelAfter || g.acquiring(id) {
+	now := l.g.clockNow()
+	for _, id := range slices.SortedFunc(maps.Keys(abandoned), command.WaiterID.Compare) {
+		if l.now-abandoned[id].since < cancelAfter || l.g.acquiring(id) {
 			continue
 		}
-		w.proposeMaintenance(g, &command.Command{
+		l.proposeMaintenance(&command.Command{
 			Kind: command.KindCancelLease, Clock: now, Lease: &command.Lease{Name: []byte(abandoned[id].name), Waiter: id},
 		})
 		delete(abandoned, id)
@@ -201,12 +167,12 @@ func (g *group) acquiring(id command.WaiterID) bool {
 // noteGranted tracks holders that have not been told. A holder whose request was canceled before the answer counts as
 // abandoned. If the lock was granted by an earlier entry, or in an earlier term, another request may have told the holder, and
 // nothing changes.
-func (w *Worker) noteGranted(g *group, op *Op, res *command.Result, term uint64) {
-	if op.Acquire == nil || res.Lease == nil || res.Lease.Kind != command.LeaseGranted {
+func (g *group) noteGranted(op *Op, res *command.Result, term uint64) {
+	if op.Acquire == nil || g.lead == nil || res.Lease == nil || res.Lease.Kind != command.LeaseGranted {
 		return
 	}
 	if !op.Acquire.Canceled.Load() {
-		delete(g.acquires.abandoned, op.Acquire.Waiter)
+		delete(g.lead.acquires.abandoned, op.Acquire.Waiter)
 		return
 	}
 	if res.Lease.AlreadyGranted || !g.leadsTerm(term) {
@@ -214,7 +180,7 @@ func (w *Worker) noteGranted(g *group, op *Op, res *command.Result, term uint64)
 	}
 	c, err := command.Decode(op.Data)
 	if err == nil && c.Lease != nil {
-		g.acquires.abandoned[op.Acquire.Waiter] = abandonedWaiter{string(c.Lease.Name), w.now}
+		g.lead.acquires.abandoned[op.Acquire.Waiter] = abandonedWaiter{string(c.Lease.Name), g.host.now}
 	}
 }
 

@@ -21,40 +21,40 @@ import (
 // txn/PROTOCOL.md).
 
 // admitPlain takes a write that belongs to no transaction.
-func (w *Worker) admitPlain(g *group, op *Op, h *command.Header) {
-	op.queueEntry = w.newQueueEntry(op, h)
+func (l *leader) admitPlain(op *Op, h *command.Header) {
+	op.queueEntry = l.newQueueEntry(op, h)
 	op.queueEntry.Kind = lockqueue.Plain
-	w.submit(g, op, h)
+	l.submit(op, h)
 }
 
 // admitTxn takes a prepare or a transaction in one partition. If the same attempt waits already, both get one answer. An
 // earlier attempt that still waits is withdrawn.
-func (w *Worker) admitTxn(g *group, op *Op, h *command.Header) {
-	if earlier := g.lockQueue.PrepareOf(h.ID); earlier != nil && earlier.Attempt == h.Attempt {
-		earlier.Deadline = max(earlier.Deadline, w.deadline(op))
+func (l *leader) admitTxn(op *Op, h *command.Header) {
+	if earlier := l.lockQueue.PrepareOf(h.ID); earlier != nil && earlier.Attempt == h.Attempt {
+		earlier.Deadline = max(earlier.Deadline, l.deadline(op))
 		if first, ok := earlier.Owner.(*Op); !ok || !first.attach(op) {
 			op.finish(replica.ErrDropped)
 		}
 		return
 	}
-	w.withdraw(g, h.ID, h.Attempt-1)
-	r := w.newQueueEntry(op, h)
+	l.withdraw(h.ID, h.Attempt-1)
+	r := l.newQueueEntry(op, h)
 	r.Kind = lockqueue.Prepare
 	if h.Kind == command.KindSingle {
 		r.Kind = lockqueue.Plain
 	}
 	if h.LastAgent {
-		r.Deadline = min(r.Deadline, w.now+lastAgentWait(h.Attempt))
+		r.Deadline = min(r.Deadline, l.now+lastAgentWait(h.Attempt))
 	}
 	op.queueEntry = r
-	w.submit(g, op, h)
+	l.submit(op, h)
 }
 
 // newQueueEntry returns the request for the lock queue.
-func (w *Worker) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
+func (l *leader) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
 	r := &lockqueue.Request{
 		Txn: h.ID, Attempt: h.Attempt, Age: h.StartTS, Ordered: h.Ordered,
-		Deadline: w.deadline(op), Bytes: len(op.Data), Owner: op,
+		Deadline: l.deadline(op), Bytes: len(op.Data), Owner: op,
 	}
 	// The state machine refuses commands that do not decode, so the error can be ignored here.
 	_, _ = command.Inspect(op.Data, func(space command.LockSpace, key []byte, exclusive bool) {
@@ -65,101 +65,110 @@ func (w *Worker) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
 }
 
 // submit puts the request of op into the lock queue.
-func (w *Worker) submit(g *group, op *Op, h *command.Header) {
+func (l *leader) submit(op *Op, h *command.Header) {
 	r := op.queueEntry
-	v := g.lockQueue.Submit(r, g.part.Locks())
+	v := l.lockQueue.Submit(r, l.g.part.Locks())
 	if v == lockqueue.Wait || v == lockqueue.Deny {
-		w.noteConflict(g, op)
+		l.noteConflict(op)
 	}
 	switch v {
 	case lockqueue.Wait:
 		if h.LastAgent {
-			w.lastAgentEnd = earliest(w.lastAgentEnd, r.Deadline)
+			l.shared.lastAgentEnd = earliest(l.shared.lastAgentEnd, r.Deadline)
 		}
 		if r.HeldAttempt != 0 && r.HeldAttempt < r.Attempt {
-			w.abortAttempt(g, r, h.Primary)
+			l.abortAttempt(r, h.Primary)
 		}
 	case lockqueue.ProposeRefused:
-		w.propose(g, op)
+		l.propose(op)
 	default:
-		w.applyDecision(g, lockqueue.Decision{Request: r, Verdict: v})
+		l.applyDecision(lockqueue.Decision{Request: r, Verdict: v})
 	}
 }
 
 // abortAttempt aborts an earlier attempt of r's transaction that still holds locks here, since requests ahead of r may wait for
 // them. The earlier attempt is dead: its coordinator has started another (R1).
-func (w *Worker) abortAttempt(g *group, r *lockqueue.Request, primary ring.PartitionID) {
-	w.proposeMaintenance(g, &command.Command{
-		Kind: command.KindAbort, Clock: g.clock.Now(w.now), Txn: &command.Txn{ID: r.Txn, Attempt: r.HeldAttempt, Primary: primary},
+func (l *leader) abortAttempt(r *lockqueue.Request, primary ring.PartitionID) {
+	l.proposeMaintenance(&command.Command{
+		Kind: command.KindAbort, Clock: l.g.clockNow(), Txn: &command.Txn{ID: r.Txn, Attempt: r.HeldAttempt, Primary: primary},
 	})
 }
 
 // applyDecision proposes, answers or refuses a request as the lock queue has decided. A refused prepare is proposed as refused:
 // only a vote in the log counts (R3).
-func (w *Worker) applyDecision(g *group, d lockqueue.Decision) {
+func (l *leader) applyDecision(d lockqueue.Decision) {
 	op, ok := d.Request.Owner.(*Op)
 	if ok {
-		w.noteConflictEnd(op)
+		l.noteConflictEnd(op)
 	}
 	switch {
 	case !ok:
 	case op.Kind == Read && d.Verdict == lockqueue.Grant:
-		w.grantRead(g, op)
+		l.grantRead(op)
 	case op.Kind == Write && d.Verdict == lockqueue.Grant:
-		w.propose(g, op)
+		l.propose(op)
 	case op.Kind == Write && !d.Request.Txn.IsZero():
 		command.SetRejectReason(op.Data, command.ReasonConflict)
-		w.propose(g, op)
+		l.propose(op)
 	default:
-		w.finish(g, op, ErrLocked)
+		l.g.finish(op, ErrLocked)
 	}
 }
 
 // withdrawAborted removes a waiting prepare whose transaction is being aborted or recovered. The command just proposed leaves a
 // record, from which the prepare is answered.
-func (w *Worker) withdrawAborted(g *group, h *command.Header) {
+func (l *leader) withdrawAborted(h *command.Header) {
 	switch h.Kind {
 	case command.KindAbort:
-		w.withdraw(g, h.ID, h.Attempt)
+		l.withdraw(h.ID, h.Attempt)
 	case command.KindRefuse, command.KindInquire, command.KindPropose:
-		w.withdraw(g, h.ID, command.Sealed)
+		l.withdraw(h.ID, command.Sealed)
 	}
 }
 
-func (w *Worker) withdraw(g *group, t command.TxnID, a command.Attempt) {
-	if g.lockQueue.Waiting() == 0 {
+func (l *leader) withdraw(t command.TxnID, a command.Attempt) {
+	if l.lockQueue.Waiting() == 0 {
 		return
 	}
-	ds := g.lockQueue.Withdraw(t, a, w.decisions[:0])
-	w.applyDecisions(g, ds)
+	ds := l.lockQueue.Withdraw(t, a, l.shared.decisions[:0])
+	l.applyDecisions(ds)
 	if len(ds) > 0 {
-		w.recheckQueue(g)
+		l.recheckQueue()
+	}
+}
+
+// noteTxn updates the lock queue after a transaction command. The state machine now has the locks that the queue had granted. A
+// YES vote that the queue did not grant comes from an earlier leader.
+func (l *leader) noteTxn(op *Op, res *command.Result) {
+	granted := op != nil && op.queueEntry != nil && l.lockQueue.Release(op.queueEntry)
+	if res.Txn.Kind == command.ReplyYes && !granted {
+		l.lockQueue.UnexpectedHolder()
 	}
 }
 
 // recheckQueue proposes requests that no longer have to wait.
-func (w *Worker) recheckQueue(g *group) {
-	if g.lockQueue.Waiting() > 0 {
-		w.applyDecisions(g, g.lockQueue.Recheck(g.part.Locks(), w.decisions[:0]))
+func (l *leader) recheckQueue() {
+	if l.lockQueue.Waiting() > 0 {
+		l.applyDecisions(l.lockQueue.Recheck(l.g.part.Locks(), l.shared.decisions[:0]))
 	}
 }
 
-func (w *Worker) applyDecisions(g *group, ds []lockqueue.Decision) {
-	w.decisions = ds
+func (l *leader) applyDecisions(ds []lockqueue.Decision) {
+	l.shared.decisions = ds
 	for _, d := range ds {
-		w.applyDecision(g, d)
+		l.applyDecision(d)
 	}
-	clear(w.decisions)
+	clear(l.shared.decisions)
 }
 
 // expireQueued ends requests that have waited until their deadline.
-func (w *Worker) expireQueued(g *group) {
-	if g.lockQueue.Waiting() == 0 {
+func (l *leader) expireQueued() {
+	if l.lockQueue.Waiting() == 0 {
 		return
 	}
-	if ds := g.lockQueue.Expire(w.now, w.decisions[:0]); len(ds) > 0 {
-		w.applyDecisions(g, ds)
-		w.recheckQueue(g)
+	if ds := l.lockQueue.Expire(l.now, l.shared.decisions[:0]); len(ds) > 0 {
+		l.applyDecisions(ds)
+		l.recheckQueue()
 	}
 }
 
@@ -170,14 +179,16 @@ func lastAgentWait(a command.Attempt) time.Duration {
 }
 
 // expireLastAgents ends the waits of last agents, which are shorter than a tick.
-func (w *Worker) expireLastAgents() {
-	if w.lastAgentEnd == 0 || w.now < w.lastAgentEnd {
+func (s *leaderShared) expireLastAgents(groups []*group, now time.Duration) {
+	if s.lastAgentEnd == 0 || now < s.lastAgentEnd {
 		return
 	}
-	w.lastAgentEnd = 0
-	for _, g := range w.sorted {
-		w.expireQueued(g)
-		w.lastAgentEnd = earliest(w.lastAgentEnd, g.lockQueue.NextDeadline())
+	s.lastAgentEnd = 0
+	for _, g := range groups {
+		if g.lead != nil {
+			g.lead.expireQueued()
+			s.lastAgentEnd = earliest(s.lastAgentEnd, g.lead.lockQueue.NextDeadline())
+		}
 	}
 }
 
@@ -191,9 +202,9 @@ func earliest(a, b time.Duration) time.Duration {
 
 // requeue returns a write to the lock queue that had no effect because a transaction held the key. It may only be proposed
 // again now that this result is applied (R5). The log still refers to the old data, so the worker stamps a copy.
-func (w *Worker) requeue(g *group, op *Op) {
-	if !g.rep.Leading() {
-		op.finish(&replica.NotLeaderError{Partition: g.id, Leader: g.rep.Leader()})
+func (g *group) requeue(op *Op) {
+	if g.lead == nil {
+		op.finish(g.notLeader())
 		return
 	}
 	op.Data = slices.Clone(op.Data)
@@ -203,14 +214,5 @@ func (w *Worker) requeue(g *group, op *Op) {
 		op.finish(replica.ErrDropped)
 		return
 	}
-	w.admitPlain(g, op, &h)
-}
-
-// clearQueue fails all waiting requests because the leadership has ended.
-func (w *Worker) clearQueue(g *group, err error) {
-	for _, r := range g.lockQueue.Clear(nil) {
-		if op, ok := r.Owner.(*Op); ok {
-			op.finish(err)
-		}
-	}
+	g.lead.admitPlain(op, &h)
 }

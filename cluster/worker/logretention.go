@@ -70,7 +70,7 @@ func (r *logRetention) compactTo(g *group, diskUsage DiskUsage) (index uint64, o
 	if applied-first >= 2*r.keepEntries || r.log.Bytes(g.id) > r.share {
 		to = max(to, applied-min(applied, r.keepEntries), r.log.CompactionIndex(g.id, r.share/4*3))
 	}
-	if to >= first && g.rep.Leading() && diskUsage == Normal {
+	if to >= first && g.lead != nil && diskUsage == Normal {
 		to = min(to, r.neededAfter(g, first))
 	}
 	if g.pins > 0 {
@@ -99,7 +99,7 @@ func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	worth := r.log.CompactionIndex(g.id, max(r.share, int64(g.part.Meta().Bytes)))
 	full := r.log.Stats().Entries >= mostEntries
 	g.rep.Members(func(id replica.ID, m replica.Member) {
-		has := max(m.Match, g.retained.of(id, m, first-1))
+		has := max(m.Match, g.lead.retained.of(id, m, first-1))
 		if has >= worth && has+1 >= first && (m.Active || !full) {
 			least = min(least, has)
 		}

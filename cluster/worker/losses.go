@@ -39,7 +39,7 @@ func (w *Worker) MarkLosses() {
 		case g == nil:
 			w.startDeletion(p) // the deletions of its keys may be lost
 		case !g.installing():
-			w.foundDamage(g, errLost)
+			g.foundDamage(errLost)
 		}
 	}
 	if unused.Start != nil {

@@ -28,15 +28,15 @@ func (w *Worker) gather() {
 			continue
 		}
 		rd := g.rep.Ready()
-		w.finishAll(g, rd.Dropped, replica.ErrDropped) // now, since an installation or a disk error could delay it
-		w.finishAll(g, rd.Lost, replica.ErrOutcomeUnknown)
-		if len(rd.Dropped) > 0 {
-			g.proposed = maintenanceProposals{} // they may be among the dropped proposals
+		g.finishAll(rd.Dropped, replica.ErrDropped) // now, since an installation or a disk error could delay it
+		g.finishAll(rd.Lost, replica.ErrOutcomeUnknown)
+		if len(rd.Dropped) > 0 && g.lead != nil {
+			g.lead.proposed = maintenanceProposals{} // they may be among the dropped proposals
 		}
-		w.updateLeader(g)
-		w.updateState(g)
+		g.updateLeader(&w.leaders)
+		g.updateState()
 		if rd.Snapshot != nil {
-			w.beginInstall(g, rd)
+			g.beginInstall(rd)
 			continue
 		}
 		g.removeReceived() // raft has ignored the snapshot
@@ -57,11 +57,17 @@ func (w *Worker) runPass() error {
 		w.sendAll(r, r.rd.AfterSync)
 	}
 	w.out.Flush()
+	return w.endPass()
+}
+
+// endPass applies the committed entries of the pass, and tells the replicas that their Readys are done.
+func (w *Worker) endPass() error {
 	if err := w.apply(); err != nil {
+		w.applier.fail()
 		return err
 	}
 	for i := range w.pass {
-		w.advance(&w.pass[i])
+		w.pass[i].advance()
 	}
 	w.publish()
 	w.pass = reuse(w.pass)
@@ -87,13 +93,13 @@ func (w *Worker) sendAll(r *groupReady, msgs []*raftpb.Message) {
 		switch {
 		case m.GetType() == raftpb.MsgSnap:
 			w.sendSnapshot(g, m)
-		case w.isCommitUpdate(g, m) && !r.changesMembers():
-			w.delayUpdate(g, m)
+		case g.isCommitUpdate(m) && !r.changesMembers():
+			g.delayUpdate(m)
 		default:
 			if m.GetType() == raftpb.MsgApp {
 				g.delayed.removeUpdate(m.GetTo())
 			}
-			w.send(g, m)
+			g.send(m)
 		}
 	}
 }
@@ -106,9 +112,9 @@ func (r *groupReady) changesMembers() bool {
 
 // send sends a message. If one with entries was dropped, raft is told and pauses until the member answers, so that one drop is
 // reported and not each message after it.
-func (w *Worker) send(g *group, m *raftpb.Message) {
+func (g *group) send(m *raftpb.Message) {
 	to := replica.ID(m.GetTo())
-	if sent := w.out.Send(to.Node(), g.id, m); !sent && m.GetType() == raftpb.MsgApp {
+	if sent := g.host.cfg.Outbox.Send(to.Node(), g.id, m); !sent && m.GetType() == raftpb.MsgApp {
 		g.rep.Unreachable(to)
 	}
 }
@@ -166,35 +172,15 @@ func (w *Worker) writeRecord(sync bool) error {
 }
 
 // advance ends the pass of one group.
-func (w *Worker) advance(r *groupReady) {
+func (r *groupReady) advance() {
 	g := r.g
 	g.inPass = false
 	g.rep.Advance(&r.rd)
-	w.updateState(g)
-	w.recheckQueue(g)
+	g.updateState()
+	if g.lead != nil {
+		g.lead.recheckQueue()
+	}
 	if g.rep.HasReady() {
-		w.schedule(g)
-	}
-}
-
-// updateLeader reports a new leader or term, and fails everything that waits for the previous leadership.
-func (w *Worker) updateLeader(g *group) {
-	lead, term := g.rep.Leader(), g.rep.Term()
-	if uint64(lead) == g.leader && term == g.term {
-		return
-	}
-	if g.leader == uint64(g.rep.ID()) && !g.rep.HandingOver() && w.cfg.OnDeposed != nil {
-		w.cfg.OnDeposed()
-	}
-	g.leader, g.term, g.handOverAt = uint64(lead), term, w.now+handOverEvery
-	g.proposed = maintenanceProposals{}
-	w.dropHeld(g)
-	w.rejectDelayed(g, &replica.NotLeaderError{Partition: g.id, Leader: lead})
-	w.clearQueue(g, &replica.NotLeaderError{Partition: g.id, Leader: lead})
-	w.rejectAcquires(g, &replica.NotLeaderError{Partition: g.id, Leader: lead})
-	clear(g.inDoubt)
-	clear(g.retained)
-	if w.cfg.OnLead != nil {
-		w.cfg.OnLead(g.id, lead, term)
+		g.schedule()
 	}
 }

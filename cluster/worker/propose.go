@@ -6,41 +6,41 @@ import (
 )
 
 // admit takes a write to a group that this node leads.
-func (w *Worker) admit(g *group, op *Op) {
-	if command.LevelOf(op.Data) > w.Level() {
+func (l *leader) admit(op *Op) {
+	if command.LevelOf(op.Data) > l.g.level() {
 		op.finish(replica.ErrDropped) // the client retries, and the level may rise meanwhile
 		return
 	}
 	h, err := command.Inspect(op.Data, nil)
 	plain := isPlain(h.Kind)
-	if g.part.Restoring() && startsWork(h.Kind) {
+	if l.g.part.Restoring() && startsWork(h.Kind) {
 		op.finish(ErrRestoring)
 		return
 	}
-	if err := w.verifyKeys(g, op.Data); err != nil {
+	if err := l.g.verifyKeys(op.Data); err != nil {
 		op.finish(err)
 		return
 	}
 	if op.Acquire != nil {
-		g.acquires.asked(op.Acquire.Waiter, w.now)
+		l.acquires.asked(op.Acquire.Waiter, l.now)
 	}
 	if err == nil && h.Kind == command.KindCommit {
-		w.admitCommit(g, op, h.ID)
+		l.admitCommit(op, h.ID)
 		return
 	}
-	w.proposeDelayed(g)
+	l.proposeDelayed()
 	switch {
-	case plain && g.unlocked(op.Data):
-		w.propose(g, op)
+	case plain && l.unlocked(op.Data):
+		l.propose(op)
 	case err != nil || h.RejectReason != command.ReasonNone:
-		w.propose(g, op) // the state machine refuses it
+		l.propose(op) // the state machine refuses it
 	case plain:
-		w.admitPlain(g, op, &h)
+		l.admitPlain(op, &h)
 	case h.Kind == command.KindPrepare || h.Kind == command.KindSingle:
-		w.admitTxn(g, op, &h)
+		l.admitTxn(op, &h)
 	default:
-		w.propose(g, op)
-		w.withdrawAborted(g, &h)
+		l.propose(op)
+		l.withdrawAborted(&h)
 	}
 }
 
@@ -52,41 +52,44 @@ func isPlain(k command.Kind) bool {
 
 // unlocked reports whether no lock is in the way of a write. Every put calls it, so it returns at once if the group has no
 // locks.
-func (g *group) unlocked(data []byte) bool {
-	locks := g.part.Locks()
-	if g.lockQueue.Idle() && locks.Len() == 0 {
+func (l *leader) unlocked(data []byte) bool {
+	locks := l.g.part.Locks()
+	if l.lockQueue.Idle() && locks.Len() == 0 {
 		return true
 	}
 	free := true
 	_, err := command.Inspect(data, func(space command.LockSpace, key []byte, exclusive bool) {
 		_, held := locks.Holder(space, key, exclusive, command.TxnID{})
-		free = free && !held && !g.lockQueue.Contains(space, key)
+		free = free && !held && !l.lockQueue.Contains(space, key)
 	})
 	return free && err == nil
 }
 
 // propose stamps a command with the partition clock and proposes it, after the end of a hold.
-func (w *Worker) propose(g *group, op *Op) {
-	if w.delayHeld(g, nil, op) {
+func (l *leader) propose(op *Op) {
+	if l.delayHeld(nil, op) {
 		return
 	}
-	op.proposedAt = w.now
-	command.SetClock(op.Data, g.clock.Now(w.now))
-	command.UseLevel(op.Data, w.Level())
-	if err := g.rep.Propose(op.Data, op); err != nil {
-		w.finish(g, op, err)
+	op.proposedAt = l.now
+	command.SetClock(op.Data, l.g.clockNow())
+	command.UseLevel(op.Data, l.g.level())
+	if err := l.g.rep.Propose(op.Data, op); err != nil {
+		l.g.finish(op, err)
 		return
 	}
-	w.schedule(g)
+	l.g.schedule()
 }
 
-// finish answers op and releases what the lock queue granted it.
-func (w *Worker) finish(g *group, op *Op, err error) {
-	if op.queueEntry != nil {
-		g.lockQueue.Release(op.queueEntry)
+// proposeMaintenance proposes a command whose result no client awaits. It reports whether the replica took it.
+func (l *leader) proposeMaintenance(c *command.Command) bool {
+	data := command.Append(nil, c)
+	return l.delayHeld(data, nil) || l.proposeData(data)
+}
+
+func (l *leader) proposeData(data []byte) bool {
+	if l.g.rep.Propose(data, nil) != nil {
+		return false
 	}
-	if !op.commits.IsZero() {
-		g.lockQueue.CommitDone(op.commits)
-	}
-	op.finish(err)
+	l.g.schedule()
+	return true
 }

@@ -29,7 +29,7 @@ type purger struct {
 	oldest      time.Duration // time since the first of them expired
 	allowance   float64       // keys that may be purged now (token bucket)
 	at          time.Duration // time of the last update of allowance
-	next        int           // index of the next group in Worker.sorted
+	next        int           // index of the next group
 }
 
 // note adds the backlog of a group. It is called at every tick.
@@ -51,39 +51,42 @@ func (p *purger) rate() float64 {
 }
 
 // purgeFast reports whether purges may run as fast as possible.
-func (w *Worker) purgeFast() bool {
-	return w.ticks-w.purger.lastRequest >= quietTicks || w.diskUsage > Normal
+func (j *janitor) purgeFast(usage DiskUsage) bool {
+	return j.ticks-j.purger.lastRequest >= quietTicks || usage > Normal
 }
 
-// noteClientWrite notes an entry of another leader if a client's write is in it, so that purges leave time for clients here too.
-func (w *Worker) noteClientWrite(g *group, e *raftpb.Entry) {
+// noteRequest notes a client's request, so that purges leave time for clients.
+func (j *janitor) noteRequest() { j.purger.lastRequest = j.ticks }
+
+// noteEntry does the same for an entry of another leader, if a client's write is in it.
+func (j *janitor) noteEntry(g *group, e *raftpb.Entry) {
 	if command.NeedsSpace(e.GetData()) && g.id != ring.MetaPartition {
-		w.purger.lastRequest = w.ticks
+		j.noteRequest()
 	}
 }
 
 // purge proposes the purges for this turn.
-func (w *Worker) purge() {
-	p := &w.purger
-	passed := w.now - p.at
-	p.at = w.now
+func (j *janitor) purge(groups []*group, usage DiskUsage) {
+	p := &j.purger
+	passed := j.now - p.at
+	p.at = j.now
 	if p.backlog == 0 {
 		return
 	}
 	step := uint64(purgeStep)
-	if w.purgeFast() {
+	if j.purgeFast(usage) {
 		step, p.allowance = purgeIdle, purgeIdle
 	} else {
 		p.allowance = min(p.allowance+p.rate()*passed.Seconds(), 4*purgeStep)
 	}
-	for range w.sorted {
-		g := w.sorted[p.next%len(w.sorted)]
+	for range groups {
+		g := groups[p.next%len(groups)]
 		n, _ := g.part.Purgeable()
 		if n = min(n, step); p.allowance < float64(max(n, purgeLeast)) {
 			return
 		}
 		p.next++
-		if w.mayPurge(g) && w.proposePurge(g, n) {
+		if n > 0 && g.lead != nil && g.lead.proposePurge(n) {
 			p.allowance -= float64(max(n, purgeLeast))
 			p.backlog -= min(n, p.backlog)
 		}
@@ -91,22 +94,11 @@ func (w *Worker) purge() {
 	p.backlog = 0 // everything possible is proposed; the next tick counts again
 }
 
-func (w *Worker) mayPurge(g *group) bool {
-	n, _ := g.part.Purgeable()
-	return n > 0 && !g.proposed.purge && g.install == nil && g.rep.Serving() && g.healthy() // a purge reads the items
-}
-
-func (w *Worker) proposePurge(g *group, keys uint64) bool {
-	g.proposed.purge = w.proposeMaintenance(g, &command.Command{
-		Kind: command.KindPurge, Clock: g.clock.Now(w.now), Limit: uint32(keys),
-	})
-	return g.proposed.purge
-}
-
-// notePurged is called when a purge was applied.
-func (w *Worker) notePurged(g *group) {
-	if g.proposed.purge = false; g.rep.Leading() {
-		n, _ := g.part.Purgeable()
-		w.purger.backlog = max(w.purger.backlog, n)
+// proposePurge proposes to delete so many expired keys. It reports whether it did.
+func (l *leader) proposePurge(keys uint64) bool {
+	if l.proposed.purge || !l.g.rep.Serving() || !l.g.healthy() { // a purge reads the items
+		return false
 	}
+	l.proposed.purge = l.proposeMaintenance(&command.Command{Kind: command.KindPurge, Clock: l.g.clockNow(), Limit: uint32(keys)})
+	return l.proposed.purge
 }

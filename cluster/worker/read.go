@@ -9,13 +9,13 @@ import (
 
 // admitRead answers a read after readindex has confirmed it. If a transaction holds a key exclusively, the read waits for the
 // outcome: the transaction's client may already know of the new value, so the old one must not be returned (invariant I7).
-func (w *Worker) admitRead(g *group, op *Op) {
-	if !g.locked(op) {
-		w.grantRead(g, op)
+func (l *leader) admitRead(op *Op) {
+	if !l.g.locked(op) {
+		l.grantRead(op)
 		return
 	}
-	w.proposeDelayed(g)
-	r := &lockqueue.Request{Kind: lockqueue.Read, Deadline: w.deadline(op), Owner: op}
+	l.proposeDelayed()
+	r := &lockqueue.Request{Kind: lockqueue.Read, Deadline: l.deadline(op), Owner: op}
 	for _, k := range op.Keys {
 		r.Locks = append(r.Locks, lockqueue.Lock{Space: command.ItemSpace, Key: k})
 		r.Bytes += len(k)
@@ -25,8 +25,8 @@ func (w *Worker) admitRead(g *group, op *Op) {
 		r.Bytes += len(k)
 	}
 	r.Locks = lockqueue.Merge(r.Locks)
-	if v := g.lockQueue.Submit(r, g.part.Locks()); v != lockqueue.Wait {
-		w.applyDecision(g, lockqueue.Decision{Request: r, Verdict: v})
+	if v := l.lockQueue.Submit(r, l.g.part.Locks()); v != lockqueue.Wait {
+		l.applyDecision(lockqueue.Decision{Request: r, Verdict: v})
 	}
 }
 
@@ -51,32 +51,26 @@ func (g *group) locked(op *Op) bool {
 
 // grantRead answers a read. The engine shows exactly the state to which the lock table belongs, since no batch is applied
 // meanwhile.
-func (w *Worker) grantRead(g *group, op *Op) {
-	op.Clock = g.clock.Now(w.now)
+func (l *leader) grantRead(op *Op) {
+	op.Clock = l.g.clockNow()
 	if op.Span != nil {
-		op.Locked = g.part.Locks().ExclusiveKeys(op.Span.Start, op.Span.End)
+		op.Locked = l.g.part.Locks().ExclusiveKeys(op.Span.Start, op.Span.End)
 	}
 	if op.Exact {
-		op.View = w.engine.View()
+		op.View = l.g.host.cfg.Engine.View()
 	}
 	var err error
 	if op.LeaseName != nil {
-		err = w.readLease(g, op)
+		v := l.g.host.cfg.Engine.View()
+		op.Lease, err = l.g.part.Leases().Read(v, op.LeaseName, op.Clock)
+		v.Close()
 	}
 	op.finish(err)
 }
 
-func (w *Worker) readLease(g *group, op *Op) error {
-	v := w.engine.View()
-	defer v.Close()
-	var err error
-	op.Lease, err = g.part.Leases().Read(v, op.LeaseName, op.Clock)
-	return err
-}
-
 // deadline returns when op stops waiting for locks.
-func (w *Worker) deadline(op *Op) time.Duration {
-	most := w.now + MaxWait
+func (l *leader) deadline(op *Op) time.Duration {
+	most := l.now + MaxWait
 	if op.Deadline == 0 || op.Deadline > most {
 		return most
 	}

@@ -36,8 +36,8 @@ type ReplicaState struct {
 }
 
 // updateState collects the state of g for the next publish, if it has changed.
-func (w *Worker) updateState(g *group) {
-	if w.cfg.States == nil {
+func (g *group) updateState() {
+	if g.host.cfg.States == nil {
 		return
 	}
 	s := ReplicaState{ReplicaState: readindex.ReplicaState{
@@ -47,7 +47,7 @@ func (w *Worker) updateState(g *group) {
 	s.Voters, s.Outgoing = s.conf.GetVoters(), s.conf.GetVotersOutgoing()
 	if s.Leading {
 		s.Serving, s.Commit, s.Applied = g.rep.Serving(), g.rep.SentCommit(), g.rep.AppliedIndex()
-		s.Clock = g.clock.Clock
+		s.Clock = g.clock
 		if g.halted() {
 			s.Applied = 0 // the engine may lack its last entries
 		}
@@ -58,7 +58,7 @@ func (w *Worker) updateState(g *group) {
 		return
 	}
 	g.published = s
-	w.changedStates = append(w.changedStates, s)
+	g.host.changedStates = append(g.host.changedStates, s)
 }
 
 func (s *ReplicaState) equal(o *ReplicaState) bool {
@@ -67,13 +67,13 @@ func (s *ReplicaState) equal(o *ReplicaState) bool {
 		s.Damaged == o.Damaged && errors.Is(s.Refusal, o.Refusal)
 }
 
-func (w *Worker) publish() {
-	if len(w.changedStates) > 0 {
-		w.cfg.States.ReplicasChanged(w.changedStates)
-		clear(w.changedStates)
-		w.changedStates = w.changedStates[:0]
+// publish passes the collected states to Config.States.
+func (h *host) publish() {
+	if len(h.changedStates) > 0 {
+		h.cfg.States.ReplicasChanged(h.changedStates)
+		h.changedStates = reuse(h.changedStates)
 	}
 }
 
 // NoteReads reports that clients have read keys that this node leads. The worker itself does not see most reads.
-func (w *Worker) NoteReads() { w.purger.lastRequest = w.ticks }
+func (w *Worker) NoteReads() { w.janitor.noteRequest() }

@@ -46,7 +46,7 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) erro
 		return fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d",
 			ErrCannotRestore, p, m.Applied, w.log.FirstIndex(p))
 	}
-	w.halt(g)
+	g.halt()
 	g.durable, g.syncedTo = 0, 0 // the log must not be compacted beyond the snapshot
 	g.restore = &install{file: s}
 	w.logger.Info("restoring replica", "partition", p, "index", m.Applied)

@@ -33,8 +33,8 @@ func (w *Worker) noteRestored(groups []*group) {
 	w.updateRestoring()
 	for _, g := range groups {
 		if !g.part.Restoring() {
-			w.pauseChangeLog(g)
-			w.startChangeLog(g)
+			g.pauseChangeLog()
+			g.startChangeLog()
 		}
 	}
 }

@@ -16,14 +16,16 @@ func (w *Worker) sendSnapshot(g *group, m *raftpb.Message) {
 	wouldReject := g.id != ring.MetaPartition && slices.Contains(w.lowDisk, to.Node())
 	if wouldReject || !g.healthy() {
 		g.rep.SnapshotSent(to, false)
-		w.schedule(g)
+		g.schedule()
 		return
 	}
 	meta := g.part.Meta()
 	m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
 		Index: new(meta.Applied), Term: new(meta.AppliedTerm), ConfState: g.rep.Conf(),
 	}}
-	g.retained[to] = meta.Applied
+	if g.lead != nil { // the same Ready may have deposed it
+		g.lead.retained[to] = meta.Applied
+	}
 	w.out.SendSnapshot(OutgoingSnapshot{Group: g.id, Message: m, View: w.engine.View()})
 }
 
@@ -31,7 +33,7 @@ func (w *Worker) sendSnapshot(g *group, m *raftpb.Message) {
 func (w *Worker) SnapshotSent(p ring.PartitionID, to replica.ID, ok bool) {
 	if g := w.groups[p]; g != nil && g.install == nil {
 		g.rep.SnapshotSent(to, ok)
-		w.schedule(g)
+		g.schedule()
 	}
 }
 
@@ -39,6 +41,6 @@ func (w *Worker) SnapshotSent(p ring.PartitionID, to replica.ID, ok bool) {
 func (w *Worker) Unreachable(p ring.PartitionID, to replica.ID) {
 	if g := w.groups[p]; g != nil && g.install == nil {
 		g.rep.Unreachable(to)
-		w.schedule(g)
+		g.schedule()
 	}
 }

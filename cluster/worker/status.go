@@ -53,11 +53,15 @@ func (w *Worker) Status() []GroupStatus {
 		st := g.rep.Status()
 		held, waiting := g.part.Leases().Count()
 		keys, bytes := m.Live()
+		queued := 0
+		if g.lead != nil {
+			queued = g.lead.lockQueue.Waiting()
+		}
 		out = append(out, GroupStatus{
 			Partition: g.id, Role: st.Role, Term: st.Term, Commit: st.Commit, Applied: m.Applied, Lag: st.Lag,
 			Keys: keys, Bytes: bytes, Expired: m.Expired, AtTarget: g.rep.AtTarget(w.target(g.id)),
-			InDoubt: len(g.part.InDoubt()), KeyLockWaiters: g.lockQueue.Waiting(), Alarms: g.part.Alarms(),
-			Leases: held, ClientLockWaiters: waiting, Overdue: w.overdue(g),
+			InDoubt: len(g.part.InDoubt()), KeyLockWaiters: queued, Alarms: g.part.Alarms(),
+			Leases: held, ClientLockWaiters: waiting, Overdue: g.overdue(),
 		})
 	}
 	return out

@@ -6,10 +6,10 @@ import "time"
 func (w *Worker) Tick(now time.Duration) {
 	w.now = max(w.now, now)
 	w.ticks++
-	w.endLateHold()
+	w.leaders.hold.endIfLate(w.now)
 	w.updateRestoring()
 	w.delayEnd, w.groupCommit.until = w.now, w.now // a tick ends all delays, even if the caller's clock stands still
-	w.purger.backlog, w.purger.oldest = 0, 0
+	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
 	w.retention.reclaiming = w.retention.reclaiming || w.ticks%reclaimEvery == 0
 	if w.ticks%compactEvery == 1 {
 		w.retention.divide(w.sorted, w.diskUsage)
@@ -21,7 +21,7 @@ func (w *Worker) Tick(now time.Duration) {
 			w.oustSickLeader(g)
 			w.tickLeaderLost(g)
 			w.maintain(g)
-			w.schedule(g)
+			g.schedule()
 		}
 	}
 }
@@ -35,16 +35,16 @@ func (w *Worker) Turn(now time.Duration) error {
 		return w.err
 	}
 	if w.diskUsage < Full {
-		w.expireRest()
-		w.purge()
+		w.janitor.expireRest()
+		w.janitor.purge(w.sorted, w.diskUsage)
 	}
-	w.expireLastAgents()
+	w.leaders.expireLastAgents(w.sorted, w.now)
 	late := w.endDelay()
 	if err := w.runPasses(); err != nil {
 		return err
 	}
 	for _, g := range late {
-		w.sendUpdates(g)
+		g.sendUpdates()
 	}
 	if len(w.pass) > 0 { // a group commit; everything else can wait
 		w.out.Flush()
@@ -93,5 +93,5 @@ func (w *Worker) Busy() bool {
 	if w.diskUsage == Full {
 		return false
 	}
-	return len(w.expireAgain) > 0 || w.purger.backlog > 0 && w.purgeFast() || len(w.deletions) > 0 || w.Installing() > 0
+	return w.janitor.busy(w.diskUsage) || len(w.deletions) > 0 || w.Installing() > 0
 }

@@ -15,13 +15,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/ringkv/ringkv/cluster/hotkeys"
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/change"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -29,41 +27,29 @@ import (
 // Worker owns the replicas of a node. It is not safe for concurrent use: one goroutine calls all its methods. Between two
 // Turns, it passes in what has arrived by Deliver, Submit and the like.
 type Worker struct {
-	cfg    Config
+	host
 	log    *raftlog.Log
 	engine engine.Engine
 	out    Outbox
 	logger *slog.Logger
+	err    error // final: every later Turn returns it
 
-	now   time.Duration // on the caller's monotonic clock
-	ticks int
-	err   error // final: every later Turn returns it
-
-	groups    map[ring.PartitionID]*group
-	sorted    []*group // the same groups, by number
-	scheduled []*group // groups that may have a Ready
-	state     *meta.State
+	groups map[ring.PartitionID]*group
+	sorted []*group // the same groups, by number
+	state  *meta.State
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
-	pass          []groupReady // between turns it is empty, except during a group commit
-	groupCommit   groupCommit
-	applier       applier
-	changedStates []ReplicaState // not published yet
-	sync          engineSync
+	pass        []groupReady // between turns it is empty, except during a group commit
+	groupCommit groupCommit
+	applier     applier
+	sync        engineSync
 
-	hold          hold
-	restoring     atomic.Bool // see ClientsWait
-	delayedGroups []*group    // groups with delayed work
-	delayEnd      time.Duration
-	lastAgentEnd  time.Duration // when expireLastAgents has work; 0: never
+	leaders   leaderShared
+	janitor   janitor
+	restoring atomic.Bool // see ClientsWait
 
-	deletions     []*deletion
-	expireAgain   []*group // groups whose last expire command left keys that are due
-	expired       uint64   // keys that expired in groups led by this node
-	purger        purger
-	commitLatency time.Duration // moving average, from proposing to applying
-	retention     logRetention
-	conflicts     hotkeys.Log // of writes and transactions that waited for a key
+	deletions []*deletion
+	retention logRetention
 
 	diskUsage  DiskUsage
 	lowDisk    []ring.NodeID // nodes whose disks are nearly full
@@ -72,20 +58,17 @@ type Worker struct {
 	advice     leaders.Advice
 
 	// Reused memory.
-	batch     raftlog.Batch
-	entries   []raftlog.Entry
-	changes   []change.Batch
-	decisions []lockqueue.Decision
+	batch   raftlog.Batch
+	entries []raftlog.Entry
 }
 
 // Open starts the replicas that the log and the engine hold, and finishes what a crash interrupted.
 func Open(cfg Config, now time.Duration) (*Worker, error) {
-	w := &Worker{cfg: cfg, log: cfg.Log, engine: cfg.Engine, out: cfg.Outbox, logger: cfg.Logger, now: now,
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	w := &Worker{host: host{moment: moment{now: now}, cfg: cfg}, log: cfg.Log, engine: cfg.Engine, out: cfg.Outbox, logger: cfg.Logger,
 		groups: make(map[ring.PartitionID]*group)}
-	w.applier.w = w
-	if w.logger == nil {
-		w.logger = slog.New(slog.DiscardHandler)
-	}
+	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
+	w.janitor.moment = &w.moment
 	w.retention = logRetention{
 		log: cfg.Log, keepEntries: cmp.Or(cfg.KeepEntries, keepEntries), budget: cmp.Or(cfg.LogBytes, defaultLogBytes),
 	}
@@ -114,15 +97,15 @@ func (w *Worker) SetTime(now time.Duration) { w.now = max(w.now, now) }
 // Submit accepts a request. The worker calls op.Done, possibly before Submit returns.
 func (w *Worker) Submit(op *Op) {
 	if op.Group != ring.MetaPartition {
-		w.purger.lastRequest = w.ticks
+		w.janitor.noteRequest()
 	}
 	g := w.groups[op.Group]
 	if g == nil || g.install != nil {
 		op.finish(&replica.NotLeaderError{Partition: op.Group, Leader: w.preferredLeader(op.Group)})
 		return
 	}
-	if !g.rep.Leading() {
-		op.finish(&replica.NotLeaderError{Partition: op.Group, Leader: g.rep.Leader()})
+	if g.lead == nil {
+		op.finish(g.notLeader())
 		return
 	}
 	if err := g.refusal(); err != nil {
@@ -130,14 +113,14 @@ func (w *Worker) Submit(op *Op) {
 		return
 	}
 	if op.Kind == Write {
-		w.admit(g, op)
+		g.lead.admit(op)
 		return
 	}
 	if op.Term != g.rep.Term() { // the leadership that readindex confirmed is over
 		op.finish(replica.ErrDropped)
 		return
 	}
-	w.admitRead(g, op)
+	g.lead.admitRead(op)
 }
 
 // Deliver accepts a raft message from another node.
@@ -159,7 +142,7 @@ func (w *Worker) step(g *group, m *raftpb.Message) {
 	if err := g.rep.Step(m); err != nil && w.err == nil {
 		w.err = err
 	}
-	w.schedule(g)
+	g.schedule()
 }
 
 // Close fails all pending requests. It does not close the log and the engine.
@@ -167,7 +150,7 @@ func (w *Worker) Close() {
 	for _, g := range w.sorted {
 		w.closeGroup(g)
 	}
-	w.groups, w.sorted, w.scheduled, w.expireAgain = nil, nil, nil, nil
+	w.groups, w.sorted, w.scheduled, w.janitor.expireAgain = nil, nil, nil, nil
 }
 
 // closeGroup fails everything that waits for a replica which is being destroyed or restored. The replica's part of a pass that
@@ -175,33 +158,5 @@ func (w *Worker) Close() {
 func (w *Worker) closeGroup(g *group) {
 	w.pass = slices.DeleteFunc(w.pass, func(r groupReady) bool { return r.g == g })
 	g.inPass = false
-	w.failPending(g)
-}
-
-// failPending closes the state machine of a replica, and fails everything that waits for it.
-func (w *Worker) failPending(g *group) {
-	g.part.Close()
-	lost, dropped := g.rep.Close()
-	w.finishAll(g, lost, replica.ErrOutcomeUnknown)
-	w.finishAll(g, dropped, replica.ErrDropped)
-	w.dropHeld(g)
-	w.rejectDelayed(g, replica.ErrDropped)
-	w.clearQueue(g, replica.ErrDropped)
-	w.rejectAcquires(g, replica.ErrDropped)
-}
-
-func (w *Worker) finishAll(g *group, tags []replica.Tag, err error) {
-	for _, t := range tags {
-		if op, ok := t.(*Op); ok {
-			w.finish(g, op, err)
-		}
-	}
-}
-
-// schedule makes the next pass look for a Ready of g.
-func (w *Worker) schedule(g *group) {
-	if !g.scheduled {
-		g.scheduled = true
-		w.scheduled = append(w.scheduled, g)
-	}
+	g.failPending()
 }

@@ -1,0 +1,86 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/hotkeys"
+	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// leader is what the leader of a group keeps in memory for one term. Losing it is safe: its requests fail, and clients repeat them
+// at the next leader. Proposed entries are not part of it, since the next leader may commit them.
+type leader struct {
+	*moment
+	g      *group
+	shared *leaderShared
+
+	lockQueue lockqueue.Queue
+	commits   []*Op // delayed commits, in order of arrival
+	acquires  pendingAcquires
+	inDoubt   inDoubtTxns
+	proposed  maintenanceProposals
+	retained  retainedIndexes
+}
+
+// leaderShared is what the leaders on a node have in common.
+type leaderShared struct {
+	hold          hold
+	lastAgentEnd  time.Duration        // when expireLastAgents has work; 0: never
+	commitLatency time.Duration        // moving average, from proposing to applying
+	conflicts     hotkeys.Log          // of writes and transactions that waited for a key
+	decisions     []lockqueue.Decision // reused memory
+}
+
+func newLeader(g *group, shared *leaderShared) *leader {
+	return &leader{
+		moment: &g.host.moment, g: g, shared: shared,
+		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
+		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},
+	}
+}
+
+// close fails all requests that wait at the leader, and leaves it empty. The term has ended, or the state machine has stopped.
+func (l *leader) close(err error) {
+	l.dropHeld()
+	for _, op := range l.commits {
+		l.g.finish(op, err)
+	}
+	l.commits = nil
+	for _, r := range l.lockQueue.Clear(nil) {
+		if op, ok := r.Owner.(*Op); ok {
+			op.finish(err)
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(l.acquires.waiting), command.WaiterID.Compare) {
+		l.g.finish(l.acquires.waiting[id], err)
+	}
+	clear(l.acquires.waiting)
+	clear(l.acquires.abandoned)
+	clear(l.inDoubt)
+}
+
+// updateLeader reports a new leader or term, and ends the previous leadership. It is called after each Ready, the only place where
+// a replica changes its role. So g.lead is set exactly while the replica leads.
+func (g *group) updateLeader(shared *leaderShared) {
+	lead, term, cfg := g.rep.Leader(), g.rep.Term(), &g.host.cfg
+	if lead == g.leader && term == g.term {
+		return
+	}
+	if g.lead != nil {
+		if !g.rep.HandingOver() && cfg.OnDeposed != nil {
+			cfg.OnDeposed()
+		}
+		g.lead.close(g.notLeader())
+	}
+	g.leader, g.term, g.lead, g.handOverAt = lead, term, nil, g.host.now+handOverEvery
+	g.delayed.commitUpdates = nil
+	if g.rep.Leading() {
+		g.lead = newLeader(g, shared)
+	}
+	if cfg.OnLead != nil {
+		cfg.OnLead(g.id, lead, term)
+	}
+}
