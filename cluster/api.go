@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
@@ -17,7 +18,7 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// The types of requests and answers. Package keys documents their fields.
+// The types of requests and answers. The originals document their fields.
 type (
 	// Item is a key as a read found it.
 	Item = keys.Item
@@ -35,6 +36,8 @@ type (
 	TokenRights = keys.TokenRights
 	// Token is an access token as operators see it.
 	Token = keys.Token
+	// Restored says what a restore or an import brought.
+	Restored = backups.Restored
 )
 
 // The requests of clients and coordinators. Each part of the node serves its own.
@@ -66,6 +69,11 @@ func (n *Node) Backup(ctx context.Context, prefix []byte, start func() io.Writer
 // ErrUnavailable, ErrOverloaded, ErrNotMember.
 func (n *Node) Restore(ctx context.Context, backup io.Reader) (Restored, error) {
 	return n.restores.Restore(ctx, backup)
+}
+
+// RefuseTokens returns a context with which Node.Restore fails with refusal if the backup has access tokens. It then stores none of them.
+func RefuseTokens(ctx context.Context, refusal error) context.Context {
+	return backups.RefuseTokens(ctx, refusal)
 }
 
 // Import writes the keys of a backup that begin with prefix, with into in its place, beside those that the cluster has. Keys that exist

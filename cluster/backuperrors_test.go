@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
@@ -21,16 +22,17 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
-	b := &c.nodes[0].backups
+	n := c.nodes[0]
+	errNoView := errors.New("the node has no view for this backup any more")
 	var fault atomic.Pointer[error] // views are closed in the background, also while the next backup begins
 	var met atomic.Bool
-	b.ask = func(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) {
-		if r.Step == stepInDoubt && to != c.nodes[0].self() {
+	n.backups = backups.NewTaker(n.backupConfig(), func(ctx context.Context, to ring.NodeID, r backups.Request) ([]byte, error) {
+		if r.Step == "doubt" && to != c.nodes[0].self() {
 			met.Store(true)
 			return nil, *fault.Load()
 		}
-		return b.askNode(ctx, to, r)
-	}
+		return n.backupViews.Ask(ctx, to, r)
+	})
 	for _, tt := range []struct{ err, want error }{
 		{transport.ErrConnLost, ErrUnavailable},
 		{fmt.Errorf("relayed call: %w", transport.ErrUnreachable), ErrUnavailable},

@@ -10,20 +10,21 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // pausingWriter calls pause before it takes the first records.
 type pausingWriter struct {
 	bytes.Buffer
-	pause func()
+	pause func(written []byte)
 }
 
 // Write implements io.Writer.
 func (w *pausingWriter) Write(b []byte) (int, error) {
 	if pause := w.pause; pause != nil && w.Len() > 4096 {
 		w.pause = nil
-		pause()
+		pause(w.Bytes())
 	}
 	return w.Buffer.Write(b)
 }
@@ -41,7 +42,7 @@ func (c *testCluster) fillWithValues() {
 }
 
 // interrupted expects a backup that fails after a fault, and whose bytes are no valid backup.
-func (c *testCluster) interrupted(fault func()) error {
+func (c *testCluster) interrupted(fault func(written []byte)) error {
 	c.t.Helper()
 	w := &pausingWriter{pause: fault}
 	err := c.nodes[0].Backup(c.t.Context(), nil, func() io.Writer { return w })
@@ -58,9 +59,15 @@ func TestBackupEndsWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1)
 	c.fillWithValues()
-	err := c.interrupted(func() {
+	err := c.interrupted(func(written []byte) {
+		file, err := backupfile.NewReader(bytes.NewReader(written))
+		c.must("read the header", err)
+		defer file.Close()
 		c.fill(tight, 0)
-		c.wait("the node closes the view", c.nodes[0].backupViews.allClosed)
+		c.wait("the node closes the view", func() bool {
+			_, err := c.nodes[0].backupViews.Ask(t.Context(), c.nodes[0].ID(), backups.Request{ID: file.Header.ID, Step: "doubt"})
+			return err != nil
+		})
 	})
 	if !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "n1") {
 		t.Errorf("the backup ended with %v", err)
@@ -69,26 +76,12 @@ func TestBackupEndsWhenDiskIsFull(t *testing.T) {
 	c.backup("")
 }
 
-func (b *backupViews) allClosed() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, v := range b.open {
-		v.mu.Lock()
-		closed := v.err != nil
-		v.mu.Unlock()
-		if !closed {
-			return false
-		}
-	}
-	return true
-}
-
 func TestBackupEndsWhenNodeStops(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	c.fillWithValues()
-	err := c.interrupted(func() { c.must("close", c.nodes[2].Close()) })
+	err := c.interrupted(func([]byte) { c.must("close", c.nodes[2].Close()) })
 	if err == nil || !strings.Contains(err.Error(), "from node") {
 		t.Errorf("the backup ended with %v", err)
 	}

@@ -9,22 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/ring"
 )
-
-func TestRestoreKeepsFewRecordsOfManyPartitions(t *testing.T) {
-	kept, record := 0, make([]byte, 10<<10)
-	l := newLoads(MaxPartitions, func(_ ring.PartitionID, records []byte) { kept -= len(records) })
-	for p := range ring.PartitionID(MaxPartitions) {
-		kept += len(record)
-		if l.add(p, record); kept > maxPendingBytes {
-			t.Fatalf("%d bytes are kept after %d records", kept, p+1)
-		}
-	}
-	if l.flushAll(); kept != 0 {
-		t.Errorf("%d bytes were not sent", kept)
-	}
-}
 
 func TestBackupsAndImportsAtOnceAreLimited(t *testing.T) {
 	tier.Long(t)

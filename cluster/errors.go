@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -37,6 +38,11 @@ var (
 	ErrNotMember = router.ErrNotMember
 	// ErrRestoring is returned while a backup is restored into the cluster. Nothing was done.
 	ErrRestoring = worker.ErrRestoring
+	// ErrNotEmpty is returned for a restore into a cluster that has keys, or that another backup is being restored into. Nothing
+	// was done.
+	ErrNotEmpty = backups.ErrNotEmpty
+	// ErrBadBackup is returned for a stream that is no complete and valid backup.
+	ErrBadBackup = backups.ErrBadBackup
 	// ErrUnknownNode is returned when no member has the number given. Nothing was done.
 	ErrUnknownNode = meta.ErrUnknownNode
 	// ErrLeft is returned when a node has left the cluster. That is final. Nothing was done.

@@ -25,7 +25,7 @@ type Move = monitor.Move
 type groups struct {
 	*localNode
 	router       *router.Router
-	methods      *methods
+	method       router.Method[struct{}, worker.Members]
 	executor     *executor.Executor
 	clusterState *clusterState
 	monitor      *monitor.Monitor
@@ -90,7 +90,7 @@ func votes(g *worker.GroupMembers, id ring.NodeID) bool {
 
 // members asks the leader of a group which replicas it has.
 func (g *groups) members(ctx context.Context, p ring.PartitionID) (worker.Members, error) {
-	return router.Call(ctx, g.router, &g.methods.members, p, router.Options{Repeatable: true}, struct{}{})
+	return router.Call(ctx, g.router, &g.method, p, router.Options{Repeatable: true}, struct{}{})
 }
 
 func (g *groups) membersLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (worker.Members, error) {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -58,11 +60,9 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		}
 	})
 	t.Run("backups at a node that does not know of the restore", func(t *testing.T) {
-		b := &c.nodes[1].backups
-		unaware := backups{
-			localNode: b.localNode, router: b.router, methods: b.methods, tokenStore: b.tokenStore, ask: b.ask,
-			clientsWait: func() bool { return false },
-		}
+		cfg := c.nodes[1].backupConfig()
+		cfg.Executor = new(executor.Executor)
+		unaware := backups.NewTaker(cfg, c.nodes[1].backupViews.Ask)
 		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
 			t.Errorf("got %v, want ErrRestoring", err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -55,7 +56,6 @@ type Node struct {
 	formation *formation.Formation
 	hub       *watch.Hub
 
-	methods methods
 	store   *keys.Store
 	lister  *keys.Lister
 	txns    *keys.Txns
@@ -64,9 +64,9 @@ type Node struct {
 	tokens  *keys.Tokens
 	groups  groups
 
-	backupViews backupViews
-	backups     backups
-	restores    restores
+	backupViews *backups.Views
+	backups     *backups.Taker
+	restores    *backups.Restorer
 
 	clusterState clusterState
 	members      members
@@ -208,12 +208,12 @@ func (n *Node) connect() (err error) {
 	n.locks = keys.NewLocks(data, n.incarnation.wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
 	n.hub = watch.New(watch.Config{Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger})
-	n.groups = groups{localNode: l, router: n.router, methods: &n.methods, executor: n.executor, clusterState: &n.clusterState}
-	n.backupViews = backupViews{localNode: l, executor: n.executor, txns: n.txns, usage: n.disk.Usage, corrupt: n.scrubber.Report}
-	n.backups = backups{localNode: l, router: n.router, methods: &n.methods, tokenStore: n.tokens, clientsWait: n.executor.ClientsWait, txns: n.txns}
-	n.backups.ask = n.backups.askNode
-	n.restores = restores{localNode: l, router: n.router, methods: &n.methods, store: n.store, executor: n.executor, admit: n.disk.admitWrite, usage: n.disk.Usage}
-	n.registerMethods()
+	n.groups = groups{localNode: l, router: n.router, executor: n.executor, clusterState: &n.clusterState}
+	n.groups.method = router.Register(n.router, router.NumberMembers,
+		router.EncodeNothing, router.DecodeNothing, encodeMembers, decodeMembers, n.groups.membersLocal)
+	n.backupViews = backups.NewViews(n.backupConfig())
+	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews.Ask)
+	n.restores = backups.NewRestorer(n.backupConfig())
 
 	n.clusterState = clusterState{n.store, n.engine}
 	n.members = members{localNode: l, router: n.router, clusterState: &n.clusterState}
@@ -248,4 +248,12 @@ func (n *Node) connect() (err error) {
 	n.peers.Handle("POST "+joinPath, &n.joiner)
 	n.peers.Handle("GET "+selfPath, &n.duplicates)
 	return nil
+}
+
+func (n *Node) backupConfig() backups.Config {
+	return backups.Config{
+		Name: n.cfg.Name, DataDir: n.cfg.DataDir, Router: n.router, Executor: n.executor, Store: n.store, Txns: n.txns, Tokens: n.tokens,
+		Member: n.isMember, Level: n.peers.ClusterLevel, Memory: n.memory, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
+		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger,
+	}
 }

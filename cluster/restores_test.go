@@ -88,8 +88,8 @@ func TestRestoreElsewhere(t *testing.T) {
 	if _, err := n.FindToken(t.Context(), [32]byte{7}); err != nil {
 		t.Errorf("access token: %v", err)
 	}
-	if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= restoreGap {
-		t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, restoreGap)
+	if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
+		t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)
 	}
 	if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("restored again: %v", err)

@@ -20,7 +20,7 @@ var timeless = []string{"ring", "txn",
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
 // the one exception that docs/operations.md states.
 var wallClocks = map[string]string{
-	"cluster/restorefloor.go":           "the exception: the first version after a restore, so that a second restore of a file repeats none",
+	"cluster/internal/backups/floor.go": "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/transfer/file.go":          "a file's name",
 	"cluster/internal/keys/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":         "the age of a transaction: who waits for whom",

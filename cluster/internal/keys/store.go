@@ -61,16 +61,16 @@ func (w *Write) command(prefix ...byte) []byte {
 
 // Store reads and writes single keys.
 type Store struct {
-	cfg   Config
-	get   router.Method[getRequest, Item]
-	write router.Method[writeRequest, command.Result]
+	cfg Config
+	get router.Method[getRequest, Item]
 }
 
 // NewStore returns the Store of a node.
 func NewStore(cfg Config) *Store {
 	s := &Store{cfg: cfg}
 	s.get = router.Register(cfg.Router, router.NumberGet, encodeGet, decodeGet, encodeItem, decodeItem, s.getLocal)
-	s.write = router.Register(cfg.Router, router.NumberWrite, encodeWrite, decodeWrite, router.EncodeResult, command.DecodeResult, s.writeLocal)
+	// A command of another node is applied without a copy, and writeAt sends one without this method.
+	router.Register(cfg.Router, router.NumberWrite, nil, router.DecodeBytes, router.EncodeResult, nil, s.ApplyLocal)
 	return s
 }
 
@@ -134,16 +134,28 @@ func (s *Store) WriteMeta(ctx context.Context, w Write) (command.Result, error) 
 	return s.writeTo(ctx, ring.MetaPartition, w)
 }
 
-func (s *Store) writeTo(ctx context.Context, p ring.PartitionID, w Write) (command.Result, error) {
-	res, err := router.Call(ctx, s.cfg.Router, &s.write, p, router.Options{}, writeRequest{Write: w})
+func (s *Store) writeTo(ctx context.Context, p ring.PartitionID, w Write) (res command.Result, err error) {
+	err = s.cfg.Router.Route(ctx, p, router.Options{}, func(ctx context.Context, to ring.NodeID) (err error) {
+		res, err = s.writeAt(ctx, to, p, &w)
+		return err
+	})
 	return res, router.WriteError(err)
 }
 
-func (s *Store) writeLocal(ctx context.Context, p ring.PartitionID, r writeRequest) (command.Result, error) {
-	cmd := r.encoded
-	if cmd == nil {
-		cmd = r.Write.command()
+// writeAt is one attempt of a write. It copies the value once: into a command of its own, which the worker may change.
+func (s *Store) writeAt(ctx context.Context, to ring.NodeID, p ring.PartitionID, w *Write) (command.Result, error) {
+	if to == s.cfg.Router.Self() {
+		return s.ApplyLocal(ctx, p, w.command())
 	}
+	answer, err := s.cfg.Router.Send(ctx, to, router.NumberWrite, w.command(byte(p>>8), byte(p)))
+	if err != nil {
+		return command.Result{}, router.DecodeError(p, err)
+	}
+	return command.DecodeResult(answer)
+}
+
+// ApplyLocal has a group that this node leads apply a command, if there is disk space for it. The worker changes cmd in place.
+func (s *Store) ApplyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
 	if err := s.cfg.AdmitWrite(p, cmd); err != nil {
 		return command.Result{}, err
 	}

@@ -35,17 +35,6 @@ func decodeGet(b []byte) (getRequest, error) {
 	return getRequest{key: b[1:], stale: b[0] == 1}, nil
 }
 
-// writeRequest is a Write of this node, or the command of another node's.
-type writeRequest struct {
-	Write
-	encoded []byte
-}
-
-func encodeWrite(p ring.PartitionID, r writeRequest) []byte {
-	return r.Write.command(byte(p>>8), byte(p))
-}
-func decodeWrite(b []byte) (writeRequest, error) { return writeRequest{encoded: b}, nil }
-
 func encodeItem(it Item) []byte {
 	const numbers = 40 // bytes at most, beside the three fields
 	return appendItem(make([]byte, 0, len(it.Key)+len(it.ContentType)+len(it.Value)+numbers), &it)

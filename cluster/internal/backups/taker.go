@@ -1,4 +1,4 @@
-package cluster
+package backups
 
 import (
 	"context"
@@ -33,29 +33,21 @@ const (
 	answerPause = 200 * time.Millisecond // a node that does not answer for so long leads nothing that another one does not lead
 )
 
-// backups takes backups of the whole cluster.
-type backups struct {
-	*localNode
-	router      *router.Router
-	methods     *methods
-	tokenStore  *keys.Tokens
-	clientsWait func() bool
-	txns        *keys.Txns
-	ask         func(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) // has a node execute a step; askNode
-	running     atomic.Int64
+// Taker takes backups of the whole cluster.
+type Taker struct {
+	cfg     Config
+	ask     func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)
+	running atomic.Int64
 }
 
-// tooMany returns an ErrOverloaded if more backups or restores would run than the node has memory for.
-func tooMany(running int64, limit int, what string) error {
-	if running <= int64(limit) {
-		return nil
-	}
-	return fmt.Errorf("%w: this node runs %d %s already: wait for one to end, use another node, or raise --memory-bytes", ErrOverloaded, limit, what)
+// NewTaker returns the Taker of a node. ask has a node execute a step: it is Views.Ask.
+func NewTaker(cfg Config, ask func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)) *Taker {
+	return &Taker{cfg: cfg, ask: ask}
 }
 
 // taken is a backup whose views are open.
 type taken struct {
-	*backups
+	*Taker
 	id      uint64
 	shares  map[ring.NodeID][]worker.Led
 	nodeOf  map[ring.PartitionID]ring.NodeID
@@ -68,8 +60,8 @@ type taken struct {
 func backupError(err error) error {
 	switch {
 	case errors.Is(err, router.ErrMalformed):
-		return fmt.Errorf("%w: %w", ErrUpgradePending, err)
-	case errors.Is(err, ErrUnavailable):
+		return fmt.Errorf("%w: %w", keys.ErrUpgradePending, err)
+	case errors.Is(err, router.ErrUnavailable):
 		return err
 	}
 	return router.ReadError(err)
@@ -78,13 +70,13 @@ func backupError(err error) error {
 // Write writes a backup of the keys with a prefix. Everything is as of one moment between the call and the first byte. start is
 // called before that byte. Errors before it: ErrNotMember, ErrUnavailable, ErrOverloaded, ErrDiskFull, ErrUpgradePending,
 // ErrRestoring, engine.ErrCorrupt.
-func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writer) error {
-	s := b.router.State()
+func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer) error {
+	s := b.cfg.Router.State()
 	if s == nil {
-		return ErrNotMember
+		return router.ErrNotMember
 	}
 	defer b.running.Add(-1)
-	if err := tooMany(b.running.Add(1), b.memory.Backups, "backups"); err != nil {
+	if err := tooMany(b.running.Add(1), b.cfg.Memory.Backups, "backups"); err != nil {
 		return err
 	}
 	t, err := b.cut(ctx, s)
@@ -92,12 +84,12 @@ func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writ
 		return backupError(err)
 	}
 	defer t.close()
-	if b.clientsWait() { // describe checks every view, but not on nodes of older builds
-		return ErrRestoring
+	if b.cfg.Executor.ClientsWait() { // describe checks every view, but not on nodes of older builds
+		return worker.ErrRestoring
 	}
 	switch err := t.settle(ctx); {
-	case errors.Is(err, ErrRestoring):
-		return ErrRestoring
+	case errors.Is(err, worker.ErrRestoring):
+		return worker.ErrRestoring
 	case err != nil:
 		return fmt.Errorf("settle open transactions: %w", backupError(err))
 	}
@@ -127,11 +119,11 @@ func (b *backups) Write(ctx context.Context, prefix []byte, start func() io.Writ
 }
 
 // cut opens the views of one moment.
-func (b *backups) cut(ctx context.Context, s *meta.State) (*taken, error) {
+func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {
 	limit, cancel := context.WithTimeout(ctx, cutTime)
 	defer cancel()
 	for {
-		t := &taken{backups: b, id: rand.Uint64() | 1}
+		t := &taken{Taker: b, id: rand.Uint64() | 1}
 		err := t.tryCut(limit, s)
 		if err == nil {
 			return t, nil
@@ -142,7 +134,7 @@ func (b *backups) cut(ctx context.Context, s *meta.State) (*taken, error) {
 		}
 		select {
 		case <-limit.Done():
-			return nil, fmt.Errorf("%w: no moment found at which all partitions have a leader: %w", ErrUnavailable, err)
+			return nil, fmt.Errorf("%w: no moment found at which all partitions have a leader: %w", router.ErrUnavailable, err)
 		case <-time.After(cutPause + rand.N(2*cutPause)):
 		}
 	}
@@ -161,8 +153,8 @@ func (t *taken) tryCut(ctx context.Context, s *meta.State) error {
 	defer cancel()
 	for _, m := range s.Present() {
 		asked++
-		t.tasks.Go(func() {
-			led, err := askBackup[[]worker.Led](holdCtx, t.backups, m.ID, backupRequest{ID: t.id, Step: stepHold})
+		t.cfg.Go(func() {
+			led, err := askBackup[[]worker.Led](holdCtx, t.Taker, m.ID, Request{ID: t.id, Step: stepHold})
 			answers <- held{m.ID, led, err}
 		})
 	}
@@ -191,18 +183,14 @@ func (t *taken) tryCut(ctx context.Context, s *meta.State) error {
 			t.nodeOf[l.Partition] = node
 		}
 		g.Go(func() error {
-			_, err := t.ask(viewCtx, node, backupRequest{ID: t.id, Step: stepView, Led: slices.Clone(led)})
+			_, err := t.ask(viewCtx, node, Request{ID: t.id, Step: stepView, Led: slices.Clone(led)})
 			return err
 		})
 	}
 	return g.Wait()
 }
 
-func (b *backups) askNode(ctx context.Context, to ring.NodeID, r backupRequest) ([]byte, error) {
-	return router.CallNode(ctx, b.router, to, &b.methods.backup, 0, r)
-}
-
-func askBackup[T any](ctx context.Context, b *backups, to ring.NodeID, r backupRequest) (v T, err error) {
+func askBackup[T any](ctx context.Context, b *Taker, to ring.NodeID, r Request) (v T, err error) {
 	answer, err := b.ask(ctx, to, r)
 	if err != nil {
 		return v, err
@@ -212,11 +200,11 @@ func askBackup[T any](ctx context.Context, b *backups, to ring.NodeID, r backupR
 
 // close closes the views. Nodes that do not hear it close theirs later.
 func (t *taken) close() {
-	for _, m := range t.router.State().Present() {
-		t.tasks.Go(func() {
-			ctx, cancel := context.WithTimeout(t.ctx, answerPause)
+	for _, m := range t.cfg.Router.State().Present() {
+		t.cfg.Go(func() {
+			ctx, cancel := context.WithTimeout(t.cfg.Context, answerPause)
 			defer cancel()
-			_, _ = t.ask(ctx, m.ID, backupRequest{ID: t.id, Step: stepClose})
+			_, _ = t.ask(ctx, m.ID, Request{ID: t.id, Step: stepClose})
 		})
 	}
 }
@@ -228,7 +216,7 @@ func (t *taken) settle(ctx context.Context) error {
 	t.viewed, t.settled = make(map[ring.PartitionID]viewedPartition), make(map[ring.PartitionID][]backup.Settled)
 	decisions := make(map[command.TxnID]command.Decision)
 	for node := range t.shares {
-		viewed, err := askBackup[[]viewedPartition](ctx, t.backups, node, backupRequest{ID: t.id, Step: stepInDoubt})
+		viewed, err := askBackup[[]viewedPartition](ctx, t.Taker, node, Request{ID: t.id, Step: stepInDoubt})
 		if err != nil {
 			return err
 		}
@@ -257,7 +245,7 @@ func (t *taken) settle(ctx context.Context) error {
 func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.Decision, error) {
 	var statuses []command.TxnStatus
 	for _, p := range txn.Participants {
-		st, err := askBackup[[]command.TxnStatus](ctx, t.backups, t.nodeOf[p], backupRequest{
+		st, err := askBackup[[]command.TxnStatus](ctx, t.Taker, t.nodeOf[p], Request{
 			ID: t.id, Step: stepStatus, Txns: []participantTxn{{p, txn.ID}},
 		})
 		if err != nil {
@@ -267,13 +255,13 @@ func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.
 	}
 	fate, decision := backup.Settle(txn.Attempt, statuses)
 	for fate == backup.AsLive {
-		live, err := t.txns.State(ctx, txn.Primary, txn.ID)
+		live, err := t.cfg.Txns.State(ctx, txn.Primary, txn.ID)
 		if err != nil || live.Decision != command.Undecided {
 			return live.Decision, err
 		}
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("%w: it is not decided yet", ErrUnavailable)
+			return 0, fmt.Errorf("%w: it is not decided yet", router.ErrUnavailable)
 		case <-time.After(router.MaxPause / 4):
 		}
 	}
@@ -346,7 +334,7 @@ func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, from backupPos
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()
 	began := time.Now()
-	answer, err := c.ask(ctx, node, backupRequest{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
+	answer, err := c.ask(ctx, node, Request{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
 	if err != nil {
 		return nil, err
 	}
@@ -381,8 +369,8 @@ func prefixEnd(prefix []byte) []byte {
 }
 
 // tokens returns all access tokens.
-func (b *backups) tokens(ctx context.Context) ([]backupfile.Token, error) {
-	items, err := b.tokenStore.AtLeader(ctx)
+func (b *Taker) tokens(ctx context.Context) ([]backupfile.Token, error) {
+	items, err := b.cfg.Tokens.AtLeader(ctx)
 	var tokens []backupfile.Token
 	for _, it := range items {
 		tokens = append(tokens, backupfile.Token{

@@ -1,4 +1,4 @@
-package cluster
+package backups
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/storage/command"
@@ -27,7 +29,7 @@ const (
 
 // importer writes the keys of a backup beside those that the cluster has.
 type importer struct {
-	*restores
+	*Restorer
 	prefix, into []byte
 	keys, bytes  atomic.Uint64
 	skipped      atomic.Uint64
@@ -36,9 +38,9 @@ type importer struct {
 // Import writes the keys of a backup that begin with prefix, with into in its place. Keys that exist are left as they are. Nothing is
 // written before the whole backup has been verified: until then it is in a temporary file of this node. After any error Import may be
 // repeated.
-func (r *restores) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
-	if r.router.State() == nil {
-		return Restored{}, ErrNotMember
+func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []byte) (Restored, error) {
+	if r.cfg.Router.State() == nil {
+		return Restored{}, router.ErrNotMember
 	}
 	defer r.running.Add(-1)
 	if err := r.enter(); err != nil {
@@ -49,33 +51,33 @@ func (r *restores) Import(ctx context.Context, body io.Reader, prefix, into []by
 		return Restored{}, err
 	}
 	defer func() { _ = file.Close() }()
-	i := importer{restores: r, prefix: prefix, into: into}
+	i := importer{Restorer: r, prefix: prefix, into: into}
 	if err := i.eachItem(file, i.check); err != nil {
 		return Restored{}, err
 	}
 	err = i.write(ctx, file)
 	done := Restored{Keys: i.keys.Load(), Bytes: i.bytes.Load(), Skipped: i.skipped.Load()}
 	if err != nil && done.Keys > 0 {
-		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", ErrUnknownOutcome, done.Keys, err.Error())
+		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
 	}
 	return done, err
 }
 
 // spool copies a backup to a file without a name, which is gone when it is closed.
-func (r *restores) spool(body io.Reader) (*os.File, error) {
+func (r *Restorer) spool(body io.Reader) (*os.File, error) {
 	file, err := os.CreateTemp(r.cfg.DataDir, "import-*")
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", router.ErrUnavailable, err)
 	}
 	err = os.Remove(file.Name())
 	if err == nil {
-		_, err = io.Copy(struct{ io.Writer }{file}, &spaceGuard{body, r.usage})
+		_, err = io.Copy(struct{ io.Writer }{file}, &spaceGuard{body, r.cfg.DiskUsage})
 	}
 	if err == nil {
 		return file, nil
 	}
 	_ = file.Close()
-	if !errors.Is(err, ErrDiskFull) {
+	if !errors.Is(err, diskspace.ErrFull) {
 		err = badBackup(err)
 	}
 	return nil, err
@@ -90,7 +92,7 @@ type spaceGuard struct {
 // Read implements io.Reader.
 func (g *spaceGuard) Read(b []byte) (int, error) {
 	if g.usage() >= worker.Tight {
-		return 0, fmt.Errorf("%w: the backup needs space on this node until it is verified", ErrDiskFull)
+		return 0, fmt.Errorf("%w: the backup needs space on this node until it is verified", diskspace.ErrFull)
 	}
 	return g.r.Read(b)
 }
@@ -98,7 +100,7 @@ func (g *spaceGuard) Read(b []byte) (int, error) {
 // eachItem calls fn for the keys of a backup that begin with the prefix.
 func (i *importer) eachItem(file *os.File, fn func(it *command.RestoredItem) error) error {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", router.ErrUnavailable, err)
 	}
 	b, err := backupfile.NewReader(file)
 	if err != nil {
@@ -143,7 +145,7 @@ func (i *importer) write(ctx context.Context, file *os.File) error {
 		if err := room.Acquire(writeCtx, size); err != nil {
 			return err
 		}
-		w := Write{
+		w := keys.Write{
 			Key: it.Key, Value: slices.Clone(it.Value), ContentType: it.ContentType,
 			Cond: command.Condition{IfNoneMatchAny: true}, TTL: time.Duration(it.TTL) * time.Millisecond,
 		}
@@ -157,12 +159,12 @@ func (i *importer) write(ctx context.Context, file *os.File) error {
 }
 
 // put writes a key if it is absent. A repetition finds the key that an earlier attempt has written.
-func (i *importer) put(ctx context.Context, w Write) error {
+func (i *importer) put(ctx context.Context, w keys.Write) error {
 	ctx, cancel := context.WithTimeout(ctx, importRetries)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
-		_, _, err := i.store.Write(ctx, w)
-		failed := (*ConditionError)(nil)
+		_, _, err := i.cfg.Store.Write(ctx, w)
+		failed := (*keys.ConditionError)(nil)
 		switch {
 		case errors.As(err, &failed) && attempt == 0:
 			i.skipped.Add(1)
@@ -171,7 +173,7 @@ func (i *importer) put(ctx context.Context, w Write) error {
 			i.keys.Add(1)
 			i.bytes.Add(uint64(len(w.Key) + len(w.Value)))
 			return nil
-		case !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOverloaded) && !errors.Is(err, ErrUnknownOutcome):
+		case !errors.Is(err, router.ErrUnavailable) && !errors.Is(err, router.ErrOverloaded) && !errors.Is(err, router.ErrUnknownOutcome):
 			return err
 		}
 		select {

@@ -1,4 +1,4 @@
-package cluster
+package backups
 
 import (
 	"context"
@@ -13,22 +13,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-)
-
-var (
-	// ErrNotEmpty is returned for a restore into a cluster that has keys, or that another backup is being restored into. Nothing
-	// was done.
-	ErrNotEmpty = errors.New("the cluster is not empty")
-	// ErrBadBackup is returned for a stream that is no complete and valid backup.
-	ErrBadBackup = errors.New("invalid backup")
 )
 
 const (
@@ -42,20 +32,23 @@ const (
 	maxPendingBytes = 16 << 20
 	// restoreStepTime is how long a partition may be without a leader.
 	restoreStepTime = 30 * time.Second
-	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds.
-	firstLevelTime = 2 * recordTimeout
+	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds: twice the time that members have to
+	// record them.
+	firstLevelTime = 10 * time.Second
 )
 
-// restores restores backups into this cluster. All of their state is in the partitions, so any node may continue.
-type restores struct {
-	*localNode
-	router   *router.Router
-	methods  *methods
-	store    *keys.Store
-	executor *executor.Executor
-	admit    func(p ring.PartitionID, cmd []byte) error
-	usage    func() worker.DiskUsage
-	running  atomic.Int64 // restores and imports
+// Restorer restores backups into this cluster. All of their state is in the partitions, so any node may continue.
+type Restorer struct {
+	cfg     Config
+	apply   router.Method[[]byte, command.Result]
+	running atomic.Int64 // restores and imports
+}
+
+// NewRestorer returns the Restorer of a node.
+func NewRestorer(cfg Config) *Restorer {
+	r := &Restorer{cfg: cfg}
+	r.apply = router.RegisterCommand(cfg.Router, router.NumberRestore, r.stepLocal)
+	return r
 }
 
 // Restored says what a restore brought.
@@ -65,29 +58,29 @@ type Restored struct {
 }
 
 // awaitLevel waits for the feature level of restores. A new cluster is ready some seconds before its level rises.
-func (r *restores) awaitLevel(ctx context.Context) error {
+func (r *Restorer) awaitLevel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, firstLevelTime)
 	defer cancel()
-	for r.peers.ClusterLevel() < feature.Restores {
+	for r.cfg.Level() < feature.Restores {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", ErrUnavailable)
-		case <-time.After(controlInterval / 10):
+			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", router.ErrUnavailable)
+		case <-time.After(router.MaxPause):
 		}
 	}
 	return nil
 }
 
 // enter counts a restore or an import, also if it refuses it.
-func (r *restores) enter() error {
-	return tooMany(r.running.Add(1), r.memory.Restores, "restores and imports")
+func (r *Restorer) enter() error {
+	return tooMany(r.running.Add(1), r.cfg.Memory.Restores, "restores and imports")
 }
 
 // Restore restores a backup. It may be repeated with the same backup after any error.
-func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error) {
-	s := r.router.State()
+func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error) {
+	s := r.cfg.Router.State()
 	if s == nil {
-		return Restored{}, ErrNotMember
+		return Restored{}, router.ErrNotMember
 	}
 	defer r.running.Add(-1)
 	if err := r.enter(); err != nil {
@@ -109,7 +102,7 @@ func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err != nil {
 		return Restored{}, err
 	}
-	l := loader{restores: r, id: id, finished: make([]bool, s.Partitions)}
+	l := loader{Restorer: r, id: id, finished: make([]bool, s.Partitions)}
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
@@ -133,10 +126,10 @@ func (r *restores) Restore(ctx context.Context, body io.Reader) (Restored, error
 }
 
 // floor returns the number above which new versions begin, for a backup that was read to its end.
-func (r *restores) floor(file *backupfile.Reader) (command.Version, error) {
+func (r *Restorer) floor(file *backupfile.Reader) (command.Version, error) {
 	now, created := time.Now(), file.Header.Created
 	if created.Sub(now) > clockSlack {
-		r.logger.Warn("the backup is newer than this node's clock: another restore of it may repeat versions and fencing tokens",
+		r.cfg.Logger.Warn("the backup is newer than this node's clock: another restore of it may repeat versions and fencing tokens",
 			"created", created, "clock", now.UTC())
 	}
 	return restoreFloor(file.Manifest.HighestVersion, created, now)
@@ -152,11 +145,11 @@ func badBackup(err error) error {
 	if newer := (*backupfile.NewerError)(nil); errors.As(err, &newer) {
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
-	return fmt.Errorf("%w: read the backup: %w", ErrUnavailable, err)
+	return fmt.Errorf("%w: read the backup: %w", router.ErrUnavailable, err)
 }
 
 // states asks all partitions whether they have keys, and whether a backup is being restored.
-func (r *restores) states(ctx context.Context, partitions int) ([]command.Result, error) {
+func (r *Restorer) states(ctx context.Context, partitions int) ([]command.Result, error) {
 	states := make([]command.Result, partitions)
 	err := r.each(ctx, partitions, func(ctx context.Context, p ring.PartitionID) (err error) {
 		states[p], err = r.step(ctx, p, command.Restore{Step: command.RestoreState, ID: 1})
@@ -195,10 +188,10 @@ func restoreID(states []command.Result, backupID uint64) (uint64, error) {
 }
 
 // GiveUp ends a restore that was interrupted, and deletes what it brought.
-func (r *restores) GiveUp(ctx context.Context) error {
-	s := r.router.State()
+func (r *Restorer) GiveUp(ctx context.Context) error {
+	s := r.cfg.Router.State()
 	if s == nil {
-		return ErrNotMember
+		return router.ErrNotMember
 	}
 	states, err := r.states(ctx, s.Partitions)
 	if err != nil {
@@ -223,7 +216,7 @@ func (r *restores) GiveUp(ctx context.Context) error {
 	})
 }
 
-func (r *restores) undo(ctx context.Context, p ring.PartitionID, undo command.Restore) error {
+func (r *Restorer) undo(ctx context.Context, p ring.PartitionID, undo command.Restore) error {
 	for {
 		res, err := r.step(ctx, p, undo)
 		if err != nil || res.Count == 0 {
@@ -233,7 +226,7 @@ func (r *restores) undo(ctx context.Context, p ring.PartitionID, undo command.Re
 }
 
 // each calls fn for every partition, some at a time.
-func (r *restores) each(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
+func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxLoads)
 	for p := range ring.PartitionID(partitions) {
@@ -243,15 +236,15 @@ func (r *restores) each(ctx context.Context, partitions int, fn func(ctx context
 }
 
 // step has the leader of p apply a step. All steps may be repeated.
-func (r *restores) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
+func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
 	level := feature.Restores
-	if step.Step == command.RestoreUndo && r.peers.ClusterLevel() >= feature.CompleteUndo {
+	if step.Step == command.RestoreUndo && r.cfg.Level() >= feature.CompleteUndo {
 		level = feature.CompleteUndo
 	}
 	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: level, Restore: &step})
-	res, err := router.Call(ctx, r.router, &r.methods.restore, p, router.Options{Repeatable: true}, cmd)
+	res, err := router.Call(ctx, r.cfg.Router, &r.apply, p, router.Options{Repeatable: true}, cmd)
 	switch {
 	case err != nil:
 		return res, fmt.Errorf("partition %d: %w", p, router.WriteError(err))
@@ -264,18 +257,15 @@ func (r *restores) step(ctx context.Context, p ring.PartitionID, step command.Re
 }
 
 // stepLocal executes a step on this node.
-func (r *restores) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
+func (r *Restorer) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
 	if command.KindOf(cmd) != command.KindRestore {
 		return command.Result{}, router.ErrMalformed
 	}
-	if err := r.admit(p, cmd); err != nil {
-		return command.Result{}, err
-	}
-	return r.executor.Apply(ctx, p, cmd)
+	return r.cfg.Store.ApplyLocal(ctx, p, cmd)
 }
 
 // restoreTokens stores the access tokens of the backup beside those that the cluster has.
-func (r *restores) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
 	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
 		return err
 	}
@@ -284,117 +274,17 @@ func (r *restores) restoreTokens(ctx context.Context, tokens []backupfile.Token)
 		if err != nil || len(hash) != 32 {
 			return badBackup(backupfile.ErrDamaged)
 		}
-		w := Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
-		if _, err := r.store.WriteMeta(ctx, w); err != nil {
+		w := keys.Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
+		if _, err := r.cfg.Store.WriteMeta(ctx, w); err != nil {
 			return fmt.Errorf("store access token: %w", err)
 		}
 	}
 	return nil
 }
 
-// loader passes the records of a backup to their partitions.
-type loader struct {
-	*restores
-	id       uint64
-	finished []bool // partitions that clients use already, after an interruption at the end
-}
-
-// loads collects records, and passes them to send in the size of log entries.
-type loads struct {
-	send    func(p ring.PartitionID, records []byte)
-	pending [][]byte // records that were not sent yet, by partition
-	count   []int    // of pending records
-	bytes   int      // of all pending records
-}
-
-func newLoads(partitions int, send func(ring.PartitionID, []byte)) *loads {
-	return &loads{send: send, pending: make([][]byte, partitions), count: make([]int, partitions)}
-}
-
-func (l *loads) add(p ring.PartitionID, record []byte) {
-	if l.count[p] >= loadRecords || len(l.pending[p])+len(record) > loadBytes {
-		l.flush(p)
-	}
-	l.pending[p] = append(l.pending[p], record...)
-	l.count[p]++
-	if l.bytes += len(record); l.bytes > maxPendingBytes {
-		l.flushAll()
-	}
-}
-
-func (l *loads) flush(p ring.PartitionID) {
-	if records := l.pending[p]; len(records) > 0 {
-		l.pending[p], l.count[p], l.bytes = nil, 0, l.bytes-len(records)
-		l.send(p, records)
-	}
-}
-
-func (l *loads) flushAll() {
-	for p := range l.pending {
-		l.flush(ring.PartitionID(p))
-	}
-}
-
-func (l *loader) begin(ctx context.Context, states []command.Result) error {
-	return l.each(ctx, len(l.finished), func(ctx context.Context, p ring.PartitionID) error {
-		res, err := l.step(ctx, p, command.Restore{Step: command.RestoreBegin, ID: l.id, After: uint64(states[p].Version)})
-		l.finished[p] = res.Count != 0
-		return err
-	})
-}
-
-func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
-	g, loadCtx := errgroup.WithContext(ctx)
-	g.SetLimit(maxLoads)
-	rg := l.router.Ring()
-	entries := newLoads(len(l.finished), func(p ring.PartitionID, records []byte) {
-		if l.finished[p] {
-			return
-		}
-		g.Go(func() error {
-			_, err := l.step(loadCtx, p, command.Restore{Step: command.RestoreLoad, ID: l.id, Records: records})
-			return err
-		})
-	})
-	var keys uint64
-	for loadCtx.Err() == nil {
-		records, err := file.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err == nil {
-			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				var p ring.PartitionID
-				if r.Item != nil {
-					p = rg.Partition(r.Item.Key)
-					keys++
-				} else {
-					p = rg.Partition(r.Response.Hash[:])
-				}
-				entries.add(p, r.Encoded)
-				return nil
-			})
-		}
-		if err != nil {
-			return errors.Join(badBackup(err), g.Wait())
-		}
-	}
-	entries.flushAll()
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	if file.Manifest == nil {
-		return context.Cause(ctx)
-	}
-	if keys != file.Manifest.Keys {
-		return badBackup(backupfile.ErrDamaged)
-	}
-	return nil
-}
-
 type tokenRefusalKey struct{}
 
-// RefuseTokens returns a context with which Node.Restore fails with refusal if the backup has access tokens. It then stores none of them.
+// RefuseTokens returns a context with which Restore fails with refusal if the backup has access tokens. It then stores none of them.
 func RefuseTokens(ctx context.Context, refusal error) context.Context {
 	return context.WithValue(ctx, tokenRefusalKey{}, refusal)
 }

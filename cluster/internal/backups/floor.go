@@ -1,9 +1,10 @@
-package cluster
+package backups
 
 import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -31,7 +32,7 @@ func restoreFloor(highest uint64, created, now time.Time) (command.Version, erro
 	floor := highest + restoreGap + uint64(max(age, 0))
 	if floor > maxRestoreFloor {
 		return 0, fmt.Errorf("%w: the backup is of %s and this node's clock says %s, so new versions would come too close to 2^53; correct the clock, then send the backup again",
-			ErrUnavailable, created.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+			router.ErrUnavailable, created.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return command.Version(floor), nil
 }

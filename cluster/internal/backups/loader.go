@@ -1,0 +1,113 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// loader passes the records of a backup to their partitions.
+type loader struct {
+	*Restorer
+	id       uint64
+	finished []bool // partitions that clients use already, after an interruption at the end
+}
+
+// loads collects records, and passes them to send in the size of log entries.
+type loads struct {
+	send    func(p ring.PartitionID, records []byte)
+	pending [][]byte // records that were not sent yet, by partition
+	count   []int    // of pending records
+	bytes   int      // of all pending records
+}
+
+func newLoads(partitions int, send func(ring.PartitionID, []byte)) *loads {
+	return &loads{send: send, pending: make([][]byte, partitions), count: make([]int, partitions)}
+}
+
+func (l *loads) add(p ring.PartitionID, record []byte) {
+	if l.count[p] >= loadRecords || len(l.pending[p])+len(record) > loadBytes {
+		l.flush(p)
+	}
+	l.pending[p] = append(l.pending[p], record...)
+	l.count[p]++
+	if l.bytes += len(record); l.bytes > maxPendingBytes {
+		l.flushAll()
+	}
+}
+
+func (l *loads) flush(p ring.PartitionID) {
+	if records := l.pending[p]; len(records) > 0 {
+		l.pending[p], l.count[p], l.bytes = nil, 0, l.bytes-len(records)
+		l.send(p, records)
+	}
+}
+
+func (l *loads) flushAll() {
+	for p := range l.pending {
+		l.flush(ring.PartitionID(p))
+	}
+}
+
+func (l *loader) begin(ctx context.Context, states []command.Result) error {
+	return l.each(ctx, len(l.finished), func(ctx context.Context, p ring.PartitionID) error {
+		res, err := l.step(ctx, p, command.Restore{Step: command.RestoreBegin, ID: l.id, After: uint64(states[p].Version)})
+		l.finished[p] = res.Count != 0
+		return err
+	})
+}
+
+func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
+	g, loadCtx := errgroup.WithContext(ctx)
+	g.SetLimit(maxLoads)
+	rg := l.cfg.Router.Ring()
+	entries := newLoads(len(l.finished), func(p ring.PartitionID, records []byte) {
+		if l.finished[p] {
+			return
+		}
+		g.Go(func() error {
+			_, err := l.step(loadCtx, p, command.Restore{Step: command.RestoreLoad, ID: l.id, Records: records})
+			return err
+		})
+	})
+	var keys uint64
+	for loadCtx.Err() == nil {
+		records, err := file.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err == nil {
+			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
+				var p ring.PartitionID
+				if r.Item != nil {
+					p = rg.Partition(r.Item.Key)
+					keys++
+				} else {
+					p = rg.Partition(r.Response.Hash[:])
+				}
+				entries.add(p, r.Encoded)
+				return nil
+			})
+		}
+		if err != nil {
+			return errors.Join(badBackup(err), g.Wait())
+		}
+	}
+	entries.flushAll()
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if file.Manifest == nil {
+		return context.Cause(ctx)
+	}
+	if keys != file.Manifest.Keys {
+		return badBackup(backupfile.ErrDamaged)
+	}
+	return nil
+}

@@ -1,0 +1,308 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/backup"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+const (
+	// holdLimit is how long a node may hold its proposals for a backup.
+	holdLimit = 250 * time.Millisecond
+	// maxViewIdle is how long the view of a backup stays open without a request. The coordinator gives up earlier.
+	maxViewIdle = 90 * time.Second
+)
+
+// backupStep is what a coordinator asks for.
+type backupStep string
+
+const (
+	stepHold    backupStep = "hold"   // first round → []worker.Led
+	stepView    backupStep = "view"   // second round, for Led
+	stepInDoubt backupStep = "doubt"  // → []viewedPartition
+	stepStatus  backupStep = "status" // of Txns → []command.TxnStatus
+	stepRead    backupStep = "read"   // a block from From on → backupBlock
+	stepClose   backupStep = "close"
+)
+
+// Request is a coordinator's request to a node, as JSON.
+type Request struct {
+	ID      uint64
+	Step    backupStep
+	Led     []worker.Led     `json:",omitempty"`
+	Txns    []participantTxn `json:",omitempty"`
+	From    backupPosition
+	Settled []backup.Settled `json:",omitempty"` // in the partition to read
+}
+
+type participantTxn struct {
+	Partition ring.PartitionID
+	Txn       command.TxnID
+}
+
+// viewedPartition describes a partition in a view.
+type viewedPartition struct {
+	Partition   ring.PartitionID
+	Keys, Bytes uint64
+	Revision    command.Version
+	InDoubt     []*command.InDoubtTxn
+}
+
+// backupPosition is where a block begins: at a key of a partition, or, behind all keys, at an idempotency key.
+type backupPosition struct {
+	Partition ring.PartitionID
+	Key, End  []byte // End: nil for no bound
+	Responses bool
+	Hash      []byte
+}
+
+// Views are the views that this node has opened for backups.
+type Views struct {
+	cfg    Config
+	method router.Method[Request, []byte]
+
+	mu   sync.Mutex // guards open
+	open map[uint64]*backupView
+}
+
+// NewViews returns the Views of a node.
+func NewViews(cfg Config) *Views {
+	b := &Views{cfg: cfg, open: make(map[uint64]*backupView)}
+	b.method = router.Register(cfg.Router, router.NumberBackup,
+		encodeJSON[Request], decodeJSON[Request], router.SameBytes, router.DecodeBytes, b.handle)
+	return b
+}
+
+// Ask has the Views of a node execute a step. The node may be this one.
+func (b *Views) Ask(ctx context.Context, to ring.NodeID, r Request) ([]byte, error) {
+	return router.CallNode(ctx, b.cfg.Router, to, &b.method, 0, r)
+}
+
+// backupView is the view of one backup.
+type backupView struct {
+	led     []worker.Led
+	used    chan struct{} // receives a token at every use
+	closing context.CancelCauseFunc
+
+	mu      sync.Mutex // guards what follows; held while the view is read
+	view    engine.View
+	zstd    *backupfile.Compressor
+	err     error // why the view is closed
+	settled map[ring.PartitionID]engine.Reader
+	counted keyCount
+}
+
+var errNoView = errors.New("the node has no view for this backup any more")
+
+func encodeJSON[T any](p ring.PartitionID, v T) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // the types of this file have no such values
+	}
+	return append(router.AppendPartition(make([]byte, 0, 2+len(b)), p), b...)
+}
+
+func decodeJSON[T any](b []byte) (v T, err error) {
+	if json.Unmarshal(b, &v) != nil {
+		err = router.ErrMalformed
+	}
+	return v, err
+}
+
+// handle executes a step on this node.
+func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]byte, error) {
+	if !b.cfg.Member() {
+		return nil, router.ErrNotMember
+	}
+	switch r.Step {
+	case stepHold:
+		return b.hold(ctx, r.ID)
+	case stepView:
+		return nil, b.openView(ctx, r.ID, r.Led)
+	case stepClose:
+		b.close(r.ID)
+		return nil, nil
+	}
+	b.mu.Lock()
+	v := b.open[r.ID]
+	b.mu.Unlock()
+	if v == nil {
+		return nil, errNoView
+	}
+	v.touch()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.err != nil {
+		return nil, v.err
+	}
+	switch r.Step {
+	case stepInDoubt:
+		return v.describe()
+	case stepStatus:
+		return v.status(r.Txns)
+	case stepRead:
+		block, err := b.read(ctx, v, &r)
+		if errors.Is(err, engine.ErrCorrupt) {
+			b.cfg.Corrupt(r.From.Partition, err)
+		}
+		return block, err
+	}
+	return nil, router.ErrMalformed
+}
+
+func (b *Views) hold(ctx context.Context, id uint64) ([]byte, error) {
+	led, err := executor.Ask(ctx, b.cfg.Executor, func(w *worker.Worker) []worker.Led {
+		if led, ok := w.Hold(id, holdLimit); ok {
+			return append([]worker.Led{}, led...)
+		}
+		return nil
+	})
+	if err == nil && led == nil {
+		err = fmt.Errorf("%w: another backup begins", router.ErrOverloaded)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(led)
+}
+
+// openView confirms the leaderships, and opens a view that ends the hold.
+func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error {
+	g, readCtx := errgroup.WithContext(ctx)
+	for _, l := range led {
+		g.Go(func() error { return b.cfg.Executor.ConfirmTerm(readCtx, l.Partition, l.Term) })
+	}
+	err := g.Wait()
+	zstd, zstdErr := backupfile.NewCompressor()
+	err = errors.Join(err, zstdErr)
+	v := &backupView{led: led, used: make(chan struct{}, 1), settled: make(map[ring.PartitionID]engine.Reader), zstd: zstd}
+	opened := make(chan engine.View, 1)
+	if !b.cfg.Executor.Do(func(w *worker.Worker) {
+		if err != nil || ctx.Err() != nil {
+			w.Release(id)
+			opened <- nil
+			return
+		}
+		opened <- w.ViewHeld(id, led)
+	}) {
+		return router.ErrClosed
+	}
+	select {
+	case v.view = <-opened:
+	case <-b.cfg.Context.Done(): // the worker may have ended before it opened the view
+		select {
+		case v.view = <-opened:
+		case <-time.After(time.Second):
+		}
+	}
+	if v.view == nil {
+		return errors.Join(err, errNoView)
+	}
+	viewCtx, cancel := context.WithCancelCause(b.cfg.Context)
+	v.closing = cancel
+	b.mu.Lock()
+	b.open[id] = v
+	b.mu.Unlock()
+	b.cfg.Go(func() { b.watch(viewCtx, id, v) })
+	return nil
+}
+
+// watch closes a view at its end, if nobody reads it, or if the disk fills up: the engine cannot reclaim what a view shows.
+func (b *Views) watch(ctx context.Context, id uint64, v *backupView) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	why := errNoView
+	for used := time.Now(); ctx.Err() == nil && errors.Is(why, errNoView); {
+		select {
+		case <-ctx.Done():
+		case <-v.used:
+			used = time.Now()
+		case <-ticker.C:
+			switch {
+			case time.Since(used) > maxViewIdle:
+				why = errors.New("the backup was not read for too long")
+			case b.cfg.DiskUsage() >= worker.Tight:
+				why = fmt.Errorf("%w: node %s gave up the backup, because a backup keeps old data on the disk", diskspace.ErrFull, b.cfg.Name)
+			}
+		}
+	}
+	v.mu.Lock()
+	v.err = why
+	v.view.Close()
+	v.mu.Unlock()
+	if ctx.Err() == nil { // says why for a while
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Minute):
+		}
+	}
+	b.mu.Lock()
+	delete(b.open, id)
+	b.mu.Unlock()
+}
+
+func (b *Views) close(id uint64) {
+	b.mu.Lock()
+	v := b.open[id]
+	b.mu.Unlock()
+	if v != nil {
+		v.closing(errNoView)
+	}
+	b.cfg.Executor.Do(func(w *worker.Worker) { w.Release(id) })
+}
+
+func (v *backupView) touch() {
+	select {
+	case v.used <- struct{}{}:
+	default:
+	}
+}
+
+// describe refuses a view with a part of a restored backup: a backup of it would be valid, and lack keys.
+func (v *backupView) describe() ([]byte, error) {
+	out := make([]viewedPartition, len(v.led))
+	for i, l := range v.led {
+		m, err := layout.ReadMeta(v.view, l.Partition)
+		if err != nil {
+			return nil, err
+		}
+		if m.Restore.Loading {
+			return nil, worker.ErrRestoring
+		}
+		o := viewedPartition{Partition: l.Partition, Revision: m.Revision}
+		o.Keys, o.Bytes = m.Live()
+		if o.InDoubt, err = backup.InDoubt(v.view, l.Partition); err != nil {
+			return nil, err
+		}
+		out[i] = o
+	}
+	return json.Marshal(out)
+}
+
+func (v *backupView) status(txns []participantTxn) ([]byte, error) {
+	out := make([]command.TxnStatus, len(txns))
+	for i, t := range txns {
+		var err error
+		if out[i], err = storage.ReadTxn(v.view, t.Partition, t.Txn); err != nil {
+			return nil, err
+		}
+	}
+	return json.Marshal(out)
+}
