@@ -2,12 +2,16 @@ package cluster
 
 import (
 	"context"
+	"strconv"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/scrub"
 	"github.com/ringkv/ringkv/cluster/selfcheck"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/metric"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // Stats is a node's state for operators.
@@ -26,6 +30,69 @@ type Stats struct {
 	DiskSpace  worker.DiskUsage
 	Scrub      scrub.Stats
 	Replicas   selfcheck.Stats
+
+	// In partitions that this node leads:
+	LocksHeld     int
+	LockWaiters   int
+	ExpiryOverdue time.Duration // delay of the oldest expiry that is not applied yet
+}
+
+// roleLeader is the worker.GroupStatus.Role of a leader.
+const roleLeader = "leader"
+
+// Metrics returns the metrics of the node and its partitions.
+func (st *Stats) Metrics() []metric.Sample {
+	var all []metric.Sample
+	replicas, leaders := 0, 0
+	for i := range st.Groups {
+		if g := &st.Groups[i]; g.Partition != ring.MetaPartition {
+			all = append(all, g.Metrics()...)
+			if replicas++; g.Role == roleLeader {
+				leaders++
+			}
+		}
+	}
+	for p, n := range st.Replicas.Unequal {
+		label := strconv.Itoa(int(p))
+		if p == ring.MetaPartition {
+			label = "metadata"
+		}
+		all = append(all, metric.Gauge("ringkv_replicas_unequal", n,
+			"Replicas that differ from the majority, or all if there is none, when they were compared last; 0: all are equal. "+
+				"The partition's leader has it.", "partition", label))
+	}
+	for state, n := range map[string]int{"alive": st.Alive, "suspect": st.Suspect, "dead": st.Dead} {
+		all = append(all, metric.Gauge("ringkv_gossip_members", n,
+			"Members by state. suspect: gossip reports them as alive, but this node cannot reach them.", "state", state))
+	}
+	return append(all,
+		metric.Gauge("ringkv_leaders", leaders, "Partitions that this node leads."),
+		metric.Gauge("ringkv_replicas", replicas, "Replicas that this node holds."),
+		metric.Gauge("ringkv_metadata_epoch", st.Epoch, "Epoch of the cluster metadata that this node knows."),
+		metric.Histogram("ringkv_raftlog_fsync_seconds", st.Fsync, "Duration of fsyncs of the raft log."),
+		metric.Histogram("ringkv_apply_seconds", st.Apply,
+			"Time to apply a batch of committed entries, including the commit in the storage engine."),
+		metric.Gauge("ringkv_engine_disk_bytes", st.EngineDisk, "Disk space used by the storage engine in bytes."),
+		metric.Gauge("ringkv_raftlog_disk_bytes", st.LogDisk, "Disk space used by the raft log in bytes."),
+		metric.Gauge("ringkv_disk_free_bytes", st.DiskFree, "Free space on the file system of the data directory in bytes."),
+		metric.Gauge("ringkv_disk_fullness", st.DiskSpace,
+			"0: enough space; 1: the node leads no partition, and puts are refused if too few replicas have space; "+
+				"2: the node stores no puts; 3: it stores no writes."),
+		metric.Counter("ringkv_scrub_passes_total", st.Scrub.Passes, "Complete scrubs of all data on disk since the start."),
+		metric.Gauge("ringkv_scrub_last_end_seconds", max(st.Scrub.LastEnd.Unix(), 0),
+			"End of the last scrub in Unix time; 0 before the first."),
+		metric.Counter("ringkv_refilled_replicas_total", st.Scrub.Restored,
+			"Replicas that were damaged on disk and replaced by a snapshot from another node."),
+		metric.Gauge("ringkv_damaged_replicas", st.Scrub.Damaged,
+			"Replicas that are damaged on disk and not replaced yet. If this stays above 0, see the log."),
+		metric.Counter("ringkv_replicas_replaced_total", st.Replicas.Replaced,
+			"Replicas of this node that differed from the others and were replaced."),
+		metric.Counter("ringkv_expired_keys_total", st.Expired, "Keys that expired in partitions while this node led them."),
+		metric.Gauge("ringkv_expiry_overdue_seconds", st.ExpiryOverdue.Seconds(),
+			"Delay of the oldest expiry that is due but not applied yet, in partitions that this node leads."),
+		metric.Gauge("ringkv_locks_held", st.LocksHeld, "Client locks that are held, in partitions that this node leads."),
+		metric.Gauge("ringkv_lock_waiters", st.LockWaiters, "Requests that wait for a client lock, in partitions that this node leads."),
+	)
 }
 
 // workerStats are the Stats that only the worker knows.
@@ -59,7 +126,20 @@ func (n *Node) Stats(ctx context.Context) Stats {
 	if w := n.workerStats(ctx); w != nil {
 		st.Groups, st.Expired, st.LogDisk = w.groups, w.expired, w.logDisk
 	}
+	for i := range st.Groups {
+		if g := &st.Groups[i]; g.Role == roleLeader && g.Partition != ring.MetaPartition {
+			st.LocksHeld += g.Leases
+			st.LockWaiters += g.ClientLockWaiters
+			st.ExpiryOverdue = max(st.ExpiryOverdue, g.Overdue)
+		}
+	}
 	return st
+}
+
+// Metrics returns all metrics of the node but those of Local and WatchStats. Append a new one here if Stats does not need it.
+func (n *Node) Metrics(ctx context.Context) []metric.Sample {
+	st := n.Stats(ctx)
+	return st.Metrics()
 }
 
 // workerStats returns nil until the worker has answered once.

@@ -3,6 +3,8 @@ package cluster
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/metric"
 )
 
 // timings are the durations that decide how fast a node is.
@@ -40,13 +42,8 @@ func (h *histogram) observe(d time.Duration) {
 	h.sum.Add(int64(d))
 }
 
-// Latency is a histogram since the node started: Counts[i] durations at or below Bounds[i] and above the bound before,
-// and one count more for those above all.
-type Latency struct {
-	Bounds []time.Duration
-	Counts []uint64
-	Sum    time.Duration
-}
+// Latency is a histogram of durations since the start of the node.
+type Latency = metric.Latency
 
 func (h *histogram) snapshot() Latency {
 	l := Latency{Sum: time.Duration(h.sum.Load())}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -58,6 +59,18 @@ type Counts struct {
 	Recovering int    // recoveries that run
 	Recoveries uint64 // started since the process started
 	Alarms     uint64 // broken invariants since the process started; anything but 0 is a bug
+}
+
+// Metrics returns the counts as metrics.
+func (c Counts) Metrics() []metric.Sample {
+	return []metric.Sample{
+		metric.Gauge("ringkv_transactions_running", c.Running,
+			"Transactions that this node coordinates, until all partitions have acknowledged the outcome."),
+		metric.Gauge("ringkv_transactions_recovering", c.Recovering, "Transactions of dead coordinators that this node is completing."),
+		metric.Counter("ringkv_transaction_recoveries_total", c.Recoveries, "Started recoveries of transactions whose coordinator died."),
+		metric.Counter("ringkv_transaction_alarms_total", c.Alarms,
+			"Violated invariants of the commit protocol. Report any value above 0 as a bug."),
+	}
 }
 
 // Decide returns the outcome of an attempt for which every participant has voted YES. It depends on the votes only, not on

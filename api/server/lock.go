@@ -8,6 +8,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -117,11 +120,26 @@ func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req a
 	return lock, nil
 }
 
+func newLockSeconds(f promauto.Factory) *prometheus.HistogramVec {
+	return f.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "ringkv_lock_acquire_seconds",
+		Help:    "Time from a lock request to its response, including the wait, by outcome (granted, canceled if its client left or lost its token, or the error code).",
+		Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
+	}, []string{"outcome"})
+}
+
 // awaitLock is Locker.AcquireLock with metrics.
 func (s *Server) awaitLock(ctx context.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
 	started := time.Now()
 	lock, err := s.store.AcquireLock(ctx, name, req, key)
-	s.metrics.locks.observe(err, errors.Is(ctx.Err(), context.Canceled) && s.waitCtx.Err() == nil, time.Since(started))
+	outcome := "granted"
+	switch {
+	case err != nil && errors.Is(ctx.Err(), context.Canceled) && s.waitCtx.Err() == nil:
+		outcome = "canceled"
+	case err != nil:
+		outcome = string(api.CodeOf(err))
+	}
+	s.metrics.locks.WithLabelValues(outcome).Observe(time.Since(started).Seconds())
 	return lock, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -69,31 +68,4 @@ func evictIfSlow(c echo.Context, claim *budget.Claim) (stop func() bool) {
 	}
 	conn := http.NewResponseController(c.Response().Writer)
 	return claim.Pool.EvictIfSlow(claim.Bytes(), func() { _ = conn.SetWriteDeadline(time.Now()) })
-}
-
-// memoryCollectors exports a budget.
-func memoryCollectors(b *budget.Budget) []prometheus.Collector {
-	all := []prometheus.Collector{prometheus.NewGaugeFunc(
-		prometheus.GaugeOpts{Name: "ringkv_memory_limit_bytes", Help: "Memory of the node, as --memory-bytes says."},
-		func() float64 { return float64(b.Bytes) },
-	)}
-	for name, p := range b.Pools() {
-		opts := func(metric, help string) prometheus.Opts {
-			return prometheus.Opts{Name: "ringkv_memory_" + metric, Help: help, ConstLabels: prometheus.Labels{"pool": name}}
-		}
-		gauge := func(metric, help string, value func() int64) prometheus.Collector {
-			return prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts(metric, help)), func() float64 { return float64(value()) })
-		}
-		counter := func(metric, help string, value func() uint64) prometheus.Collector {
-			return prometheus.NewCounterFunc(prometheus.CounterOpts(opts(metric, help)), func() float64 { return float64(value()) })
-		}
-		all = append(all,
-			gauge("pool_bytes", "Share of the node's memory for large requests of clients, answers to other nodes, or watch events.", p.Size),
-			gauge("used_bytes", "Bytes of the pool that are taken.", p.Used),
-			counter("waits_total", "Requests that had to wait for memory.", func() uint64 { return p.Stats().Waits }),
-			counter("refused_total", "Requests that waited for memory in vain.", func() uint64 { return p.Stats().Refused }),
-			counter("evicted_total", "Slow clients that were cut off because others needed their memory.", func() uint64 { return p.Stats().Evicted }),
-		)
-	}
-	return all
 }

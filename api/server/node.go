@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -140,37 +141,9 @@ func (s nodeStore) Partition(key []byte) (ring.PartitionID, error) {
 	return p, nil
 }
 
+func (s nodeStore) Metrics(ctx context.Context) []metric.Sample { return s.n.Metrics(ctx) }
+
 func (s nodeStore) Ready(ctx context.Context) error { return s.n.Ready(ctx) }
-
-// statsTimeout limits how long a scrape waits for a busy worker.
-const statsTimeout = 5 * time.Second
-
-func (s nodeStore) Stats() Stats {
-	ctx, cancel := context.WithTimeout(context.Background(), statsTimeout)
-	defer cancel()
-	st := s.n.Stats(ctx)
-	out := Stats{
-		GossipAlive: st.Alive, GossipSuspect: st.Suspect, GossipDead: st.Dead, Epoch: uint64(st.Epoch),
-		Fsync: Latency(st.Fsync), Apply: Latency(st.Apply),
-		EngineDiskBytes: st.EngineDisk, LogDiskBytes: st.LogDisk, DiskFreeBytes: st.DiskFree, DiskFullness: uint8(st.DiskSpace),
-		ScrubPasses: st.Scrub.Passes, ScrubLastEnd: st.Scrub.LastEnd, ScrubRefilled: st.Scrub.Restored, ScrubDamaged: st.Scrub.Damaged,
-	}
-	out.ExpiredKeys, out.UnequalReplicas, out.ReplacedReplicas = st.Expired, st.Replicas.Unequal, st.Replicas.Replaced
-	for _, g := range st.Groups {
-		if g.Partition == ring.MetaPartition {
-			continue
-		}
-		if Role(g.Role) == RoleLeader {
-			out.LocksHeld, out.LockWaiters = out.LocksHeld+g.Leases, out.LockWaiters+g.ClientLockWaiters
-			out.ExpiryOverdue = max(out.ExpiryOverdue, g.Overdue)
-		}
-		out.Partitions = append(out.Partitions, PartitionStats{
-			ID: g.Partition, Role: Role(g.Role), Term: g.Term, Commit: g.Commit, Applied: g.Applied, Lag: g.Lag,
-			Keys: g.Keys, Bytes: g.Bytes, Unpurged: g.Expired,
-		})
-	}
-	return out
-}
 
 // nodeError converts an error of the node to one of package api.
 func nodeError(err error) error {

@@ -3,9 +3,12 @@ package server
 import (
 	_ "embed"
 	"errors"
+	"log/slog"
 	"net/http"
 
 	"github.com/labstack/echo/v4"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -57,4 +60,11 @@ func (s *Server) openAPI(c echo.Context) error {
 		return err
 	}
 	return s.writeBody(c, http.StatusOK, s.fixed.yaml, openAPI)
+}
+
+// metricsHandler answers GET /metrics.
+func (s *Server) metricsHandler() echo.HandlerFunc {
+	return echo.WrapHandler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
+		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError),
+	}))
 }

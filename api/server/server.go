@@ -9,6 +9,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/http1"
 	"github.com/ringkv/ringkv/cluster/deadline"
@@ -29,6 +32,7 @@ type Server struct {
 	paths      map[string]string // of openapi.yaml, by echo's pattern
 	origins    *origins
 	auditLog   auditLog
+	registry   *prometheus.Registry
 	metrics    *metrics
 	fixed      fixedHeaders
 	clusterID  atomic.Pointer[[]string] // see clusterHeader
@@ -86,29 +90,8 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 		return nil, fmt.Errorf("configure HTTP server: %w", err)
 	}
 	s.origins = origins
-	s.metrics = newMetrics(store, s.places.clientLimit)
-	s.metrics.registry.MustRegister(memoryCollectors(memory)...)
-	if cfg.LogDropped != nil {
-		s.metrics.registry.MustRegister(newLogCollector(cfg.LogDropped))
-	}
-	if cfg.AuditDropped != nil {
-		s.metrics.registry.MustRegister(newAuditCollector(cfg.AuditDropped))
-	}
-	if cfg.CertificateExpiry != nil {
-		s.metrics.registry.MustRegister(newExpiryCollector(cfg.CertificateExpiry))
-	}
-	if tokens, ok := s.tokens.stored.(replicatedTokens); ok && cfg.Authenticate != nil {
-		s.metrics.registry.MustRegister(newStaleTokensCollector(tokens))
-	}
-	if s.monitor != nil {
-		s.metrics.registry.MustRegister(newClusterCollector(s.monitor))
-	}
-	if s.txns != nil {
-		s.metrics.registry.MustRegister(transactorCollectors(s.txns)...)
-	}
-	if s.watches != nil {
-		s.metrics.registry.MustRegister(newWatchCollector(s.watches))
-	}
+	s.registry = s.newRegistry()
+	s.metrics = newMetrics(promauto.With(s.registry), s.places.clientLimit)
 	s.echo = s.newEcho()
 	s.httpServer = http1.New(s.newHTTPServer(), isSimple)
 	return s, nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -124,7 +125,7 @@ const (
 	RoleLearner   Role = "learner"
 )
 
-// Stats is the node's data for /metrics.
+// Stats is the data for /metrics of a Store that is not the result of ForNode. New metrics of a node get no field here.
 type Stats struct {
 	Partitions    []PartitionStats // one for each replica on this node
 	GossipAlive   int              // members that gossip reports as alive and this node can reach, including itself
@@ -167,8 +168,4 @@ type PartitionStats struct {
 }
 
 // Latency is a histogram since the start of the node.
-type Latency struct {
-	Bounds []time.Duration // upper bounds, ascending
-	Counts []uint64        // Counts[i]: observations above Bounds[i-1] and up to Bounds[i]; the last element: above all bounds
-	Sum    time.Duration
-}
+type Latency = cluster.Latency

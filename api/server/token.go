@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -80,26 +79,6 @@ func (c *tokenCache) find(ctx context.Context, text string) (*api.Token, error) 
 	}
 	c.known[hash] = cachedToken{&token, now.Add(keep)}
 	return &token, nil
-}
-
-// replicatedTokens are Tokens that a node looks up in a copy of its own.
-type replicatedTokens interface {
-	// TokensAreCurrent reports whether the copy has all revocations. It returns false if it cannot tell before ctx ends.
-	TokensAreCurrent(ctx context.Context) bool
-}
-
-// currentTimeout is how long a scrape waits for TokensAreCurrent. A scrape must not time out when the majority is lost: the alerts need it.
-const currentTimeout = 400 * time.Millisecond
-
-func newStaleTokensCollector(tokens replicatedTokens) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ringkv_access_tokens_stale",
-		Help: "1 while this node cannot confirm its copy of the access tokens with the majority of the metadata group. It may then accept revoked ones.",
-	}, func() float64 {
-		ctx, cancel := context.WithTimeout(context.Background(), currentTimeout)
-		defer cancel()
-		return oneIf(!tokens.TokensAreCurrent(ctx))
-	})
 }
 
 func (s *Server) tokenRoutes() []route {

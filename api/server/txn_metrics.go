@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -18,52 +20,28 @@ type txnMetrics struct {
 	replayed  prometheus.Counter
 }
 
-func newTxnMetrics() *txnMetrics {
+func newTxnMetrics(f promauto.Factory) *txnMetrics {
 	labels := []string{"protocol", "outcome"}
 	return &txnMetrics{
-		total: prometheus.NewCounterVec(prometheus.CounterOpts{
+		total: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "ringkv_transactions_total",
 			Help: "Completed transaction requests, by protocol (1pc: one partition took part) and outcome (committed, or the error code).",
 		}, labels),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		seconds: f.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "ringkv_transaction_seconds",
 			Help:    "Time from the end of the request to the outcome.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
 		}, labels),
-		attempts: prometheus.NewHistogram(prometheus.HistogramOpts{
+		attempts: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "ringkv_transaction_attempts", Help: "Attempts for each transaction with a known outcome.", Buckets: []float64{1, 2, 3, 5, 8, 13},
 		}),
-		conflicts: prometheus.NewCounter(prometheus.CounterOpts{
+		conflicts: f.NewCounter(prometheus.CounterOpts{
 			Name: "ringkv_transaction_conflicts_total", Help: "Attempts aborted by conflicts with other transactions.",
 		}),
-		replayed: prometheus.NewCounter(prometheus.CounterOpts{
+		replayed: f.NewCounter(prometheus.CounterOpts{
 			Name: "ringkv_transactions_replayed_total", Help: "Stored responses that were sent again for an idempotency key. Other transaction metrics do not include them.",
 		}),
 	}
-}
-
-// transactorCollectors export the Transactor's own counters.
-func transactorCollectors(t Transactor) []prometheus.Collector {
-	gauge := func(name, help string, read func(c txn.Counts) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return read(t.TxnCounts()) })
-	}
-	counter := func(name, help string, read func(c txn.Counts) float64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return read(t.TxnCounts()) })
-	}
-	return []prometheus.Collector{
-		gauge("ringkv_transactions_running", "Transactions that this node coordinates, until all partitions have acknowledged the outcome.",
-			func(c txn.Counts) float64 { return float64(c.Running) }),
-		gauge("ringkv_transactions_recovering", "Transactions of dead coordinators that this node is completing.",
-			func(c txn.Counts) float64 { return float64(c.Recovering) }),
-		counter("ringkv_transaction_recoveries_total", "Started recoveries of transactions whose coordinator died.",
-			func(c txn.Counts) float64 { return float64(c.Recoveries) }),
-		counter("ringkv_transaction_alarms_total", "Violated invariants of the commit protocol. Report any value above 0 as a bug.",
-			func(c txn.Counts) float64 { return float64(c.Alarms) }),
-	}
-}
-
-func (m *txnMetrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.total, m.seconds, m.attempts, m.conflicts, m.replayed}
 }
 
 // observe records one request. out is nil if there is no outcome; err is the client's error, nil for a 200.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -41,6 +42,46 @@ type LocalMember struct {
 	Up   bool // some node reaches it
 	// Sick is why it gives its leaderships away: slow_fsync, lossy_network or lost_elections. "" if it is well.
 	Sick string
+}
+
+// Metrics returns the metrics of members, quorum and copies of replicas. The alerts of deploy/prometheus need them.
+func (l Local) Metrics() []metric.Sample {
+	all := []metric.Sample{
+		metric.Gauge("ringkv_build_info", 1,
+			"Always 1. member is the name of this node, empty before it is a member.", "member", l.Name, "version", l.Version),
+		metric.Gauge("ringkv_disk_reserve_bytes", l.Reserve, "Disk space to leave free (--min-free-bytes)."),
+		metric.Gauge("ringkv_copies_running", l.Copies, "Replicas that this node is receiving from other nodes."),
+		metric.Counter("ringkv_copied_bytes_total", l.Received, "Received bytes of such replicas."),
+	}
+	if l.Name == "" {
+		return all
+	}
+	for _, m := range l.Members {
+		all = append(all, metric.Flag("ringkv_member_up", m.Up,
+			"1 if this node reaches the member, itself or through another one. "+
+				"A member that is removed, or drained of its replicas, is left out once it is down.", "member", m.Name))
+		if m.Up && m.Sick != "" {
+			all = append(all, metric.Gauge("ringkv_member_sick", 1,
+				"1 for a member that runs and gives its leaderships away. cause is slow_fsync, lossy_network or lost_elections. "+
+					"Other members are left out.", "member", m.Name, "cause", m.Sick))
+		}
+	}
+	return append(all,
+		metric.Flag("ringkv_restoring", l.Restoring,
+			"1 while a backup is being restored, also after an interruption: keys and locks cannot be used."),
+		metric.Flag("ringkv_metadata_without_quorum", l.MetadataQuorumless,
+			"1 while too few voters of the metadata group run to elect a leader: members and access tokens cannot change."),
+		metric.Gauge("ringkv_cluster_partitions", l.Partitions, "Partitions of the cluster."),
+		metric.Gauge("ringkv_cluster_replicas", l.Replicas, "Replicas that each partition should have."),
+		metric.Gauge("ringkv_partitions_without_leader", l.Leaderless,
+			"Partitions of the cluster for which this node knows no running leader. Their keys are unavailable if all nodes say so."),
+		metric.Gauge("ringkv_partitions_without_quorum", l.Quorumless,
+			"Those among partitions_without_leader of which too few replicas run to elect a leader."),
+		metric.Gauge("ringkv_partitions_without_space", l.Full,
+			"Partitions of the cluster that take no puts, because too few of their replicas have disk space."),
+		metric.Gauge("ringkv_partitions_with_missing_replicas", l.Short,
+			"Partitions that this node leads and that have fewer complete replicas than cluster_replicas."),
+	)
 }
 
 // Local describes the cluster as this node knows it. If the worker does not answer before ctx ends, its part is that of the last call.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/metric"
 )
 
 // Config configures a Hub. Zero fields get their defaults.
@@ -121,6 +122,18 @@ type Stats struct {
 	Events      uint64 // returned by Watcher.Next
 	Lagged      uint64 // watchers closed with ErrLagged
 	Resumed     uint64 // watchers started with a cursor
+}
+
+// Metrics returns the metrics of watches.
+func (s Stats) Metrics() []metric.Sample {
+	return []metric.Sample{
+		metric.Gauge("ringkv_watchers", s.Watchers, "Open watches."),
+		metric.Gauge("ringkv_watch_queue_bytes", s.QueuedBytes,
+			"Memory of the events that watchers have yet to send, in bytes. Events that several watchers share count once."),
+		metric.Counter("ringkv_watch_events_total", s.Events, "Events sent to watchers."),
+		metric.Counter("ringkv_watch_lagged_total", s.Lagged, "Watches that were closed because the client read too slowly."),
+		metric.Counter("ringkv_watch_resumed_total", s.Resumed, "Watches that continued from a cursor."),
+	}
 }
 
 // Stats returns the current statistics.

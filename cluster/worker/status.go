@@ -2,9 +2,11 @@ package worker
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -43,6 +45,22 @@ type GroupStatus struct {
 	Alarms            uint64 // violations of the commit protocol since the start; must be 0
 	// Overdue is the time since the deadline of the first key that readers still see (leader).
 	Overdue time.Duration
+}
+
+// Metrics returns the metrics of the replica.
+func (g *GroupStatus) Metrics() []metric.Sample {
+	id := strconv.Itoa(int(g.Partition))
+	return []metric.Sample{
+		metric.Gauge("ringkv_partition_role", 1, "1 for the current role of this node's replica.", "partition", id, "role", g.Role),
+		metric.Gauge("ringkv_partition_term", g.Term, "Raft term.", "partition", id),
+		metric.Gauge("ringkv_partition_commit_index", g.Commit, "Highest committed log index.", "partition", id),
+		metric.Gauge("ringkv_partition_applied_index", g.Applied, "Highest applied log index.", "partition", id),
+		metric.Gauge("ringkv_partition_lag_entries", g.Lag,
+			"On a leader: entries that its slowest replica lacks; on other replicas: entries that they have not applied.", "partition", id),
+		metric.Gauge("ringkv_partition_keys", g.Keys, "Keys that exist and have not expired.", "partition", id),
+		metric.Gauge("ringkv_partition_bytes", g.Bytes, "Size of these keys and their values in bytes.", "partition", id),
+		metric.Gauge("ringkv_partition_unpurged_keys", g.Expired, "Expired keys that are not deleted from disk yet.", "partition", id),
+	}
 }
 
 // Status lists all replicas, with that of the metadata group last.

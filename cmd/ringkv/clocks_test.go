@@ -25,7 +25,7 @@ var wallClocks = map[string]string{
 	"cluster/internal/keys/tokens.go":   "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":         "the age of a transaction: who waits for whom",
 	"api/server/collector.go":           "a metric",
-	"api/server/metrics.go":             "a metric",
+	"cluster/stats.go":                  "a metric",
 	"api/server/http1/client.go":        "a deadline that is over",
 	"api/server/http1/secure.go":        "a deadline that is over",
 	"api/client/transport_lean.go":      "a deadline that is over",

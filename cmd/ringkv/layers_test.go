@@ -22,7 +22,8 @@ var layers = []layer{
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/mutation"}, // runs the tests of other packages
 	{pkg: "internal/sched"},
-	{pkg: "internal/budget"},
+	{pkg: "internal/metric"}, // samples only, without the Prometheus client
+	{pkg: "internal/budget", deps: []string{"internal/metric"}},
 	{pkg: "internal/rawsocket"},
 	{pkg: "internal/network"},
 	{pkg: "internal/memnet"}, // for tests
@@ -85,13 +86,14 @@ var layers = []layer{
 	},
 	{pkg: "cluster/bootstrap", deps: []string{"internal/feature", "cluster/meta"}},
 	{pkg: "cluster/readindex", deps: []string{"ring", "cluster/replica"}},
-	{pkg: "cluster/watch", deps: []string{"internal/budget", "internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
+	{pkg: "cluster/watch", deps: []string{"internal/metric", "internal/budget", "internal/codec", "ring", "storage/change"}, tests: []string{"storage/command"}},
 	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
 	{pkg: "cluster/hotkeys"},
 	{pkg: "cluster/internal/leaders", deps: []string{"ring"}},
 	{
 		pkg: "cluster/worker",
 		deps: []string{
+			"internal/metric",
 			"internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica",
 			"cluster/meta", "cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders",
@@ -107,7 +109,7 @@ var layers = []layer{
 
 	{
 		pkg:   "txn",
-		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/command"},
+		deps:  []string{"internal/metric", "internal/codec", "internal/feature", "ring", "storage/command"},
 		tests: []string{"storage/engine", "storage", "storage/memdb", "txn/serial"},
 	},
 	{pkg: "txn/serial"}, // judges histories: test support, knows nothing of ours
@@ -190,6 +192,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/monitor",
 		deps: []string{
+			"internal/metric",
 			"internal/feature", "ring", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/worker", "cluster/diskspace",
 			"cluster/router", "cluster/executor", "cluster/transfer", "cluster/history", "cluster/health", "cluster/hotkeys",
 			"cluster/internal/leaders",
@@ -202,6 +205,7 @@ var layers = []layer{
 	{
 		pkg: "cluster",
 		deps: []string{
+			"internal/metric",
 			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
 			"storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
 			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
@@ -215,7 +219,7 @@ var layers = []layer{
 	},
 	{
 		pkg:   "txn/service",
-		deps:  []string{"internal/budget", "internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
+		deps:  []string{"internal/metric", "internal/budget", "internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
 		tests: []string{"storage/memdb"},
 	},
 	{
@@ -241,6 +245,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
+			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
 			"internal/budget", "internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},

@@ -12,6 +12,8 @@ package budget
 import (
 	"errors"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/metric"
 )
 
 const (
@@ -83,4 +85,22 @@ func New(bytes int64) *Budget {
 // Pools returns the pools by the names that metrics use.
 func (b *Budget) Pools() map[string]*Pool {
 	return map[string]*Pool{"clients": b.Clients, "peers": b.Peers, "watches": b.Watches}
+}
+
+// Metrics returns the metrics of the budget and its pools.
+func (b *Budget) Metrics() []metric.Sample {
+	all := []metric.Sample{metric.Gauge("ringkv_memory_limit_bytes", b.Bytes, "Memory of the node, as --memory-bytes says.")}
+	for name, p := range b.Pools() {
+		st := p.Stats()
+		all = append(all,
+			metric.Gauge("ringkv_memory_pool_bytes", p.Size(),
+				"Share of the node's memory for large requests of clients, answers to other nodes, or watch events.", "pool", name),
+			metric.Gauge("ringkv_memory_used_bytes", p.Used(), "Bytes of the pool that are taken.", "pool", name),
+			metric.Counter("ringkv_memory_waits_total", st.Waits, "Requests that had to wait for memory.", "pool", name),
+			metric.Counter("ringkv_memory_refused_total", st.Refused, "Requests that waited for memory in vain.", "pool", name),
+			metric.Counter("ringkv_memory_evicted_total", st.Evicted,
+				"Slow clients that were cut off because others needed their memory.", "pool", name),
+		)
+	}
+	return all
 }
