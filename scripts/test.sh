@@ -16,7 +16,7 @@ for package in $packages; do
 	case ${package#"$module"/} in
 	cluster/sim | cluster/bootstrap | cluster/replica | ring | txn) # one goroutine, and no real time
 		sequential+=("$package") ;;
-	internal/rawsocket | internal/wholetest) # the race detector replaces the system calls of one, and the other runs fewer seeds with it
+	internal/wholetest) # it runs fewer seeds with the race detector
 		raced+=("$package") plain+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
 // boundedListener accepts connections as long as there is room for strangers. A stranger is a connection on which no request has been
@@ -80,9 +79,8 @@ func (l *boundedListener) Close() error {
 
 // track adds an accepted connection to the strangers.
 func (s *Server) track(accepted net.Conn) net.Conn {
-	accepted = rawsocket.Wrap(accepted)
 	tracked := trackedConn{s.places.add(accepted), s.places}
-	if tcp, ok := accepted.(*rawsocket.Conn); ok {
+	if tcp, ok := accepted.(*net.TCPConn); ok {
 		return &trackedTCP{tcp, tracked}
 	}
 	return &tracked
@@ -115,7 +113,7 @@ func (c trackedConn) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(),
 
 // trackedTCP has all methods of a TCP connection: http1 needs its socket, and net.Buffers writes several buffers at once.
 type trackedTCP struct {
-	*rawsocket.Conn
+	*net.TCPConn
 	tracked trackedConn
 }
 

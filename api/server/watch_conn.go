@@ -38,8 +38,8 @@ func (s *Server) hijack(c echo.Context) (*watchConn, error) {
 	}
 	c.Response().Committed = true
 	if open := connOf(c.Request().Context()); open != nil {
-		if tcp, ok := open.Conn.(interface{ LimitUnsent(bytes int) }); ok {
-			tcp.LimitUnsent(watchUnsent)
+		if tcp, ok := open.Conn.(*net.TCPConn); ok {
+			limitUnsent(tcp, watchUnsent)
 		}
 	}
 	return &watchConn{s: s, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil

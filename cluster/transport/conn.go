@@ -39,7 +39,7 @@ func (c *streamConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// nonblockingConn writes without blocking; a *rawsocket.Conn.
+// nonblockingConn writes without blocking.
 type nonblockingConn interface {
 	// TryWrite writes as much of b as fits into the socket buffer and returns the number of bytes written. It does not report errors: the
 	// next blocking write returns them.
@@ -51,6 +51,9 @@ func nonblocking(conn net.Conn) nonblockingConn {
 	if stream, ok := conn.(*streamConn); ok {
 		conn = stream.Conn
 	}
-	socket, _ := conn.(nonblockingConn)
-	return socket
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		return socketOf(tcp)
+	}
+	own, _ := conn.(nonblockingConn) // of a network in memory
+	return own
 }

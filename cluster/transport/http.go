@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/mixedtls"
-	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
 const (
@@ -32,7 +31,7 @@ func (t *Transport) newServer() *http.Server {
 
 // serve accepts connections until Close.
 func (t *Transport) serve() {
-	ln := net.Listener(rawsocket.Listener{Listener: t.cfg.Listener})
+	ln := t.cfg.Listener
 	if t.cfg.TLS != nil {
 		listen := mixedtls.Listen
 		if !t.cfg.AcceptPlain {
@@ -100,7 +99,6 @@ func (t *Transport) newClient(stall time.Duration, closeAfterUse bool) *http.Cli
 // dial opens a connection, with TLS if it is configured.
 func (t *Transport) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := t.cfg.Dial(ctx, network, addr)
-	conn = rawsocket.Wrap(conn)
 	if err != nil || t.cfg.TLS == nil || t.cfg.SendPlain {
 		return conn, err
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
-	"github.com/ringkv/ringkv/internal/rawsocket"
 )
 
 // fullConn accepts only room bytes of nonblocking writes, and everything of blocking ones.
@@ -53,7 +52,7 @@ func TestNonblockingWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	conn := nonblocking(newStreamConn(rawsocket.Wrap(out), time.Second, &counters{}))
+	conn := nonblocking(newStreamConn(out, time.Second, &counters{}))
 	if conn == nil {
 		t.Fatal("a TCP connection has no nonblockingConn")
 	}

@@ -24,7 +24,6 @@ var layers = []layer{
 	{pkg: "internal/sched"},
 	{pkg: "internal/metric"}, // samples only, without the Prometheus client
 	{pkg: "internal/budget", deps: []string{"internal/metric"}},
-	{pkg: "internal/rawsocket"},
 	{pkg: "internal/network"},
 	{pkg: "internal/memnet"}, // for tests
 	{pkg: "ring"},
@@ -77,7 +76,7 @@ var layers = []layer{
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/budget", "internal/feature", "internal/mixedtls", "internal/rawsocket", "ring", "cluster/wire", "cluster/deadline"}},
+	{pkg: "cluster/transport", deps: []string{"internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
 	{
 		pkg:   "cluster/meta",
@@ -246,7 +245,7 @@ var layers = []layer{
 		pkg: "api/server",
 		deps: []string{
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
-			"internal/budget", "internal/codec", "internal/mixedtls", "internal/rawsocket", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
+			"internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
@@ -316,7 +315,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"internal/rawsocket", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"api/server", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }

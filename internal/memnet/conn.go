@@ -153,7 +153,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	}
 }
 
-// TryWrite writes what fits into the window, as rawsocket.Conn does.
+// TryWrite writes what fits into the window, as package transport does with a socket.
 func (c *conn) TryWrite(b []byte) int {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
