@@ -135,16 +135,12 @@ func CodeOf(err error) Code {
 
 // infoOf returns the row of code. An unknown code gets the row of CodeInternal.
 func infoOf(code Code) *codeInfo {
-	var internal *codeInfo
 	for i := range codeTable {
-		switch codeTable[i].code {
-		case code:
+		if codeTable[i].code == code {
 			return &codeTable[i]
-		case CodeInternal:
-			internal = &codeTable[i]
 		}
 	}
-	return internal
+	return infoOf(CodeInternal)
 }
 
 // Sentinel returns the error for code, nil if this version of the package does not know the code.

@@ -1,9 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
+	"math"
 	"strconv"
 	"time"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
 // Item is a key in a listing. In JSON it has key or key_b64, value or value_b64 (omitted if Value is nil), version,
@@ -21,8 +25,9 @@ type Item struct {
 }
 
 // AppendJSON appends the item as a JSON object.
-func (it *Item) AppendJSON(dst []byte) []byte {
-	dst = append(dst, '{')
+func (it *Item) AppendJSON(dst []byte) []byte { return append(it.appendMembers(append(dst, '{')), '}') }
+
+func (it *Item) appendMembers(dst []byte) []byte {
 	dst = appendText(dst, "key", it.Key)
 	if it.Value != nil {
 		dst = append(dst, ',')
@@ -40,7 +45,7 @@ func (it *Item) AppendJSON(dst []byte) []byte {
 	if it.ContentType != "" {
 		dst = appendText(append(dst, ','), "content_type", []byte(it.ContentType))
 	}
-	return append(dst, '}')
+	return dst
 }
 
 // TTLMillis returns a remaining TTL in whole milliseconds, at least 1.
@@ -65,24 +70,14 @@ type wireItem struct {
 
 // item validates w and converts it. Errors: *InvalidError.
 func (w *wireItem) item() (Item, error) {
-	key, err := text("key", w.Key, w.KeyB64)
-	if err != nil {
-		return Item{}, err
-	}
-	if len(key) == 0 {
+	var t texts
+	it := Item{Key: t.decode("key", w.Key, w.KeyB64), Version: w.Version, TTL: time.Duration(w.TTLMs) * time.Millisecond, Size: w.Size}
+	if t.err == nil && len(it.Key) == 0 {
 		return Item{}, &InvalidError{Where: "key", Detail: "is missing or empty"}
 	}
-	value, err := text("value", w.Value, w.ValueB64)
-	if err != nil {
-		return Item{}, err
-	}
-	contentType, err := text("content_type", w.ContentType, w.ContentTypeB64)
-	if err != nil {
-		return Item{}, err
-	}
-	return Item{
-		Key: key, Value: value, Version: w.Version, TTL: time.Duration(w.TTLMs) * time.Millisecond, ContentType: string(contentType), Size: w.Size,
-	}, nil
+	it.Value = t.decode("value", w.Value, w.ValueB64)
+	it.ContentType = string(t.decode("content_type", w.ContentType, w.ContentTypeB64))
+	return it, t.err
 }
 
 // UnmarshalJSON implements json.Unmarshaler. It ignores unknown members, so that old clients can read the responses
@@ -93,11 +88,8 @@ func (it *Item) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	item, err := w.item()
-	if err != nil {
-		return err
-	}
 	*it = item
-	return nil
+	return err
 }
 
 // ListPage is the body of GET /v1/kv.
@@ -138,5 +130,55 @@ func (l *StreamLine) UnmarshalJSON(b []byte) error {
 	}
 	item, err := w.item()
 	*l = StreamLine{Item: item}
+	return err
+}
+
+var exportMembers = [...]string{
+	"key", "key_b64", "value", "value_b64", "version", "ttl_ms", "ttl", "content_type", "content_type_b64", "end", "count",
+}
+
+// DecodeExport decodes a line of a streamed listing that is to be written again. It is as strict as DecodeTxn, so that nothing in the line
+// is lost silently: UnmarshalJSON of StreamLine ignores what it does not know. People write such lines too, so the version may be missing,
+// and ttl may stand in place of ttl_ms: a duration such as 30s. The result may share memory with line.
+//
+// Errors: *InvalidError and *LimitError with a JSON pointer such as "/value".
+func DecodeExport(line []byte) (StreamLine, error) {
+	var (
+		l   StreamLine
+		end StreamEnd
+	)
+	d := newDecoder(line)
+	err := d.request(exportMembers[:], func(name string) error { return d.exported(name, &l.Item, &end) }, func(seen strictjson.Members) error {
+		if seen.Has("end") {
+			l.End = &end
+			return nil
+		}
+		return cmp.Or(d.exactlyOne(seen, "key", "key_b64"), d.exactlyOne(seen, "value", "value_b64"),
+			d.exclude(seen, "content_type_b64", "content_type"), d.exclude(seen, "ttl", "ttl_ms"))
+	})
+	return l, err
+}
+
+// exported parses a member of a line of an export.
+func (d *decoder) exported(name string, it *Item, end *StreamEnd) (err error) {
+	switch name {
+	case "key", "key_b64":
+		it.Key, err = d.key()
+	case "value", "value_b64":
+		it.Value, err = d.value()
+	case "version":
+		it.Version, err = integer[Version](d, 0, math.MaxInt64)
+	case "ttl_ms":
+		it.TTL, err = integer[time.Duration](d, 1, MaxTTL.Milliseconds())
+		it.TTL *= time.Millisecond
+	case "ttl":
+		it.TTL, err = d.ttl()
+	case "content_type", "content_type_b64":
+		it.ContentType, err = d.contentType()
+	case "end":
+		end.End, err = d.Bool()
+	case "count":
+		end.Count, err = integer[int](d, 0, math.MaxInt64)
+	}
 	return err
 }

@@ -31,13 +31,7 @@ func (l Location) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements json.Unmarshaler.
 func (l *Location) UnmarshalJSON(b []byte) error {
 	var w wireLocation
-	if err := json.Unmarshal(b, &w); err != nil {
-		return err
-	}
-	key, err := text("key", w.Key, w.KeyB64)
-	if err != nil {
-		return err
-	}
-	*l = Location{Key: key, Partition: w.Partition, Replicas: w.Replicas, Leader: w.Leader}
-	return nil
+	t := texts{json.Unmarshal(b, &w)}
+	*l = Location{Key: t.decode("key", w.Key, w.KeyB64), Partition: w.Partition, Replicas: w.Replicas, Leader: w.Leader}
+	return t.err
 }

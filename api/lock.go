@@ -58,60 +58,38 @@ func (l Lock) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements json.Unmarshaler.
 func (l *Lock) UnmarshalJSON(b []byte) error {
 	var w wireLock
-	if err := json.Unmarshal(b, &w); err != nil {
-		return err
-	}
-	name, err := text("name", w.Name, w.NameB64)
-	if err != nil {
-		return err
-	}
+	t := texts{json.Unmarshal(b, &w)}
+	name := t.decode("name", w.Name, w.NameB64)
 	*l = Lock{Name: name, Owner: w.Owner, Token: w.Token, TTL: time.Duration(w.TTLMs) * time.Millisecond, Waiters: w.Waiters}
-	return nil
+	return t.err
 }
 
 // MarshalJSON implements json.Marshaler.
 func (r LockRequest) MarshalJSON() ([]byte, error) {
-	w := struct {
-		Owner string `json:"owner"`
-		TTL   string `json:"ttl,omitempty"`
-		Wait  string `json:"wait,omitempty"`
-	}{Owner: r.Owner}
-	if r.TTL != 0 {
-		w.TTL = r.TTL.String()
-	}
-	if r.Wait != 0 {
-		w.Wait = r.Wait.String()
-	}
-	return json.Marshal(&w)
+	owner, err := json.Marshal(r.Owner)
+	dst := append([]byte(`{"owner":`), owner...)
+	return append(appendDuration(appendDuration(dst, "ttl", r.TTL), "wait", r.Wait), '}'), err
 }
-
-// lockDecoder decodes the body of an acquisition or renewal.
-type lockDecoder struct {
-	*strictjson.Scanner
-	req LockRequest
-}
-
-// Indexes into lockMembers. A renewal has only the first member.
-const (
-	lockTTL = iota
-	lockOwner
-	lockWait
-)
-
-var lockMembers = [...]string{lockTTL: "ttl", lockOwner: "owner", lockWait: "wait"}
 
 // DecodeLockRequest decodes the body of POST /v1/locks/{name} as strictly as DecodeTxn, and sets defaults. Durations
 // are rounded up to milliseconds. Errors: *InvalidError with a JSON pointer.
 func DecodeLockRequest(body []byte) (LockRequest, error) {
-	d := lockDecoder{Scanner: strictjson.New(body), req: LockRequest{TTL: DefaultLockTTL}}
-	seen, err := d.read(len(lockMembers))
-	if err == nil && !seen.Has(lockOwner) {
-		err = d.ErrorAt("is missing", "owner")
-	}
+	d, r := newDecoder(body), LockRequest{TTL: DefaultLockTTL}
+	err := d.request([]string{"ttl", "owner", "wait"}, func(name string) (err error) {
+		switch name {
+		case "ttl":
+			r.TTL, err = d.lockTTL()
+		case "owner":
+			r.Owner, err = d.owner()
+		case "wait":
+			r.Wait, err = d.duration(0, MaxLockWait, "must be a duration from 0s to 10m, such as 10s")
+		}
+		return err
+	}, func(seen strictjson.Members) error { return d.require(seen, "owner") })
 	if err != nil {
-		return LockRequest{}, requestError(err)
+		return LockRequest{}, err
 	}
-	return d.req, nil
+	return r, nil
 }
 
 // DecodeLockRenewal decodes the body of PUT /v1/locks/{name}, which may be empty. It returns the new TTL, 0 to keep
@@ -120,35 +98,23 @@ func DecodeLockRenewal(body []byte) (time.Duration, error) {
 	if len(body) == 0 {
 		return 0, nil
 	}
-	d := lockDecoder{Scanner: strictjson.New(body)}
-	if _, err := d.read(lockTTL + 1); err != nil {
-		return 0, requestError(err)
+	var ttl time.Duration
+	d := newDecoder(body)
+	err := d.request([]string{"ttl"}, func(string) (err error) {
+		ttl, err = d.lockTTL()
+		return err
+	}, func(strictjson.Members) error { return nil })
+	if err != nil {
+		return 0, err
 	}
-	return d.req.TTL, nil
+	return ttl, nil
 }
 
-// read decodes an object that may have the first n members.
-func (d *lockDecoder) read(n int) (strictjson.Members, error) {
-	seen, err := d.Object(lockMembers[:n], d.member)
-	if err == nil {
-		err = d.End()
-	}
-	return seen, err
+func (d *decoder) lockTTL() (time.Duration, error) {
+	return d.duration(MinLockTTL, MaxLockTTL, "must be a duration from 100ms to 24h, such as 30s")
 }
 
-func (d *lockDecoder) member(place int) (err error) {
-	switch place {
-	case lockOwner:
-		d.req.Owner, err = d.owner()
-	case lockTTL:
-		d.req.TTL, err = duration(d.Scanner, MinLockTTL, MaxLockTTL, "must be a duration from 100ms to 24h, such as 30s")
-	case lockWait:
-		d.req.Wait, err = duration(d.Scanner, 0, MaxLockWait, "must be a duration from 0s to 10m, such as 10s")
-	}
-	return err
-}
-
-func (d *lockDecoder) owner() (string, error) {
+func (d *decoder) owner() (string, error) {
 	owner, err := d.Text()
 	if err == nil && (owner.Len() == 0 || owner.Len() > MaxLockOwnerBytes) {
 		return "", d.ErrorAt("must be 1 to 256 bytes long")

@@ -61,16 +61,7 @@ func NewProblem(err error, write bool) *Problem {
 
 // fill copies the data of typed errors to p.
 func (p *Problem) fill(err error) {
-	var (
-		condition *ConditionError
-		failed    *TxnFailedError
-		limit     *LimitError
-		invalid   *InvalidError
-		txn       *TxnError
-		held      *LockHeldError
-		quota     *QuotaError
-	)
-	if errors.As(err, &txn) {
+	if txn, ok := errors.AsType[*TxnError](err); ok {
 		p.Txn = txn.Txn
 		if p.Status != http.StatusNotFound {
 			p.StatusURL = PathTxn + "/" + txn.Txn
@@ -79,21 +70,18 @@ func (p *Problem) fill(err error) {
 			p.Detail = txn.Err.Error()
 		}
 	}
-	switch {
-	case errors.As(err, &condition):
-		v := condition.Version
-		p.Version = &v
-	case errors.As(err, &held):
-		holder := held.Holder
-		p.Holder = &holder
-	case errors.As(err, &failed):
-		p.Failed = failed.Failed
-	case errors.As(err, &limit):
-		p.Where, p.Limit, p.Actual, p.Unit = limit.What, limit.Limit, limit.Actual, limit.Unit
-	case errors.As(err, &quota):
-		p.Limit, p.Unit = quota.Limit, quota.What
-	case errors.As(err, &invalid):
-		p.Where, p.Detail = invalid.Where, invalid.Error()
+	if e, ok := errors.AsType[*ConditionError](err); ok {
+		p.Version = new(e.Version)
+	} else if e, ok := errors.AsType[*LockHeldError](err); ok {
+		p.Holder = new(e.Holder)
+	} else if e, ok := errors.AsType[*TxnFailedError](err); ok {
+		p.Failed = e.Failed
+	} else if e, ok := errors.AsType[*LimitError](err); ok {
+		p.Where, p.Limit, p.Actual, p.Unit = e.What, e.Limit, e.Actual, e.Unit
+	} else if e, ok := errors.AsType[*QuotaError](err); ok {
+		p.Limit, p.Unit = e.Limit, e.What
+	} else if e, ok := errors.AsType[*InvalidError](err); ok {
+		p.Where, p.Detail = e.Where, e.Error()
 	}
 }
 

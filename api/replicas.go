@@ -12,20 +12,14 @@ type Replication struct {
 
 // DecodeReplication decodes the body of PUT /v1/admin/replicas. Errors: *InvalidError.
 func DecodeReplication(body []byte) (Replication, error) {
-	var n int64
-	d := strictjson.New(body)
-	_, err := d.Object([]string{"replicas"}, func(int) (err error) {
-		n, err = d.Int(1, MaxReplicas)
+	var r Replication
+	d := newDecoder(body)
+	err := d.request([]string{"replicas"}, func(string) (err error) {
+		r.Replicas, err = integer[int](&d, 1, MaxReplicas)
 		return err
-	})
-	if err == nil {
-		err = d.End()
-	}
-	if err == nil && n == 0 {
-		err = d.ErrorAt("is missing", "replicas")
-	}
+	}, func(seen strictjson.Members) error { return d.require(seen, "replicas") })
 	if err != nil {
-		return Replication{}, requestError(err)
+		return Replication{}, err
 	}
-	return Replication{Replicas: int(n)}, nil
+	return r, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
+	"time"
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/internal/jsontext"
@@ -27,22 +28,45 @@ func appendString[T string | []byte](dst []byte, b T) []byte {
 	return append(jsontext.AppendEscaped(append(dst, '"'), b), '"')
 }
 
-// text decodes a member that has the forms name and name_b64; nil if both are absent.
-func text(name string, plain *string, b64 *string) ([]byte, error) {
+// appendDuration appends a comma and a member with a duration, unless that is 0.
+func appendDuration(dst []byte, name string, d time.Duration) []byte {
+	if d == 0 {
+		return dst
+	}
+	return appendString(append(appendString(append(dst, ','), name), ':'), d.String())
+}
+
+// appendArray appends a JSON array.
+func appendArray[T any](dst []byte, elements []T, appendJSON func(*T, []byte) []byte) []byte {
+	dst = append(dst, '[')
+	for i := range elements {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = appendJSON(&elements[i], dst)
+	}
+	return append(dst, ']')
+}
+
+// texts decodes members that have the forms name and name_b64, and keeps the first error.
+type texts struct{ err error }
+
+// decode returns nil if both forms are absent, and after an error.
+func (t *texts) decode(name string, plain, b64 *string) []byte {
 	switch {
+	case t.err != nil:
 	case plain != nil && b64 != nil:
-		return nil, &InvalidError{Where: name, Detail: "cannot be combined with " + name + "_b64"}
+		t.err = &InvalidError{Where: name, Detail: "cannot be combined with " + name + "_b64"}
 	case plain != nil:
-		return []byte(*plain), nil
+		return []byte(*plain)
 	case b64 != nil:
 		b, err := decodeBase64([]byte(*b64))
 		if err != nil {
-			return nil, &InvalidError{Where: name + "_b64", Detail: err.Error()}
+			t.err = &InvalidError{Where: name + "_b64", Detail: err.Error()}
 		}
-		return b, nil
-	default:
-		return nil, nil
+		return b
 	}
+	return nil
 }
 
 // decodeBase64 decodes canonical, padded standard base64. Unlike encoding/base64 it rejects line breaks. The result

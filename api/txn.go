@@ -1,8 +1,11 @@
 package api
 
 import (
-	"strconv"
+	"bytes"
+	"cmp"
 	"time"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
 // Txn is the body of POST /v1/txn: an atomic transaction on any keys. DecodeTxn describes how strictly its JSON is
@@ -30,164 +33,102 @@ const (
 // means that the lock is free.
 type FencingToken uint64
 
-// TxnTest is the kind of a condition.
-type TxnTest uint8
-
-// The tests.
-const (
-	TestVersion TxnTest = iota + 1 // the key has TxnCondition.Version
-	TestExists                     // the key exists
-	TestAbsent                     // the key does not exist
-	TestValue                      // the key has exactly TxnCondition.Value
-	TestToken                      // the lock named TxnCondition.Key is held with TxnCondition.Token
-)
-
-// TxnCondition is a condition of a transaction. In JSON it has key or key_b64 (lock or lock_b64 for TestToken), and a
-// member for the test.
-type TxnCondition struct {
-	Test    TxnTest
-	Key     []byte       // the lock's name for TestToken
-	Version Version      // TestVersion: 0 means that the key does not exist
-	Value   []byte       // TestValue
-	Token   FencingToken // TestToken
-}
-
-// TxnOpKind is the kind of an operation.
-type TxnOpKind string
-
-// The operations.
-const (
-	OpGet    TxnOpKind = "get"
-	OpPut    TxnOpKind = "put"
-	OpDelete TxnOpKind = "delete"
-	OpAdd    TxnOpKind = "add"   // to a 64-bit decimal number; an absent key counts as 0; keeps the TTL
-	OpTouch  TxnOpKind = "touch" // give an existing key another TTL, and change nothing else; fails if the key is absent
-)
-
-// TxnOp is an operation of a branch. It sees the effects of the operations before it. Encoding ignores fields that do
-// not apply to Kind.
-type TxnOp struct {
-	Kind    TxnOpKind
-	Key     []byte
-	Value   []byte        // put
-	TTL     time.Duration // put, touch; add: of a key that was absent: 1 ms to 87600 h, rounded up to milliseconds; 0 means no expiry
-	KeepTTL bool          // put: keep the key's current TTL; TTL must be 0
-	By      int64         // add
-	Min     *int64        // add: lower bound of the sum; nil for none
-	Max     *int64        // add: upper bound of the sum; nil for none
-
-	ContentType string // put: media type of the value, up to 256 bytes; "" means TypeOctetStream
-}
-
 // AppendJSON appends the transaction as JSON.
 func (t *Txn) AppendJSON(dst []byte) []byte {
 	dst = append(dst, '{')
 	if len(t.If) > 0 {
-		dst = append(dst, `"if":[`...)
-		for i := range t.If {
-			dst = append(t.If[i].AppendJSON(dst), ',')
-		}
-		dst[len(dst)-1] = ']'
-		dst = append(dst, ',')
+		dst = append(appendArray(append(dst, `"if":`...), t.If, (*TxnCondition).AppendJSON), ',')
 	}
-	dst = appendOps(append(dst, `"then":`...), t.Then)
+	dst = appendArray(append(dst, `"then":`...), t.Then, (*TxnOp).AppendJSON)
 	if t.Else != nil {
-		dst = appendOps(append(dst, `,"else":`...), t.Else)
+		dst = appendArray(append(dst, `,"else":`...), t.Else, (*TxnOp).AppendJSON)
 	}
 	if t.Protocol != "" {
-		dst = append(dst, `,"protocol":`...)
-		dst = appendString(dst, string(t.Protocol))
+		dst = appendString(append(dst, `,"protocol":`...), string(t.Protocol))
 	}
-	if t.Timeout != 0 {
-		dst = append(dst, `,"timeout":"`...)
-		dst = append(append(dst, t.Timeout.String()...), '"')
-	}
-	return append(dst, '}')
-}
-
-func appendOps(dst []byte, ops []TxnOp) []byte {
-	dst = append(dst, '[')
-	for i := range ops {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = ops[i].AppendJSON(dst)
-	}
-	return append(dst, ']')
+	return append(appendDuration(dst, "timeout", t.Timeout), '}')
 }
 
 // MarshalJSON implements json.Marshaler.
 func (t Txn) MarshalJSON() ([]byte, error) { return t.AppendJSON(nil), nil }
 
-// AppendJSON appends the condition as a JSON object. If Test is invalid, the object has no test, and nodes reject it.
-func (c *TxnCondition) AppendJSON(dst []byte) []byte {
-	name := "key"
-	if c.Test == TestToken {
-		name = "lock"
+var txnMembers = [...]string{"if", "then", "else", "protocol", "timeout"}
+
+// DecodeTxn decodes the body of POST /v1/txn strictly. It rejects unknown and repeated members, members that do not
+// apply, wrong types, invalid UTF-8, lone surrogates, and text after the end. Values may have up to maxValueBytes; 0
+// means DefaultMaxValueBytes. The result is within all limits of the API. Its protocol and timeout are set, and its
+// durations are rounded up to milliseconds. It may share memory with body.
+//
+// Errors: *InvalidError and *LimitError with a JSON pointer such as "/then/3/by".
+func DecodeTxn(body []byte, maxValueBytes int64) (*Txn, error) {
+	const usualOps = 2 // a transfer between two accounts
+	d := newDecoder(body)
+	d.maxValue = cmp.Or(maxValueBytes, DefaultMaxValueBytes)
+	t := &Txn{Protocol: ProtocolAuto, Timeout: DefaultTxnTimeout}
+	err := d.request(txnMembers[:], func(name string) (err error) {
+		switch name {
+		case "if":
+			t.If, err = appendItems(&d, nil, d.condition)
+		case "then":
+			t.Then, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
+		case "else":
+			t.Else, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
+		case "protocol":
+			t.Protocol, err = d.protocol()
+		case "timeout":
+			t.Timeout, err = d.duration(MinTxnTimeout, MaxTxnTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
+		}
+		return err
+	}, func(seen strictjson.Members) error { return d.checkTxn(t, seen) })
+	if err != nil {
+		return nil, err
 	}
-	dst = appendText(append(dst, '{'), name, c.Key)
-	switch c.Test {
-	case TestVersion:
-		dst = strconv.AppendUint(append(dst, `,"version":`...), uint64(c.Version), 10)
-	case TestExists:
-		dst = append(dst, `,"exists":true`...)
-	case TestAbsent:
-		dst = append(dst, `,"exists":false`...)
-	case TestValue:
-		dst = appendText(append(dst, ','), "value", c.Value)
-	case TestToken:
-		dst = strconv.AppendUint(append(dst, `,"token":`...), uint64(c.Token), 10)
-	}
-	return append(dst, '}')
+	return t, nil
 }
 
-// MarshalJSON implements json.Marshaler.
-func (c TxnCondition) MarshalJSON() ([]byte, error) { return c.AppendJSON(nil), nil }
-
-// AppendJSON appends the operation as a JSON object.
-func (o *TxnOp) AppendJSON(dst []byte) []byte {
-	dst = appendString(append(dst, `{"op":`...), string(o.Kind))
-	dst = appendText(append(dst, ','), "key", o.Key)
-	switch o.Kind {
-	case OpPut:
-		dst = o.appendPut(dst)
-	case OpAdd:
-		dst = o.appendTTL(o.appendAdd(dst))
-	case OpTouch:
-		dst = o.appendTTL(dst)
+// UnmarshalJSON implements json.Unmarshaler, as strictly as DecodeTxn.
+func (t *Txn) UnmarshalJSON(b []byte) error {
+	txn, err := DecodeTxn(bytes.Clone(b), 0)
+	if err != nil {
+		return err
 	}
-	return append(dst, '}')
+	*t = *txn
+	return nil
 }
 
-func (o *TxnOp) appendPut(dst []byte) []byte {
-	dst = o.appendTTL(appendText(append(dst, ','), "value", o.Value))
-	if o.KeepTTL {
-		dst = append(dst, `,"keepttl":true`...)
-	}
-	if o.ContentType != "" {
-		dst = appendText(append(dst, ','), "content_type", []byte(o.ContentType))
-	}
-	return dst
+// appendItems parses an array of conditions or operations, counts them, and appends those within the limit.
+func appendItems[T any](d *decoder, items []T, parse func() (T, error)) ([]T, error) {
+	err := d.Array(func(int) error {
+		item, err := parse()
+		if d.items++; d.items <= MaxTxnItems {
+			items = append(items, item)
+		}
+		return err
+	})
+	return items, err
 }
 
-func (o *TxnOp) appendTTL(dst []byte) []byte {
-	if o.TTL == 0 {
-		return dst
+func (d *decoder) protocol() (TxnProtocol, error) {
+	text, err := d.Word()
+	if err != nil {
+		return "", err
 	}
-	dst = append(dst, `,"ttl":"`...)
-	return append(append(dst, o.TTL.String()...), '"')
+	switch p := TxnProtocol(text); p {
+	case ProtocolAuto, Protocol2PC, Protocol3PC:
+		return p, nil
+	default:
+		return "", d.ErrorAt("must be auto, 2pc or 3pc")
+	}
 }
 
-func (o *TxnOp) appendAdd(dst []byte) []byte {
-	dst = strconv.AppendInt(append(dst, `,"by":`...), o.By, 10)
-	if o.Min != nil {
-		dst = strconv.AppendInt(append(dst, `,"min":`...), *o.Min, 10)
+func (d *decoder) checkTxn(t *Txn, seen strictjson.Members) error {
+	switch {
+	case d.items > MaxTxnItems:
+		return &LimitError{What: "transaction", Limit: MaxTxnItems, Actual: int64(d.items), Unit: "conditions and operations"}
+	case d.bytes > MaxTxnBytes:
+		return &LimitError{What: "transaction", Limit: MaxTxnBytes, Actual: d.bytes}
+	case seen.Has("then") && len(t.Then) == 0 && len(t.If) == 0:
+		return d.ErrorAt("must not be empty if there is no condition", "then")
 	}
-	if o.Max != nil {
-		dst = strconv.AppendInt(append(dst, `,"max":`...), *o.Max, 10)
-	}
-	return dst
+	return d.require(seen, "then")
 }
-
-// MarshalJSON implements json.Marshaler.
-func (o TxnOp) MarshalJSON() ([]byte, error) { return o.AppendJSON(nil), nil }

@@ -56,29 +56,45 @@ func (r *TxnOpResult) AppendJSON(dst []byte) []byte {
 // MarshalJSON implements json.Marshaler.
 func (r TxnOpResult) MarshalJSON() ([]byte, error) { return r.AppendJSON(nil), nil }
 
+// wireOpResult is the JSON form of TxnOpResult.
+type wireOpResult struct {
+	wireItem
+	Exists *bool `json:"exists"`
+}
+
+func (w *wireOpResult) result(t *texts) TxnOpResult {
+	return TxnOpResult{
+		Key: t.decode("key", w.Key, w.KeyB64), Value: t.decode("value", w.Value, w.ValueB64),
+		Exists: w.Exists == nil || *w.Exists, Version: w.Version,
+	}
+}
+
 // UnmarshalJSON implements json.Unmarshaler. It ignores unknown members.
 func (r *TxnOpResult) UnmarshalJSON(b []byte) error {
+	var w wireOpResult
+	t := texts{json.Unmarshal(b, &w)}
+	*r = w.result(&t)
+	return t.err
+}
+
+// DecodeTxnResult decodes the body of a 200 response to POST /v1/txn. It ignores unknown members.
+func DecodeTxnResult(body []byte) (*TxnResult, error) {
 	var w struct {
-		Key      *string `json:"key"`
-		KeyB64   *string `json:"key_b64"`
-		Exists   *bool   `json:"exists"`
-		Value    *string `json:"value"`
-		ValueB64 *string `json:"value_b64"`
-		Version  Version `json:"version"` // current version, 0 if the key does not exist; for an operation: the version before it
+		TxnResult
+		Results []wireOpResult `json:"results"` // with UnmarshalJSON each would be parsed twice more
 	}
-	if err := json.Unmarshal(b, &w); err != nil {
-		return err
+	t := texts{json.Unmarshal(body, &w)}
+	r := &w.TxnResult
+	if w.Results != nil {
+		r.Results = make([]TxnOpResult, len(w.Results))
 	}
-	key, err := text("key", w.Key, w.KeyB64)
-	if err != nil {
-		return err
+	for i := range w.Results {
+		r.Results[i] = w.Results[i].result(&t)
 	}
-	value, err := text("value", w.Value, w.ValueB64)
-	if err != nil {
-		return err
+	if t.err != nil {
+		return nil, t.err
 	}
-	*r = TxnOpResult{Key: key, Exists: w.Exists == nil || *w.Exists, Value: value, Version: w.Version}
-	return nil
+	return r, nil
 }
 
 // AppendJSON appends the result as a JSON object.
@@ -86,22 +102,12 @@ func (r *TxnResult) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"txn":`...), r.Txn)
 	dst = strconv.AppendBool(append(dst, `,"committed":`...), r.Committed)
 	dst = appendString(append(dst, `,"branch":`...), string(r.Branch))
-	dst = append(dst, `,"results":[`...)
-	for i := range r.Results {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = r.Results[i].AppendJSON(dst)
-	}
-	dst = appendString(append(dst, `],"protocol":`...), string(r.Protocol))
-	dst = append(dst, `,"partitions":[`...)
-	for i, p := range r.Partitions {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = strconv.AppendUint(dst, uint64(p), 10)
-	}
-	dst = strconv.AppendInt(append(dst, `],"attempts":`...), int64(r.Attempts), 10)
+	dst = appendArray(append(dst, `,"results":`...), r.Results, (*TxnOpResult).AppendJSON)
+	dst = appendString(append(dst, `,"protocol":`...), string(r.Protocol))
+	dst = appendArray(append(dst, `,"partitions":`...), r.Partitions, func(p *PartitionID, dst []byte) []byte {
+		return strconv.AppendUint(dst, uint64(*p), 10)
+	})
+	dst = strconv.AppendInt(append(dst, `,"attempts":`...), int64(r.Attempts), 10)
 	if r.ResultsTruncated {
 		dst = append(dst, `,"results_truncated":true`...)
 	}
@@ -164,19 +170,10 @@ func (f *TxnFailure) UnmarshalJSON(b []byte) error {
 		Token   FencingToken   `json:"token"`
 		Code    TxnFailureCode `json:"code"`
 	}
-	if err := json.Unmarshal(b, &w); err != nil {
-		return err
-	}
-	key, err := text("key", w.Key, w.KeyB64)
-	if err != nil {
-		return err
-	}
-	lock, err := text("lock", w.Lock, w.LockB64)
-	if err != nil {
-		return err
-	}
+	t := texts{json.Unmarshal(b, &w)}
+	key, lock := t.decode("key", w.Key, w.KeyB64), t.decode("lock", w.Lock, w.LockB64)
 	*f = TxnFailure{In: w.In, Index: w.Index, Key: key, Version: w.Version, Lock: lock, Token: w.Token, Code: w.Code}
-	return nil
+	return t.err
 }
 
 // String describes the failure for people.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"strconv"
 	"time"
 )
 
@@ -33,20 +32,10 @@ type WatchChange struct {
 
 // AppendJSON appends the change as a JSON object on one line.
 func (c *WatchChange) AppendJSON(dst []byte) []byte {
-	dst = append(dst, '{')
-	dst = appendText(dst, "key", c.Key)
-	if c.Value != nil {
-		dst = append(dst, ',')
-		dst = appendText(dst, "value", c.Value)
-	}
-	dst = append(dst, `,"version":`...)
-	dst = strconv.AppendUint(dst, uint64(c.Version), 10)
-	if c.TTL > 0 {
-		dst = strconv.AppendInt(append(dst, `,"ttl_ms":`...), TTLMillis(c.TTL), 10)
-	}
+	item := Item{Key: c.Key, Value: c.Value, Version: c.Version, TTL: c.TTL}
+	dst = item.appendMembers(append(dst, '{'))
 	if c.Txn != "" {
-		dst = append(dst, `,"txn":`...)
-		dst = appendString(dst, c.Txn)
+		dst = appendString(append(dst, `,"txn":`...), c.Txn)
 	}
 	return append(dst, '}')
 }
@@ -65,9 +54,6 @@ func (c *WatchChange) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	item, err := w.item()
-	if err != nil {
-		return err
-	}
 	*c = WatchChange{Key: item.Key, Value: item.Value, Version: item.Version, Txn: w.Txn, TTL: item.TTL}
-	return nil
+	return err
 }

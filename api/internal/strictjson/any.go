@@ -96,11 +96,7 @@ func (s *Scanner) anyName(closing byte) error {
 	if _, err := s.Text(); err != nil {
 		return err
 	}
-	if s.next() != ':' {
-		return s.syntax("expected a colon")
-	}
-	s.pos++
-	return nil
+	return s.colon()
 }
 
 // scalar parses a string, a number, true, false or null.
@@ -110,8 +106,7 @@ func (s *Scanner) scalar() (err error) {
 		_, err = s.Text()
 	case c == '-' || isDigit(c):
 		err = s.number()
-	case c == 'n' && s.pos+4 <= len(s.text) && string(s.text[s.pos:s.pos+4]) == "null":
-		s.pos += 4
+	case s.literal("null"):
 	case c == 't' || c == 'f':
 		_, err = s.Bool()
 	default:
@@ -122,23 +117,16 @@ func (s *Scanner) scalar() (err error) {
 
 // number parses any number.
 func (s *Scanner) number() error {
-	if _, _, ok := s.digits(); !ok {
+	_, _, ok := s.digits()
+	if ok && s.accept(".") {
+		ok = s.skipDigits()
+	}
+	if ok && s.accept("eE") {
+		s.accept("+-")
+		ok = s.skipDigits()
+	}
+	if !ok {
 		return s.syntax("invalid number")
-	}
-	if s.pos < len(s.text) && s.text[s.pos] == '.' {
-		s.pos++
-		if !s.skipDigits() {
-			return s.syntax("invalid number")
-		}
-	}
-	if s.pos < len(s.text) && s.text[s.pos]|0x20 == 'e' {
-		s.pos++
-		if s.pos < len(s.text) && (s.text[s.pos] == '+' || s.text[s.pos] == '-') {
-			s.pos++
-		}
-		if !s.skipDigits() {
-			return s.syntax("invalid number")
-		}
 	}
 	return nil
 }

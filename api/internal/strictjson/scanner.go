@@ -3,6 +3,7 @@ package strictjson
 import (
 	"fmt"
 	"math"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -84,34 +85,48 @@ func (s *Scanner) End() error {
 	return nil
 }
 
-// Members is a set of indexes into the names given to Object.
-type Members uint64
+// Members are the members that an object had.
+type Members struct {
+	names []string // the argument of Object
+	set   uint64   // of indexes into names
+}
 
-// Has reports whether the set contains any of the given indexes.
-func (m Members) Has(indexes ...int) bool {
-	return slices.ContainsFunc(indexes, func(i int) bool { return m>>i&1 == 1 })
+// Has reports whether the object had any of these members.
+func (m Members) Has(names ...string) bool {
+	return m.First(func(name string) bool { return slices.Contains(names, name) }) != ""
+}
+
+// First returns the first member that matches, in the order of the names given to Object; "" if none does.
+func (m Members) First(match func(name string) bool) string {
+	for set := m.set; set != 0; set &= set - 1 {
+		if name := m.names[bits.TrailingZeros64(set)]; match(name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // Object parses an object. Its members must have distinct names from names, which has at most 64 elements. For each
-// member it calls member with the index of the name; member must parse the value. It returns the members that were
-// present.
-func (s *Scanner) Object(names []string, member func(index int) error) (Members, error) {
-	var seen Members
+// member it calls member, which must parse the value.
+func (s *Scanner) Object(names []string, member func(name string) error) (Members, error) {
+	seen := Members{names: names}
 	more, err := s.open('{', '}', "an object")
 	for ; more && err == nil; more, err = s.more('}') {
-		var index int
-		if index, err = s.name(names, seen); err != nil {
+		var name string
+		if name, err = s.name(&seen); err != nil {
 			break
 		}
-		seen |= 1 << index
-		s.path = append(s.path, step{name: names[index], index: -1})
-		if err = member(index); err != nil {
-			return seen, err
+		s.path = append(s.path, step{name: name, index: -1})
+		if err = member(name); err != nil {
+			break
 		}
 		s.path = s.path[:len(s.path)-1]
 	}
 	return seen, err
 }
+
+// Member returns the name of the member whose value comes next. It must be called from the function given to Object.
+func (s *Scanner) Member() string { return s.path[len(s.path)-1].name }
 
 // Array parses an array. For each element it calls element with its index; element must parse the value.
 func (s *Scanner) Array(element func(index int) error) error {
@@ -155,27 +170,32 @@ func (s *Scanner) more(closing byte) (bool, error) {
 	}
 }
 
-// name parses a member's name and the colon, and returns the index of the name in names.
-func (s *Scanner) name(names []string, seen Members) (int, error) {
+// name parses a member's name and the colon, and adds the name to seen.
+func (s *Scanner) name(seen *Members) (string, error) {
 	if s.next() != '"' {
-		return 0, s.syntax("expected a member name in quotes")
+		return "", s.syntax("expected a member name in quotes")
 	}
 	name, err := s.Word()
 	if err != nil {
-		return 0, err
+		return "", err
 	}
-	index := slices.IndexFunc(names, func(known string) bool { return known == string(name) })
+	index := slices.IndexFunc(seen.names, func(known string) bool { return known == string(name) })
 	switch {
 	case index < 0:
-		return 0, s.unknown(string(name), names)
-	case seen.Has(index):
-		return 0, s.ErrorAt("is repeated", names[index])
+		return "", s.unknown(string(name), seen.names)
+	case seen.set>>index&1 == 1:
+		return "", s.ErrorAt("is repeated", seen.names[index])
 	}
+	seen.set |= 1 << index
+	return seen.names[index], s.colon()
+}
+
+func (s *Scanner) colon() error {
 	if s.next() != ':' {
-		return 0, s.syntax("expected a colon")
+		return s.syntax("expected a colon")
 	}
 	s.pos++
-	return index, nil
+	return nil
 }
 
 // unknown returns the error for an unknown member, with the allowed names.
@@ -194,14 +214,32 @@ func (s *Scanner) unknown(name string, names []string) *Error {
 
 // Bool returns the next value, which must be true or false.
 func (s *Scanner) Bool() (bool, error) {
-	s.next()
-	for _, word := range [...]string{"true", "false"} {
-		if rest := s.text[s.pos:]; len(rest) >= len(word) && string(rest[:len(word)]) == word {
-			s.pos += len(word)
-			return word == "true", nil
-		}
+	switch {
+	case s.literal("true"):
+		return true, nil
+	case s.literal("false"):
+		return false, nil
 	}
 	return false, s.mismatch("true or false")
+}
+
+// literal skips word if it comes next.
+func (s *Scanner) literal(word string) bool {
+	s.space()
+	found := string(s.text[s.pos:min(s.pos+len(word), len(s.text))]) == word
+	if found {
+		s.pos += len(word)
+	}
+	return found
+}
+
+// accept skips the next byte if it is one of chars.
+func (s *Scanner) accept(chars string) bool {
+	found := s.pos < len(s.text) && strings.IndexByte(chars, s.text[s.pos]) >= 0
+	if found {
+		s.pos++
+	}
+	return found
 }
 
 // Int parses an integer from low to high, written without fraction and exponent.
@@ -214,7 +252,7 @@ func (s *Scanner) Int(low, high int64) (int64, error) {
 	switch {
 	case !ok:
 		return 0, s.syntax("invalid number")
-	case s.pos < len(s.text) && strings.IndexByte(".eE", s.text[s.pos]) >= 0:
+	case s.accept(".eE"):
 		return 0, s.ErrorAt("must be an integer without fraction and exponent")
 	case !fits || n < low || n > high:
 		return 0, s.ErrorAt(fmt.Sprintf("must be from %d to %d", low, high))
@@ -224,10 +262,7 @@ func (s *Scanner) Int(low, high int64) (int64, error) {
 
 // digits parses -?(0|[1-9][0-9]*). fits says that the number fits 64 bits, ok that the syntax is valid.
 func (s *Scanner) digits() (n int64, fits, ok bool) {
-	negative := s.text[s.pos] == '-'
-	if negative {
-		s.pos++
-	}
+	negative := s.accept("-")
 	first := s.pos
 	fits = true
 	for ; s.pos < len(s.text) && isDigit(s.text[s.pos]); s.pos++ {

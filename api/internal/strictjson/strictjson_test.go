@@ -16,8 +16,8 @@ import (
 func shape(text string) (string, error) {
 	var out strings.Builder
 	s := strictjson.New([]byte(text))
-	_, err := s.Object([]string{"list", "a/b~c"}, func(place int) error {
-		if place == 1 {
+	_, err := s.Object([]string{"list", "a/b~c"}, func(name string) error {
+		if name == "a/b~c" {
 			b, err := parseString(s)
 			out.WriteString(strconv.Quote(string(b)))
 			return err
@@ -34,13 +34,13 @@ func shape(text string) (string, error) {
 }
 
 func element(s *strictjson.Scanner, out *strings.Builder) error {
-	seen, err := s.Object([]string{"text", "n", "flag"}, func(place int) error {
-		switch place {
-		case 0:
+	seen, err := s.Object([]string{"text", "n", "flag"}, func(name string) error {
+		switch name {
+		case "text":
 			b, err := parseString(s)
 			out.WriteString(strconv.Quote(string(b)))
 			return err
-		case 1:
+		case "n":
 			n, err := s.Int(-5, 5)
 			out.WriteString(strconv.FormatInt(n, 10))
 			return err
@@ -50,7 +50,7 @@ func element(s *strictjson.Scanner, out *strings.Builder) error {
 			return err
 		}
 	})
-	if err == nil && seen.Has(0, 1) && !seen.Has(0) {
+	if err == nil && seen.Has("text", "n") && !seen.Has("text") {
 		return s.ErrorAt("is missing", "text")
 	}
 	return err

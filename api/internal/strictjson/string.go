@@ -2,6 +2,8 @@ package strictjson
 
 import (
 	"bytes"
+	"encoding/hex"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -126,26 +128,15 @@ func (s *Scanner) escape(b []byte) ([]byte, error) {
 		s.pos = len(s.text)
 		return nil, s.syntax("")
 	}
-	switch c := s.text[s.pos+1]; c {
-	case '"', '\\', '/':
-		b = append(b, c)
-	case 'b':
-		b = append(b, '\b')
-	case 'f':
-		b = append(b, '\f')
-	case 'n':
-		b = append(b, '\n')
-	case 'r':
-		b = append(b, '\r')
-	case 't':
-		b = append(b, '\t')
-	case 'u':
+	if s.text[s.pos+1] == 'u' {
 		return s.unicode(b)
-	default:
+	}
+	i := strings.IndexByte(`"\/bfnrt`, s.text[s.pos+1])
+	if i < 0 {
 		return nil, s.syntax("invalid escape")
 	}
 	s.pos += 2
-	return b, nil
+	return append(b, "\"\\/\b\f\n\r\t"[i]), nil
 }
 
 // unicode parses \uXXXX, or two of them that form a surrogate pair.
@@ -171,19 +162,9 @@ func (s *Scanner) hex(pos int) (rune, bool) {
 	if pos+6 > len(s.text) || s.text[pos] != '\\' || s.text[pos+1] != 'u' {
 		return 0, false
 	}
-	var r rune
-	for _, c := range s.text[pos+2 : pos+6] {
-		switch {
-		case isDigit(c):
-			c -= '0'
-		case 'a' <= c && c <= 'f':
-			c -= 'a' - 10
-		case 'A' <= c && c <= 'F':
-			c -= 'A' - 10
-		default:
-			return 0, false
-		}
-		r = r<<4 | rune(c)
+	var b [2]byte
+	if _, err := hex.Decode(b[:], s.text[pos+2:pos+6]); err != nil {
+		return 0, false
 	}
-	return r, true
+	return rune(b[0])<<8 | rune(b[1]), true
 }

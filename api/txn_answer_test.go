@@ -13,7 +13,7 @@ const usualAnswer = `{"txn":"0123456789abcdef0123456789abcdef","committed":true,
 	`{"key":"benchn/k-00000017","value":"999999999999","version":17},{"key":"benchn/k-00000018","exists":false},{"key":"c","version":18}],` +
 	`"protocol":"auto","partitions":[12,48],"attempts":1}`
 
-// FuzzDecodeTxnResult shows that responses are decoded like with encoding/json, by both decoders.
+// FuzzDecodeTxnResult shows that responses are decoded as by UnmarshalJSON.
 func FuzzDecodeTxnResult(f *testing.F) {
 	for _, seed := range []string{
 		usualAnswer, usualAnswer + "\n", usualAnswer + "\n\n", usualAnswer + " ", usualAnswer + "x", usualAnswer[:len(usualAnswer)-1], ``, `null`, `{}`,
@@ -35,22 +35,12 @@ func FuzzDecodeTxnResult(f *testing.F) {
 	})
 }
 
-// BenchmarkDecodeTxnResult compares the decoder with encoding/json. On two cores of an AMD EPYC, they take 4 and 25 µs.
+// BenchmarkDecodeTxnResult decodes the response to a transfer.
 func BenchmarkDecodeTxnResult(b *testing.B) {
-	b.Run("plain", func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			if _, err := api.DecodeTxnResult([]byte(usualAnswer + "\n")); err != nil {
-				b.Fatal(err)
-			}
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := api.DecodeTxnResult([]byte(usualAnswer)); err != nil {
+			b.Fatal(err)
 		}
-	})
-	b.Run("json", func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			if _, err := api.DecodeTxnResult([]byte(usualAnswer + " ")); err != nil {
-				b.Fatal(err)
-			}
-		}
-	})
+	}
 }

@@ -1,0 +1,104 @@
+package api
+
+import (
+	"strconv"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
+)
+
+// TxnTest is the kind of a condition.
+type TxnTest uint8
+
+// The tests.
+const (
+	TestVersion TxnTest = iota + 1 // the key has TxnCondition.Version
+	TestExists                     // the key exists
+	TestAbsent                     // the key does not exist
+	TestValue                      // the key has exactly TxnCondition.Value
+	TestToken                      // the lock named TxnCondition.Key is held with TxnCondition.Token
+)
+
+// TxnCondition is a condition of a transaction. In JSON it has key or key_b64 (lock or lock_b64 for TestToken), and a
+// member for the test.
+type TxnCondition struct {
+	Test    TxnTest
+	Key     []byte       // the lock's name for TestToken
+	Version Version      // TestVersion: 0 means that the key does not exist
+	Value   []byte       // TestValue
+	Token   FencingToken // TestToken
+}
+
+// AppendJSON appends the condition as a JSON object. If Test is invalid, the object has no test, and nodes reject it.
+func (c *TxnCondition) AppendJSON(dst []byte) []byte {
+	name := "key"
+	if c.Test == TestToken {
+		name = "lock"
+	}
+	dst = appendText(append(dst, '{'), name, c.Key)
+	switch c.Test {
+	case TestVersion:
+		dst = strconv.AppendUint(append(dst, `,"version":`...), uint64(c.Version), 10)
+	case TestExists:
+		dst = append(dst, `,"exists":true`...)
+	case TestAbsent:
+		dst = append(dst, `,"exists":false`...)
+	case TestValue:
+		dst = appendText(append(dst, ','), "value", c.Value)
+	case TestToken:
+		dst = strconv.AppendUint(append(dst, `,"token":`...), uint64(c.Token), 10)
+	}
+	return append(dst, '}')
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c TxnCondition) MarshalJSON() ([]byte, error) { return c.AppendJSON(nil), nil }
+
+var conditionMembers = [...]string{"key", "key_b64", "lock", "lock_b64", "version", "exists", "value", "value_b64", "token"}
+
+func (d *decoder) condition() (c TxnCondition, err error) {
+	seen, err := d.Object(conditionMembers[:], func(name string) (err error) {
+		switch name {
+		case "key", "key_b64", "lock", "lock_b64":
+			c.Key, err = d.key()
+		case "version":
+			c.Test = TestVersion
+			c.Version, err = integer[Version](d, 0, int64(MaxVersion))
+		case "exists":
+			var exists bool
+			c.Test = TestAbsent
+			if exists, err = d.Bool(); exists {
+				c.Test = TestExists
+			}
+		case "value", "value_b64":
+			c.Test = TestValue
+			c.Value, err = d.value()
+		case "token":
+			c.Test = TestToken
+			c.Token, err = integer[FencingToken](d, 1, int64(MaxVersion))
+		}
+		return err
+	})
+	if err != nil {
+		return c, err
+	}
+	return c, d.checkCondition(seen)
+}
+
+// checkCondition checks that a condition has one key or lock and one test that applies to it.
+func (d *decoder) checkCondition(seen strictjson.Members) error {
+	if err := d.exactlyOne(seen, "key", "key_b64", "lock", "lock_b64"); err != nil {
+		return err
+	}
+	keyTests := []string{"version", "exists", "value", "value_b64"}
+	switch onLock := seen.Has("lock", "lock_b64"); {
+	case !onLock && seen.Has("token"):
+		return d.ErrorAt("applies to locks, not to keys", "token")
+	case !onLock:
+		return d.exactlyOne(seen, keyTests...)
+	case seen.Has(keyTests...):
+		return d.ErrorAt("must test a lock by token; version, exists and value apply to keys")
+	case !seen.Has("token"):
+		return d.ErrorAt("must test the lock's token")
+	}
+	return nil
+}

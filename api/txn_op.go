@@ -1,0 +1,178 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
+)
+
+// TxnOpKind is the kind of an operation.
+type TxnOpKind string
+
+// The operations.
+const (
+	OpGet    TxnOpKind = "get"
+	OpPut    TxnOpKind = "put"
+	OpDelete TxnOpKind = "delete"
+	OpAdd    TxnOpKind = "add"   // to a 64-bit decimal number; an absent key counts as 0; keeps the TTL
+	OpTouch  TxnOpKind = "touch" // give an existing key another TTL, and change nothing else; fails if the key is absent
+)
+
+// opSyntax is the JSON form of one kind of operation.
+type opSyntax struct {
+	kind     TxnOpKind
+	members  []string // that apply to it, beside op and the key
+	required string   // one of them; "" for none
+}
+
+var opSyntaxes = [...]opSyntax{
+	{kind: OpGet},
+	{kind: OpPut, members: []string{"value", "value_b64", "json", "ttl", "keepttl", "content_type", "content_type_b64"}},
+	{kind: OpDelete},
+	{kind: OpAdd, members: []string{"by", "min", "max", "ttl"}, required: "by"},
+	{kind: OpTouch, members: []string{"ttl"}},
+}
+
+// opMembers are the members of all kinds.
+var opMembers = [...]string{
+	"op", "key", "key_b64", "value", "value_b64", "ttl", "keepttl", "by", "min", "max", "content_type", "content_type_b64", "json",
+}
+
+// TxnOp is an operation of a branch. It sees the effects of the operations before it. Encoding ignores fields that do
+// not apply to Kind.
+type TxnOp struct {
+	Kind    TxnOpKind
+	Key     []byte
+	Value   []byte        // put
+	TTL     time.Duration // put, touch; add: of a key that was absent: 1 ms to 87600 h, rounded up to milliseconds; 0 means no expiry
+	KeepTTL bool          // put: keep the key's current TTL; TTL must be 0
+	By      int64         // add
+	Min     *int64        // add: lower bound of the sum; nil for none
+	Max     *int64        // add: upper bound of the sum; nil for none
+
+	ContentType string // put: media type of the value, up to 256 bytes; "" means TypeOctetStream
+}
+
+// AppendJSON appends the operation as a JSON object.
+func (o *TxnOp) AppendJSON(dst []byte) []byte {
+	dst = appendString(append(dst, `{"op":`...), string(o.Kind))
+	dst = appendText(append(dst, ','), "key", o.Key)
+	switch o.Kind {
+	case OpPut:
+		dst = o.appendPut(dst)
+	case OpAdd:
+		dst = appendDuration(o.appendAdd(dst), "ttl", o.TTL)
+	case OpTouch:
+		dst = appendDuration(dst, "ttl", o.TTL)
+	}
+	return append(dst, '}')
+}
+
+func (o *TxnOp) appendPut(dst []byte) []byte {
+	dst = appendDuration(appendText(append(dst, ','), "value", o.Value), "ttl", o.TTL)
+	if o.KeepTTL {
+		dst = append(dst, `,"keepttl":true`...)
+	}
+	if o.ContentType != "" {
+		dst = appendText(append(dst, ','), "content_type", []byte(o.ContentType))
+	}
+	return dst
+}
+
+func (o *TxnOp) appendAdd(dst []byte) []byte {
+	dst = strconv.AppendInt(append(dst, `,"by":`...), o.By, 10)
+	if o.Min != nil {
+		dst = strconv.AppendInt(append(dst, `,"min":`...), *o.Min, 10)
+	}
+	if o.Max != nil {
+		dst = strconv.AppendInt(append(dst, `,"max":`...), *o.Max, 10)
+	}
+	return dst
+}
+
+// MarshalJSON implements json.Marshaler.
+func (o TxnOp) MarshalJSON() ([]byte, error) { return o.AppendJSON(nil), nil }
+
+func (d *decoder) op() (op TxnOp, err error) {
+	var syntax *opSyntax
+	seen, err := d.Object(opMembers[:], func(name string) (err error) {
+		switch name {
+		case "op":
+			syntax, err = d.opSyntax()
+		case "key", "key_b64":
+			op.Key, err = d.key()
+		case "value", "value_b64":
+			op.Value, err = d.value()
+		case "json":
+			op.ContentType = TypeJSON
+			op.Value, err = d.json()
+		case "content_type", "content_type_b64":
+			op.ContentType, err = d.contentType()
+		case "ttl":
+			op.TTL, err = d.ttl()
+		case "keepttl":
+			op.KeepTTL, err = d.Bool()
+		case "by":
+			op.By, err = d.Int(math.MinInt64, math.MaxInt64)
+		case "min":
+			op.Min, err = d.bound()
+		case "max":
+			op.Max, err = d.bound()
+		}
+		return err
+	})
+	if err != nil || syntax == nil {
+		return op, cmp.Or(err, d.require(seen, "op"))
+	}
+	op.Kind = syntax.kind
+	return op, d.checkOp(&op, syntax, seen)
+}
+
+// opSyntax parses the kind of an operation.
+func (d *decoder) opSyntax() (*opSyntax, error) {
+	text, err := d.Word()
+	if err != nil {
+		return nil, err
+	}
+	kinds := make([]string, len(opSyntaxes))
+	for i := range opSyntaxes {
+		if kinds[i] = string(opSyntaxes[i].kind); kinds[i] == string(text) {
+			return &opSyntaxes[i], nil
+		}
+	}
+	return nil, d.ErrorAt("must be " + enumerate(kinds, "or"))
+}
+
+func (d *decoder) bound() (*int64, error) {
+	n, err := d.Int(math.MinInt64, math.MaxInt64)
+	return &n, err
+}
+
+// checkOp checks that an operation has all required members and none that does not apply to it.
+func (d *decoder) checkOp(op *TxnOp, syntax *opSyntax, seen strictjson.Members) error {
+	if err := d.exactlyOne(seen, "key", "key_b64"); err != nil {
+		return err
+	}
+	foreign := seen.First(func(name string) bool {
+		return name != "op" && name != "key" && name != "key_b64" && !slices.Contains(syntax.members, name)
+	})
+	switch {
+	case foreign != "":
+		return d.ErrorAt(fmt.Sprintf("does not apply to op %q", op.Kind), foreign)
+	case syntax.required != "":
+		return d.require(seen, syntax.required)
+	case op.Kind != OpPut:
+		return nil
+	}
+	err := cmp.Or(d.exactlyOne(seen, "value", "value_b64", "json"),
+		d.exclude(seen, "content_type", "json"), d.exclude(seen, "content_type_b64", "content_type", "json"))
+	if err == nil && op.KeepTTL {
+		return d.exclude(seen, "keepttl", "ttl")
+	}
+	return err
+}
