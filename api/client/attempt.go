@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,10 +36,7 @@ type attemptResult struct {
 
 // do sends cl until an attempt succeeds or no further one is allowed. Errors: *Error.
 func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
-	if c.lifetime.Err() != nil && !cl.parting {
-		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: ErrClosed}
-	}
-	if err := c.space.permits(cl.req.target); err != nil {
+	if err := c.check(cl); err != nil {
 		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
 	}
 	r := c.route(cl)
@@ -93,11 +91,25 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	}
 }
 
+// check returns why cl must not be sent, nil if it may.
+func (c *Client) check(cl *call) error {
+	var invalid error
+	if cl.onKey {
+		invalid = c.space.check(cl.key)
+	}
+	if invalid = cmp.Or(invalid, checkHeader(cl.req.header)); invalid != nil {
+		return invalid
+	}
+	if c.lifetime.Err() != nil && !cl.parting {
+		return ErrClosed
+	}
+	return c.space.permits(cl.req.target)
+}
+
 // failed returns the error of cl if e answered last.
 func (cl *call) failed(e *endpoint, v attemptResult) *Error {
 	failed := &Error{Op: cl.op, Key: cl.key, Node: e.addr, Outcome: v.outcome, Replayed: v.replayed, Err: v.err}
-	var p *api.Problem
-	if errors.As(v.err, &p) {
+	if p, ok := errors.AsType[*api.Problem](v.err); ok {
 		failed.Txn = p.Txn
 	}
 	return failed
@@ -117,7 +129,8 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 		if e.clusterID() == "" {
 			c.followGiven(resp.cluster)
 		}
-		if cl.allowed(resp.status) {
+		switch resp.status {
+		case http.StatusOK, http.StatusCreated, http.StatusNoContent, http.StatusNotModified:
 			return attemptResult{resp: resp}
 		}
 		return c.refused(ctx, cl, resp)
@@ -237,28 +250,17 @@ func (c *Client) pause(ctx context.Context, n int, v attemptResult, untriedNodes
 	if v.unsent && untriedNodes {
 		return ctx.Err() == nil
 	}
-	d := max(c.backoff(n), v.after)
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= d {
-		return false
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	case <-c.lifetime.Done():
-		return false
-	}
+	d := doubled(c.cfg.Backoff, n, maxPause)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.lifetime, cancel)()
+	return wait(ctx, max(d/2+rand.N(d/2+1), v.after))
 }
 
-// backoff returns the pause after the n-th attempt: Config.Backoff doubled n-1 times, at most maxPause, of which a
-// random half is subtracted.
-func (c *Client) backoff(n int) time.Duration {
-	d := c.cfg.Backoff
+// doubled returns the pause after the n-th attempt: first, doubled n-1 times up to limit.
+func doubled(first time.Duration, n int, limit time.Duration) time.Duration {
 	for range n - 1 {
-		d = min(2*d, maxPause)
+		first = min(2*first, limit)
 	}
-	return d/2 + rand.N(d/2+1)
+	return first
 }

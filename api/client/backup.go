@@ -48,7 +48,7 @@ func (c *Client) restore(ctx context.Context, target string, backup io.Reader) (
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if err := json.NewDecoder(resp.Body).Decode(&done); err != nil {
-		return done, &Error{Op: "restore", Err: fmt.Errorf("%w: %w", errMalformed, err)}
+		return done, &Error{Op: "restore", Err: malformed(err)}
 	}
 	return done, nil
 }
@@ -75,9 +75,8 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 			e.markFailed()
 			continue
 		}
-		resp, err := c.streamWith(ctx, e, op, method, target, body)
-		var unsent *unreachableError
-		isUnsent := errors.As(err, &unsent)
+		resp, err := c.streamWith(ctx, e, method, target, body)
+		_, isUnsent := errors.AsType[*unreachableError](err)
 		if errors.Is(err, ErrUnavailable) && (body == nil || isUnsent) && !last && ctx.Err() == nil {
 			if isAnswer(err) {
 				answered = &Error{Op: op, Node: e.addr, Err: err}
@@ -106,7 +105,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 }
 
 // streamWith sends a request to one node. The request and the body of its response end if the node becomes unresponsive.
-func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target string, body io.Reader) (*http.Response, error) {
+func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target string, body io.Reader) (*http.Response, error) {
 	life, cancel := context.WithCancelCause(ctx)
 	unwatch := c.watchLiveness(life, e, c.cfg.ReadTimeout, func() { cancel(errUnresponsive) })
 	end := func() {
@@ -138,11 +137,16 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, op, method, target
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if c.auth.replaced(token, resp.StatusCode) && source.withdraw() {
-		return c.streamWith(ctx, e, op, method, target, body)
+		return c.streamWith(ctx, e, method, target, body)
 	}
+	return nil, c.refusal(resp).err
+}
+
+// refusal reads the error that a node has sent in place of a stream.
+func (c *Client) refusal(resp *http.Response) attemptResult {
 	answer := responseFrom(resp)
 	answer.body, _ = readBody(resp) // only for the error text
-	return nil, (&call{op: op}).classify(answer, c.space).err
+	return new(call).classify(answer, c.space)
 }
 
 func newStreamRequest(ctx context.Context, method, target string, source *callersBody) (*http.Request, error) {

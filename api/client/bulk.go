@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"time"
 
@@ -31,14 +33,18 @@ type bulk struct {
 	c    *Client
 	op   string // as in Error.Op
 	ring *ring.Ring
-	// send runs one batch, all or nothing.
-	send func(ctx context.Context, batch []bulkItem) error
+	// send runs one batch, all or nothing, and calls count.
+	send     func(batch []bulkItem) error
+	progress func(ImportResult) // may be nil
 
-	lanes   []lane // by partition; used by the goroutine that calls add
+	lanes   []lane // by partition; used by the goroutine that calls run
 	waiting int    // bytes in lanes
 	group   errgroup.Group
-	failed  chan struct{} // closed after the first error
-	once    sync.Once     // closes failed
+	failed  context.Context //nolint:containedctx // ends with the first error, which is its cause
+	fail    context.CancelCauseFunc
+
+	mu     sync.Mutex   // guards result
+	result ImportResult // deletions count as written
 }
 
 // bulkItem is an operation with the condition that it depends on.
@@ -56,39 +62,78 @@ type lane struct {
 
 // newBulk learns the number of partitions.
 func (c *Client) newBulk(ctx context.Context, op string) (*bulk, error) {
-	b := &bulk{c: c, op: op, failed: make(chan struct{})}
+	b := &bulk{c: c, op: op}
 	if b.ring = c.topo.Load().ring; b.ring == nil {
-		var v api.Ring
-		if err := c.getJSON(ctx, op, "", api.PathRing, &v); err != nil {
+		v, err := fetch[api.Ring](ctx, c, getCall(op, api.PathRing))
+		if err != nil {
 			return nil, err
 		}
-		r, err := ring.New(len(v.Partitions))
-		if err != nil {
+		if b.ring, err = ring.New(len(v.Partitions)); err != nil {
 			return nil, &Error{Op: op, Err: fmt.Errorf("%w: ring: %w", errMalformed, err)}
 		}
-		b.ring = r
 	}
 	b.lanes = make([]lane, b.ring.Partitions())
 	b.group.SetLimit(bulkParallel)
 	return b, nil
 }
 
-// add queues an operation, and waits while too many are on their way. It reports false after an error, which end returns.
-func (b *bulk) add(ctx context.Context, it bulkItem) bool {
+// run sends the operation that convert returns for each item. It returns what was counted, and the first error.
+func (b *bulk) run(items iter.Seq2[Item, error], convert func(*Item) (bulkItem, error)) (ImportResult, error) {
+	b.failed, b.fail = context.WithCancelCause(context.Background())
+	defer b.fail(nil)
+	err := b.addAll(items, convert)
+	if err != nil {
+		b.fail(err)
+	}
+	for p := range b.lanes {
+		b.flush(p)
+	}
+	err = cmp.Or(err, b.group.Wait())
+	return b.result, err // nothing counts any more
+}
+
+// addAll returns the error of an item. It ends early if a batch has failed.
+func (b *bulk) addAll(items iter.Seq2[Item, error], convert func(*Item) (bulkItem, error)) error {
+	for item, err := range items {
+		if err != nil {
+			return err
+		}
+		it, err := convert(&item)
+		if err != nil {
+			return &Error{Op: b.op, Key: item.Key, Outcome: api.Aborted, Err: err}
+		}
+		if b.add(it); b.failed.Err() != nil {
+			break
+		}
+	}
+	return nil
+}
+
+func (b *bulk) count(written, existed int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.result.Written += written
+	b.result.Existed += existed
+	if b.progress != nil {
+		b.progress(b.result)
+	}
+}
+
+// add queues an operation, and waits while too many are on their way.
+func (b *bulk) add(it bulkItem) {
 	p := int(b.ring.Partition(b.fullKey(&it)))
 	l := &b.lanes[p]
 	size := len(it.op.Key) + len(it.op.Value) + bulkItemBytes
-	if len(l.batch) > 0 && l.bytes+size > bulkBatchBytes && !b.flush(ctx, p) {
-		return false
+	if l.bytes+size > bulkBatchBytes {
+		b.flush(p)
 	}
 	l.batch, l.bytes, b.waiting = append(l.batch, it), l.bytes+size, b.waiting+size
 	switch {
 	case len(l.batch) >= bulkBatchOps:
-		return b.flush(ctx, p)
+		b.flush(p)
 	case b.waiting > bulkWaitingBytes:
-		return b.flush(ctx, b.largest())
+		b.flush(b.largest())
 	}
-	return true
 }
 
 func (b *bulk) fullKey(it *bulkItem) []byte {
@@ -108,56 +153,32 @@ func (b *bulk) largest() int {
 	return most
 }
 
-// flush sends the batch of a partition after the one before it.
-func (b *bulk) flush(ctx context.Context, p int) bool {
+// flush sends the batch of a partition after the one before it. After an error it sends nothing.
+func (b *bulk) flush(p int) {
 	l := &b.lanes[p]
 	if len(l.batch) == 0 {
-		return true
+		return
 	}
 	if l.sent != nil {
 		select {
 		case <-l.sent:
-		case <-b.failed: // the batch before it may never end
-			return false
+		case <-b.failed.Done(): // the batch before it may never end
+			return
 		}
 	}
 	batch, sent := l.batch, make(chan struct{})
 	b.waiting -= l.bytes
 	*l = lane{sent: sent}
-	b.group.Go(func() error {
+	b.group.Go(func() (err error) {
 		defer close(sent)
-		select {
-		case <-b.failed:
-			return nil
-		default:
+		if b.failed.Err() == nil {
+			err = halves(batch, b.send)
 		}
-		err := b.send(ctx, batch)
 		if err != nil {
-			b.fail()
+			b.fail(err)
 		}
 		return err
 	})
-	return true
-}
-
-func (b *bulk) fail() { b.once.Do(func() { close(b.failed) }) }
-
-// end sends the rest, unless there was an error, and waits for what is on its way. It returns the first error.
-func (b *bulk) end(ctx context.Context, err error) error {
-	if err != nil {
-		b.fail()
-	}
-	for p := range b.lanes {
-		select {
-		case <-b.failed:
-		default:
-			b.flush(ctx, p)
-		}
-	}
-	if first := b.group.Wait(); err == nil {
-		err = first
-	}
-	return err
 }
 
 // transact runs a batch as one transaction. A node that is unavailable or overloaded is asked again for up to maxPending. Errors:
@@ -200,16 +221,13 @@ func isRefusal(err error) bool {
 
 // keyed returns err with the first key of its batch.
 func (b *bulk) keyed(batch []bulkItem, err error) error {
-	var failed *Error
-	if !errors.As(err, &failed) {
-		return err
+	if failed, ok := errors.AsType[*Error](err); ok {
+		failed.Key = string(batch[0].op.Key)
+		if len(batch) > 1 {
+			failed.Err = fmt.Errorf("%w (with %d more keys)", failed.Err, len(batch)-1)
+		}
 	}
-	more := *failed
-	more.Key = string(batch[0].op.Key)
-	if len(batch) > 1 {
-		more.Err = fmt.Errorf("%w (with %d more keys)", failed.Err, len(batch)-1)
-	}
-	return &more
+	return err
 }
 
 // halves runs send for a batch. If a node refuses the batch, it tries smaller ones, until the error names the key that is refused.

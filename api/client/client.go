@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -64,18 +65,14 @@ func New(cfg Config) (*Client, error) {
 			seeds = append(seeds, c.known[addr])
 		}
 	}
-	c.trans = newTransport(cfg, auth)
 	c.streaming = newHTTPTransport(cfg, auth, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
+	c.trans = c.streaming
+	if cfg.HTTPClient == nil {
+		c.trans = newLeanTransport(cfg, auth)
+	}
 	c.topo.Store(&topology{seeds: seeds, nodes: seeds})
 	c.lifetime, c.cancel = context.WithCancelCause(context.Background())
 	return c, nil
-}
-
-func newTransport(cfg Config, auth *credential) transport {
-	if cfg.HTTPClient != nil {
-		return newHTTPTransport(cfg, auth, cfg.HTTPClient)
-	}
-	return newLeanTransport(cfg, auth)
 }
 
 // expectContinueTimeout is how long a large body waits for the node to accept the request. Then it is sent all the same.
@@ -124,29 +121,22 @@ func (c *Client) background(fn func()) bool {
 func (c *Client) endpointAt(addr, cluster string) *endpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.known[addr]
+	e, seeds := c.known[addr], c.topo.Load().seeds
 	if e == nil {
-		e = newEndpoint(c.scheme(), addr)
+		e = newEndpoint(seeds[0].scheme, addr) // New requires a seed
 		c.known[addr] = e
 	}
-	if !slices.Contains(c.topo.Load().seeds, e) {
+	if !slices.Contains(seeds, e) {
 		e.learnedFrom(cluster)
 	}
 	return e
 }
 
-// scheme is the URL scheme for discovered nodes: that of the first configured node.
-func (c *Client) scheme() string {
-	if seeds := c.topo.Load().seeds; len(seeds) > 0 {
-		return seeds[0].scheme
-	}
-	return "http"
-}
-
 // call is one operation. All its attempts send the same request.
 type call struct {
 	op          string // as in Error.Op
-	key         string // as the caller names it; "" unless the operation is on a single key
+	onKey       bool   // the operation is on a single key or lock
+	key         string // as the caller names it; "" unless onKey is set
 	routingKey  string // the leader of its partition is tried first; "" for no preference
 	stale       bool   // any replica may answer
 	write       bool
@@ -159,8 +149,38 @@ type call struct {
 	req         request
 }
 
-// allowed reports whether status is a success for any operation.
-func (cl *call) allowed(status int) bool {
-	return status == http.StatusOK || status == http.StatusCreated || status == http.StatusNoContent ||
-		status == http.StatusNotModified
+func getCall(op, target string) *call {
+	return &call{op: op, req: request{method: http.MethodGet, target: target}}
+}
+
+// changeCall returns the call for a change of the cluster that is safe to repeat.
+func changeCall(op, method, target string, body []byte) *call {
+	return &call{op: op, write: true, replayable: true, req: request{method: method, target: target, body: body}}
+}
+
+// change sends a changeCall whose response says nothing. Errors: *Error.
+func (c *Client) change(ctx context.Context, op, method, target string, body []byte) error {
+	_, err := c.do(ctx, changeCall(op, method, target, body))
+	return err
+}
+
+// fetch sends cl and decodes the JSON of the response. Errors: *Error.
+func fetch[T any](ctx context.Context, c *Client, cl *call) (v T, err error) {
+	resp, err := c.do(ctx, cl)
+	if err != nil {
+		return v, err
+	}
+	if err := json.Unmarshal(resp.body, &v); err != nil {
+		return v, &Error{Op: cl.op, Key: cl.key, Err: malformed(err)}
+	}
+	return v, nil
+}
+
+// post is fetch for a POST of body as JSON.
+func post[T any](ctx context.Context, c *Client, cl *call, target string, body any) (v T, err error) {
+	cl.req = request{method: http.MethodPost, target: target}
+	if cl.req.body, err = json.Marshal(body); err != nil {
+		return v, &Error{Op: cl.op, Err: err}
+	}
+	return fetch[T](ctx, c, cl)
 }

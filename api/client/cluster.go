@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,52 +12,41 @@ import (
 
 // Cluster returns the members and settings of the cluster, as one node knows them. Errors: *Error.
 func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
-	var v api.Cluster
-	return v, c.getJSON(ctx, "cluster", "", api.PathCluster, &v)
+	return fetch[api.Cluster](ctx, c, getCall("cluster", api.PathCluster))
 }
 
 // Health says what is wrong in the cluster, what that means for clients, and what to do. It needs the right "monitor". Nodes of
 // older builds answer api.ErrNoRoute. Errors: *Error.
 func (c *Client) Health(ctx context.Context) (api.Health, error) {
-	var v api.Health
-	return v, c.getJSON(ctx, "health", "", api.PathProblems, &v)
+	return fetch[api.Health](ctx, c, getCall("health", api.PathProblems))
 }
 
 // Stats returns the load of all nodes in the last minutes, 1 to 60. Errors: as Health.
 func (c *Client) Stats(ctx context.Context, minutes int) (api.Stats, error) {
-	var v api.Stats
-	return v, c.getJSON(ctx, "stats", "", api.PathStats+"?"+api.QueryMinutes+"="+strconv.Itoa(minutes), &v)
+	return fetch[api.Stats](ctx, c, getCall("stats", api.PathStats+"?"+api.QueryMinutes+"="+strconv.Itoa(minutes)))
 }
 
 // Hot returns what is busy, large or stuck. It has only keys and locks that the client may read. Errors: as Health.
 func (c *Client) Hot(ctx context.Context) (api.Hot, error) {
-	var v api.Hot
-	return v, c.getJSON(ctx, "hot", "", api.PathHot, &v)
+	return fetch[api.Hot](ctx, c, getCall("hot", api.PathHot))
 }
 
 // Plan returns what a change of the nodes or of the number of replicas would move. Nothing changes. Errors: as Health, and those of the change itself:
 // api.ErrNodeNotFound, api.ErrLastNode, api.ErrNameTaken, and those of SetReplicas.
 func (c *Client) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
-	var v api.Plan
-	body, err := json.Marshal(&r)
-	if err != nil {
-		return v, &Error{Op: "plan", Err: err}
-	}
-	return v, c.decodeJSON(ctx, &call{op: "plan", replayable: true, req: request{method: http.MethodPost, target: api.PathPlan, body: body}}, &v)
+	return post[api.Plan](ctx, c, &call{op: "plan", replayable: true}, api.PathPlan, &r)
 }
 
 // Diagnostics returns what the node that answers tells about itself for a bug report. To ask a certain one, use a client with
 // Config.Direct and only that node. It needs the right "admin". Errors: *Error.
 func (c *Client) Diagnostics(ctx context.Context) (api.Diagnostics, error) {
-	var v api.Diagnostics
-	return v, c.getJSON(ctx, "diagnostics", "", api.PathDiagnostics, &v)
+	return fetch[api.Diagnostics](ctx, c, getCall("diagnostics", api.PathDiagnostics))
 }
 
 // Moves returns the partitions whose replicas are not on the nodes of their placement yet, for example because a node
 // was added or is being drained. Errors: *Error.
 func (c *Client) Moves(ctx context.Context) ([]api.Move, error) {
-	var v api.Moves
-	err := c.getJSON(ctx, "moves", "", api.PathMoves, &v)
+	v, err := fetch[api.Moves](ctx, c, getCall("moves", api.PathMoves))
 	return v.Moves, err
 }
 
@@ -82,18 +70,14 @@ func (c *Client) RemoveNode(ctx context.Context, id string) (api.Node, error) {
 }
 
 func (c *Client) changeNode(ctx context.Context, op, method, id, what string) (api.Node, error) {
-	var v api.Node
-	target := api.PathNodes + "/" + url.PathEscape(id) + "/" + what
-	return v, c.decodeJSON(ctx, &call{op: op, write: true, replayable: true, req: request{method: method, target: target}}, &v)
+	return fetch[api.Node](ctx, c, changeCall(op, method, api.PathNodes+"/"+url.PathEscape(id)+"/"+what, nil))
 }
 
 // SetReplicas changes the number of replicas of every partition to n, 1 to api.MaxReplicas. It returns once the change is recorded;
 // Moves lists what is left to do, and Cluster has the number. Asking for the present number succeeds. Errors: *Error with
 // ErrReplicasRefused, ErrChangeUnderWay or api.ErrUpgradePending; api.ErrNoRoute from nodes of older builds.
 func (c *Client) SetReplicas(ctx context.Context, n int) error {
-	body := fmt.Appendf(nil, `{"replicas":%d}`, n)
-	_, err := c.do(ctx, &call{op: "set replicas", write: true, replayable: true, req: request{method: http.MethodPut, target: api.PathReplicas, body: body}})
-	return err
+	return c.change(ctx, "set replicas", http.MethodPut, api.PathReplicas, fmt.Appendf(nil, `{"replicas":%d}`, n))
 }
 
 // HoldUpgrade forbids raising the cluster's feature level, or allows it again. Errors: *Error.
@@ -102,52 +86,28 @@ func (c *Client) HoldUpgrade(ctx context.Context, hold bool) error {
 	if !hold {
 		method = http.MethodDelete
 	}
-	return c.changeUpgrade(ctx, method, api.UpgradeHold)
+	return c.change(ctx, "hold upgrade", method, api.PathUpgrade+"/"+api.UpgradeHold, nil)
 }
 
 // FinishUpgrade raises the cluster's feature level now. After that, nodes cannot return to an older build. Errors:
 // *Error with api.ErrOldBuilds.
 func (c *Client) FinishUpgrade(ctx context.Context) error {
-	return c.changeUpgrade(ctx, http.MethodPost, api.UpgradeFinish)
-}
-
-func (c *Client) changeUpgrade(ctx context.Context, method, what string) error {
-	_, err := c.do(ctx, &call{op: what + " upgrade", write: true, replayable: true, req: request{method: method, target: api.PathUpgrade + "/" + what}})
-	return err
+	return c.change(ctx, "finish upgrade", http.MethodPost, api.PathUpgrade+"/"+api.UpgradeFinish, nil)
 }
 
 // Ring returns the replicas and the leader of every partition, as one node knows them. Errors: *Error.
 func (c *Client) Ring(ctx context.Context) (api.Ring, error) {
-	var v api.Ring
-	return v, c.getJSON(ctx, "ring", "", api.PathRing, &v)
+	return fetch[api.Ring](ctx, c, getCall("ring", api.PathRing))
 }
 
 // Locate returns the partition of key, its replicas and its leader. Errors: *Error.
 func (c *Client) Locate(ctx context.Context, key string) (api.Location, error) {
-	var v api.Location
-	if err := c.space.check(key); err != nil {
-		return v, &Error{Op: "locate", Key: key, Err: err}
-	}
-	query := url.Values{api.QueryKey: {c.space.full(key)}}
-	err := c.getJSON(ctx, "locate", key, api.PathRingLocate+"?"+query.Encode(), &v)
+	full := c.space.full(key)
+	cl := getCall("locate", api.PathRingLocate+"?"+url.Values{api.QueryKey: {full}}.Encode())
+	cl.onKey, cl.key, cl.routingKey = true, key, full
+	v, err := fetch[api.Location](ctx, c, cl)
 	if err == nil {
 		v.Key = []byte(key)
 	}
 	return v, err
-}
-
-// getJSON gets target and decodes the response into v.
-func (c *Client) getJSON(ctx context.Context, op, key, target string, v any) error {
-	return c.decodeJSON(ctx, &call{op: op, key: key, routingKey: c.space.bound(key), req: request{method: http.MethodGet, target: target}}, v)
-}
-
-func (c *Client) decodeJSON(ctx context.Context, cl *call, v any) error {
-	resp, err := c.do(ctx, cl)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(resp.body, v); err != nil {
-		return &Error{Op: cl.op, Key: cl.key, Err: fmt.Errorf("%w: %w", errMalformed, err)}
-	}
-	return nil
 }

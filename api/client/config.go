@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -69,20 +70,13 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() Config {
-	setDefault(&cfg.MaxAttempts, 10)
-	setDefault(&cfg.Backoff, 25*time.Millisecond)
-	setDefault(&cfg.DialTimeout, 2*time.Second)
-	setDefault(&cfg.ReadTimeout, 3*time.Second)
-	setDefault(&cfg.WriteTimeout, 15*time.Second)
-	setDefault(&cfg.RefreshInterval, 5*time.Second)
+	cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, 10)
+	cfg.Backoff = cmp.Or(cfg.Backoff, 25*time.Millisecond)
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)
+	cfg.ReadTimeout = cmp.Or(cfg.ReadTimeout, 3*time.Second)
+	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 15*time.Second)
+	cfg.RefreshInterval = cmp.Or(cfg.RefreshInterval, 5*time.Second)
 	return cfg
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 func (cfg Config) validate() error {

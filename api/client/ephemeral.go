@@ -39,8 +39,7 @@ type Ephemeral struct {
 	end     context.CancelCauseFunc
 	stopped chan struct{} // closed when nothing renews the key any more
 
-	mu      sync.Mutex  // guards version
-	version api.Version // the last one that is known to be this holder's; 0 before the first
+	version atomic.Uint64 // the last one that is known to be this holder's; 0 before the first
 }
 
 // PutEphemeral creates a key that lives as long as this client, for example to announce a service. Close of the key or of the client
@@ -169,17 +168,8 @@ var (
 	errNotRenewed  = fmt.Errorf("%w: it could not be renewed in time", ErrKeyLost)
 )
 
-func (e *Ephemeral) lastVersion() api.Version {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.version
-}
-
-func (e *Ephemeral) setVersion(v api.Version) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.version = v
-}
+func (e *Ephemeral) lastVersion() api.Version { return api.Version(e.version.Load()) }
+func (e *Ephemeral) setVersion(v api.Version) { e.version.Store(uint64(v)) }
 
 // run keeps a key whose TTL was started by a request sent at that time, until e.life ends.
 func (e *Ephemeral) run(sent time.Time) {

@@ -20,6 +20,8 @@ var ErrNoNode = errors.New("no node responds")
 // errMalformed is wrapped when a response does not follow the API.
 var errMalformed = errors.New("malformed answer")
 
+func malformed(err error) error { return fmt.Errorf("%w: %w", errMalformed, err) }
+
 // Error is the error of a call after its last attempt. It wraps the cause of that attempt, and ErrUnknownOutcome if
 // the outcome is unknown. If the caller's context ended the call, or its deadline left no time for another attempt, it
 // wraps context.Canceled or context.DeadlineExceeded too.
@@ -57,17 +59,7 @@ func (e *Error) Error() string {
 
 // isAnswer reports whether a node has answered with err.
 func isAnswer(err error) bool {
-	var p *api.Problem
-	return errors.As(err, &p)
-}
-
-// withoutEcho removes repetitions of "outcome unknown" that follow each other. Nodes of earlier releases send them.
-func withoutEcho(text string) string {
-	once := api.ErrUnknownOutcome.Error() + ": "
-	for strings.Contains(text, once+once) {
-		text = strings.ReplaceAll(text, once+once, once)
-	}
-	return text
+	return errors.As(err, new(*api.Problem))
 }
 
 // Unwrap returns the cause and, if the outcome is unknown, ErrUnknownOutcome.
@@ -115,11 +107,7 @@ func (e *noNodeError) Unwrap() []error { return []error{ErrNoNode, e.last} }
 
 // isTLSMismatch reports whether a node runs, but has another certificate than the client accepts, or no TLS.
 func isTLSMismatch(err error) bool {
-	var (
-		certificate *tls.CertificateVerificationError
-		record      tls.RecordHeaderError
-	)
-	return errors.As(err, &certificate) || errors.As(err, &record)
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
 }
 
 // shorten quotes key for an error text, cut to 64 bytes.

@@ -6,10 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
-
-	"github.com/ringkv/ringkv/api"
 )
 
 // eventStream reads server-sent events (HTML standard, 9.2.6), as far as nodes use them.
@@ -20,10 +17,8 @@ type eventStream struct {
 	silenceTimer *time.Timer // cancels the request after watchSilence without a line
 	stopWatching func()      // ends the liveness check of node
 
-	status      int
-	resp        *http.Response
-	r           *bufio.Reader
-	errResponse *response // if the response is no event stream
+	resp *http.Response
+	r    *bufio.Reader // of its body
 }
 
 // message is one block of a stream. It may consist of an id only.
@@ -43,26 +38,6 @@ func (s *eventStream) watchLiveness(c *Client, quiet time.Duration) {
 		s.stopWatching()
 	}
 	s.stopWatching = c.watchLiveness(s.life, s.node, quiet, s.cancel)
-}
-
-// read starts reading the response.
-func (s *eventStream) read(resp *http.Response) {
-	s.status, s.resp, s.r = resp.StatusCode, resp, bufio.NewReaderSize(resp.Body, 4<<10)
-	if s.status != http.StatusOK {
-		s.errResponse = responseFrom(resp)
-		s.errResponse.body, _ = readBody(resp) // only for the error text
-		return
-	}
-	if t := resp.Header.Get(api.HeaderContentType); !strings.HasPrefix(t, api.TypeEventStream) {
-		s.status = 0
-		s.errResponse = responseFrom(resp)
-	}
-}
-
-// responseError returns the error of a response that is no stream, and whether to retry.
-func (s *eventStream) responseError(space keySpace) (retry bool, err error) {
-	v := (&call{}).classify(s.errResponse, space)
-	return v.retry, v.err
 }
 
 func (s *eventStream) close() {

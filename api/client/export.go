@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -72,7 +73,7 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 	if err != nil {
 		return false, err
 	}
-	resp, err := e.c.streamWith(ctx, node, "export", http.MethodGet, target, nil)
+	resp, err := e.c.streamWith(ctx, node, http.MethodGet, target, nil)
 	if err != nil {
 		return isTemporary(err), err
 	}
@@ -95,7 +96,7 @@ func (e *export) target() (string, error) {
 	if e.last != nil {
 		var it api.Item
 		if err := it.UnmarshalJSON(e.last); err != nil {
-			return "", fmt.Errorf("%w: %w", errMalformed, err)
+			return "", malformed(err)
 		}
 		query.Set(api.QueryStart, e.c.space.full(string(it.Key)+"\x00"))
 	}
@@ -104,50 +105,40 @@ func (e *export) target() (string, error) {
 
 // copyLines copies whole lines from a stream to w, without the last one, which must have their number.
 func (e *export) copyLines(r io.Reader, node *endpoint) error {
-	const room = 256 << 10
-	buf, filled, count := make([]byte, room), 0, 0
-	for {
-		n, err := r.Read(buf[filled:])
-		if n > 0 {
-			node.markAlive()
+	s, count := bufio.NewScanner(r), 0
+	s.Buffer(make([]byte, 256<<10), maxBodyBytes)
+	s.Split(wholeLines)
+	for s.Scan() {
+		node.markAlive()
+		lines := s.Bytes()
+		last := lastLine(lines)
+		end, isEnd := endOfStream(last)
+		if isEnd {
+			lines = lines[:len(lines)-len(last)]
 		}
-		filled += n
-		lines := buf[:bytes.LastIndexByte(buf[:filled], '\n')+1]
-		if len(lines) > 0 {
-			begin := bytes.LastIndexByte(lines[:len(lines)-1], '\n') + 1
-			end, isEnd := endOfStream(lines[begin:])
-			if !isEnd {
-				begin = len(lines)
-			}
-			written, writeErr := e.write(lines[:begin])
-			if count += written; writeErr != nil || isEnd && end == count {
-				return writeErr
-			}
-			if isEnd {
-				return fmt.Errorf("%w: %d lines, but the last one says %d", errMalformed, count, end)
-			}
-			filled = copy(buf, buf[len(lines):filled])
+		written, err := e.write(lines)
+		if count += written; err != nil || isEnd && end == count {
+			return err
 		}
-		if err != nil {
-			return cmp.Or(ignoreEOF(err), io.ErrUnexpectedEOF)
-		}
-		if filled == len(buf) {
-			if filled > maxBodyBytes {
-				return fmt.Errorf("%w: a line of more than %d bytes", errMalformed, maxBodyBytes)
-			}
-			longer := make([]byte, 2*len(buf))
-			copy(longer, buf)
-			buf = longer
+		if isEnd {
+			return fmt.Errorf("%w: %d lines, but the last one says %d", errMalformed, count, end)
 		}
 	}
+	if errors.Is(s.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("%w: a line of more than %d bytes", errMalformed, maxBodyBytes)
+	}
+	return cmp.Or(s.Err(), io.ErrUnexpectedEOF)
 }
 
-func ignoreEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return nil
+// wholeLines is a bufio.SplitFunc whose tokens are all complete lines that have arrived.
+func wholeLines(data []byte, _ bool) (advance int, lines []byte, err error) {
+	if advance = bytes.LastIndexByte(data, '\n') + 1; advance > 0 {
+		lines = data[:advance]
 	}
-	return err
+	return advance, lines, nil
 }
+
+func lastLine(lines []byte) []byte { return lines[bytes.LastIndexByte(lines[:len(lines)-1], '\n')+1:] }
 
 // write writes whole lines, and returns how many they are.
 func (e *export) write(lines []byte) (int, error) {
@@ -164,7 +155,7 @@ func (e *export) write(lines []byte) (int, error) {
 	}
 	n := bytes.Count(lines, []byte{'\n'})
 	e.count += n
-	e.last = append(e.last[:0], lines[bytes.LastIndexByte(lines[:len(lines)-1], '\n')+1:]...)
+	e.last = append(e.last[:0], lastLine(lines)...)
 	if e.opts.Progress != nil {
 		e.opts.Progress(e.count)
 	}
@@ -180,7 +171,7 @@ func (e *export) shortened(lines []byte) ([]byte, error) {
 	for line := range bytes.Lines(lines) {
 		var it api.Item
 		if err := it.UnmarshalJSON(line); err != nil {
-			return nil, fmt.Errorf("%w: %w", errMalformed, err)
+			return nil, malformed(err)
 		}
 		it.Key = []byte(e.c.space.short(it.Key))
 		short = append(it.AppendJSON(short), '\n')

@@ -120,17 +120,9 @@ func (h *head) headerLine(line []byte) bool {
 	return h.store(name, value)
 }
 
-// isName reports whether name equals lower, ignoring case.
-func isName(name []byte, lower string) bool {
-	if len(name) != len(lower) {
-		return false
-	}
-	for i, c := range name {
-		if c != lower[i] && (c < 'A' || c > 'Z' || c|0x20 != lower[i]) {
-			return false
-		}
-	}
-	return true
+// isName reports whether name, which is ASCII, equals other in any case.
+func isName(name []byte, other string) bool {
+	return len(name) == len(other) && strings.EqualFold(string(name), other)
 }
 
 func (h *head) setLength(value []byte) bool {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"sync"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/mediatype"
@@ -35,32 +34,19 @@ type ImportResult struct {
 //
 // Errors: *Error with the key, or with the first of several keys that were sent together.
 func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts ImportOptions) (ImportResult, error) {
-	im := &importer{opts: opts}
 	b, err := c.newBulk(ctx, "import")
 	if err != nil {
-		return im.result, err
+		return ImportResult{}, err
 	}
-	im.keys = partitionKeys{ring: b.ring, principal: c.principal(ctx)}
-	b.send = func(ctx context.Context, batch []bulkItem) error {
-		return halves(batch, func(part []bulkItem) error { return im.write(ctx, b, part) })
-	}
-	for item, err := range items {
-		if err != nil {
-			return im.finish(b.end(ctx, err))
+	keys := partitionKeys{ring: b.ring, principal: c.principal(ctx)}
+	b.progress = opts.Progress
+	b.send = func(batch []bulkItem) error { return b.write(ctx, batch, keys, opts.IfAbsent) }
+	return b.run(items, func(item *Item) (it bulkItem, err error) {
+		if it.op, err = importOp(item, c.space); opts.IfAbsent {
+			it.when = api.TxnCondition{Test: api.TestAbsent, Key: it.op.Key}
 		}
-		op, err := importOp(&item, c.space)
-		if err != nil {
-			return im.finish(b.end(ctx, &Error{Op: b.op, Key: item.Key, Outcome: api.Aborted, Err: err}))
-		}
-		it := bulkItem{op: op}
-		if opts.IfAbsent {
-			it.when = api.TxnCondition{Test: api.TestAbsent, Key: op.Key}
-		}
-		if !b.add(ctx, it) {
-			break
-		}
-	}
-	return im.finish(b.end(ctx, nil))
+		return it, err
+	})
 }
 
 // importOp returns the operation that writes an item. Errors: *api.InvalidError, *api.LimitError.
@@ -80,38 +66,14 @@ func importOp(it *Item, space keySpace) (api.TxnOp, error) {
 	return op, space.check(it.Key)
 }
 
-// importer counts what an Import writes.
-type importer struct {
-	opts   ImportOptions
-	keys   partitionKeys
-	mu     sync.Mutex // guards result
-	result ImportResult
-}
-
-func (im *importer) finish(err error) (ImportResult, error) {
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	return im.result, err
-}
-
-func (im *importer) count(written, existed int) {
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	im.result.Written += written
-	im.result.Existed += existed
-	if im.opts.Progress != nil {
-		im.opts.Progress(im.result)
-	}
-}
-
 // write writes a batch, without the keys that turn out to exist.
-func (im *importer) write(ctx context.Context, b *bulk, batch []bulkItem) error {
+func (b *bulk) write(ctx context.Context, batch []bulkItem, keys partitionKeys, ifAbsent bool) error {
 	all := len(batch)
-	if im.opts.IfAbsent {
+	if ifAbsent {
 		batch = firstOfEachKey(batch)
 	}
 	for len(batch) > 0 {
-		err := b.transact(ctx, batch, im.keys.next)
+		err := b.transact(ctx, batch, keys.next)
 		if err == nil {
 			break
 		}
@@ -121,7 +83,7 @@ func (im *importer) write(ctx context.Context, b *bulk, batch []bulkItem) error 
 		}
 		batch = left
 	}
-	im.count(len(batch), all-len(batch))
+	b.count(len(batch), all-len(batch))
 	return nil
 }
 

@@ -49,7 +49,7 @@ func (c *Client) Get(ctx context.Context, key string, opts ...GetOption) (Item, 
 
 // get sends a readCall.
 func (c *Client) get(ctx context.Context, cl *call) (Item, error) {
-	resp, err := c.read(ctx, cl)
+	resp, err := c.do(ctx, cl)
 	if err != nil {
 		return Item{}, err
 	}
@@ -64,7 +64,7 @@ func (c *Client) get(ctx context.Context, cl *call) (Item, error) {
 func (c *Client) Exists(ctx context.Context, key string, opts ...GetOption) (bool, error) {
 	cl := c.readCall("exists", key, opts)
 	cl.req.header = http.Header{api.HeaderIfNoneMatch: {"*"}} // the errors of a HEAD would have no problem document
-	_, err := c.read(ctx, cl)
+	_, err := c.do(ctx, cl)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -78,19 +78,11 @@ func (c *Client) readCall(op, key string, opts []GetOption) *call {
 		o.forGet(&r)
 	}
 	full := c.space.full(key)
-	cl := &call{op: op, key: key, routingKey: full, stale: r.stale, req: request{method: http.MethodGet, target: keyTarget(full)}}
+	cl := &call{op: op, onKey: true, key: key, routingKey: full, stale: r.stale, req: request{method: http.MethodGet, target: keyTarget(full)}}
 	if r.stale {
 		cl.req.target += "?" + api.QueryConsistency + "=" + string(api.Stale)
 	}
 	return cl
-}
-
-// read validates cl and sends it.
-func (c *Client) read(ctx context.Context, cl *call) (*response, error) {
-	if err := c.space.check(cl.key); err != nil {
-		return nil, &Error{Op: cl.op, Key: cl.key, Err: err}
-	}
-	return c.do(ctx, cl)
 }
 
 // itemFrom reads the response to a GET of key.
@@ -184,18 +176,13 @@ func (c *Client) Delete(ctx context.Context, key string, opts ...DeleteOption) e
 	return err
 }
 
-// write validates cl and sends it.
+// write sends a writeCall.
 func (c *Client) write(ctx context.Context, cl *call) (*response, error) {
-	err := c.space.check(cl.key)
-	if err == nil {
-		err = checkHeader(cl.req.header)
-	}
-	if err == nil && cl.req.header[api.HeaderIdempotencyKey] != nil {
-		cl.setIdempotencyKey(c.space.idempotencyKey(cl.req.header[api.HeaderIdempotencyKey][0]))
-		err = c.requireKeysForWrites(ctx)
-	}
-	if err != nil {
-		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: api.Aborted, Err: err}
+	if key := cl.req.header[api.HeaderIdempotencyKey]; key != nil && c.check(cl) == nil {
+		if err := c.requireKeysForWrites(ctx); err != nil {
+			return nil, &Error{Op: cl.op, Key: cl.key, Outcome: api.Aborted, Err: err}
+		}
+		cl.setIdempotencyKey(c.space.idempotencyKey(key[0]))
 	}
 	return c.do(ctx, cl)
 }
@@ -207,7 +194,7 @@ func (c *Client) writeCall(op, method, key string, body []byte, w *writeOptions)
 	if len(w.query) > 0 {
 		req.target += "?" + w.query.Encode()
 	}
-	return &call{op: op, key: key, routingKey: full, write: true, req: req}
+	return &call{op: op, onKey: true, key: key, routingKey: full, write: true, req: req}
 }
 
 // keyTarget returns the path for key.

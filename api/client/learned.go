@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -23,17 +22,9 @@ func verifyCluster(id string, auth *credential, get func(*request) (*response, e
 	}
 	found := resp.cluster
 	if found == "" { // an older build, or no member yet
-		if resp, err = get(&request{method: http.MethodGet, target: api.PathCluster, token: token}); err != nil {
+		if found, err = clusterFromMembers(auth, token, get); err != nil {
 			return err
 		}
-		if auth.replaced(token, resp.status) {
-			return verifyCluster(id, auth, get)
-		}
-		var cluster api.Cluster
-		if resp.status != http.StatusOK || json.Unmarshal(resp.body, &cluster) != nil {
-			return fmt.Errorf("the node does not name its cluster: status %d", resp.status)
-		}
-		found = cluster.ClusterID
 	}
 	if found != id {
 		return wrongCluster(id, found)

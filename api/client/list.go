@@ -40,9 +40,8 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 		left, cursor, full := opts.Limit, "", opts
 		full.Prefix, full.Start, full.End = c.space.full(opts.Prefix), c.space.bound(opts.Start), c.space.bound(opts.End)
 		for {
-			var page api.ListPage
-			target := full.target(left, cursor)
-			if err := c.getJSON(ctx, "list", "", target, &page); err != nil {
+			page, err := fetch[api.ListPage](ctx, c, getCall("list", full.target(left, cursor)))
+			if err != nil {
 				yield(Item{}, err)
 				return
 			}

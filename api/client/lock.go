@@ -144,8 +144,7 @@ func cutShort(err error, held *api.LockHeldError, why error) error {
 // outcomeUnknown marks the outcome of err as unknown. The lock is held under our own name, perhaps by a request of
 // ours that got no response.
 func outcomeUnknown(err error) error {
-	var last *Error
-	if errors.As(err, &last) {
+	if last, ok := errors.AsType[*Error](err); ok {
 		last.Outcome = api.Unknown
 	}
 	return err
@@ -200,7 +199,7 @@ func (c *Client) acquire(ctx context.Context, name string, l lockOptions, wait t
 func (c *Client) lockCall(op, method, name, query string, body []byte) *call {
 	full := c.space.full(name)
 	target := string(api.AppendKeyPath([]byte(api.PathLocks+"/"), []byte(full))) + query
-	cl := &call{op: op, key: name, routingKey: full, req: request{method: method, target: target, body: body}}
+	cl := &call{op: op, onKey: true, key: name, routingKey: full, req: request{method: method, target: target, body: body}}
 	if body != nil {
 		cl.req.header = http.Header{api.HeaderContentType: {api.TypeJSON}}
 	}
@@ -209,15 +208,12 @@ func (c *Client) lockCall(op, method, name, query string, body []byte) *call {
 
 // doLock sends cl and returns the lock in the response.
 func (c *Client) doLock(ctx context.Context, cl *call) (got api.Lock, err error) {
-	if err := c.space.check(cl.key); err != nil {
-		return got, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
-	}
 	resp, err := c.do(ctx, cl)
 	if err != nil {
 		return got, err
 	}
 	if err := json.Unmarshal(resp.body, &got); err != nil || got.Token == 0 || got.TTL <= 0 {
-		return got, &Error{Op: cl.op, Key: cl.key, Outcome: cl.noResponseOutcome(true), Err: fmt.Errorf("%w: %w", errMalformed, cmp.Or(err, errNoLock))}
+		return got, &Error{Op: cl.op, Key: cl.key, Outcome: cl.noResponseOutcome(true), Err: malformed(cmp.Or(err, errNoLock))}
 	}
 	got.Name = []byte(cl.key)
 	return got, nil
@@ -316,11 +312,8 @@ func (l *Lock) release(ctx context.Context, parting bool) error {
 	cl := l.c.lockCall("unlock", http.MethodDelete, l.name, l.query(), nil)
 	cl.parting = parting
 	_, err := l.c.do(ctx, cl)
-	var failed *Error
-	if errors.As(err, &failed) {
-		if failed.Attempts > 1 && errors.Is(err, api.ErrLockLost) {
-			failed.Outcome = api.Unknown
-		}
+	if failed, ok := errors.AsType[*Error](err); ok && failed.Attempts > 1 && errors.Is(err, api.ErrLockLost) {
+		failed.Outcome = api.Unknown
 	}
 	return err
 }

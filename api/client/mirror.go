@@ -80,14 +80,14 @@ func (m *Mirror) Err() error {
 
 // Get returns the copy of key, and whether there is one. Do not modify its value. As in a listing, an item has no content type.
 func (m *Mirror) Get(key string) (Item, bool) {
-	if n := m.root().find(key); n != nil {
-		return n.item(), true
+	if e, ok := m.tree().Get(&mirrorEntry{key: key}); ok {
+		return e.item(), true
 	}
 	return Item{}, false
 }
 
 // Len returns the number of keys.
-func (m *Mirror) Len() int { return m.root().len() }
+func (m *Mirror) Len() int { return m.tree().Len() }
 
 // All returns all items in byte order of their keys, as they are when the loop begins.
 func (m *Mirror) All() iter.Seq[Item] { return m.Range("", "") }
@@ -95,10 +95,14 @@ func (m *Mirror) All() iter.Seq[Item] { return m.Range("", "") }
 // Range returns the items from start, inclusive, to end, exclusive, in byte order of their keys. "" is no bound. The loop sees
 // the items as they are when it begins.
 func (m *Mirror) Range(start, end string) iter.Seq[Item] {
-	return func(yield func(Item) bool) { m.root().ascend(start, end, yield) }
+	return func(yield func(Item) bool) {
+		m.tree().AscendGreaterOrEqual(&mirrorEntry{key: start}, func(e *mirrorEntry) bool {
+			return (end == "" || e.key < end) && yield(e.item())
+		})
+	}
 }
 
-func (m *Mirror) root() *mirrorNode { return m.copy.Load().root.Load() }
+func (m *Mirror) tree() *mirrorTree { return m.copy.Load().shown.Load() }
 
 // Changed returns a channel that is closed at the next change of the copy. Call it before you read the copy, so that you miss
 // nothing:

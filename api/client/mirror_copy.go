@@ -5,6 +5,9 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/google/btree"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -13,7 +16,7 @@ import (
 func (m *Mirror) run(complete chan<- error) {
 	defer close(m.done)
 	for failures := 0; m.err == nil; {
-		next := &mirrorCopy{deleted: make(map[string]api.Version)}
+		next := newMirrorCopy()
 		err := m.follow(next, complete)
 		if failures++; m.copy.Load() == next {
 			failures = 1
@@ -117,38 +120,71 @@ func (m *Mirror) apply(ctx context.Context, next *mirrorCopy, e *Event) error {
 	return nil
 }
 
+// mirrorEntry is a key in a Mirror. It is never changed.
+type mirrorEntry struct {
+	key     string
+	value   []byte
+	version api.Version
+	expires time.Time // zero if the key does not expire
+}
+
+func (e *mirrorEntry) item() Item {
+	it := Item{Key: e.key, Value: e.value, Version: e.version}
+	if !e.expires.IsZero() {
+		it.TTL = max(time.Millisecond, time.Until(e.expires)) // the cluster decides when the key is gone
+	}
+	return it
+}
+
+type mirrorTree = btree.BTreeG[*mirrorEntry]
+
 // mirrorCopy is a copy of the keys. Its changes may come in any order: the highest version of each key stays.
 type mirrorCopy struct {
-	root atomic.Pointer[mirrorNode]
+	// shown is a clone of tree that is never changed, so readers need no lock, and a loop sees one state. A clone shares the nodes of
+	// tree, which copies the path to its next change. It is nil until the listing is complete.
+	shown atomic.Pointer[mirrorTree]
 
-	mu      sync.Mutex             // held by writers; guards what follows
+	mu      sync.Mutex // held by writers; guards what follows
+	tree    *mirrorTree
 	deleted map[string]api.Version // deletions during the listing, which may return the key as it was before; nil afterwards
 }
 
+func newMirrorCopy() *mirrorCopy {
+	const degree = 8 // small, since each change copies a node of each level
+	return &mirrorCopy{tree: btree.NewG(degree, func(a, b *mirrorEntry) bool { return a.key < b.key }), deleted: make(map[string]api.Version)}
+}
+
 func (c *mirrorCopy) put(it *Item) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	root := c.root.Load()
-	if old := root.find(it.Key); c.deleted[it.Key] < it.Version && (old == nil || old.version < it.Version) {
-		c.root.Store(root.with(newMirrorNode(it)))
+	e := &mirrorEntry{key: it.Key, value: it.Value, version: it.Version}
+	if it.TTL > 0 {
+		e.expires = time.Now().Add(it.TTL)
 	}
+	c.update(func() {
+		if old, ok := c.tree.Get(e); c.deleted[e.key] < e.version && (!ok || old.version < e.version) {
+			c.tree.ReplaceOrInsert(e)
+		}
+	})
 }
 
 func (c *mirrorCopy) delete(key string, version api.Version) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	root := c.root.Load()
-	if old := root.find(key); old != nil && old.version < version {
-		c.root.Store(root.without(key))
-	}
-	if c.deleted != nil {
-		c.deleted[key] = max(version, c.deleted[key])
-	}
+	c.update(func() {
+		if old, ok := c.tree.Get(&mirrorEntry{key: key}); ok && old.version < version {
+			c.tree.Delete(old)
+		}
+		if c.deleted != nil {
+			c.deleted[key] = max(version, c.deleted[key])
+		}
+	})
 }
 
 // complete says that the listing has ended.
-func (c *mirrorCopy) complete() {
+func (c *mirrorCopy) complete() { c.update(func() { c.deleted = nil }) }
+
+// update makes a change, and shows it to readers unless the listing is under way.
+func (c *mirrorCopy) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deleted = nil
+	if change(); c.deleted == nil {
+		c.shown.Store(c.tree.Clone())
+	}
 }

@@ -66,18 +66,22 @@ func IfExists() Condition { return Condition{api.HeaderIfMatch, "*"} }
 func (o Condition) forPut(w *writeOptions)    { w.setHeader(o.name, o.value) }
 func (o Condition) forDelete(w *writeOptions) { w.setHeader(o.name, o.value) }
 
-// noneMatchOption is a condition for Put only.
-type noneMatchOption struct {
-	value string
+// headerOption is an option of Put that sets a header.
+type headerOption struct{ name, value string }
+
+func (o headerOption) forPut(w *writeOptions) {
+	if o.name != "" {
+		w.setHeader(o.name, o.value)
+	}
 }
 
 // IfNoneMatch writes only if the key is absent or has none of the given versions. Without versions it always writes.
-func IfNoneMatch(versions ...api.Version) PutOption { return noneMatchOption{tagList(versions)} }
+func IfNoneMatch(versions ...api.Version) PutOption {
+	return headerOption{api.HeaderIfNoneMatch, tagList(versions)}
+}
 
 // IfAbsent writes only if the key does not exist.
-func IfAbsent() PutOption { return noneMatchOption{"*"} }
-
-func (o noneMatchOption) forPut(w *writeOptions) { w.setHeader(api.HeaderIfNoneMatch, o.value) }
+func IfAbsent() PutOption { return headerOption{api.HeaderIfNoneMatch, "*"} }
 
 // tagList formats versions as a list of entity tags. An empty list becomes a tag that matches no version.
 func tagList(versions []api.Version) string {
@@ -111,23 +115,16 @@ func (o Lifetime) forPut(w *writeOptions) {
 	}
 }
 
-type contentTypeOption struct{ mediaType string }
-
 // ContentType sets the media type that is stored with the value. The default is application/octet-stream.
-func ContentType(mediaType string) PutOption { return contentTypeOption{mediaType} }
-
-func (o contentTypeOption) forPut(w *writeOptions) { w.setHeader(api.HeaderContentType, o.mediaType) }
-
-type contentEncodingOption struct{ coding string }
+func ContentType(mediaType string) PutOption { return headerOption{api.HeaderContentType, mediaType} }
 
 // ContentEncoding sets the encoding that is stored with the value, such as gzip, so that browsers and other HTTP
 // clients decode it.
-func ContentEncoding(coding string) PutOption { return contentEncodingOption{coding} }
-
-func (o contentEncodingOption) forPut(w *writeOptions) {
-	if o.coding != "" {
-		w.setHeader(api.HeaderContentEncoding, o.coding)
+func ContentEncoding(coding string) PutOption {
+	if coding == "" {
+		return headerOption{}
 	}
+	return headerOption{api.HeaderContentEncoding, coding}
 }
 
 // IdempotencyOption is a PutOption and a DeleteOption.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"net/http"
 	"strconv"
 
 	"github.com/ringkv/ringkv/api"
@@ -37,7 +36,7 @@ func (c *Client) principal(ctx context.Context) string {
 	if c.auth.token() == "" {
 		return ""
 	}
-	cl := &call{op: "import", req: request{method: http.MethodGet, target: api.PathSelf}}
+	cl := getCall("import", api.PathSelf)
 	r := c.route(cl)
 	for range r.nodes {
 		v := c.attempt(ctx, cl, r.next(), r.hasUntried())

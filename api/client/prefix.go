@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"sync"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -38,57 +37,30 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string) (int, error) {
 //
 // Errors: those that items yields; *Error with the first of the keys that were sent together.
 func (c *Client) DeleteItems(ctx context.Context, items iter.Seq2[Item, error], progress func(deleted int)) (int, error) {
-	d := &deleter{progress: progress}
 	b, err := c.newBulk(ctx, "delete")
 	if err != nil {
 		return 0, err
 	}
-	b.send = func(ctx context.Context, batch []bulkItem) error {
-		return halves(batch, func(part []bulkItem) error { return d.delete(ctx, b, part) })
+	if progress != nil {
+		b.progress = func(r ImportResult) { progress(r.Written) }
 	}
-	for item, err := range items {
-		if err != nil {
-			return d.finish(b.end(ctx, err))
-		}
-		if item.Folded {
-			return d.finish(b.end(ctx, &Error{Op: b.op, Key: item.Key, Outcome: api.Aborted, Err: errFolded}))
-		}
-		key := []byte(item.Key)
-		if !b.add(ctx, bulkItem{
-			op:   api.TxnOp{Kind: api.OpDelete, Key: key},
-			when: api.TxnCondition{Test: api.TestVersion, Key: key, Version: item.Version},
-		}) {
-			break
-		}
-	}
-	return d.finish(b.end(ctx, nil))
+	b.send = func(batch []bulkItem) error { return b.delete(ctx, batch) }
+	r, err := b.run(items, deleteItem)
+	return r.Written, err
 }
 
-// deleter counts what DeleteItems deletes.
-type deleter struct {
-	progress func(int)
-	mu       sync.Mutex // guards deleted
-	deleted  int
-}
-
-func (d *deleter) finish(err error) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.deleted, err
-}
-
-func (d *deleter) count(deleted int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.deleted += deleted
-	if d.progress != nil {
-		d.progress(d.deleted)
+// deleteItem returns the operation that deletes an item unless it was written since.
+func deleteItem(item *Item) (bulkItem, error) {
+	if item.Folded {
+		return bulkItem{}, errFolded
 	}
+	op := deleteOp(item.Key)
+	return bulkItem{op: op, when: api.TxnCondition{Test: api.TestVersion, Key: op.Key, Version: item.Version}}, nil
 }
 
 // delete deletes those keys of a batch that still have their versions. Because of these conditions the request may be repeated after an
 // unknown outcome: keys that are then absent were deleted by an earlier attempt.
-func (d *deleter) delete(ctx context.Context, b *bulk, batch []bulkItem) error {
+func (b *bulk) delete(ctx context.Context, batch []bulkItem) error {
 	gone, repeated := 0, false
 	for n := 1; len(batch) > 0; {
 		err := b.transact(ctx, batch, nil)
@@ -108,6 +80,6 @@ func (d *deleter) delete(ctx context.Context, b *bulk, batch []bulkItem) error {
 			n++
 		}
 	}
-	d.count(gone + len(batch))
+	b.count(gone+len(batch), 0)
 	return nil
 }

@@ -57,14 +57,9 @@ func (t *topology) hasForeign() bool {
 
 // mergeNodes returns seeds and the endpoints in names without duplicates.
 func mergeNodes(seeds []*endpoint, names map[string]*endpoint) []*endpoint {
-	nodes := append([]*endpoint(nil), seeds...)
-	seen := make(map[*endpoint]bool, len(seeds)+len(names))
-	for _, e := range seeds {
-		seen[e] = true
-	}
+	nodes := slices.Clone(seeds)
 	for _, e := range names {
-		if !seen[e] {
-			seen[e] = true
+		if !slices.Contains(nodes, e) {
 			nodes = append(nodes, e)
 		}
 	}
@@ -145,27 +140,15 @@ func (r *route) next() *endpoint {
 
 // untried returns the best node that has not been tried in this round, nil if there is none.
 func (r *route) untried(healthy bool) *endpoint {
-	for _, e := range r.first {
-		if !r.hasTried(e) && (!healthy || e.healthy()) {
-			return e
-		}
-	}
-	for i := range r.nodes {
-		e := r.nodes[(r.start+i)%len(r.nodes)]
-		if !r.hasTried(e) && (!healthy || e.healthy()) {
-			return e
+	start := r.start % len(r.nodes)
+	for _, nodes := range [...][]*endpoint{r.first, r.nodes[start:], r.nodes[:start]} {
+		for _, e := range nodes {
+			if !slices.Contains(r.tried, e) && (!healthy || e.healthy()) {
+				return e
+			}
 		}
 	}
 	return nil
-}
-
-func (r *route) hasTried(e *endpoint) bool {
-	for _, t := range r.tried {
-		if t == e {
-			return true
-		}
-	}
-	return false
 }
 
 // hasUntried reports whether a node has not been tried in this round.

@@ -53,26 +53,28 @@ func (c *Client) Transact(ctx context.Context, t *Txn) (*TxnResult, error) {
 func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, error) {
 	t = c.space.txn(t)
 	cl := t.call(ctx, op)
-	if err := cmp.Or(t.err, checkHeader(cl.req.header)); err != nil {
-		return nil, &Error{Op: op, Outcome: api.Aborted, Err: err}
+	if t.err != nil {
+		return nil, &Error{Op: op, Outcome: api.Aborted, Err: t.err}
 	}
 	for n := 1; ; n++ {
 		resp, err := c.do(ctx, cl)
 		if err == nil {
 			return resultFrom(op, resp, c.space)
 		}
-		id, open := inDoubt(err)
-		if !open || cl.replayable {
+		failed, ok := errors.AsType[*Error](err)
+		if !ok || failed.Outcome != api.Unknown || failed.Txn == "" || cl.replayable {
 			return nil, err
 		}
-		state, asked := c.awaitOutcome(ctx, id)
+		state, asked := c.awaitOutcome(ctx, failed.Txn)
 		switch {
 		case asked != nil: // still unknown
-			return nil, withStatusError(err, asked)
+			failed.Err = fmt.Errorf("%w (%w)", failed.Err, asked)
+			return nil, failed
 		case state == api.TxnCommitted:
-			return t.committedResult(id), nil
+			return t.committedResult(failed.Txn), nil
 		case n >= c.cfg.MaxAttempts || !pauseAfterConflict(ctx, n):
-			return nil, abortedError(err)
+			failed.Outcome, failed.Replayed, failed.Err = api.Aborted, false, ErrConflict
+			return nil, failed
 		}
 	}
 }
@@ -134,7 +136,7 @@ func (t *Txn) readOnly() bool {
 func resultFrom(op string, resp *response, space keySpace) (*TxnResult, error) {
 	w, err := api.DecodeTxnResult(resp.body)
 	if err != nil { // committed, but the results are unreadable
-		return nil, &Error{Op: op, Outcome: api.Committed, Err: fmt.Errorf("%w: %w", errMalformed, err)}
+		return nil, &Error{Op: op, Outcome: api.Committed, Err: malformed(err)}
 	}
 	r := &TxnResult{
 		ID: w.Txn, Branch: w.Branch, Protocol: w.Protocol, Partitions: w.Partitions, Attempts: w.Attempts,
@@ -156,34 +158,6 @@ func (t *Txn) committedResult(id string) *TxnResult {
 	return r
 }
 
-// inDoubt reports whether err leaves the outcome of a transaction unknown and contains its id.
-func inDoubt(err error) (id string, open bool) {
-	var failed *Error
-	if !errors.As(err, &failed) || failed.Outcome != api.Unknown {
-		return "", false
-	}
-	return failed.Txn, failed.Txn != ""
-}
-
-// abortedError replaces err, whose outcome was unknown, after the transaction turned out to be aborted.
-func abortedError(err error) error {
-	var failed *Error
-	errors.As(err, &failed)
-	return &Error{
-		Op: failed.Op, Node: failed.Node, Txn: failed.Txn, Attempts: failed.Attempts, Outcome: api.Aborted,
-		Err: ErrConflict,
-	}
-}
-
-// withStatusError adds to err why the transaction's status could not be read.
-func withStatusError(err, asked error) error {
-	var failed *Error
-	errors.As(err, &failed)
-	more := *failed
-	more.Err = fmt.Errorf("%w (%w)", failed.Err, asked)
-	return &more
-}
-
 // TxnStatus returns the state of the transaction with this id. The cluster keeps it for at least 15 minutes. Errors:
 // *Error; api.ErrTxnNotFound if the id does not exist, belongs to a read-only transaction, or is too old.
 func (c *Client) TxnStatus(ctx context.Context, id string) (api.TxnState, error) {
@@ -191,12 +165,8 @@ func (c *Client) TxnStatus(ctx context.Context, id string) (api.TxnState, error)
 	if id == "" {
 		return "", &Error{Op: op, Err: &api.InvalidError{Where: "transaction id", Detail: "is empty"}}
 	}
-	var v api.TxnStatus
-	target := string(api.AppendKeyPath([]byte(api.PathTxn+"/"), []byte(id)))
-	if err := c.getJSON(ctx, op, "", target, &v); err != nil {
-		return "", err
-	}
-	return v.Status, nil
+	v, err := fetch[api.TxnStatus](ctx, c, getCall(op, string(api.AppendKeyPath([]byte(api.PathTxn+"/"), []byte(id)))))
+	return v.Status, err
 }
 
 // The pause between two status requests for a pending transaction.

@@ -38,7 +38,7 @@ const (
 // was changed" from ErrUnknownOutcome.
 //
 // It parses simple responses itself and leaves others to net/http. It supports neither redirects nor proxies, and never
-// repeats a request.
+// repeats a request. FuzzLeanRequest and FuzzLeanResponse compare it with net/http.
 //
 // No goroutine watches idle connections. A connection is checked for an end of stream when it is reused, so that no
 // request is written to one that the node has closed.
@@ -371,7 +371,7 @@ func headError(err error) error {
 	if errors.As(err, &netErr) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	return fmt.Errorf("%w: %w", errMalformed, err)
+	return malformed(err)
 }
 
 func unexpectedEOF(err error) error {

@@ -193,21 +193,15 @@ func CounterTTL(ttl time.Duration) Bound { return Bound{ttl: ttl} }
 // TxnOption is an option of NewTxn, TxnFromJSON and Txn.
 type TxnOption interface{ forTxn(t *Txn) }
 
-type protocolOption api.TxnProtocol
+type txnOption func(t *Txn)
+
+func (o txnOption) forTxn(t *Txn) { o(t) }
 
 // Protocol sets the commit protocol for transactions over several partitions. The default is api.ProtocolAuto.
-func Protocol(p api.TxnProtocol) TxnOption { return protocolOption(p) }
-
-func (o protocolOption) forTxn(t *Txn) { t.req.Protocol = api.TxnProtocol(o) }
-
-type timeoutOption time.Duration
+func Protocol(p api.TxnProtocol) TxnOption { return txnOption(func(t *Txn) { t.req.Protocol = p }) }
 
 // TxnTimeout limits how long the node tries to commit the transaction: 1ms to 60s, default 5s.
-func TxnTimeout(d time.Duration) TxnOption { return timeoutOption(d) }
-
-func (o timeoutOption) forTxn(t *Txn) { t.req.Timeout = time.Duration(o) }
-
-type onceOption struct{}
+func TxnTimeout(d time.Duration) TxnOption { return txnOption(func(t *Txn) { t.req.Timeout = d }) }
 
 // ExactlyOnce makes sure that the caller learns the outcome, even if the node that received the transaction dies. The
 // client generates an idempotency key. If a response is missing, it sends the same request again under that key, for
@@ -216,9 +210,7 @@ type onceOption struct{}
 // The cost: the cluster stores each response for 24 hours, in a partition chosen by the key. So nearly every
 // transaction has one more participant, and a transaction on a single partition needs the full commit protocol
 // instead of one log entry.
-func ExactlyOnce() TxnOption { return onceOption{} }
-
-func (onceOption) forTxn(t *Txn) { t.exactlyOnce = true }
+func ExactlyOnce() TxnOption { return txnOption(func(t *Txn) { t.exactlyOnce = true }) }
 
 // routingKey returns a key of a participant, "" if none is known.
 func (t *Txn) routingKey() string {

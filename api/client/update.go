@@ -71,11 +71,7 @@ const (
 
 // pauseAfterConflict waits before attempt n+1. It reports false at once if ctx would end during the pause.
 func pauseAfterConflict(ctx context.Context, n int) bool {
-	d := firstConflictPause
-	for i := 1; i < n && d < maxConflictPause; i++ {
-		d *= 2
-	}
-	return wait(ctx, rand.N(min(d, maxConflictPause)))
+	return wait(ctx, rand.N(doubled(firstConflictPause, n, maxConflictPause)))
 }
 
 // wait waits for d. It reports false at once if ctx has ended or would end before that.

@@ -1,12 +1,13 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -60,7 +61,6 @@ type Watcher struct {
 
 	lifetime context.Context // ended by Close, or by the client's
 	cancel   context.CancelCauseFunc
-	once     sync.Once
 }
 
 // Nodes send a heartbeat on each stream every 10 s.
@@ -89,9 +89,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 }
 
 // Close ends the watch. Later calls of Next return ErrClosed.
-func (w *Watcher) Close() {
-	w.once.Do(func() { w.cancel(ErrClosed) })
-}
+func (w *Watcher) Close() { w.cancel(ErrClosed) }
 
 // Cursor returns the current position: after the last event that Next returned, or later if only other keys have
 // changed since.
@@ -151,16 +149,15 @@ func (w *Watcher) receive(ctx context.Context) (Event, error) {
 func (w *Watcher) event(m *message) (Event, error) {
 	var c api.WatchChange
 	if err := c.UnmarshalJSON(m.data); err != nil {
-		return Event{}, fmt.Errorf("%w: %w", errMalformed, err)
+		return Event{}, malformed(err)
 	}
 	return Event{Kind: EventKind(m.event), Key: w.c.space.short(c.Key), Value: c.Value, Version: c.Version, Txn: c.Txn, Cursor: w.cursor, TTL: c.TTL}, nil
 }
 
 // connect opens a stream after the cursor at any node. attempts is the maximum number of tries; 0 for no limit.
 func (w *Watcher) connect(ctx context.Context, attempts int) error {
-	cl := call{op: "watch", key: w.prefix}
 	if w.route.nodes == nil {
-		w.route = w.c.route(&cl)
+		w.route = w.c.route(new(call))
 	}
 	for n := 1; ; n++ {
 		if why := w.stopped(ctx); why != nil {
@@ -197,13 +194,18 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 		}
 		return true, unavailable(ctx, err)
 	}
-	if w.c.auth.replaced(token, s.status) {
+	if w.c.auth.replaced(token, s.resp.StatusCode) {
 		s.close()
 		return w.open(ctx, e)
 	}
-	if s.status != http.StatusOK {
+	if s.resp.StatusCode != http.StatusOK {
 		defer s.close()
-		return s.responseError(w.c.space)
+		v := w.c.refusal(s.resp)
+		return v.retry, v.err
+	}
+	if t := s.resp.Header.Get(api.HeaderContentType); !strings.HasPrefix(t, api.TypeEventStream) {
+		s.close()
+		return false, fmt.Errorf("%w: a watch has the media type %.64q", errMalformed, t)
 	}
 	defer context.AfterFunc(ctx, s.abort)()
 	m, err := s.next()
@@ -243,7 +245,7 @@ func (w *Watcher) request(ctx context.Context, e *endpoint, token string) (*even
 		s.end()
 		return nil, err
 	}
-	s.read(resp)
+	s.resp, s.r = resp, bufio.NewReader(resp.Body)
 	return s, nil
 }
 
