@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -127,7 +128,7 @@ func (w *world) readAllKeys() {
 		c := &client{w: w, id: operators + 1 + i, seen: make(map[string]command.Version)}
 		for _, k := range slices.Clone(w.history.keys) {
 			key := k.key
-			c.execute(n, k.group, key, input{kind: get}, func(rep reply) {
+			c.execute(n, k.group, key, register.Request{Kind: register.Get}, func(rep reply) {
 				if rep.outcome != answered {
 					w.violate("key %q cannot be read through node %s although all nodes are up", key, n.name)
 				}

@@ -1,14 +1,14 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"math"
 	"slices"
 
-	"github.com/anishathalye/porcupine"
-
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -25,15 +25,15 @@ type history struct {
 type keyHistory struct {
 	group   ring.PartitionID
 	key     string
-	initial keyState // state before the first operation
-	ops     []porcupine.Operation
+	initial register.Response // state before the first operation
+	ops     []register.Op
 	unknown int // number of writes of unknown outcome
 }
 
 // pendingOp is an operation without a result.
 type pendingOp struct {
 	key *keyHistory
-	op  porcupine.Operation
+	op  register.Op
 }
 
 func (h *history) forKey(p ring.PartitionID, key string) *keyHistory {
@@ -53,15 +53,15 @@ func (h *history) setInitial(p ring.PartitionID, key string, s *meta.State) {
 	if err != nil {
 		panic(err) // Bootstrap has returned it
 	}
-	h.forKey(p, key).initial = keyState{exists: true, value: shorten(string(b)), version: 1, minVersion: 1}
+	h.forKey(p, key).initial = register.Response{Status: register.Found, Value: shorten(string(b)), Version: 1}
 }
 
-func (h *history) begin(client int, p ring.PartitionID, key string, in input) *pendingOp {
+func (h *history) begin(client int, p ring.PartitionID, key string, in register.Request) *pendingOp {
 	h.clock++
 	k := h.forKey(p, key)
 	h.pending++
-	in.value = shorten(in.value)
-	return &pendingOp{k, porcupine.Operation{ClientId: client, Input: in, Call: h.clock}}
+	in.Value = shorten(in.Value)
+	return &pendingOp{k, register.Op{Client: client, Request: in, Call: h.clock}}
 }
 
 // end records the result of an operation. Operations without effect are left out: if one had an effect after all, a client would
@@ -69,28 +69,53 @@ func (h *history) begin(client int, p ring.PartitionID, key string, in input) *p
 func (h *history) end(w *world, e *pendingOp, rep reply) {
 	h.clock++
 	h.pending--
-	in, _ := e.op.Input.(input)
+	in := e.op.Request
 	e.op.Return = h.clock
 	switch {
-	case rep.outcome == noEffect, rep.outcome == unknown && in.kind == get:
+	case rep.outcome == noEffect, rep.outcome == unknown && in.Kind == register.Get:
 		w.stats.Failed++
 		return
 	case rep.outcome == unknown:
 		w.stats.Unknown++
 		e.key.unknown++
-		e.op.Output, e.op.Return = output{}, math.MaxInt64
-	case in.kind == get:
-		e.op.Output = output{known: true, at: w.now, found: rep.found, value: shorten(string(rep.item.Value)), version: rep.item.Version}
+		e.op.Return = math.MaxInt64
 	default:
-		e.op.Output = output{known: true, at: w.now, status: rep.result.Status, version: rep.result.Version}
+		e.op.Response = w.modelResponse(in, rep)
 	}
 	w.traceEvent("answer", uint64(e.op.Call), uint64(e.op.Return))
 	e.key.ops = append(e.key.ops, e.op)
 }
 
+// modelResponse translates an answer for the model.
+func (w *world) modelResponse(in register.Request, rep reply) register.Response {
+	out := register.Response{At: w.now, Version: uint64(rep.result.Version)}
+	switch status := rep.result.Status; {
+	case in.Kind == register.Get && rep.found:
+		out.Status, out.Value, out.Version = register.Found, shorten(string(rep.item.Value)), uint64(rep.item.Version)
+	case in.Kind == register.Get, status == command.StatusAbsent:
+		out.Status = register.Absent
+	case status == command.StatusConditionFailed && out.Version == 0:
+		out.Status = register.RefusedAbsent
+	case status == command.StatusConditionFailed:
+		out.Status = register.Refused
+	case status == command.StatusCreated:
+		out.Status = register.Created
+	case status == command.StatusReplaced:
+		out.Status = register.Replaced
+	case status == command.StatusDeleted:
+		out.Status = register.Deleted
+	default:
+		w.violate("a write has the result %v", status)
+	}
+	if out.Version == 0 && out.Status != register.Absent && out.Status != register.RefusedAbsent {
+		w.violate("an answer lacks its version: %+v", out) // the model would take it for a version that the client does not know
+	}
+	return out
+}
+
 // withdraw leaves out a write that has ended with an unknown outcome, and is now known to have no effect.
 func (e *pendingOp) withdraw() {
-	e.key.ops = slices.DeleteFunc(e.key.ops, func(op porcupine.Operation) bool { return op.Call == e.op.Call })
+	e.key.ops = slices.DeleteFunc(e.key.ops, func(op register.Op) bool { return op.Call == e.op.Call })
 }
 
 // shorten replaces a long value by its hash.
@@ -104,94 +129,39 @@ func shorten(v string) string {
 }
 
 // maxCheckSteps limits the search for one key's order, which may take exponential time. Most keys need a few thousand steps.
-const maxCheckSteps = 1_000_000
+const maxCheckSteps = 5_000_000
 
 // check checks that the history of every key is linearizable. It counts the keys for which it gives up.
 func (h *history) check(stats *Stats) error {
 	for _, k := range h.keys {
-		model, steps := k.model(), 0
-		step := model.Step
-		model.Step = func(state, in, out any) (bool, any) {
-			if steps++; steps > maxCheckSteps {
-				return false, state
-			}
-			return step(state, in, out)
-		}
-		switch {
-		case porcupine.CheckOperations(model, withoutLosers(k.ops)):
+		switch err := register.Check(k.initial, k.ops, maxCheckSteps); {
+		case err == nil:
 			stats.KeysChecked++
-		case steps > maxCheckSteps:
+		case errors.Is(err, register.ErrUndecided):
 			stats.KeysUndecided++
 		default:
-			return fmt.Errorf("key %q of partition %d: %d operations are not linearizable:\n%s", k.key, k.group, len(k.ops), k.describe())
+			return fmt.Errorf("key %q of partition %d: %w", k.key, k.group, err)
 		}
 	}
 	return nil
 }
 
-// withoutLosers leaves out writes of unknown outcome that cannot have taken effect, because each doubles the search. Of the writes
-// with a condition on one version at most one takes effect: the one that was acknowledged, or else the first whose value was read.
-// If a loser took effect all the same, the rest is not linearizable.
-func withoutLosers(ops []porcupine.Operation) []porcupine.Operation {
-	read := make(map[string]bool)
-	for _, op := range ops {
-		if _, out := parts(op); out.found {
-			read[out.value] = true
-		}
+// encodeWrite returns the command of a write.
+func encodeWrite(key string, in register.Request) []byte {
+	c := command.Command{Kind: command.KindPut, Key: []byte(key), Value: []byte(in.Value)}
+	if in.TTL > 0 {
+		c.TTL = command.Millis(in.TTL.Milliseconds()) + 1 // like package cluster
 	}
-	winners := make(map[command.Version]porcupine.Operation)
-	for _, op := range ops {
-		in, out := parts(op)
-		if in.cond != ifVersion || out.status == command.StatusConditionFailed {
-			continue
-		}
-		old, contested := winners[in.version]
-		if out.known || in.kind == put && read[in.value] && (!contested || old.Return == math.MaxInt64 && op.Call < old.Call) {
-			winners[in.version] = op
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(ops), func(op porcupine.Operation) bool {
-		in, out := parts(op)
-		winner, decided := winners[in.version]
-		return !out.known && in.cond == ifVersion && decided && winner.Call != op.Call
-	})
-}
-
-func parts(op porcupine.Operation) (input, output) {
-	in, _ := op.Input.(input)
-	out, _ := op.Output.(output)
-	return in, out
-}
-
-func (k *keyHistory) describe() string {
-	var s string
-	for _, op := range k.ops {
-		end := fmt.Sprint(op.Return)
-		if op.Return == math.MaxInt64 {
-			end = "?"
-		}
-		in, out := parts(op)
-		s += fmt.Sprintf("  client %d [%d, %s] %v → %v\n", op.ClientId, op.Call, end, in, out)
-	}
-	return s
-}
-
-// command returns the encoded command for a leader.
-func (in input) command(key string) []byte {
-	c := command.Command{Kind: command.KindPut, Key: []byte(key), Value: []byte(in.value)}
-	if in.ttl > 0 {
-		c.TTL = command.Millis(in.ttl.Milliseconds()) + 1 // like package cluster
-	}
-	if in.kind == del {
+	if in.Kind == register.Delete {
 		c.Kind = command.KindDelete
 	}
-	switch in.cond {
-	case ifAbsent:
+	switch in.Cond {
+	case register.IfAbsent:
 		c.Cond.IfNoneMatchAny = true
-	case ifPresent:
+	case register.IfPresent:
 		c.Cond.IfMatchAny = true
-	case ifVersion:
-		c.Cond.IfMatch = []command.Version{in.version}
+	case register.IfVersion:
+		c.Cond.IfMatch = []command.Version{command.Version(in.Version)}
 	}
 	return command.Append(nil, &c)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -18,11 +19,11 @@ func TestCompetingUnknownWritesAreChecked(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(Config{Seed: 1})
-			run := func(in input, rep reply) { w.history.end(w, w.history.begin(0, 0, "key", in), rep) }
+			run := func(in register.Request, rep reply) { w.history.end(w, w.history.begin(0, 0, "key", in), rep) }
 			created := command.Result{Status: command.StatusCreated, Version: 1}
-			run(input{kind: put, value: "first"}, reply{outcome: answered, result: created})
+			run(register.Request{Kind: register.Put, Value: "first"}, reply{outcome: answered, result: created})
 			for i := range 40 {
-				run(input{kind: put, value: fmt.Sprint("v", i), cond: ifVersion, version: 1}, reply{outcome: unknown})
+				run(register.Request{Kind: register.Put, Value: fmt.Sprint("v", i), Cond: register.IfVersion, Version: 1}, reply{outcome: unknown})
 			}
 			for i, value := range c.read {
 				rep := reply{outcome: answered, found: true}
@@ -30,7 +31,7 @@ func TestCompetingUnknownWritesAreChecked(t *testing.T) {
 				if !c.linearizable {
 					rep.item.Version += command.Version(i)
 				}
-				run(input{kind: get}, rep)
+				run(register.Request{Kind: register.Get}, rep)
 			}
 			err := w.history.check(&w.stats)
 			if (err == nil) != c.linearizable || w.stats.KeysUndecided > 0 {

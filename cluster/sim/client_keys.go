@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -47,7 +48,7 @@ func (c *client) next() {
 	key := c.w.key(c.w.rng.IntN(c.w.cfg.Keys))
 	in := c.randomInput(key)
 	c.execute(c.w.randomNode(), c.w.ring.Partition([]byte(key)), key, in, func(rep reply) {
-		if in.kind != get && rep.outcome == answered {
+		if in.Kind != register.Get && rep.outcome == answered {
 			c.readThroughOthers(key)
 		}
 		c.w.after(c.w.thinkTime(100*time.Millisecond), c.next)
@@ -62,7 +63,7 @@ func (w *world) writeBurst(gateway *node, p ring.PartitionID) {
 	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
 	for left := 1 + w.rng.IntN(3*keepEntries); left > 0; w.burstKeys++ {
 		if key := "burst/" + strconv.Itoa(w.burstKeys); w.ring.Partition([]byte(key)) == p {
-			c.execute(gateway, p, key, input{kind: put, value: w.history.newValue(w)}, func(reply) {})
+			c.execute(gateway, p, key, register.Request{Kind: register.Put, Value: w.history.newValue(w)}, func(reply) {})
 			left--
 		}
 	}
@@ -83,7 +84,7 @@ func (w *world) outgrowLog(gateway *node, p ring.PartitionID) {
 	var next func(reply)
 	next = func(reply) {
 		if left--; left >= 0 && !w.faultsEnded {
-			c.execute(gateway, p, key, input{kind: put, value: w.history.newValue(w) + strings.Repeat("0", logBytes/4)}, next)
+			c.execute(gateway, p, key, register.Request{Kind: register.Put, Value: w.history.newValue(w) + strings.Repeat("0", logBytes/4)}, next)
 		}
 	}
 	next(reply{})
@@ -94,48 +95,48 @@ func (c *client) readThroughOthers(key string) {
 	for i, n := range c.w.runningNodes() {
 		if c.w.chance(0.5) {
 			reader := &client{w: c.w, id: operators + i, seen: c.seen}
-			reader.execute(n, c.w.ring.Partition([]byte(key)), key, input{kind: get}, func(reply) {})
+			reader.execute(n, c.w.ring.Partition([]byte(key)), key, register.Request{Kind: register.Get}, func(reply) {})
 		}
 	}
 }
 
-func (c *client) randomInput(key string) input {
+func (c *client) randomInput(key string) register.Request {
 	rng := c.w.rng
-	in := input{kind: get}
+	in := register.Request{Kind: register.Get}
 	switch n := rng.IntN(10); {
 	case n < 5:
-		in.kind, in.value = put, c.w.history.newValue(c.w)
+		in.Kind, in.Value = register.Put, c.w.history.newValue(c.w)
 		if c.w.cfg.TTLs && c.w.chance(0.3) {
-			in.ttl = c.w.randomDuration(minTTL, maxTTL).Truncate(time.Millisecond)
+			in.TTL = c.w.randomDuration(minTTL, maxTTL).Truncate(time.Millisecond)
 		}
 	case n < 6:
-		in.kind = del
+		in.Kind = register.Delete
 	}
-	if in.kind == get {
+	if in.Kind == register.Get {
 		return in
 	}
 	switch n := rng.IntN(6); {
-	case n == 0 && in.kind == put:
-		in.cond = ifAbsent
+	case n == 0 && in.Kind == register.Put:
+		in.Cond = register.IfAbsent
 	case n == 1:
-		in.cond = ifPresent
+		in.Cond = register.IfPresent
 	case n <= 3 && c.seen[key] != 0:
-		in.cond, in.version = ifVersion, c.seen[key]
+		in.Cond, in.Version = register.IfVersion, uint64(c.seen[key])
 	}
 	return in
 }
 
 // execute sends a request through a gateway node and records it. If the gateway is down, the request fails at once.
-func (c *client) execute(gateway *node, p ring.PartitionID, key string, in input, then func(reply)) {
+func (c *client) execute(gateway *node, p ring.PartitionID, key string, in register.Request, then func(reply)) {
 	if gateway == nil || gateway.worker == nil {
 		then(reply{outcome: noEffect})
 		return
 	}
 	h := &c.w.history
-	in.at = c.w.now
+	in.At = c.w.now
 	entry := h.begin(c.id, p, key, in)
-	r := &request{kind: writeKey, group: p, key: []byte(key), data: in.command(key)}
-	if in.kind == get {
+	r := &request{kind: writeKey, group: p, key: []byte(key), data: encodeWrite(key, in)}
+	if in.Kind == register.Get {
 		r.kind, r.data = readKey, nil
 	}
 	r.refusedLate = entry.withdraw
@@ -153,13 +154,13 @@ func (c *client) execute(gateway *node, p ring.PartitionID, key string, in input
 }
 
 // recordVersion stores the version for later If-Match conditions.
-func (c *client) recordVersion(key string, in input, rep reply) {
+func (c *client) recordVersion(key string, in register.Request, rep reply) {
 	if rep.outcome != answered {
 		return
 	}
 	c.w.stats.Acked++
 	switch {
-	case in.kind == get:
+	case in.Kind == register.Get:
 		c.w.stats.Reads++
 		if !rep.found && c.seen[key] != 0 {
 			c.w.stats.MissingReads++

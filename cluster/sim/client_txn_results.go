@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/serial"
@@ -167,13 +168,13 @@ func (c *txnClient) plainPut(then func()) {
 	l := &c.w.workload
 	v := l.newValue()
 	list := slices.Concat(was.list, []serial.Value{v})
-	in := input{kind: put, value: string(l.encodeList(list)), cond: ifVersion, version: was.version}
+	in := register.Request{Kind: register.Put, Value: string(l.encodeList(list)), Cond: register.IfVersion, Version: uint64(was.version)}
 	if was.version == 0 {
-		in.cond = ifAbsent
+		in.Cond = register.IfAbsent
 	}
 	h, _ := l.begin(c.id, []serial.Op{serial.Read(serial.Key(key)), serial.Append(serial.Key(key), v)})
 	c.w.send(gateway, &request{
-		kind: writeKey, group: c.w.ring.Partition([]byte(key)), data: in.command(key), attemptTimeout: plainTimeout,
+		kind: writeKey, group: c.w.ring.Partition([]byte(key)), data: encodeWrite(key, in), attemptTimeout: plainTimeout,
 		done: func(rep reply) {
 			c.finishPut(key, was.list, list, h, rep)
 			then()

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -21,7 +22,7 @@ const operators = 100
 // changeState changes the cluster metadata by compare-and-set through a node, like package cluster.
 func (w *world) changeState(gateway *node, fn func(*meta.State) (*meta.State, error), done func(error)) {
 	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
-	c.execute(gateway, ring.MetaPartition, meta.Key, input{kind: get}, func(rep reply) {
+	c.execute(gateway, ring.MetaPartition, meta.Key, register.Request{Kind: register.Get}, func(rep reply) {
 		if rep.outcome != answered || !rep.found {
 			done(errRetry)
 			return
@@ -62,7 +63,7 @@ func (w *world) replaceState(c *client, gateway *node, s *meta.State, old comman
 		done(err)
 		return
 	}
-	in := input{kind: put, value: string(b), cond: ifVersion, version: old}
+	in := register.Request{Kind: register.Put, Value: string(b), Cond: register.IfVersion, Version: uint64(old)}
 	c.execute(gateway, ring.MetaPartition, meta.Key, in, func(rep reply) {
 		if rep.outcome != answered || rep.result.Status != command.StatusReplaced {
 			done(errRetry)

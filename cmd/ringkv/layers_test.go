@@ -15,6 +15,7 @@ var layers = []layer{
 	{pkg: "internal/freeport"}, // for tests and local clusters
 	{pkg: "internal/testlog"},  // for tests
 	{pkg: "internal/tier"},     // all tests may import it
+	{pkg: "internal/register"}, // for tests
 	{pkg: "internal/browser"},  // for tests
 	{pkg: "internal/textfile"},
 	{pkg: "internal/secret", deps: []string{"internal/textfile"}, tests: []string{"internal/testlog"}},
@@ -228,6 +229,7 @@ var layers = []layer{
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
 			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
+			"internal/register",
 		},
 	},
 
@@ -273,7 +275,7 @@ var layers = []layer{
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
-			"api", "api/client", "api/server", "storage/command",
+			"api", "api/client", "api/server", "storage/command", "internal/register",
 		},
 	},
 	{pkg: "recipes/discovery", deps: []string{"api/client"}},
@@ -284,7 +286,7 @@ var layers = []layer{
 	{pkg: "recipes/ratelimit", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/freeport", "internal/secret", "internal/testlog", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
@@ -323,7 +325,7 @@ var vendors = []vendor{
 // testVendors may be imported by all _test.go files, and by the named packages, which are test support themselves.
 var testVendors = []vendor{
 	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim"}},
-	{"github.com/anishathalye/porcupine", []string{"cluster/sim"}},
+	{"github.com/anishathalye/porcupine", []string{"internal/register"}},
 	{"go.uber.org/goleak", nil},
 	{"github.com/chromedp", []string{"internal/browser"}},
 	{"github.com/cockroachdb/datadriven", nil},

@@ -16,10 +16,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/anishathalye/porcupine"
-
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/register"
 	"github.com/ringkv/ringkv/txn/serial"
 )
 
@@ -52,14 +51,14 @@ const (
 
 // registerOp is a request for one key. Values are named by their numbers; 0 is an absent key.
 type registerOp struct {
-	kind       string // "get", "stale get", "put", "put if" or "delete"
-	key        string
-	value, old uint64 // what was read or written; what "put if" expects
-	version    api.Version
-	outcome    serial.Outcome
-	refused    bool // the condition was false
-	began, end time.Duration
-	line       string
+	kind         string // "get", "stale get", "put", "put if" or "delete"
+	key          string
+	value        uint64      // what was read or written
+	version, old api.Version // of value; what "put if" expects, 0 for an absent key
+	outcome      serial.Outcome
+	refused      bool // the condition was false
+	began, end   time.Duration
+	line         string
 }
 
 func (op *registerOp) isPut() bool { return op.kind == "put" || op.kind == "put if" }
@@ -112,7 +111,7 @@ func (r *registers) step(ctx context.Context, c *worker) {
 		if seen.value != 0 {
 			condition = client.IfMatch(seen.version)
 		}
-		r.put(ctx, c, &registerOp{kind: "put if", key: key, value: id, old: seen.value}, condition)
+		r.put(ctx, c, &registerOp{kind: "put if", key: key, value: id, old: seen.version}, condition)
 	default:
 		op := &registerOp{kind: "delete", key: key, began: r.now()}
 		r.record(c, op, c.Delete(ctx, key))
@@ -158,7 +157,7 @@ func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...
 
 func (r *registers) record(c *worker, op *registerOp, err error) {
 	op.end, op.outcome = r.now(), outcomeOf(err)
-	op.line = r.request(c, op.kind, op.began, err, "%s value %d (if %d) version %d", op.key, op.value, op.old, op.version)
+	op.line = r.request(c, op.kind, op.began, err, "%s value %d (if version %d) version %d", op.key, op.value, op.old, op.version)
 	r.keep(op)
 }
 
@@ -213,7 +212,7 @@ func (r *registers) check() {
 // checkRegister judges the operations of one key.
 func checkRegister(ops []*registerOp) error {
 	versions := map[uint64]api.Version{}
-	var history []porcupine.Operation
+	var history []register.Op
 	for _, op := range ops {
 		if op.outcome == serial.Committed && op.value != 0 && !written(ops, op.value, op.end) {
 			return fmt.Errorf("value %d was read, but its write had not begun or was reported as failed", op.value)
@@ -224,17 +223,12 @@ func checkRegister(ops []*registerOp) error {
 			}
 			versions[op.value] = op.version
 		}
-		switch {
-		case op.outcome == serial.Unknown:
-			history = append(history, porcupine.Operation{Input: op, Call: int64(op.began), Return: math.MaxInt64})
-		case op.refused, op.outcome == serial.Committed && op.kind != "stale get":
-			history = append(history, porcupine.Operation{Input: op, Call: int64(op.began), Return: int64(op.end)})
+		unknownWrite := op.outcome == serial.Unknown && op.kind != "get"
+		if op.kind != "stale get" && (unknownWrite || op.refused || op.outcome == serial.Committed) {
+			history = append(history, op.modelOp())
 		}
 	}
-	if !porcupine.CheckOperations(porcupine.Model{Init: func() any { return uint64(0) }, Step: stepRegister}, history) {
-		return errors.New("not linearizable")
-	}
-	return nil
+	return register.Check(register.Response{}, history, math.MaxInt)
 }
 
 // written reports whether a write of value may have taken effect by some time.
@@ -244,15 +238,25 @@ func written(ops []*registerOp, value uint64, by time.Duration) bool {
 	})
 }
 
-// stepRegister is the model. An operation with an unknown outcome never returns, so it may also come after all others.
-func stepRegister(state, input, _ any) (possible bool, next any) {
-	op := input.(*registerOp)
+// modelOp translates op for the model.
+func (op *registerOp) modelOp() register.Op {
+	in, out := register.Request{Kind: register.Put, Value: fmt.Sprint(op.value)}, register.Response{Status: register.Done, Version: uint64(op.version)}
 	switch {
+	case op.kind == "get" && op.value == 0:
+		in, out.Status = register.Request{Kind: register.Get}, register.Absent
 	case op.kind == "get":
-		return state == op.value, state
-	case op.kind == "put if" && state != op.old:
-		return op.outcome != serial.Committed, state
-	default:
-		return !op.refused || op.outcome == serial.Unknown, op.value
+		in, out.Status, out.Value = register.Request{Kind: register.Get}, register.Found, in.Value
+	case op.kind == "delete":
+		in = register.Request{Kind: register.Delete}
+	case op.kind == "put if" && op.old == 0:
+		in.Cond = register.IfAbsent
+	case op.kind == "put if":
+		in.Cond, in.Version = register.IfVersion, uint64(op.old)
 	}
+	if op.outcome == serial.Unknown {
+		out = register.Response{Status: register.Unknown}
+	} else if op.refused {
+		out = register.Response{Status: register.Refused}
+	}
+	return register.Op{Call: int64(op.began), Return: int64(op.end), Request: in, Response: out}
 }

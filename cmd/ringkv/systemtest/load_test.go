@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/register"
 )
 
 // load runs clients that read and write keys and records the history. It changes to new keys regularly, to limit the
@@ -31,7 +32,7 @@ type load struct {
 }
 
 func newLoad(f *fleet, keys int, every time.Duration) *load {
-	return &load{f: f, keys: keys, every: every, history: history{begun: time.Now()}, all: make(map[string]bool)}
+	return &load{f: f, keys: keys, every: every, history: history{begun: time.Now(), ops: make(map[string][]register.Op)}, all: make(map[string]bool)}
 }
 
 // run runs n clients until ctx ends.
@@ -63,10 +64,10 @@ func (l *load) step(c *client.Client, id, i int, rng *rand.Rand) {
 	case n < 4:
 		l.get(ctx, c, id, key)
 	case n < 8:
-		l.put(ctx, c, id, op{kind: 'p', key: key, value: value})
+		l.put(ctx, c, id, key, value, 0)
 	case n < 9:
 		if item, found := l.get(ctx, c, id, key); found {
-			l.put(ctx, c, id, op{kind: 'p', key: key, value: value, match: uint64(item.Version)})
+			l.put(ctx, c, id, key, value, item.Version)
 		}
 	default:
 		l.delete(ctx, c, id, key)
@@ -74,45 +75,48 @@ func (l *load) step(c *client.Client, id, i int, rng *rand.Rand) {
 }
 
 func (l *load) get(ctx context.Context, c *client.Client, id int, key string) (client.Item, bool) {
-	done := l.history.begin(id, op{kind: 'g', key: key})
+	done := l.history.begin(id, key, register.Request{Kind: register.Get})
 	item, err := c.Get(ctx, key)
 	switch {
 	case err == nil:
-		done(outcome{found: true, value: string(item.Value), version: uint64(item.Version)})
+		done(register.Response{Status: register.Found, Value: string(item.Value), Version: uint64(item.Version)})
 		return item, true
 	case errors.Is(err, client.ErrNotFound):
-		done(outcome{})
+		done(register.Response{Status: register.Absent})
 	default:
 		l.refuse(err) // a failed read is not part of the history
 	}
 	return client.Item{}, false
 }
 
-func (l *load) put(ctx context.Context, c *client.Client, id int, in op) {
-	done := l.history.begin(id, in)
+// put is conditional unless match is 0.
+func (l *load) put(ctx context.Context, c *client.Client, id int, key, value string, match api.Version) {
+	in := register.Request{Kind: register.Put, Value: value}
 	var opts []client.PutOption
-	if in.match != 0 {
-		opts = append(opts, client.IfMatch(api.Version(in.match)))
+	if match != 0 {
+		in.Cond, in.Version = register.IfVersion, uint64(match)
+		opts = append(opts, client.IfMatch(match))
 	}
-	res, err := c.Put(ctx, in.key, []byte(in.value), opts...)
+	done := l.history.begin(id, key, in)
+	res, err := c.Put(ctx, key, []byte(value), opts...)
 	l.wrote(done, uint64(res.Version), err)
 }
 
 func (l *load) delete(ctx context.Context, c *client.Client, id int, key string) {
-	done := l.history.begin(id, op{kind: 'd', key: key})
+	done := l.history.begin(id, key, register.Request{Kind: register.Delete})
 	l.wrote(done, 0, c.Delete(ctx, key))
 }
 
-func (l *load) wrote(done func(outcome), version uint64, err error) {
+func (l *load) wrote(done func(register.Response), version uint64, err error) {
 	switch {
 	case err == nil:
 		l.acked.Add(1)
-		done(outcome{version: version})
+		done(register.Response{Status: register.Done, Version: version})
 	case errors.Is(err, client.ErrConditionFailed):
-		done(outcome{failed: true})
+		done(register.Response{Status: register.Refused})
 	case errors.Is(err, client.ErrUnknownOutcome):
 		l.unknown.Add(1)
-		done(outcome{unknown: true})
+		done(register.Response{Status: register.Unknown})
 	default:
 		l.refuse(err)
 	}
