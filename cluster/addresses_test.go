@@ -50,7 +50,7 @@ func TestReturningNodeVotesForMemberThatJoinedMeanwhile(t *testing.T) {
 	r.awaitReady()
 	r.stop(3)
 	r.start(4)
-	r.wait("n4 is a member", r.running[4].isMember)
+	r.wait("n4 is a member", r.running[4].proc.IsMember)
 	r.change(2, func(s *meta.State) (*meta.State, error) { return s.Drain(1) })
 	r.awaitMetaVoters(2, 3, 4)
 	r.wait("no group needs n1", func() bool {

@@ -9,35 +9,13 @@ import (
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
-	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-)
-
-// The types of requests and answers. The originals document their fields.
-type (
-	// Item is a key as a read found it.
-	Item = keys.Item
-	// Write is a put or a delete.
-	Write = keys.Write
-	// List asks for one page of the keys in [Start, End), in byte order over all partitions.
-	List = keys.List
-	// Page is the result of a List.
-	Page = keys.Page
-	// LockRequest asks for a client lock.
-	LockRequest = keys.LockRequest
-	// Lock is a client lock that is held.
-	Lock = keys.Lock
-	// TokenRights is what the bearer of an access token may do.
-	TokenRights = keys.TokenRights
-	// Token is an access token as operators see it.
-	Token = keys.Token
-	// Restored says what a restore or an import brought.
-	Restored = backups.Restored
 )
 
 // The requests of clients and coordinators. Each part of the node serves its own.
@@ -187,7 +165,7 @@ func (n *Node) AskTxn(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 
 // answerTxn has the coordinator of this node answer an AskTxn.
 func (n *Node) answerTxn(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
-	if n.cfg.OnTxn == nil || !n.isMember() {
+	if n.cfg.OnTxn == nil || !n.proc.IsMember() {
 		return nil, ErrNotMember
 	}
 	return n.cfg.OnTxn(ctx, from, body)
@@ -196,10 +174,10 @@ func (n *Node) answerTxn(ctx context.Context, from ring.NodeID, body []byte) ([]
 // Who this node is, and the members of its cluster.
 
 // ID is this node's number, 0 until it is a member.
-func (n *Node) ID() ring.NodeID { return n.self() }
+func (n *Node) ID() ring.NodeID { return n.proc.ID() }
 
 // ClusterID is the cluster's, "" until the node is a member.
-func (n *Node) ClusterID() string { return n.identity.Load().ClusterID }
+func (n *Node) ClusterID() string { return n.proc.Identity().ClusterID }
 
 // Ring maps keys to partitions; nil until the node is a member.
 func (n *Node) Ring() *ring.Ring { return n.router.Ring() }
@@ -207,22 +185,24 @@ func (n *Node) Ring() *ring.Ring { return n.router.Ring() }
 // LeadsMeta reports whether this node believes that it leads the metadata group: a hint for jobs that one node of the cluster
 // should do.
 func (n *Node) LeadsMeta() bool {
-	return n.isMember() && n.router.Leader(ring.MetaPartition) == n.self()
+	return n.proc.IsMember() && n.router.Leader(ring.MetaPartition) == n.ID()
 }
 
 // Incarnation is the number of this start: higher than that of every earlier start of this node, and no other process ever has it.
 // It is 0 until a majority of the metadata group has stored it, soon after the start or the admission.
-func (n *Node) Incarnation() uint64 { return n.incarnation.current() }
+func (n *Node) Incarnation() uint64 { return n.incarnation.Current() }
 
 // AwaitIncarnation waits until Incarnation is confirmed and returns it. Errors: the cause of ctx's end, or why the node stops.
-func (n *Node) AwaitIncarnation(ctx context.Context) (uint64, error) { return n.incarnation.wait(ctx) }
+func (n *Node) AwaitIncarnation(ctx context.Context) (uint64, error) { return n.incarnation.Wait(ctx) }
 
 // RenewIncarnation gives this process another number, higher than its present one, as if it had started again. Errors:
 // ErrUnavailable, ErrUnknownOutcome; then the node may have one more number, which it never uses.
-func (n *Node) RenewIncarnation(ctx context.Context) (uint64, error) { return n.incarnation.renew(ctx) }
+func (n *Node) RenewIncarnation(ctx context.Context) (uint64, error) { return n.incarnation.Renew(ctx) }
 
 // Incarnations lists those of all nodes that ever were members, as this node has heard, by number. Error: ErrNotMember.
-func (n *Node) Incarnations() ([]Incarnations, error) { return incarnationsOf(n.router.State()) }
+func (n *Node) Incarnations() ([]Incarnations, error) {
+	return membership.IncarnationsOf(n.router.State())
+}
 
 // TxnKey returns the key with which transaction IDs are signed, "" until the node is a member. Clients must not learn it.
 func (n *Node) TxnKey() string {
@@ -239,7 +219,7 @@ func (n *Node) HasIncarnation(ctx context.Context, node ring.NodeID, number uint
 			return true, nil
 		}
 	}
-	s, _, err := n.clusterState.read(ctx)
+	s, err := n.clusterState.ReadState(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -250,36 +230,43 @@ func (n *Node) HasIncarnation(ctx context.Context, node ring.NodeID, number uint
 // SetForgotten has the metadata group record that all incarnations of a node below first are forgotten in every group. It may be
 // repeated. Errors: meta.ErrAlive, ErrUnavailable; ErrUnknownOutcome.
 func (n *Node) SetForgotten(ctx context.Context, id ring.NodeID, first uint64) error {
-	return n.clusterState.setForgotten(ctx, id, first)
+	return n.clusterState.SetForgotten(ctx, id, first)
 }
 
 // Drain moves all replicas off a member. It stays a member and serves requests. Drain returns at once; Moves says what is left
 // to do. Errors: ErrUnknownNode, ErrLeft, ErrLastNode, ErrNotMember if this node is none, and those of a write. It may be
 // repeated.
 func (n *Node) Drain(ctx context.Context, id ring.NodeID) (Member, error) {
-	return n.members.drain(ctx, id)
+	return n.members.Drain(ctx, id)
 }
 
 // Remove moves all replicas off a member. Then the member stops and leaves the cluster. One that is dead leaves as soon as the
 // others have its replicas. Remove returns at once. Errors: as Drain, but a member that has left is none.
 func (n *Node) Remove(ctx context.Context, id ring.NodeID) (Member, error) {
-	return n.members.remove(ctx, id)
+	return n.members.Remove(ctx, id)
 }
 
 // Refill cancels Drain and Remove until the node has left. Errors: as Drain.
 func (n *Node) Refill(ctx context.Context, id ring.NodeID) (Member, error) {
-	return n.members.refill(ctx, id)
+	return n.members.Refill(ctx, id)
+}
+
+// SetReplicas changes the number of replicas of every partition, 1 to MaxReplicas, and of the metadata group's voters. It returns once
+// that is recorded; Moves says what is left to do. The present number always succeeds. Errors: ErrReplicasRefused, ErrChangeUnderWay,
+// ErrUpgradePending, ErrNotMember, and those of a write.
+func (n *Node) SetReplicas(ctx context.Context, replicas int) error {
+	return n.members.SetReplicas(ctx, replicas)
 }
 
 // FindMember returns the node with an ID, in decimal, or else with a name: see meta.State.Find. Errors: ErrUnknownNode, ErrNotMember,
 // ErrUnavailable.
 func (n *Node) FindMember(ctx context.Context, idOrName string) (ring.NodeID, error) {
-	return n.members.find(ctx, idOrName)
+	return n.members.Find(ctx, idOrName)
 }
 
 // Moves asks the leaders which partitions are not where they belong, and returns them in order: after a change of members, all that
 // it moves until they have arrived. Errors: ErrNotMember, ErrUnavailable if a partition has no leader.
-func (n *Node) Moves(ctx context.Context) ([]Move, error) { return n.groups.moves(ctx) }
+func (n *Node) Moves(ctx context.Context) ([]Move, error) { return n.members.Moves(ctx) }
 
 // Health asks all members how they are, and judges the cluster. Error: ErrNotMember.
 func (n *Node) Health(ctx context.Context) (health.Report, error) { return n.monitor.Health(ctx) }
@@ -300,7 +287,7 @@ func (n *Node) Hot(ctx context.Context) (monitor.Hot, error) { return n.monitor.
 
 // Plan returns what a change would move. Nothing changes. Errors: those of the change itself, ErrNameTaken among them.
 func (n *Node) Plan(ctx context.Context, c Change) (Plan, error) {
-	return n.members.plan(ctx, &n.groups, c)
+	return n.members.Plan(ctx, c, n.cfg.CopyBytesPerSecond)
 }
 
 // Memory is the node's budget, for the server and the transactions of this module.
@@ -311,13 +298,13 @@ func (n *Node) Recorder() *history.Recorder { return &n.recorder }
 
 // Describe returns what this node knows of the cluster. While replicas move, it asks the other nodes where they are, as Places and Locate
 // do. That takes a second if one does not answer. Error: ErrNotMember.
-func (n *Node) Describe() (Description, error) { return n.members.describe() }
+func (n *Node) Describe() (Description, error) { return n.members.Describe() }
 
 // Places returns where every partition is, and the epoch of that knowledge. Error: ErrNotMember.
-func (n *Node) Places() ([]Place, uint32, error) { return n.members.places() }
+func (n *Node) Places() ([]Place, uint32, error) { return n.members.Places() }
 
 // Locate returns where a key is. Error: ErrNotMember.
-func (n *Node) Locate(key []byte) (Place, error) { return n.members.locate(key) }
+func (n *Node) Locate(key []byte) (Place, error) { return n.members.Locate(key) }
 
 // Partition returns the partition of a key. Error: ErrNotMember.
 func (n *Node) Partition(key []byte) (ring.PartitionID, error) { return n.router.Partition(key) }
@@ -326,17 +313,17 @@ func (n *Node) Partition(key []byte) (ring.PartitionID, error) { return n.router
 func (n *Node) Level() feature.Level { return n.peers.ClusterLevel() }
 
 // Upgrade returns the feature level and the members' builds as this node has heard of them. Error: ErrNotMember.
-func (n *Node) Upgrade(ctx context.Context) (Upgrade, error) { return n.upgrades.status(ctx) }
+func (n *Node) Upgrade(ctx context.Context) (Upgrade, error) { return n.upgrades.Status(ctx) }
 
 // HoldUpgrade forbids the cluster to raise its feature level, or allows it again. Errors: ErrUnavailable, ErrUnknownOutcome.
-func (n *Node) HoldUpgrade(ctx context.Context, hold bool) error { return n.upgrades.hold(ctx, hold) }
+func (n *Node) HoldUpgrade(ctx context.Context, hold bool) error { return n.upgrades.Hold(ctx, hold) }
 
 // FinishUpgrade raises the feature level now. Errors: *meta.OldBuildsError; ErrUnavailable, ErrUnknownOutcome.
-func (n *Node) FinishUpgrade(ctx context.Context) error { return n.upgrades.finish(ctx) }
+func (n *Node) FinishUpgrade(ctx context.Context) error { return n.upgrades.Finish(ctx) }
 
 // Ready returns nil if this node has caught up with the leaders since its start and reaches a leader, else what it waits for.
 // Partitions that have lost their leader do not count while others have one: otherwise no node would be ready.
-func (n *Node) Ready(ctx context.Context) error { return n.readiness.check(ctx) }
+func (n *Node) Ready(ctx context.Context) error { return n.readiness.Check(ctx) }
 
 // CreateToken stores an access token by its hash. ttl 0 means that it does not expire. Errors: as Write.
 func (n *Node) CreateToken(ctx context.Context, hash [32]byte, t TokenRights, ttl time.Duration) (Token, error) {
@@ -357,5 +344,5 @@ func (n *Node) RevokeToken(ctx context.Context, id string) error { return n.toke
 // TokensAreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
 // metadata group, and returns false if it is not sure when ctx ends.
 func (n *Node) TokensAreCurrent(ctx context.Context) bool {
-	return n.isMember() && n.tokens.AreCurrent(ctx)
+	return n.proc.IsMember() && n.tokens.AreCurrent(ctx)
 }

@@ -8,25 +8,64 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
+	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/ring"
 )
+
+// begin starts the worker if this node is a member or forms a cluster alone. Then it answers other nodes and starts the periodic work.
+func (n *Node) begin() error {
+	if !n.proc.Identity().Member() && len(n.cfg.Join) == 0 && n.cfg.Expect == 0 {
+		if err := n.formAlone(); err != nil {
+			return err
+		}
+	}
+	if n.proc.Identity().Member() || n.cfg.Expect == 0 {
+		n.formation.Abstain()
+	}
+	if n.proc.Identity().Member() {
+		if err := n.serve(); err != nil {
+			return err
+		}
+		if err := n.gossip.UpdateMeta(); err != nil {
+			return err
+		}
+	}
+	n.peers.Start()
+	for _, task := range []func(){
+		func() { n.formation.Run(n.ctx) },
+		n.control,
+		n.disk.Watch,
+		n.compactor.Run,
+		func() { n.scrubber.RunWith(n.ctx, n.repairer.Repair) },
+		func() { n.checker.Run(n.ctx) },
+		n.monitor.Run,
+		func() { n.balancer.Run(n.ctx) },
+		func() { n.balancer.RunPlanner(n.ctx, n.monitor.Load) },
+		func() { n.router.Announce(n.ctx, n.leading) },
+		n.addresses.SitOutQuarantine,
+		func() { n.addresses.Watch(n.cfg.Join) },
+		func() { n.router.WatchReach(n.ctx, n.onReach) },
+	} {
+		n.tasks.Go(task)
+	}
+	return nil
+}
 
 // control has this node join or form a cluster if it is no member, and then does a member's periodic work.
 func (n *Node) control() {
-	if !n.isMember() {
+	if !n.proc.IsMember() {
 		if err := n.join(); err != nil {
-			n.fail(err)
+			n.proc.Fail(err)
 		}
 	}
-	n.controller.run()
+	n.controller.Run()
 }
 
 func (n *Node) join() error {
-	admitted, formed, err := n.joiner.join(n.ctx)
+	admitted, formed, err := n.joiner.Join(n.ctx)
 	switch {
 	case err != nil:
 		return err
@@ -35,7 +74,7 @@ func (n *Node) join() error {
 			return err
 		}
 	case admitted != nil:
-		if err := n.saveMembership(admitted.ClusterID, admitted.Node); err != nil {
+		if err := n.proc.SaveMembership(admitted.ClusterID, admitted.Node); err != nil {
 			return err
 		}
 		n.logger.Info("joined cluster", "cluster", admitted.ClusterID, "node", admitted.Node)
@@ -49,16 +88,6 @@ func (n *Node) join() error {
 		n.onState(admitted.State)
 	}
 	return n.serve()
-}
-
-func (n *Node) saveMembership(clusterID string, node ring.NodeID) error {
-	id := *n.identity.Load()
-	id.ClusterID, id.Node = clusterID, node
-	if err := id.Save(n.cfg.DataDir); err != nil {
-		return err
-	}
-	n.identity.Store(&id)
-	return nil
 }
 
 // formAlone makes this node a cluster of one.
@@ -75,14 +104,14 @@ func (n *Node) formAlone() error {
 
 // found makes this node one of the first members of a new cluster, which begins at a feature level.
 func (n *Node) found(s *meta.State, level feature.Level) error {
-	me, ok := s.Member(n.identity.Load().UUID)
+	me, ok := s.Member(n.proc.Identity().UUID)
 	if !ok {
 		return errors.New("form cluster: this node is not among the first members")
 	}
 	if err := worker.Bootstrap(n.log, n.engine, s, me.ID, level); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
-	if err := n.saveMembership(s.ClusterID, me.ID); err != nil {
+	if err := n.proc.SaveMembership(s.ClusterID, me.ID); err != nil {
 		return err
 	}
 	names := make([]string, len(s.Nodes))
@@ -96,12 +125,12 @@ func (n *Node) found(s *meta.State, level feature.Level) error {
 // serve starts the worker of a node that is a member.
 func (n *Node) serve() error {
 	w, err := worker.Open(worker.Config{
-		Node: n.self(), Log: n.log, Engine: n.engine, Outbox: outbox{n},
+		Node: n.ID(), Log: n.log, Engine: n.engine, Outbox: outbox{n},
 		OpenSnapshot: n.openSnapshot,
 		States:       n.executor.StateListener(),
 		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
-		Losses: losses{n.tables, n.engine}, OnDamage: n.scrubber.Report,
+		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, GroupCommitDelay: groupCommitDelay,
@@ -115,15 +144,15 @@ func (n *Node) serve() error {
 	n.executor.Start(w, n.engine)
 	n.tasks.Go(func() {
 		if err := n.executor.Run(n.ctx); err != nil {
-			n.fail(n.addDataDir(err))
+			n.proc.Fail(n.addDataDir(err))
 		}
 	})
 	n.tasks.Go(func() { n.executor.RunReads(n.ctx) })
-	close(n.member)
-	n.tasks.Go(n.incarnation.begin)
-	n.tasks.Go(n.readiness.catchUp)
+	n.proc.SetMember()
+	n.tasks.Go(n.incarnation.Begin)
+	n.tasks.Go(n.readiness.CatchUp)
 	n.tasks.Go(func() { n.tokens.KeepDated(n.ctx, n.logger) })
-	n.tasks.Go(n.warnOfIgnoredSettings)
+	n.tasks.Go(func() { n.controller.WarnOfIgnoredSettings(n.cfg.given.partitions, n.cfg.given.replicas) })
 	return nil
 }
 

@@ -6,16 +6,22 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
+
+// The worker, the transport and the router are built before the parts that consume their events, and call these methods. None is called
+// before begin, when all parts exist.
 
 // onState is called by the worker when the cluster state has changed.
 func (n *Node) onState(s *meta.State) {
 	n.router.SetState(s)
-	n.addresses.dialMembers()
-	n.incarnation.check(s)
+	n.addresses.DialMembers()
+	n.incarnation.Check(s)
 	n.router.AnnounceSoon()
 }
 
@@ -23,9 +29,9 @@ func (n *Node) onState(s *meta.State) {
 func (n *Node) onLead(p ring.PartitionID, leader replica.ID, term uint64) {
 	n.router.Learn(p, leader.Node(), term)
 	if p == ring.MetaPartition {
-		n.addresses.metaLeader.Store(uint32(leader.Node()))
+		n.addresses.SetMetaLeader(leader.Node())
 	}
-	if leader.Node() == n.self() {
+	if leader.Node() == n.ID() {
 		n.router.AnnounceSoon()
 	}
 }
@@ -37,9 +43,29 @@ func (n *Node) onPeer(id ring.NodeID, connected bool) {
 		n.executor.Do(func(w *worker.Worker) { w.NodeDisconnected(id) })
 		return
 	}
-	n.duplicates.streamAccepted(id)
+	n.duplicates.StreamAccepted(id)
 	n.executor.Do(func(w *worker.Worker) { w.NodeConnected(id) })
 	n.router.AnnounceSoon()
+}
+
+// streamIdentity is who this node is on new streams. A quarantined node is nobody, so it has none.
+func (n *Node) streamIdentity() transport.Identity {
+	if n.duplicates.Quarantined() {
+		return transport.Identity{}
+	}
+	id := n.proc.Identity()
+	return transport.Identity{Cluster: id.ClusterID, Node: id.Node}
+}
+
+func (n *Node) onStreamRefused(id ring.NodeID)          { n.duplicates.StreamRefused(id) }
+func (n *Node) onHigherLevel(level feature.Level) error { return n.upgrades.Adopt(level) }
+
+// answerInline answers the requests of other nodes that must wait for nothing.
+func (n *Node) answerInline(from ring.NodeID, method uint8, body []byte) (resp []byte, ok bool) {
+	if router.Number(method) == router.NumberProbe {
+		return n.balancer.Answer(), true
+	}
+	return n.executor.AnswerReadIndex(from, method, body)
 }
 
 func (n *Node) onReach(r worker.Reachability) {
@@ -49,12 +75,12 @@ func (n *Node) onReach(r worker.Reachability) {
 // leading returns the groups that this node leads. The router learns them in the worker's turn: after that turn the worker may
 // already have reported the loss of one, which must not be overwritten.
 func (n *Node) leading() []wire.Leader {
-	if !n.isMember() {
+	if !n.proc.IsMember() {
 		return nil
 	}
 	led, err := executor.Ask(n.ctx, n.executor, func(w *worker.Worker) (led []wire.Leader) {
 		w.Led(func(p ring.PartitionID, term uint64) {
-			n.router.Learn(p, n.self(), term)
+			n.router.Learn(p, n.ID(), term)
 			led = append(led, wire.Leader{Partition: uint16(p), Term: term})
 		})
 		return led

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/formation"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/ring"
@@ -53,7 +54,7 @@ type Config struct {
 
 	// DeadAfter is for how long a node must be gone before its replicas are placed elsewhere. Default 5 min.
 	DeadAfter time.Duration
-	// MinFreeBytes is the disk space that should stay free (see diskGuard). With less, this node transfers its leaderships, and
+	// MinFreeBytes is the disk space that should stay free (see upkeep.DiskGuard). With less, this node transfers its leaderships, and
 	// puts are refused if too few replicas have space; with less than half it takes no puts, with less than a quarter only reads.
 	// The engine needs that quarter for itself. Default 512 MiB.
 	MinFreeBytes int64
@@ -153,7 +154,7 @@ func (c Config) logSegment() int64 { return min(max(c.RaftLogBytes/16, 2<<20), 1
 const MaxNameBytes = 64
 
 // MaxReplicas is the largest number of replicas of a partition. A write waits for five of nine.
-const MaxReplicas = 9
+const MaxReplicas = membership.MaxReplicas
 
 // validate checks a Config that has its defaults.
 func (c Config) validate() error {
@@ -171,7 +172,7 @@ func (c Config) validate() error {
 	case c.HeartbeatTicks >= c.ElectionTicks:
 		return errors.New("heartbeats must be more frequent than elections")
 	}
-	if err := checkReplicas(c.Replicas); err != nil {
+	if err := membership.CheckReplicas(c.Replicas); err != nil {
 		return err
 	}
 	if _, err := ring.New(c.Partitions); err != nil {

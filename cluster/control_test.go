@@ -21,7 +21,7 @@ func TestRemovedNodeStaysMemberWhileItVotesOnMetadata(t *testing.T) {
 	s = r.change(1, func(s *meta.State) (*meta.State, error) { return s.Remove(3) })
 	removed, _ := s.Node(3)
 	for _, n := range r.running {
-		n.controller.newPlacementController().FinishRemove(t.Context(), s, removed)
+		n.controller.NewPlacement().FinishRemove(t.Context(), s, removed)
 	}
 	if n3, _ := r.state(1).Node(3); n3.State != meta.Draining {
 		t.Errorf("n3 is %s while it votes", n3.State)

@@ -78,7 +78,7 @@ func (c *testCluster) damageLedger(i, key int) {
 }
 
 func (c *testCluster) leaderIndex(p ring.PartitionID) int {
-	return slices.IndexFunc(c.nodes, func(n *Node) bool { return n.self() == c.nodes[0].router.Leader(p) })
+	return slices.IndexFunc(c.nodes, func(n *Node) bool { return n.ID() == c.nodes[0].router.Leader(p) })
 }
 
 // wantLedger reads all keys through node i. Those in lost must fail with ErrCorrupt, the others have their new values.
@@ -263,5 +263,5 @@ func TestRepairUnderSteadyWrites(t *testing.T) {
 			_ = write(ctx, "hot")
 		}
 	})
-	c.must("the first attempt", c.nodes[(c.leaderIndex(0)+1)%3].restorer.try(t.Context(), 0, nil))
+	c.must("the first attempt", c.nodes[(c.leaderIndex(0)+1)%3].repairer.Try(t.Context(), 0, nil))
 }

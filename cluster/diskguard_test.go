@@ -53,7 +53,7 @@ func (c *testCluster) fill(free int64, nodes ...int) {
 					full++
 				}
 			}
-			if len(n.disk.lowDiskNodes()) != known || len(listed(&n.disk.fullDisk)) != full {
+			if len(n.disk.LowDiskNodes()) != known || len(n.disk.FullDiskNodes()) != full {
 				return false
 			}
 		}
@@ -196,6 +196,6 @@ func TestMetadataOnFullDisks(t *testing.T) {
 	c.fill(none, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	_, err := c.nodes[0].clusterState.change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
+	_, err := c.nodes[0].clusterState.Change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
 	c.must("change the State", err)
 }

@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"errors"
-
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/local"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -54,11 +54,11 @@ var (
 	// ErrReplicasRefused is returned when the number of replicas cannot be changed safely. Nothing was done.
 	ErrReplicasRefused = meta.ErrReplicasRefused
 	// ErrChangeUnderWay is returned for a change of the number of replicas while replicas move. Nothing was done.
-	ErrChangeUnderWay = errors.New("another change is under way")
+	ErrChangeUnderWay = membership.ErrChangeUnderWay
 	// ErrDuplicateNode is why a node stopped that found another process running with its identity.
-	ErrDuplicateNode = errors.New("another process runs with this node's identity")
+	ErrDuplicateNode = membership.ErrDuplicateNode
 	// ErrConflictingLog is why a node stopped, and does not start again, whose replica has committed other entries than its leader.
-	ErrConflictingLog = errors.New("this node's data conflicts with that of the other nodes")
+	ErrConflictingLog = local.ErrConflictingLog
 	// ErrClosed is returned by a node that is stopping. Nothing was done.
 	ErrClosed = router.ErrClosed
 )

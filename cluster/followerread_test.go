@@ -27,14 +27,14 @@ func TestFollowersServeReads(t *testing.T) {
 				return ok
 			})
 			if err != nil || string(item.Value) != key || item.Partition != p || item.TTL <= 0 || item.TTL > time.Hour+time.Millisecond {
-				t.Errorf("%s at node %d: %+v, %v", key, n.self(), item, err)
+				t.Errorf("%s at node %d: %+v, %v", key, n.ID(), item, err)
 			}
 			c.wait("a read of a missing key at a follower", func() (ok bool) {
 				_, ok, err = n.store.GetAsFollower(t.Context(), p, []byte("missing"))
 				return ok
 			})
 			if !errors.Is(err, engine.ErrNotFound) {
-				t.Errorf("a missing key at node %d: %v", n.self(), err)
+				t.Errorf("a missing key at node %d: %v", n.ID(), err)
 			}
 			c.wait("several keys at a follower", func() bool {
 				set, ok, _ := n.txns.ReadKeysAsFollower(t.Context(), p, [][]byte{[]byte(key), []byte("missing")})

@@ -140,7 +140,7 @@ func startSix(t *testing.T, peers []string, w *cutNetwork) (nodes []*Node) {
 func clustersOf(nodes []*Node) map[string]int {
 	ids := map[string]int{}
 	for _, n := range nodes {
-		if id := n.identity.Load(); id.Member() {
+		if id := n.proc.Identity(); id.Member() {
 			ids[id.ClusterID]++
 		}
 	}

@@ -43,11 +43,11 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		for i := range 120 {
 			n, key := c.nodes[i%3], fmt.Appendf(nil, "key/%d", i)
 			if _, err := n.Get(t.Context(), key, false); !errors.Is(err, ErrRestoring) {
-				t.Fatalf("get at node %d: %v", n.self(), err)
+				t.Fatalf("get at node %d: %v", n.ID(), err)
 			}
 			p, _ := n.Partition(key)
 			if _, err := n.ReadKeys(t.Context(), p, [][]byte{key}, nil); !errors.Is(err, ErrRestoring) {
-				t.Fatalf("read-only transaction at node %d: %v", n.self(), err)
+				t.Fatalf("read-only transaction at node %d: %v", n.ID(), err)
 			}
 		}
 	})

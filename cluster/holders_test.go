@@ -14,15 +14,15 @@ func TestReplicasOfAStuckDrain(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	c.must("close", c.nodes[2].Close())
-	id := c.nodes[1].self()
-	c.wait("the others miss n3", func() bool { return !c.nodes[0].members.alive(c.nodes[2].self()) })
+	id := c.nodes[1].ID()
+	c.wait("the others miss n3", func() bool { return !c.nodes[0].liveness.Alive(c.nodes[2].ID()) })
 	if _, err := c.nodes[0].Drain(t.Context(), id); !errors.Is(err, ErrLastNode) || !strings.Contains(err.Error(), "n3 is down") {
 		t.Errorf("drain: %v", err)
 	}
 	if _, err := c.nodes[0].Plan(t.Context(), Change{Remove: []string{"n2"}}); !errors.Is(err, ErrLastNode) {
 		t.Errorf("plan: %v", err)
 	}
-	s, err := c.nodes[0].clusterState.change(t.Context(), func(s *meta.State) (*meta.State, error) { return s.Drain(id) }) // n3 fails just afterwards
+	s, err := c.nodes[0].clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) { return s.Drain(id) }) // n3 fails just afterwards
 	c.must("drain", err)
 	for _, n := range c.nodes[:2] {
 		c.wait("the node hears of the drain", func() bool { return n.router.State().Epoch >= s.Epoch })

@@ -15,7 +15,7 @@ func TestHigherIncarnation(t *testing.T) {
 	c := newTestCluster(t, 1)
 	n := c.nodes[0]
 	begin := func(run string) {
-		_, err := n.clusterState.change(t.Context(), func(s *meta.State) (*meta.State, error) {
+		_, err := n.clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) {
 			next, _, err := s.StartIncarnation(1, run)
 			return next, err
 		})
@@ -24,7 +24,7 @@ func TestHigherIncarnation(t *testing.T) {
 	if _, err := n.AwaitIncarnation(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	begin(n.instanceID)
+	begin(n.proc.InstanceID)
 	c.must("put", c.put(0, "k"))
 	c.must("run", n.Err())
 	begin("another")

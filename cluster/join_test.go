@@ -39,7 +39,7 @@ func (r *roster) propose(i int, q bootstrap.Request, steps ...bootstrap.Step) {
 			return json.Unmarshal(w.Body.Bytes(), &reply) == nil && (reply.Granted || reply.Formed)
 		})
 		if q.Step == bootstrap.Formed {
-			r.wait("it is a member", n.isMember)
+			r.wait("it is a member", n.proc.IsMember)
 		}
 	}
 	r.stop(i)

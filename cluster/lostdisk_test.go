@@ -25,10 +25,10 @@ func (r *roster) wantWaits(i int, log *nodeLog, texts ...string) {
 	r.t.Helper()
 	n := r.running[i]
 	for _, text := range texts {
-		r.wait("the log to say: "+text, func() bool { return n.isMember() || log.contains(text) })
+		r.wait("the log to say: "+text, func() bool { return n.proc.IsMember() || log.contains(text) })
 	}
-	if n.isMember() || n.Err() != nil {
-		r.t.Fatalf("the empty n%d is member %d; it stopped with: %v", i, n.self(), n.Err())
+	if n.proc.IsMember() || n.Err() != nil {
+		r.t.Fatalf("the empty n%d is member %d; it stopped with: %v", i, n.ID(), n.Err())
 	}
 }
 
@@ -75,7 +75,7 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 			r.wantWaits(3, log, "partition 0 has no majority without it")
 			r.stop(3)
 			r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[2].UUID })
-			r.wait("the new n3 is admitted", r.running[3].isMember)
+			r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
 			if old, _ := r.state(1).Node(3); old.State != meta.Left {
 				t.Errorf("the old n3 is %s", old.State)
 			}
@@ -115,5 +115,5 @@ func TestLostDiskIsReplacedBesideAnotherOutage(t *testing.T) {
 	r.found(s)
 	r.start(1, 2)
 	r.startEmpty(3)
-	r.wait("the new n3 is admitted", r.running[3].isMember)
+	r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
 }

@@ -134,7 +134,7 @@ func (r *roster) awaitLeaders(via int) {
 		r.wait(fmt.Sprint("a leader of group ", p), func() bool {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Second)
 			defer cancel()
-			_, err := r.running[via].groups.members(ctx, p)
+			_, err := r.running[via].groups.Members(ctx, p)
 			return err == nil
 		})
 	}
@@ -162,7 +162,7 @@ func (r *roster) change(via int, fn func(*meta.State) (*meta.State, error)) (s *
 	r.wait("a change of the cluster state", func() bool {
 		ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Second)
 		defer cancel()
-		s, _ = r.running[via].clusterState.change(ctx, fn)
+		s, _ = r.running[via].clusterState.Change(ctx, fn)
 		return s != nil
 	})
 	return s

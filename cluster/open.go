@@ -1,20 +1,16 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/diskspace"
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/gossip"
-	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -30,8 +26,8 @@ import (
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
-func (n *Node) openDisk(id datadir.Identity) (err error) {
-	dir := n.cfg.DataDir
+func (n *Node) openDisk() (err error) {
+	dir, id := n.cfg.DataDir, n.proc.Identity()
 	defer func() { err = diskspace.Explain(err, dir) }()
 	if !id.Member() {
 		if err := datadir.Clear(dir); err != nil {
@@ -65,7 +61,7 @@ func (n *Node) openDisk(id datadir.Identity) (err error) {
 }
 
 // openLog opens the raft log. The engine has the index that the log must have reached.
-func (n *Node) openLog(id datadir.Identity) error {
+func (n *Node) openLog(id *datadir.Identity) error {
 	v := n.engine.View()
 	record, err := layout.DurableLogRecord(v)
 	v.Close()
@@ -93,14 +89,8 @@ func (n *Node) openPeers() error {
 	}
 	n.peers, err = transport.New(transport.Config{
 		TLS: n.cfg.PeerTLS, AcceptPlain: n.cfg.AcceptPlain, SendPlain: n.cfg.SendPlain,
-		Identity: func() transport.Identity {
-			if n.duplicates.quarantined() {
-				return transport.Identity{} // no streams
-			}
-			id := n.identity.Load()
-			return transport.Identity{Cluster: id.ClusterID, Node: id.Node}
-		},
-		InstanceID:      n.instanceID,
+		Identity:        n.streamIdentity,
+		InstanceID:      n.proc.InstanceID,
 		Listener:        ln,
 		Handler:         n.router,
 		HandleInline:    n.answerInline,
@@ -108,8 +98,8 @@ func (n *Node) openPeers() error {
 		OnRaft:          func(_ ring.NodeID, batch []wire.RaftMessage) { n.executor.Deliver(batch) },
 		OnLeaders:       n.router.LearnAnnounced,
 		OnPeer:          n.onPeer,
-		OnDuplicateNode: n.duplicates.streamRefused,
-		Adopt:           n.upgrades.adopt,
+		OnDuplicateNode: n.onStreamRefused,
+		Adopt:           n.onHigherLevel,
 		Logger:          n.logger,
 		Dial:            n.cfg.dial,
 
@@ -117,79 +107,32 @@ func (n *Node) openPeers() error {
 		// Beside the entries of the writes that this node leads, a stream carries those that it passes on.
 		MaxQueueBytes: min(2*n.memory.QueueBytes, 64<<20), Answers: n.memory.Peers,
 	})
-	return err
-}
-
-func (n *Node) newFormation() (*formation.Formation, error) {
-	return formation.New(formation.Config{
-		DataDir: n.cfg.DataDir, StartTime: n.startTime,
-		Name: n.cfg.Name, Expect: n.cfg.Expect, Join: n.cfg.Join, Partitions: n.cfg.Partitions, Replicas: n.cfg.Replicas,
-		Identity: n.identity.Load, JoinRequest: n.joinRequest,
-		Members:    func() []gossip.Member { return n.gossip.Members() },
-		GossipAddr: func() string { return n.gossip.Addr() },
-		OwnAddr:    n.gossipAddr,
-		Client:     n.peers.Client(),
-		Fail:       n.fail, Logger: n.logger,
-	}, n.identity.Load().Member())
-}
-
-func (n *Node) newSnapshots() *transfer.Service {
-	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
-	return transfer.New(transfer.Config{
-		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Memory: n.memory.Peers,
-		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
-		Member: n.isMember, ClusterID: n.ClusterID,
-		LedElsewhere: func(p ring.PartitionID) ring.NodeID {
-			if leader := n.router.Leader(p); leader != n.self() {
-				return leader
-			}
-			return 0
-		},
-		LeaderView: n.viewToCopy,
-		Install: func(p ring.PartitionID, m *raftpb.Message, f transfer.File) error {
-			if !n.executor.Do(func(w *worker.Worker) { w.DeliverSnapshot(p, m, f) }) {
-				return ErrClosed
-			}
-			return nil
-		},
-		ReportCorrupt: func(p ring.PartitionID, err error) { n.scrubber.Report(p, err) },
-		Logger:        n.logger,
-	})
-}
-
-// viewToCopy returns the state of p for a member whose replica is damaged. A healthy replica gives it if it leads or knows no leader.
-func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View, error) {
-	leader, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
-	if err == nil && leader != 0 {
-		_, err = n.executor.ConfirmRead(ctx, p)
-	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if n.executor.Damaged(p) {
-		return nil, fmt.Errorf("this replica of partition %d is damaged as well", p)
+	n.router.Connect(n.peers)
+	n.duplicates = membership.NewDuplicates(n.proc, n.executor, n.peers, n.peerAddr())
+	return nil
+}
+
+// peerAddr is the address of the peer port as other nodes reach it.
+func (n *Node) peerAddr() string { return n.cfg.reachable(n.peers.Addr().String()) }
+
+// checkFormerAddress loads the cluster state that a member has stored, and looks for another process at the address that it names.
+func (n *Node) checkFormerAddress() error {
+	if !n.proc.Identity().Member() {
+		return nil
 	}
 	v := n.engine.View()
-	if _, err := executor.ReplicaMeta(v, p); err != nil {
-		v.Close()
-		return nil, err
+	s, err := membership.StoredState(v)
+	v.Close()
+	if err != nil {
+		return err
 	}
-	return v, nil
-}
-
-// addrOf returns the address of a member's peer port: that of the stream to it, which follows a node that moves.
-func (n *Node) addrOf(id ring.NodeID) (string, error) {
-	for _, p := range n.peers.Peers() {
-		if p.ID == id {
-			return p.Addr, nil
-		}
+	if s != nil {
+		n.router.SetState(s) // gossip looks for the members that it names
 	}
-	if s := n.router.State(); s != nil {
-		if m, ok := s.Node(id); ok {
-			return m.Peer, nil
-		}
-	}
-	return "", fmt.Errorf("node %d is no member", id)
+	return n.duplicates.CheckStart(s, len(n.cfg.Join) > 0)
 }
 
 // openGossip begins to look for other nodes and to be seen by them.
@@ -200,7 +143,7 @@ func (n *Node) openGossip() error {
 		AcceptPlain: n.cfg.AcceptPlain, SendPlain: n.cfg.SendPlain,
 		Advertise:  n.cfg.Advertise,
 		Join:       n.cfg.Join,
-		KnownAddrs: n.addresses.gossipAddrs,
+		KnownAddrs: func() []string { return membership.GossipAddrs(n.router.State(), n.ID()) },
 		Meta:       n.gossipMeta,
 		Network:    machine.PartsOf(n.cfg.Machine).Network,
 		Logger:     n.logger,
@@ -212,13 +155,15 @@ func (n *Node) openGossip() error {
 	return nil
 }
 
+func (n *Node) checkGossip() error { return n.duplicates.CheckGossip(n.gossip) }
+
 func (n *Node) gossipMeta() gossip.Meta {
-	id := n.identity.Load()
+	id := n.proc.Identity()
 	m := gossip.Meta{Node: id.Node, HTTP: n.cfg.reachableHTTP(), Peer: n.peerAddr(), Name: id.Name}
-	m.LowDisk, m.FullDisk = n.disk.Usage() > worker.Normal, n.disk.Usage() == worker.Full
-	m.UUID = parseUUID(id.UUID)
+	m.LowDisk, m.FullDisk = n.space.Usage() > worker.Normal, n.space.Usage() == worker.Full
+	m.UUID = membership.GossipUUID(id.UUID)
 	if id.ClusterID != "" {
-		m.Cluster = parseUUID(id.ClusterID)
+		m.Cluster = membership.GossipUUID(id.ClusterID)
 	}
 	if n.cfg.Security != nil {
 		m.Security = n.cfg.Security()
@@ -240,4 +185,22 @@ func (n *Node) gossipAddr() string {
 		return n.gossip.Addr()
 	}
 	return n.cfg.reachable(net.JoinHostPort(host, port))
+}
+
+// joinRequest is how this node introduces itself to a cluster.
+func (n *Node) joinRequest() meta.JoinRequest {
+	id := n.proc.Identity()
+	return meta.JoinRequest{
+		ClusterID: id.ClusterID, UUID: id.UUID, Name: id.Name,
+		HTTP: n.cfg.reachableHTTP(), Peer: n.peerAddr(), Gossip: n.gossip.Addr(),
+		Zone: n.cfg.Zone, Weight: n.cfg.Weight,
+	}
+}
+
+// RenewSecrets must be called when what Config.PeerTLS returns has changed. gossipKeys replace Config.GossipKeys. Connections between
+// nodes are replaced without losing a request, and those of nodes that are no longer trusted are closed.
+func (n *Node) RenewSecrets(gossipKeys [][]byte) error {
+	err := n.gossip.SetKeys(gossipKeys)
+	n.peers.RenewTLS()
+	return errors.Join(err, n.gossip.UpdateMeta())
 }

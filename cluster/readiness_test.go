@@ -86,8 +86,8 @@ func TestReadyAfterMetadataHasCaughtUp(t *testing.T) {
 	r.start(2)
 	n2 := r.running[2]
 	r.wait("n2 has an incarnation", func() bool { return n2.Incarnation() != 0 })
-	r.wait("n2 has asked the leaders", func() bool { return n2.readiness.behind.Load() > 0 || n2.readiness.caughtUp.Load() })
-	if n2.readiness.caughtUp.Load() {
+	r.wait("n2 has asked the leaders", func() bool { caughtUp, behind := n2.readiness.Progress(); return behind > 0 || caughtUp })
+	if caughtUp, _ := n2.readiness.Progress(); caughtUp {
 		t.Errorf("n2 counts as caught up at epoch %d of %d", n2.router.State().Epoch, r.state(1).Epoch)
 	}
 	healed.Store(true)

@@ -68,7 +68,7 @@ func cutCluster(t *testing.T) (*testCluster, *cables) {
 	})
 	a, b := c.nodes[0], c.nodes[2]
 	net.between(a, b, true)
-	c.wait("both ends have noticed", func() bool { return !a.peers.Connected(b.self()) && !b.peers.Connected(a.self()) })
+	c.wait("both ends have noticed", func() bool { return !a.peers.Connected(b.ID()) && !b.peers.Connected(a.ID()) })
 	return c, net
 }
 
@@ -78,7 +78,7 @@ func (c *testCluster) keyOf(prefix string, leader *Node) string {
 	s := leader.router.State()
 	for i := range 1000 {
 		key := fmt.Sprintf("%s%d", prefix, i)
-		if p, err := leader.router.Partition([]byte(key)); err == nil && s.Placement[p][0].Node() == leader.self() {
+		if p, err := leader.router.Partition([]byte(key)); err == nil && s.Placement[p][0].Node() == leader.ID() {
 			return key
 		}
 	}
@@ -182,7 +182,7 @@ func transactAcross(ctx context.Context, at *Node, key string) error {
 	if _, err := at.ReadKeys(ctx, p, [][]byte{[]byte(key)}, nil); err != nil {
 		return err
 	}
-	c := command.Txn{ID: command.TxnID{Node: at.self(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: p}
+	c := command.Txn{ID: command.TxnID{Node: at.ID(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: p}
 	prepare := c
 	prepare.Prepare = &command.Prepare{
 		Protocol: command.Auto, Participants: []ring.PartitionID{p}, Partitions: 4,
@@ -216,7 +216,7 @@ func TestLeadersYieldToWhoReachesMore(t *testing.T) {
 	middle := c.nodes[1]
 	c.wait("the middle leads all", func() bool {
 		for p := range ring.PartitionID(4) {
-			if middle.router.Leader(p) != middle.self() {
+			if middle.router.Leader(p) != middle.ID() {
 				return false
 			}
 		}

@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -42,7 +42,7 @@ func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(blank.Close(), n.identity.Load().Save(cfg.DataDir)); err != nil {
+	if err := errors.Join(blank.Close(), n.proc.Identity().Save(cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Join = []string{c.nodes[0].gossip.Addr()}
@@ -60,12 +60,12 @@ func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
 // leave ends n's membership at once.
 func (c *testCluster) leave(n *Node) {
 	c.t.Helper()
-	_, err := c.nodes[0].clusterState.change(c.t.Context(), func(s *meta.State) (*meta.State, error) {
-		s, err := s.Remove(n.self())
+	_, err := c.nodes[0].clusterState.Change(c.t.Context(), func(s *meta.State) (*meta.State, error) {
+		s, err := s.Remove(n.ID())
 		if err != nil {
 			return nil, err
 		}
-		return s.Leave(n.self())
+		return s.Leave(n.ID())
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -75,13 +75,15 @@ func (c *testCluster) leave(n *Node) {
 // A removed node logs that it stops once, however long it takes to stop.
 func TestStopRemovedLogsOnce(t *testing.T) {
 	var log bytes.Buffer
-	n := &Node{}
-	n.logger = slog.New(slog.NewTextHandler(&log, nil))
-	n.doneCtx, n.cancelDone = context.WithCancelCause(t.Context())
-	for range 2 {
-		n.stopRemoved()
+	proc, err := local.Open(t.TempDir(), "n1", slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if lines := bytes.Count(log.Bytes(), []byte("\n")); lines != 1 || n.Err() != nil || n.doneCtx.Err() == nil {
+	n := &Node{proc: proc}
+	for range 2 {
+		proc.StopRemoved()
+	}
+	if lines := bytes.Count(log.Bytes(), []byte("\n")); lines != 1 || n.Err() != nil || proc.Done().Err() == nil {
 		t.Errorf("stopped with %v, and logged\n%s", n.Err(), log.Bytes())
 	}
 }

@@ -57,7 +57,7 @@ func TestScrubRestores(t *testing.T) {
 	first, last := s.Placement[1][0].Node(), s.Placement[1][2].Node()
 	for _, id := range []ring.NodeID{first, last} {
 		for i, n := range c.nodes {
-			if n.self() == id {
+			if n.ID() == id {
 				c.lose(i, 1, keys[1])
 				c.whole(i)
 				c.wait("the count of restored replicas", func() bool { return n.scrubber.Stats().Restored > 0 })
@@ -104,7 +104,7 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 		c.must("put", err)
 	}
 	c.wait("all of them here", func() bool { return c.get(2, "key/49", true) == nil })
-	n.compactor.compact()
+	n.compactor.Compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
 	for i := range 50 {
 		c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
@@ -133,11 +133,11 @@ func TestCompactionFindsDamage(t *testing.T) {
 		c.must("put", c.put(2, fmt.Sprintf("%d/unmistakable", i)))
 	}
 	c.wait("all of them here", func() bool { return c.get(2, "49/unmistakable", true) == nil })
-	n.compactor.compact()
+	n.compactor.Compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
 	c.must("put", c.put(2, "another"))
 	c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
-	n.compactor.compact()
+	n.compactor.Compact()
 	c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
 	c.whole(2)
 	c.must("scrub", n.tables.Scrub(t.Context(), nil))

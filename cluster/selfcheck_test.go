@@ -59,7 +59,7 @@ func (c *testCluster) compare(p ring.PartitionID) (r replicacheck.Result) {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 		defer cancel()
 		for _, n := range c.nodes {
-			if n.router.Leader(p) != n.self() {
+			if n.router.Leader(p) != n.ID() {
 				continue
 			}
 			var err error
@@ -96,7 +96,7 @@ func TestUnequalReplicasAreReplaced(t *testing.T) {
 	leader := c.nodes[0]
 	c.wait("a leader of partition 1", func() bool { return leader.router.Leader(1) != 0 })
 	for _, n := range c.nodes {
-		if n.self() == leader.router.Leader(1) {
+		if n.ID() == leader.router.Leader(1) {
 			leader = n
 		}
 	}
@@ -113,8 +113,8 @@ func TestUnequalReplicasAreReplaced(t *testing.T) {
 func (c *testCluster) checkReplaced(bad *Node, p ring.PartitionID, key string) {
 	c.t.Helper()
 	before := bad.checker.Stats().Replaced
-	if r := c.compare(p); !slices.Equal(r.Unequal, []ring.NodeID{bad.self()}) || !r.Replace {
-		c.t.Fatalf("partition %d, altered on node %d: %+v", p, bad.self(), r)
+	if r := c.compare(p); !slices.Equal(r.Unequal, []ring.NodeID{bad.ID()}) || !r.Replace {
+		c.t.Fatalf("partition %d, altered on node %d: %+v", p, bad.ID(), r)
 	}
 	c.wait("the replica to be replaced", func() bool { return bad.checker.Stats().Replaced > before })
 	if r := c.compare(p); r.Unequal != nil {

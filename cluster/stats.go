@@ -144,7 +144,7 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 
 // workerStats returns nil until the worker has answered once.
 func (n *Node) workerStats(ctx context.Context) *workerStats {
-	if !n.isMember() {
+	if !n.proc.IsMember() {
 		return nil
 	}
 	now, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) *workerStats {
@@ -159,4 +159,4 @@ func (n *Node) workerStats(ctx context.Context) *workerStats {
 
 // reached reports whether this node has a stream to a member, or had one in the last 3 s. It is true for nodes that are no
 // members yet.
-func (n *Node) reached(m gossip.Member) bool { return m.Node == 0 || n.connected(m.Node) }
+func (n *Node) reached(m gossip.Member) bool { return m.Node == 0 || n.liveness.Connected(m.Node) }

@@ -5,17 +5,18 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Done is closed when the node begins to stop, by itself or because of Close. Then Err says why.
-func (n *Node) Done() <-chan struct{} { return n.doneCtx.Done() }
+func (n *Node) Done() <-chan struct{} { return n.proc.Done().Done() }
 
 // Err is why the node has stopped by itself. It is nil if the node runs, was closed, or was removed from the cluster.
 func (n *Node) Err() error {
-	if err := context.Cause(n.doneCtx); err != nil && !errors.Is(err, ErrClosed) && !errors.Is(err, errRemoved) {
+	if err := context.Cause(n.proc.Done()); err != nil && !errors.Is(err, ErrClosed) && !errors.Is(err, local.ErrRemoved) {
 		return err
 	}
 	return nil
@@ -27,7 +28,7 @@ func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.transferLeaderships()
 		n.finishRequests()
-		n.cancel(ErrClosed)
+		n.proc.Stop(ErrClosed)
 		if n.hub != nil {
 			n.hub.Close()
 		}
@@ -66,7 +67,7 @@ const (
 
 // transferLeaderships transfers all leaderships of this node to others, so that its partitions need no election.
 func (n *Node) transferLeaderships() {
-	if !n.isMember() || n.ctx.Err() != nil {
+	if !n.proc.IsMember() || n.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, transferTimeout)
@@ -86,7 +87,7 @@ func (n *Node) transferLeaderships() {
 // finishRequests answers the requests that other nodes have sent before. Writes that this node proposed as a leader are still
 // committed, by its successors.
 func (n *Node) finishRequests() {
-	if !n.isMember() || n.ctx.Err() != nil {
+	if !n.proc.IsMember() || n.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, finishTimeout)

@@ -122,7 +122,7 @@ func (c *testCluster) keys() []string {
 
 func (c *testCluster) leads(i int) bool {
 	for p := range ring.PartitionID(4) {
-		if c.nodes[0].router.Leader(p) == c.nodes[i].self() {
+		if c.nodes[0].router.Leader(p) == c.nodes[i].ID() {
 			return true
 		}
 	}

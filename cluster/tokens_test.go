@@ -43,7 +43,7 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 	r.stop(1, 2, 3)
 	r.start(3)
 	n3 := r.running[3]
-	r.wait("n3 is a member", n3.isMember)
+	r.wait("n3 is a member", n3.proc.IsMember)
 	if current() {
 		t.Error("n3 is alone, and takes its tokens for current")
 	}

@@ -24,7 +24,7 @@ func TestWatchReadsLongValuesInParts(t *testing.T) {
 	}
 	read := func(after uint64, prefix string) watch.Answer {
 		q := watch.Query{Wants: []watch.Want{{After: after}}, MaxBytes: maxBytes, Wait: time.Minute, Prefix: []byte(prefix)}
-		answers, err := n.watches.Read(t.Context(), n.self(), q)
+		answers, err := n.watches.Read(t.Context(), n.ID(), q)
 		if err != nil || len(answers) != 1 {
 			t.Fatalf("%d answers, %v", len(answers), err)
 		}
@@ -91,7 +91,7 @@ func TestMinorityWithLeadersIsCutOff(t *testing.T) {
 	net.between(c.nodes[2], c.nodes[1], true)
 	c.wait("the third node is cut off", func() bool { return c.nodes[2].watches.CutOff() != nil })
 	c.wait("the first node is not", func() bool {
-		return !c.nodes[0].router.Reaches(c.nodes[2].self()) && c.nodes[0].watches.CutOff() == nil
+		return !c.nodes[0].router.Reaches(c.nodes[2].ID()) && c.nodes[0].watches.CutOff() == nil
 	})
 }
 

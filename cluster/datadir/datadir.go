@@ -7,7 +7,7 @@
 //	changes/      recent changes for watchers (storage/changelog); no fsync
 //	snap/         received snapshots (cluster/transfer); verified and synced before raft hears of them
 //	replaced/     former state of replicas that differed from the others (cluster/selfcheck); for people, no node reads it
-//	conflict.txt  why the node must not start: its log conflicts with a leader's (cluster/conflict.go); fsync before it stops
+//	conflict.txt  why the node must not start: its log conflicts with a leader's (cluster/internal/local); fsync before it stops
 package datadir
 
 import (

@@ -107,6 +107,17 @@ func (s *State) Node(id ring.NodeID) (Node, bool) {
 	return s.Nodes[i], true
 }
 
+// Names returns the names of those nodes that s has, in the order of ids.
+func (s *State) Names(ids []ring.NodeID) []string {
+	out := make([]string, 0, len(ids))
+	for _, id := range ids {
+		if n, ok := s.Node(id); ok {
+			out = append(out, n.Name)
+		}
+	}
+	return out
+}
+
 // Member returns the member with this UUID.
 func (s *State) Member(uuid string) (Node, bool) {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.UUID == uuid })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -16,7 +17,7 @@ import (
 func (m *Monitor) Holders(ctx context.Context, s *meta.State) [][]ring.NodeID {
 	placed := make([][]ring.NodeID, len(s.Placement))
 	for p := range placed {
-		placed[p] = nodesOf(s.Placement[p])
+		placed[p] = replica.Nodes(s.Placement[p])
 	}
 	if m.settled.Load() == s.Epoch {
 		return placed

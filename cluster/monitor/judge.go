@@ -158,9 +158,9 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 	}
 	out := make([]health.Partition, len(s.Placement))
 	for p := range out {
-		out[p] = health.Partition{Leader: -1, Target: indexes(nodesOf(s.Placement[p]))}
+		out[p] = health.Partition{Leader: -1, Target: indexes(replica.Nodes(s.Placement[p]))}
 	}
-	metadata = health.Partition{Leader: -1, Target: indexes(nodesOf(s.MetaVoters))}
+	metadata = health.Partition{Leader: -1, Target: indexes(replica.Nodes(s.MetaVoters))}
 	for i := range answers {
 		for _, g := range answers[i].groups() {
 			p := &metadata
@@ -213,12 +213,4 @@ func assumeMembers(p *health.Partition) {
 	if p.Voters == nil {
 		p.Voters, p.Assumed = p.Target, true
 	}
-}
-
-func nodesOf(ids []replica.ID) []ring.NodeID {
-	out := make([]ring.NodeID, len(ids))
-	for i, id := range ids {
-		out[i] = id.Node()
-	}
-	return out
 }

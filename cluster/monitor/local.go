@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
@@ -112,14 +113,14 @@ func (m *Monitor) Local(ctx context.Context) Local {
 		}
 	}
 	if len(voters[ring.MetaPartition]) == 0 {
-		voters[ring.MetaPartition] = nodesOf(s.MetaVoters)
+		voters[ring.MetaPartition] = replica.Nodes(s.MetaVoters)
 	}
 	l.MetadataQuorumless = !hasQuorum(voters[ring.MetaPartition], up)
 	low := m.lowDisk()
 	for p, target := range s.Placement {
 		id := ring.PartitionID(p)
 		if voters[id] == nil { // without a replica here they are not known, but where they belong
-			voters[id] = nodesOf(target)
+			voters[id] = replica.Nodes(target)
 		}
 		quorum := hasQuorum(voters[id], up)
 		if !up[m.cfg.Router.Leader(id)] {

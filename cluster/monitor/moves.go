@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -87,7 +88,7 @@ func movesOf(s *meta.State, answers []answer) []Move {
 
 // moveOf reports what a group lacks until it matches the placement, and whether it lacks anything.
 func moveOf(s *meta.State, g *worker.GroupMembers, answers []answer) (Move, bool) {
-	target, current := nodesOf(s.Placement[g.Partition]), slices.Concat(g.Voters, g.Outgoing, g.Learners)
+	target, current := replica.Nodes(s.Placement[g.Partition]), slices.Concat(g.Voters, g.Outgoing, g.Learners)
 	missing := slices.DeleteFunc(slices.Clone(target), func(id ring.NodeID) bool { return slices.Contains(g.Voters, id) })
 	if len(missing) == 0 && len(current) == len(target) && !g.Joint {
 		return Move{}, false
@@ -175,12 +176,7 @@ func (a *answer) copyOf(p ring.PartitionID) *transfer.Copy {
 }
 
 func names(s *meta.State, ids []ring.NodeID) []string {
-	out := make([]string, 0, len(ids))
-	for _, id := range ids {
-		if n, ok := s.Node(id); ok {
-			out = append(out, n.Name)
-		}
-	}
+	out := s.Names(ids)
 	slices.Sort(out)
 	return slices.Compact(out)
 }

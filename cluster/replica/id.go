@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ringkv/ringkv/ring"
 )
@@ -21,3 +22,17 @@ func (id ID) Node() ring.NodeID { return ring.NodeID(id >> 32) }
 func (id ID) Epoch() uint32 { return uint32(id) }
 
 func (id ID) String() string { return fmt.Sprintf("%d.%d", uint32(id>>32), uint32(id)) }
+
+// Nodes returns the nodes of replicas, in their order.
+func Nodes(ids []ID) []ring.NodeID {
+	out := make([]ring.NodeID, len(ids))
+	for i, id := range ids {
+		out[i] = id.Node()
+	}
+	return out
+}
+
+// IsOn reports whether one of the replicas is on a node.
+func IsOn(ids []ID, node ring.NodeID) bool {
+	return slices.ContainsFunc(ids, func(id ID) bool { return id.Node() == node })
+}

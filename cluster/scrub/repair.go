@@ -47,12 +47,12 @@ func (s *Scrubber) Report(p ring.PartitionID, err error) {
 	if known {
 		return
 	}
-	s.cfg.Logger.Error("a replica is damaged on disk; restoring it from its group's leader", "partition", p, "err", err)
+	s.cfg.Logger.Error("a replica is damaged on disk; repairing it from its group's leader", "partition", p, "err", err)
 	signal(s.reported)
 }
 
 // repairAll repairs the damaged replicas until ctx ends. Each gets one attempt in a round, so one without a healthy copy delays no other.
-func (s *Scrubber) repairAll(ctx context.Context) {
+func (s *Scrubber) repairAll(ctx context.Context, restore func(context.Context, ring.PartitionID) error) {
 	pause := minRepairPause
 	for ctx.Err() == nil {
 		var damaged []ring.PartitionID
@@ -60,7 +60,7 @@ func (s *Scrubber) repairAll(ctx context.Context) {
 		slices.Reverse(damaged) // the metadata group first: the other repairs may need its addresses
 		var again <-chan time.Time
 		for _, p := range damaged {
-			if s.repair(ctx, p) {
+			if s.repair(ctx, p, restore) {
 				pause = minRepairPause
 			}
 		}
@@ -77,11 +77,11 @@ func (s *Scrubber) repairAll(ctx context.Context) {
 }
 
 // repair makes one attempt to restore a replica, and reports whether it succeeded.
-func (s *Scrubber) repair(ctx context.Context, p ring.PartitionID) bool {
+func (s *Scrubber) repair(ctx context.Context, p ring.PartitionID, restore func(context.Context, ring.PartitionID) error) bool {
 	var d *damage
 	var reports int
 	s.update(func() { d, reports = s.damaged[p], s.damaged[p].reports })
-	err := s.cfg.Restore(ctx, p)
+	err := restore(ctx, p)
 	if ctx.Err() != nil {
 		return false
 	}

@@ -147,10 +147,13 @@ func (s *Scrubber) update(fn func()) {
 const salvagePause = 10 * time.Second
 
 // Run scrubs and repairs until ctx ends.
-func (s *Scrubber) Run(ctx context.Context) {
+func (s *Scrubber) Run(ctx context.Context) { s.RunWith(ctx, s.cfg.Restore) }
+
+// RunWith is Run with restore in place of Config.Restore. So the parts that restore needs can be built later, and report to s.
+func (s *Scrubber) RunWith(ctx context.Context, restore func(context.Context, ring.PartitionID) error) {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
-	repairs.Go(func() { s.repairAll(ctx) })
+	repairs.Go(func() { s.repairAll(ctx, restore) })
 	repairs.Go(func() { s.salvageFound(ctx) })
 	for {
 		select {

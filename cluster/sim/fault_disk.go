@@ -65,7 +65,7 @@ func (w *world) lowDiskNodes() (ids []ring.NodeID) {
 	return ids
 }
 
-// hasRoomFor reports whether a node accepts a write with its current disk usage. It has the rules of cluster/diskguard.go.
+// hasRoomFor reports whether a node accepts a write with its current disk usage. It has the rules of upkeep.DiskGuard.
 func (n *node) hasRoomFor(r *request, op *worker.Op) bool {
 	if op.Kind != worker.Write || r.group == ring.MetaPartition {
 		return true

@@ -17,6 +17,7 @@ var layers = []layer{
 	{pkg: "internal/tier"},     // all tests may import it
 	{pkg: "internal/register"}, // for tests
 	{pkg: "internal/browser"},  // for tests
+	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
 	{pkg: "internal/secret", deps: []string{"internal/textfile"}, tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/textfile", "internal/secret"}},
@@ -199,23 +200,48 @@ var layers = []layer{
 		},
 	},
 	{
-		pkg:  "cluster/internal/balancer",
-		deps: []string{"internal/feature", "ring", "cluster/transport", "cluster/meta", "cluster/router", "cluster/internal/leaders"},
+		pkg: "cluster/internal/balancer",
+		deps: []string{
+			"internal/feature", "internal/routine", "ring", "cluster/transport", "cluster/replica", "cluster/meta",
+			"cluster/internal/leaders", "cluster/router",
+		},
+	},
+	{
+		pkg:  "cluster/internal/local",
+		deps: []string{"ring", "storage/datasync", "cluster/replica", "cluster/datadir", "cluster/diskspace"},
+	},
+	{
+		pkg: "cluster/internal/membership",
+		deps: []string{
+			"internal/codec", "internal/feature", "internal/routine", "internal/sched", "ring", "storage/engine", "storage/command",
+			"storage", "cluster/gossip", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/bootstrap", "cluster/worker",
+			"cluster/datadir", "cluster/formation", "cluster/router", "cluster/executor", "cluster/internal/keys",
+			"cluster/internal/control", "cluster/internal/replicacount", "cluster/monitor", "cluster/internal/local",
+		},
+	},
+	{
+		pkg: "cluster/internal/upkeep",
+		deps: []string{
+			"internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot",
+			"storage/datasync", "storage/badgerdb", "storage/writeback", "storage/changelog", "cluster/gossip", "cluster/replica",
+			"cluster/meta", "cluster/bootstrap", "cluster/worker", "cluster/datadir", "cluster/diskspace", "cluster/transfer",
+			"cluster/router", "cluster/executor", "cluster/internal/local",
+		},
 	},
 	{
 		pkg: "cluster",
 		deps: []string{
-			"internal/metric",
-			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
-			"storage", "storage/filelock", "storage/badgerdb", "storage/writeback",
-			"storage/raftlog", "storage/changelog", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
-			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/worker", "cluster/datadir", "cluster/diskspace",
-			"cluster/internal/backups", "internal/machine", "internal/network",
-			"cluster/internal/keys", "cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
-			"cluster/internal/control", "cluster/internal/leaders", "cluster/internal/balancer", "cluster/internal/replicacount", "internal/sched",
-			"cluster/history", "cluster/health", "cluster/monitor", "cluster/selfcheck", "storage/datasync", "storage/snapshot",
+			"internal/feature", "internal/metric", "internal/budget", "internal/network", "ring", "storage/engine", "storage/command",
+			"storage/layout", "storage/filelock", "storage/raftlog", "storage/badgerdb", "storage/writeback", "storage/changelog",
+			"internal/machine", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica", "cluster/meta",
+			"cluster/bootstrap", "cluster/watch", "cluster/internal/leaders", "cluster/worker", "cluster/datadir", "cluster/diskspace",
+			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor", "cluster/internal/keys",
+			"cluster/internal/backups", "cluster/history", "cluster/selfcheck", "cluster/health", "cluster/monitor",
+			"cluster/internal/balancer", "cluster/internal/local", "cluster/internal/membership", "cluster/internal/upkeep",
 		},
-		tests: []string{"internal/freeport", "cluster/replicacheck", "cluster/backup/backupfile"},
+		tests: []string{
+			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
+		},
 	},
 	{
 		pkg:   "txn/service",
@@ -315,8 +341,8 @@ var vendors = []vendor{
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
-	{"github.com/google/uuid", []string{"cluster", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"cluster", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
+	{"golang.org/x/sync", []string{"cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"api/server", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},

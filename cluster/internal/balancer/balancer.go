@@ -22,6 +22,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -43,8 +44,6 @@ type Config struct {
 	Peers   *transport.Transport
 	Alive   func(id ring.NodeID) bool
 	LowDisk func() []ring.NodeID
-	// Load returns the requests a second of each partition, summed over the nodes that answer, and the nodes that run and do not.
-	Load func(ctx context.Context, s *meta.State) (load []float64, silent []ring.NodeID)
 	// Advise is called when the advice has changed. It must not block.
 	Advise func(leaders.Advice)
 	Logger *slog.Logger
@@ -124,14 +123,9 @@ func (b *Balancer) state() *meta.State {
 
 // Run probes and judges until ctx ends.
 func (b *Balancer) Run(ctx context.Context) {
-	ticker := time.NewTicker(probeInterval)
-	defer ticker.Stop()
-	for tick := 0; ; tick = (tick + 1) % probesPerSecond {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	tick := -1
+	for range routine.Ticks(ctx, probeInterval) {
+		tick = (tick + 1) % probesPerSecond
 		s := b.state()
 		if s == nil {
 			continue

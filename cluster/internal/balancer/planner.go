@@ -9,6 +9,8 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -30,28 +32,24 @@ func (b *Balancer) adopt(p plan) {
 	}
 }
 
+// Load returns the requests a second of each partition, summed over the nodes that answer, and the nodes that run and do not.
+type Load func(ctx context.Context, s *meta.State) (load []float64, silent []ring.NodeID)
+
 // RunPlanner makes plans while this node leads the metadata group, until ctx ends.
-func (b *Balancer) RunPlanner(ctx context.Context) {
-	ticker := time.NewTicker(planInterval)
-	defer ticker.Stop()
+func (b *Balancer) RunPlanner(ctx context.Context, measure Load) {
 	var planner leaders.Planner
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range routine.Ticks(ctx, planInterval) {
 		if s := b.state(); s != nil && b.cfg.Router.Leader(ring.MetaPartition) == b.cfg.Self() {
-			b.replan(ctx, s, &planner)
+			b.replan(ctx, s, &planner, measure)
 		} else {
 			planner = leaders.Planner{}
 		}
 	}
 }
 
-func (b *Balancer) replan(ctx context.Context, s *meta.State, planner *leaders.Planner) {
+func (b *Balancer) replan(ctx context.Context, s *meta.State, planner *leaders.Planner, measure Load) {
 	weights := b.weights(s)
-	load, silent := b.cfg.Load(ctx, s)
+	load, silent := measure(ctx, s)
 	if slices.ContainsFunc(silent, func(id ring.NodeID) bool { return weights[id] > 0 }) {
 		return // its partitions would seem idle
 	}
@@ -88,9 +86,7 @@ func (b *Balancer) weights(s *meta.State) map[ring.NodeID]uint32 {
 func nodesOf(s *meta.State) [][]ring.NodeID {
 	out := make([][]ring.NodeID, len(s.Placement))
 	for p, ids := range s.Placement {
-		for _, id := range ids {
-			out[p] = append(out[p], id.Node())
-		}
+		out[p] = replica.Nodes(ids)
 	}
 	return out
 }

@@ -28,7 +28,7 @@ func (c Change) Check() error {
 	for _, n := range c.Now.Present() {
 		f := c.Figures[n.ID]
 		if f == nil {
-			if slices.ContainsFunc(groups(c.Next), func(g []replica.ID) bool { return isOn(g, n.ID) }) {
+			if slices.ContainsFunc(groups(c.Next), func(g []replica.ID) bool { return replica.IsOn(g, n.ID) }) {
 				down = append(down, n.Name)
 			}
 			continue
@@ -91,7 +91,7 @@ func (c Change) Warnings(size func(ring.PartitionID) int64) []string {
 func (c Change) gains(id ring.NodeID) []ring.PartitionID {
 	var out []ring.PartitionID
 	for p, next := range c.Next.Placement {
-		if isOn(next, id) && !isOn(c.Now.Placement[p], id) {
+		if replica.IsOn(next, id) && !replica.IsOn(c.Now.Placement[p], id) {
 			out = append(out, ring.PartitionID(p))
 		}
 	}
@@ -115,8 +115,4 @@ func vitalZone(s *meta.State) (zone string, found bool) {
 // groups returns the voters of all partitions and of the metadata group.
 func groups(s *meta.State) [][]replica.ID {
 	return append(slices.Clip(s.Placement), s.MetaVoters)
-}
-
-func isOn(replicas []replica.ID, id ring.NodeID) bool {
-	return slices.ContainsFunc(replicas, func(r replica.ID) bool { return r.Node() == id })
 }

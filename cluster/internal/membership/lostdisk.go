@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"context"
@@ -53,14 +53,9 @@ func (e *diskNeededError) Error() string {
 		"--data-dir), or start the other nodes that are down. If the disks are lost, %s", e.member.Name, strings.Join(groups, " and "), have, remedy)
 }
 
-// runs reports whether a member may be running. Gossip alone can be wrong about that, for example if it loses packets.
-func (j *joiner) runs(id ring.NodeID) bool {
-	return j.members.alive(id) || j.members.router.Reaches(id)
-}
-
 // checkReplacement returns a *diskNeededError if a new node has the name of a member that a group needs, unless force is that member's
 // UUID. The caller has found that the member does not run.
-func (j *joiner) checkReplacement(ctx context.Context, s *meta.State, a meta.JoinRequest, force string) error {
+func (d *Admitter) checkReplacement(ctx context.Context, s *meta.State, a meta.JoinRequest, force string) error {
 	present := s.Present()
 	i := slices.IndexFunc(present, func(m meta.Node) bool { return m.Name == a.Name })
 	if _, known := s.Member(a.UUID); known || i < 0 {
@@ -69,14 +64,14 @@ func (j *joiner) checkReplacement(ctx context.Context, s *meta.State, a meta.Joi
 	old := present[i]
 	others := make(map[ring.NodeID]bool) // never a node that has left
 	for _, m := range present {
-		others[m.ID] = m.ID != old.ID && j.members.alive(m.ID)
+		others[m.ID] = m.ID != old.ID && d.liveness.Alive(m.ID)
 	}
-	needing, unconfirmed := groupsOf(s, old.ID, j.members.monitor.Groups(ctx, s), others)
+	needing, unconfirmed := groupsOf(s, old.ID, d.monitor.Groups(ctx, s), others)
 	if force == old.UUID && !slices.Contains(needing, ring.MetaPartition) {
 		return nil
 	}
 	if len(needing) == 0 {
-		needing = j.withoutLeader(ctx, unconfirmed)
+		needing = d.withoutLeader(ctx, unconfirmed)
 	}
 	if len(needing) > 0 {
 		return &diskNeededError{old, needing}
@@ -90,10 +85,7 @@ func groupsOf(
 	s *meta.State, id ring.NodeID, reported map[ring.PartitionID][]worker.GroupMembers, runs map[ring.NodeID]bool,
 ) (needing, others []ring.PartitionID) {
 	judge := func(p ring.PartitionID, placed []replica.ID) {
-		var target worker.GroupMembers
-		for _, r := range placed {
-			target.Voters = append(target.Voters, r.Node())
-		}
+		target := worker.GroupMembers{Voters: replica.Nodes(placed)}
 		reports := reported[p]
 		switch {
 		case len(reports) == 0:
@@ -115,6 +107,11 @@ func groupsOf(
 	return needing, others
 }
 
+// votes reports whether a node has a vote in a group, if only until a change of its members has ended.
+func votes(g *worker.GroupMembers, id ring.NodeID) bool {
+	return slices.Contains(g.Voters, id) || slices.Contains(g.Outgoing, id)
+}
+
 func majorityRuns(voters []ring.NodeID, runs map[ring.NodeID]bool) bool {
 	running := 0
 	for _, id := range voters {
@@ -127,7 +124,7 @@ func majorityRuns(voters []ring.NodeID, runs map[ring.NodeID]bool) bool {
 
 // withoutLeader returns the groups whose leaders do not confirm now that a majority follows them. A node counts as alive for some
 // seconds after it has stopped, so two nodes that stop together could otherwise be replaced on the strength of each other.
-func (j *joiner) withoutLeader(ctx context.Context, groups []ring.PartitionID) (out []ring.PartitionID) {
+func (d *Admitter) withoutLeader(ctx context.Context, groups []ring.PartitionID) (out []ring.PartitionID) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	errs := make([]error, len(groups))
@@ -135,7 +132,7 @@ func (j *joiner) withoutLeader(ctx context.Context, groups []ring.PartitionID) (
 	calls.SetLimit(maxMembersCalls)
 	for i, p := range groups {
 		calls.Go(func() error {
-			_, errs[i] = j.groups.members(ctx, p)
+			_, errs[i] = d.groups.Members(ctx, p)
 			return nil
 		})
 	}

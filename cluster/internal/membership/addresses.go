@@ -1,8 +1,7 @@
-package cluster
+package membership
 
 import (
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,9 +11,11 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -27,23 +28,25 @@ const (
 	joinRemedy        = "if the nodes have new addresses, start it with --join naming the gossip address of any other node"
 )
 
-// addresses has the transport keep streams to all members.
+// Addresses has the transport keep streams to all members.
 //
 // The members' addresses are in the committed cluster state. If so many members have moved that the metadata group has no
 // leader, nobody can commit the new addresses. Then a node dials the addresses that gossip has, once the process there has said
 // that it is that member; the stream's handshake confirms cluster and number. After an election every node commits its address
-// (incarnation.begin). One correct gossip address is enough, from the cluster state or from --join. Nodes of the first release
+// (Incarnation.Begin). One correct gossip address is enough, from the cluster state or from --join. Nodes of the first release
 // dial only committed addresses.
 //
 // A node also dials the members that gossip has and its cluster state has not: they joined while it was away. Raft answers travel
 // on the stream that the answering node dials. Without that stream this node could neither vote for such a member nor follow it,
 // and so might never apply the state that names it.
-type addresses struct {
-	*localNode
+type Addresses struct {
+	proc       *local.Process
 	router     *router.Router
-	duplicates *duplicates
+	peers      *transport.Transport
+	gossip     *gossip.Gossip
+	duplicates *Duplicates
 
-	metaLeader atomic.Uint32 // node that leads the metadata group, as this node's replica knows; 0: none
+	metaLeader atomic.Uint32
 
 	mu       sync.Mutex // guards what follows, and the order of calls of SetPeers
 	gossiped map[ring.NodeID]gossipedAddr
@@ -53,12 +56,27 @@ type addresses struct {
 // cluster state does not have yet.
 type gossipedAddr struct{ peer, committed string }
 
-// dialMembers has the transport dial all members, once this node may vote.
-func (a *addresses) dialMembers() {
+// NewAddresses returns Addresses. Watch and SitOutQuarantine must run.
+func NewAddresses(p *local.Process, r *router.Router, t *transport.Transport, g *gossip.Gossip, d *Duplicates) *Addresses {
+	return &Addresses{proc: p, router: r, peers: t, gossip: g, duplicates: d, gossiped: make(map[ring.NodeID]gossipedAddr)}
+}
+
+// SetMetaLeader notes which node leads the metadata group, as this node's replica knows; 0: none.
+func (a *Addresses) SetMetaLeader(id ring.NodeID) { a.metaLeader.Store(uint32(id)) }
+
+// SitOutQuarantine dials the members when this node's quarantine is over. It returns at once if there is none.
+func (a *Addresses) SitOutQuarantine() {
+	if a.duplicates.watchQuarantine(a.gossip) {
+		a.DialMembers()
+	}
+}
+
+// DialMembers has the transport dial all members, once this node may vote.
+func (a *Addresses) DialMembers() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := a.router.State()
-	if s == nil || a.duplicates.quarantined() {
+	if s == nil || a.duplicates.Quarantined() {
 		return
 	}
 	addrs := make(map[ring.NodeID]string)
@@ -77,8 +95,8 @@ func (a *addresses) dialMembers() {
 
 // dialGossiped has the transport dial the members that gossip has, for a node that stopped after it was admitted and before it
 // had any cluster state.
-func (a *addresses) dialGossiped() {
-	if a.duplicates.quarantined() {
+func (a *Addresses) dialGossiped() {
+	if a.duplicates.Quarantined() {
 		return
 	}
 	addrs := make(map[ring.NodeID]string)
@@ -90,83 +108,62 @@ func (a *addresses) dialGossiped() {
 	a.peers.SetPeers(addrs)
 }
 
-// gossipAddrs are the committed gossip addresses of the other members.
-func (a *addresses) gossipAddrs() []string {
-	s := a.router.State()
+// GossipAddrs are the committed gossip addresses of the members other than self. s may be nil.
+func GossipAddrs(s *meta.State, self ring.NodeID) []string {
 	if s == nil {
 		return nil
 	}
 	var out []string
 	for _, m := range s.Present() {
-		if m.ID != a.self() {
+		if m.ID != self {
 			out = append(out, m.Gossip)
 		}
 	}
 	return out
 }
 
-// watch follows members that join or move, until the node stops. It logs what helps if no member is found.
-func (a *addresses) watch() {
-	ticker := time.NewTicker(addressPoll)
-	defer ticker.Stop()
+// Watch follows members that join or move, until the node stops. If no member is found, it logs what helps, and the addresses in join.
+func (a *Addresses) Watch(join []string) {
 	found := time.Now()
-	for {
-		select {
-		case <-a.ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range routine.Ticks(a.proc.Context(), addressPoll) {
 		s := a.router.State()
-		if !a.isMember() || s != nil && len(s.Present()) == 1 || a.findsMembers() {
+		if !a.proc.IsMember() || s != nil && len(s.Present()) == 1 || findsMembers(a.proc.Identity(), a.gossip) {
 			found = time.Now()
 		}
 		if time.Since(found) > aloneWarnAfter {
-			a.logger.Warn("this node finds no other member: "+joinRemedy, "join", a.cfg.Join, "known", a.gossipAddrs())
+			a.proc.Logger.Warn("this node finds no other member: "+joinRemedy, "join", join, "known", GossipAddrs(s, a.proc.ID()))
 			found = time.Now().Add(aloneWarnInterval - aloneWarnAfter)
 		}
-		if s != nil && !a.duplicates.quarantined() {
+		if s != nil && !a.duplicates.Quarantined() {
 			a.followMoves(s)
 		}
 	}
 }
 
-// findsMembers reports whether another member of the cluster is alive, as far as gossip knows.
-func (l *localNode) findsMembers() bool {
-	id := l.identity.Load()
-	return slices.ContainsFunc(l.gossip.Members(), func(m gossip.Member) bool { return isOtherMember(id, &m) })
-}
-
-// isOtherMember reports whether m is alive and another member of the cluster of id.
-func isOtherMember(id *datadir.Identity, m *gossip.Member) bool {
-	return m.Alive && m.Node != 0 && m.Node != id.Node && m.Cluster == parseUUID(id.ClusterID)
-}
-
 // followMoves dials the members that are newer than s. It also dials members without a stream at the addresses that gossip has,
 // unless this node hears the leader of the metadata group, which sends it the committed addresses.
-func (a *addresses) followMoves(s *meta.State) {
+func (a *Addresses) followMoves(s *meta.State) {
 	peers := make(map[ring.NodeID]transport.PeerStatus)
 	for _, p := range a.peers.Peers() {
 		peers[p.ID] = p
 	}
 	dropped := a.dropUnreachable(peers)
-	id, heard := a.identity.Load(), a.gossip.Members()
+	id, heard := a.proc.Identity(), a.gossip.Members()
 	moves := findNewMembers(id, s, heard, peers)
-	if leader := ring.NodeID(a.metaLeader.Load()); leader == 0 || leader != a.self() && !peers[leader].Connected {
+	if leader := ring.NodeID(a.metaLeader.Load()); leader == 0 || leader != a.proc.ID() && !peers[leader].Connected {
 		moves = append(moves, findMoves(id, s, heard, peers)...)
 	}
 	if a.confirmMoves(moves) || dropped {
-		a.dialMembers()
+		a.DialMembers()
 	}
 }
 
 // dropUnreachable forgets addresses from gossip at which nobody answers any more.
-func (a *addresses) dropUnreachable(peers map[ring.NodeID]transport.PeerStatus) bool {
+func (a *Addresses) dropUnreachable(peers map[ring.NodeID]transport.PeerStatus) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := len(a.gossiped)
-	maps.DeleteFunc(a.gossiped, func(id ring.NodeID, _ gossipedAddr) bool {
-		return !peers[id].Connected && time.Since(peers[id].Since) > silence
-	})
+	maps.DeleteFunc(a.gossiped, func(id ring.NodeID, _ gossipedAddr) bool { return isSilent(peers[id]) })
 	return len(a.gossiped) != before
 }
 
@@ -181,7 +178,7 @@ func findMoves(id *datadir.Identity, s *meta.State, heard []gossip.Member, peers
 	var moves []move
 	for _, g := range heard {
 		m, ok := s.Node(g.Node)
-		if ok && isOtherMember(id, &g) && g.UUID == parseUUID(m.UUID) && !peers[m.ID].Connected && peers[m.ID].Addr != g.Peer {
+		if ok && isOtherMember(id, &g) && g.UUID == GossipUUID(m.UUID) && !peers[m.ID].Connected && peers[m.ID].Addr != g.Peer {
 			moves = append(moves, move{m, g.Peer})
 		}
 	}
@@ -201,21 +198,18 @@ func findNewMembers(id *datadir.Identity, s *meta.State, heard []gossip.Member, 
 
 // confirmMoves asks who is at the new addresses and notes those where the right member is and may vote. It reports whether
 // there are any.
-func (a *addresses) confirmMoves(moves []move) bool {
+func (a *Addresses) confirmMoves(moves []move) bool {
 	var asks errgroup.Group
 	asks.SetLimit(maxAsks)
 	var confirmed atomic.Bool
 	for _, m := range moves {
 		asks.Go(func() error {
-			who, err := a.duplicates.ask(a.ctx, m.to)
+			who, err := a.duplicates.ask(a.proc.Context(), m.to)
 			if err != nil || who.UUID != m.member.UUID || who.Waits {
 				return nil // the next poll asks again
 			}
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			if a.gossiped == nil {
-				a.gossiped = make(map[ring.NodeID]gossipedAddr)
-			}
 			a.gossiped[m.member.ID] = gossipedAddr{peer: m.to, committed: m.member.Peer}
 			confirmed.Store(true)
 			return nil

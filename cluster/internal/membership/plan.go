@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -52,23 +51,20 @@ type PlannedNode struct {
 	Replicas, Leaders int
 }
 
-// plan places the replicas as the change itself would.
-func (m *members) plan(ctx context.Context, g *groups, c Change) (Plan, error) {
-	if err := checkReplicas(c.Replicas); c.Replicas != 0 && err != nil {
+// Plan places the replicas as the change itself would. It assumes that every node receives copyRate bytes a second.
+func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, error) {
+	if err := CheckReplicas(c.Replicas); c.Replicas != 0 && err != nil {
 		return Plan{}, err
 	}
-	if !m.isMember() {
-		return Plan{}, ErrNotMember
-	}
-	now, _, err := m.clusterState.read(ctx)
+	now, err := m.state.readForClient(ctx)
 	if err != nil {
-		return Plan{}, router.ReadError(err)
+		return Plan{}, err
 	}
 	change := meta.Change{Drain: c.Drain, Remove: c.Remove, Replicas: c.Replicas}
 	for _, a := range c.Add {
 		change.Add = append(change.Add, meta.JoinRequest{UUID: uuid.NewString(), Name: a.Name, Zone: a.Zone, Weight: max(a.Weight, 1)})
 	}
-	next, err := now.Preview(change, m.alive)
+	next, err := now.Preview(change, m.liveness.Alive)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -76,10 +72,9 @@ func (m *members) plan(ctx context.Context, g *groups, c Change) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	p := comparePlacements(now, next, hot.Partitions)
-	p.Seconds = m.copySeconds(&p, hot.Partitions)
+	p := comparePlacements(now, next, hot.Partitions, copyRate)
 	if next.Replicas != now.Replicas {
-		checked, err := g.checkReplicaChange(ctx, now, next)
+		checked, err := m.checkReplicaChange(ctx, now, next)
 		if err != nil {
 			return Plan{}, err
 		}
@@ -89,11 +84,12 @@ func (m *members) plan(ctx context.Context, g *groups, c Change) (Plan, error) {
 }
 
 // comparePlacements lists the differences between two placements.
-func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad) Plan {
+func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad, copyRate int64) Plan {
 	var p Plan
+	received := make(map[string]int64) // bytes, by node; the node that receives most decides how long the copies take
 	before, after, leaders := make(map[ring.NodeID]int), make(map[ring.NodeID]int), make(map[ring.NodeID]int)
 	for i := range next.Placement {
-		was, will := nodesOf(now.Placement[i]), nodesOf(next.Placement[i])
+		was, will := replica.Nodes(now.Placement[i]), replica.Nodes(next.Placement[i])
 		for _, id := range was {
 			before[id]++
 		}
@@ -114,6 +110,8 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad) Pla
 				mv.To = nameOf(next, added[j])
 				p.ReplicasMoved++
 				p.Bytes += int64(sizes[i].Bytes)
+				received[mv.To] += int64(sizes[i].Bytes)
+				p.Seconds = max(p.Seconds, float64(received[mv.To])/float64(copyRate))
 			}
 			p.Moves = append(p.Moves, mv)
 		}
@@ -132,27 +130,6 @@ func comparePlacements(now, next *meta.State, sizes []monitor.PartitionLoad) Pla
 			taking, len(next.Present()), taking, next.Replicas))
 	}
 	return p
-}
-
-// copySeconds is how long the copies take at least, if every node receives as fast as this one may.
-func (m *members) copySeconds(p *Plan, sizes []monitor.PartitionLoad) float64 {
-	received := make(map[string]int64)
-	most := int64(0)
-	for _, mv := range p.Moves {
-		if mv.To != "" {
-			received[mv.To] += int64(sizes[mv.Partition].Bytes)
-			most = max(most, received[mv.To])
-		}
-	}
-	return float64(most) / float64(m.cfg.CopyBytesPerSecond)
-}
-
-func nodesOf(ids []replica.ID) []ring.NodeID {
-	out := make([]ring.NodeID, len(ids))
-	for i, id := range ids {
-		out[i] = id.Node()
-	}
-	return out
 }
 
 func without(all, some []ring.NodeID) []ring.NodeID {

@@ -1,4 +1,4 @@
-package cluster
+package upkeep
 
 import (
 	"math"
@@ -6,7 +6,9 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/writeback"
@@ -24,11 +26,11 @@ const (
 	minChangeBytes = 32 << 20
 )
 
-// compactor merges all of the engine's tables while the disk is nearly full: the engine's own sweeps take their time, and leave some
+// Compactor merges all of the engine's tables while the disk is nearly full: the engine's own sweeps take their time, and leave some
 // garbage. It merges when the disk becomes low, and after every 32 MiB of deletions. On a full disk there is not even space for that.
 // It also shrinks the change log.
-type compactor struct {
-	*localNode
+type Compactor struct {
+	proc     *local.Process
 	disk     *diskspace.Monitor
 	executor *executor.Executor
 	engine   *writeback.Engine
@@ -36,8 +38,15 @@ type compactor struct {
 	changes  *changelog.Log
 }
 
-// run compacts until the node stops.
-func (c *compactor) run() {
+// NewCompactor returns a Compactor. Run must run.
+func NewCompactor(
+	p *local.Process, d *diskspace.Monitor, e *executor.Executor, engine *writeback.Engine, tables *badgerdb.Engine, changes *changelog.Log,
+) *Compactor {
+	return &Compactor{p, d, e, engine, tables, changes}
+}
+
+// Run compacts until the node stops.
+func (c *Compactor) Run() {
 	ticker := time.NewTicker(compactInterval)
 	defer ticker.Stop()
 	shrink := time.NewTicker(shrinkInterval)
@@ -45,7 +54,7 @@ func (c *compactor) run() {
 	stored := uint64(math.MaxUint64) // bytes at the last compaction
 	for {
 		select {
-		case <-c.ctx.Done():
+		case <-c.proc.Context().Done():
 			return
 		case <-shrink.C:
 			c.shrinkChanges()
@@ -56,29 +65,27 @@ func (c *compactor) run() {
 		case usage == worker.Normal:
 			stored = math.MaxUint64
 			continue
-		case usage == worker.Full || !c.isMember():
+		case usage == worker.Full || !c.proc.IsMember():
 			continue
 		}
-		now, err := executor.Ask(c.ctx, c.executor, (*worker.Worker).StoredBytes)
+		now, err := executor.Ask(c.proc.Context(), c.executor, (*worker.Worker).StoredBytes)
 		if err != nil || !worthCompacting(stored, now) {
 			stored = max(stored, now)
 			continue
 		}
 		stored = now
-		c.compact()
-		select {
-		case <-c.ctx.Done():
+		c.Compact()
+		if !routine.Sleep(c.proc.Context(), compactPause) {
 			return
-		case <-time.After(compactPause):
 		}
 	}
 }
 
-func (c *compactor) shrinkChanges() {
-	if !c.isMember() {
+func (c *Compactor) shrinkChanges() {
+	if !c.proc.IsMember() {
 		return
 	}
-	if stored, err := executor.Ask(c.ctx, c.executor, (*worker.Worker).StoredBytes); err == nil {
+	if stored, err := executor.Ask(c.proc.Context(), c.executor, (*worker.Worker).StoredBytes); err == nil {
 		c.changes.Shrink(max(int64(stored), minChangeBytes))
 	}
 }
@@ -88,24 +95,24 @@ func worthCompacting(before, now uint64) bool {
 	return before >= compactGain && now <= before-compactGain
 }
 
-// compact has the engine merge all tables, unless the disk is full.
-func (c *compactor) compact() {
+// Compact has the engine merge all tables, unless the disk is full.
+func (c *Compactor) Compact() {
 	if c.disk.Usage() == worker.Full {
 		return
 	}
 	before, start := c.engine.DiskBytes(), time.Now()
-	failed, err := executor.Ask(c.ctx, c.executor, func(*worker.Worker) error { return c.engine.Sync() })
+	failed, err := executor.Ask(c.proc.Context(), c.executor, func(*worker.Worker) error { return c.engine.Sync() })
 	if err != nil {
 		return
 	}
 	if failed != nil {
-		c.fail(failed)
+		c.proc.Fail(failed)
 		return
 	}
 	if err := c.tables.Compact(); err != nil {
-		c.logger.Warn("compact storage", "err", err)
+		c.proc.Logger.Warn("compact storage", "err", err)
 		return
 	}
-	c.logger.Info("compacted storage, since the disk is nearly full", "bytes_before", before, "bytes_after", c.engine.DiskBytes(),
+	c.proc.Logger.Info("compacted storage, since the disk is nearly full", "bytes_before", before, "bytes_after", c.engine.DiskBytes(),
 		"took", time.Since(start).Round(time.Millisecond))
 }

@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"context"
@@ -9,7 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // A process that runs from a copy of a data directory breaks what the original promised: it votes a second time in a term, or
@@ -79,26 +82,27 @@ func (q *quarantine) at() stage { return stage(q.stage.Load()) }
 
 // beginQuarantine quarantines a node that has moved since s was stored; s is nil if it never had a State. A single node without
 // --join is not quarantined: there is nobody to ask.
-func (d *duplicates) beginQuarantine(s *meta.State) {
+func (d *Duplicates) beginQuarantine(s *meta.State, joins bool) {
 	q := &d.quarantine
 	if s != nil {
-		me, _ := s.Member(d.identity.Load().UUID)
+		me, _ := s.Member(d.proc.Identity().UUID)
 		q.former, q.single = me.Peer, len(s.Present()) == 1
 	}
-	if q.former == d.peerAddr() || q.single && len(d.cfg.Join) == 0 {
+	if q.former == d.peerAddr || q.single && !joins {
 		return
 	}
 	q.stage.Store(int32(silent))
 	d.executor.Pause()
 	reason := "it has a new address, and votes after 3 s of gossip without a second process of its identity"
 	q.reason.Store(&reason)
-	d.logger.Info("this node is quarantined: "+reason, "addr", d.peerAddr(), "former", q.former)
+	d.proc.Logger.Info("this node is quarantined: "+reason, "addr", d.peerAddr, "former", q.former)
 }
 
-func (d *duplicates) quarantined() bool { return d.quarantine.at() != voting }
+// Quarantined reports whether this node must have no streams.
+func (d *Duplicates) Quarantined() bool { return d.quarantine.at() != voting }
 
 // waits reports whether this node is quarantined and has promised nothing since its start.
-func (d *duplicates) waits() bool {
+func (d *Duplicates) waits() bool {
 	switch d.quarantine.at() {
 	case silent:
 		return true
@@ -108,38 +112,37 @@ func (d *duplicates) waits() bool {
 	return false
 }
 
-// quarantineError says why a node that waits is not ready. It is nil if the node does not wait.
-func (d *duplicates) quarantineError() error {
+// QuarantineError says why a node that waits is not ready. It is nil if the node does not wait.
+func (d *Duplicates) QuarantineError() error {
 	if !d.waits() {
 		return nil
 	}
-	return fmt.Errorf("%w: this node is quarantined: %s", ErrUnavailable, *d.quarantine.reason.Load())
+	return fmt.Errorf("%w: this node is quarantined: %s", router.ErrUnavailable, *d.quarantine.reason.Load())
 }
 
-// watchQuarantine polls until the quarantine is over.
-func (d *duplicates) watchQuarantine() {
-	ticker := time.NewTicker(quarantinePoll)
-	defer ticker.Stop()
+// watchQuarantine polls until the quarantine is over, and then returns true. It returns false if there is none, or the node stops.
+func (d *Duplicates) watchQuarantine(g *gossip.Gossip) bool {
+	if !d.Quarantined() {
+		return false
+	}
 	c := clearance{single: d.quarantine.single}
-	for d.quarantined() {
-		select {
-		case <-d.ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		d.gossip.Exchange()
-		second, company := d.findSecond(), d.findsMembers()
-		if d.ctx.Err() != nil {
-			return
+	for range routine.Ticks(d.proc.Context(), quarantinePoll) {
+		g.Exchange()
+		second, company := d.findSecond(g.DuplicateAddrs()), findsMembers(d.proc.Identity(), g)
+		if d.proc.Context().Err() != nil {
+			break
 		}
 		c.poll(second != "", company)
 		d.explain(second, company)
-		d.advance(&c)
+		if d.advance(&c); !d.Quarantined() {
+			return true
+		}
 	}
+	return false
 }
 
 // explain updates the reason of the quarantine, and logs it if that is a second process.
-func (d *duplicates) explain(second string, company bool) {
+func (d *Duplicates) explain(second string, company bool) {
 	reason := "no second process of its identity was found yet"
 	switch {
 	case second != "":
@@ -148,13 +151,13 @@ func (d *duplicates) explain(second string, company bool) {
 		reason = "it has a new address and finds no other member; " + joinRemedy
 	}
 	if old := d.quarantine.reason.Swap(&reason); second != "" && *old != reason {
-		d.logger.Warn("this node is quarantined: "+reason, "data_dir", d.cfg.DataDir)
+		d.proc.Logger.Warn("this node is quarantined: "+reason, "data_dir", d.proc.DataDir)
 	}
 }
 
 // advance lets the node take part as far as c allows.
-func (d *duplicates) advance(c *clearance) {
-	if d.ctx.Err() != nil {
+func (d *Duplicates) advance(c *clearance) {
+	if d.proc.Context().Err() != nil {
 		return
 	}
 	if c.mayLead() && d.quarantine.at() == silent {
@@ -163,16 +166,15 @@ func (d *duplicates) advance(c *clearance) {
 	}
 	if c.mayVote() {
 		d.quarantine.stage.Store(int32(voting))
-		d.logger.Info("no second process of this node was found: it votes", "addr", d.peerAddr())
-		d.dialMembers()
+		d.proc.Logger.Info("no second process of this node was found: it votes", "addr", d.peerAddr)
 	}
 }
 
 // findSecond returns where a second process of this node runs, or may run, "" if there is no sign of one. It asks at the
 // address that the cluster state has for this node, where other members gossip that it is, and where one was found before: gossip
 // may forget one of two addresses for a while. If it finds one that is not quarantined, this node stops.
-func (d *duplicates) findSecond() string {
-	ctx, cancel := context.WithTimeout(d.ctx, quarantinePoll)
+func (d *Duplicates) findSecond(gossiped []string) string {
+	ctx, cancel := context.WithTimeout(d.proc.Context(), quarantinePoll)
 	defer cancel()
 	var asks sync.WaitGroup
 	var found atomic.Pointer[string]
@@ -183,7 +185,6 @@ func (d *duplicates) findSecond() string {
 			}
 		})
 	}
-	gossiped := d.gossip.DuplicateAddrs()
 	for _, addr := range gossiped {
 		ask(addr, true)
 	}
@@ -209,7 +210,7 @@ func (d *duplicates) findSecond() string {
 // mayRunAt reports whether a second process of this node runs at addr, or may run there. One that does not answer may be
 // paused, and keeps its promises when it goes on. One that this node cannot reach may run if other members gossip that it is
 // alive.
-func (d *duplicates) mayRunAt(ctx context.Context, addr string, gossiped bool) bool {
+func (d *Duplicates) mayRunAt(ctx context.Context, addr string, gossiped bool) bool {
 	who, err := d.ask(ctx, addr)
 	switch {
 	case errors.Is(err, errNoConnection):
@@ -219,7 +220,7 @@ func (d *duplicates) mayRunAt(ctx context.Context, addr string, gossiped bool) b
 	case !d.isDuplicate(who):
 		return false
 	case !who.Waits:
-		d.fail(d.duplicateError("it runs already, at " + addr))
+		d.proc.Fail(d.duplicateError("it runs already, at " + addr))
 	}
 	return true
 }

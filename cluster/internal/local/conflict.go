@@ -1,4 +1,4 @@
-package cluster
+package local
 
 import (
 	"errors"
@@ -11,6 +11,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
+
+// ErrConflictingLog is why a node stopped, and does not start again, whose replica has committed other entries than its leader.
+var ErrConflictingLog = errors.New("this node's data conflicts with that of the other nodes")
 
 // noteConflict stores err in the data directory if it reports a conflicting log, and adds the remedy. The node must not start again:
 // by then the leader may have compacted the proof, and would replace the replica.

@@ -1,4 +1,4 @@
-package cluster
+package upkeep
 
 import (
 	"context"
@@ -6,35 +6,49 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/writeback"
 )
 
 const (
-	restoreLimit = 10 * time.Minute // of attempts that fail at once; a copy may take as long as it needs
-	restorePause = 200 * time.Millisecond
+	repairLimit = 10 * time.Minute // of attempts that fail at once; a copy may take as long as it needs
+	repairPause = 200 * time.Millisecond
 
 	yieldAttempts = 250 // 5 s
 )
 
-// restorer replaces damaged replicas of this node by copies of their leaders' state. Votes and entries in the raft log stay.
-type restorer struct {
-	*localNode
-	router    *router.Router
-	executor  *executor.Executor
-	snapshots *transfer.Service
+// Repairer replaces damaged replicas of this node by copies of their leaders' state. Votes and entries in the raft log stay.
+type Repairer struct {
+	proc         *local.Process
+	router       *router.Router
+	executor     *executor.Executor
+	snapshots    *transfer.Service
+	engine       *writeback.Engine
+	disk         *diskspace.Monitor
+	stallTimeout time.Duration // of a copy
 }
 
-// repair makes one attempt to restore the replica of p, and returns nil once it is healthy. A snapshot of raft may have made it so.
-func (r *restorer) repair(ctx context.Context, p ring.PartitionID) error {
+// NewRepairer returns a Repairer.
+func NewRepairer(
+	p *local.Process, r *router.Router, e *executor.Executor, s *transfer.Service, engine *writeback.Engine, d *diskspace.Monitor, stall time.Duration,
+) *Repairer {
+	return &Repairer{p, r, e, s, engine, d, stall}
+}
+
+// Repair makes one attempt to repair the replica of p, and returns nil once it is healthy. A snapshot of raft may have made it so.
+func (r *Repairer) Repair(ctx context.Context, p ring.PartitionID) error {
 	damaged := func(w *worker.Worker) bool { return w.Damaged(p) }
 	if is, err := executor.Ask(ctx, r.executor, damaged); err != nil || !is {
 		return err
 	}
-	if err := r.try(ctx, p, nil); err != nil {
+	if err := r.Try(ctx, p, nil); err != nil {
 		return err
 	}
 	if err := r.wait(ctx, p); err != nil {
@@ -42,34 +56,29 @@ func (r *restorer) repair(ctx context.Context, p ring.PartitionID) error {
 	}
 	is, err := executor.Ask(ctx, r.executor, damaged)
 	if is {
-		return fmt.Errorf("partition %d is damaged again after it was restored", p)
+		return fmt.Errorf("partition %d is damaged again after it was repaired", p)
 	}
 	return err
 }
 
-// restoreFrom replaces the replica of p by a copy from one of the nodes, once that one leads.
-func (r *restorer) restoreFrom(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
-	for failing := time.Duration(0); ; failing += restorePause {
+// repairFrom replaces the replica of p by a copy from one of the nodes, once that one leads.
+func (r *Repairer) repairFrom(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
+	for failing := time.Duration(0); ; failing += repairPause {
 		start := time.Now()
-		err := r.try(ctx, p, nodes)
+		err := r.Try(ctx, p, nodes)
 		if err == nil {
 			return r.wait(ctx, p)
 		}
-		r.logger.Debug("restore replica", "partition", p, "err", err)
-		if failing += min(time.Since(start), r.cfg.stallTimeout); failing > restoreLimit {
-			return fmt.Errorf("restore partition %d: %w", p, err)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("restore partition %d: %w", p, err)
-		case <-time.After(restorePause):
+		r.proc.Logger.Debug("repair replica", "partition", p, "err", err)
+		if failing += min(time.Since(start), r.stallTimeout); failing > repairLimit || !routine.Sleep(ctx, repairPause) {
+			return fmt.Errorf("repair partition %d: %w", p, err)
 		}
 	}
 }
 
-// try fetches a copy from the leader of p and begins to install it. The leader must be one of the nodes. If they are nil, any leader
+// Try fetches a copy from the leader of p and begins to install it. The leader must be one of the nodes. If they are nil, any leader
 // will do, and without a leader any healthy replica.
-func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
+func (r *Repairer) Try(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
 	// The router would not do: it knows no leaders while the cluster state is lost.
 	from, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
 	if err != nil {
@@ -78,7 +87,7 @@ func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.Nod
 	if from == 0 && nodes == nil {
 		return r.copyFromAny(ctx, p)
 	}
-	if from == 0 || from == r.self() {
+	if from == 0 || from == r.proc.ID() {
 		return fmt.Errorf("%w: no other node leads it", worker.ErrCannotRestore)
 	}
 	if nodes != nil && !slices.Contains(nodes, from) {
@@ -89,14 +98,14 @@ func (r *restorer) try(ctx context.Context, p ring.PartitionID, nodes []ring.Nod
 
 // copyFromAny asks the nodes that may have a replica of p until one gives a copy. The group may be unable to elect a leader until then:
 // a replica that has lost its configuration cannot campaign, and refuses to vote for one with a shorter log.
-func (r *restorer) copyFromAny(ctx context.Context, p ring.PartitionID) error {
+func (r *Repairer) copyFromAny(ctx context.Context, p ring.PartitionID) error {
 	err := fmt.Errorf("%w: no other node is known to have a replica", worker.ErrCannotRestore)
 	for asked := []ring.NodeID{}; err != nil; {
 		from := r.router.Pick(p, true, len(asked))
 		if from == 0 || slices.Contains(asked, from) {
 			break
 		}
-		if asked = append(asked, from); from != r.self() {
+		if asked = append(asked, from); from != r.proc.ID() {
 			err = r.copyFrom(ctx, p, from)
 		}
 	}
@@ -104,7 +113,7 @@ func (r *restorer) copyFromAny(ctx context.Context, p ring.PartitionID) error {
 }
 
 // copyFrom fetches a copy of p from a node, and begins to install it.
-func (r *restorer) copyFrom(ctx context.Context, p ring.PartitionID, from ring.NodeID) error {
+func (r *Repairer) copyFrom(ctx context.Context, p ring.PartitionID, from ring.NodeID) error {
 	unpin, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) func() { return w.PinLog(p) })
 	if err != nil {
 		return err
@@ -126,35 +135,28 @@ func (r *restorer) copyFrom(ctx context.Context, p ring.PartitionID, from ring.N
 }
 
 // yield returns once this node does not lead p. It may have won an election during a long copy.
-func (r *restorer) yield(ctx context.Context, p ring.PartitionID) error {
+func (r *Repairer) yield(ctx context.Context, p ring.PartitionID) error {
 	for range yieldAttempts {
 		leading, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return w.TransferLeadership(p) })
 		if err != nil || !leading {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, repairPause/10) {
 			return context.Cause(ctx)
-		case <-time.After(restorePause / 10):
 		}
 	}
 	return fmt.Errorf("%w: no other node takes the leadership", worker.ErrCannotRestore)
 }
 
 // wait returns when the worker has installed the copy of p.
-func (r *restorer) wait(ctx context.Context, p ring.PartitionID) error {
+func (r *Repairer) wait(ctx context.Context, p ring.PartitionID) error {
 	for {
 		installing, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return w.Restoring(p) })
-		if err != nil {
+		if err != nil || !installing {
 			return err
 		}
-		if !installing {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, repairPause/10) {
 			return context.Cause(ctx)
-		case <-time.After(restorePause / 10):
 		}
 	}
 }

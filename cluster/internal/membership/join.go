@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"bytes"
@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/formation"
+	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
@@ -32,12 +34,10 @@ const (
 	// may have been replaced; then its groups have had leaders without it.
 	firstStateTimeout = 30 * time.Second
 	maxJoinBytes      = 1 << 20
-	// forceParameter has Config.ForceReplace in the query. Released builds refuse a body with unknown fields.
-	forceParameter = "force_replace"
 )
 
-// joinResponse is what an admitted node needs to begin.
-type joinResponse struct {
+// Admission is what an admitted node needs to begin.
+type Admission struct {
 	ClusterID string      `json:"cluster_id"`
 	Node      ring.NodeID `json:"node"`
 	State     *meta.State `json:"state"`
@@ -45,42 +45,41 @@ type joinResponse struct {
 
 // isNewFounder reports whether the node is one of the first members and has never begun. It must create its replicas from the first
 // State, as the others did: otherwise only a leader creates them, and groups that need their votes never elect one.
-func (r *joinResponse) isNewFounder() bool {
+func (r *Admission) isNewFounder() bool {
 	me, _ := r.State.Node(r.Node)
 	return me.Meta.Epoch() == 1 && me.Incarnation == 0
 }
 
 var errNoFirstState = errors.New("this node is one of the first members, and no other has told it how the cluster was formed")
 
-// joiner has this node admitted to a cluster, or forms one with other nodes, and admits nodes to its own cluster.
-type joiner struct {
-	*localNode
-	clusterState *clusterState
-	members      *members
-	groups       *groups
-	formation    *formation.Formation
+// JoinerConfig is what a Joiner needs. Join, Expect and ForceReplace are those of cluster.Config; the others are required.
+type JoinerConfig struct {
+	Process      *local.Process
+	Client       *http.Client // for the peer ports of other nodes
+	Gossip       *gossip.Gossip
+	Formation    *formation.Formation
+	Request      func() meta.JoinRequest // how this node introduces itself
+	Join         []string
+	Expect       int
+	ForceReplace string
 }
 
-// joinRequest is how this node introduces itself to a cluster.
-func (l *localNode) joinRequest() meta.JoinRequest {
-	id := l.identity.Load()
-	return meta.JoinRequest{
-		ClusterID: id.ClusterID, UUID: id.UUID, Name: id.Name,
-		HTTP: l.cfg.reachableHTTP(), Peer: l.peerAddr(), Gossip: l.gossip.Addr(),
-		Zone: l.cfg.Zone, Weight: l.cfg.Weight,
-	}
-}
+// Joiner has this node admitted to a cluster, or forms one with other nodes.
+type Joiner struct{ cfg JoinerConfig }
 
-// join asks any member to be admitted until one agrees, or with Config.Expect forms a cluster with other nodes. It returns how this
+// NewJoiner returns a Joiner.
+func NewJoiner(c JoinerConfig) *Joiner { return &Joiner{c} }
+
+// Join asks any member to be admitted until one agrees, or with Expect forms a cluster with other nodes. It returns how this
 // node is to begin: as an admitted one, or as one of the first members of a new cluster; neither if ctx has ended. A refusal that
 // lasts for joinRefusedFor is an error. A node whose former disk is needed waits without a limit.
-func (j *joiner) join(ctx context.Context) (admitted *joinResponse, formed *meta.State, err error) {
+func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.State, err error) {
 	var refusedSince, founderSince time.Time
 	var warned joinWarning
 	start := time.Now()
-	wake := j.formation.Formed()
+	wake := j.cfg.Formation.Formed()
 	for {
-		if s := j.formation.Step(ctx); s != nil {
+		if s := j.cfg.Formation.Step(ctx); s != nil {
 			return nil, s, nil
 		}
 		var refused *refusedJoinError
@@ -122,13 +121,13 @@ type joinWarning struct {
 }
 
 // warn logs why this node is not admitted: every joinWarnInterval, and at once if other groups than before need its former disk.
-func (j *joiner) warn(err error, last *joinWarning) {
+func (j *Joiner) warn(err error, last *joinWarning) {
 	var waits *postponedJoinError
 	switch due := time.Since(last.at) > joinWarnInterval; {
 	case errors.As(err, &waits) && (due || last.reason != waits.reason):
-		j.logger.Warn("this node has an empty data directory, and waits: the cluster needs its former disk", "data_dir", j.cfg.DataDir, "reason", err)
-	case due && (j.cfg.Expect == 0 || j.formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
-		j.logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
+		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster needs its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
+	case due && (j.cfg.Expect == 0 || j.cfg.Formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
+		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
 			"join", j.cfg.Join, "reason", err)
 	default:
 		return
@@ -136,12 +135,12 @@ func (j *joiner) warn(err error, last *joinWarning) {
 	*last = joinWarning{time.Now(), err.Error()}
 }
 
-// notMember says what a node waits for that belongs to no cluster.
-func (l *localNode) notMember() error {
-	if l.cfg.Expect > 0 {
-		return fmt.Errorf("%w: waiting to form a cluster of --expect %d nodes, or to be admitted to one (--join %v)", ErrNotMember, l.cfg.Expect, l.cfg.Join)
+// NotMember says what a node waits for that belongs to no cluster.
+func (j *Joiner) NotMember() error {
+	if j.cfg.Expect > 0 {
+		return fmt.Errorf("%w: waiting to form a cluster of --expect %d nodes, or to be admitted to one (--join %v)", router.ErrNotMember, j.cfg.Expect, j.cfg.Join)
 	}
-	return fmt.Errorf("%w: waiting to be admitted (--join %v)", ErrNotMember, l.cfg.Join)
+	return fmt.Errorf("%w: waiting to be admitted (--join %v)", router.ErrNotMember, j.cfg.Join)
 }
 
 // refusedJoinError is a member's refusal.
@@ -155,13 +154,13 @@ type postponedJoinError struct{ reason string }
 func (e *postponedJoinError) Error() string { return e.reason }
 
 // askAll asks one member after the other until one decides. Its refusal counts: the next member may know less.
-func (j *joiner) askAll(ctx context.Context) (*joinResponse, error) {
+func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
 	err := errors.New("no member of a cluster found by gossip")
-	for _, m := range j.gossip.Members() {
-		if !m.Alive || m.Node == 0 || m.Peer == "" || m.Peer == j.peerAddr() { // a former process of this node had the same address
+	for _, m := range j.cfg.Gossip.Members() {
+		if !m.Alive || m.Node == 0 || m.Peer == "" || m.Peer == j.cfg.Request().Peer { // a former process of this node had the same address
 			continue
 		}
-		var resp *joinResponse
+		var resp *Admission
 		resp, err = j.ask(ctx, m.Peer)
 		if err == nil || errors.As(err, new(*refusedJoinError)) || errors.As(err, new(*postponedJoinError)) {
 			return resp, err
@@ -170,10 +169,10 @@ func (j *joiner) askAll(ctx context.Context) (*joinResponse, error) {
 	return nil, err
 }
 
-func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
+func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	body, err := json.Marshal(j.joinRequest())
+	body, err := json.Marshal(j.cfg.Request())
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +184,7 @@ func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := j.peers.Client().Do(req)
+	resp, err := j.cfg.Client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +195,7 @@ func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:
-		var admitted joinResponse
+		var admitted Admission
 		if err := json.Unmarshal(b, &admitted); err != nil || admitted.Node == 0 || admitted.State == nil {
 			return nil, fmt.Errorf("%s: unreadable answer (%v)", peer, err)
 		}
@@ -207,49 +206,4 @@ func (j *joiner) ask(ctx context.Context, peer string) (*joinResponse, error) {
 		return nil, &postponedJoinError{string(bytes.TrimSpace(b))}
 	}
 	return nil, fmt.Errorf("%s: %s: %s", peer, resp.Status, bytes.TrimSpace(b))
-}
-
-// ServeHTTP admits a node that asks on the peer port.
-func (j *joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var a meta.JoinRequest
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxJoinBytes))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&a); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
-	defer cancel()
-	resp, err := j.admit(ctx, a, r.URL.Query().Get(forceParameter))
-	switch {
-	case errors.As(err, new(*diskNeededError)):
-		http.Error(w, err.Error(), http.StatusLocked)
-	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
-		http.Error(w, err.Error(), http.StatusConflict)
-	case err != nil:
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	default:
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(resp) // the node asks again if this is lost
-	}
-}
-
-// admit makes a node a member, or updates its addresses if it is one. force is the node's Config.ForceReplace.
-func (j *joiner) admit(ctx context.Context, a meta.JoinRequest, force string) (*joinResponse, error) {
-	var node meta.Node
-	s, err := j.clusterState.change(ctx, func(s *meta.State) (next *meta.State, err error) {
-		if next, node, err = s.Admit(a, j.runs); err != nil {
-			return nil, err
-		}
-		return next, j.checkReplacement(ctx, s, a, force) // again if another node is admitted meanwhile
-	})
-	if s := j.members.router.State(); errors.Is(err, router.ErrNoMajority) && s != nil {
-		if _, _, refused := s.Admit(a, j.runs); refused == nil {
-			err = cmp.Or(j.checkReplacement(ctx, s, a, force), err) // it names the groups and the remedy
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &joinResponse{ClusterID: s.ClusterID, Node: node.ID, State: s}, nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package upkeep
 
 import (
 	"bufio"
@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/diskspace"
@@ -19,20 +18,20 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// replaceReplica stores the state of this node's replica of p in a file, and then replaces it by a copy from one of the nodes. It keeps
+// Replace stores the state of this node's replica of p in a file, and then replaces it by a copy from one of the nodes. It keeps
 // one file for each partition, the newest, and replaces nothing while the disk has too little space for it.
-func (n *Node) replaceReplica(ctx context.Context, p ring.PartitionID, from []ring.NodeID) (kept string, err error) {
-	if err := n.executor.Wait(ctx, func(w *worker.Worker) { w.Distrust(p) }); err != nil {
+func (r *Repairer) Replace(ctx context.Context, p ring.PartitionID, from []ring.NodeID) (kept string, err error) {
+	if err := r.executor.Wait(ctx, func(w *worker.Worker) { w.Distrust(p) }); err != nil {
 		return "", err
 	}
-	if kept, err = n.keepReplica(p); err != nil {
+	if kept, err = r.keepReplica(p); err != nil {
 		return "", fmt.Errorf("keep the state of partition %d: %w", p, err)
 	}
-	return kept, n.restorer.restoreFrom(ctx, p, from)
+	return kept, r.repairFrom(ctx, p, from)
 }
 
-func (n *Node) keepReplica(p ring.PartitionID) (path string, err error) {
-	dir := datadir.Replaced(n.cfg.DataDir)
+func (r *Repairer) keepReplica(p ring.PartitionID) (path string, err error) {
+	dir := datadir.Replaced(r.proc.DataDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
@@ -41,9 +40,9 @@ func (n *Node) keepReplica(p ring.PartitionID) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	v := n.engine.View()
+	v := r.engine.View()
 	defer v.Close()
-	w := bufio.NewWriterSize(spaceWriter{f, n.disk.Usage}, 256<<10)
+	w := bufio.NewWriterSize(spaceWriter{f, r.disk.Usage}, 256<<10)
 	err = snapshot.Write(v, p, w)
 	if errors.Is(err, engine.ErrCorrupt) {
 		err = nil // the file has all records, but does not pass snapshot.Verify
@@ -68,20 +67,4 @@ func (w spaceWriter) Write(b []byte) (int, error) {
 		return 0, diskspace.ErrFull
 	}
 	return w.to.Write(b)
-}
-
-// unequalPartitions are the partitions that this node leads and whose replicas differ. It returns nil if none was compared.
-func (n *Node) unequalPartitions() []int {
-	compared := n.checker.Stats().Unequal
-	if len(compared) == 0 {
-		return nil
-	}
-	out := []int{} // not nil
-	for p, n := range compared {
-		if n > 0 {
-			out = append(out, int(p))
-		}
-	}
-	slices.Sort(out)
-	return out
 }

@@ -1,4 +1,6 @@
-package cluster
+// Package upkeep keeps a node's replicas fit to serve: it guards and frees disk space, repairs damaged replicas from other nodes, and
+// says when the node has caught up after its start. It changes replicas only through the worker.
+package upkeep
 
 import (
 	"slices"
@@ -7,9 +9,12 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -17,7 +22,7 @@ import (
 // diskInterval is the time between two measurements of the disk. At full speed a node writes some ten MiB in that time.
 const diskInterval = 200 * time.Millisecond
 
-// diskGuard restricts the node while disks fill up: this node's, or those of other nodes, which gossip tells. The
+// DiskGuard restricts the node while disks fill up: this node's, or those of other nodes, which gossip tells. The
 // reserve is --min-free-bytes.
 //
 //	free space               usage   as a leader                                           as a follower
@@ -29,42 +34,47 @@ const diskInterval = 200 * time.Millisecond
 //
 // The metadata group is exempt: it is small, and needed for repairs. A node that fell behind while tight cannot apply the
 // deletions behind puts that do not fit: it needs space from outside. A failed write of the raft log stops the node.
-type diskGuard struct {
-	*localNode
+type DiskGuard struct {
+	proc *local.Process
 	*diskspace.Monitor
 	router   *router.Router
 	executor *executor.Executor
-	lowDisk  atomic.Pointer[[]ring.NodeID] // nodes whose disks are nearly full, in order
-	fullDisk atomic.Pointer[[]ring.NodeID] // those among them that store nothing
+	gossip   *gossip.Gossip
+	lowDisk  atomic.Pointer[[]ring.NodeID]
+	fullDisk atomic.Pointer[[]ring.NodeID]
 }
 
-// watch measures the disk until the node stops, and tells the worker how full it and those of the other nodes are.
-func (d *diskGuard) watch() {
-	ticker := time.NewTicker(diskInterval)
-	defer ticker.Stop()
+// NewDiskGuard returns a DiskGuard. Watch must run.
+func NewDiskGuard(p *local.Process, m *diskspace.Monitor, r *router.Router, e *executor.Executor, g *gossip.Gossip) *DiskGuard {
+	d := &DiskGuard{proc: p, Monitor: m, router: r, executor: e, gossip: g}
+	d.lowDisk.Store(new([]ring.NodeID))
+	d.fullDisk.Store(new([]ring.NodeID))
+	return d
+}
+
+// Watch measures the disk until the node stops, and tells the worker how full it and those of the other nodes are.
+func (d *DiskGuard) Watch() {
 	published := worker.Normal
 	for {
 		if err := d.measure(); err != nil {
-			d.fail(err)
+			d.proc.Fail(err)
 			return
 		}
 		low, full := d.findLowDisk()
 		d.fullDisk.Store(&full)
-		if usage := d.Usage(); usage != published || !slices.Equal(low, d.lowDiskNodes()) {
+		if usage := d.Usage(); usage != published || !slices.Equal(low, d.LowDiskNodes()) {
 			published = usage
 			d.lowDisk.Store(&low)
 			d.executor.Do(func(w *worker.Worker) { w.SetDiskUsage(usage, low) })
 		}
-		select {
-		case <-d.ctx.Done():
+		if !routine.Sleep(d.proc.Context(), diskInterval) {
 			return
-		case <-ticker.C:
 		}
 	}
 }
 
 // measure measures the disk, and tells the other nodes if its usage has changed.
-func (d *diskGuard) measure() error {
+func (d *DiskGuard) measure() error {
 	before := d.Usage()
 	if err := d.Measure(); err != nil {
 		return err
@@ -73,7 +83,7 @@ func (d *diskGuard) measure() error {
 	if now == before {
 		return nil
 	}
-	d.logger.Warn("disk space changed: "+consequence(now), "space", now.String(), "was", before.String(),
+	d.proc.Logger.Warn("disk space changed: "+consequence(now), "space", now.String(), "was", before.String(),
 		"free_bytes", d.FreeBytes(), "reserve_bytes", d.Reserve())
 	return d.gossip.UpdateMeta()
 }
@@ -91,8 +101,8 @@ func consequence(s worker.DiskUsage) string {
 }
 
 // findLowDisk lists the nodes whose disks are nearly full, in order, and those that store nothing, as far as this node has heard.
-func (d *diskGuard) findLowDisk() (low, full []ring.NodeID) {
-	self := d.self()
+func (d *DiskGuard) findLowDisk() (low, full []ring.NodeID) {
+	self := d.proc.ID()
 	if self != 0 && d.Usage() > worker.Normal {
 		low = append(low, self)
 	}
@@ -114,45 +124,42 @@ func (d *diskGuard) findLowDisk() (low, full []ring.NodeID) {
 	return low, full
 }
 
-func (d *diskGuard) lowDiskNodes() []ring.NodeID { return listed(&d.lowDisk) }
+// LowDiskNodes are the nodes whose disks are nearly full, in order.
+func (d *DiskGuard) LowDiskNodes() []ring.NodeID { return *d.lowDisk.Load() }
 
-func listed(p *atomic.Pointer[[]ring.NodeID]) []ring.NodeID {
-	if list := p.Load(); list != nil {
-		return *list
-	}
-	return nil
-}
+// FullDiskNodes are those among LowDiskNodes that store nothing.
+func (d *DiskGuard) FullDiskNodes() []ring.NodeID { return *d.fullDisk.Load() }
 
 // readOnly reports whether this node takes no commands at all.
-func (d *diskGuard) readOnly() bool { return d.Usage() == worker.Full }
+func (d *DiskGuard) readOnly() bool { return d.Usage() == worker.Full }
 
-// admit returns ErrDiskFull for a command that a group led here has no space for, or replica.ErrDropped if only this node has
+// Admit returns diskspace.ErrFull for a command that a group led here has no space for, or replica.ErrDropped if only this node has
 // none: then another one is about to lead.
-func (d *diskGuard) admit(p ring.PartitionID, cmd []byte) error {
+func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
 	if p == ring.MetaPartition || !d.readOnly() && !command.NeedsSpace(cmd) {
 		return nil
 	}
 	switch {
-	case d.lacksMajority(p, d.lowDiskNodes()):
-		return ErrDiskFull
+	case d.lacksMajority(p, d.LowDiskNodes()):
+		return diskspace.ErrFull
 	case d.Usage() >= worker.Tight:
 		return replica.ErrDropped
 	}
 	return nil
 }
 
-// admitWrite is admit for writes outside of transactions and locks. It also refuses a delete that no majority of the replicas would
+// AdmitWrite is Admit for writes outside of transactions and locks. It also refuses a delete that no majority of the replicas would
 // store: its outcome would be unknown.
-func (d *diskGuard) admitWrite(p ring.PartitionID, cmd []byte) error {
-	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, listed(&d.fullDisk)) {
-		return ErrDiskFull
+func (d *DiskGuard) AdmitWrite(p ring.PartitionID, cmd []byte) error {
+	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, d.FullDiskNodes()) {
+		return diskspace.ErrFull
 	}
-	return d.admit(p, cmd)
+	return d.Admit(p, cmd)
 }
 
 // lacksMajority reports whether no majority of a partition's replicas is outside of these nodes. Otherwise writes could be admitted that
 // no majority can store.
-func (d *diskGuard) lacksMajority(p ring.PartitionID, without []ring.NodeID) bool {
+func (d *DiskGuard) lacksMajority(p ring.PartitionID, without []ring.NodeID) bool {
 	if len(without) == 0 {
 		return false
 	}

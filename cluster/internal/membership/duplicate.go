@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"cmp"
@@ -16,13 +16,15 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 )
 
-// duplicates finds other processes with the identity of this node. They run from copies of its data directory, and each breaks the
+// Duplicates finds other processes with the identity of this node. They run from copies of its data directory, and each breaks the
 // promises of the others.
 //
 //   - Before a node votes, it asks at its former address, and all known members by gossip, whether another process has its identity.
@@ -33,16 +35,25 @@ import (
 //     (incarnation.go).
 //
 // Two copies of a single-node cluster, both at new addresses, cannot detect each other unless --join leads one to the other.
-type duplicates struct {
-	*localNode
-	router       *router.Router
-	executor     *executor.Executor
-	clusterState *clusterState
-	dialMembers  func()
-	quarantine   quarantine
+type Duplicates struct {
+	proc       *local.Process
+	executor   *executor.Executor
+	client     *http.Client // for the peer ports of other processes
+	peerAddr   string       // of this process
+	quarantine quarantine
 
 	mu           sync.Mutex                // guards refusedSince
 	refusedSince map[ring.NodeID]time.Time // peers that refuse our streams because of another process
+}
+
+// ErrDuplicateNode is why a node stopped that found another process running with its identity.
+var ErrDuplicateNode = errors.New("another process runs with this node's identity")
+
+// NewDuplicates returns Duplicates, which answer other processes on the peer port. peerAddr is that port as they reach it.
+func NewDuplicates(p *local.Process, e *executor.Executor, t *transport.Transport, peerAddr string) *Duplicates {
+	d := &Duplicates{proc: p, executor: e, client: t.Client(), peerAddr: peerAddr, refusedSince: make(map[ring.NodeID]time.Time)}
+	t.Handle("GET "+selfPath, d)
+	return d
 }
 
 const (
@@ -56,13 +67,13 @@ const (
 // process is who answers on a peer port. The query has the fields of the process that asks, and its peer address as "peer".
 type process struct {
 	UUID  string `json:"uuid"`
-	Run   string `json:"run"`             // localNode.instanceID
+	Run   string `json:"run"`             // local.Process.InstanceID
 	Waits bool   `json:"waits,omitempty"` // it is quarantined and has promised nothing since its start
 }
 
 // ServeHTTP tells other processes who this one is.
-func (d *duplicates) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	me, asking := process{UUID: d.identity.Load().UUID, Run: d.instanceID, Waits: d.waits()}, r.URL.Query()
+func (d *Duplicates) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	me, asking := process{UUID: d.proc.Identity().UUID, Run: d.proc.InstanceID, Waits: d.waits()}, r.URL.Query()
 	if asking.Get("uuid") == me.UUID && asking.Get("run") != me.Run {
 		addr := cmp.Or(asking.Get("peer"), r.RemoteAddr)
 		d.quarantine.askedBy.Store(&addr)
@@ -71,43 +82,35 @@ func (d *duplicates) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(me)
 }
 
-func (l *localNode) duplicateError(what string) error {
-	id := l.identity.Load()
+func (d *Duplicates) duplicateError(what string) error {
+	id := d.proc.Identity()
 	return fmt.Errorf("%w: node %s (%s): %s, while this process runs from %s; was the data directory copied? Stop one of the two for good: "+
-		"for a further node start with an empty directory", ErrDuplicateNode, id.Name, id.UUID, what, l.cfg.DataDir)
+		"for a further node start with an empty directory", ErrDuplicateNode, id.Name, id.UUID, what, d.proc.DataDir)
 }
 
 // isDuplicate reports whether who is another process with this node's identity.
-func (d *duplicates) isDuplicate(who process) bool {
-	return who.UUID == d.identity.Load().UUID && who.Run != d.instanceID
+func (d *Duplicates) isDuplicate(who process) bool {
+	return who.UUID == d.proc.Identity().UUID && who.Run != d.proc.InstanceID
 }
 
-// checkStart looks for another process at this node's former address, before this one makes any promise. It begins a quarantine
-// if the node has a new address.
-func (d *duplicates) checkStart() error {
-	if !d.identity.Load().Member() {
-		return nil
-	}
-	s, err := d.clusterState.stored()
-	if err != nil {
-		return err
-	}
+// CheckStart looks for another process at this member's former address, before this one makes any promise. It begins a quarantine
+// if the node has a new address. s is its StoredState; joins says whether it has gossip addresses to join.
+func (d *Duplicates) CheckStart(s *meta.State, joins bool) error {
 	if s != nil {
-		d.router.SetState(s) // gossip looks for the members that it names
-		ctx, cancel := context.WithTimeout(d.ctx, selfTimeout)
+		ctx, cancel := context.WithTimeout(d.proc.Context(), selfTimeout)
 		defer cancel()
 		if err := d.checkFormerAddress(ctx, s); err != nil {
 			return err
 		}
 	}
-	d.beginQuarantine(s)
+	d.beginQuarantine(s, joins)
 	return nil
 }
 
 // checkFormerAddress asks who is at the address that s has for this node. No answer, or one of another node, is fine.
-func (d *duplicates) checkFormerAddress(ctx context.Context, s *meta.State) error {
-	me, ok := s.Member(d.identity.Load().UUID)
-	if !ok || me.Peer == d.peerAddr() {
+func (d *Duplicates) checkFormerAddress(ctx context.Context, s *meta.State) error {
+	me, ok := s.Member(d.proc.Identity().UUID)
+	if !ok || me.Peer == d.peerAddr {
 		return nil
 	}
 	if who, err := d.ask(ctx, me.Peer); err == nil && d.isDuplicate(who) {
@@ -123,34 +126,34 @@ const (
 	gossipRest  = 200 * time.Millisecond // after the first answer
 )
 
-// checkGossip looks for another process of a node that starts at its former address: a copy of its data directory, at another
+// CheckGossip looks for another process of a node that starts at its former address: a copy of its data directory, at another
 // address, may have replaced it while it was stopped. The other members tell its address.
-func (d *duplicates) checkGossip() error {
-	if !d.identity.Load().Member() || d.quarantined() {
+func (d *Duplicates) CheckGossip(g *gossip.Gossip) error {
+	if !d.proc.Identity().Member() || d.Quarantined() {
 		return nil
 	}
-	d.awaitGossip()
-	for _, addr := range d.gossip.DuplicateAddrs() {
-		if who, err := d.ask(d.ctx, addr); err == nil && d.isDuplicate(who) && !who.Waits {
+	d.awaitGossip(g)
+	for _, addr := range g.DuplicateAddrs() {
+		if who, err := d.ask(d.proc.Context(), addr); err == nil && d.isDuplicate(who) && !who.Waits {
 			return d.duplicateError("it runs already, at " + addr)
 		}
 	}
 	return nil
 }
 
-func (d *duplicates) awaitGossip() {
+func (d *Duplicates) awaitGossip(g *gossip.Gossip) {
 	start := time.Now()
 	answered := time.Duration(0)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	for waited := time.Duration(0); waited < gossipLimit; waited = time.Since(start) {
 		select {
-		case <-d.gossip.Searched():
+		case <-g.Searched():
 			return
 		case <-ticker.C:
 		}
 		switch {
-		case !d.findsMembers():
+		case !findsMembers(d.proc.Identity(), g):
 		case answered == 0:
 			answered = time.Since(start)
 		case time.Since(start)-answered > gossipRest:
@@ -166,17 +169,17 @@ var (
 
 // ask asks who is at a peer address. The error is errNoAnswer or errNoConnection if a process may still run there, and another
 // one if no node does.
-func (d *duplicates) ask(ctx context.Context, peer string) (who process, err error) {
+func (d *Duplicates) ask(ctx context.Context, peer string) (who process, err error) {
 	ctx, cancel := context.WithTimeout(ctx, selfTimeout)
 	defer cancel()
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	me := url.Values{"uuid": {d.identity.Load().UUID}, "run": {d.instanceID}, "peer": {d.peerAddr()}}
+	me := url.Values{"uuid": {d.proc.Identity().UUID}, "run": {d.proc.InstanceID}, "peer": {d.peerAddr}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+peer+selfPath+"?"+me.Encode(), nil)
 	if err != nil {
 		return process{}, err
 	}
-	resp, err := d.peers.Client().Do(req)
+	resp, err := d.client.Do(req)
 	if err == nil {
 		defer resp.Body.Close()
 		err = json.NewDecoder(io.LimitReader(resp.Body, maxSelfBytes)).Decode(&who)
@@ -192,32 +195,29 @@ func (d *duplicates) ask(ctx context.Context, peer string) (who process, err err
 	return process{}, err
 }
 
-// streamRefused is called when a peer refuses a stream because it has one of another process with this node's identity.
-func (d *duplicates) streamRefused(id ring.NodeID) {
+// StreamRefused is called when a peer refuses a stream because it has one of another process with this node's identity.
+func (d *Duplicates) StreamRefused(id ring.NodeID) {
 	d.mu.Lock()
-	if d.refusedSince == nil {
-		d.refusedSince = make(map[ring.NodeID]time.Time)
-	}
 	if _, ok := d.refusedSince[id]; !ok {
 		d.refusedSince[id] = time.Now()
 	}
 	refused := time.Since(d.refusedSince[id])
 	d.mu.Unlock()
 	if refused > refusedLimit {
-		d.fail(d.duplicateError(fmt.Sprintf("another process runs as it and is connected to node %d", id)))
+		d.proc.Fail(d.duplicateError(fmt.Sprintf("another process runs as it and is connected to node %d", id)))
 	}
 }
 
-// streamAccepted is called when a peer has accepted a stream.
-func (d *duplicates) streamAccepted(id ring.NodeID) {
+// StreamAccepted is called when a peer has accepted a stream.
+func (d *Duplicates) StreamAccepted(id ring.NodeID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.refusedSince, id)
 }
 
 // leads reports whether this node leads a group.
-func (d *duplicates) leads() bool {
-	leads, err := executor.Ask(d.ctx, d.executor, func(w *worker.Worker) (leads bool) {
+func (d *Duplicates) leads() bool {
+	leads, err := executor.Ask(d.proc.Context(), d.executor, func(w *worker.Worker) (leads bool) {
 		w.Led(func(ring.PartitionID, uint64) { leads = true })
 		return leads
 	})

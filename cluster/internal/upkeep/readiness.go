@@ -1,0 +1,218 @@
+package upkeep
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/bootstrap"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/local"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/writeback"
+)
+
+const (
+	leaderlessTimeout = 5 * time.Second // for a partition without a leader; then it is not waited for
+	minIndexTimeout   = 500 * time.Millisecond
+	catchUpPoll       = 20 * time.Millisecond
+	maxCatchUps       = 64 // partitions whose leaders are asked at a time
+)
+
+// ReadinessConfig is what Readiness needs. All fields are required.
+type ReadinessConfig struct {
+	Process     *local.Process
+	Router      *router.Router
+	Executor    *executor.Executor
+	Engine      *writeback.Engine
+	Incarnation interface {
+		Current() uint64
+		Wait(context.Context) (uint64, error)
+	}
+	ReadState    func(context.Context) (*meta.State, error)              // as it is now
+	AppliedIndex func(context.Context, ring.PartitionID) (uint64, error) // of the leader
+	NotMember    func() error                                            // what a node without a cluster waits for
+	Quarantine   func() error                                            // why a quarantined node waits; nil if it does not
+	Level        func() feature.Level                                    // of the cluster
+	LevelTimeout time.Duration                                           // how long a new cluster may take to leave its first level
+}
+
+// Readiness is whether this node has caught up since its start: whether each replica that was placed on it then has applied
+// what its leader had committed. That includes its replica of the metadata group, which has the access tokens. Replicas that arrive
+// later do not count. Otherwise all nodes that receive replicas would seem to be down during a drain.
+type Readiness struct {
+	ReadinessConfig
+
+	caughtUp atomic.Bool
+	behind   atomic.Int64
+}
+
+// NewReadiness returns a Readiness. CatchUp must run once the node is a member.
+func NewReadiness(c ReadinessConfig) *Readiness { return &Readiness{ReadinessConfig: c} }
+
+// Progress returns whether the node has caught up, and how many of its replicas have not; that is 0 also before they are counted.
+func (r *Readiness) Progress() (caughtUp bool, behind int64) {
+	return r.caughtUp.Load(), r.behind.Load()
+}
+
+// Check returns why the node should get no requests, or nil.
+func (r *Readiness) Check(ctx context.Context) error {
+	if err := context.Cause(r.Process.Context()); err != nil {
+		return err
+	}
+	s := r.Router.State()
+	if !r.Process.IsMember() || s == nil {
+		return r.NotMember()
+	}
+	if err := r.Quarantine(); err != nil {
+		return err
+	}
+	if err := r.Executor.Wait(ctx, func(*worker.Worker) {}); err != nil { // a blocked worker serves nothing
+		return err
+	}
+	switch caughtUp, behind := r.Progress(); {
+	case !caughtUp && behind > 0:
+		return fmt.Errorf("%w: %d replicas have yet to catch up with their leaders", router.ErrUnavailable, behind)
+	case !caughtUp:
+		return fmt.Errorf("%w: waiting for a leader since the start", router.ErrUnavailable)
+	case !r.reachesLeader(s):
+		return fmt.Errorf("%w: this node reaches no partition's leader", router.ErrUnavailable)
+	}
+	return nil
+}
+
+// reachesLeader reports whether this node reaches the leader of any partition.
+func (r *Readiness) reachesLeader(s *meta.State) bool {
+	for p := range s.Placement {
+		if leader := r.Router.Leader(ring.PartitionID(p)); leader != 0 && r.Router.Reaches(leader) {
+			return true
+		}
+	}
+	return false
+}
+
+// CatchUp waits until this node has caught up with the leaders of its replicas. It asks each leader once for its index.
+func (r *Readiness) CatchUp() {
+	s, current := r.firstState()
+	if s == nil {
+		return // the node stops
+	}
+	var own []ring.PartitionID
+	for p, placed := range s.Placement {
+		if replica.IsOn(placed, r.Process.ID()) {
+			own = append(own, ring.PartitionID(p))
+		}
+	}
+	if current {
+		own = append(own, ring.MetaPartition)
+	}
+	r.behind.Store(int64(len(own)))
+	deadline := time.Now().Add(leaderlessTimeout)
+	var g errgroup.Group
+	g.SetLimit(maxCatchUps)
+	for _, p := range own {
+		g.Go(func() error {
+			if p == ring.MetaPartition {
+				r.catchUpWithMetadata(s.Epoch, deadline)
+			} else {
+				r.catchUpWith(p, deadline)
+			}
+			r.behind.Add(-1)
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	r.awaitFirstLevel()
+	if r.Process.Context().Err() == nil {
+		r.caughtUp.Store(true)
+		r.Process.Logger.Info("caught up with the leaders", "replicas", len(own))
+	}
+}
+
+// awaitFirstLevel waits until a cluster that has just formed has left the feature level at which it began. At that level it would refuse
+// newer requests and ignore idempotency keys. Members with an older build keep the level there, so the wait is limited.
+func (r *Readiness) awaitFirstLevel() {
+	deadline := time.Now().Add(r.LevelTimeout)
+	r.await(func() bool {
+		return r.Incarnation.Current() > 1 || r.Level() != bootstrap.Level || time.Now().After(deadline)
+	})
+}
+
+// firstState returns the cluster state as it is now. If the metadata group has no leader, but partitions have, it returns the
+// one that this node has applied, and current is false. While this node reaches no leader it waits: the other nodes have yet to start.
+func (r *Readiness) firstState() (s *meta.State, current bool) {
+	for r.Process.Context().Err() == nil {
+		ctx, cancel := context.WithTimeout(r.Process.Context(), leaderlessTimeout)
+		s, err := r.ReadState(ctx)
+		cancel()
+		if err == nil {
+			return s, true
+		}
+		if s := r.Router.State(); s != nil && r.reachesLeader(s) {
+			return s, false
+		}
+		routine.Sleep(r.Process.Context(), router.MaxPause)
+	}
+	return nil, false
+}
+
+// catchUpWith waits until this node's replica of p is a voter and has applied what its leader has committed now. If no leader
+// answers until deadline, it does not wait for the replica.
+func (r *Readiness) catchUpWith(p ring.PartitionID, deadline time.Time) {
+	ctx, cancel := context.WithTimeout(r.Process.Context(), max(time.Until(deadline), minIndexTimeout))
+	index, err := r.AppliedIndex(ctx, p)
+	cancel()
+	if err != nil {
+		r.Process.Logger.Debug("partition without a leader", "partition", p, "err", err)
+		return
+	}
+	r.await(func() bool {
+		s := r.Router.State()
+		return r.hasApplied(p, index) || s != nil && !replica.IsOn(s.Placement[p], r.Process.ID()) // or it was placed elsewhere meanwhile
+	})
+}
+
+// catchUpWithMetadata waits until this node has applied the State of an epoch, and the one that gave it its incarnation: that entry
+// follows all that were committed before this start. If the node gets no incarnation until deadline, the epoch is enough.
+func (r *Readiness) catchUpWithMetadata(epoch uint32, deadline time.Time) {
+	ctx, cancel := context.WithTimeout(r.Process.Context(), max(time.Until(deadline), minIndexTimeout))
+	number, _ := r.Incarnation.Wait(ctx) // 0 after an error
+	cancel()
+	r.await(func() bool {
+		s := r.Router.State()
+		if s == nil {
+			return false
+		}
+		me, _ := s.Node(r.Process.ID())
+		return s.Epoch >= epoch && me.Incarnation >= number
+	})
+}
+
+// await waits until done returns true, or the node stops.
+func (r *Readiness) await(done func() bool) {
+	for !done() && routine.Sleep(r.Process.Context(), catchUpPoll) {
+	}
+}
+
+// hasApplied reports whether this node's replica of p votes and has applied everything up to index.
+func (r *Readiness) hasApplied(p ring.PartitionID, index uint64) bool {
+	v := r.Engine.View()
+	defer v.Close()
+	m, err := layout.ReadMeta(v, p)
+	if err != nil || m.Applied < index {
+		return false
+	}
+	conf, err := replica.DecodeConf(m.Conf)
+	return err == nil && slices.ContainsFunc(conf.GetVoters(), func(id uint64) bool { return replica.ID(id).Node() == r.Process.ID() })
+}

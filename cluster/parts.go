@@ -1,0 +1,201 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/formation"
+	"github.com/ringkv/ringkv/cluster/internal/backups"
+	"github.com/ringkv/ringkv/cluster/internal/balancer"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/upkeep"
+	"github.com/ringkv/ringkv/cluster/monitor"
+	"github.com/ringkv/ringkv/cluster/scrub"
+	"github.com/ringkv/ringkv/cluster/selfcheck"
+	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// buildParts builds the parts above the disk and the connections, each from those before it. They register their requests with the
+// router and the peer port. None runs before begin.
+func (n *Node) buildParts() (err error) {
+	n.formation, err = formation.New(formation.Config{
+		DataDir: n.cfg.DataDir, StartTime: n.startTime,
+		Name: n.cfg.Name, Expect: n.cfg.Expect, Join: n.cfg.Join, Partitions: n.cfg.Partitions, Replicas: n.cfg.Replicas,
+		Identity: n.proc.Identity, JoinRequest: n.joinRequest, Members: n.gossip.Members, GossipAddr: n.gossip.Addr, OwnAddr: n.gossipAddr,
+		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger,
+	}, n.proc.Identity().Member())
+	if err != nil {
+		return err
+	}
+	n.formation.Handle(n.peers.Handle)
+	n.buildUpkeep()
+	n.buildMonitor()
+	data := keys.Config{
+		Router: n.router, Executor: n.executor, Engine: n.engine,
+		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
+	}
+	n.store = keys.NewStore(data)
+	n.buildMembership()
+	n.lister = keys.NewLister(n.store)
+	n.tokens = keys.NewTokens(n.lister)
+	n.txns = keys.NewTxns(data, n.answerTxn)
+	n.locks = keys.NewLocks(data, n.incarnation.Wait)
+	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
+	n.hub = watch.New(watch.Config{Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger})
+	n.backupViews = backups.NewViews(n.backupConfig())
+	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews.Ask)
+	n.restores = backups.NewRestorer(n.backupConfig())
+	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
+		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
+		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,
+		Quarantine: n.duplicates.QuarantineError, Level: n.peers.ClusterLevel, LevelTimeout: membership.RecordTimeout,
+	})
+	return nil
+}
+
+func (n *Node) buildUpkeep() {
+	n.disk = upkeep.NewDiskGuard(n.proc, n.space, n.router, n.executor, n.gossip)
+	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.engine, n.tables, n.changes)
+	n.scrubber = scrub.New(scrub.Config{
+		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
+		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger,
+	})
+	n.snapshots = n.newSnapshots()
+	n.snapshots.Handle(n.peers.Handle)
+	n.repairer = upkeep.NewRepairer(n.proc, n.router, n.executor, n.snapshots, n.engine, n.space, n.cfg.stallTimeout)
+	n.checker = selfcheck.New(selfcheck.Config{
+		Interval: n.cfg.ScrubInterval, Self: n.proc.ID, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,
+		Limit: n.scrubber.Limit, Usage: n.space.Usage, Corrupt: n.scrubber.Report, Replace: n.repairer.Replace, Logger: n.logger,
+	})
+}
+
+func (n *Node) buildMonitor() {
+	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
+	n.balancer = balancer.New(balancer.Config{
+		Self: n.proc.ID, Now: n.executor.Now, Router: n.router, Peers: n.peers, Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes,
+		Advise: func(a leaders.Advice) {
+			n.executor.AskLast(a.Sick)
+			n.executor.Do(func(w *worker.Worker) { w.Advise(a.Sick, a.Moved) })
+		},
+		Logger: n.logger,
+	})
+	n.monitor = monitor.New(monitor.Config{
+		Context: n.ctx, Self: n.proc.ID, Member: n.proc.IsMember, Version: n.cfg.Version, CertificateExpiry: n.cfg.CertificateExpiry,
+		Router: n.router, Executor: n.executor, Disk: n.space, Recorder: &n.recorder, Sick: n.balancer.Sick,
+		Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes, Peers: n.peers.Peers, Copies: n.snapshots.Copies, Received: n.snapshots.Received,
+		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
+	})
+}
+
+func (n *Node) buildMembership() {
+	n.clusterState = membership.NewClusterState(n.proc, n.store)
+	n.addresses = membership.NewAddresses(n.proc, n.router, n.peers, n.gossip, n.duplicates)
+	n.incarnation = membership.NewIncarnation(n.proc, n.router, n.executor, n.clusterState, n.liveness, n.duplicates, n.joinRequest)
+	n.upgrades = membership.NewUpgrades(n.proc, n.router, n.executor, n.clusterState, n.peers, n.duplicates)
+	n.groups = membership.NewGroups(n.router, n.executor, n.monitor)
+	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups, n.upgrades)
+	n.joiner = membership.NewJoiner(membership.JoinerConfig{
+		Process: n.proc, Client: n.peers.Client(), Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
+		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,
+	})
+	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups)
+	n.controller = membership.NewController(membership.ControllerConfig{
+		Process: n.proc, Router: n.router, Executor: n.executor, Peers: n.peers, Gossip: n.gossip, State: n.clusterState,
+		Liveness: n.liveness, Groups: n.groups, Admitter: admitter, Addresses: n.addresses, Incarnation: n.incarnation, Upgrades: n.upgrades,
+		Request: n.joinRequest, Version: n.cfg.Version, DeadAfter: n.cfg.DeadAfter, UpgradeWait: n.cfg.UpgradeWait,
+	})
+}
+
+func (n *Node) backupConfig() backups.Config {
+	return backups.Config{
+		Name: n.cfg.Name, DataDir: n.cfg.DataDir, Router: n.router, Executor: n.executor, Store: n.store, Txns: n.txns, Tokens: n.tokens,
+		Member: n.proc.IsMember, Level: n.peers.ClusterLevel, Memory: n.memory, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
+		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger,
+	}
+}
+
+func (n *Node) newSnapshots() *transfer.Service {
+	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
+	return transfer.New(transfer.Config{
+		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Memory: n.memory.Peers,
+		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
+		Member: n.proc.IsMember, ClusterID: n.ClusterID,
+		LedElsewhere: func(p ring.PartitionID) ring.NodeID {
+			if leader := n.router.Leader(p); leader != n.ID() {
+				return leader
+			}
+			return 0
+		},
+		LeaderView: n.viewToCopy,
+		Install: func(p ring.PartitionID, m *raftpb.Message, f transfer.File) error {
+			if !n.executor.Do(func(w *worker.Worker) { w.DeliverSnapshot(p, m, f) }) {
+				return ErrClosed
+			}
+			return nil
+		},
+		ReportCorrupt: n.scrubber.Report,
+		Logger:        n.logger,
+	})
+}
+
+// viewToCopy returns the state of p for a member whose replica is damaged. A healthy replica gives it if it leads or knows no leader.
+func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View, error) {
+	leader, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
+	if err == nil && leader != 0 {
+		_, err = n.executor.ConfirmRead(ctx, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if n.executor.Damaged(p) {
+		return nil, fmt.Errorf("this replica of partition %d is damaged as well", p)
+	}
+	v := n.engine.View()
+	if _, err := executor.ReplicaMeta(v, p); err != nil {
+		v.Close()
+		return nil, err
+	}
+	return v, nil
+}
+
+// addrOf returns the address of a member's peer port: that of the stream to it, which follows a node that moves.
+func (n *Node) addrOf(id ring.NodeID) (string, error) {
+	for _, p := range n.peers.Peers() {
+		if p.ID == id {
+			return p.Addr, nil
+		}
+	}
+	if s := n.router.State(); s != nil {
+		if m, ok := s.Node(id); ok {
+			return m.Peer, nil
+		}
+	}
+	return "", fmt.Errorf("node %d is no member", id)
+}
+
+// unequalPartitions are the partitions that this node leads and whose replicas differ. It returns nil if none was compared.
+func (n *Node) unequalPartitions() []int {
+	compared := n.checker.Stats().Unequal
+	if len(compared) == 0 {
+		return nil
+	}
+	out := []int{} // not nil
+	for p, n := range compared {
+		if n > 0 {
+			out = append(out, int(p))
+		}
+	}
+	slices.Sort(out)
+	return out
+}
