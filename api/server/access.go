@@ -13,8 +13,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/idempotency"
-	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/txn"
 )
 
 // ServeHTTP answers one request, if its sender may send it.
@@ -200,32 +198,6 @@ func mayReadRange(r *http.Request, low, high []byte) error {
 		}
 	}
 	return fmt.Errorf("%w for all keys of the range", missingRight(sender, "read"))
-}
-
-// mayTransact returns an api.ErrForbidden unless the sender of r may do all that either branch of a transaction does.
-func mayTransact(r *http.Request, t *txn.Request) error {
-	sender := senderOf(r)
-	if sender == nil || sender.Admin {
-		return nil
-	}
-	for i := range t.If {
-		if err := may(sender, "read", string(t.If[i].Key)); err != nil {
-			return err
-		}
-	}
-	for _, op := range slices.Concat(t.Then, t.Else) {
-		if op.Kind == command.OpGet || op.Kind == command.OpAdd {
-			if err := may(sender, "read", string(op.Key)); err != nil {
-				return err
-			}
-		}
-		if op.Kind != command.OpGet {
-			if err := may(sender, "write", string(op.Key)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // principal separates the idempotency keys of different tokens. It is "" for the operator and without access control.

@@ -2,19 +2,56 @@ package server
 
 import (
 	"context"
+	"errors"
+	"slices"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/scrub"
 	"github.com/ringkv/ringkv/cluster/selfcheck"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
 )
 
+// The requests that a cluster refuses below a feature level, as errors name them.
+const (
+	needsReverse       = "a listing with reverse=true"     // feature.ReversedListings
+	needsBackup        = "a backup"                        // feature.Restores
+	needsReplicaChange = "changing the number of replicas" // feature.ReplicaChanges
+)
+
+// upgradePending explains that what a request needs is not possible before the upgrade of the cluster is finished.
+func upgradePending(what string) error {
+	return detailed{api.ErrUpgradePending, what + " is possible once the upgrade of the cluster is finished: " +
+		"when all members run the new build, wait an hour or run \"ringkv upgrade finish\""}
+}
+
+// newestPart names the part of a transaction that older builds do not know. The members of put and add came with feature.RicherTxns.
+func newestPart(r *txn.Request) string {
+	for _, op := range slices.Concat(r.Then, r.Else) {
+		switch {
+		case operationOf(op.Kind).level > 0:
+			return "the operation " + string(operationOf(op.Kind).name)
+		case len(op.ContentType) > 0:
+			return "a put with content_type or json"
+		case op.Kind == command.OpAdd && op.TTL != 0:
+			return "an add with ttl"
+		}
+	}
+	return "a part of this transaction"
+}
+
+// ignoresKey reports whether the cluster cannot honour an idempotency key on a write or a lock yet: see feature.IdempotentWrites.
+// Older builds ignore the header, and programs that have always sent it must go on working during an upgrade.
+func ignoresKey(err error) bool { return errors.Is(err, txn.ErrUpgradePending) }
+
 // Stats implements Store for programs that call it, or that wrap the result of ForNode. The server calls Metrics instead.
-func (s nodeStore) Stats() Stats {
+func (n node) Stats() Stats {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
-	st := s.n.Stats(ctx)
+	st := n.Node.Stats(ctx)
 	out := Stats{
 		GossipAlive: st.Alive, GossipSuspect: st.Suspect, GossipDead: st.Dead, Epoch: uint64(st.Epoch), Fsync: st.Fsync, Apply: st.Apply,
 		EngineDiskBytes: st.EngineDisk, LogDiskBytes: st.LogDisk, DiskFreeBytes: st.DiskFree, DiskFullness: uint8(st.DiskSpace),
@@ -33,7 +70,7 @@ func (s nodeStore) Stats() Stats {
 	return out
 }
 
-// clusterStats is the inverse of nodeStore.Stats. It gives any Store the metrics that package cluster declares.
+// clusterStats is the inverse of node.Stats. It gives any Store the metrics that package cluster declares.
 func clusterStats(st Stats) *cluster.Stats {
 	out := &cluster.Stats{
 		Alive: st.GossipAlive, Suspect: st.GossipSuspect, Dead: st.GossipDead, Epoch: uint32(st.Epoch), Fsync: st.Fsync, Apply: st.Apply,

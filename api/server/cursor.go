@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage"
 )
 
 // cursorVersion is the first byte of a cursor. Every new layout gets a new number.
@@ -17,7 +18,6 @@ const (
 	cursorKeysOnly = 1 << iota
 	cursorReverse
 	cursorFolds // a delimiter follows the position
-	cursorFlags = 1<<iota - 1
 )
 
 // cursor is the position and the query of a listing. Its text is base64url without padding of
@@ -67,9 +67,6 @@ func decodeCursor(text string) (*cursor, error) {
 		return nil, errBadCursor
 	}
 	body := b[:len(b)-4]
-	if codec.Checksum(body) != binary.BigEndian.Uint32(b[len(b)-4:]) || body[0] != cursorVersion || body[1] > cursorFlags {
-		return nil, errBadCursor
-	}
 	c := &cursor{keysOnly: body[1]&cursorKeysOnly != 0, reverse: body[1]&cursorReverse != 0}
 	parts, count := [5]string{}, 4
 	if body[1]&cursorFolds != 0 {
@@ -85,8 +82,8 @@ func decodeCursor(text string) (*cursor, error) {
 	}
 	c.prefix, c.start, c.end, c.position = parts[0], parts[1], parts[2], []byte(parts[3])
 	c.delimiter = parts[4]
-	if len(rest) != 0 || c.encode() != text {
-		return nil, errBadCursor // trailing bytes, or another encoding of the same cursor
+	if c.encode() != text {
+		return nil, errBadCursor // a wrong checksum, version or flag, trailing bytes, or another encoding of the same cursor
 	}
 	return c, nil
 }
@@ -114,13 +111,4 @@ func (c *cursor) bounds() (low, high []byte) {
 }
 
 // prefixEnd returns the lowest string above all strings with this prefix, nil if there is none.
-func prefixEnd(prefix string) []byte {
-	end := []byte(prefix)
-	for len(end) > 0 {
-		if end[len(end)-1]++; end[len(end)-1] != 0 {
-			return end
-		}
-		end = end[:len(end)-1]
-	}
-	return nil
-}
+func prefixEnd(prefix string) []byte { return storage.PastFolder([]byte(prefix), false) }

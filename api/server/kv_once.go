@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -41,10 +40,6 @@ func (s *Server) deleteOnce(c echo.Context, d *Delete, timeout time.Duration) er
 	}
 	return s.answerDelete(c, partition, out.Results[0].Exists)
 }
-
-// ignoresKey reports whether the cluster cannot honour an idempotency key on such a request yet, because members may run an older build.
-// Those ignore the header, and programs that have always sent it must go on working during an upgrade.
-func ignoresKey(err error) bool { return errors.Is(err, txn.ErrUpgradePending) }
 
 // writeOnce executes op if the conditions of same hold. same is the request as a command: all requests under one idempotency key must
 // have the same encoding. The first result of the outcome tells whether the key existed before, the second is that of op.

@@ -39,17 +39,18 @@ func (s *Server) list(c echo.Context) error {
 	if stream {
 		return s.stream(c, l)
 	}
-	if l.delimiter != "" {
-		return s.listFolded(c, l)
-	}
 	res, err := s.page(r, l, l.limit)
 	if err != nil {
 		return err
 	}
 	buf := s.buffer()
 	defer s.release(buf)
-	items, values := detachItems(res.Items, l.keysOnly)
+	items, prefixes := l.fold(res.Items)
+	items, values := detachItems(items, l.keysOnly)
 	*buf = appendPage((*buf)[:0], items, l)
+	if len(prefixes) > 0 {
+		*buf = appendPrefixes((*buf)[:len(*buf)-len("}\n")], prefixes)
+	}
 	return s.writeAnswer(c, &l.memory, 0, *buf, values)
 }
 

@@ -13,8 +13,6 @@ type member interface {
 	ClusterID() string
 }
 
-func (s nodeStore) ClusterID() string { return s.n.ClusterID() }
-
 // clusterHeader returns the value of api.HeaderCluster, nil until the node is a member. It must not be modified.
 func (s *Server) clusterHeader() []string {
 	if known := s.clusterID.Load(); known != nil {

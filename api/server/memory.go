@@ -17,8 +17,8 @@ import (
 
 // budgetOf returns the budget of the node behind store, or a default one if store is no node.
 func budgetOf(store Store) *budget.Budget {
-	if node, ok := store.(interface{ memory() *budget.Budget }); ok {
-		return node.memory()
+	if n, ok := store.(interface{ Memory() *budget.Budget }); ok {
+		return n.Memory()
 	}
 	return budget.New(0)
 }

@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/monitor"
 )
@@ -37,9 +34,6 @@ type Monitor interface {
 
 // WithMonitor enables the routes that tell how the cluster is. Without it, they return 503 not_ready.
 func WithMonitor(m Monitor) Option { return func(s *Server) { s.monitor = m } }
-
-// MonitorOf returns the Monitor of a node.
-func MonitorOf(n *cluster.Node) Monitor { return nodeMonitor{n} }
 
 func (s *Server) monitorRoutes() []route {
 	return slices.Concat(getAndHead(api.PathProblems, s.getHealth), getAndHead(api.PathStats, s.getStats), getAndHead(api.PathHot, s.getHot),
@@ -84,64 +78,8 @@ func monitored[T any](s *Server, c echo.Context, params paramNames, ask func(ctx
 	return s.writeJSON(c, &answer)
 }
 
-// nodeMonitor adapts a cluster node to Monitor.
-type nodeMonitor struct{ n *cluster.Node }
-
-func (m nodeMonitor) Recorder() *history.Recorder { return m.n.Recorder() }
-
-func (m nodeMonitor) Outage() string { return m.n.Outage() }
-
-func (m nodeMonitor) Local(ctx context.Context) monitor.Local { return m.n.Local(ctx) }
-
-func (m nodeMonitor) Health(ctx context.Context) (api.Health, error) {
-	r, err := m.n.Health(ctx)
-	if err != nil {
-		return api.Health{}, nodeError(err)
-	}
-	out := api.Health{
-		State: api.HealthState(r.State), Summary: r.Summary, Effect: r.Effect,
-		Problems: make([]api.HealthProblem, len(r.Problems)), Checks: make([]api.HealthCheck, len(r.Checks)),
-	}
-	for i := range r.Problems {
-		out.Problems[i] = nodeProblem(&r.Problems[i])
-	}
-	for i, c := range r.Checks {
-		out.Checks[i] = api.HealthCheck{Code: c.Code, State: api.HealthState(c.State), Summary: c.Summary}
-	}
-	return out, nil
-}
-
-func nodeProblem(p *health.Problem) api.HealthProblem {
-	out := api.HealthProblem{
-		Code: p.Code, State: api.HealthState(p.State), Subject: p.Subject, Since: p.Since.UTC().Round(time.Second),
-		Summary: p.Summary, Effect: p.Effect, Steps: make([]api.HealthStep, len(p.Steps)),
-	}
-	for i, s := range p.Steps {
-		out.Steps[i] = api.HealthStep(s)
-	}
-	return out
-}
-
-func (m nodeMonitor) History(ctx context.Context, minutes int) (api.Stats, error) {
-	st, err := m.n.History(ctx, minutes)
-	if err != nil {
-		return api.Stats{}, nodeError(err)
-	}
-	out := api.Stats{StepMs: history.Step.Milliseconds(), End: st.End.UTC(), Nodes: make([]api.NodeStats, len(st.Nodes)), All: nodeLoad(&st.All)}
-	for i := range st.Nodes {
-		n := &st.Nodes[i]
-		out.Nodes[i] = api.NodeStats{Name: n.Name, Answers: n.Answers}
-		if n.Known {
-			load := nodeLoad(&n.Series)
-			out.Nodes[i].LoadStats = &load
-		}
-	}
-	return out, nil
-}
-
-func nodeLoad(s *monitor.Series) api.LoadStats {
-	return api.LoadStats{
-		Requests: s.Requests, Errors: s.Errors, P50: s.P50, P99: s.P99, FsyncP99: s.FsyncP99,
-		DiskFreeBytes: s.DiskFree, DataBytes: s.DataBytes,
-	}
+// getHot answers GET /v1/cluster/hot.
+func (s *Server) getHot(c echo.Context) error {
+	mayRead := func(key []byte) bool { return mayRead(c.Request(), key) == nil }
+	return monitored(s, c, noParams, func(ctx context.Context, _ *query) (api.Hot, error) { return s.monitor.Hot(ctx, mayRead) })
 }

@@ -4,106 +4,97 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
-	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
 )
 
-// nodeStore adapts a cluster node to Store, and converts its errors to those of package api.
-type nodeStore struct{ n *cluster.Node }
+// node adapts a cluster node to Store, Watches, Tokens, Backups and Monitor. It converts results to the JSON types, and errors by
+// nodeError. Methods that need neither, such as Ready and Metrics, are those of the cluster node. A result is meaningless beside an error.
+type node struct{ *cluster.Node }
 
 // ForNode returns n as a Store.
-func ForNode(n *cluster.Node) Store { return nodeStore{n} }
+func ForNode(n *cluster.Node) Store { return node{n} }
 
-func (s nodeStore) memory() *budget.Budget { return s.n.Memory() }
+// WatchesOf returns n as Watches.
+func WatchesOf(n *cluster.Node) Watches { return node{n} }
 
-func (s nodeStore) Get(ctx context.Context, key []byte, c api.Consistency) (Item, error) {
-	it, err := s.n.Get(ctx, key, c == api.Stale)
-	if err != nil {
-		return Item{}, nodeError(err)
+// TokensOf returns the access tokens of n's cluster.
+func TokensOf(n *cluster.Node) Tokens { return node{n} }
+
+// BackupsOf returns n as Backups.
+func BackupsOf(n *cluster.Node) Backups { return node{n} }
+
+// MonitorOf returns the Monitor of a node.
+func MonitorOf(n *cluster.Node) Monitor { return node{n} }
+
+// convert returns f of each element. The result is never nil, so its JSON is an array.
+func convert[T, U any](list []T, f func(*T) U) []U {
+	out := make([]U, len(list))
+	for i := range list {
+		out[i] = f(&list[i])
 	}
-	return nodeItem(it), nil
+	return out
 }
 
-func nodeItem(it cluster.Item) Item {
-	return Item{
-		Key: it.Key, Value: it.Value, ContentType: it.ContentType,
-		Version: it.Version, TTL: it.TTL, Partition: it.Partition, Size: it.Size,
-	}
+func (n node) Get(ctx context.Context, key []byte, c api.Consistency) (Item, error) {
+	it, err := n.Node.Get(ctx, key, c == api.Stale)
+	return nodeItem(&it), nodeError(err)
 }
 
-func (s nodeStore) Put(ctx context.Context, p Put) (WriteResult, error) {
+func nodeItem(it *cluster.Item) Item {
+	return Item{Key: it.Key, Value: it.Value, ContentType: it.ContentType, Version: it.Version, TTL: it.TTL, Partition: it.Partition, Size: it.Size}
+}
+
+func (n node) Put(ctx context.Context, p Put) (WriteResult, error) {
 	if p.ContentType == api.TypeOctetStream {
 		p.ContentType = "" // means the same, and takes no space
 	}
-	return s.write(ctx, cluster.Write{
-		Key: p.Key, Value: p.Value, ContentType: p.ContentType, Cond: p.Cond, TTL: p.TTL, KeepTTL: p.KeepTTL,
-	})
+	return n.write(ctx, cluster.Write{Key: p.Key, Value: p.Value, ContentType: p.ContentType, Cond: p.Cond, TTL: p.TTL, KeepTTL: p.KeepTTL})
 }
 
-func (s nodeStore) Delete(ctx context.Context, d Delete) (WriteResult, error) {
-	return s.write(ctx, cluster.Write{Delete: true, Key: d.Key, Cond: d.Cond})
+func (n node) Delete(ctx context.Context, d Delete) (WriteResult, error) {
+	return n.write(ctx, cluster.Write{Delete: true, Key: d.Key, Cond: d.Cond})
 }
 
-func (s nodeStore) write(ctx context.Context, w cluster.Write) (WriteResult, error) {
-	res, p, err := s.n.Write(ctx, w)
-	if err != nil {
-		return WriteResult{}, nodeError(err)
-	}
-	if res.Status == command.StatusInvalid {
+func (n node) write(ctx context.Context, w cluster.Write) (WriteResult, error) {
+	res, p, err := n.Write(ctx, w)
+	if err == nil && res.Status == command.StatusInvalid {
 		return WriteResult{}, fmt.Errorf("%w: the state machine rejected the command", api.ErrInternal)
 	}
-	return WriteResult{Version: res.Version, Created: res.Status == command.StatusCreated, Partition: p}, nil
+	return WriteResult{Version: res.Version, Created: res.Status == command.StatusCreated, Partition: p}, nodeError(err)
 }
 
-func (s nodeStore) List(ctx context.Context, q ListQuery) (ListResult, error) {
-	page, err := s.n.List(ctx, cluster.List(q))
-	if err != nil {
-		return ListResult{}, nodeError(err)
-	}
-	items := make([]Item, len(page.Items))
-	for i, it := range page.Items {
-		items[i] = nodeItem(it)
-	}
-	return ListResult{Items: items, Next: page.Next}, nil
+func (n node) List(ctx context.Context, q ListQuery) (ListResult, error) {
+	page, err := n.Node.List(ctx, q)
+	return ListResult{Items: convert(page.Items, nodeItem), Next: page.Next}, nodeError(err)
 }
 
-func (s nodeStore) Cluster(ctx context.Context) (api.Cluster, error) {
-	d, err := s.n.Describe()
+func (n node) Cluster(ctx context.Context) (api.Cluster, error) {
+	d, err := n.Describe()
 	if err != nil {
 		return api.Cluster{}, nodeError(err)
 	}
 	c := api.Cluster{ClusterID: d.ClusterID, Epoch: uint64(d.Epoch), Partitions: d.Partitions, Replication: d.Replicas}
-	c.Nodes = make([]api.Node, len(d.Members))
-	for i := range d.Members {
-		c.Nodes[i] = nodeMember(&d.Members[i])
-	}
-	u, err := s.n.Upgrade(ctx)
+	c.Nodes = convert(d.Members, nodeMember)
+	u, err := n.Upgrade(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) { // this node has yet to get its replica of the metadata
 		return c, nil
 	}
-	if err != nil {
-		return api.Cluster{}, nodeError(err)
-	}
-	c.Upgrade = &api.Upgrade{
-		Level: uint32(u.Level), Next: uint32(u.Next), RisesIn: u.Wait.Milliseconds(), Held: u.Hold, WaitsFor: u.Least,
-	}
+	c.Upgrade = &api.Upgrade{Level: uint32(u.Level), Next: uint32(u.Next), RisesIn: u.Wait.Milliseconds(), Held: u.Hold, WaitsFor: u.Least}
 	for i := range d.Members {
 		if build, ok := u.BuildOf(&d.Members[i].Node); ok {
 			c.Nodes[i].Build = build.Version
 		}
 	}
-	return c, nil
+	return c, nodeError(err)
 }
 
 func nodeMember(m *cluster.Member) api.Node {
@@ -113,214 +104,143 @@ func nodeMember(m *cluster.Member) api.Node {
 	}
 }
 
-func (s nodeStore) Ring(context.Context) (api.Ring, error) {
-	places, epoch, err := s.n.Places()
-	if err != nil {
-		return api.Ring{}, nodeError(err)
-	}
-	r := api.Ring{Epoch: uint64(epoch), Hash: api.HashXXH64, Partitions: make([]api.Partition, len(places))}
-	for i, p := range places {
-		r.Partitions[i] = api.Partition{ID: p.Partition, Replicas: p.Replicas, Leader: p.Leader}
-	}
-	return r, nil
+func (n node) Ring(context.Context) (api.Ring, error) {
+	places, epoch, err := n.Places()
+	partitions := convert(places, func(p *cluster.Place) api.Partition {
+		return api.Partition{ID: p.Partition, Replicas: p.Replicas, Leader: p.Leader}
+	})
+	return api.Ring{Epoch: uint64(epoch), Hash: api.HashXXH64, Partitions: partitions}, nodeError(err)
 }
 
-func (s nodeStore) Locate(key []byte) (api.Location, error) {
-	p, err := s.n.Locate(key)
-	if err != nil {
-		return api.Location{}, nodeError(err)
-	}
-	return api.Location{Key: key, Partition: p.Partition, Replicas: p.Replicas, Leader: p.Leader}, nil
+func (n node) Locate(key []byte) (api.Location, error) {
+	p, err := n.Node.Locate(key)
+	return api.Location{Key: key, Partition: p.Partition, Replicas: p.Replicas, Leader: p.Leader}, nodeError(err)
 }
 
-func (s nodeStore) Partition(key []byte) (ring.PartitionID, error) {
-	p, err := s.n.Partition(key)
-	if err != nil {
-		return 0, nodeError(err)
-	}
-	return p, nil
+func (n node) Partition(key []byte) (ring.PartitionID, error) {
+	p, err := n.Node.Partition(key)
+	return p, nodeError(err)
 }
 
-func (s nodeStore) Metrics(ctx context.Context) []metric.Sample { return s.n.Metrics(ctx) }
-
-func (s nodeStore) Ready(ctx context.Context) error { return s.n.Ready(ctx) }
-
-// nodeError converts an error of the node to one of package api.
-func nodeError(err error) error {
-	var cond *cluster.ConditionError
-	if errors.As(err, &cond) {
-		return &api.ConditionError{Version: api.Version(cond.Version)}
-	}
-	if errors.Is(err, cluster.ErrNotFound) {
-		return api.ErrNotFound
-	}
-	if errors.Is(err, cluster.ErrUpgradePending) {
-		return upgradeError(txn.ErrUpgradePending, "a listing with reverse=true")
-	}
-	if old := (*cluster.OldBuildsError)(nil); errors.As(err, &old) {
-		return fmt.Errorf("%w: %w", api.ErrOldBuilds, old)
-	}
-	if stay := (*cluster.ReplicasStayError)(nil); errors.As(err, &stay) {
-		return detailed{api.ErrLastNode, stay.Error()}
-	}
-	if errors.Is(err, cluster.ErrNoMajority) && !errors.Is(err, cluster.ErrUnknownOutcome) {
-		return errNoMajority
-	}
-	for _, m := range []struct{ from, to error }{
-		{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome},
-		{cluster.ErrOverloaded, api.ErrOverloaded},
-		{cluster.ErrLocked, api.ErrOverloaded},
-		{cluster.ErrDiskFull, api.ErrDiskFull},
-		{cluster.ErrNotMember, api.ErrNotReady},
-		{cluster.ErrUnknownNode, api.ErrNodeNotFound},
-		{cluster.ErrLeft, api.ErrNodeNotFound},
-		{cluster.ErrLastNode, api.ErrLastNode},
-		{cluster.ErrNameTaken, api.ErrNameTaken},
-		{cluster.ErrClosed, api.ErrUnavailable},
-		{cluster.ErrRestoring, api.ErrRestoring},
-		{cluster.ErrUnavailable, api.ErrUnavailable},
-		{engine.ErrCorrupt, api.ErrCorrupt},
-	} {
-		if errors.Is(err, m.from) {
-			return translated(m.to, err)
-		}
-	}
-	return err
+func (n node) DrainNode(ctx context.Context, id string) (api.Node, error) {
+	return n.change(ctx, id, n.Drain)
 }
 
-// translated returns to with the text of err. What to says stands there once, though the packages below often say it too.
-func translated(to, err error) error {
-	text, said := err.Error(), to.Error()
-	for strings.HasPrefix(text, said+": ") {
-		text = text[len(said)+2:]
-	}
-	if text == said {
-		return to
-	}
-	return fmt.Errorf("%w: %s", to, text)
+func (n node) RefillNode(ctx context.Context, id string) (api.Node, error) {
+	return n.change(ctx, id, n.Refill)
 }
 
-func (s nodeStore) DrainNode(ctx context.Context, id string) (api.Node, error) {
-	return s.changeNode(ctx, id, s.n.Drain)
+func (n node) RemoveNode(ctx context.Context, id string) (api.Node, error) {
+	return n.change(ctx, id, n.Remove)
 }
 
-func (s nodeStore) RefillNode(ctx context.Context, id string) (api.Node, error) {
-	return s.changeNode(ctx, id, s.n.Refill)
-}
-
-func (s nodeStore) RemoveNode(ctx context.Context, id string) (api.Node, error) {
-	return s.changeNode(ctx, id, s.n.Remove)
-}
-
-func (s nodeStore) HoldUpgrade(ctx context.Context, hold bool) error {
-	return nodeError(s.n.HoldUpgrade(ctx, hold))
-}
-
-func (s nodeStore) FinishUpgrade(ctx context.Context) error { return nodeError(s.n.FinishUpgrade(ctx)) }
-
-func (s nodeStore) changeNode(ctx context.Context, id string, change func(context.Context, ring.NodeID) (cluster.Member, error)) (api.Node, error) {
-	number, err := s.n.FindMember(ctx, id)
+func (n node) change(ctx context.Context, id string, change func(context.Context, ring.NodeID) (cluster.Member, error)) (api.Node, error) {
+	number, err := n.FindMember(ctx, id)
 	if err != nil {
 		return api.Node{}, nodeError(err)
 	}
 	m, err := change(ctx, number)
-	if err != nil {
-		return api.Node{}, nodeError(err)
-	}
-	return nodeMember(&m), nil
+	return nodeMember(&m), nodeError(err)
 }
 
-func (s nodeStore) Moves(ctx context.Context) ([]api.Move, error) {
-	moves, err := s.n.Moves(ctx)
+func (n node) SetReplicas(ctx context.Context, replicas int) error {
+	return nodeErrorOf(needsReplicaChange, n.Node.SetReplicas(ctx, replicas))
+}
+
+func (n node) HoldUpgrade(ctx context.Context, hold bool) error {
+	return nodeError(n.Node.HoldUpgrade(ctx, hold))
+}
+
+func (n node) FinishUpgrade(ctx context.Context) error { return nodeError(n.Node.FinishUpgrade(ctx)) }
+
+func (n node) Moves(ctx context.Context) ([]api.Move, error) {
+	moves, err := n.Node.Moves(ctx)
+	return convert(moves, func(m *cluster.Move) api.Move { return api.Move(*m) }), nodeError(err)
+}
+
+func (n node) AcquireLock(ctx context.Context, name []byte, r api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
+	return nodeLock(n.Node.AcquireLock(ctx, cluster.LockRequest{Name: name, Owner: r.Owner, TTL: r.TTL, Wait: r.Wait, Key: key}))
+}
+
+func (n node) RenewLock(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (api.Lock, error) {
+	return nodeLock(n.Node.RenewLock(ctx, name, token, ttl))
+}
+
+func (n node) ReleaseLock(ctx context.Context, name []byte, token command.Version) error {
+	return lockError(n.Node.ReleaseLock(ctx, name, token))
+}
+
+func (n node) ReadLock(ctx context.Context, name []byte) (api.Lock, error) {
+	l, err := n.Node.ReadLock(ctx, name)
+	lock, err := nodeLock(l, err)
+	lock.Waiters = &l.Waiters
+	return lock, err
+}
+
+func nodeLock(l cluster.Lock, err error) (api.Lock, error) {
+	return api.Lock{Name: l.Name, Owner: l.Owner, Token: api.FencingToken(l.Token), TTL: l.TTL}, lockError(err)
+}
+
+func (n node) Watch(ctx context.Context, prefix []byte, cursor string) (Watch, error) {
+	watcher, err := n.Node.Watch(ctx, prefix, cursor)
 	if err != nil {
 		return nil, nodeError(err)
-	}
-	out := make([]api.Move, len(moves))
-	for i, m := range moves {
-		out[i] = api.Move(m)
-	}
-	return out, nil
-}
-
-func (s nodeStore) AcquireLock(ctx context.Context, name []byte, r api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
-	l, err := s.n.AcquireLock(ctx, cluster.LockRequest{Name: name, Owner: r.Owner, TTL: r.TTL, Wait: r.Wait, Key: key})
-	return nodeLock(l), lockError(err)
-}
-
-func (s nodeStore) RenewLock(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (api.Lock, error) {
-	l, err := s.n.RenewLock(ctx, name, token, ttl)
-	return nodeLock(l), lockError(err)
-}
-
-func (s nodeStore) ReleaseLock(ctx context.Context, name []byte, token command.Version) error {
-	return lockError(s.n.ReleaseLock(ctx, name, token))
-}
-
-func (s nodeStore) ReadLock(ctx context.Context, name []byte) (api.Lock, error) {
-	l, err := s.n.ReadLock(ctx, name)
-	lock := nodeLock(l)
-	lock.Waiters = &l.Waiters
-	return lock, lockError(err)
-}
-
-func nodeLock(l cluster.Lock) api.Lock {
-	return api.Lock{Name: l.Name, Owner: l.Owner, Token: api.FencingToken(l.Token), TTL: l.TTL}
-}
-
-// lockError converts an error of a lock operation to one of package api.
-func lockError(err error) error {
-	var held *cluster.LockHeldError
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &held):
-		return &api.LockHeldError{Holder: api.LockHolder{Owner: held.Owner, TTLMs: held.TTL.Milliseconds()}}
-	case errors.Is(err, cluster.ErrLockLost):
-		return api.ErrLockLost // without the wrapped error, which says the same
-	case errors.Is(err, cluster.ErrSuperseded):
-		return api.ErrInFlight
-	case errors.Is(err, cluster.ErrNotFound):
-		return api.ErrLockNotFound
-	}
-	return nodeError(err)
-}
-
-// nodeWatches adapts a cluster node to Watches.
-type nodeWatches struct{ n *cluster.Node }
-
-// WatchesOf returns n as Watches.
-func WatchesOf(n *cluster.Node) Watches { return nodeWatches{n} }
-
-func (w nodeWatches) Watch(ctx context.Context, prefix []byte, cursor string) (Watch, error) {
-	watcher, err := w.n.Watch(ctx, prefix, cursor)
-	if err != nil {
-		return nil, watchError(err)
 	}
 	return watcher, nil
 }
 
-func (w nodeWatches) TxnID(e *watch.Event) string {
-	return idKeys(w.n).Format(e.Txn, e.Primary)
+func (n node) TxnID(e *watch.Event) string { return n.idKeys().Format(e.Txn, e.Primary) }
+
+func (n node) idKeys() txn.IDKeys { return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()} }
+
+func (n node) CreateToken(ctx context.Context, hash [32]byte, t api.Token, ttl time.Duration) (api.Token, error) {
+	rights := cluster.TokenRights{Name: t.Name, Read: t.Read, Write: t.Write, Monitor: t.Monitor, Admin: t.Admin}
+	created, err := n.Node.CreateToken(ctx, hash, rights, ttl)
+	return nodeToken(&created), nodeError(err)
 }
 
-func idKeys(n *cluster.Node) txn.IDKeys {
-	return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()}
-}
-
-func (w nodeWatches) WatchStats() watch.Stats { return w.n.WatchStats() }
-
-// watchError converts the error of a failed start of a watch to one of package api.
-func watchError(err error) error {
-	var limit *watch.LimitError
-	switch {
-	case errors.Is(err, watch.ErrBadCursor):
-		return errBadWatchCursor
-	case errors.Is(err, watch.ErrTooOld):
-		return fmt.Errorf("%w: the changes since then are no longer stored; start a new watch, then list the keys", api.ErrCursorTooOld)
-	case errors.Is(err, watch.ErrLagged): // the watch fell behind the stored changes before it started
-		return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
-	case errors.As(err, &limit):
-		return &api.QuotaError{What: limit.What, Limit: int64(limit.Limit)}
+func (n node) FindToken(ctx context.Context, hash [32]byte) (api.Token, error) {
+	t, err := n.Node.FindToken(ctx, hash)
+	if errors.Is(err, cluster.ErrNotFound) {
+		return api.Token{}, api.ErrNotFound
 	}
-	return nodeError(err)
+	if err != nil { // nothing was done, whatever the request was
+		return api.Token{}, fmt.Errorf("%w: this node cannot check access tokens at the moment: %w", api.ErrUnavailable, err)
+	}
+	return nodeToken(&t), nil
+}
+
+func (n node) Tokens(context.Context) ([]api.Token, error) {
+	stored, err := n.Node.Tokens()
+	return convert(stored, nodeToken), nodeError(err)
+}
+
+func (n node) RevokeToken(ctx context.Context, id string) error {
+	return nodeError(n.Node.RevokeToken(ctx, id))
+}
+
+func nodeToken(t *cluster.Token) api.Token {
+	token := api.Token{ID: t.ID, Name: t.Name, Read: orEmpty(t.Read), Write: orEmpty(t.Write), Monitor: t.Monitor, Admin: t.Admin}
+	if t.TTL > 0 {
+		token.ExpiresInMs = api.TTLMillis(t.TTL)
+	}
+	return token
+}
+
+func (n node) Backup(ctx context.Context, prefix []byte, start func() io.Writer) error {
+	return nodeErrorOf(needsBackup, n.Node.Backup(ctx, prefix, start))
+}
+
+func (n node) Restore(ctx context.Context, backup io.Reader) (api.Restored, error) {
+	done, err := n.Node.Restore(ctx, backup)
+	return api.Restored(done), nodeErrorOf(needsBackup, err)
+}
+
+func (n node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error) {
+	done, err := n.Node.Import(ctx, backup, prefix, into)
+	return api.Restored(done), nodeErrorOf(needsBackup, err)
+}
+
+func (n node) GiveUpRestore(ctx context.Context) error {
+	return nodeErrorOf(needsBackup, n.Node.GiveUpRestore(ctx))
 }

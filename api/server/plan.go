@@ -64,25 +64,3 @@ func readPlan(c echo.Context) (req api.PlanRequest, err error) {
 	}
 	return req, nil
 }
-
-func (m nodeMonitor) Plan(ctx context.Context, r api.PlanRequest) (api.Plan, error) {
-	change := cluster.Change{Drain: r.Drain, Remove: r.Remove, Replicas: r.Replicas}
-	for _, n := range r.Add {
-		change.Add = append(change.Add, cluster.NewNode{Name: n.Name, Zone: n.Zone, Weight: uint32(n.Weight)})
-	}
-	p, err := m.n.Plan(ctx, change)
-	if err != nil {
-		return api.Plan{}, replicasError(err)
-	}
-	out := api.Plan{
-		Moves: make([]api.PlannedMove, len(p.Moves)), Leaders: p.Leaders, ReplicasMoved: p.ReplicasMoved, LeastPossible: p.LeastPossible,
-		Bytes: p.Bytes, Seconds: p.Seconds, Nodes: make([]api.PlannedNode, len(p.Nodes)), Warnings: append([]string{}, p.Warnings...),
-	}
-	for i, mv := range p.Moves {
-		out.Moves[i] = api.PlannedMove(mv)
-	}
-	for i, n := range p.Nodes {
-		out.Nodes[i] = api.PlannedNode(n)
-	}
-	return out, nil
-}

@@ -2,15 +2,12 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/txn"
 )
 
 const maxReplicasBody = 1 << 10 // bytes
@@ -45,21 +42,4 @@ func (s *Server) putReplicas(c echo.Context) error {
 		return err
 	}
 	return s.writeJSON(c, &req)
-}
-
-func (s nodeStore) SetReplicas(ctx context.Context, n int) error {
-	return replicasError(s.n.SetReplicas(ctx, n))
-}
-
-// replicasError converts an error of a change of the number of replicas, or of its plan, to one of package api.
-func replicasError(err error) error {
-	switch {
-	case errors.Is(err, cluster.ErrUpgradePending):
-		return upgradeError(txn.ErrUpgradePending, "changing the number of replicas")
-	case errors.Is(err, cluster.ErrReplicasRefused):
-		return translated(api.ErrReplicasRefused, err)
-	case errors.Is(err, cluster.ErrChangeUnderWay):
-		return translated(api.ErrChangeUnderWay, err)
-	}
-	return nodeError(err)
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -92,43 +91,6 @@ func (s *Server) fail(c echo.Context, err error) {
 	}
 	s.writeProblem(c, p)
 }
-
-// mapContextError converts the error of an ended context: for a read to ErrUnavailable, for a write to
-// ErrUnknownOutcome, because the write may still take effect. It returns other errors unchanged.
-func mapContextError(err error, write bool) error {
-	if api.CodeOf(err) != api.CodeInternal || errors.Is(err, api.ErrInternal) {
-		return err
-	}
-	switch {
-	case !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
-		return err
-	case write:
-		return errNoAnswerToWrite
-	default:
-		return errNoAnswerToRead
-	}
-}
-
-// repeatableError is the error of a request with an idempotency key. Even if its outcome is unknown, the same request may be sent again.
-type repeatableError struct{ error }
-
-func (e *repeatableError) Unwrap() error { return e.error }
-
-func repeatable(err error) error { return &repeatableError{err} }
-
-var (
-	errNoAnswerToWrite = detailed{api.ErrUnknownOutcome, "the partition did not respond in time; the write may still take effect"}
-	errNoAnswerToRead  = detailed{api.ErrUnavailable, "the partition did not respond in time"}
-)
-
-// detailed is a sentinel error with another text.
-type detailed struct {
-	sentinel error
-	text     string
-}
-
-func (d detailed) Error() string { return d.text }
-func (d detailed) Unwrap() error { return d.sentinel }
 
 // failPanic responds to a request whose handler panicked with reason. It returns the value to panic with again if the
 // response has begun, else nil.

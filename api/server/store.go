@@ -92,21 +92,8 @@ type WriteResult struct {
 	Partition ring.PartitionID
 }
 
-// ListQuery selects one page of the keys in [Start, End).
-type ListQuery struct {
-	Start    []byte
-	End      []byte // nil means no upper bound
-	Limit    int    // maximum number of items, at least 1
-	MaxBytes int    // the page ends with the item that reaches this total size
-	KeysOnly bool   // omit Item.Value
-	Reverse  bool   // in descending order, from End on
-	Short    bool   // fewer items than Limit are fine if that saves work
-
-	// Keys that are equal up to the first Delimiter behind their first PrefixBytes are in one folder. Of those the Store need return
-	// only one, and without its value.
-	Delimiter   string
-	PrefixBytes int
-}
+// ListQuery selects one page of the keys in [Start, End). Of the keys in one folder, the Store need return only one.
+type ListQuery = cluster.List
 
 // ListResult is one page.
 type ListResult struct {

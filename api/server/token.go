@@ -180,9 +180,10 @@ func parseTokenRequest(body []byte) (token api.Token, ttl time.Duration, err err
 	return api.Token{Name: req.Name, Read: orEmpty(req.Read), Write: orEmpty(req.Write), Monitor: req.Monitor, Admin: req.Admin}, ttl, nil
 }
 
-func orEmpty(list []string) []string {
+// orEmpty returns a list whose JSON is an array, never null.
+func orEmpty[T any](list []T) []T {
 	if list == nil {
-		return []string{}
+		return []T{}
 	}
 	return list
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -71,7 +72,10 @@ func (s *Server) transact(c echo.Context) error {
 	if errors.Is(err, budget.ErrTooLarge) {
 		err = &api.LimitError{What: "what the transaction reads, for the --memory-bytes of this node,", Limit: ctx.Claim.Limit() / 2}
 	} else if err != nil {
-		err = txnError(upgradeError(err, newestPart(req)), req.ReadOnly())
+		if errors.Is(err, txn.ErrUpgradePending) {
+			err = upgradePending(newestPart(req))
+		}
+		err = txnError(err, req.ReadOnly())
 		if req.IdempotencyKey != nil {
 			err = repeatable(err)
 		}
@@ -110,5 +114,44 @@ func (s *Server) txnStatus(c echo.Context) error {
 	if err != nil {
 		return txnError(err, true)
 	}
-	return s.writeJSON(c, api.TxnStatus{Txn: id, Status: txnState(status)})
+	return s.writeJSON(c, api.TxnStatus{Txn: id, Status: cmp.Or(statuses[status], api.TxnPending)})
+}
+
+// maxTxnBody is the size limit for the body of a transaction, in bytes: its keys and values with every byte
+// escaped as \u0000, and 2 KiB for the rest of each condition and operation.
+const maxTxnBody = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
+
+// errNoTransactor is returned by a Server without a Transactor.
+var errNoTransactor = detailed{api.ErrNotReady, "this node does not run transactions"}
+
+// readTxn reads and validates a transaction, for which claim gets the memory. It ignores the Content-Type, because curl -d sends that
+// of a form.
+func (s *Server) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request, error) {
+	r := c.Request()
+	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
+		return nil, err
+	}
+	if s.txns == nil {
+		return nil, errNoTransactor
+	}
+	key, err := idempotencyKey(r.Header)
+	if err != nil {
+		return nil, err
+	}
+	body, err := s.readBody(c, bodyKind{"body", maxTxnBody, txnMemory}, claim, make([]byte, 0, bodyHint(r, txnMemory)))
+	if err != nil {
+		return nil, err
+	}
+	wire, err := api.DecodeTxn(body, s.cfg.MaxValueBytes)
+	if err != nil {
+		return nil, err
+	}
+	req := txnRequest(wire)
+	if err := mayTransact(r, req); err != nil {
+		return nil, err
+	}
+	if key != "" {
+		req.IdempotencyKey = hashIdempotencyKey(principal(r), key, body)
+	}
+	return req, nil
 }

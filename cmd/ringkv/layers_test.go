@@ -272,6 +272,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
+			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
 			"internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",

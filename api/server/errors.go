@@ -1,0 +1,192 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// detailed is a sentinel error with another text.
+type detailed struct {
+	sentinel error
+	text     string
+}
+
+func (d detailed) Error() string { return d.text }
+func (d detailed) Unwrap() error { return d.sentinel }
+
+// mapContextError converts the error of an ended context: for a read to ErrUnavailable, for a write to
+// ErrUnknownOutcome, because the write may still take effect. It returns other errors unchanged.
+func mapContextError(err error, write bool) error {
+	if api.CodeOf(err) != api.CodeInternal || errors.Is(err, api.ErrInternal) {
+		return err
+	}
+	switch {
+	case !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
+		return err
+	case write:
+		return errNoAnswerToWrite
+	default:
+		return errNoAnswerToRead
+	}
+}
+
+var (
+	errNoAnswerToWrite = detailed{api.ErrUnknownOutcome, "the partition did not respond in time; the write may still take effect"}
+	errNoAnswerToRead  = detailed{api.ErrUnavailable, "the partition did not respond in time"}
+)
+
+// repeatableError is the error of a request with an idempotency key. Even if its outcome is unknown, the same request may be sent again.
+type repeatableError struct{ error }
+
+func (e *repeatableError) Unwrap() error { return e.error }
+
+func repeatable(err error) error { return &repeatableError{err} }
+
+// errNoMajority is returned while too few replicas of a partition run. explainOutage names the nodes that are down.
+var errNoMajority = detailed{api.ErrUnavailable, "the partition has no majority"}
+
+// nodeSentinels maps the sentinels of a node to those of package api. The first row that matches counts.
+var nodeSentinels = [...]struct {
+	from, to error
+	bare     bool // the node's text adds nothing for a client
+}{
+	{cluster.ErrLockLost, api.ErrLockLost, true},
+	{cluster.ErrSuperseded, api.ErrInFlight, true},
+	{cluster.ErrNotFound, api.ErrNotFound, true},
+	{watch.ErrBadCursor, errBadWatchCursor, true},
+	{watch.ErrTooOld, fmt.Errorf("%w: the changes since then are no longer stored; start a new watch, then list the keys", api.ErrCursorTooOld), true},
+	{watch.ErrLagged, api.ErrUnavailable, false}, // the watch fell behind the stored changes before it started
+	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
+	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
+	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},
+	{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome, false}, // before the causes that it may wrap
+	{cluster.ErrNoMajority, errNoMajority, true},
+	{cluster.ErrOverloaded, api.ErrOverloaded, false},
+	{cluster.ErrLocked, api.ErrOverloaded, false},
+	{cluster.ErrDiskFull, api.ErrDiskFull, false},
+	{cluster.ErrNotMember, api.ErrNotReady, false},
+	{cluster.ErrUnknownNode, api.ErrNodeNotFound, false},
+	{cluster.ErrLeft, api.ErrNodeNotFound, false},
+	{cluster.ErrLastNode, api.ErrLastNode, false},
+	{cluster.ErrNameTaken, api.ErrNameTaken, false},
+	{cluster.ErrClosed, api.ErrUnavailable, false},
+	{cluster.ErrRestoring, api.ErrRestoring, false},
+	{cluster.ErrUnavailable, api.ErrUnavailable, false},
+	{engine.ErrCorrupt, api.ErrCorrupt, false},
+}
+
+// nodeError converts an error of the node to one of package api. It returns nil for nil.
+func nodeError(err error) error { return nodeErrorOf(needsReverse, err) }
+
+// nodeErrorOf is nodeError for a request that older builds may not know. what names it for the client.
+func nodeErrorOf(what string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, cluster.ErrUpgradePending):
+		return upgradePending(what)
+	case errors.Is(err, cluster.ErrBadBackup):
+		return &api.InvalidError{Where: "body", Detail: "cannot be restored: " + strings.TrimPrefix(err.Error(), cluster.ErrBadBackup.Error()+": ")}
+	}
+	if e, ok := errors.AsType[*cluster.ConditionError](err); ok {
+		return &api.ConditionError{Version: api.Version(e.Version)}
+	}
+	if e, ok := errors.AsType[*cluster.LockHeldError](err); ok {
+		return &api.LockHeldError{Holder: api.LockHolder{Owner: e.Owner, TTLMs: e.TTL.Milliseconds()}}
+	}
+	if e, ok := errors.AsType[*watch.LimitError](err); ok {
+		return &api.QuotaError{What: e.What, Limit: int64(e.Limit)}
+	}
+	if e, ok := errors.AsType[*cluster.OldBuildsError](err); ok {
+		return fmt.Errorf("%w: %w", api.ErrOldBuilds, e)
+	}
+	if e, ok := errors.AsType[*cluster.ReplicasStayError](err); ok {
+		return detailed{api.ErrLastNode, e.Error()}
+	}
+	for _, m := range &nodeSentinels {
+		if errors.Is(err, m.from) {
+			if m.bare {
+				return m.to
+			}
+			return translated(m.to, err)
+		}
+	}
+	return err
+}
+
+// lockError is nodeError for an operation on a lock.
+func lockError(err error) error {
+	if errors.Is(err, cluster.ErrNotFound) {
+		return api.ErrLockNotFound
+	}
+	return nodeError(err)
+}
+
+// translated returns to with the text of err. What to says stands there once, though the packages below often say it too.
+func translated(to, err error) error {
+	text, said := err.Error(), to.Error()
+	for strings.HasPrefix(text, said+": ") {
+		text = text[len(said)+2:]
+	}
+	if text == said {
+		return to
+	}
+	return fmt.Errorf("%w: %s", to, text)
+}
+
+// txnError converts an error of the Transactor, and adds the transaction's id if there is one. A read with an unknown
+// outcome has changed nothing, so it is only unavailable.
+func txnError(err error, read bool) error {
+	cause := err
+	var e *txn.Error
+	if errors.As(err, &e) {
+		cause = e.Err
+	}
+	cause = mapContextError(txnCause(cause), !read)
+	if read && errors.Is(cause, api.ErrUnknownOutcome) {
+		cause = errNoAnswerToRead
+	}
+	// After ErrInFlight and ErrKeyReused, the id belongs to this request and not to the transaction that has the
+	// idempotency key. Its status would mislead the client.
+	if e == nil || e.ID == "" || errors.Is(cause, api.ErrInFlight) || errors.Is(cause, api.ErrKeyReused) {
+		return cause
+	}
+	return &api.TxnError{Txn: e.ID, Err: cause}
+}
+
+// txnCause converts the sentinels of package txn to those of package api. Unknown outcomes come first, because they
+// take precedence over other sentinels in the same error.
+func txnCause(err error) error {
+	if errors.Is(err, budget.ErrExhausted) {
+		return errNoMemory
+	}
+	for _, m := range []struct{ from, to error }{
+		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
+		{engine.ErrCorrupt, api.ErrCorrupt},
+		{txn.ErrConflict, api.ErrConflict},
+		{txn.ErrInFlight, api.ErrInFlight},
+		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},
+		{txn.ErrTimeout, api.ErrUnavailable},
+		{txn.ErrUnavailable, api.ErrUnavailable},
+		{txn.ErrOverloaded, api.ErrOverloaded},
+		{txn.ErrDiskFull, api.ErrDiskFull},
+		{txn.ErrNotFound, api.ErrTxnNotFound},
+	} {
+		if errors.Is(err, m.from) {
+			return detailed{m.to, m.from.Error()}
+		}
+	}
+	if errors.Is(err, txn.ErrTooLarge) {
+		return &api.LimitError{What: "one partition's part of the transaction, including the values it reads,", Limit: api.MaxTxnBytes}
+	}
+	return nodeError(err)
+}

@@ -1,0 +1,152 @@
+package server
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// operation is all that the server knows of a kind of operation.
+type operation struct {
+	name     api.TxnOpKind
+	kind     command.OpKind
+	reads    bool          // its result has the key's value, so it needs the right to read
+	readOnly bool          // it needs no right to write
+	level    feature.Level // from which on members understand it
+}
+
+var operations = [...]operation{
+	{name: api.OpGet, kind: command.OpGet, reads: true, readOnly: true},
+	{name: api.OpPut, kind: command.OpPut},
+	{name: api.OpDelete, kind: command.OpDelete},
+	{name: api.OpAdd, kind: command.OpAdd, reads: true},
+	{name: api.OpTouch, kind: command.OpTouch, level: feature.RicherTxns},
+}
+
+// The other constants that differ between JSON and commands.
+var (
+	tests = map[api.TxnTest]command.Test{
+		api.TestVersion: command.TestVersion, api.TestExists: command.TestExists, api.TestAbsent: command.TestAbsent,
+		api.TestValue: command.TestValue, api.TestToken: command.TestFencingToken,
+	}
+	failureCodes = map[command.OpFailure]api.TxnFailureCode{
+		command.OpOutOfBounds: api.FailedBound, command.OpOverflow: api.FailedOverflow, command.OpNotNumber: api.FailedNotANumber,
+		command.OpAbsent: api.FailedAbsent,
+	}
+	coreProtocols = map[api.TxnProtocol]command.Protocol{api.Protocol2PC: command.TwoPhase, api.Protocol3PC: command.ThreePhase}
+	wireProtocols = map[command.Protocol]api.TxnProtocol{
+		command.OnePhase: api.Protocol1PC, command.TwoPhase: api.Protocol2PC, command.ThreePhase: api.Protocol3PC,
+	}
+	sections = map[txn.Section]api.TxnSection{txn.InThen: api.SectionThen, txn.InElse: api.SectionElse}
+	statuses = map[txn.Status]api.TxnState{txn.StatusCommitted: api.TxnCommitted, txn.StatusAborted: api.TxnAborted}
+)
+
+func wireProtocol(p command.Protocol) api.TxnProtocol {
+	return cmp.Or(wireProtocols[p], api.ProtocolAuto)
+}
+
+// operationOf returns the row of a kind. A kind without a row needs the right to write, and returns no value.
+func operationOf(kind command.OpKind) operation {
+	if i := slices.IndexFunc(operations[:], func(o operation) bool { return o.kind == kind }); i >= 0 {
+		return operations[i]
+	}
+	return operation{}
+}
+
+// txnRequest converts a validated transaction.
+func txnRequest(t *api.Txn) *txn.Request {
+	return &txn.Request{
+		If: convert(t.If, coreCondition), Then: convert(t.Then, coreOp), Else: convert(t.Else, coreOp), HasElse: t.Else != nil,
+		Protocol: cmp.Or(coreProtocols[t.Protocol], command.Auto), Timeout: t.Timeout,
+	}
+}
+
+// coreCondition converts a condition. The decoder sets only the field of its test.
+func coreCondition(c *api.TxnCondition) command.TxnCondition {
+	want := cmp.Or(command.Version(c.Version), command.Version(c.Token))
+	return command.TxnCondition{Test: tests[c.Test], Key: c.Key, Value: c.Value, Want: want}
+}
+
+// coreOp converts an operation. It panics if the decoder accepts one that has no row in operations.
+func coreOp(o *api.TxnOp) command.TxnOp {
+	kind := operations[slices.IndexFunc(operations[:], func(known operation) bool { return known.name == o.Kind })].kind
+	op := command.TxnOp{Kind: kind, Key: o.Key, Value: o.Value, TTL: wholeTTL(o.TTL), KeepTTL: o.KeepTTL, By: o.By, Min: o.Min, Max: o.Max}
+	if o.ContentType != "" {
+		op.ContentType = []byte(o.ContentType)
+	}
+	return op
+}
+
+// mayTransact returns an api.ErrForbidden unless the sender of r may do all that either branch of a transaction does.
+func mayTransact(r *http.Request, t *txn.Request) error {
+	sender := senderOf(r)
+	if sender == nil || sender.Admin {
+		return nil
+	}
+	for i := range t.If {
+		if err := may(sender, "read", string(t.If[i].Key)); err != nil {
+			return err
+		}
+	}
+	for _, op := range slices.Concat(t.Then, t.Else) {
+		var err error
+		kind := operationOf(op.Kind)
+		if kind.reads {
+			err = may(sender, "read", string(op.Key))
+		}
+		if err == nil && !kind.readOnly {
+			err = may(sender, "write", string(op.Key))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// opResult converts the result of an operation.
+func opResult(o *command.OpResult) api.TxnOpResult {
+	r := api.TxnOpResult{Key: o.Key, Exists: o.Exists && o.Kind != command.OpDelete, Version: api.Version(o.Version)}
+	if r.Exists && operationOf(o.Kind).reads {
+		r.Value = orEmpty(o.Value)
+	}
+	return r
+}
+
+// txnResult converts the outcome of a committed transaction.
+func txnResult(out *txn.Outcome) *api.TxnResult {
+	r := &api.TxnResult{
+		Txn: out.ID, Committed: true, Branch: api.SectionThen, Protocol: wireProtocol(out.Protocol),
+		Results: convert(out.Results, opResult), Partitions: out.Participants, Attempts: int(out.Attempts),
+		ResultsTruncated: out.Truncated,
+	}
+	if out.Decision == command.DecideElse {
+		r.Branch = api.SectionElse
+	}
+	return r
+}
+
+// failedError converts the outcome of a transaction without effect to an error. For a read-only transaction, the
+// error has no id, because its status is not stored.
+func failedError(out *txn.Outcome, read bool) error {
+	err := &api.TxnFailedError{Failed: convert(out.Failed, txnFailure)}
+	if read {
+		return err
+	}
+	return &txn.Error{ID: out.ID, Err: err}
+}
+
+func txnFailure(f *txn.Failure) api.TxnFailure {
+	w := api.TxnFailure{In: cmp.Or(sections[f.In], api.SectionIf), Index: int(f.Index), Code: failureCodes[f.Op]}
+	if f.Lock {
+		w.Lock, w.Token = f.Key, api.FencingToken(f.Version)
+	} else {
+		w.Key, w.Version = f.Key, api.Version(f.Version)
+	}
+	return w
+}
