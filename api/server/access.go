@@ -15,85 +15,30 @@ import (
 	"github.com/ringkv/ringkv/api/internal/idempotency"
 )
 
-// ServeHTTP answers one request, if its sender may send it.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if s.cfg.ShouldEnd != nil && s.cfg.ShouldEnd(r.RemoteAddr) {
-		w.Header().Set("Connection", "close")
-	}
-	c := connOf(r.Context())
-	s.handle(w, r, c)
-	if c != nil && !c.isClient.Load() {
-		c.heard.Store(false) // it may be closed if there are too many like it
-	}
-}
-
-// handle answers a request on c, which is nil in tests without a connection.
-func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *openConn) {
-	cluster := s.clusterHeader()
-	if cluster != nil {
-		w.Header()[api.HeaderCluster] = cluster
-	}
-	if err := s.origins.check(r); err != nil {
-		s.refuse(w, r, err)
-		return
-	}
-	if s.origins.allowCrossOrigin(w, r) {
-		return
-	}
-	if err := s.checkCluster(r, cluster); err != nil { // first, because a token of another cluster is no wrong guess
-		s.refuse(w, r, err)
-		return
-	}
-	if s.needsCredential(r) && r.URL.Path != api.PathHealth && r.URL.Path != api.PathReady {
-		sender, err := s.authenticate(r.Context(), credentialOf(r))
-		if err != nil {
-			s.refuseStranger(w, r, err)
-			return
-		}
-		r = r.WithContext(context.WithValue(r.Context(), senderKey{}, sender))
-	} else if s.cfg.Authenticate != nil && r.URL.Path == api.PathRestore {
-		r = withoutTokens(r)
-	}
-	if err := s.admit(r, c); err != nil {
-		s.refuse(w, r, err)
-		return
-	}
-	s.echo.ServeHTTP(w, r)
-}
-
-// refuseStranger answers a request whose sender is not known.
-func (s *Server) refuseStranger(w http.ResponseWriter, r *http.Request, err error) {
-	if errors.Is(err, api.ErrUnauthorized) {
-		err = s.guesses.refuse(r, err)
-	}
-	if errors.Is(err, api.ErrUnauthorized) {
-		askForCredential(w.Header())
-	}
-	s.refuse(w, r, err)
-}
-
 // askForCredential adds the header that a response with status 401 needs. A browser then asks for a password.
 func askForCredential(h http.Header) {
 	h.Set("WWW-Authenticate", `Basic realm="ringkv", charset="UTF-8"`)
 }
 
-// refuse answers a request that reaches no route.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(s.echo.NewContext(r, w))
+// access finds out who has sent a request, and whether the credential is still valid.
+type access struct {
+	cfg    *Config
+	tokens tokenCache
+	ctx    context.Context //nolint:containedctx // ends when the server stops
 }
 
 // operator is the ID and name of the sender that knows the cluster's secret.
 const operator = idempotency.Operator
 
 // authenticate returns the rights of a credential. Errors: api.ErrUnauthorized; others if this node cannot tell.
-func (s *Server) authenticate(ctx context.Context, credential string) (*api.Token, error) {
+func (a *access) authenticate(ctx context.Context, credential string) (*api.Token, error) {
 	if credential == "" {
 		return nil, fmt.Errorf("%w: send one as \"Authorization: Bearer TOKEN\", or as the password of Basic credentials", api.ErrUnauthorized)
 	}
-	if s.cfg.Authenticate(credential) {
+	if a.cfg.Authenticate(credential) {
 		return &api.Token{ID: operator, Name: operator, Admin: true}, nil
 	}
-	token, err := s.tokens.find(ctx, credential)
+	token, err := a.tokens.find(ctx, credential)
 	if errors.Is(err, api.ErrNotFound) {
 		return nil, fmt.Errorf("%w: this one is unknown, expired or revoked", api.ErrUnauthorized)
 	}
@@ -124,27 +69,14 @@ func senderOf(r *http.Request) *api.Token {
 type right uint8
 
 const (
-	rightAdmin   right = iota // the default, so that a new route is not open by mistake
+	rightAdmin   right = iota // everything
 	rightMonitor              // the state of the cluster, without keys
 	rightAny                  // any valid token
 	rightKeys                 // depends on the keys: the handler calls mayRead, mayWrite and the like
 )
 
-func rightFor(path string) right {
-	switch path {
-	case api.PathHealth, api.PathReady, api.PathOpenAPI, api.PathCluster, api.PathRing, api.PathRingLocate, api.PathSelf, api.PathTxn + "/{id}", uiPath, "/ui":
-		return rightAny
-	case api.PathMetrics, api.PathMoves, api.PathProblems, api.PathStats, api.PathHot, api.PathPlan:
-		return rightMonitor
-	case api.PathKV, keyPath, api.PathTxn, api.PathWatch, lockPath:
-		return rightKeys
-	}
-	return rightAdmin
-}
-
 // authorize adds the check of a route's right to its handler.
-func authorize(path string, handle echo.HandlerFunc) echo.HandlerFunc {
-	need := rightFor(path)
+func authorize(need right, handle echo.HandlerFunc) echo.HandlerFunc {
 	if need == rightAny || need == rightKeys {
 		return handle
 	}
@@ -209,8 +141,8 @@ func principal(r *http.Request) string {
 }
 
 // credential returns the credential of r, "" if the server has no access control.
-func (s *Server) credential(r *http.Request) string {
-	if !s.needsCredential(r) {
+func (a *access) credential(r *http.Request) string {
+	if !a.needsCredential(r) {
 		return ""
 	}
 	return credentialOf(r)
@@ -222,17 +154,17 @@ const recheckInterval = 2 * time.Second
 var errRevoked = errors.New("the access token was revoked or has expired")
 
 // whileValid calls end when a credential is no longer valid, until stop is called. Without a credential it does nothing.
-func (s *Server) whileValid(credential string, end func()) (stop func()) {
+func (a *access) whileValid(credential string, end func()) (stop func()) {
 	if credential == "" {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
+	ctx, cancel := context.WithCancel(a.ctx)
 	var check func()
 	check = func() {
 		if ctx.Err() != nil {
 			return
 		}
-		if _, err := s.authenticate(ctx, credential); errors.Is(err, api.ErrUnauthorized) {
+		if _, err := a.authenticate(ctx, credential); errors.Is(err, api.ErrUnauthorized) {
 			end()
 			return
 		}

@@ -2,57 +2,63 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"strconv"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
 )
 
-// nodeRoutes are the routes that change the cluster's members, number of replicas and feature level.
-func (s *Server) nodeRoutes() []route {
-	const node = api.PathNodes + "/{id}/"
-	return []route{
-		{http.MethodPost, node + api.NodeDrain, s.nodeOperation(s.store.DrainNode)},
-		{http.MethodDelete, node + api.NodeDrain, s.nodeOperation(s.store.RefillNode)},
-		{http.MethodPost, node + api.NodeRemove, s.nodeOperation(s.store.RemoveNode)},
-		{http.MethodPut, api.PathReplicas, s.putReplicas},
-		{http.MethodPost, api.PathUpgrade + "/" + api.UpgradeHold, s.changeUpgrade(func(ctx context.Context) error { return s.store.HoldUpgrade(ctx, true) })},
-		{http.MethodDelete, api.PathUpgrade + "/" + api.UpgradeHold, s.changeUpgrade(func(ctx context.Context) error { return s.store.HoldUpgrade(ctx, false) })},
-		{http.MethodPost, api.PathUpgrade + "/" + api.UpgradeFinish, s.changeUpgrade(s.store.FinishUpgrade)},
-	}
+// adminHandler changes the cluster's members, number of replicas and feature level.
+type adminHandler struct {
+	cfg   *Config
+	store Operator
 }
 
-// changeUpgrade returns the handler for an operation on the feature level.
-func (s *Server) changeUpgrade(change func(context.Context) error) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		r := c.Request()
-		if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
-			return err
-		}
-		ctx, cancel := s.withTimeout(r)
-		defer cancel()
-		if err := change(ctx); err != nil {
-			return err
-		}
-		return c.NoContent(http.StatusNoContent)
-	}
-}
-
-// nodeOperation returns the handler for an operation on a node. The response is the node's new state.
-func (s *Server) nodeOperation(change func(context.Context, string) (api.Node, error)) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		r := c.Request()
-		if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
-			return err
-		}
-		ctx, cancel := s.withTimeout(r)
-		defer cancel()
+// changeNode returns the handler for an operation on a node. The response is the node's new state.
+func changeNode(change func(ctx context.Context, id string) (api.Node, error)) timedFunc {
+	return func(ctx context.Context, c echo.Context) error {
 		c.Set(auditSubject, c.Param("id"))
-		node, err := change(ctx, c.Param("id"))
-		if err != nil {
-			return err
-		}
-		return s.writeJSON(c, &node)
+		changed, err := change(ctx, c.Param("id"))
+		return reply(c, &changed, err)
 	}
+}
+
+// hold answers POST and DELETE /v1/admin/upgrade/hold.
+func (h *adminHandler) hold(ctx context.Context, c echo.Context) error {
+	return reply(c, nil, h.store.HoldUpgrade(ctx, c.Request().Method == http.MethodPost))
+}
+
+// finish answers POST /v1/admin/upgrade/finish.
+func (h *adminHandler) finish(ctx context.Context, c echo.Context) error {
+	return reply(c, nil, h.store.FinishUpgrade(ctx))
+}
+
+const maxReplicasBody = 1 << 10 // bytes
+
+// replicaSetter is a Store whose number of replicas can change.
+type replicaSetter interface {
+	SetReplicas(ctx context.Context, n int) error
+}
+
+// setReplicas answers PUT /v1/admin/replicas.
+func (h *adminHandler) setReplicas(c echo.Context) error {
+	r := c.Request()
+	if err := noQuery(r); err != nil {
+		return err
+	}
+	req, err := decodeBody(r, maxReplicasBody, api.DecodeReplication)
+	if err != nil {
+		return err
+	}
+	store, ok := h.store.(replicaSetter)
+	if !ok {
+		return fmt.Errorf("%w: this node's store has a fixed number", api.ErrReplicasRefused)
+	}
+	c.Set(auditSubject, strconv.Itoa(req.Replicas))
+	ctx, cancel := h.cfg.withTimeout(r)
+	defer cancel()
+	return reply(c, &req, store.SetReplicas(ctx, req.Replicas))
 }

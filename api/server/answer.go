@@ -121,19 +121,37 @@ func (d detached) write(w io.Writer, text []byte, buf *[]byte) error {
 }
 
 // writeAnswer sends a JSON answer with status 200. claim has its memory from now on, beside so many other bytes.
-func (s *Server) writeAnswer(c echo.Context, claim *budget.Claim, other int64, text []byte, values detached) error {
+func (b *bodies) writeAnswer(c echo.Context, claim *budget.Claim, other int64, text []byte, values detached) error {
 	claim.Set(other + values.memory(text))
 	defer evictIfSlow(c, claim)()
 	if values == nil {
-		return s.writeBody(c, http.StatusOK, s.fixed.json, text)
+		return writeBody(c, http.StatusOK, valueJSON, text)
 	}
 	w := c.Response()
 	h := w.Header()
-	h[api.HeaderContentType], h[headerNoSniff] = s.fixed.json, s.fixed.noSniff
+	h[api.HeaderContentType], h[headerNoSniff] = valueJSON, valueNoSniff
 	h[headerContentLength] = []string{strconv.FormatInt(values.length(text), 10)}
 	w.WriteHeader(http.StatusOK)
-	buf := s.buffer()
-	defer s.release(buf)
+	buf := b.buffer()
+	defer b.release(buf)
 	_ = values.write(w, text, buf) // fails only if the client has disconnected
 	return nil
+}
+
+// writeChunk sends a part of a stream, with the header before the first. It fails if the client has disconnected.
+func (b *bodies) writeChunk(c echo.Context, out *http.ResponseController, text []byte, values detached) error {
+	w := c.Response()
+	if !w.Committed {
+		h := w.Header()
+		h[api.HeaderContentType] = []string{api.TypeNDJSON}
+		h[headerNoSniff] = valueNoSniff
+		h[headerBuffering] = []string{"no"}
+		w.WriteHeader(http.StatusOK)
+	}
+	buf := b.buffer()
+	defer b.release(buf)
+	if err := values.write(w, text, buf); err != nil {
+		return err
+	}
+	return out.Flush()
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
 	"sync"
@@ -101,11 +100,7 @@ func (s *Server) action(c echo.Context, m *routeMetrics) string {
 
 // write writes one line. An error is counted by the writer.
 func (a *auditLog) write(e *auditEntry) {
-	line, err := json.Marshal(e)
-	if err != nil { // cannot happen: the entry has only strings, numbers and a time
-		panic(err)
-	}
-	_, _ = a.out.Write(append([]byte(redact(string(line))), '\n'))
+	_, _ = a.out.Write(append([]byte(redact(string(mustJSON(e)))), '\n'))
 }
 
 // refuse writes the first refusal of a client at once, and counts further ones.

@@ -37,47 +37,49 @@ const (
 	drainTime = 5 * time.Second
 )
 
-func (s *Server) backupRoutes() []route {
-	return []route{
-		{http.MethodPost, api.PathBackup, s.backup},
-		{http.MethodPost, api.PathRestore, s.restore},
-		{http.MethodDelete, api.PathRestore, s.giveUpRestore},
-	}
+// backupHandler answers requests for backups.
+type backupHandler struct {
+	backups Backups // may be nil
+	access  *access
+	log     *slog.Logger
+	fail    func(echo.Context, error) // responds with an error at once
 }
 
 // unlessRestoring refuses requests for keys and locks while a backup is being restored.
-func (s *Server) unlessRestoring(path string, handle echo.HandlerFunc) echo.HandlerFunc {
-	if rightFor(path) != rightKeys {
-		return handle
-	}
+func unlessRestoring(backups Backups, handle echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if s.backups != nil && s.backups.Restoring() {
+		if backups.Restoring() {
 			return api.ErrRestoring
 		}
 		return handle(c)
 	}
 }
 
-func (s *Server) backup(c echo.Context) error {
-	r := c.Request()
-	q, err := parseQuery(r.URL.RawQuery, backupParams)
-	switch {
-	case err != nil:
-		return err
-	case s.backups == nil:
-		return api.ErrNotReady
+// parse parses the query of a request. It also fails if there are no Backups.
+func (h *backupHandler) parse(c echo.Context, params paramNames) (query, error) {
+	q := parseQuery(c.Request().URL.RawQuery, params)
+	if h.backups == nil {
+		return q, cmp.Or(q.err, api.ErrNotReady)
 	}
-	ctx, long := s.beginLong(c)
-	err = s.backups.Backup(ctx, []byte(q.get(api.QueryPrefix)), func() io.Writer {
-		h := c.Response().Header()
-		h.Set(api.HeaderContentType, api.TypeBackup)
-		h.Set("Content-Disposition", `attachment; filename="ringkv.backup"`)
+	return q, q.err
+}
+
+func (h *backupHandler) backup(c echo.Context) error {
+	q, err := h.parse(c, backupParams)
+	if err != nil {
+		return err
+	}
+	ctx, long := h.access.beginLong(c)
+	err = h.backups.Backup(ctx, []byte(q.get(api.QueryPrefix)), func() io.Writer {
+		header := c.Response().Header()
+		header.Set(api.HeaderContentType, api.TypeBackup)
+		header.Set("Content-Disposition", `attachment; filename="ringkv.backup"`)
 		c.Response().WriteHeader(http.StatusOK)
 		return stallingWriter{c.Response(), long}
 	})
 	err = long.end(err)
 	if err != nil && c.Response().Committed {
-		s.cfg.Logger.Warn("backup ended early", slog.String("error", redact(err.Error())))
+		h.log.Warn("backup ended early", slog.String("error", redact(err.Error())))
 		_ = long.conn.Flush() // the stream says why at its end
 	}
 	return err
@@ -115,48 +117,38 @@ func (r stallingReader) Read(p []byte) (int, error) {
 	return r.r.Read(p)
 }
 
-func (s *Server) restore(c echo.Context) error {
+func (h *backupHandler) restore(c echo.Context) error {
 	r := c.Request()
-	q, err := parseQuery(r.URL.RawQuery, importParams)
-	switch {
-	case err != nil:
+	q, err := h.parse(c, importParams)
+	if err != nil {
 		return err
-	case s.backups == nil:
-		return api.ErrNotReady
 	}
-	ctx, long := s.beginLong(c)
+	ctx, long := h.access.beginLong(c)
 	conn, body := long.conn, stallingReader{r.Body, long}
 	var done api.Restored
 	if prefix, into := q.get(api.QueryPrefix), q.get(api.QueryInto); prefix != "" || into != "" {
-		done, err = s.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
+		done, err = h.backups.Import(ctx, body, []byte(prefix), []byte(cmp.Or(into, prefix)))
 	} else {
-		done, err = s.backups.Restore(ctx, body)
+		done, err = h.backups.Restore(ctx, body)
 	}
 	err = long.end(err)
 	_ = conn.SetWriteDeadline(time.Now().Add(backupStall))
 	if err == nil {
-		return s.writeJSON(c, &done)
+		return writeJSON(c, http.StatusOK, &done)
 	}
 	_ = conn.EnableFullDuplex()
-	s.fail(c, err)
+	h.fail(c, err)
 	_ = conn.Flush()
 	_ = conn.SetReadDeadline(time.Now().Add(drainTime))
 	_, _ = io.Copy(io.Discard, r.Body)
 	return nil
 }
 
-func (s *Server) giveUpRestore(c echo.Context) error {
-	r := c.Request()
-	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
+func (h *backupHandler) giveUpRestore(c echo.Context) error {
+	if _, err := h.parse(c, nil); err != nil {
 		return err
-	}
-	if s.backups == nil {
-		return api.ErrNotReady
 	}
 	_ = http.NewResponseController(c.Response().Writer).SetWriteDeadline(time.Time{}) // deleting many keys takes long
-	ctx, long := s.beginLong(c)
-	if err := long.end(s.backups.GiveUpRestore(ctx)); err != nil {
-		return err
-	}
-	return c.NoContent(http.StatusNoContent)
+	ctx, long := h.access.beginLong(c)
+	return reply(c, nil, long.end(h.backups.GiveUpRestore(ctx)))
 }

@@ -37,16 +37,16 @@ type bodyKind struct {
 }
 
 // readValue reads the body of a PUT. See readBody.
-func (s *Server) readValue(c echo.Context, claim *budget.Claim, dst []byte) ([]byte, error) {
+func (b *bodies) readValue(c echo.Context, claim *budget.Claim, dst []byte) ([]byte, error) {
 	if c.Request().Header["Content-Range"] != nil { // RFC 9110, 14.5: a partial body must not replace the value
 		return nil, &api.InvalidError{Where: "header Content-Range", Detail: "is not supported: put the whole value"}
 	}
-	return s.readBody(c, bodyKind{"value", s.cfg.MaxValueBytes, putMemory}, claim, dst)
+	return b.readBody(c, bodyKind{"value", b.cfg.MaxValueBytes, putMemory}, claim, dst)
 }
 
 // readBody appends the whole body to dst, which must be empty, after claim has got the memory for it. The result is never nil. Errors:
 // *api.LimitError, api.ErrOverloaded, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid.
-func (s *Server) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) ([]byte, error) {
+func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) ([]byte, error) {
 	r := c.Request()
 	if r.ContentLength > kind.limit {
 		return nil, &api.LimitError{What: kind.name, Limit: kind.limit, Actual: r.ContentLength}
@@ -66,7 +66,7 @@ func (s *Server) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, ds
 		switch {
 		case errors.Is(err, api.ErrOverloaded):
 			claim.Release()
-			s.discardBody(c, kind.limit)
+			b.discardBody(c, kind.limit)
 			return nil, err
 		case err != nil || int64(len(dst)) <= size:
 			return dst, err
@@ -95,31 +95,21 @@ func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]by
 }
 
 // readAll appends body to dst and stops after limit+1 bytes.
-func readAll(body io.Reader, dst []byte, limit int) ([]byte, error) {
-	for len(dst) <= limit {
-		if len(dst) == cap(dst) {
-			// If the length was known, the body ends here. Reading one more byte avoids growing dst for nothing.
-			var probe [1]byte
-			n, err := body.Read(probe[:])
-			if n > 0 {
-				dst = slices.Grow(dst, min(3*len(dst), limit+1-len(dst))) // append alone would copy a large body five times
-			}
-			if dst = append(dst, probe[:n]...); err != nil {
-				return finishRead(dst, err)
-			}
+func readAll(body io.Reader, dst []byte, limit int) (_ []byte, err error) {
+	for n := 0; len(dst) <= limit && err == nil; {
+		if len(dst) < cap(dst) {
+			n, err = body.Read(dst[len(dst):min(cap(dst), limit+1)])
+			dst = dst[:len(dst)+n]
 			continue
 		}
-		n, err := body.Read(dst[len(dst):min(cap(dst), limit+1)])
-		if dst = dst[:len(dst)+n]; err != nil {
-			return finishRead(dst, err)
+		// If the length was known, the body ends here. Reading one more byte avoids growing dst for nothing.
+		var probe [1]byte
+		if n, err = body.Read(probe[:]); n > 0 {
+			dst = append(slices.Grow(dst, min(3*len(dst), limit+1-len(dst))), probe[0]) // append alone would copy a large body five times
 		}
 	}
-	return dst, nil
-}
-
-func finishRead(dst []byte, err error) ([]byte, error) {
 	if errors.Is(err, io.EOF) {
-		err = nil
+		return dst, nil
 	}
 	return dst, err
 }
@@ -134,4 +124,20 @@ func bodyError(err error) error {
 	default:
 		return &api.InvalidError{Where: "body", Detail: "cannot be read: " + err.Error()}
 	}
+}
+
+// decodeBody reads a body of up to limit bytes and decodes it. It reads nothing of one whose declared length is greater. Errors: as
+// readBody, and those of decode.
+func decodeBody[T any](r *http.Request, limit int, decode func(body []byte) (T, error)) (none T, _ error) {
+	if r.ContentLength > int64(limit) {
+		return none, &api.LimitError{What: "body", Limit: int64(limit), Actual: r.ContentLength}
+	}
+	body, err := readAll(r.Body, make([]byte, 0, 512), limit)
+	if err != nil {
+		return none, bodyError(err)
+	}
+	if len(body) > limit {
+		return none, &api.LimitError{What: "body", Limit: int64(limit)}
+	}
+	return decode(body)
 }

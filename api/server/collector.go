@@ -77,7 +77,7 @@ const currentTimeout = 400 * time.Millisecond
 
 // ownMetrics returns the metrics of the server's memory, logs, certificate and access tokens.
 func (s *Server) ownMetrics(ctx context.Context) []metric.Sample {
-	all := s.memory.Metrics()
+	all := s.bodies.memory.Metrics()
 	if s.cfg.LogDropped != nil {
 		all = append(all, metric.Counter("ringkv_log_lines_dropped_total", s.cfg.LogDropped(),
 			"Log lines that were dropped because standard error was blocked or closed."))
@@ -90,7 +90,7 @@ func (s *Server) ownMetrics(ctx context.Context) []metric.Sample {
 		all = append(all, metric.Gauge("ringkv_https_certificate_expiry_seconds", s.cfg.CertificateExpiry().Unix(),
 			"Unix time at which the HTTPS certificate of --tls-cert expires."))
 	}
-	if tokens, ok := s.tokens.stored.(replicatedTokens); ok && s.cfg.Authenticate != nil {
+	if tokens, ok := s.access.tokens.stored.(replicatedTokens); ok && s.cfg.Authenticate != nil {
 		ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 		defer cancel()
 		all = append(all, metric.Flag("ringkv_access_tokens_stale", !tokens.TokensAreCurrent(ctx),

@@ -21,17 +21,17 @@ func WithDiagnostics(describe func() api.Diagnostics) Option {
 	return func(s *Server) { s.diagnose = describe }
 }
 
-func (s *Server) diagnosticsRoutes() []route {
-	return []route{{http.MethodGet, api.PathDiagnostics, s.getDiagnostics}, {http.MethodGet, api.PathProfile, s.getProfile}}
+// diagnosticsHandler describes the process.
+type diagnosticsHandler struct {
+	diagnose func() api.Diagnostics // may be nil
+	waitCtx  context.Context        //nolint:containedctx // ends when Shutdown starts
 }
 
 // getProfile answers GET /v1/admin/profile.
-func (s *Server) getProfile(c echo.Context) error {
-	q, err := parseQuery(c.Request().URL.RawQuery, paramNames{api.QuerySeconds})
-	if err != nil {
-		return err
-	}
-	seconds, err := q.count(api.QuerySeconds, 0, 1, api.MaxProfileSeconds)
+func (h *diagnosticsHandler) getProfile(c echo.Context) error {
+	q := parseQuery(c.Request().URL.RawQuery, paramNames{api.QuerySeconds})
+	seconds := q.count(api.QuerySeconds, 0, 1, api.MaxProfileSeconds)
+	err := q.err
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (s *Server) getProfile(c echo.Context) error {
 	if seconds == 0 {
 		err = pprof.Lookup("heap").WriteTo(&profile, 0)
 	} else {
-		err = s.profileCPU(c.Request().Context(), &profile, time.Duration(seconds)*time.Second)
+		err = h.profileCPU(c.Request().Context(), &profile, time.Duration(seconds)*time.Second)
 	}
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (s *Server) getProfile(c echo.Context) error {
 }
 
 // profileCPU ends early if the server stops.
-func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
+func (h *diagnosticsHandler) profileCPU(ctx context.Context, w io.Writer, d time.Duration) error {
 	if err := pprof.StartCPUProfile(w); err != nil {
 		return fmt.Errorf("%w: this node is being profiled already: %w", api.ErrOverloaded, err)
 	}
@@ -56,34 +56,31 @@ func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) e
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-s.waitCtx.Done():
+	case <-h.waitCtx.Done():
 	case <-time.After(d):
 	}
 	return nil
 }
 
 // getDiagnostics answers GET /v1/admin/diagnostics.
-func (s *Server) getDiagnostics(c echo.Context) error {
-	if _, err := parseQuery(c.Request().URL.RawQuery, noParams); err != nil {
+func (h *diagnosticsHandler) getDiagnostics(c echo.Context) error {
+	if err := noQuery(c.Request()); err != nil {
 		return err
 	}
-	if s.diagnose == nil {
+	if h.diagnose == nil {
 		return fmt.Errorf("%w: this node has no diagnostics", api.ErrNotReady)
 	}
-	d := s.diagnose()
+	d := h.diagnose()
 	settings := make(map[string]string, len(d.Settings))
 	for name, value := range d.Settings {
 		settings[name] = redact(value)
 	}
-	log := make([]string, len(d.Log))
-	for i, line := range d.Log {
-		log[i] = redact(line)
-	}
+	log := convert(d.Log, func(line *string) string { return redact(*line) })
 	var goroutines strings.Builder
 	const counts = 1 // each stack once, without arguments
 	if err := pprof.Lookup("goroutine").WriteTo(&goroutines, counts); err != nil {
 		return err
 	}
 	d.Settings, d.Log, d.Goroutines = settings, log, goroutines.String()
-	return s.writeJSON(c, &d)
+	return writeJSON(c, http.StatusOK, &d)
 }

@@ -2,8 +2,9 @@
 // encodes the answers. It knows nothing of partitions, replicas or transports, and is the only importer of echo and of the
 // Prometheus client.
 //
-// Package http1 answers small requests to most routes; net/http answers the others. Both call the same handlers. Each group
-// of routes has a file with a slice of type route, which routes() collects. A test compares the table with openapi.yaml.
+// Package http1 answers small requests to most routes; net/http answers the others. Both call the same handlers. Each
+// resource has a handler type with the parts that it needs. routes.go has the table of all routes, which a test compares with
+// openapi.yaml. dispatch.go has what all requests pass through. The type node adapts a cluster node to the interfaces of this package.
 //
 // # Guarantees
 //

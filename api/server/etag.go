@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
@@ -87,9 +89,12 @@ func (l *tagList) parseElement(line string) (rest, reason string) {
 	return "", "has an entity tag without a closing quote"
 }
 
-// versions returns the versions in the tags of l, never nil. Weak tags count only with weakComparison. Tags that are not a
-// version match nothing.
+// versions returns the versions in the tags of l, nil only if it has no tags. Weak tags count only with weakComparison. Tags that are not
+// a version match nothing.
 func (l *tagList) versions(weakComparison bool) []command.Version {
+	if len(l.tags) == 0 {
+		return nil
+	}
 	versions := make([]command.Version, 0, len(l.tags))
 	for _, tag := range l.tags {
 		if v, ok := api.ParseOpaqueTag(tag.opaque); ok && (weakComparison || !tag.weak) {
@@ -101,36 +106,16 @@ func (l *tagList) versions(weakComparison bool) []command.Version {
 
 // matches reports whether l contains the tag. Weak tags in l match only with weakComparison.
 func (l *tagList) matches(opaque string, weakComparison bool) bool {
-	if l.any {
-		return true
-	}
-	for _, tag := range l.tags {
-		if tag.opaque == opaque && (weakComparison || !tag.weak) {
-			return true
-		}
-	}
-	return false
+	return l.any || slices.ContainsFunc(l.tags, func(tag entityTag) bool { return tag.opaque == opaque && (weakComparison || !tag.weak) })
 }
 
 // parseCondition parses the conditional headers of a write. Errors: *api.InvalidError.
 func parseCondition(header http.Header) (command.Condition, error) {
-	var cond command.Condition
-	match, err := parseTagList(header, api.HeaderIfMatch)
-	if err != nil {
-		return cond, err
-	}
-	noneMatch, err := parseTagList(header, api.HeaderIfNoneMatch)
-	if err != nil {
-		return cond, err
-	}
-	cond.IfMatchAny, cond.IfNoneMatchAny = match.any, noneMatch.any
-	if match.present && !match.any {
-		cond.IfMatch = match.versions(false)
-	}
-	if noneMatch.present && !noneMatch.any {
-		cond.IfNoneMatch = noneMatch.versions(true) // RFC 9110, 13.1.2
-	}
-	return cond, nil
+	c, err := parseReadCondition(header)
+	return command.Condition{
+		IfMatchAny: c.match.any, IfMatch: c.match.versions(false),
+		IfNoneMatchAny: c.noneMatch.any, IfNoneMatch: c.noneMatch.versions(true), // RFC 9110, 13.1.2
+	}, err
 }
 
 // readCondition has the conditional headers of a GET or HEAD.
@@ -140,12 +125,9 @@ type readCondition struct {
 
 // parseReadCondition parses the conditional headers of a read. Errors: *api.InvalidError.
 func parseReadCondition(header http.Header) (readCondition, error) {
-	match, err := parseTagList(header, api.HeaderIfMatch)
-	if err != nil {
-		return readCondition{}, err
-	}
+	match, matchErr := parseTagList(header, api.HeaderIfMatch)
 	noneMatch, err := parseTagList(header, api.HeaderIfNoneMatch)
-	return readCondition{match: match, noneMatch: noneMatch}, err
+	return readCondition{match: match, noneMatch: noneMatch}, cmp.Or(matchErr, err)
 }
 
 // status returns the status for a response with this entity tag: 412, 304 or 200, checked in the order of RFC 9110,

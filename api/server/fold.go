@@ -2,11 +2,7 @@ package server
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/json"
-	"unicode/utf8"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/storage"
 )
 
@@ -38,19 +34,13 @@ func (l *listing) fold(all []Item) (items []Item, prefixes [][]byte) {
 
 // appendPrefixes appends prefixes and the end of the page.
 func appendPrefixes(dst []byte, prefixes [][]byte) []byte {
-	var rest api.ListPage
+	members := make(map[string][]string)
 	for _, p := range prefixes {
-		if utf8.Valid(p) {
-			rest.Prefixes = append(rest.Prefixes, string(p))
+		if text, b64 := textOrBase64(p); b64 == "" {
+			members["prefixes"] = append(members["prefixes"], text)
 		} else {
-			rest.PrefixesB64 = append(rest.PrefixesB64, base64.StdEncoding.EncodeToString(p))
+			members["prefixes_b64"] = append(members["prefixes_b64"], b64)
 		}
 	}
-	for name, list := range map[string][]string{"prefixes": rest.Prefixes, "prefixes_b64": rest.PrefixesB64} {
-		if text, err := json.Marshal(list); err == nil && list != nil {
-			dst = append(append(append(dst, `,"`...), name...), `":`...)
-			dst = append(dst, text...)
-		}
-	}
-	return append(dst, "}\n"...)
+	return append(append(append(dst, ','), mustJSON(members)[len("{"):]...), '\n')
 }

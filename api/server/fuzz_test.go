@@ -41,7 +41,8 @@ func FuzzQuery(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
-		q, err := parseQuery(raw, listParams)
+		q := parseQuery(raw, listParams)
+		err := q.err
 		want, wantErr := url.ParseQuery(raw)
 		if wantErr != nil && !strings.Contains(raw, ";") {
 			if err == nil {
@@ -58,7 +59,7 @@ func FuzzQuery(f *testing.F) {
 			}
 		}
 		_, _ = parseListing(raw, false)
-		_, _, _ = new(Server).parsePut(raw)
+		_, _, _ = parsePut(raw, 0)
 	})
 }
 

@@ -34,8 +34,8 @@ func hashIdempotencyKey(principal, key string, body []byte) *command.Idempotency
 }
 
 // markReplayed adds the header of a stored answer.
-func (s *Server) markReplayed(c echo.Context, replayed bool) {
+func markReplayed(c echo.Context, replayed bool) {
 	if replayed {
-		c.Response().Header()[api.HeaderIdempotencyReplayed] = s.fixed.yes
+		c.Response().Header()[api.HeaderIdempotencyReplayed] = []string{"true"}
 	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"net/http"
 	"net/url"
 
 	"github.com/ringkv/ringkv/api"
@@ -33,4 +34,13 @@ func checkLimit(what string, actual, limit int) error {
 		return &api.LimitError{What: what, Limit: int64(limit), Actual: int64(actual)}
 	}
 	return nil
+}
+
+// permittedKey is keyOf for a key that the sender of r must have a right to, which may checks.
+func permittedKey(r *http.Request, prefix string, extra int, may func(*http.Request, []byte) error) ([]byte, error) {
+	key, err := keyOf(r.URL, prefix, extra)
+	if err != nil {
+		return nil, err
+	}
+	return key, may(r, key)
 }

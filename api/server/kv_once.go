@@ -16,7 +16,7 @@ import (
 // one do not pay for that.
 
 // putOnce executes p under an idempotency key.
-func (s *Server) putOnce(c echo.Context, p *Put, timeout time.Duration) error {
+func (h *keyHandler) putOnce(c echo.Context, p *Put, timeout time.Duration) error {
 	ttl := command.Millis(p.TTL / time.Millisecond)
 	same := command.Command{
 		Kind: command.KindPut, Key: p.Key, Value: p.Value, ContentType: p.ContentType, Cond: p.Cond, TTL: ttl, KeepTTL: p.KeepTTL,
@@ -24,35 +24,35 @@ func (s *Server) putOnce(c echo.Context, p *Put, timeout time.Duration) error {
 	op := command.TxnOp{
 		Kind: command.OpPut, Key: p.Key, Value: p.Value, ContentType: []byte(p.ContentType), TTL: wholeTTL(p.TTL), KeepTTL: p.KeepTTL,
 	}
-	out, partition, err := s.writeOnce(c, &same, op, timeout)
+	out, partition, err := h.writeOnce(c, &same, op, timeout)
 	if err != nil {
 		return err
 	}
-	return s.answerPut(c, WriteResult{Version: out.Results[1].Version, Created: !out.Results[0].Exists, Partition: partition})
+	return answerPut(c, WriteResult{Version: out.Results[1].Version, Created: !out.Results[0].Exists, Partition: partition})
 }
 
 // deleteOnce executes d under an idempotency key.
-func (s *Server) deleteOnce(c echo.Context, d *Delete, timeout time.Duration) error {
+func (h *keyHandler) deleteOnce(c echo.Context, d *Delete, timeout time.Duration) error {
 	same := command.Command{Kind: command.KindDelete, Key: d.Key, Cond: d.Cond}
-	out, partition, err := s.writeOnce(c, &same, command.TxnOp{Kind: command.OpDelete, Key: d.Key}, timeout)
+	out, partition, err := h.writeOnce(c, &same, command.TxnOp{Kind: command.OpDelete, Key: d.Key}, timeout)
 	if err != nil {
 		return err
 	}
-	return s.answerDelete(c, partition, out.Results[0].Exists)
+	return answerDelete(c, partition, out.Results[0].Exists)
 }
 
 // writeOnce executes op if the conditions of same hold. same is the request as a command: all requests under one idempotency key must
 // have the same encoding. The first result of the outcome tells whether the key existed before, the second is that of op.
-func (s *Server) writeOnce(c echo.Context, same *command.Command, op command.TxnOp, timeout time.Duration) (
+func (h *keyHandler) writeOnce(c echo.Context, same *command.Command, op command.TxnOp, timeout time.Duration) (
 	*txn.Outcome, ring.PartitionID, error) {
-	if s.txns == nil {
+	if h.txns == nil {
 		return nil, 0, errNoTransactor
 	}
 	key, err := idempotencyKey(c.Request().Header)
 	if err != nil {
 		return nil, 0, err
 	}
-	partition, err := s.store.Partition(op.Key)
+	partition, err := h.store.Partition(op.Key)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -60,17 +60,17 @@ func (s *Server) writeOnce(c echo.Context, same *command.Command, op command.Txn
 		If: conditionsOf(op.Key, &same.Cond), Then: []command.TxnOp{{Kind: command.OpStat, Key: op.Key}, op}, Timeout: timeout,
 		IdempotencyKey: hashIdempotencyKey(principal(c.Request()), key, command.Append(nil, same)),
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, timeout+responseGrace)
+	ctx, cancel := context.WithTimeout(h.ctx, timeout+responseGrace)
 	defer cancel()
-	s.extendWriteDeadline(c, timeout+responseGrace)
-	out, err := s.txns.Transact(ctx, req)
+	h.cfg.extendWriteDeadline(c, timeout+responseGrace)
+	out, err := h.txns.Transact(ctx, req)
 	if ignoresKey(err) {
 		return nil, 0, err
 	}
 	if err != nil {
 		return nil, 0, repeatable(txnError(err, false))
 	}
-	s.markReplayed(c, out.Replayed)
+	markReplayed(c, out.Replayed)
 	if out.Decision == command.DecideNothing {
 		return nil, 0, &api.ConditionError{Version: api.Version(out.Failed[0].Version)}
 	}

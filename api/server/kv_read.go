@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -17,65 +19,49 @@ const (
 	keyPath   = keyPrefix + "{key}"
 )
 
-func (s *Server) kvRoutes() []route {
-	return append(getAndHead(keyPath, s.getKey),
-		route{http.MethodPut, keyPath, s.putKey},
-		route{http.MethodDelete, keyPath, s.deleteKey},
-		route{http.MethodGet, api.PathKV, s.list},
-	)
+// keyHandler answers requests for single keys.
+type keyHandler struct {
+	cfg    *Config
+	store  Store
+	txns   Transactor // for writes with an idempotency key; may be nil
+	bodies *bodies
+	ctx    context.Context //nolint:containedctx // ends when the server stops
 }
 
-// getKey answers GET and HEAD /v1/kv/{key}.
-func (s *Server) getKey(c echo.Context) error {
+// get answers GET and HEAD /v1/kv/{key}.
+func (h *keyHandler) get(c echo.Context) error {
 	r := c.Request()
-	key, err := keyOf(r.URL, keyPrefix, 0)
-	if err != nil {
+	key, keyErr := permittedKey(r, keyPrefix, 0, mayRead)
+	q := parseQuery(r.URL.RawQuery, getParams)
+	consistency, timeout := q.consistency(), q.timeout(h.cfg.RequestTimeout)
+	cond, condErr := parseReadCondition(r.Header)
+	if err := cmp.Or(keyErr, q.err, condErr); err != nil {
 		return err
 	}
-	if err := mayRead(r, key); err != nil {
-		return err
-	}
-	q, err := parseQuery(r.URL.RawQuery, getParams)
-	if err != nil {
-		return err
-	}
-	consistency, err := q.consistency()
-	if err != nil {
-		return err
-	}
-	timeout, err := s.timeout(&q)
-	if err != nil {
-		return err
-	}
-	cond, err := parseReadCondition(r.Header)
-	if err != nil {
-		return err
-	}
-	s.allowTimeout(c, timeout)
-	ctx := s.contexts.open(r.Context(), timeout)
-	claim := &ctx.Claim
-	claim.Pool = s.memory.Clients
-	defer claim.Release()
+	h.cfg.allowTimeout(c, timeout)
+	limited, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	ctx := budget.NewContext(limited, h.bodies.memory.Clients)
+	defer ctx.Claim.Release()
 	var item Item
-	err = claim.Run(ctx, func() (err error) {
-		item, err = s.store.Get(ctx, key, consistency)
+	err := ctx.Claim.Run(ctx, func() (err error) {
+		item, err = h.store.Get(ctx, key, consistency)
 		return err
 	})
-	s.contexts.close(ctx)
 	if errors.Is(err, budget.ErrExhausted) {
 		return errNoMemory
 	}
 	if err != nil {
 		return err
 	}
-	claim.Set(int64(len(item.Value)))
-	defer evictIfSlow(c, claim)()
-	return s.answerItem(c, &item, &cond)
+	ctx.Claim.Set(int64(len(item.Value)))
+	defer evictIfSlow(c, &ctx.Claim)()
+	return answerItem(c, &item, &cond)
 }
 
 // answerItem sends item, unless the conditions lead to 304 or 412. For an absent key the status is 404 whatever the
 // conditions are (RFC 9110, 13.2.1).
-func (s *Server) answerItem(c echo.Context, item *Item, cond *readCondition) error {
+func answerItem(c echo.Context, item *Item, cond *readCondition) error {
 	status := http.StatusOK
 	if cond.match.present || cond.noneMatch.present {
 		status = cond.status(strconv.FormatUint(uint64(item.Version), 10))
@@ -84,7 +70,7 @@ func (s *Server) answerItem(c echo.Context, item *Item, cond *readCondition) err
 		return &api.ConditionError{Version: api.Version(item.Version)}
 	}
 	w := c.Response()
-	s.setItemHeader(w.Header(), item, status)
+	setItemHeader(w.Header(), item, status)
 	w.WriteHeader(status)
 	if status == http.StatusOK && c.Request().Method != http.MethodHead {
 		_, _ = w.Write(item.Value) // fails only if the client has disconnected
@@ -94,7 +80,7 @@ func (s *Server) answerItem(c echo.Context, item *Item, cond *readCondition) err
 
 // setItemHeader sets the headers of a response with item. It builds all texts in one string, and all values in one
 // slice: two allocations instead of ten.
-func (s *Server) setItemHeader(h http.Header, item *Item, status int) {
+func setItemHeader(h http.Header, item *Item, status int) {
 	var space [96]byte
 	text := api.Version(item.Version).AppendETag(space[:0])
 	tag := len(text)
@@ -109,7 +95,7 @@ func (s *Server) setItemHeader(h http.Header, item *Item, status int) {
 	mediaType, coding := mediatype.Split(item.ContentType)
 	values := []string{all[:tag], all[tag:partition], all[partition:length], all[length:], mediaType}
 
-	h[headerCacheControl] = s.fixed.noCache
+	h[headerCacheControl] = valueNoCache
 	h[api.HeaderETag] = values[0:1:1]
 	h[api.HeaderPartition] = values[1:2:2]
 	if item.TTL > 0 {
@@ -119,7 +105,7 @@ func (s *Server) setItemHeader(h http.Header, item *Item, status int) {
 		return
 	}
 	h[headerContentLength] = values[2:3:3]
-	h[headerNoSniff] = s.fixed.noSniff
+	h[headerNoSniff] = valueNoSniff
 	if coding != "" {
 		h[api.HeaderContentEncoding] = []string{coding}
 	}
@@ -127,7 +113,7 @@ func (s *Server) setItemHeader(h http.Header, item *Item, status int) {
 		values[4] = api.TypeOctetStream
 	} else if mediaType != api.TypeOctetStream {
 		// If a browser opens a stored page, its scripts must not have access to this origin.
-		h[headerSecurityPolicy] = s.fixed.sandbox
+		h[headerSecurityPolicy] = valueSandbox
 	}
 	h[api.HeaderContentType] = values[4:5:5]
 }

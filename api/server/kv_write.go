@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -13,53 +16,41 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// putKey answers PUT /v1/kv/{key}.
-func (s *Server) putKey(c echo.Context) error {
+// put answers PUT /v1/kv/{key}.
+func (h *keyHandler) put(c echo.Context) error {
 	r := c.Request()
-	p, timeout, err := s.parsePut(r.URL.RawQuery)
+	p, timeout, queryErr := parsePut(r.URL.RawQuery, h.cfg.RequestTimeout)
+	cond, condErr := parseCondition(r.Header)
+	mediaType, typeErr := contentType(r.Header)
+	coding, codingErr := contentCoding(r.Header)
+	key, keyErr := permittedKey(r, keyPrefix, bodyHint(r, putMemory), mayChange) // a small value shares an allocation with the key
+	err := cmp.Or(queryErr, condErr, typeErr, codingErr, keyErr)
 	if err != nil {
 		return err
 	}
-	if p.Cond, err = parseCondition(r.Header); err != nil {
-		return err
-	}
-	if p.ContentType, err = contentType(r.Header); err != nil {
-		return err
-	}
-	coding, err := contentCoding(r.Header)
-	if err != nil {
-		return err
-	}
-	p.ContentType = mediatype.Join(p.ContentType, coding)
-	// A small value shares an allocation with the key.
-	if p.Key, err = keyOf(r.URL, keyPrefix, bodyHint(r, putMemory)); err != nil {
-		return err
-	}
-	if err := mayChange(r, p.Key); err != nil {
-		return err
-	}
-	claim := budget.Claim{Pool: s.memory.Clients}
+	p.Key, p.Cond, p.ContentType = key, cond, mediatype.Join(mediaType, coding)
+	claim := budget.Claim{Pool: h.bodies.memory.Clients}
 	defer claim.Release()
-	if p.Value, err = s.readValue(c, &claim, p.Key[len(p.Key):]); err != nil {
+	if p.Value, err = h.bodies.readValue(c, &claim, p.Key[len(p.Key):]); err != nil {
 		return err
 	}
-	s.allowTimeout(c, timeout)
+	h.cfg.allowTimeout(c, timeout)
 	p.Key = p.Key[:len(p.Key):len(p.Key)]
 	if r.Header[api.HeaderIdempotencyKey] != nil {
-		if err := s.putOnce(c, &p, timeout); !ignoresKey(err) {
+		if err := h.putOnce(c, &p, timeout); !ignoresKey(err) {
 			return err
 		}
 	}
-	ctx := s.contexts.open(r.Context(), timeout)
-	res, err := s.store.Put(ctx, p)
-	s.contexts.close(ctx)
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	res, err := h.store.Put(ctx, p)
 	if err != nil {
 		return err
 	}
-	return s.answerPut(c, res)
+	return answerPut(c, res)
 }
 
-func (s *Server) answerPut(c echo.Context, res WriteResult) error {
+func answerPut(c echo.Context, res WriteResult) error {
 	var space [48]byte
 	text := api.Version(res.Version).AppendETag(space[:0])
 	tag := len(text)
@@ -81,51 +72,37 @@ func (s *Server) answerPut(c echo.Context, res WriteResult) error {
 	return nil
 }
 
-// deleteKey answers DELETE /v1/kv/{key}.
-func (s *Server) deleteKey(c echo.Context) error {
+// remove answers DELETE /v1/kv/{key}.
+func (h *keyHandler) remove(c echo.Context) error {
 	r := c.Request()
-	key, err := keyOf(r.URL, keyPrefix, 0)
-	if err != nil {
+	key, keyErr := permittedKey(r, keyPrefix, 0, mayChange)
+	q := parseQuery(r.URL.RawQuery, deleteParams)
+	timeout := q.timeout(h.cfg.RequestTimeout)
+	cond, condErr := parseCondition(r.Header)
+	if err := cmp.Or(keyErr, q.err, condErr); err != nil {
 		return err
 	}
-	if err := mayChange(r, key); err != nil {
-		return err
-	}
-	q, err := parseQuery(r.URL.RawQuery, deleteParams)
-	if err != nil {
-		return err
-	}
-	timeout, err := s.timeout(&q)
-	if err != nil {
-		return err
-	}
-	cond, err := parseCondition(r.Header)
-	if err != nil {
-		return err
-	}
-	s.allowTimeout(c, timeout)
+	h.cfg.allowTimeout(c, timeout)
 	d := Delete{Key: key, Cond: cond}
 	if r.Header[api.HeaderIdempotencyKey] != nil {
-		if err := s.deleteOnce(c, &d, timeout); !ignoresKey(err) {
+		if err := h.deleteOnce(c, &d, timeout); !ignoresKey(err) {
 			return err
 		}
 	}
-	ctx := s.contexts.open(r.Context(), timeout)
-	res, err := s.store.Delete(ctx, d)
-	s.contexts.close(ctx)
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	res, err := h.store.Delete(ctx, d)
 	if err != nil {
 		return err
 	}
-	return s.answerDelete(c, res.Partition, res.Version != 0)
+	return answerDelete(c, res.Partition, res.Version != 0)
 }
 
-func (s *Server) answerDelete(c echo.Context, partition ring.PartitionID, existed bool) error {
+func answerDelete(c echo.Context, partition ring.PartitionID, existed bool) error {
 	w := c.Response()
 	h := w.Header()
 	h[api.HeaderPartition] = []string{strconv.Itoa(int(partition))}
-	if h[api.HeaderExisted] = s.fixed.yes; !existed {
-		h[api.HeaderExisted] = s.fixed.no
-	}
+	h[api.HeaderExisted] = []string{strconv.FormatBool(existed)}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -142,23 +119,15 @@ func mayChange(r *http.Request, key []byte) error {
 	return nil
 }
 
-// parsePut parses the query of a PUT: the TTL options, and the request's timeout.
-func (s *Server) parsePut(rawQuery string) (p Put, timeout time.Duration, err error) {
-	q, err := parseQuery(rawQuery, putParams)
-	if err != nil {
-		return p, 0, err
-	}
-	if p.TTL, err = q.ttl(); err != nil {
-		return p, 0, err
-	}
-	if p.KeepTTL, err = q.flag(api.QueryKeepTTL); err != nil {
-		return p, 0, err
-	}
+// parsePut parses the query of a PUT: the TTL options, and the request's timeout, whose default is fallback.
+func parsePut(rawQuery string, fallback time.Duration) (Put, time.Duration, error) {
+	q := parseQuery(rawQuery, putParams)
+	p := Put{TTL: q.ttl(), KeepTTL: q.flag(api.QueryKeepTTL)}
 	if p.KeepTTL && p.TTL != 0 {
-		return p, 0, invalidParam(api.QueryKeepTTL, "cannot be combined with ttl")
+		q.invalid(api.QueryKeepTTL, "cannot be combined with ttl")
 	}
-	timeout, err = s.timeout(&q)
-	return p, timeout, err
+	timeout := q.timeout(fallback)
+	return p, timeout, q.err
 }
 
 // contentType returns the media type to store, exactly as the client sent it.
@@ -172,4 +141,22 @@ func contentType(header http.Header) (string, error) {
 	default:
 		return lines[0], checkLimit("header Content-Type", len(lines[0]), api.MaxContentTypeBytes)
 	}
+}
+
+// contentCoding returns the Content-Encoding of a PUT, "" if there is none. The server neither encodes nor decodes
+// values.
+func contentCoding(header http.Header) (string, error) {
+	const where = "header " + api.HeaderContentEncoding
+	lines := header[api.HeaderContentEncoding]
+	if len(lines) == 0 {
+		return "", nil
+	}
+	coding := strings.Trim(strings.Join(lines, ", "), " \t,")
+	switch {
+	case coding == "" || strings.EqualFold(coding, "identity"):
+		return "", nil
+	case !mediatype.IsCodingList(coding):
+		return "", &api.InvalidError{Where: where, Detail: "must be a list of codings, such as gzip"}
+	}
+	return coding, checkLimit(where, len(coding), api.MaxContentTypeBytes)
 }

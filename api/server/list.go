@@ -2,9 +2,11 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -18,72 +20,63 @@ type listing struct {
 	cursor
 	limit   int           // of items; 0 for a stream without limit
 	timeout time.Duration // of the whole request; 0 for the default, which applies to each page
-	end     time.Time     // when timeout is over
+	until   time.Time     // when timeout is over
 	memory  budget.Claim  // for the current page
 }
 
+// listHandler answers listings.
+type listHandler struct {
+	cfg    *Config
+	store  Store
+	bodies *bodies
+	access *access
+}
+
 // list answers GET /v1/kv.
-func (s *Server) list(c echo.Context) error {
+func (h *listHandler) list(c echo.Context) error {
 	r := c.Request()
 	stream := wantsStream(r.Header[api.HeaderAccept])
 	l, err := parseListing(r.URL.RawQuery, stream)
 	if err != nil {
 		return err
 	}
-	l.memory.Pool = s.memory.Clients
+	l.memory.Pool = h.bodies.memory.Clients
 	defer l.memory.Release()
 	if l.timeout > 0 {
-		l.end = time.Now().Add(l.timeout)
-		s.allowTimeout(c, l.timeout)
+		l.until = time.Now().Add(l.timeout)
+		h.cfg.allowTimeout(c, l.timeout)
 	}
 	if stream {
-		return s.stream(c, l)
+		return h.stream(c, l)
 	}
-	res, err := s.page(r, l, l.limit)
+	res, err := h.page(r, l, l.limit)
 	if err != nil {
 		return err
 	}
-	buf := s.buffer()
-	defer s.release(buf)
+	buf := h.bodies.buffer()
+	defer h.bodies.release(buf)
 	items, prefixes := l.fold(res.Items)
 	items, values := detachItems(items, l.keysOnly)
 	*buf = appendPage((*buf)[:0], items, l)
 	if len(prefixes) > 0 {
 		*buf = appendPrefixes((*buf)[:len(*buf)-len("}\n")], prefixes)
 	}
-	return s.writeAnswer(c, &l.memory, 0, *buf, values)
+	return h.bodies.writeAnswer(c, &l.memory, 0, *buf, values)
 }
 
 // parseListing parses the query of a listing. Errors: *api.InvalidError, *api.LimitError.
 func parseListing(rawQuery string, stream bool) (*listing, error) {
-	q, err := parseQuery(rawQuery, listParams)
-	if err != nil {
-		return nil, err
+	q := parseQuery(rawQuery, listParams)
+	l := &listing{cursor: cursor{keysOnly: q.flag(api.QueryKeysOnly), reverse: q.flag(api.QueryReverse)}, timeout: q.timeout(0)}
+	if l.limit = q.count(api.QueryLimit, 0, 1, api.MaxListLimit); l.limit == 0 && !stream {
+		l.limit = api.DefaultListLimit
 	}
-	l := &listing{cursor: cursor{prefix: q.get(api.QueryPrefix), start: q.get(api.QueryStart), end: q.get(api.QueryEnd)}}
-	if l.keysOnly, err = q.flag(api.QueryKeysOnly); err != nil {
-		return nil, err
+	if q.get(api.QueryDelimiter) != "" && stream {
+		q.invalid(api.QueryDelimiter, "is for pages only, not for a stream")
 	}
-	if l.reverse, err = q.flag(api.QueryReverse); err != nil {
-		return nil, err
-	}
-	if l.timeout, err = q.timeout(); err != nil {
-		return nil, err
-	}
-	fallback := api.DefaultListLimit
-	if stream {
-		fallback = 0
-	}
-	if l.limit, err = q.count(api.QueryLimit, fallback, 1, api.MaxListLimit); err != nil {
-		return nil, err
-	}
-	if l.delimiter = q.get(api.QueryDelimiter); l.delimiter != "" && stream {
-		return nil, invalidParam(api.QueryDelimiter, "is for pages only, not for a stream")
-	}
-	for _, name := range []string{api.QueryPrefix, api.QueryStart, api.QueryEnd, api.QueryDelimiter} {
-		if err := checkLimit("query parameter "+name, len(q.get(name)), api.MaxKeyBytes); err != nil {
-			return nil, err
-		}
+	l.prefix, l.start, l.end, l.delimiter = q.key(api.QueryPrefix), q.key(api.QueryStart), q.key(api.QueryEnd), q.key(api.QueryDelimiter)
+	if q.err != nil {
+		return nil, q.err
 	}
 	return l, l.resume(&q)
 }
@@ -98,31 +91,20 @@ func (l *listing) resume(q *query) error {
 	if err != nil {
 		return err
 	}
-	same := func(name, kept string) bool { return q.get(name) == "" || q.get(name) == kept }
-	switch {
-	case !same(api.QueryPrefix, c.prefix):
-		return errChanged(api.QueryPrefix)
-	case !same(api.QueryStart, c.start):
-		return errChanged(api.QueryStart)
-	case !same(api.QueryEnd, c.end):
-		return errChanged(api.QueryEnd)
-	case q.get(api.QueryKeysOnly) != "" && l.keysOnly != c.keysOnly:
-		return errChanged(api.QueryKeysOnly)
-	case !same(api.QueryDelimiter, c.delimiter):
-		return errChanged(api.QueryDelimiter)
-	case q.get(api.QueryReverse) != "" && l.reverse != c.reverse:
-		return errChanged(api.QueryReverse)
+	for _, kept := range [...]struct{ name, value string }{
+		{api.QueryPrefix, c.prefix}, {api.QueryStart, c.start}, {api.QueryEnd, c.end}, {api.QueryKeysOnly, strconv.FormatBool(c.keysOnly)},
+		{api.QueryDelimiter, c.delimiter}, {api.QueryReverse, strconv.FormatBool(c.reverse)},
+	} {
+		if given := q.get(kept.name); given != "" && given != kept.value {
+			return invalidParam(kept.name, "must have the same value as in the request that returned the cursor")
+		}
 	}
 	l.cursor = *c
 	return nil
 }
 
-func errChanged(name string) error {
-	return invalidParam(name, "must have the same value as in the request that returned the cursor")
-}
-
 // page reads up to limit items from the Store and advances l.position behind them; it is nil after the last page.
-func (s *Server) page(r *http.Request, l *listing, limit int) (ListResult, error) {
+func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, error) {
 	low, high := l.bounds()
 	if high != nil && bytes.Compare(low, high) >= 0 { // nothing is read
 		l.position = nil
@@ -131,18 +113,14 @@ func (s *Server) page(r *http.Request, l *listing, limit int) (ListResult, error
 	if err := mayReadRange(r, low, high); err != nil {
 		return ListResult{}, err
 	}
-	end := l.end
-	if end.IsZero() {
-		end = time.Now().Add(s.cfg.RequestTimeout)
-	}
-	ctx, cancel := context.WithDeadline(r.Context(), end)
+	ctx, cancel := context.WithDeadline(r.Context(), cmp.Or(l.until, time.Now().Add(h.cfg.RequestTimeout)))
 	defer cancel()
 	l.memory.Release()
-	if err := takeMemory(ctx, &l.memory, s.pageMemory(limit, l.keysOnly)); err != nil {
+	if err := takeMemory(ctx, &l.memory, h.bodies.pageMemory(limit, l.keysOnly)); err != nil {
 		return ListResult{}, err
 	}
-	res, err := s.store.List(ctx, ListQuery{
-		Start: low, End: high, Limit: limit, MaxBytes: s.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
+	res, err := h.store.List(ctx, ListQuery{
+		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix),
 	})
 	if err != nil {
@@ -200,20 +178,4 @@ func wireItem(item *Item, keysOnly bool) api.Item {
 		wire.Value = []byte{}
 	}
 	return wire
-}
-
-// maxPooledBuffer is the size limit for buffers that are reused, in bytes.
-const maxPooledBuffer = 1 << 20
-
-func (s *Server) buffer() *[]byte {
-	if buf, ok := s.buffers.Get().(*[]byte); ok {
-		return buf
-	}
-	return new([]byte)
-}
-
-func (s *Server) release(buf *[]byte) {
-	if cap(*buf) <= maxPooledBuffer {
-		s.buffers.Put(buf)
-	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -37,55 +38,50 @@ const maxLockBody = 8 << 10
 // abandonedTimeout limits each step that follows the end of a wait for a lock: the check of the credential, and the release.
 const abandonedTimeout = 2 * time.Second
 
-func (s *Server) lockRoutes() []route {
-	return append(getAndHead(lockPath, s.readLock),
-		route{http.MethodPost, lockPath, s.acquireLock}, route{http.MethodPut, lockPath, s.renewLock}, route{http.MethodDelete, lockPath, s.releaseLock})
+// lockHandler answers requests for client locks.
+type lockHandler struct {
+	cfg     *Config
+	store   Locker
+	txns    Transactor // for requests with an idempotency key; may be nil
+	access  *access
+	seconds *prometheus.HistogramVec
+	ctx     context.Context //nolint:containedctx // ends when the server stops
+	waitCtx context.Context //nolint:containedctx // ends when Shutdown starts
 }
 
 const lockPath = api.PathLocks + "/{name}"
 
 // lockName returns the lock in the path, if the sender may do this with it.
 func lockName(r *http.Request) ([]byte, error) {
-	name, err := keyOf(r.URL, api.PathLocks+"/", 0)
-	if err != nil {
-		return nil, err
+	if isWrite(r.Method) {
+		return permittedKey(r, api.PathLocks+"/", 0, mayWrite)
 	}
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		return name, mayRead(r, name)
-	}
-	return name, mayWrite(r, name)
+	return permittedKey(r, api.PathLocks+"/", 0, mayRead)
 }
 
 // acquireLock answers POST /v1/locks/{name}.
-func (s *Server) acquireLock(c echo.Context) error {
+func (h *lockHandler) acquireLock(c echo.Context) error {
 	r := c.Request()
 	name, err := lockName(r)
+	if err := cmp.Or(err, noQuery(r)); err != nil {
+		return err
+	}
+	req, err := decodeBody(r, maxLockBody, api.DecodeLockRequest)
 	if err != nil {
 		return err
 	}
-	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
-		return err
-	}
-	body, err := readSmallBody(r, maxLockBody)
-	if err != nil {
-		return err
-	}
-	req, err := api.DecodeLockRequest(body)
-	if err != nil {
-		return err
-	}
-	s.extendWriteDeadline(c, req.Wait+s.cfg.RequestTimeout)
-	ctx, cancel := context.WithTimeout(r.Context(), req.Wait+s.cfg.RequestTimeout)
+	h.cfg.extendWriteDeadline(c, req.Wait+h.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), req.Wait+h.cfg.RequestTimeout)
 	defer cancel()
-	defer context.AfterFunc(s.waitCtx, cancel)()
+	defer context.AfterFunc(h.waitCtx, cancel)()
 	if req.Wait > 0 {
-		defer s.whileValid(s.credential(r), cancel)()
+		defer h.access.whileValid(h.access.credential(r), cancel)()
 	}
-	lock, err := s.acquire(ctx, c, name, req)
+	lock, err := h.acquire(ctx, c, name, req)
 	if err == nil {
-		return s.writeLock(c, http.StatusCreated, lock)
+		return writeJSON(c, http.StatusCreated, &lock)
 	}
-	if !errors.Is(mapContextError(err, true), api.ErrUnknownOutcome) && ctx.Err() != nil && s.revokedWhileWaiting(r, &req) {
+	if !errors.Is(mapContextError(err, true), api.ErrUnknownOutcome) && ctx.Err() != nil && h.revokedWhileWaiting(r, &req) {
 		err = errRevokedWait
 	}
 	if errors.Is(err, errRevokedWait) {
@@ -95,10 +91,10 @@ func (s *Server) acquireLock(c echo.Context) error {
 }
 
 // acquire acquires a lock for the sender of a request.
-func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req api.LockRequest) (api.Lock, error) {
+func (h *lockHandler) acquire(ctx context.Context, c echo.Context, name []byte, req api.LockRequest) (api.Lock, error) {
 	r := c.Request()
 	if r.Header[api.HeaderIdempotencyKey] != nil {
-		lock, err := s.acquireOnce(ctx, c, name, req)
+		lock, err := h.acquireOnce(ctx, c, name, req)
 		switch {
 		case err == nil:
 			return lock, nil
@@ -106,16 +102,16 @@ func (s *Server) acquire(ctx context.Context, c echo.Context, name []byte, req a
 			return api.Lock{}, repeatable(err)
 		}
 	}
-	lock, err := s.awaitLock(ctx, name, req, nil)
+	lock, err := h.awaitLock(ctx, name, req, nil)
 	switch {
-	case errors.Is(err, api.ErrUnavailable) && s.clientLeft(r):
+	case errors.Is(err, api.ErrUnavailable) && clientLeft(h.ctx, r):
 		return api.Lock{}, errGivenUp
 	case err != nil:
 		return api.Lock{}, err
-	case s.revokedWhileWaiting(r, &req):
-		return api.Lock{}, s.withdraw(r, &lock, errRevokedWait)
+	case h.revokedWhileWaiting(r, &req):
+		return api.Lock{}, h.withdraw(r, &lock, errRevokedWait)
 	case r.Context().Err() != nil: // a client that has closed only its sending direction still reads the response
-		return api.Lock{}, s.withdraw(r, &lock, errAbandoned)
+		return api.Lock{}, h.withdraw(r, &lock, errAbandoned)
 	}
 	return lock, nil
 }
@@ -129,17 +125,17 @@ func newLockSeconds(f promauto.Factory) *prometheus.HistogramVec {
 }
 
 // awaitLock is Locker.AcquireLock with metrics.
-func (s *Server) awaitLock(ctx context.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
+func (h *lockHandler) awaitLock(ctx context.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
 	started := time.Now()
-	lock, err := s.store.AcquireLock(ctx, name, req, key)
+	lock, err := h.store.AcquireLock(ctx, name, req, key)
 	outcome := "granted"
 	switch {
-	case err != nil && errors.Is(ctx.Err(), context.Canceled) && s.waitCtx.Err() == nil:
+	case err != nil && errors.Is(ctx.Err(), context.Canceled) && h.waitCtx.Err() == nil:
 		outcome = "canceled"
 	case err != nil:
 		outcome = string(api.CodeOf(err))
 	}
-	s.metrics.locks.WithLabelValues(outcome).Observe(time.Since(started).Seconds())
+	h.seconds.WithLabelValues(outcome).Observe(time.Since(started).Seconds())
 	return lock, err
 }
 
@@ -151,107 +147,76 @@ var (
 )
 
 // revokedWhileWaiting reports whether r may have waited for a lock, and its credential is no longer valid.
-func (s *Server) revokedWhileWaiting(r *http.Request, req *api.LockRequest) bool {
-	credential := s.credential(r)
+func (h *lockHandler) revokedWhileWaiting(r *http.Request, req *api.LockRequest) bool {
+	credential := h.access.credential(r)
 	if req.Wait == 0 || credential == "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), abandonedTimeout)
 	defer cancel()
-	_, err := s.authenticate(ctx, credential)
+	_, err := h.access.authenticate(ctx, credential)
 	return errors.Is(err, api.ErrUnauthorized)
 }
 
 // withdraw releases a lock that its client is not told of. It returns why, or errNotReleased.
-func (s *Server) withdraw(r *http.Request, lock *api.Lock, why error) error {
+func (h *lockHandler) withdraw(r *http.Request, lock *api.Lock, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), abandonedTimeout)
 	defer cancel()
-	if err := s.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token)); err != nil && !errors.Is(err, api.ErrLockLost) {
+	if err := h.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token)); err != nil && !errors.Is(err, api.ErrLockLost) {
 		return errNotReleased
 	}
 	return why
 }
 
 // renewLock answers PUT /v1/locks/{name}.
-func (s *Server) renewLock(c echo.Context) error {
+func (h *lockHandler) renewLock(c echo.Context) error {
 	r := c.Request()
 	name, token, err := lockAndToken(r)
 	if err != nil {
 		return err
 	}
-	body, err := readSmallBody(r, maxLockBody)
+	ttl, err := decodeBody(r, maxLockBody, api.DecodeLockRenewal)
 	if err != nil {
 		return err
 	}
-	ttl, err := api.DecodeLockRenewal(body)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := s.withTimeout(r)
+	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	lock, err := s.store.RenewLock(ctx, name, token, ttl)
-	if err != nil {
-		return err
-	}
-	return s.writeLock(c, http.StatusOK, lock)
+	lock, err := h.store.RenewLock(ctx, name, token, ttl)
+	return reply(c, &lock, err)
 }
 
 // releaseLock answers DELETE /v1/locks/{name}.
-func (s *Server) releaseLock(c echo.Context) error {
+func (h *lockHandler) releaseLock(c echo.Context) error {
 	r := c.Request()
 	name, token, err := lockAndToken(r)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := s.withTimeout(r)
+	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	if err := s.store.ReleaseLock(ctx, name, token); err != nil {
-		return err
-	}
-	c.Response().WriteHeader(http.StatusNoContent)
-	return nil
+	return reply(c, nil, h.store.ReleaseLock(ctx, name, token))
 }
 
 // readLock answers GET /v1/locks/{name}.
-func (s *Server) readLock(c echo.Context) error {
+func (h *lockHandler) readLock(c echo.Context) error {
 	r := c.Request()
 	name, err := lockName(r)
-	if err != nil {
+	if err := cmp.Or(err, noQuery(r)); err != nil {
 		return err
 	}
-	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
-		return err
-	}
-	ctx, cancel := s.withTimeout(r)
+	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	lock, err := s.store.ReadLock(ctx, name)
-	if err != nil {
-		return err
-	}
-	return s.writeLock(c, http.StatusOK, lock)
+	lock, err := h.store.ReadLock(ctx, name)
+	return reply(c, &lock, err)
 }
 
 // lockAndToken returns the lock's name from the path and the token from the query.
 func lockAndToken(r *http.Request) ([]byte, command.Version, error) {
 	name, err := lockName(r)
-	if err != nil {
-		return nil, 0, err
-	}
-	q, err := parseQuery(r.URL.RawQuery, lockParams)
-	if err != nil {
-		return nil, 0, err
-	}
+	q := parseQuery(r.URL.RawQuery, lockParams)
 	token, ok := api.ParseOpaqueTag(q.get(api.QueryToken))
 	if !ok {
-		return nil, 0, invalidParam(api.QueryToken, "must be the lock's token, a positive integer below 2^53")
+		q.invalid(api.QueryToken, "must be the lock's token, a positive integer below 2^53")
 	}
-	return name, command.Version(token), nil
-}
-
-func (s *Server) writeLock(c echo.Context, status int, lock api.Lock) error {
-	body, err := lock.MarshalJSON()
-	if err != nil {
-		return err
-	}
-	return s.writeBody(c, status, s.fixed.json, append(body, '\n'))
+	return name, command.Version(token), cmp.Or(err, q.err)
 }

@@ -16,15 +16,15 @@ import (
 // acquireOnce acquires a lock under an idempotency key. All requests with the key share one place in the queue, and so get the same lock.
 // Before a client is told, a transaction stores the fencing token under the key. So a repeated request gets the same token as long as the
 // lock is held. After that it gets api.ErrLockLost: its client may have finished its work, and nobody would release a second lock.
-func (s *Server) acquireOnce(ctx context.Context, c echo.Context, name []byte, req api.LockRequest) (api.Lock, error) {
-	if s.txns == nil {
+func (h *lockHandler) acquireOnce(ctx context.Context, c echo.Context, name []byte, req api.LockRequest) (api.Lock, error) {
+	if h.txns == nil {
 		return api.Lock{}, errNoTransactor
 	}
 	key, err := lockKey(c, name, &req)
 	if err != nil {
 		return api.Lock{}, err
 	}
-	stored, err := s.txns.Recall(ctx, key)
+	stored, err := h.txns.Recall(ctx, key)
 	if ignoresKey(err) {
 		return api.Lock{}, err
 	}
@@ -32,31 +32,31 @@ func (s *Server) acquireOnce(ctx context.Context, c echo.Context, name []byte, r
 		return api.Lock{}, txnError(err, false)
 	}
 	if stored != nil {
-		return s.acquiredBefore(ctx, c, name, stored)
+		return h.acquiredBefore(ctx, c, name, stored)
 	}
-	lock, err := s.awaitLock(ctx, name, req, key)
+	lock, err := h.awaitLock(ctx, name, req, key)
 	if err != nil {
 		return api.Lock{}, err
 	}
-	if s.revokedWhileWaiting(c.Request(), &req) {
-		return api.Lock{}, s.withdrawOnce(c.Request(), &lock, key)
+	if h.revokedWhileWaiting(c.Request(), &req) {
+		return api.Lock{}, h.withdrawOnce(c.Request(), &lock, key)
 	}
-	return s.storeToken(c, &lock, key)
+	return h.storeToken(c, &lock, key)
 }
 
 // withdrawOnce releases a lock that was granted after its credential was revoked. Another request with the key may have told the client
 // before, or may be about to. So it first stores under the key that the lock is lost, and keeps the lock if its token is stored already.
-func (s *Server) withdrawOnce(r *http.Request, lock *api.Lock, key *command.IdempotencyKey) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout+responseGrace)
+func (h *lockHandler) withdrawOnce(r *http.Request, lock *api.Lock, key *command.IdempotencyKey) error {
+	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.RequestTimeout+responseGrace)
 	defer cancel()
-	out, err := s.txns.Transact(ctx, tokenRequest(&api.Lock{Name: lock.Name, Token: api.FencingToken(api.MaxVersion)}, key, s.cfg.RequestTimeout))
+	out, err := h.txns.Transact(ctx, tokenRequest(&api.Lock{Name: lock.Name, Token: api.FencingToken(api.MaxVersion)}, key, h.cfg.RequestTimeout))
 	switch {
 	case err != nil && !errors.Is(err, txn.ErrIdempotencyKeyReused):
 		return errNotReleased
 	case err == nil && storedToken(out) == lock.Token:
 		return errRevokedWait
 	}
-	return s.withdraw(r, lock, errRevokedWait)
+	return h.withdraw(r, lock, errRevokedWait)
 }
 
 // lockKey returns the idempotency key of a request for a lock.
@@ -73,27 +73,27 @@ func lockKey(c echo.Context, name []byte, req *api.LockRequest) (*command.Idempo
 
 // storeToken stores the token of a lock that was acquired under an idempotency key. It releases the lock only if no request with the key
 // can get it any more.
-func (s *Server) storeToken(c echo.Context, lock *api.Lock, key *command.IdempotencyKey) (api.Lock, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout+responseGrace) // also if the client has disconnected: it may come back
+func (h *lockHandler) storeToken(c echo.Context, lock *api.Lock, key *command.IdempotencyKey) (api.Lock, error) {
+	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.RequestTimeout+responseGrace) // also if the client has disconnected: it may come back
 	defer cancel()
-	out, err := s.txns.Transact(ctx, tokenRequest(lock, key, s.cfg.RequestTimeout))
+	out, err := h.txns.Transact(ctx, tokenRequest(lock, key, h.cfg.RequestTimeout))
 	switch {
 	case err == nil && storedToken(out) == lock.Token:
-		s.markReplayed(c, out.Replayed)
+		markReplayed(c, out.Replayed)
 		return *lock, nil
 	case errors.Is(err, txn.ErrUnknownOutcome), errors.Is(err, txn.ErrInFlight):
 		return api.Lock{}, txnError(err, false) // a repeated request gets this lock
 	case err != nil && !errors.Is(err, txn.ErrIdempotencyKeyReused):
 		return api.Lock{}, errTokenNotStored
 	}
-	released := s.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token))
+	released := h.store.ReleaseLock(ctx, lock.Name, command.Version(lock.Token))
 	switch {
 	case released != nil && !errors.Is(released, api.ErrLockLost):
 		return api.Lock{}, errNoAnswerToWrite
 	case err != nil:
 		return api.Lock{}, txnError(err, false)
 	}
-	return s.acquiredBefore(ctx, c, lock.Name, out)
+	return h.acquiredBefore(ctx, c, lock.Name, out)
 }
 
 // errTokenNotStored is returned for a lock that stays held, although this request has not stored its token: the client may have repeated the
@@ -118,9 +118,9 @@ func storedToken(out *txn.Outcome) api.FencingToken {
 }
 
 // acquiredBefore returns the lock that an earlier request has acquired, if it is still held.
-func (s *Server) acquiredBefore(ctx context.Context, c echo.Context, name []byte, stored *txn.Outcome) (api.Lock, error) {
-	s.markReplayed(c, true)
-	lock, err := s.store.ReadLock(ctx, name)
+func (h *lockHandler) acquiredBefore(ctx context.Context, c echo.Context, name []byte, stored *txn.Outcome) (api.Lock, error) {
+	markReplayed(c, true)
+	lock, err := h.store.ReadLock(ctx, name)
 	if err != nil && !errors.Is(err, api.ErrLockNotFound) {
 		return api.Lock{}, err
 	}

@@ -31,10 +31,10 @@ type longRequest struct {
 }
 
 // beginLong returns a context that ends with the request, or when its token is no longer valid. The caller must call end.
-func (s *Server) beginLong(c echo.Context) (context.Context, *longRequest) {
+func (a *access) beginLong(c echo.Context) (context.Context, *longRequest) {
 	ctx, cancel := context.WithCancelCause(c.Request().Context())
 	l := &longRequest{c: c, conn: http.NewResponseController(c.Response().Writer), cancel: cancel}
-	l.stop = s.whileValid(s.credential(c.Request()), l.revoke)
+	l.stop = a.whileValid(a.credential(c.Request()), l.revoke)
 	return ctx, l
 }
 

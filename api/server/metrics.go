@@ -24,8 +24,6 @@ type metrics struct {
 	refused  prometheus.Counter
 	panics   prometheus.Counter
 	unrouted *routeMetrics
-	txns     *txnMetrics
-	locks    *prometheus.HistogramVec
 
 	background *backgroundGate
 }
@@ -51,8 +49,6 @@ func newMetrics(f promauto.Factory, maxConns int) *metrics {
 			Help: "Correct writes of keys, transactions and locks that were not executed, because a partition was unavailable, overloaded or out of disk space.",
 		}),
 		panics: f.NewCounter(prometheus.CounterOpts{Name: "ringkv_http_panics_total", Help: "Panics in request handlers."}),
-		txns:   newTxnMetrics(f),
-		locks:  newLockSeconds(f),
 
 		background: newBackgroundGate(),
 	}
@@ -82,7 +78,7 @@ type statusMetrics struct {
 }
 
 func (m *metrics) route(method, route string) *routeMetrics {
-	return &routeMetrics{all: m, method: method, route: route, admin: isWrite(method) && rightFor(route) == rightAdmin}
+	return &routeMetrics{all: m, method: method, route: route}
 }
 
 // observe records one request.
@@ -101,13 +97,14 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 	by.seconds.Observe(took.Seconds())
 }
 
-// loadOf returns the metrics of a route that also counts in the history if it is about keys, transactions or locks.
-func (s *Server) loadOf(method, path string) *routeMetrics {
-	m := s.metrics.route(method, path)
-	if s.monitor != nil && rightFor(path) == rightKeys && path != api.PathWatch {
-		m.recorder, m.timed = s.monitor.Recorder(), path == keyPath || path == api.PathTxn
+// loadOf returns the metrics of a route. Requests for keys, transactions and locks also count in the history of monitor, unless that is nil.
+func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
+	load := m.route(method, r.path)
+	load.admin = isWrite(method) && r.right == rightAdmin
+	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch {
+		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}
-	return m
+	return load
 }
 
 // record counts one request in the history.

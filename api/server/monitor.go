@@ -1,10 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/http"
-	"slices"
 
 	"github.com/labstack/echo/v4"
 
@@ -35,51 +34,38 @@ type Monitor interface {
 // WithMonitor enables the routes that tell how the cluster is. Without it, they return 503 not_ready.
 func WithMonitor(m Monitor) Option { return func(s *Server) { s.monitor = m } }
 
-func (s *Server) monitorRoutes() []route {
-	return slices.Concat(getAndHead(api.PathProblems, s.getHealth), getAndHead(api.PathStats, s.getStats), getAndHead(api.PathHot, s.getHot),
-		[]route{{http.MethodPost, api.PathPlan, s.postPlan}})
+// monitorHandler tells how the cluster is.
+type monitorHandler struct {
+	cfg     *Config
+	monitor Monitor // may be nil
 }
 
-// getHealth answers GET /v1/cluster/health.
-func (s *Server) getHealth(c echo.Context) error {
-	return monitored(s, c, noParams, func(ctx context.Context, _ *query) (api.Health, error) { return s.monitor.Health(ctx) })
+var errNoMonitor = fmt.Errorf("%w: this node has no monitor", api.ErrNotReady)
+
+// health answers GET /v1/cluster/health.
+func (h *monitorHandler) health(ctx context.Context, c echo.Context) error {
+	health, err := h.monitor.Health(ctx)
+	return reply(c, &health, err)
 }
 
 // defaultMinutes is what GET /v1/cluster/stats covers without a parameter.
 const defaultMinutes = 15
 
-// getStats answers GET /v1/cluster/stats.
-func (s *Server) getStats(c echo.Context) error {
-	return monitored(s, c, statsParams, func(ctx context.Context, q *query) (api.Stats, error) {
-		minutes, err := q.count(api.QueryMinutes, defaultMinutes, 1, monitor.MaxMinutes)
-		if err != nil {
-			return api.Stats{}, err
-		}
-		return s.monitor.History(ctx, minutes)
-	})
-}
-
-// monitored answers a request with what ask returns, if the server has a Monitor.
-func monitored[T any](s *Server, c echo.Context, params paramNames, ask func(ctx context.Context, q *query) (T, error)) error {
-	r := c.Request()
-	q, err := parseQuery(r.URL.RawQuery, params)
-	if err != nil {
-		return err
+// stats answers GET /v1/cluster/stats.
+func (h *monitorHandler) stats(c echo.Context) error {
+	q := parseQuery(c.Request().URL.RawQuery, statsParams)
+	minutes := q.count(api.QueryMinutes, defaultMinutes, 1, monitor.MaxMinutes)
+	if q.err != nil || h.monitor == nil {
+		return cmp.Or(q.err, errNoMonitor)
 	}
-	if s.monitor == nil {
-		return fmt.Errorf("%w: this node has no monitor", api.ErrNotReady)
-	}
-	ctx, cancel := s.withTimeout(r)
+	ctx, cancel := h.cfg.withTimeout(c.Request())
 	defer cancel()
-	answer, err := ask(ctx, &q)
-	if err != nil {
-		return err
-	}
-	return s.writeJSON(c, &answer)
+	stats, err := h.monitor.History(ctx, minutes)
+	return reply(c, &stats, err)
 }
 
-// getHot answers GET /v1/cluster/hot.
-func (s *Server) getHot(c echo.Context) error {
-	mayRead := func(key []byte) bool { return mayRead(c.Request(), key) == nil }
-	return monitored(s, c, noParams, func(ctx context.Context, _ *query) (api.Hot, error) { return s.monitor.Hot(ctx, mayRead) })
+// hot answers GET /v1/cluster/hot.
+func (h *monitorHandler) hot(ctx context.Context, c echo.Context) error {
+	hot, err := h.monitor.Hot(ctx, func(key []byte) bool { return mayRead(c.Request(), key) == nil })
+	return reply(c, &hot, err)
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	_ "embed"
 	"errors"
 	"log/slog"
@@ -10,33 +11,27 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ringkv/ringkv/api"
 )
 
 //go:embed openapi.yaml
 var openAPI []byte
 
-// operationRoutes are the routes for monitoring and orchestration.
-func (s *Server) operationRoutes() []route {
-	var routes []route
-	routes = append(routes, getAndHead(api.PathHealth, s.health)...)
-	routes = append(routes, getAndHead(api.PathReady, s.ready)...)
-	routes = append(routes, getAndHead(api.PathMetrics, s.metricsHandler())...)
-	return append(routes, getAndHead(api.PathOpenAPI, s.openAPI)...)
+// answerAlive answers GET /healthz.
+func answerAlive(_ context.Context, c echo.Context) error {
+	return writeBody(c, http.StatusOK, valueJSON, []byte(`{"status":"alive"}`+"\n"))
 }
 
-// health answers GET /healthz.
-func (s *Server) health(c echo.Context) error { return s.answerState(c, "alive") }
-
-// ready answers GET /readyz.
-func (s *Server) ready(c echo.Context) error {
-	r := c.Request()
-	ctx, cancel := s.withTimeout(r)
-	defer cancel()
-	if err := s.store.Ready(ctx); err != nil {
-		return notReady(err)
+// answerReady returns the handler of GET /readyz.
+func answerReady(ready func(context.Context) error) timedFunc {
+	return func(ctx context.Context, c echo.Context) error {
+		if err := ready(ctx); err != nil {
+			return notReady(err)
+		}
+		return writeBody(c, http.StatusOK, valueJSON, []byte(`{"status":"ready"}`+"\n"))
 	}
-	return s.answerState(c, "ready")
 }
 
 // notReady makes err an api.ErrNotReady with the same text.
@@ -47,24 +42,12 @@ func notReady(err error) error {
 	return detailed{api.ErrNotReady, err.Error()}
 }
 
-func (s *Server) answerState(c echo.Context, state string) error {
-	if _, err := parseQuery(c.Request().URL.RawQuery, noParams); err != nil {
-		return err
-	}
-	return s.writeBody(c, http.StatusOK, s.fixed.json, []byte(`{"status":"`+state+"\"}\n"))
+// answerOpenAPI answers GET /openapi.yaml.
+func answerOpenAPI(_ context.Context, c echo.Context) error {
+	return writeBody(c, http.StatusOK, []string{api.TypeYAML}, openAPI)
 }
 
-// openAPI answers GET /openapi.yaml.
-func (s *Server) openAPI(c echo.Context) error {
-	if _, err := parseQuery(c.Request().URL.RawQuery, noParams); err != nil {
-		return err
-	}
-	return s.writeBody(c, http.StatusOK, s.fixed.yaml, openAPI)
-}
-
-// metricsHandler answers GET /metrics.
-func (s *Server) metricsHandler() echo.HandlerFunc {
-	return echo.WrapHandler(promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
-		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError),
-	}))
+// answerMetrics returns the handler of GET /metrics.
+func answerMetrics(registry *prometheus.Registry, log *slog.Logger) echo.HandlerFunc {
+	return echo.WrapHandler(promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelError)}))
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"strings"
 
@@ -22,9 +23,9 @@ func (s *Server) explainOutage(p *api.Problem) {
 // statusClientLeft stands in metrics for a request that its client has given up, as in the logs of nginx. It is never sent.
 const statusClientLeft = 499
 
-// clientLeft reports whether the client of r has closed its connection, or its sending direction.
-func (s *Server) clientLeft(r *http.Request) bool {
-	return r.Context().Err() != nil && s.ctx.Err() == nil
+// clientLeft reports whether the client of r has closed its connection, or its sending direction. ctx is that of the server.
+func clientLeft(ctx context.Context, r *http.Request) bool {
+	return r.Context().Err() != nil && ctx.Err() == nil
 }
 
 // countedStatus returns the status under which metrics and health count a request. A request that ends because its client has left is no
@@ -33,7 +34,7 @@ func (s *Server) countedStatus(c echo.Context, m *routeMetrics) int {
 	status := c.Response().Status
 	switch {
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
-	case m.route == api.PathTxn, !s.clientLeft(c.Request()):
+	case m.route == api.PathTxn, !clientLeft(s.ctx, c.Request()):
 	case s.monitor == nil || s.monitor.Outage() == "":
 		return statusClientLeft
 	}

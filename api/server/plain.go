@@ -31,8 +31,8 @@ func rememberMixed(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // needsCredential reports whether the sender of r must prove its rights. For tokens it always must, because they outlast the transition.
-func (s *Server) needsCredential(r *http.Request) bool {
-	if s.cfg.Authenticate == nil {
+func (a *access) needsCredential(r *http.Request) bool {
+	if a.cfg.Authenticate == nil {
 		return false
 	}
 	c, mixed := r.Context().Value(mixedKey{}).(*mixedtls.Conn)

@@ -18,22 +18,17 @@ const (
 	maxWeight    = 1000
 )
 
-// postPlan answers POST /v1/admin/plan, which changes nothing.
-func (s *Server) postPlan(c echo.Context) error {
-	return monitored(s, c, noParams, func(ctx context.Context, _ *query) (api.Plan, error) {
-		req, err := readPlan(c)
-		if err != nil {
-			return api.Plan{}, err
-		}
-		return s.monitor.Plan(ctx, req)
-	})
+// plan answers POST /v1/admin/plan, which changes nothing.
+func (h *monitorHandler) plan(ctx context.Context, c echo.Context) error {
+	req, err := decodeBody(c.Request(), maxPlanBody, decodePlan)
+	if err != nil {
+		return err
+	}
+	plan, err := h.monitor.Plan(ctx, req)
+	return reply(c, &plan, err)
 }
 
-func readPlan(c echo.Context) (req api.PlanRequest, err error) {
-	body, err := readSmallBody(c.Request(), maxPlanBody)
-	if err != nil {
-		return req, err
-	}
+func decodePlan(body []byte) (req api.PlanRequest, _ error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	given := struct {

@@ -3,7 +3,9 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,7 +22,6 @@ type paramNames []string
 
 //nolint:gochecknoglobals // constants in all but name
 var (
-	noParams     = paramNames(nil)
 	getParams    = paramNames{api.QueryConsistency, api.QueryTimeout}
 	putParams    = paramNames{api.QueryTTL, api.QueryKeepTTL, api.QueryTimeout}
 	deleteParams = paramNames{api.QueryTimeout}
@@ -40,34 +41,40 @@ var (
 type query struct {
 	names  paramNames
 	values [maxParams]string
+	err    error // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
 }
 
-// parseQuery parses a form-encoded query with the given parameters. Errors: *api.InvalidError for unknown and
-// repeated parameters and for invalid escapes.
-func parseQuery(raw string, names paramNames) (query, error) {
+// parseQuery parses a form-encoded query with the given parameters. Unknown and repeated parameters and invalid escapes are errors.
+func parseQuery(raw string, names paramNames) query {
 	q := query{names: names}
 	var seen [maxParams]bool
-	for raw != "" {
+	for raw != "" && q.err == nil {
 		var pair string
-		pair, raw, _ = strings.Cut(raw, "&")
-		if pair == "" {
+		if pair, raw, _ = strings.Cut(raw, "&"); pair == "" {
 			continue
 		}
 		name, value, err := decodePair(pair)
-		if err != nil {
-			return q, err
-		}
-		i := q.index(name)
-		switch {
+		switch i := slices.Index(names, name); {
+		case err != nil:
+			q.err = err
+		case len(names) == 0:
+			q.invalid(name, "is unknown; this path has no parameters")
 		case i < 0:
-			return q, invalidParam(name, "is unknown"+q.known())
+			q.invalid(name, "is unknown; allowed are "+strings.Join(names, ", "))
 		case seen[i]:
-			return q, invalidParam(name, "appears more than once")
+			q.invalid(name, "appears more than once")
+		default:
+			seen[i], q.values[i] = true, value
 		}
-		seen[i], q.values[i] = true, value
 	}
-	return q, nil
+	return q
 }
+
+// noQuery returns an *api.InvalidError if r has a query parameter.
+func noQuery(r *http.Request) error { return parseQuery(r.URL.RawQuery, nil).err }
+
+// invalid records what is wrong with a parameter, unless q has an error already.
+func (q *query) invalid(name, detail string) { q.err = cmp.Or(q.err, invalidParam(name, detail)) }
 
 func decodePair(pair string) (name, value string, err error) {
 	name, value, _ = strings.Cut(pair, "=")
@@ -80,95 +87,68 @@ func decodePair(pair string) (name, value string, err error) {
 	return name, value, nil
 }
 
-// index returns the index of name, -1 if it is unknown.
-func (q *query) index(name string) int {
-	for i, known := range q.names {
-		if known == name {
-			return i
-		}
-	}
-	return -1
-}
-
-func (q *query) known() string {
-	if len(q.names) == 0 {
-		return "; this path has no parameters"
-	}
-	return "; allowed are " + strings.Join(q.names, ", ")
-}
-
 // get returns the value of name, "" if absent. It panics if name was not passed to parseQuery.
-func (q *query) get(name string) string { return q.values[q.index(name)] }
+func (q *query) get(name string) string { return q.values[slices.Index(q.names, name)] }
+
+// key returns a parameter that is not longer than a key. Its error is an *api.LimitError.
+func (q *query) key(name string) string {
+	q.err = cmp.Or(q.err, checkLimit("query parameter "+name, len(q.get(name)), api.MaxKeyBytes))
+	return q.get(name)
+}
 
 // flag returns a boolean parameter; the default is false.
-func (q *query) flag(name string) (bool, error) {
-	switch q.get(name) {
-	case "", "false":
-		return false, nil
-	case "true":
-		return true, nil
-	default:
-		return false, invalidParam(name, "must be true or false")
+func (q *query) flag(name string) bool {
+	text := q.get(name)
+	if text != "" && text != "true" && text != "false" {
+		q.invalid(name, "must be true or false")
 	}
+	return text == "true"
 }
 
 // count returns an integer parameter from low to high, fallback if it is absent.
-func (q *query) count(name string, fallback, low, high int) (int, error) {
+func (q *query) count(name string, fallback, low, high int) int {
 	text := q.get(name)
 	if text == "" {
-		return fallback, nil
+		return fallback
 	}
 	n, err := strconv.ParseUint(text, 10, 31)
 	if err != nil || int(n) < low || int(n) > high {
-		return 0, invalidParam(name, fmt.Sprintf("must be an integer from %d to %d", low, high))
+		q.invalid(name, fmt.Sprintf("must be an integer from %d to %d", low, high))
 	}
-	return int(n), nil
+	return int(n)
+}
+
+// duration returns a parameter from low to high, 0 if it is absent. rule is the text of the error.
+func (q *query) duration(name string, low, high time.Duration, rule string) time.Duration {
+	text := q.get(name)
+	if text == "" {
+		return 0
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < low || d > high {
+		q.invalid(name, rule)
+	}
+	return d
 }
 
 // ttl returns the parameter ttl, 0 if it is absent. It is rounded up to milliseconds, so that no key expires early.
-func (q *query) ttl() (time.Duration, error) {
-	text := q.get(api.QueryTTL)
-	if text == "" {
-		return 0, nil
-	}
-	ttl, err := time.ParseDuration(text)
-	if err != nil || ttl < api.MinTTL || ttl > api.MaxTTL {
-		return 0, invalidParam(api.QueryTTL, "must be a duration from 1ms to 87600h, such as 30s or 1h30m")
-	}
-	if rest := ttl % time.Millisecond; rest != 0 {
-		ttl += time.Millisecond - rest
-	}
-	return ttl, nil
+func (q *query) ttl() time.Duration {
+	ttl := q.duration(api.QueryTTL, api.MinTTL, api.MaxTTL, "must be a duration from 1ms to 87600h, such as 30s or 1h30m")
+	return (ttl + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// timeout returns the time limit of a request for keys.
-func (s *Server) timeout(q *query) (time.Duration, error) {
-	timeout, err := q.timeout()
-	return cmp.Or(timeout, s.cfg.RequestTimeout), err
+// timeout returns the parameter timeout, fallback if it is absent.
+func (q *query) timeout(fallback time.Duration) time.Duration {
+	const rule = "must be a duration from 1ms to 60s, such as 500ms or 2s"
+	return cmp.Or(q.duration(api.QueryTimeout, api.MinTimeout, api.MaxTimeout, rule), fallback)
 }
 
-// timeout returns the parameter timeout, 0 if it is absent.
-func (q *query) timeout() (time.Duration, error) {
-	text := q.get(api.QueryTimeout)
-	if text == "" {
-		return 0, nil
+func (q *query) consistency() api.Consistency {
+	c := cmp.Or(api.Consistency(q.get(api.QueryConsistency)), api.Linearizable)
+	if c != api.Linearizable && c != api.Stale {
+		q.invalid(api.QueryConsistency, "must be linearizable or stale")
 	}
-	timeout, err := time.ParseDuration(text)
-	if err != nil || timeout < api.MinTimeout || timeout > api.MaxTimeout {
-		return 0, invalidParam(api.QueryTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
-	}
-	return timeout, nil
-}
-
-func (q *query) consistency() (api.Consistency, error) {
-	switch c := api.Consistency(q.get(api.QueryConsistency)); c {
-	case "":
-		return api.Linearizable, nil
-	case api.Linearizable, api.Stale:
-		return c, nil
-	default:
-		return "", invalidParam(api.QueryConsistency, "must be linearizable or stale")
-	}
+	return c
 }
 
 func invalidParam(name, detail string) error {

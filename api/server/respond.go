@@ -12,29 +12,20 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/web"
 )
 
-func newFixedHeaders() fixedHeaders {
-	return fixedHeaders{
-		noSniff:     []string{"nosniff"},
-		sandbox:     []string{"sandbox"},
-		noStore:     []string{"no-store"},
-		noCache:     []string{"no-cache"}, // caches may store the response, but must revalidate it with If-None-Match
-		noBuffering: []string{"no"},
-		json:        []string{api.TypeJSON},
-		ndjson:      []string{api.TypeNDJSON},
-		problem:     []string{api.TypeProblem},
-		yaml:        []string{api.TypeYAML},
-
-		eventStream: []string{api.TypeEventStream},
-		retryAfter:  []string{"1"}, // seconds; about as long as an election
-		yes:         []string{"true"},
-		no:          []string{"false"},
-		uiPolicy:    []string{web.Policy},
-		noReferrer:  []string{"no-referrer"},
-	}
-}
+// Constant values of headers, which are allocated once. They must not be modified.
+//
+//nolint:gochecknoglobals // constants in all but name
+var (
+	valueNoSniff    = []string{"nosniff"}
+	valueSandbox    = []string{"sandbox"}
+	valueNoStore    = []string{"no-store"}
+	valueNoCache    = []string{"no-cache"} // caches may store the response, but must revalidate it with If-None-Match
+	valueJSON       = []string{api.TypeJSON}
+	valueProblem    = []string{api.TypeProblem}
+	valueRetryAfter = []string{"1"} // seconds; about as long as an election
+)
 
 // Canonical names of headers that only the server sets.
 const (
@@ -46,12 +37,12 @@ const (
 )
 
 // writeBody sends a complete response. Set other headers before the call.
-func (s *Server) writeBody(c echo.Context, status int, contentType []string, body []byte) error {
+func writeBody(c echo.Context, status int, contentType []string, body []byte) error {
 	w := c.Response()
 	h := w.Header()
 	h[api.HeaderContentType] = contentType
 	h[headerContentLength] = []string{strconv.Itoa(len(body))}
-	h[headerNoSniff] = s.fixed.noSniff
+	h[headerNoSniff] = valueNoSniff
 	w.WriteHeader(status)
 	if c.Request().Method == http.MethodHead {
 		return nil
@@ -60,13 +51,24 @@ func (s *Server) writeBody(c echo.Context, status int, contentType []string, bod
 	return nil
 }
 
-// writeJSON sends value with status 200.
-func (s *Server) writeJSON(c echo.Context, value any) error {
+// writeJSON sends value as JSON.
+func writeJSON(c echo.Context, status int, value any) error {
 	body, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
-	return s.writeBody(c, http.StatusOK, s.fixed.json, append(body, '\n'))
+	return writeBody(c, status, valueJSON, append(body, '\n'))
+}
+
+// reply returns err, unless that is nil. Then it sends value with status 200, or status 204 if value is nil.
+func reply(c echo.Context, value any, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case value == nil:
+		return c.NoContent(http.StatusNoContent)
+	}
+	return writeJSON(c, http.StatusOK, value)
 }
 
 // isWrite reports whether errors of requests with this method have an outcome.
@@ -89,7 +91,7 @@ func (s *Server) fail(c echo.Context, err error) {
 		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
 			slog.String("code", string(p.Code)), slog.String("error", redact(err.Error())))
 	}
-	s.writeProblem(c, p)
+	writeProblem(c, p)
 }
 
 // failPanic responds to a request whose handler panicked with reason. It returns the value to panic with again if the
@@ -102,11 +104,11 @@ func (s *Server) failPanic(c echo.Context, reason any) any {
 	if c.Response().Committed {
 		return http.ErrAbortHandler
 	}
-	s.writeProblem(c, api.NewProblem(api.ErrInternal, isWrite(r.Method)))
+	writeProblem(c, api.NewProblem(api.ErrInternal, isWrite(r.Method)))
 	return nil
 }
 
-func (s *Server) writeProblem(c echo.Context, p *api.Problem) {
+func writeProblem(c echo.Context, p *api.Problem) {
 	if isRefusal(p.Status) || isWrite(c.Request().Method) {
 		c.Set(auditCode, string(p.Code))
 	}
@@ -114,15 +116,20 @@ func (s *Server) writeProblem(c echo.Context, p *api.Problem) {
 	h := c.Response().Header()
 	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests || p.Code == api.CodeIdempotencyInFlight ||
 		p.Code == api.CodeUnknownOutcome && p.Retryable {
-		h[api.HeaderRetryAfter] = s.fixed.retryAfter
+		h[api.HeaderRetryAfter] = valueRetryAfter
 	}
 	if p.Version != nil && *p.Version != 0 {
 		h[api.HeaderETag] = []string{p.Version.ETag()}
 	}
-	h[headerCacheControl] = s.fixed.noStore // the handler may have set another value
-	body, err := json.Marshal(p)
-	if err != nil { // cannot happen: the problem has only strings and numbers
+	h[headerCacheControl] = valueNoStore // the handler may have set another value
+	_ = writeBody(c, p.Status, valueProblem, append(mustJSON(p), '\n'))
+}
+
+// mustJSON encodes a value that has only strings, numbers and times.
+func mustJSON(value any) []byte {
+	text, err := json.Marshal(value)
+	if err != nil {
 		panic(err)
 	}
-	_ = s.writeBody(c, p.Status, s.fixed.problem, append(body, '\n'))
+	return text
 }

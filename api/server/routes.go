@@ -1,53 +1,127 @@
 package server
 
 import (
-	"errors"
-	"net/http"
+	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/web"
+	"github.com/ringkv/ringkv/cluster/deadline"
 )
 
-// route is a method and a path with their handler.
+// route is a path and some of its methods, with their handler.
 type route struct {
-	method string
-	path   string // as in openapi.yaml; a parameter at the end matches the rest of the path
-	handle echo.HandlerFunc
+	methods string // separated by spaces
+	path    string // as in openapi.yaml; a parameter at the end matches the rest of the path
+	right   right
+	handle  echo.HandlerFunc
 }
 
 // Routes returns all routes as "METHOD /path", with paths as in openapi.yaml.
-func (s *Server) Routes() []string {
-	var names []string
-	for _, r := range s.routes() {
-		names = append(names, r.method+" "+r.path)
+func (s *Server) Routes() []string { return slices.Clone(s.routes) }
+
+// dataRoutes are the routes for keys, transactions, watches and locks.
+func (s *Server) dataRoutes(f promauto.Factory) []route {
+	keys := &keyHandler{cfg: s.cfg, store: s.store, txns: s.txns, bodies: s.bodies, ctx: s.ctx}
+	lists := &listHandler{cfg: s.cfg, store: s.store, bodies: s.bodies, access: s.access}
+	txns := &txnHandler{
+		cfg: s.cfg, txns: s.txns, bodies: s.bodies, background: s.metrics.background, metrics: newTxnMetrics(f),
+		deadlines: deadline.NewContextCache(s.ctx),
 	}
-	return names
+	watches := &watchHandler{
+		cfg: s.cfg, watches: s.watches, bodies: s.bodies, access: s.access, conns: s.conns, panics: s.metrics.panics, ctx: s.ctx, waitCtx: s.waitCtx,
+	}
+	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
+	return []route{
+		{"GET HEAD", keyPath, rightKeys, keys.get},
+		{"PUT", keyPath, rightKeys, keys.put},
+		{"DELETE", keyPath, rightKeys, keys.remove},
+		{"GET", api.PathKV, rightKeys, lists.list},
+		{"GET HEAD", api.PathTxn + "/{id}", rightAny, s.cfg.timed(txns.status)},
+		{"POST", api.PathTxn, rightKeys, txns.transact},
+		{"GET", api.PathWatch, rightKeys, watches.watch},
+		{"GET HEAD", lockPath, rightKeys, locks.readLock},
+		{"POST", lockPath, rightKeys, locks.acquireLock},
+		{"PUT", lockPath, rightKeys, locks.renewLock},
+		{"DELETE", lockPath, rightKeys, locks.releaseLock},
+	}
 }
 
-// routes is the table of all routes. Each group of routes has its own function and file.
-func (s *Server) routes() []route {
-	return slices.Concat(s.kvRoutes(), s.txnRoutes(), s.watchRoutes(), s.lockRoutes(), s.clusterRoutes(), s.monitorRoutes(), s.nodeRoutes(), s.tokenRoutes(), s.backupRoutes(), s.diagnosticsRoutes(), s.operationRoutes(), s.uiRoutes())
+// operatorRoutes are the routes that describe and change the cluster, and those of probes and the dashboard.
+func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
+	cluster, monitor, admin := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}, &adminHandler{s.cfg, s.store}
+	tokens, diagnostics := &tokenHandler{s.access.tokens.stored}, &diagnosticsHandler{s.diagnose, s.waitCtx}
+	backups := &backupHandler{backups: s.backups, access: s.access, log: s.cfg.Logger, fail: s.fail}
+	timed, files := s.cfg.timed, web.Files()
+	monitored := func(handle timedFunc) echo.HandlerFunc { return timed(only(s.monitor != nil, errNoMonitor, handle)) }
+	secured := func(handle timedFunc) echo.HandlerFunc {
+		return timed(only(tokens.tokens != nil && s.cfg.Authenticate != nil, errNoTokens, handle))
+	}
+	const member = api.PathNodes + "/{id}/"
+	return []route{
+		{"GET HEAD", api.PathCluster, rightAny, timed(cluster.cluster)},
+		{"GET HEAD", api.PathMoves, rightMonitor, timed(cluster.moves)},
+		{"GET HEAD", api.PathRing, rightAny, timed(cluster.ring)},
+		{"GET HEAD", api.PathRingLocate, rightAny, cluster.locate},
+		{"GET HEAD", api.PathProblems, rightMonitor, monitored(monitor.health)},
+		{"GET HEAD", api.PathStats, rightMonitor, monitor.stats},
+		{"GET HEAD", api.PathHot, rightMonitor, monitored(monitor.hot)},
+		{"POST", api.PathPlan, rightMonitor, monitored(monitor.plan)},
+		{"POST", member + api.NodeDrain, rightAdmin, timed(changeNode(s.store.DrainNode))},
+		{"DELETE", member + api.NodeDrain, rightAdmin, timed(changeNode(s.store.RefillNode))},
+		{"POST", member + api.NodeRemove, rightAdmin, timed(changeNode(s.store.RemoveNode))},
+		{"PUT", api.PathReplicas, rightAdmin, admin.setReplicas},
+		{"POST DELETE", api.PathUpgrade + "/" + api.UpgradeHold, rightAdmin, timed(admin.hold)},
+		{"POST", api.PathUpgrade + "/" + api.UpgradeFinish, rightAdmin, timed(admin.finish)},
+		{"GET", api.PathTokens, rightAdmin, secured(tokens.list)},
+		{"POST", api.PathTokens, rightAdmin, secured(tokens.create)},
+		{"DELETE", api.PathTokens + "/{id}", rightAdmin, secured(tokens.revoke)},
+		{"GET", api.PathSelf, rightAny, secured(self)},
+		{"POST", api.PathBackup, rightAdmin, backups.backup},
+		{"POST", api.PathRestore, rightAdmin, backups.restore},
+		{"DELETE", api.PathRestore, rightAdmin, backups.giveUpRestore},
+		{"GET", api.PathDiagnostics, rightAdmin, diagnostics.getDiagnostics},
+		{"GET", api.PathProfile, rightAdmin, diagnostics.getProfile},
+		{"GET HEAD", api.PathHealth, rightAny, timed(answerAlive)},
+		{"GET HEAD", api.PathReady, rightAny, timed(answerReady(s.store.Ready))},
+		{"GET HEAD", api.PathMetrics, rightMonitor, answerMetrics(registry, s.cfg.Logger)},
+		{"GET HEAD", api.PathOpenAPI, rightAny, timed(answerOpenAPI)},
+		{"GET HEAD", uiPath, rightAny, func(c echo.Context) error { return uiFile(c, files) }},
+		{"GET HEAD", "/ui", rightAny, toUI},
+	}
 }
 
-// getAndHead returns a GET and a HEAD route with the same handler.
-func getAndHead(path string, handle echo.HandlerFunc) []route {
-	return []route{{http.MethodGet, path, handle}, {http.MethodHead, path, handle}}
+// only returns handle if the server has the part that it needs, else a handler that fails with missing.
+func only(present bool, missing error, handle timedFunc) timedFunc {
+	if present {
+		return handle
+	}
+	return func(context.Context, echo.Context) error { return missing }
 }
 
-func (s *Server) addRoutes(e *echo.Echo) {
+// addRoutes gives routes to echo, which only routes: its request binding, logging and error documents are not used.
+func (s *Server) addRoutes(routes []route) {
+	s.echo.IPExtractor, s.echo.HTTPErrorHandler = echo.ExtractIPDirect(), s.handleUnrouted
 	allow := make(map[string][]string)
-	for _, r := range s.routes() {
-		pattern := echoPattern(r.path)
+	for _, r := range routes {
+		pattern, handle := echoPattern(r.path), r.handle
+		if r.right == rightKeys && s.backups != nil {
+			handle = unlessRestoring(s.backups, handle)
+		}
 		s.paths[pattern] = r.path
-		e.Add(r.method, pattern, s.wrap(s.loadOf(r.method, r.path), authorize(r.path, s.unlessRestoring(r.path, r.handle))))
-		allow[r.path] = append(allow[r.path], r.method)
+		for method := range strings.FieldsSeq(r.methods) {
+			s.echo.Add(method, pattern, s.wrap(s.metrics.loadOf(method, &r, s.monitor), authorize(r.right, handle)))
+			s.routes, allow[r.path] = append(s.routes, method+" "+r.path), append(allow[r.path], method)
+		}
 	}
 	for path, methods := range allow {
-		e.RouteNotFound(echoPattern(path), s.wrap(s.metrics.route("other", path), notAllowed(methods)))
+		s.echo.RouteNotFound(echoPattern(path), s.wrap(s.metrics.route("other", path), notAllowed(methods)))
 	}
 }
 
@@ -67,38 +141,4 @@ func notAllowed(methods []string) echo.HandlerFunc {
 		c.Response().Header()[api.HeaderAllow] = allow
 		return api.ErrMethod
 	}
-}
-
-// wrap adds to a handler what all requests have in common: metrics, the Cache-Control header, problem documents for
-// errors, and recovery from panics.
-func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		started := time.Now()
-		s.metrics.inFlight.Inc()
-		defer s.finish(c, m, started)
-		c.Response().Header()[headerCacheControl] = s.fixed.noStore // default, which handlers may replace
-		if err := handle(c); err != nil {
-			s.fail(c, err)
-		}
-		return nil
-	}
-}
-
-// finish records the metrics of a request and recovers from a panic of its handler.
-func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
-	reason := recover()
-	if err, _ := reason.(error); reason != nil && !errors.Is(err, http.ErrAbortHandler) {
-		reason = s.failPanic(c, reason)
-	}
-	s.metrics.inFlight.Dec()
-	m.observe(s.countedStatus(c, m), time.Since(started))
-	s.audit(c, m)
-	if reason != nil {
-		panic(reason)
-	}
-}
-
-// handleUnrouted answers requests without a matching route. echo passes them here as errors.
-func (s *Server) handleUnrouted(_ error, c echo.Context) {
-	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return api.ErrNoRoute })(c)
 }

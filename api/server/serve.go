@@ -26,7 +26,7 @@ func (s *Server) newHTTPServer() *http.Server {
 		MaxHeaderBytes:    s.cfg.MaxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // mostly errors of clients
 		BaseContext:       func(net.Listener) context.Context { return s.ctx },
-		ConnState:         s.countConn,
+		ConnState:         s.conns.countConn,
 		ConnContext:       rememberMixed,
 		// Otherwise net/http answers OPTIONS * itself.
 		DisableGeneralOptionsHandler: true,

@@ -1,63 +1,51 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"sync"
 	"sync/atomic"
 
 	"github.com/labstack/echo/v4"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/http1"
-	"github.com/ringkv/ringkv/cluster/deadline"
-	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // Server serves the HTTP API of a node. Create it with New. Serve and Shutdown run it on a listener; tests can call
-// ServeHTTP directly.
+// ServeHTTP directly. It does what all requests have in common, and leaves the rest to the handlers in routes.go.
 type Server struct {
-	cfg        Config
-	store      Store
-	txns       Transactor // nil only in tests
-	watches    Watches    // nil only in tests
-	monitor    Monitor    // nil only in tests
-	tokens     tokenCache
-	guesses    *guesses
+	cfg      *Config
+	store    Store
+	txns     Transactor             // nil without WithTransactor
+	watches  Watches                // nil without WithWatches
+	monitor  Monitor                // nil without WithMonitor
+	backups  Backups                // nil without WithBackups
+	diagnose func() api.Diagnostics // nil without WithDiagnostics
+
+	access    *access
+	guesses   *guesses
+	origins   *origins
+	bodies    *bodies
+	auditLog  auditLog
+	metrics   *metrics
+	clusterID atomic.Pointer[[]string] // see clusterHeader
+
 	echo       *echo.Echo
+	routes     []string          // see Routes
 	paths      map[string]string // of openapi.yaml, by echo's pattern
-	origins    *origins
-	auditLog   auditLog
-	registry   *prometheus.Registry
-	metrics    *metrics
-	fixed      fixedHeaders
-	clusterID  atomic.Pointer[[]string] // see clusterHeader
-	buffers    sync.Pool                // of *[]byte, for responses
-	memory     *budget.Budget
-	backups    Backups                // nil without WithBackups
-	diagnose   func() api.Diagnostics // nil without WithDiagnostics
 	httpServer *http1.Server
+	conns      *conns
+	places     *places
+	warnFull   sync.Once
 
 	ctx         context.Context //nolint:containedctx // base context of all requests; ends when the context of Shutdown does
 	cancel      context.CancelCauseFunc
 	waitCtx     context.Context //nolint:containedctx // of watches, which never end by themselves, and of waits for locks; ends when Shutdown starts
 	cancelWaits context.CancelFunc
-	conns       conns
-	turns       turns
-	places      *places
-	warnFull    sync.Once
-
-	deadlines *deadline.ContextCache // of transactions
-	contexts  *requestContexts       // of requests for single keys
-}
-
-// fixedHeaders are constant header values, allocated once. They must not be modified.
-type fixedHeaders struct {
-	noSniff, sandbox, noStore, noCache, noBuffering, json, ndjson, problem, yaml, eventStream, retryAfter, yes, no, uiPolicy, noReferrer []string
 }
 
 // Option is an optional part of a Server.
@@ -71,42 +59,28 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	memory := budgetOf(store)
 	byDefault := cfg.MaxConns == 0
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	origins, err := newOrigins(&cfg)
+	if err := cmp.Or(cfg.validate(), err); err != nil {
 		return nil, fmt.Errorf("configure HTTP server: %w", err)
 	}
-	s := &Server{cfg: cfg, store: store, memory: memory, guesses: newGuesses(), paths: make(map[string]string), auditLog: auditLog{out: cfg.AuditLog}, fixed: newFixedHeaders()}
-	for _, option := range options {
-		option(s)
+	s := &Server{
+		cfg: &cfg, store: store, guesses: newGuesses(), origins: origins, bodies: &bodies{cfg: &cfg, memory: memory, turns: newTurns()},
+		auditLog: auditLog{out: cfg.AuditLog}, echo: echo.New(), paths: make(map[string]string),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)
-	s.deadlines, s.contexts = deadline.NewContextCache(s.ctx), newRequestContexts()
-	s.places, s.turns = newPlaces(cfg.MaxConns), newTurns()
+	s.access = &access{cfg: &cfg, ctx: s.ctx}
+	for _, option := range options {
+		option(s)
+	}
+	s.places = newPlaces(cfg.MaxConns)
 	if byDefault { // strangers keep their limit, or a burst of new connections would be closed instead of answered
 		s.places.clientLimit = min(cfg.MaxConns, memory.Connections)
 	}
-	origins, err := newOrigins(&cfg)
-	if err != nil {
-		return nil, fmt.Errorf("configure HTTP server: %w", err)
-	}
-	s.origins = origins
-	s.registry = s.newRegistry()
-	s.metrics = newMetrics(promauto.With(s.registry), s.places.clientLimit)
-	s.echo = s.newEcho()
+	registry := s.newRegistry()
+	s.metrics = newMetrics(promauto.With(registry), s.places.clientLimit)
+	s.conns = &conns{open: s.metrics.conns}
+	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))
 	s.httpServer = http1.New(s.newHTTPServer(), isSimple)
 	return s, nil
-}
-
-// newEcho creates the router. echo only routes: its request binding, logging and error documents are not used.
-func (s *Server) newEcho() *echo.Echo {
-	e := echo.New()
-	e.IPExtractor = echo.ExtractIPDirect()
-	e.HTTPErrorHandler = s.handleUnrouted
-	s.addRoutes(e)
-	return e
-}
-
-// withTimeout returns a context for the Store's part of r.
-func (s *Server) withTimeout(r *http.Request) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(r.Context(), s.cfg.RequestTimeout)
 }

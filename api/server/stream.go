@@ -15,25 +15,25 @@ import (
 // stream sends a listing page by page: one item per line, and an end line. It sends nothing before the first page is
 // complete, so that errors until then are problem documents. After a later error it closes the connection; the client
 // notices that the end line is missing.
-func (s *Server) stream(c echo.Context, l *listing) error {
-	_, long := s.beginLong(c) // a page has its own time limit
-	return long.end(s.streamPages(c, l, long))
+func (h *listHandler) stream(c echo.Context, l *listing) error {
+	_, long := h.access.beginLong(c) // a page has its own time limit
+	return long.end(h.streamPages(c, l, long))
 }
 
-func (s *Server) streamPages(c echo.Context, l *listing, long *longRequest) error {
+func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest) error {
 	r := c.Request()
-	buf := s.buffer()
-	defer s.release(buf)
-	credential := s.credential(r)
+	buf := h.bodies.buffer()
+	defer h.bodies.release(buf)
+	credential := h.access.credential(r)
 	for count := 0; ; {
 		if credential != "" && count > 0 {
-			if _, err := s.authenticate(r.Context(), credential); err != nil {
+			if _, err := h.access.authenticate(r.Context(), credential); err != nil {
 				return err
 			}
 		}
-		res, err := s.page(r, l, l.remaining(count))
-		for since := time.Now(); count > 0 && errors.Is(err, errNoMemory) && l.mayWait(r, since, s.cfg.WriteTimeout); {
-			res, err = s.page(r, l, l.remaining(count))
+		res, err := h.page(r, l, l.remaining(count))
+		for since := time.Now(); count > 0 && errors.Is(err, errNoMemory) && l.mayWait(r, since, h.cfg.WriteTimeout); {
+			res, err = h.page(r, l, l.remaining(count))
 		}
 		if err != nil {
 			return err
@@ -45,10 +45,10 @@ func (s *Server) streamPages(c echo.Context, l *listing, long *longRequest) erro
 		if last {
 			*buf = appendEnd(*buf, count)
 		}
-		long.allowWrite(s.cfg.WriteTimeout)
+		long.allowWrite(h.cfg.WriteTimeout)
 		l.memory.Set(values.memory(*buf))
 		stop := evictIfSlow(c, &l.memory)
-		err = s.writeChunk(c, long.conn, *buf, values)
+		err = h.bodies.writeChunk(c, long.conn, *buf, values)
 		if stop(); err != nil || last {
 			return err
 		}
@@ -57,7 +57,7 @@ func (s *Server) streamPages(c echo.Context, l *listing, long *longRequest) erro
 
 // mayWait reports whether a stream that has begun goes on waiting for memory. It cannot be refused any more, only broken off.
 func (l *listing) mayWait(r *http.Request, since time.Time, limit time.Duration) bool {
-	return r.Context().Err() == nil && time.Since(since) < limit && (l.end.IsZero() || time.Now().Before(l.end))
+	return r.Context().Err() == nil && time.Since(since) < limit && (l.until.IsZero() || time.Now().Before(l.until))
 }
 
 // streamedItems is how many items a page of a stream without limit may have. Large pages save work: every page asks all partitions.
@@ -87,24 +87,6 @@ func appendEnd(dst []byte, count int) []byte {
 	dst = append(dst, `{"end":true,"count":`...)
 	dst = strconv.AppendInt(dst, int64(count), 10)
 	return append(dst, "}\n"...)
-}
-
-// writeChunk sends a part of a stream, with the header before the first. It fails if the client has disconnected.
-func (s *Server) writeChunk(c echo.Context, out *http.ResponseController, text []byte, values detached) error {
-	w := c.Response()
-	if !w.Committed {
-		h := w.Header()
-		h[api.HeaderContentType] = s.fixed.ndjson
-		h[headerNoSniff] = s.fixed.noSniff
-		h[headerBuffering] = s.fixed.noBuffering
-		w.WriteHeader(http.StatusOK)
-	}
-	buf := s.buffer()
-	defer s.release(buf)
-	if err := values.write(w, text, buf); err != nil {
-		return err
-	}
-	return out.Flush()
 }
 
 // wantsStream reports whether the Accept header asks for a stream: it contains the media type of streams, with at

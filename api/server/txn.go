@@ -11,6 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/deadline"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -37,21 +38,27 @@ type Transactor interface {
 // responseGrace is how long the server waits for the outcome after a transaction's timeout.
 const responseGrace = 2 * time.Second
 
-func (s *Server) txnRoutes() []route {
-	return append(getAndHead(api.PathTxn+"/{id}", s.txnStatus), route{http.MethodPost, api.PathTxn, s.transact})
+// txnHandler answers requests for transactions.
+type txnHandler struct {
+	cfg        *Config
+	txns       Transactor // may be nil
+	bodies     *bodies
+	background *backgroundGate
+	metrics    *txnMetrics
+	deadlines  *deadline.ContextCache // of contexts that end when the server stops
 }
 
 // transact answers POST /v1/txn.
-func (s *Server) transact(c echo.Context) error {
-	ctx := budget.NewContext(s.ctx, s.memory.Clients)
+func (h *txnHandler) transact(c echo.Context) error {
+	ctx := budget.NewContext(context.Background(), h.bodies.memory.Clients) // it gets its deadline below
 	defer ctx.Claim.Release()
-	req, err := s.readTxn(c, &ctx.Claim)
+	req, err := h.readTxn(c, &ctx.Claim)
 	if err != nil {
 		return err
 	}
 	if isBackground(c.Request().Header) {
-		wait, ended := s.deadlines.Until(time.Now().Add(req.Timeout))
-		leave, err := s.metrics.background.enter(wait)
+		wait, ended := h.deadlines.Until(time.Now().Add(req.Timeout))
+		leave, err := h.background.enter(wait)
 		ended()
 		if err != nil {
 			return err
@@ -60,12 +67,12 @@ func (s *Server) transact(c echo.Context) error {
 	}
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
-	limited, done := s.deadlines.Until(started.Add(req.Timeout + responseGrace))
+	limited, done := h.deadlines.Until(started.Add(req.Timeout + responseGrace))
 	defer done()
 	ctx.Context = limited
 	bodyMemory := ctx.Claim.Bytes()
-	s.extendWriteDeadline(c, req.Timeout+responseGrace)
-	out, err := s.txns.Transact(ctx, req)
+	h.cfg.extendWriteDeadline(c, req.Timeout+responseGrace)
+	out, err := h.txns.Transact(ctx, req)
 	if err == nil && out.Decision == command.DecideNothing {
 		err = failedError(out, req.ReadOnly())
 	}
@@ -80,41 +87,35 @@ func (s *Server) transact(c echo.Context) error {
 			err = repeatable(err)
 		}
 	}
-	s.metrics.txns.observe(req, out, err, time.Since(started))
-	s.markReplayed(c, out != nil && out.Replayed)
+	h.metrics.observe(req, out, err, time.Since(started))
+	markReplayed(c, out != nil && out.Replayed)
 	if err != nil {
 		return err
 	}
-	return s.answerTxn(c, out, &ctx.Claim, bodyMemory)
+	return h.answerTxn(c, out, &ctx.Claim, bodyMemory)
 }
 
 // answerTxn sends the result of a committed transaction, whether it fits into memory or not.
-func (s *Server) answerTxn(c echo.Context, out *txn.Outcome, claim *budget.Claim, bodyMemory int64) error {
+func (h *txnHandler) answerTxn(c echo.Context, out *txn.Outcome, claim *budget.Claim, bodyMemory int64) error {
 	result := txnResult(out)
 	values := detachResults(result.Results)
-	buf := s.buffer()
-	defer s.release(buf)
+	buf := h.bodies.buffer()
+	defer h.bodies.release(buf)
 	*buf = append(result.AppendJSON((*buf)[:0]), '\n')
-	return s.writeAnswer(c, claim, bodyMemory, *buf, values)
+	return h.bodies.writeAnswer(c, claim, bodyMemory, *buf, values)
 }
 
-// txnStatus answers GET /v1/txn/{id}.
-func (s *Server) txnStatus(c echo.Context) error {
-	r := c.Request()
-	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
-		return err
-	}
-	if s.txns == nil {
+// status answers GET /v1/txn/{id}.
+func (h *txnHandler) status(ctx context.Context, c echo.Context) error {
+	if h.txns == nil {
 		return errNoTransactor
 	}
-	id := strings.TrimPrefix(r.URL.Path, api.PathTxn+"/")
-	ctx, cancel := s.withTimeout(r)
-	defer cancel()
-	status, err := s.txns.TxnStatus(ctx, id)
+	id := strings.TrimPrefix(c.Request().URL.Path, api.PathTxn+"/")
+	status, err := h.txns.TxnStatus(ctx, id)
 	if err != nil {
 		return txnError(err, true)
 	}
-	return s.writeJSON(c, api.TxnStatus{Txn: id, Status: cmp.Or(statuses[status], api.TxnPending)})
+	return writeJSON(c, http.StatusOK, api.TxnStatus{Txn: id, Status: cmp.Or(statuses[status], api.TxnPending)})
 }
 
 // maxTxnBody is the size limit for the body of a transaction, in bytes: its keys and values with every byte
@@ -126,23 +127,23 @@ var errNoTransactor = detailed{api.ErrNotReady, "this node does not run transact
 
 // readTxn reads and validates a transaction, for which claim gets the memory. It ignores the Content-Type, because curl -d sends that
 // of a form.
-func (s *Server) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request, error) {
+func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request, error) {
 	r := c.Request()
-	if _, err := parseQuery(r.URL.RawQuery, noParams); err != nil {
+	if err := noQuery(r); err != nil {
 		return nil, err
 	}
-	if s.txns == nil {
+	if h.txns == nil {
 		return nil, errNoTransactor
 	}
 	key, err := idempotencyKey(r.Header)
 	if err != nil {
 		return nil, err
 	}
-	body, err := s.readBody(c, bodyKind{"body", maxTxnBody, txnMemory}, claim, make([]byte, 0, bodyHint(r, txnMemory)))
+	body, err := h.bodies.readBody(c, bodyKind{"body", maxTxnBody, txnMemory}, claim, make([]byte, 0, bodyHint(r, txnMemory)))
 	if err != nil {
 		return nil, err
 	}
-	wire, err := api.DecodeTxn(body, s.cfg.MaxValueBytes)
+	wire, err := api.DecodeTxn(body, h.cfg.MaxValueBytes)
 	if err != nil {
 		return nil, err
 	}

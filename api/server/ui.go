@@ -11,15 +11,8 @@ import (
 
 const uiPath = api.PathUI + "{file}"
 
-// uiRoutes are the routes of the dashboard.
-func (s *Server) uiRoutes() []route {
-	files := web.Files()
-	page := func(c echo.Context) error { return s.uiFile(c, files) }
-	return append(getAndHead(uiPath, page), getAndHead("/ui", toUI)...)
-}
-
 // uiFile answers GET /ui/ and the files below it.
-func (s *Server) uiFile(c echo.Context, files map[string]web.File) error {
+func uiFile(c echo.Context, files map[string]web.File) error {
 	file, ok := files[c.Request().URL.Path[len(api.PathUI):]]
 	if !ok {
 		return api.ErrNoRoute
@@ -29,10 +22,10 @@ func (s *Server) uiFile(c echo.Context, files map[string]web.File) error {
 		return err
 	}
 	h := c.Response().Header()
-	h[headerCacheControl] = s.fixed.noCache // so that the page fits its node after an upgrade
-	h[headerSecurityPolicy] = s.fixed.uiPolicy
-	h["Referrer-Policy"] = s.fixed.noReferrer // addresses may contain keys
-	return s.answerTagged(c, &cond, file.Tag, []string{file.Type}, file.Body)
+	h[headerCacheControl] = valueNoCache // so that the page fits its node after an upgrade
+	h[headerSecurityPolicy] = []string{web.Policy}
+	h["Referrer-Policy"] = []string{"no-referrer"} // addresses may contain keys
+	return answerTagged(c, &cond, file.Tag, []string{file.Type}, file.Body)
 }
 
 // toUI answers GET /ui.

@@ -1,12 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/labstack/echo/v4"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/watch"
@@ -36,8 +39,16 @@ type Watch interface {
 // WithWatches enables watches. Without it, their route returns 503 not_ready.
 func WithWatches(w Watches) Option { return func(s *Server) { s.watches = w } }
 
-func (s *Server) watchRoutes() []route {
-	return []route{{http.MethodGet, api.PathWatch, s.watch}}
+// watchHandler answers watches.
+type watchHandler struct {
+	cfg     *Config
+	watches Watches // may be nil
+	bodies  *bodies
+	access  *access
+	conns   *conns
+	panics  prometheus.Counter
+	ctx     context.Context //nolint:containedctx // ends when the server stops
+	waitCtx context.Context //nolint:containedctx // ends when Shutdown starts
 }
 
 const (
@@ -51,30 +62,24 @@ const (
 )
 
 // watch answers GET /v1/watch. The stream continues in its own goroutine after the handler has returned.
-func (s *Server) watch(c echo.Context) error {
-	w, err := s.beginWatch(c.Request())
+func (h *watchHandler) watch(c echo.Context) error {
+	w, err := h.beginWatch(c.Request())
 	if err != nil {
 		return err
 	}
-	conn, err := s.hijack(c)
+	conn, err := h.hijack(c)
 	if err != nil {
 		w.Close()
 		return err
 	}
-	go s.streamWatch(conn, w, s.credential(c.Request()))
+	go h.streamWatch(conn, w, h.access.credential(c.Request()))
 	return nil
 }
 
-func (s *Server) beginWatch(r *http.Request) (Watch, error) {
-	q, err := parseQuery(r.URL.RawQuery, watchParams)
-	if err != nil {
-		return nil, err
-	}
-	prefix := q.get(api.QueryPrefix)
-	if err := checkLimit("query parameter "+api.QueryPrefix, len(prefix), api.MaxKeyBytes); err != nil {
-		return nil, err
-	}
-	if err := mayReadRange(r, []byte(prefix), prefixEnd(prefix)); err != nil {
+func (h *watchHandler) beginWatch(r *http.Request) (Watch, error) {
+	q := parseQuery(r.URL.RawQuery, watchParams)
+	prefix := q.key(api.QueryPrefix)
+	if err := cmp.Or(q.err, mayReadRange(r, []byte(prefix), prefixEnd(prefix))); err != nil {
 		return nil, err
 	}
 	ids := r.Header[api.HeaderLastEventID]
@@ -85,12 +90,12 @@ func (s *Server) beginWatch(r *http.Request) (Watch, error) {
 	if len(ids) == 1 && ids[0] != "" { // newer than the query, which an EventSource repeats whenever it reconnects
 		cursor, where = ids[0], "header Last-Event-ID"
 	}
-	if s.watches == nil {
+	if h.watches == nil {
 		return nil, errNoWatches
 	}
-	ctx, cancel := s.withTimeout(r)
+	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	w, err := s.watches.Watch(ctx, []byte(prefix), cursor)
+	w, err := h.watches.Watch(ctx, []byte(prefix), cursor)
 	if errors.Is(err, errBadWatchCursor) {
 		err = &api.InvalidError{Where: where, Detail: "is " + watch.ErrBadCursor.Error()}
 	}
@@ -103,10 +108,10 @@ var errBadWatchCursor = &api.InvalidError{Where: "cursor", Detail: "is " + watch
 var errNoWatches = detailed{api.ErrNotReady, "this node does not support watches"}
 
 // encodeChange encodes an event without its id. The result is the same for all watchers.
-func (s *Server) encodeChange(e *watch.Event) []byte {
+func (h *watchHandler) encodeChange(e *watch.Event) []byte {
 	c := api.WatchChange{Key: e.Key, Value: e.Value, Version: api.Version(e.Version), TTL: time.Duration(e.TTL) * time.Millisecond}
 	if !e.Txn.IsZero() {
-		c.Txn = s.watches.TxnID(e)
+		c.Txn = h.watches.TxnID(e)
 	}
 	b := make([]byte, 0, 128+encodedLen(e.Key)+encodedLen(e.Value)+len(c.Txn))
 	b = append(append(append(b, "event: "...), e.Kind.String()...), "\ndata: "...)

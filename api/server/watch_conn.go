@@ -19,7 +19,7 @@ import (
 // has neither the 10 KiB of buffers, nor the headers and the deep stack of a request in net/http
 // (TestIdleWatchersAreCheap).
 type watchConn struct {
-	s       *Server
+	h       *watchHandler
 	conn    net.Conn
 	chunked bool   // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
 	origin  string // see originLines
@@ -28,12 +28,12 @@ type watchConn struct {
 // watchUnsent limits what the kernel copies of an event for each watcher, in bytes. Its memory counts for the node's cgroup too.
 const watchUnsent = 32 << 10
 
-// hijack takes a request's connection from net/http. The caller must close it, and then call connEnded.
-func (s *Server) hijack(c echo.Context) (*watchConn, error) {
-	s.connBegun() // in addition to that of net/http, which ends with Hijack
+// hijack takes a request's connection from net/http. The caller must close it, and then call conns.End.
+func (h *watchHandler) hijack(c echo.Context) (*watchConn, error) {
+	h.conns.Begin() // in addition to that of net/http, which ends with Hijack
 	conn, _, err := c.Response().Hijack()
 	if err != nil {
-		s.connEnded()
+		h.conns.End()
 		return nil, err
 	}
 	c.Response().Committed = true
@@ -42,7 +42,7 @@ func (s *Server) hijack(c echo.Context) (*watchConn, error) {
 			limitUnsent(tcp, watchUnsent)
 		}
 	}
-	return &watchConn{s: s, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
+	return &watchConn{h: h, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
 }
 
 // originLines returns the header lines that Server.handle has set: those for CORS, and the cluster.
@@ -99,7 +99,7 @@ func beginChunk(buf []byte) []byte { return append(buf[:0], make([]byte, chunkHe
 // them. The watcher holds its events meanwhile, so it is cut off if it is slow while others need that memory.
 func (l *watchConn) send(chunk, shared, tail []byte) error {
 	if shared != nil {
-		defer l.s.turns.take()()
+		defer l.h.bodies.turns.take()()
 	}
 	start := chunkHead
 	if l.chunked {
@@ -113,11 +113,11 @@ func (l *watchConn) send(chunk, shared, tail []byte) error {
 			tail = append(tail, "\r\n"...)
 		}
 	}
-	defer l.s.memory.Watches.EvictIfSlow(int64(len(shared)), func() { _ = l.conn.SetWriteDeadline(time.Now()) })()
+	defer l.h.bodies.memory.Watches.EvictIfSlow(int64(len(shared)), func() { _ = l.conn.SetWriteDeadline(time.Now()) })()
 	if shared == nil {
 		return l.write(chunk[start:])
 	}
-	_ = l.conn.SetWriteDeadline(time.Now().Add(l.s.cfg.WriteTimeout))
+	_ = l.conn.SetWriteDeadline(time.Now().Add(l.h.cfg.WriteTimeout))
 	_, err := (&net.Buffers{chunk[start:], shared, tail}).WriteTo(l.conn)
 	return err
 }
@@ -132,15 +132,15 @@ func (l *watchConn) end() error {
 
 // write fails if the client does not accept the data within WriteTimeout.
 func (l *watchConn) write(b []byte) error {
-	_ = l.conn.SetWriteDeadline(time.Now().Add(l.s.cfg.WriteTimeout))
+	_ = l.conn.SetWriteDeadline(time.Now().Add(l.h.cfg.WriteTimeout))
 	_, err := l.conn.Write(b)
 	return err
 }
 
 // recoverPanic logs and counts a panic of the current goroutine. net/http does this for its own goroutines only.
-func (s *Server) recoverPanic() {
+func (h *watchHandler) recoverPanic() {
 	if reason := recover(); reason != nil {
-		s.metrics.panics.Inc()
-		s.cfg.Logger.Error("handler panicked", "reason", reason, "stack", string(debug.Stack()))
+		h.panics.Inc()
+		h.cfg.Logger.Error("handler panicked", "reason", reason, "stack", string(debug.Stack()))
 	}
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/ringkv/ringkv/api"
@@ -11,29 +10,29 @@ import (
 
 // watchStream sends the events of a watch as text/event-stream.
 type watchStream struct {
-	s     *Server
+	h     *watchHandler
 	watch Watch
 	conn  *watchConn
 }
 
 // streamWatch sends events until the watch ends, the client disconnects or the server stops. It sends the end of the
 // chunked response only after a regular end; otherwise clients could not detect an error.
-func (s *Server) streamWatch(conn *watchConn, w Watch, credential string) {
-	defer s.connEnded()
+func (h *watchHandler) streamWatch(conn *watchConn, w Watch, credential string) {
+	defer h.conns.End()
 	defer w.Close()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	defer context.AfterFunc(s.waitCtx, func() { cancel(errStopped) })()
-	defer conn.awaitDisconnect(s.ctx, func() { cancel(errDisconnected) })()
-	defer s.whileValid(credential, func() { cancel(errRevoked) })()
-	defer s.recoverPanic()
-	st := watchStream{s: s, watch: w, conn: conn}
+	defer context.AfterFunc(h.waitCtx, func() { cancel(errStopped) })()
+	defer conn.awaitDisconnect(h.ctx, func() { cancel(errDisconnected) })()
+	defer h.access.whileValid(credential, func() { cancel(errRevoked) })()
+	defer h.recoverPanic()
+	st := watchStream{h: h, watch: w, conn: conn}
 	err := st.run(ctx)
 	if err == nil {
 		err = conn.end()
 	}
 	if err != nil {
-		s.cfg.Logger.Debug("watch ended", "err", err)
+		h.cfg.Logger.Debug("watch ended", "err", err)
 	}
 }
 
@@ -77,11 +76,11 @@ func (st *watchStream) end(ctx context.Context, err error) error {
 
 // events sends an event, together with those that are already available after it.
 func (st *watchStream) events(ctx context.Context, e *watch.Event) error {
-	buf := st.s.buffer()
-	defer st.s.release(buf)
+	buf := st.h.bodies.buffer()
+	defer st.h.bodies.release(buf)
 	*buf = beginChunk(*buf)
 	for e != nil {
-		encoded := e.Encoded(st.s.encodeChange)
+		encoded := e.Encoded(st.h.encodeChange)
 		if len(encoded) > sharedEvent {
 			return st.conn.send(*buf, encoded, appendID(nil, st.watch.Cursor()))
 		}
@@ -104,10 +103,7 @@ func (st *watchStream) heartbeat() error {
 
 func (st *watchStream) position(event string) error {
 	cursor := st.watch.Cursor()
-	data, err := json.Marshal(api.WatchPosition{Cursor: cursor})
-	if err != nil {
-		return err
-	}
+	data := mustJSON(api.WatchPosition{Cursor: cursor})
 	b := append(append(append(beginChunk(nil), "event: "+event+"\ndata: "...), data...), '\n')
 	return st.conn.send(appendID(b, cursor), nil, nil)
 }

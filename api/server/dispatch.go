@@ -1,0 +1,108 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// ServeHTTP answers one request, if its sender may send it.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.cfg.ShouldEnd != nil && s.cfg.ShouldEnd(r.RemoteAddr) {
+		w.Header().Set("Connection", "close")
+	}
+	c := connOf(r.Context())
+	s.handle(w, r, c)
+	if c != nil && !c.isClient.Load() {
+		c.heard.Store(false) // it may be closed if there are too many like it
+	}
+}
+
+// handle answers a request on c, which is nil in tests without a connection.
+func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *openConn) {
+	cluster := s.clusterHeader()
+	if cluster != nil {
+		w.Header()[api.HeaderCluster] = cluster
+	}
+	if err := s.origins.check(r); err != nil {
+		s.refuse(w, r, err)
+		return
+	}
+	if s.origins.allowCrossOrigin(w, r) {
+		return
+	}
+	if err := s.checkCluster(r, cluster); err != nil { // first, because a token of another cluster is no wrong guess
+		s.refuse(w, r, err)
+		return
+	}
+	if s.access.needsCredential(r) && r.URL.Path != api.PathHealth && r.URL.Path != api.PathReady {
+		sender, err := s.access.authenticate(r.Context(), credentialOf(r))
+		if err != nil {
+			s.refuseStranger(w, r, err)
+			return
+		}
+		r = r.WithContext(context.WithValue(r.Context(), senderKey{}, sender))
+	} else if s.cfg.Authenticate != nil && r.URL.Path == api.PathRestore {
+		r = withoutTokens(r)
+	}
+	if err := s.admit(r, c); err != nil {
+		s.refuse(w, r, err)
+		return
+	}
+	s.echo.ServeHTTP(w, r)
+}
+
+// refuseStranger answers a request whose sender is not known.
+func (s *Server) refuseStranger(w http.ResponseWriter, r *http.Request, err error) {
+	if errors.Is(err, api.ErrUnauthorized) {
+		err = s.guesses.refuse(r, err)
+	}
+	if errors.Is(err, api.ErrUnauthorized) {
+		askForCredential(w.Header())
+	}
+	s.refuse(w, r, err)
+}
+
+// refuse answers a request that reaches no route.
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(s.echo.NewContext(r, w))
+}
+
+// wrap adds to a handler what all requests have in common: metrics, the Cache-Control header, problem documents for
+// errors, and recovery from panics.
+func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		started := time.Now()
+		s.metrics.inFlight.Inc()
+		defer s.finish(c, m, started)
+		c.Response().Header()[headerCacheControl] = valueNoStore // default, which handlers may replace
+		if err := handle(c); err != nil {
+			s.fail(c, err)
+		}
+		return nil
+	}
+}
+
+// finish records the metrics of a request and recovers from a panic of its handler.
+func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
+	reason := recover()
+	if err, _ := reason.(error); reason != nil && !errors.Is(err, http.ErrAbortHandler) {
+		reason = s.failPanic(c, reason)
+	}
+	s.metrics.inFlight.Dec()
+	m.observe(s.countedStatus(c, m), time.Since(started))
+	s.audit(c, m)
+	if reason != nil {
+		panic(reason)
+	}
+}
+
+// handleUnrouted answers requests without a matching route. echo passes them here as errors.
+func (s *Server) handleUnrouted(_ error, c echo.Context) {
+	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return api.ErrNoRoute })(c)
+}
