@@ -75,9 +75,9 @@ type replicatedTokens interface {
 // currentTimeout is how long a scrape waits for TokensAreCurrent. A scrape must not time out when the majority is lost: the alerts need it.
 const currentTimeout = 400 * time.Millisecond
 
-// ownMetrics returns the metrics of the server's memory, logs, certificate and access tokens.
+// ownMetrics returns the metrics of the server's memory, connections, logs, certificate and access tokens.
 func (s *Server) ownMetrics(ctx context.Context) []metric.Sample {
-	all := s.bodies.memory.Metrics()
+	all := append(s.bodies.memory.Metrics(), s.conns.Metrics()...)
 	if s.cfg.LogDropped != nil {
 		all = append(all, metric.Counter("ringkv_log_lines_dropped_total", s.cfg.LogDropped(),
 			"Log lines that were dropped because standard error was blocked or closed."))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 )
 
 // DefaultIdleTimeout is the default of Config.IdleTimeout. It is longer than the 60 to 600 s for which load balancers
@@ -69,7 +70,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.WriteTimeout, time.Minute)
 	setDefault(&c.IdleTimeout, DefaultIdleTimeout)
 	setDefault(&c.MaxHeaderBytes, 32<<10)
-	setDefault(&c.MaxConns, maxFiles()/2)
+	setDefault(&c.MaxConns, conns.MaxFiles()/2)
 	if c.TLS != nil {
 		c.TLS = c.TLS.Clone()
 		c.TLS.DynamicRecordSizingDisabled = true // otherwise the first responses are split, and each part costs a system call

@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 )
 
 // ServeHTTP answers one request, if its sender may send it.
@@ -16,15 +18,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.cfg.ShouldEnd != nil && s.cfg.ShouldEnd(r.RemoteAddr) {
 		w.Header().Set("Connection", "close")
 	}
-	c := connOf(r.Context())
+	c := conns.Of(r.Context())
 	s.handle(w, r, c)
-	if c != nil && !c.isClient.Load() {
-		c.heard.Store(false) // it may be closed if there are too many like it
-	}
+	c.Answered()
 }
 
 // handle answers a request on c, which is nil in tests without a connection.
-func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *openConn) {
+func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *conns.Open) {
 	cluster := s.clusterHeader()
 	if cluster != nil {
 		w.Header()[api.HeaderCluster] = cluster
@@ -55,6 +55,21 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *openConn) {
 		return
 	}
 	s.echo.ServeHTTP(w, r)
+}
+
+// admit gives the connection of an accepted request a place among the clients. Monitoring needs none, so that it works while there is
+// none. Errors: api.ErrOverloaded, and that of the request's context.
+func (s *Server) admit(r *http.Request, c *conns.Open) error {
+	if path := r.URL.Path; !c.IsStranger() || path == api.PathHealth || path == api.PathReady || path == api.PathMetrics {
+		return nil
+	}
+	err := s.conns.Admit(r.Context(), c, func() bool { return s.httpServer.CloseLongestIdle(conns.IsClient) })
+	if errors.Is(err, conns.ErrFull) {
+		err = detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: "+
+			"use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", s.conns.Clients())}
+		s.warnFull.Do(func() { s.cfg.Logger.Warn("requests are refused", "error", err) })
+	}
+	return err
 }
 
 // refuseStranger answers a request whose sender is not known.

@@ -26,7 +26,7 @@
 // that has not arrived. Transactions with larger bodies share 256 MiB; when those are used up, further ones get 503.
 //
 // At most MaxConns connections of clients are open, because the storage needs files too, and a node that cannot open a file has to
-// stop. Connections without an accepted request have a limit of their own, so that they keep no client out: see places. Health and
+// stop. Connections without an accepted request have a limit of their own, so that they keep no client out: see conns.Limiter. Health and
 // metrics are served on those too.
 //
 // A transaction continues if its client disconnects. Its context ends 2 s after its timeout, or with the server.

@@ -14,13 +14,11 @@ import (
 	"github.com/ringkv/ringkv/cluster/history"
 )
 
-// metrics are the metrics of HTTP requests and connections.
+// metrics are the metrics of HTTP requests.
 type metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	inFlight prometheus.Gauge
-	conns    prometheus.Gauge
-	evicted  prometheus.Counter
 	refused  prometheus.Counter
 	panics   prometheus.Counter
 	unrouted *routeMetrics
@@ -28,7 +26,7 @@ type metrics struct {
 	background *backgroundGate
 }
 
-func newMetrics(f promauto.Factory, maxConns int) *metrics {
+func newMetrics(f promauto.Factory) *metrics {
 	m := &metrics{
 		requests: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "ringkv_http_requests_total", Help: "Completed requests by method, route and status; 499 if the client gave the request up.",
@@ -39,11 +37,6 @@ func newMetrics(f promauto.Factory, maxConns int) *metrics {
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 		}, []string{"method", "route", "status"}),
 		inFlight: f.NewGauge(prometheus.GaugeOpts{Name: "ringkv_http_in_flight", Help: "Running requests."}),
-		conns:    f.NewGauge(prometheus.GaugeOpts{Name: "ringkv_http_connections", Help: "Open client connections."}),
-		evicted: f.NewCounter(prometheus.CounterOpts{
-			Name: "ringkv_http_evicted_connections_total",
-			Help: "Connections without an accepted request that were closed because there were too many of them.",
-		}),
 		refused: f.NewCounter(prometheus.CounterOpts{
 			Name: "ringkv_refused_writes_total",
 			Help: "Correct writes of keys, transactions and locks that were not executed, because a partition was unavailable, overloaded or out of disk space.",
@@ -52,8 +45,6 @@ func newMetrics(f promauto.Factory, maxConns int) *metrics {
 
 		background: newBackgroundGate(),
 	}
-	limit := f.NewGauge(prometheus.GaugeOpts{Name: "ringkv_http_connections_limit", Help: "Client connections that may be open."})
-	limit.Set(float64(maxConns))
 	m.unrouted = m.route("any", "none")
 	return m
 }

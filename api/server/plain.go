@@ -12,12 +12,15 @@ import (
 	"github.com/ringkv/ringkv/internal/mixedtls"
 )
 
-// secure returns the server's side of a new connection, which must or may use TLS.
-func (s *Server) secure(conn net.Conn) net.Conn {
-	if s.cfg.AcceptPlain {
-		return mixedtls.Server(conn, s.cfg.TLS)
+// secure returns the server's side of a new connection, which may have to use TLS.
+func (c *Config) secure(conn net.Conn) net.Conn {
+	switch {
+	case c.TLS == nil:
+		return conn
+	case c.AcceptPlain:
+		return mixedtls.Server(conn, c.TLS)
 	}
-	return tls.Server(conn, s.cfg.TLS)
+	return tls.Server(conn, c.TLS)
 }
 
 type mixedKey struct{}

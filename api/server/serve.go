@@ -26,7 +26,7 @@ func (s *Server) newHTTPServer() *http.Server {
 		MaxHeaderBytes:    s.cfg.MaxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // mostly errors of clients
 		BaseContext:       func(net.Listener) context.Context { return s.ctx },
-		ConnState:         s.conns.countConn,
+		ConnState:         s.conns.Track,
 		ConnContext:       rememberMixed,
 		// Otherwise net/http answers OPTIONS * itself.
 		DisableGeneralOptionsHandler: true,
@@ -51,7 +51,7 @@ func isSimple(method, target string) bool {
 
 // Serve serves connections from l until Shutdown, and closes l. After a Shutdown it returns nil.
 func (s *Server) Serve(l net.Listener) error {
-	if err := s.httpServer.Serve(s.bounded(l)); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.httpServer.Serve(s.conns.Listen(l, s.cfg.secure)); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -80,7 +80,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		_ = s.httpServer.Close() // the listeners are already closed
 	}
 	s.cancel(errStopped)
-	s.conns.running.Wait()
+	s.conns.Wait()
 	s.auditLog.close()
 	return err
 }
@@ -89,7 +89,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) awaitConns(ctx context.Context) error {
 	ended := make(chan struct{})
 	go func() {
-		s.conns.running.Wait()
+		s.conns.Wait()
 		close(ended)
 	}()
 	select {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/http1"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 )
 
 // Server serves the HTTP API of a node. Create it with New. Serve and Shutdown run it on a listener; tests can call
@@ -38,8 +39,7 @@ type Server struct {
 	routes     []string          // see Routes
 	paths      map[string]string // of openapi.yaml, by echo's pattern
 	httpServer *http1.Server
-	conns      *conns
-	places     *places
+	conns      *conns.Limiter
 	warnFull   sync.Once
 
 	ctx         context.Context //nolint:containedctx // base context of all requests; ends when the context of Shutdown does
@@ -57,7 +57,7 @@ func WithTransactor(t Transactor) Option { return func(s *Server) { s.txns = t }
 // New returns a Server for store. It fails if cfg is invalid.
 func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	memory := budgetOf(store)
-	byDefault := cfg.MaxConns == 0
+	clients := cmp.Or(cfg.MaxConns, memory.Connections)
 	cfg = cfg.withDefaults()
 	origins, err := newOrigins(&cfg)
 	if err := cmp.Or(cfg.validate(), err); err != nil {
@@ -73,13 +73,10 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	for _, option := range options {
 		option(s)
 	}
-	s.places = newPlaces(cfg.MaxConns)
-	if byDefault { // strangers keep their limit, or a burst of new connections would be closed instead of answered
-		s.places.clientLimit = min(cfg.MaxConns, memory.Connections)
-	}
+	// Memory does not lower the limit of strangers, or a burst of new connections would be closed instead of answered.
+	s.conns = conns.NewLimiter(min(clients, cfg.MaxConns), cfg.MaxConns)
 	registry := s.newRegistry()
-	s.metrics = newMetrics(promauto.With(registry), s.places.clientLimit)
-	s.conns = &conns{open: s.metrics.conns}
+	s.metrics = newMetrics(promauto.With(registry))
 	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))
 	s.httpServer = http1.New(s.newHTTPServer(), isSimple)
 	return s, nil

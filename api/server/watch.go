@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/cluster/watch"
 )
 
@@ -45,7 +46,7 @@ type watchHandler struct {
 	watches Watches // may be nil
 	bodies  *bodies
 	access  *access
-	conns   *conns
+	conns   *conns.Limiter
 	panics  prometheus.Counter
 	ctx     context.Context //nolint:containedctx // ends when the server stops
 	waitCtx context.Context //nolint:containedctx // ends when Shutdown starts

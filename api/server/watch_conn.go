@@ -13,6 +13,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 )
 
 // watchConn is the connection of a watch, hijacked from net/http. An idle watch then needs a third of the memory: it
@@ -37,10 +38,8 @@ func (h *watchHandler) hijack(c echo.Context) (*watchConn, error) {
 		return nil, err
 	}
 	c.Response().Committed = true
-	if open := connOf(c.Request().Context()); open != nil {
-		if tcp, ok := open.Conn.(*net.TCPConn); ok {
-			limitUnsent(tcp, watchUnsent)
-		}
+	if open := conns.Of(c.Request().Context()); open != nil {
+		open.LimitUnsent(watchUnsent)
 	}
 	return &watchConn{h: h, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
 }

@@ -267,11 +267,13 @@ var layers = []layer{
 	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
 	{pkg: "api/server/http1"},
+	{pkg: "api/server/internal/conns", deps: []string{"internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
 	{pkg: "api/python", tests: []string{"internal/freeport"}},            // a Go test that runs those in Python
 	{
 		pkg: "api/server",
 		deps: []string{
+			"api/server/internal/conns",
 			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
 			"internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
@@ -344,7 +346,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"api/server", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }

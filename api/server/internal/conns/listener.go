@@ -1,4 +1,4 @@
-package server
+package conns
 
 import (
 	"context"
@@ -7,21 +7,21 @@ import (
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/ringkv/ringkv/api"
 )
 
 // boundedListener accepts connections as long as there is room for strangers. A stranger is a connection on which no request has been
 // accepted yet; health checks and metrics do not count.
 type boundedListener struct {
 	net.Listener
-	s      *Server
-	once   sync.Once
-	closed chan struct{}
+	limiter *Limiter
+	secure  func(net.Conn) net.Conn
+	once    sync.Once
+	closed  chan struct{}
 }
 
-func (s *Server) bounded(l net.Listener) net.Listener {
-	return &boundedListener{Listener: l, s: s, closed: make(chan struct{})}
+// Listen returns a listener whose connections l limits. secure wraps each of them, for TLS.
+func (l *Limiter) Listen(inner net.Listener, secure func(net.Conn) net.Conn) net.Listener {
+	return &boundedListener{Listener: inner, limiter: l, secure: secure, closed: make(chan struct{})}
 }
 
 // Accept implements net.Listener.
@@ -34,27 +34,23 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		_ = accepted.Close()
 		return nil, net.ErrClosed
 	}
-	tracked := l.s.track(accepted)
-	if l.s.cfg.TLS != nil {
-		return l.s.secure(tracked), nil
-	}
-	return tracked, nil
+	return l.secure(l.limiter.track(accepted)), nil
 }
 
 // makeRoom closes old strangers until there is room for a new one. It returns false if the listener is closed.
 func (l *boundedListener) makeRoom() bool {
 	for {
-		old, full := l.s.places.oldestStranger()
+		old, full := l.limiter.oldestStranger()
 		switch {
 		case !full:
 			return true
 		case old != nil:
-			l.s.metrics.evicted.Inc()
-			_ = trackedConn{old, l.s.places}.Close()
+			l.limiter.evicted.Add(1)
+			_ = trackedConn{old, l.limiter}.Close()
 			continue
 		}
 		select {
-		case <-l.s.places.left:
+		case <-l.limiter.left:
 		case <-time.After(silentGrace / 4):
 		case <-l.closed:
 			return false
@@ -78,18 +74,18 @@ func (l *boundedListener) Close() error {
 }
 
 // track adds an accepted connection to the strangers.
-func (s *Server) track(accepted net.Conn) net.Conn {
-	tracked := trackedConn{s.places.add(accepted), s.places}
+func (l *Limiter) track(accepted net.Conn) net.Conn {
+	tracked := trackedConn{l.add(accepted), l}
 	if tcp, ok := accepted.(*net.TCPConn); ok {
 		return &trackedTCP{tcp, tracked}
 	}
 	return &tracked
 }
 
-// trackedConn tells places what happens to a connection.
+// trackedConn tells the Limiter what happens to a connection.
 type trackedConn struct {
-	*openConn
-	places *places
+	*Open
+	limiter *Limiter
 }
 
 // Read implements net.Conn.
@@ -104,12 +100,12 @@ func (c trackedConn) Read(b []byte) (int, error) {
 // Close implements net.Conn.
 func (c trackedConn) Close() error {
 	err := c.Conn.Close()
-	c.places.remove(c.openConn)
+	c.limiter.remove(c.Open)
 	return err
 }
 
 // LocalAddr implements net.Conn. Contexts of requests have the address, and so the connection.
-func (c trackedConn) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(), c.openConn} }
+func (c trackedConn) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(), c.Open} }
 
 // trackedTCP has all methods of a TCP connection: http1 needs its socket, and net.Buffers writes several buffers at once.
 type trackedTCP struct {
@@ -129,36 +125,19 @@ func (c *trackedTCP) LocalAddr() net.Addr { return c.tracked.LocalAddr() }
 // connAddr is the server's address of a connection.
 type connAddr struct {
 	net.Addr
-	conn *openConn
+	conn *Open
 }
 
-// connOf returns the connection of a request, nil in tests without one.
-func connOf(ctx context.Context) *openConn {
+// Of returns the connection of a request, nil in tests without one.
+func Of(ctx context.Context) *Open {
 	if addr, ok := ctx.Value(http.LocalAddrContextKey).(*connAddr); ok {
 		return addr.conn
 	}
 	return nil
 }
 
-// isClient reports whether a connection has a place among the clients.
-func isClient(conn net.Conn) bool {
+// IsClient reports whether a connection has a place among the clients.
+func IsClient(conn net.Conn) bool {
 	addr, ok := conn.LocalAddr().(*connAddr)
 	return ok && addr.conn.isClient.Load()
-}
-
-// admit gives the connection of an accepted request a place among the clients. Monitoring needs none, so that it works while there is
-// none. Errors: as places.admit.
-func (s *Server) admit(r *http.Request, c *openConn) error {
-	if c == nil || c.isClient.Load() {
-		return nil
-	}
-	switch r.URL.Path {
-	case api.PathHealth, api.PathReady, api.PathMetrics:
-		return nil
-	}
-	err := s.places.admit(r.Context(), c, func() bool { return s.httpServer.CloseLongestIdle(isClient) })
-	if errors.Is(err, api.ErrOverloaded) {
-		s.warnFull.Do(func() { s.cfg.Logger.Warn("requests are refused", "error", err) })
-	}
-	return err
 }

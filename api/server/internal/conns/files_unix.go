@@ -1,14 +1,14 @@
 //go:build unix
 
-package server
+package conns
 
 import (
 	"math"
 	"syscall"
 )
 
-// maxFiles returns how many files, including sockets, this process may have open.
-func maxFiles() int {
+// MaxFiles returns how many files, including sockets, this process may have open.
+func MaxFiles() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur > math.MaxInt32 {
 		return math.MaxInt32

@@ -1,0 +1,259 @@
+// Package conns accepts the connections of the HTTP server, limits their number, and counts their goroutines. It reads no request:
+// the server tells it which connections belong to clients.
+package conns
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/metric"
+)
+
+// Limiter limits the open connections, because each needs a file, and a node whose storage cannot open a file has to stop. Clients and
+// strangers have separate limits, so that neither can keep the other out.
+//
+// A connection begins as a stranger. With its first accepted request that is not for monitoring, it takes a place among the clients. If
+// none is free, the client that has been idle longest is closed, or else the request waits. When there are too many strangers, the oldest
+// are closed.
+//
+//	stranger ──► client ──► closed
+//	   │  ▲        ▲           ▲
+//	   ▼  │        │           │
+//	  waiting ─────┘───────────┘ (strangers too)
+type Limiter struct {
+	clientLimit   int
+	strangerLimit int           // includes those that wait for a place
+	left          chan struct{} // has a token when a stranger has left
+	evicted       atomic.Uint64 // strangers that were closed to make room
+	running       sync.WaitGroup
+	open          atomic.Int64 // the count of running
+
+	mu        sync.Mutex // guards the fields below, and those of Open that say so
+	clients   int
+	strangers *list.List // of *Open, the oldest first
+	waiting   []*Open    // in order of arrival
+}
+
+// Open is one open connection.
+type Open struct {
+	net.Conn
+	isClient atomic.Bool
+	heard    atomic.Bool // a stranger has sent something that is not answered yet
+
+	since    time.Time     // time at which it became a stranger; guarded by Limiter.mu, as are the fields below
+	stranger *list.Element // nil if it is no stranger
+	place    chan struct{} // closed when it gets a place for which it waits
+	closed   bool
+}
+
+// IsStranger reports whether c has no place among the clients. It is false for nil.
+func (c *Open) IsStranger() bool { return c != nil && !c.isClient.Load() }
+
+// Answered says that the request on c has its response. A stranger may then be closed if there are too many.
+func (c *Open) Answered() {
+	if c.IsStranger() {
+		c.heard.Store(false)
+	}
+}
+
+const (
+	// maxStrangers is the length of Linux's queue of new connections. Thousands of clients connect at once after a node has restarted.
+	maxStrangers = 4096
+	// Strangers are closed after these times if there are too many: soon if they are silent, later if they have begun a TLS handshake or
+	// a request.
+	silentGrace = 100 * time.Millisecond
+	heardGrace  = time.Second
+
+	placeTimeout = 3 * time.Second // for which a request waits for a place
+)
+
+// ErrFull is returned when a connection gets no place among the clients.
+var ErrFull = errors.New("all client connections are busy")
+
+// NewLimiter returns a Limiter for so many clients. The limit of strangers follows from files, which is at least clients.
+func NewLimiter(clients, files int) *Limiter {
+	return &Limiter{clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1), strangers: list.New()}
+}
+
+// Clients returns the limit of clients.
+func (l *Limiter) Clients() int { return l.clientLimit }
+
+// Metrics returns the metrics of connections.
+func (l *Limiter) Metrics() []metric.Sample {
+	return []metric.Sample{
+		metric.Gauge("ringkv_http_connections", l.open.Load(), "Open client connections."),
+		metric.Gauge("ringkv_http_connections_limit", l.clientLimit, "Client connections that may be open."),
+		metric.Counter("ringkv_http_evicted_connections_total", l.evicted.Load(),
+			"Connections without an accepted request that were closed because there were too many of them."),
+	}
+}
+
+// add adds a new connection as a stranger. There must be room.
+func (l *Limiter) add(accepted net.Conn) *Open {
+	c := &Open{Conn: accepted}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.addStranger(c)
+	return c
+}
+
+// addStranger adds c to the strangers. mu is held.
+func (l *Limiter) addStranger(c *Open) {
+	c.since = time.Now()
+	c.stranger = l.strangers.PushBack(c)
+}
+
+// removeStranger removes c from the strangers and from those that wait. mu is held.
+func (l *Limiter) removeStranger(c *Open) {
+	if c.stranger != nil {
+		l.strangers.Remove(c.stranger)
+		c.stranger = nil
+	}
+	if i := slices.Index(l.waiting, c); i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+	}
+	select {
+	case l.left <- struct{}{}:
+	default:
+	}
+}
+
+// addClient gives c a place. mu is held.
+func (l *Limiter) addClient(c *Open) {
+	l.removeStranger(c)
+	l.clients++
+	c.isClient.Store(true)
+}
+
+// remove removes a connection that is closed, and gives its place to the next one that waits.
+func (l *Limiter) remove(c *Open) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.closed {
+		return
+	}
+	c.closed = true
+	if !c.isClient.Load() {
+		l.removeStranger(c)
+		return
+	}
+	l.clients--
+	if len(l.waiting) > 0 {
+		next := l.waiting[0]
+		l.addClient(next)
+		close(next.place)
+	}
+}
+
+// oldestStranger returns a stranger to close if there are too many: full reports that. It returns nil while all may still stay.
+func (l *Limiter) oldestStranger() (c *Open, full bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.strangers.Len()+len(l.waiting) < l.strangerLimit {
+		return nil, false
+	}
+	now := time.Now()
+	for e := l.strangers.Front(); e != nil; e = e.Next() {
+		c, _ := e.Value.(*Open)
+		switch age := now.Sub(c.since); {
+		case age < silentGrace:
+			return nil, true
+		case age >= heardGrace || !c.heard.Load():
+			return c, true
+		}
+	}
+	return nil, true
+}
+
+// Admit gives the stranger c a place among the clients. closeIdle closes a client that is idle, if there is one. Errors: ErrFull, and that
+// of ctx.
+func (l *Limiter) Admit(ctx context.Context, c *Open, closeIdle func() bool) error {
+	if !c.IsStranger() {
+		return nil
+	}
+	l.mu.Lock()
+	if l.clients < l.clientLimit && !c.closed {
+		l.addClient(c)
+		l.mu.Unlock()
+		return nil
+	}
+	if len(l.waiting) >= l.strangerLimit/2 || c.closed { // others must still be able to ask for the node's health
+		l.mu.Unlock()
+		return ErrFull
+	}
+	l.removeStranger(c)
+	l.waiting = append(l.waiting, c)
+	c.place = make(chan struct{})
+	l.mu.Unlock()
+	return l.await(ctx, c, closeIdle)
+}
+
+// idleCheckInterval is how often a request that waits for a place checks for idle clients.
+const idleCheckInterval = 250 * time.Millisecond
+
+func (l *Limiter) await(ctx context.Context, c *Open, closeIdle func() bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, placeTimeout, ErrFull)
+	defer cancel()
+	ticker := time.NewTicker(idleCheckInterval)
+	defer ticker.Stop()
+	for {
+		closeIdle()
+		select {
+		case <-c.place:
+			return nil
+		case <-ticker.C:
+		case <-ctx.Done():
+			if l.giveUp(c) {
+				return context.Cause(ctx)
+			}
+			return nil
+		}
+	}
+}
+
+// giveUp makes a connection that waits a stranger again. It returns false if the connection has got its place.
+func (l *Limiter) giveUp(c *Open) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.isClient.Load() {
+		return false
+	}
+	if !c.closed {
+		l.removeStranger(c)
+		l.addStranger(c)
+	}
+	return true
+}
+
+// Track is for http.Server.ConnState. net/http reports StateNew before it starts the connection's goroutine, and StateClosed at the
+// goroutine's end.
+func (l *Limiter) Track(_ net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		l.Begin()
+	case http.StateClosed, http.StateHijacked:
+		l.End()
+	}
+}
+
+// Begin counts a connection until End, which must be called at the end of its last goroutine.
+func (l *Limiter) Begin() {
+	l.running.Add(1)
+	l.open.Add(1)
+}
+
+// End undoes Begin.
+func (l *Limiter) End() {
+	l.open.Add(-1)
+	l.running.Done()
+}
+
+// Wait waits until all connections have ended. No new ones may be accepted any more.
+func (l *Limiter) Wait() { l.running.Wait() }
