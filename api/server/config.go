@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -62,29 +63,21 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	setDefault(&c.MaxValueBytes, api.DefaultMaxValueBytes)
-	setDefault(&c.RequestTimeout, 10*time.Second)
-	setDefault(&c.PageBytes, 4<<20)
-	setDefault(&c.ReadHeaderTimeout, 5*time.Second)
-	setDefault(&c.ReadTimeout, 30*time.Second)
-	setDefault(&c.WriteTimeout, time.Minute)
-	setDefault(&c.IdleTimeout, DefaultIdleTimeout)
-	setDefault(&c.MaxHeaderBytes, 32<<10)
-	setDefault(&c.MaxConns, conns.MaxFiles()/2)
+	c.MaxValueBytes = cmp.Or(c.MaxValueBytes, api.DefaultMaxValueBytes)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, 10*time.Second)
+	c.PageBytes = cmp.Or(c.PageBytes, 4<<20)
+	c.ReadHeaderTimeout = cmp.Or(c.ReadHeaderTimeout, 5*time.Second)
+	c.ReadTimeout = cmp.Or(c.ReadTimeout, 30*time.Second)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, time.Minute)
+	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
+	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, 32<<10)
+	c.MaxConns = cmp.Or(c.MaxConns, conns.MaxFiles()/2)
 	if c.TLS != nil {
 		c.TLS = c.TLS.Clone()
 		c.TLS.DynamicRecordSizingDisabled = true // otherwise the first responses are split, and each part costs a system call
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c
-}
-
-func setDefault[T int | int64 | time.Duration](field *T, value T) {
-	if *field == 0 {
-		*field = value
-	}
 }
 
 // validate returns an error for the first invalid field. Call it after withDefaults.

@@ -50,8 +50,7 @@ func (c *cursor) encode() string {
 		parts = append(parts, c.delimiter)
 	}
 	for _, part := range parts {
-		b = binary.AppendUvarint(b, uint64(len(part)))
-		b = append(b, part...)
+		b = codec.AppendBytes(b, []byte(part))
 	}
 	b = binary.BigEndian.AppendUint32(b, codec.Checksum(b))
 	return base64.RawURLEncoding.EncodeToString(b)
@@ -62,28 +61,16 @@ func decodeCursor(text string) (*cursor, error) {
 	if len(text) > maxCursorBytes {
 		return nil, errBadCursor
 	}
-	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) < 2+4 {
+	b, _ := base64.RawURLEncoding.DecodeString(text)
+	d := codec.NewDecoder(b)
+	_, flags := d.Byte(), d.Byte()
+	c := &cursor{keysOnly: flags&cursorKeysOnly != 0, reverse: flags&cursorReverse != 0}
+	c.prefix, c.start, c.end, c.position = string(d.Bytes()), string(d.Bytes()), string(d.Bytes()), d.Bytes()
+	if flags&cursorFolds != 0 {
+		c.delimiter = string(d.Bytes())
+	}
+	if c.encode() != text { // finds every error above, and a wrong version, flag, checksum or length
 		return nil, errBadCursor
-	}
-	body := b[:len(b)-4]
-	c := &cursor{keysOnly: body[1]&cursorKeysOnly != 0, reverse: body[1]&cursorReverse != 0}
-	parts, count := [5]string{}, 4
-	if body[1]&cursorFolds != 0 {
-		count = 5
-	}
-	rest := body[2:]
-	for i := range count {
-		length, n := binary.Uvarint(rest)
-		if n <= 0 || length > uint64(len(rest)-n) {
-			return nil, errBadCursor
-		}
-		parts[i], rest = string(rest[n:n+int(length)]), rest[n+int(length):]
-	}
-	c.prefix, c.start, c.end, c.position = parts[0], parts[1], parts[2], []byte(parts[3])
-	c.delimiter = parts[4]
-	if c.encode() != text {
-		return nil, errBadCursor // a wrong checksum, version or flag, trailing bytes, or another encoding of the same cursor
 	}
 	return c, nil
 }

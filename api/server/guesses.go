@@ -50,10 +50,7 @@ func (g *guesses) refuse(r *http.Request, err error) error {
 
 // clientNet returns the client's address from Request.RemoteAddr, and for IPv6 its /64, since one client has all addresses in that.
 func clientNet(remoteAddr string) netip.Prefix {
-	addr, err := netip.ParseAddrPort(remoteAddr)
-	if err != nil {
-		return netip.Prefix{} // only in tests
-	}
+	addr, _ := netip.ParseAddrPort(remoteAddr) // fails only in tests; the result is then the zero prefix
 	ip, bits := addr.Addr().Unmap().WithZone(""), 64
 	if ip.Is4() {
 		bits = 32

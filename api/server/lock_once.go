@@ -24,14 +24,12 @@ func (h *lockHandler) acquireOnce(ctx context.Context, c echo.Context, name []by
 	if err != nil {
 		return api.Lock{}, err
 	}
-	stored, err := h.txns.Recall(ctx, key)
-	if ignoresKey(err) {
+	switch stored, err := h.txns.Recall(ctx, key); {
+	case ignoresKey(err):
 		return api.Lock{}, err
-	}
-	if err != nil {
+	case err != nil:
 		return api.Lock{}, txnError(err, false)
-	}
-	if stored != nil {
+	case stored != nil:
 		return h.acquiredBefore(ctx, c, name, stored)
 	}
 	lock, err := h.awaitLock(ctx, name, req, key)

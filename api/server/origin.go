@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/http"
@@ -35,20 +36,13 @@ func newOrigins(cfg *Config) (*origins, error) {
 func (o *origins) check(r *http.Request) error {
 	if err := o.protection.Check(r); err != nil {
 		return fmt.Errorf("%w: web pages of %s may not change data; permit an origin with --allow-origin",
-			api.ErrForbidden, originOf(r))
+			api.ErrForbidden, cmp.Or(r.Header.Get("Origin"), "another site"))
 	}
 	if o.local && !o.isAllowedHost(r.Host) {
 		return fmt.Errorf("%w: this node does not serve host name %q; permit a name with --allow-host",
 			api.ErrForbidden, r.Host)
 	}
 	return nil
-}
-
-func originOf(r *http.Request) string {
-	if origin := r.Header.Get("Origin"); origin != "" {
-		return origin
-	}
-	return "another site"
 }
 
 // isAllowedHost reports whether host is an IP address, localhost or an allowed name, with or without a port.

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/labstack/echo/v4"
-
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"

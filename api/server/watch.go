@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ringkv/ringkv/api"
@@ -68,12 +67,12 @@ func (h *watchHandler) watch(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	conn, err := h.hijack(c)
+	conn, err := h.hijack(c, w)
 	if err != nil {
 		w.Close()
 		return err
 	}
-	go h.streamWatch(conn, w, h.access.credential(c.Request()))
+	go h.streamWatch(conn, h.access.credential(c.Request()))
 	return nil
 }
 

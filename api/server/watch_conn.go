@@ -21,6 +21,7 @@ import (
 // (TestIdleWatchersAreCheap).
 type watchConn struct {
 	h       *watchHandler
+	watch   Watch
 	conn    net.Conn
 	chunked bool   // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
 	origin  string // see originLines
@@ -30,7 +31,7 @@ type watchConn struct {
 const watchUnsent = 32 << 10
 
 // hijack takes a request's connection from net/http. The caller must close it, and then call conns.End.
-func (h *watchHandler) hijack(c echo.Context) (*watchConn, error) {
+func (h *watchHandler) hijack(c echo.Context, w Watch) (*watchConn, error) {
 	h.conns.Begin() // in addition to that of net/http, which ends with Hijack
 	conn, _, err := c.Response().Hijack()
 	if err != nil {
@@ -41,7 +42,7 @@ func (h *watchHandler) hijack(c echo.Context) (*watchConn, error) {
 	if open := conns.Of(c.Request().Context()); open != nil {
 		open.LimitUnsent(watchUnsent)
 	}
-	return &watchConn{h: h, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
+	return &watchConn{h: h, watch: w, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
 }
 
 // originLines returns the header lines that Server.handle has set: those for CORS, and the cluster.

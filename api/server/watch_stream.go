@@ -8,26 +8,18 @@ import (
 	"github.com/ringkv/ringkv/cluster/watch"
 )
 
-// watchStream sends the events of a watch as text/event-stream.
-type watchStream struct {
-	h     *watchHandler
-	watch Watch
-	conn  *watchConn
-}
-
-// streamWatch sends events until the watch ends, the client disconnects or the server stops. It sends the end of the
-// chunked response only after a regular end; otherwise clients could not detect an error.
-func (h *watchHandler) streamWatch(conn *watchConn, w Watch, credential string) {
+// streamWatch sends events as text/event-stream until the watch ends, the client disconnects or the server stops. It sends the end of
+// the chunked response only after a regular end; otherwise clients could not detect an error.
+func (h *watchHandler) streamWatch(conn *watchConn, credential string) {
 	defer h.conns.End()
-	defer w.Close()
+	defer conn.watch.Close()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	defer context.AfterFunc(h.waitCtx, func() { cancel(errStopped) })()
 	defer conn.awaitDisconnect(h.ctx, func() { cancel(errDisconnected) })()
 	defer h.access.whileValid(credential, func() { cancel(errRevoked) })()
 	defer h.recoverPanic()
-	st := watchStream{h: h, watch: w, conn: conn}
-	err := st.run(ctx)
+	err := conn.run(ctx)
 	if err == nil {
 		err = conn.end()
 	}
@@ -40,22 +32,22 @@ func (h *watchHandler) streamWatch(conn *watchConn, w Watch, credential string) 
 var errDisconnected = errors.New("the client has disconnected")
 
 // run returns nil after a regular end of the stream.
-func (st *watchStream) run(ctx context.Context) error {
-	if err := st.conn.writeHeader(); err != nil {
+func (l *watchConn) run(ctx context.Context) error {
+	if err := l.writeHeader(); err != nil {
 		return err
 	}
-	if err := st.position(api.EventReady); err != nil {
+	if err := l.position(api.EventReady); err != nil {
 		return err
 	}
 	for {
-		e, err := st.watch.Next(ctx, heartbeatInterval)
+		e, err := l.watch.Next(ctx, heartbeatInterval)
 		switch {
 		case err != nil:
-			return st.end(ctx, err)
+			return l.sendReason(ctx, err)
 		case e == nil:
-			err = st.heartbeat()
+			err = l.heartbeat()
 		default:
-			err = st.events(ctx, e)
+			err = l.events(ctx, e)
 		}
 		if err != nil {
 			return err
@@ -63,47 +55,47 @@ func (st *watchStream) run(ctx context.Context) error {
 	}
 }
 
-// end sends the reason for the end of the watch, if the client can still receive it.
-func (st *watchStream) end(ctx context.Context, err error) error {
+// sendReason sends the reason for the end of the watch, if the client can still receive it.
+func (l *watchConn) sendReason(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, watch.ErrLagged):
-		return st.position(api.EventLagged)
+		return l.position(api.EventLagged)
 	case errors.Is(err, watch.ErrClosed), errors.Is(context.Cause(ctx), errStopped):
-		return st.heartbeat() // the node stops: send the cursor to continue from
+		return l.heartbeat() // the node stops: send the cursor to continue from
 	}
 	return err
 }
 
 // events sends an event, together with those that are already available after it.
-func (st *watchStream) events(ctx context.Context, e *watch.Event) error {
-	buf := st.h.bodies.buffer()
-	defer st.h.bodies.release(buf)
+func (l *watchConn) events(ctx context.Context, e *watch.Event) error {
+	buf := l.h.bodies.buffer()
+	defer l.h.bodies.release(buf)
 	*buf = beginChunk(*buf)
 	for e != nil {
-		encoded := e.Encoded(st.h.encodeChange)
+		encoded := e.Encoded(l.h.encodeChange)
 		if len(encoded) > sharedEvent {
-			return st.conn.send(*buf, encoded, appendID(nil, st.watch.Cursor()))
+			return l.send(*buf, encoded, appendID(nil, l.watch.Cursor()))
 		}
-		*buf = appendID(append(*buf, encoded...), st.watch.Cursor())
+		*buf = appendID(append(*buf, encoded...), l.watch.Cursor())
 		if len(*buf) >= watchChunk {
 			break
 		}
 		var err error
-		if e, err = st.watch.Next(ctx, 0); err != nil {
+		if e, err = l.watch.Next(ctx, 0); err != nil {
 			break // the next call returns the error again
 		}
 	}
-	return st.conn.send(*buf, nil, nil)
+	return l.send(*buf, nil, nil)
 }
 
 // heartbeat sends a comment and the current cursor.
-func (st *watchStream) heartbeat() error {
-	return st.conn.send(appendID(append(beginChunk(nil), ": \n"...), st.watch.Cursor()), nil, nil)
+func (l *watchConn) heartbeat() error {
+	return l.send(appendID(append(beginChunk(nil), ": \n"...), l.watch.Cursor()), nil, nil)
 }
 
-func (st *watchStream) position(event string) error {
-	cursor := st.watch.Cursor()
+func (l *watchConn) position(event string) error {
+	cursor := l.watch.Cursor()
 	data := mustJSON(api.WatchPosition{Cursor: cursor})
 	b := append(append(append(beginChunk(nil), "event: "+event+"\ndata: "...), data...), '\n')
-	return st.conn.send(appendID(b, cursor), nil, nil)
+	return l.send(appendID(b, cursor), nil, nil)
 }

@@ -27,7 +27,7 @@ type idleConn struct {
 	since   time.Time
 	conn    *conn // with its state
 	state   uint64
-	netHTTP net.Conn //
+	netHTTP net.Conn
 }
 
 // record tracks the state of a connection that net/http serves.
@@ -37,16 +37,13 @@ func (i *idleConns) record(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew: // was added before, if it is handed over
 	case http.StateActive:
-		i.addUnheard(conn)
+		i.unheard[conn] = struct{}{}
 	default:
 		delete(i.unheard, conn)
 	}
 	if state != http.StateIdle {
 		delete(i.netHTTP, conn)
 		return
-	}
-	if i.netHTTP == nil {
-		i.netHTTP = make(map[net.Conn]time.Time)
 	}
 	i.netHTTP[conn] = time.Now()
 }
@@ -55,14 +52,6 @@ func (i *idleConns) record(conn net.Conn, state http.ConnState) {
 func (i *idleConns) handOver(conn net.Conn) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.addUnheard(conn)
-}
-
-// addUnheard adds to unheard. The caller must hold mu.
-func (i *idleConns) addUnheard(conn net.Conn) {
-	if i.unheard == nil {
-		i.unheard = make(map[net.Conn]struct{})
-	}
 	i.unheard[conn] = struct{}{}
 }
 

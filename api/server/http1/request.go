@@ -174,37 +174,24 @@ func needsNetHTTP(name string) bool {
 }
 
 // isToken reports whether s is a valid field name (RFC 9110, 5.6.2).
-func isToken(s string) bool {
-	for i := range len(s) {
-		if !isAlphanumeric(s[i]) && strings.IndexByte("-!#$%&'*+.^_`|~", s[i]) < 0 {
-			return false
-		}
-	}
-	return s != ""
-}
+func isToken(s string) bool { return isWord(s, "-!#$%&'*+.^_`|~") }
 
 // isText reports whether s has no control characters except tabs.
 func isText(s string) bool {
-	for i := range len(s) {
-		if s[i] < ' ' && s[i] != '\t' || s[i] == 0x7f {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
 }
 
 // isHost reports whether s looks like a host with an optional port. net/http handles unusual ones.
-func isHost(s string) bool {
-	for i := range len(s) {
-		if !isAlphanumeric(s[i]) && strings.IndexByte(".:-_[]", s[i]) < 0 {
+func isHost(s string) bool { return isWord(s, ".:-_[]") }
+
+// isWord reports whether s is not empty and has only letters, digits and the given symbols.
+func isWord(s, symbols string) bool {
+	for _, b := range []byte(s) {
+		if !('a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9') && strings.IndexByte(symbols, b) < 0 {
 			return false
 		}
 	}
 	return s != ""
-}
-
-func isAlphanumeric(b byte) bool {
-	return 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9'
 }
 
 // body is the complete body of a request.

@@ -37,10 +37,7 @@ const responseBufferSize = 4 << 10
 // begin prepares for the response to a request with this method.
 func (w *responseWriter) begin(method string) {
 	clear(w.header)
-	w.method, w.status, w.length, w.body = method, 0, -1, 0
-	w.typeKnown, w.hasDate, w.close, w.closing, w.headEnded = false, false, false, false, false
-	w.heldBody, w.err = nil, nil
-	w.buffer = w.conn.server.buffer()
+	*w = responseWriter{conn: w.conn, header: w.header, method: method, length: -1, buffer: w.conn.server.buffer()}
 	w.out = (*w.buffer)[:0]
 }
 

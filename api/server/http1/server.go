@@ -3,8 +3,10 @@ package http1
 import (
 	"context"
 	"log"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +40,7 @@ type Server struct {
 // codings.
 func New(server *http.Server, simple func(method, target string) bool) *Server {
 	s := &Server{http: server, simple: simple, connState: server.ConnState, conns: make(map[*conn]struct{})}
+	s.idle.netHTTP, s.idle.unheard = make(map[net.Conn]time.Time), make(map[net.Conn]struct{})
 	if s.connState == nil {
 		s.connState = func(net.Conn, http.ConnState) {}
 	}
@@ -96,10 +99,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // listeners. Closing thousands of connections takes time, and new clients must be refused meanwhile instead of being
 // accepted and closed.
 func (s *Server) closeIdle() {
-	s.mu.Lock()
-	conns := s.all()
-	s.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range s.all() {
 		c.closeIdle(c.state.Load())
 	}
 }
@@ -108,21 +108,18 @@ func (s *Server) closeIdle() {
 func (s *Server) Close() error {
 	s.mu.Lock()
 	s.stopping.Store(true)
-	conns := s.all()
 	s.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range s.all() {
 		c.closeNow()
 	}
 	return s.http.Close()
 }
 
-// all returns the connections. The caller must hold mu.
+// all returns the connections.
 func (s *Server) all() []*conn {
-	conns := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		conns = append(conns, c)
-	}
-	return conns
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.conns))
 }
 
 // buffer returns a buffer for a response, which must be put back into buffers.

@@ -41,9 +41,10 @@ type Limiter struct {
 	waiting   []*Open    // in order of arrival
 }
 
-// Open is one open connection.
+// Open is an open connection. It tells its Limiter what happens to it.
 type Open struct {
 	net.Conn
+	limiter  *Limiter
 	isClient atomic.Bool
 	heard    atomic.Bool // a stranger has sent something that is not answered yet
 
@@ -97,7 +98,7 @@ func (l *Limiter) Metrics() []metric.Sample {
 
 // add adds a new connection as a stranger. There must be room.
 func (l *Limiter) add(accepted net.Conn) *Open {
-	c := &Open{Conn: accepted}
+	c := &Open{Conn: accepted, limiter: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.addStranger(c)

@@ -46,7 +46,7 @@ func (l *boundedListener) makeRoom() bool {
 			return true
 		case old != nil:
 			l.limiter.evicted.Add(1)
-			_ = trackedConn{old, l.limiter}.Close()
+			_ = old.Close()
 			continue
 		}
 		select {
@@ -75,21 +75,15 @@ func (l *boundedListener) Close() error {
 
 // track adds an accepted connection to the strangers.
 func (l *Limiter) track(accepted net.Conn) net.Conn {
-	tracked := trackedConn{l.add(accepted), l}
+	tracked := l.add(accepted)
 	if tcp, ok := accepted.(*net.TCPConn); ok {
 		return &trackedTCP{tcp, tracked}
 	}
-	return &tracked
-}
-
-// trackedConn tells the Limiter what happens to a connection.
-type trackedConn struct {
-	*Open
-	limiter *Limiter
+	return tracked
 }
 
 // Read implements net.Conn.
-func (c trackedConn) Read(b []byte) (int, error) {
+func (c *Open) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 && !c.heard.Load() {
 		c.heard.Store(true)
@@ -98,19 +92,19 @@ func (c trackedConn) Read(b []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (c trackedConn) Close() error {
+func (c *Open) Close() error {
 	err := c.Conn.Close()
-	c.limiter.remove(c.Open)
+	c.limiter.remove(c)
 	return err
 }
 
 // LocalAddr implements net.Conn. Contexts of requests have the address, and so the connection.
-func (c trackedConn) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(), c.Open} }
+func (c *Open) LocalAddr() net.Addr { return &connAddr{c.Conn.LocalAddr(), c} }
 
 // trackedTCP has all methods of a TCP connection: http1 needs its socket, and net.Buffers writes several buffers at once.
 type trackedTCP struct {
 	*net.TCPConn
-	tracked trackedConn
+	tracked *Open
 }
 
 // Read implements net.Conn.
