@@ -32,7 +32,7 @@
 //   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
 //     without log data overtake the others. raft tolerates delay and reordering.
 //   - A replica gets no ticks while it installs a snapshot of raft. That only delays its campaign.
-//   - A follower on a sick node gets every third tick (worker.tickReplica). That delays its campaign, and its vote against a silent leader.
+//   - A follower on a sick node gets every third tick (tickReplica). That delays its campaign, and its vote against a silent leader.
 //   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
 //   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
 //     these messages.

@@ -53,7 +53,7 @@ func (w *Worker) applyEntry(g *group, e *raftpb.Entry) error {
 	w.applier.collect(g, e, &res)
 	switch res.Status {
 	case command.StatusRestored:
-		w.restoring.Store(true) // before readers can see a part of the backup
+		w.backup.partial.Store(true) // before readers can see a part of the backup
 	case command.StatusChecked: // the batch must end with the entry that asks for a hash of the state
 		if err = w.commitBatch(); err == nil && w.cfg.OnCheck != nil {
 			w.cfg.OnCheck(g.id, e.GetIndex())
@@ -70,11 +70,11 @@ func (w *Worker) commitBatch() error {
 		return err
 	}
 	if len(done.restored) > 0 {
-		w.noteRestored(done.restored)
+		w.backup.noteSteps(w.replicas.sorted, done.restored)
 	}
-	w.sync.dirty = true
+	w.disk.sync.dirty = true
 	if done.confChanged {
-		if err := w.syncEngine(); err != nil {
+		if err := w.Sync(); err != nil {
 			return err
 		}
 	}

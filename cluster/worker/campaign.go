@@ -2,17 +2,32 @@ package worker
 
 import (
 	"cmp"
+	"log/slog"
 	"math"
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 const (
 	campaignTicks      = 3 // how long one voter campaigns before it is the next one's turn
 	firstElectionTicks = 2 // ticks that the first election may take; each later one may take twice as long
 )
+
+// elections decides when the replicas of a node campaign before their election timeout, and to whom its leaders hand over. It only
+// chooses among what raft allows, so safety does not depend on it.
+type elections struct {
+	*moment
+	node                          ring.NodeID
+	electionTicks, heartbeatTicks int
+	placement                     *placement
+	logger                        *slog.Logger
+
+	reach      Reachability
+	reachSince int // tick of the last change
+}
 
 // leaderLost schedules campaigns in a group whose leader's node has disconnected, or whose leader has sent nothing since this node
 // started. So the group need not wait for the election timeout. The voters on other nodes campaign in turn. If a majority still hears the
@@ -57,14 +72,14 @@ const unknownNode ring.NodeID = math.MaxUint32
 
 // awaitLeaders is called when the node starts. If the leader of a group sends nothing within a heartbeat interval, the whole cluster
 // has probably restarted, and the voters campaign in turn. In a new cluster nobody leads, so they begin at once.
-func (w *Worker) awaitLeaders() {
-	for _, g := range w.sorted {
-		wait := w.cfg.HeartbeatTicks + 1
-		if state, _ := w.log.HardState(g.id); state.Term == firstTerm && state.Vote == 0 {
+func (e *elections) awaitLeaders(groups []*group, log *raftlog.Log) {
+	for _, g := range groups {
+		wait := e.heartbeatTicks + 1
+		if state, _ := log.HardState(g.id); state.Term == firstTerm && state.Vote == 0 {
 			wait = 0
 		}
 		g.leaderLost = leaderLost{
-			node: unknownNode, term: g.rep.Term(), from: w.ticks + wait, until: w.ticks + w.cfg.ElectionTicks, electionTicks: firstElectionTicks,
+			node: unknownNode, term: g.rep.Term(), from: e.ticks + wait, until: e.ticks + e.electionTicks, electionTicks: firstElectionTicks,
 		}
 	}
 }
@@ -72,7 +87,7 @@ func (w *Worker) awaitLeaders() {
 // NodeDisconnected reports that the connection to a node broke. Groups that the node led elect another leader. Groups that this
 // node leads do not count on the node for a reconfiguration until it answers again.
 func (w *Worker) NodeDisconnected(id ring.NodeID) {
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.install == nil && g.rep.Leading() {
 			g.rep.NodeDisconnected(id)
 		}
@@ -90,7 +105,7 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 			continue
 		}
 		g.rep.ForgetLeader()
-		w.campaign(g)
+		w.elections.campaign(g)
 		g.schedule()
 	}
 }
@@ -98,7 +113,7 @@ func (w *Worker) NodeDisconnected(id ring.NodeID) {
 // NodeConnected reports that the connection to a node was re-established. If the node still leads, its next heartbeat says so.
 // So the campaigns pause for one heartbeat interval.
 func (w *Worker) NodeConnected(id ring.NodeID) {
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.leaderLost.node == id {
 			g.leaderLost.reconnected, g.leaderLost.from = true, w.ticks+w.cfg.HeartbeatTicks+1
 		}
@@ -109,26 +124,26 @@ func (w *Worker) NodeConnected(id ring.NodeID) {
 //
 // Voters may notice the loss at different ticks, campaign at the same time, and split the votes. So the turns start anew with
 // each new term, after time for the election to end.
-func (w *Worker) tickLeaderLost(g *group) {
+func (e *elections) tickLeaderLost(g *group) {
 	l, lead := &g.leaderLost, g.rep.Leader()
 	switch {
 	case l.node == 0:
-	case w.ticks >= l.until, lead != 0 && (lead.Node() != l.node || l.reconnected):
+	case e.ticks >= l.until, lead != 0 && (lead.Node() != l.node || l.reconnected):
 		*l = leaderLost{}
 	case lead != 0: // a message that the lost leader had sent before has arrived late
 		g.rep.ForgetLeader()
-		w.campaign(g)
+		e.campaign(g)
 	case g.rep.Term() != l.term:
-		l.term, l.from, l.electionTicks = g.rep.Term(), w.ticks+l.electionTicks, 2*l.electionTicks
+		l.term, l.from, l.electionTicks = g.rep.Term(), e.ticks+l.electionTicks, 2*l.electionTicks
 	default:
-		w.campaign(g)
+		e.campaign(g)
 	}
 }
 
 // campaign starts an election if it is this replica's turn. It repeats that at every tick of the turn: voters that have not
 // noticed the loss yet, even if only for a millisecond, refuse their vote. Sick nodes get no turn if the others suffice.
-func (w *Worker) campaign(g *group) {
-	if g.leaderLost.campaigner(w.ticks, w.neededVoters(g), w.rankedTarget(g.id).Voters) == g.rep.ID() {
+func (e *elections) campaign(g *group) {
+	if g.leaderLost.campaigner(e.ticks, e.neededVoters(g), e.placement.rankedTarget(g.id).Voters) == g.rep.ID() {
 		g.rep.Campaign()
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -42,8 +43,8 @@ func (c *Clock) follow(stamp, applied command.Millis, t time.Duration) {
 }
 
 // followClocks follows the stamps of entries that are appended to a group's log. It cannot wait until they are applied, since a
-// new leader stamps entries before it has applied its whole log.
-func (w *Worker) followClocks(g *group, entries []*raftpb.Entry) {
+// new leader stamps entries before it has applied its whole log. It reports whether another leader's entry has a client's write.
+func (g *group) followClocks(entries []*raftpb.Entry) (clientWrite bool) {
 	own := uint64(0)
 	if g.rep.Leading() {
 		own = g.rep.Term()
@@ -53,7 +54,8 @@ func (w *Worker) followClocks(g *group, entries []*raftpb.Entry) {
 		if e.GetType() != raftpb.EntryNormal || !ok || e.GetTerm() == own {
 			continue
 		}
-		g.clock.follow(stamp, g.part.Meta().Clock, w.now)
-		w.janitor.noteEntry(g, e)
+		g.clock.follow(stamp, g.part.Meta().Clock, g.host.now)
+		clientWrite = clientWrite || g.id != ring.MetaPartition && command.NeedsSpace(e.GetData())
 	}
+	return clientWrite
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -13,12 +14,12 @@ import (
 )
 
 // State returns members and placement as this node has applied them, nil before the first.
-func (w *Worker) State() *meta.State { return w.state }
+func (w *Worker) State() *meta.State { return w.placement.state }
 
 // readState loads members, placement and feature level from the metadata partition. If that is damaged, the node goes on with what it
 // knows until the replica is restored.
 func (w *Worker) readState() error {
-	g := w.groups[ring.MetaPartition]
+	g := w.replicas.groups[ring.MetaPartition]
 	if g == nil {
 		return nil
 	}
@@ -31,7 +32,7 @@ func (w *Worker) readState() error {
 }
 
 func (w *Worker) loadState() error {
-	v := w.engine.View()
+	v := w.cfg.Engine.View()
 	defer v.Close()
 	item, err := storage.Get(v, ring.MetaPartition, []byte(meta.Key))
 	if errors.Is(err, engine.ErrNotFound) {
@@ -44,34 +45,56 @@ func (w *Worker) loadState() error {
 	if err != nil {
 		return err
 	}
-	if w.state != nil && w.state.Replicas != s.Replicas {
+	if w.placement.state != nil && w.placement.state.Replicas != s.Replicas {
 		// The metadata group goes first: operators see only the partitions move, and rely on the new number once these have arrived.
-		w.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
+		w.replicas.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
 	}
-	w.state = s
+	w.placement.state = s
 	if w.cfg.OnState != nil {
 		w.cfg.OnState(s)
 	}
-	return w.readLevel(v)
+	item, err = storage.Get(v, ring.MetaPartition, []byte(meta.UpgradeKey))
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read upgrade state: %w", err)
+	}
+	u, err := meta.DecodeUpgrade(item.Value)
+	if err != nil {
+		return err
+	}
+	return w.Raise(u.Level)
 }
 
-func (w *Worker) target(p ring.PartitionID) replica.Target {
-	if w.state == nil {
+// placement is where the replicas of each group belong, and which of them should lead.
+type placement struct {
+	state   *meta.State   // nil before the first
+	lowDisk []ring.NodeID // nodes whose disks are nearly full
+	advice  leaders.Advice
+}
+
+func (pl *placement) target(p ring.PartitionID) replica.Target {
+	if pl.state == nil {
 		return replica.Target{}
 	}
-	t := w.state.Target(p)
+	t := pl.state.Target(p)
 	if p == ring.MetaPartition {
-		t = w.state.MetaTarget()
+		t = pl.state.MetaTarget()
 	}
-	t.LowDisk = w.lowDisk
+	t.LowDisk = pl.lowDisk
 	return t
 }
 
-func (w *Worker) preferredLeader(p ring.PartitionID) replica.ID {
-	if w.state == nil {
-		return 0
-	}
-	if t := w.rankedTarget(p); len(t.Voters) > 0 {
+// rankedTarget returns the group's target with its voters in the order in which they should lead.
+func (pl *placement) rankedTarget(p ring.PartitionID) replica.Target {
+	t := pl.target(p)
+	t.Voters, t.Avoid = leaders.Rank(pl.advice, p, t.Voters), pl.advice.Sick
+	return t
+}
+
+func (pl *placement) preferredLeader(p ring.PartitionID) replica.ID {
+	if t := pl.rankedTarget(p); len(t.Voters) > 0 {
 		return t.Voters[0]
 	}
 	return 0
@@ -100,7 +123,7 @@ func (e *NewerClusterError) Error() string {
 }
 
 // Level returns the feature level that this node has adopted.
-func (w *Worker) Level() feature.Level { return w.log.Level() }
+func (w *Worker) Level() feature.Level { return w.cfg.Log.Level() }
 
 // Raise adopts a feature level. After that, an older build refuses this node's data directory. A *NewerClusterError changes
 // nothing. Any other error is final.
@@ -111,36 +134,20 @@ func (w *Worker) Raise(level feature.Level) error {
 	if level <= w.Level() {
 		return nil
 	}
-	if err := w.log.Raise(level); err != nil {
+	if err := w.cfg.Log.Raise(level); err != nil {
 		w.err = err
 		return err
 	}
-	w.logger.Info("adopted a higher feature level of the cluster", "level", level)
-	for _, g := range w.groups {
+	w.cfg.Logger.Info("adopted a higher feature level of the cluster", "level", level)
+	for _, g := range w.replicas.groups {
 		g.recordTTLs()
 	}
-	w.notifyLevel()
+	w.cfg.reportLevel()
 	return nil
 }
 
-func (w *Worker) notifyLevel() {
-	if w.cfg.OnLevel != nil {
-		w.cfg.OnLevel(w.Level())
+func (c *Config) reportLevel() {
+	if c.OnLevel != nil {
+		c.OnLevel(c.Log.Level())
 	}
-}
-
-// readLevel adopts the feature level in the metadata partition.
-func (w *Worker) readLevel(r engine.Reader) error {
-	item, err := storage.Get(r, ring.MetaPartition, []byte(meta.UpgradeKey))
-	if errors.Is(err, engine.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("read upgrade state: %w", err)
-	}
-	u, err := meta.DecodeUpgrade(item.Value)
-	if err != nil {
-		return err
-	}
-	return w.Raise(u.Level)
 }

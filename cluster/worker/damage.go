@@ -18,13 +18,13 @@ import (
 
 // MarkDamaged marks the replica of p as damaged, durably. It stays so until its state is replaced, or until UnmarkDamaged.
 func (w *Worker) MarkDamaged(p ring.PartitionID) {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil || g.installing() {
 		return
 	}
-	if w.cfg.Losses != nil && !w.hasLoss(p) {
+	if w.cfg.Losses != nil && !w.replicas.hasLoss(p) {
 		if err := w.cfg.Losses.RecordLost(layout.DamageMark(p)); err != nil {
-			w.logger.Warn("the mark of a damaged replica is not stored", "partition", p, "err", err)
+			w.cfg.Logger.Warn("the mark of a damaged replica is not stored", "partition", p, "err", err)
 		}
 	}
 	w.Distrust(p)
@@ -32,7 +32,7 @@ func (w *Worker) MarkDamaged(p ring.PartitionID) {
 
 // Distrust treats the replica of p as damaged until its state is replaced or the node restarts.
 func (w *Worker) Distrust(p ring.PartitionID) {
-	if g := w.groups[p]; g != nil {
+	if g := w.replicas.groups[p]; g != nil {
 		g.distrust()
 	}
 }
@@ -47,19 +47,23 @@ func (g *group) distrust() {
 // UnmarkDamaged takes MarkDamaged back after the caller has verified all of the replica. It changes nothing if the engine has lost
 // keys of p.
 func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil || g.installing() || g.healthy() {
 		return
 	}
 	if w.cfg.Losses != nil {
 		if err := w.cfg.Losses.ForgetLost(layout.DamageMark(p)); err != nil {
-			w.logger.Warn("the mark of a damaged replica is not removed", "partition", p, "err", err)
+			w.cfg.Logger.Warn("the mark of a damaged replica is not removed", "partition", p, "err", err)
 		}
 	}
 	switch {
-	case w.hasLoss(p):
+	case w.replicas.hasLoss(p):
 	case g.halted():
-		w.err = cmp.Or(w.err, w.reopen(g))
+		err := w.replicas.reopen(g)
+		if err == nil && p == ring.MetaPartition {
+			err = w.readState()
+		}
+		w.err = cmp.Or(w.err, err)
 	default:
 		g.rep.SetCondition(replica.Healthy)
 		g.handOver()
@@ -68,7 +72,7 @@ func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
 
 // Damaged reports whether this node has a replica of p that is damaged or halted.
 func (w *Worker) Damaged(p ring.PartitionID) bool {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	return g != nil && !g.healthy()
 }
 
@@ -144,17 +148,17 @@ func (g *group) verifyKeys(data []byte) (err error) {
 
 // openHalted starts a replica whose state machine cannot be opened. If its Meta is lost too, it knows only what its log says: the
 // entries before the first one are committed.
-func (w *Worker) openHalted(id ring.PartitionID, rid replica.ID) (*group, error) {
-	v := w.engine.View()
+func (s *replicaSet) openHalted(id ring.PartitionID, rid replica.ID) (*group, error) {
+	v := s.cfg.Engine.View()
 	m, err := layout.ReadMeta(v, id)
 	v.Close()
-	if first := w.log.FirstIndex(id); err != nil || m.Applied+1 < first {
+	if first := s.cfg.Log.FirstIndex(id); err != nil || m.Applied+1 < first {
 		m = layout.Meta{Applied: first - 1}
-		if m.AppliedTerm, err = w.log.Term(id, m.Applied); err != nil {
+		if m.AppliedTerm, err = s.cfg.Log.Term(id, m.Applied); err != nil {
 			return nil, err
 		}
 	}
-	return w.start(id, rid, emptyPartition(id), m, replica.Halted)
+	return s.start(id, rid, emptyPartition(id), m, replica.Halted)
 }
 
 // emptyPartition stands in for the state machine of a halted replica: it has no keys, no locks and no work that is due.

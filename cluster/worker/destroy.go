@@ -22,8 +22,8 @@ type GCCandidate struct {
 // leader must confirm that it does not need them: the placement known here may be outdated.
 func (w *Worker) GCCandidates() []GCCandidate {
 	var out []GCCandidate
-	for _, g := range w.sorted {
-		if w.state != nil && !g.installing() && !g.rep.Leading() && !w.target(g.id).Holds(g.rep.ID()) {
+	for _, g := range w.replicas.sorted {
+		if w.placement.state != nil && !g.installing() && !g.rep.Leading() && !w.placement.target(g.id).Holds(g.rep.ID()) {
 			out = append(out, GCCandidate{Partition: g.id, Replica: g.rep.ID()})
 		}
 	}
@@ -33,44 +33,41 @@ func (w *Worker) GCCandidates() []GCCandidate {
 // DestroyReplica destroys the replica with this ID, if it exists. The caller must know from the group's leader that the replica
 // is no member and will not become one.
 func (w *Worker) DestroyReplica(p ring.PartitionID, id replica.ID) error {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil || g.rep.ID() != id || g.installing() {
 		return nil
 	}
-	return w.destroy(g)
+	return w.replicas.destroy(g)
 }
 
 // destroy writes a tombstone to the log and starts to delete the replica's data.
-func (w *Worker) destroy(g *group) error {
-	state, _ := w.log.HardState(g.id)
+func (s *replicaSet) destroy(g *group) error {
+	state, _ := s.cfg.Log.HardState(g.id)
 	state.Replica, state.Removed = uint64(g.rep.ID()), true
-	w.batch.Clear()
-	w.batch.SetHardState(g.id, state)
-	w.batch.Remove(g.id)
-	if err := w.log.Write(&w.batch, true); err != nil {
+	s.disk.batch.SetHardState(g.id, state)
+	s.disk.batch.Remove(g.id)
+	if err := s.disk.writeRecord(true); err != nil {
 		return fmt.Errorf("destroy replica of partition %d: %w", g.id, err)
 	}
-	w.closeGroup(g)
-	if w.cfg.Changes != nil {
-		w.cfg.Changes.Forget(g.id)
+	s.remove(g)
+	if s.cfg.Changes != nil {
+		s.cfg.Changes.Forget(g.id)
 	}
-	w.removeGroup(g)
-	w.logger.Debug("replica removed", "partition", g.id, "replica", g.rep.ID().String())
-	w.startDeletion(g.id)
+	s.cfg.Logger.Debug("replica removed", "partition", g.id, "replica", g.rep.ID().String())
+	s.startDeletion(g.id)
 	return nil
 }
 
-// removeGroup removes a group from all of the worker's lists.
-func (w *Worker) removeGroup(g *group) {
+// remove fails everything that waits for a replica, and takes it out of the set.
+func (s *replicaSet) remove(g *group) {
+	g.failPending()
 	g.removeReceived()
-	if w.cfg.States != nil {
-		w.cfg.States.ReplicaRemoved(g.id)
+	if s.cfg.States != nil {
+		s.cfg.States.ReplicaRemoved(g.id)
 	}
-	delete(w.groups, g.id)
-	w.sorted = without(w.sorted, g)
-	w.scheduled = without(w.scheduled, g)
-	w.janitor.expireAgain = without(w.janitor.expireAgain, g)
-	w.delayedGroups = without(w.delayedGroups, g)
+	delete(s.groups, g.id)
+	s.sorted = without(s.sorted, g)
+	s.onRemove(g)
 }
 
 // deletion deletes the data of a destroyed replica in steps.
@@ -80,41 +77,41 @@ type deletion struct {
 	wipe      wipe
 }
 
-func (w *Worker) deleting(p ring.PartitionID) bool {
-	return slices.ContainsFunc(w.deletions, func(d *deletion) bool { return d.partition == p })
+func (s *replicaSet) deleting(p ring.PartitionID) bool {
+	return slices.ContainsFunc(s.deletions, func(d *deletion) bool { return d.partition == p })
 }
 
-func (w *Worker) startDeletion(p ring.PartitionID) {
-	w.deletions = append(w.deletions, &deletion{partition: p, steps: snapshot.NewDropper(w.engine, p)})
+func (s *replicaSet) startDeletion(p ring.PartitionID) {
+	s.deletions = append(s.deletions, &deletion{partition: p, steps: snapshot.NewDropper(s.cfg.Engine, p)})
 }
 
 // resumeDeletion continues a deletion that a crash interrupted.
-func (w *Worker) resumeDeletion(p ring.PartitionID) error {
-	v := w.engine.View()
+func (s *replicaSet) resumeDeletion(p ring.PartitionID) error {
+	v := s.cfg.Engine.View()
 	defer v.Close()
 	marker, err := layout.ReadMarker(v, p)
 	m, metaErr := layout.ReadMeta(v, p)
 	if err = errors.Join(err, metaErr); errors.Is(err, engine.ErrCorrupt) || marker.Kind != layout.NoMarker || m.Applied > 0 {
-		w.startDeletion(p)
+		s.startDeletion(p)
 		return nil
 	}
 	return err
 }
 
-func (w *Worker) stepDeletions() error {
-	if len(w.deletions) == 0 {
+func (s *replicaSet) stepDeletions() error {
+	if len(s.deletions) == 0 {
 		return nil
 	}
-	d := w.deletions[0]
+	d := s.deletions[0]
 	done, err := d.steps.Step()
-	w.sync.dirty, w.sync.deletions = true, true
+	s.disk.sync.dirty, s.disk.sync.deletions = true, true
 	if done {
-		w.deletions = w.deletions[1:]
+		s.deletions = s.deletions[1:]
 		return nil
 	}
-	restart, err := d.wipe.mustRestart(w, d.partition, err)
+	restart, err := s.mustRestart(&d.wipe, d.partition, err)
 	if restart {
-		d.steps = snapshot.NewDropper(w.engine, d.partition)
+		d.steps = snapshot.NewDropper(s.cfg.Engine, d.partition)
 	}
 	return err
 }

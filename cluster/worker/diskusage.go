@@ -37,12 +37,12 @@ func (s DiskUsage) String() string {
 // SetDiskUsage sets the level of this node, and the nodes whose disks are nearly full, this one included. Those nodes transfer
 // their leaderships.
 func (w *Worker) SetDiskUsage(usage DiskUsage, lowDisk []ring.NodeID) {
-	changed := !slices.Equal(w.lowDisk, lowDisk)
-	w.diskUsage, w.lowDisk = usage, lowDisk
+	changed := !slices.Equal(w.placement.lowDisk, lowDisk)
+	w.diskUsage, w.placement.lowDisk = usage, lowDisk
 	if !changed {
 		return
 	}
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.rep.Leading() {
 			g.rep.SkipReconfigureDelay()
 		}
@@ -52,7 +52,7 @@ func (w *Worker) SetDiskUsage(usage DiskUsage, lowDisk []ring.NodeID) {
 // StoredBytes returns the size of all keys and values on this node.
 func (w *Worker) StoredBytes() uint64 {
 	var total uint64
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		total += g.part.Meta().Bytes
 	}
 	return total
@@ -61,12 +61,12 @@ func (w *Worker) StoredBytes() uint64 {
 // rejectsEntries reports whether a message has entries for which this node lacks disk space. The message is dropped. The leader
 // sends it again with every heartbeat interval. The metadata group always gets its entries: it is small, and every repair needs
 // it.
-func (w *Worker) rejectsEntries(p ring.PartitionID, m *raftpb.Message) bool {
-	if w.diskUsage < Tight || p == ring.MetaPartition || m.GetType() != raftpb.MsgApp {
+func (s DiskUsage) rejectsEntries(p ring.PartitionID, m *raftpb.Message) bool {
+	if s < Tight || p == ring.MetaPartition || m.GetType() != raftpb.MsgApp {
 		return false
 	}
 	return slices.ContainsFunc(m.GetEntries(), func(e *raftpb.Entry) bool {
 		plain := e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
-		return plain && (w.diskUsage == Full || command.NeedsSpace(e.GetData()))
+		return plain && (s == Full || command.NeedsSpace(e.GetData()))
 	})
 }

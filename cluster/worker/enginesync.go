@@ -21,22 +21,22 @@ type engineSync struct {
 }
 
 // Sync syncs the engine. It is called before an orderly shutdown. An error is final.
-func (w *Worker) Sync() error { return w.syncEngine() }
+func (w *Worker) Sync() error { return w.disk.syncEngine(w.replicas.sorted) }
 
 // syncEngine makes everything that was applied durable in the engine.
-func (w *Worker) syncEngine() error {
-	w.sync.due = false
-	if err := w.markLog(); err != nil {
-		return fmt.Errorf("store the position of the raft log: %w", err)
+func (d *durability) syncEngine(groups []*group) error {
+	d.sync.due = false
+	if err := d.markLog(); err != nil {
+		return err
 	}
-	if !w.sync.dirty && w.sync.running == nil {
+	if !d.sync.dirty && d.sync.running == nil {
 		return nil
 	}
-	if err := w.engine.Sync(); err != nil {
+	if err := d.engine.Sync(); err != nil {
 		return fmt.Errorf("sync state machines: %w", err)
 	}
-	w.sync.dirty, w.sync.deletions, w.sync.running = false, false, nil
-	for _, g := range w.sorted {
+	d.sync.dirty, d.sync.deletions, d.sync.running = false, false, nil
+	for _, g := range groups {
 		g.durable = g.part.Meta().Applied
 	}
 	return nil
@@ -50,42 +50,42 @@ type backgroundSyncer interface {
 }
 
 // syncInBackground starts a sync if it is due, or polls the running one. Only log compaction waits for it.
-func (w *Worker) syncInBackground() error {
-	if w.sync.running != nil {
-		return w.pollSync()
+func (d *durability) syncInBackground(groups []*group) error {
+	if d.sync.running != nil {
+		return d.pollSync(groups)
 	}
-	if !w.sync.due {
+	if !d.sync.due {
 		return nil
 	}
-	e, ok := w.engine.(backgroundSyncer)
+	e, ok := d.engine.(backgroundSyncer)
 	if !ok {
-		return w.syncEngine()
+		return d.syncEngine(groups)
 	}
-	w.sync.due = false
-	if err := w.markLog(); err != nil {
-		return fmt.Errorf("store the position of the raft log: %w", err)
+	d.sync.due = false
+	if err := d.markLog(); err != nil {
+		return err
 	}
-	if !w.sync.dirty {
+	if !d.sync.dirty {
 		return nil
 	}
-	w.sync.dirty, w.sync.running = false, e.StartSync()
-	for _, g := range w.sorted {
+	d.sync.dirty, d.sync.running = false, e.StartSync()
+	for _, g := range groups {
 		g.syncedTo = g.part.Meta().Applied
 	}
-	return w.pollSync()
+	return d.pollSync(groups)
 }
 
 // pollSync ends the background sync if it is done. A call of syncEngine in between has replaced it.
-func (w *Worker) pollSync() error {
-	done, err := w.sync.running()
+func (d *durability) pollSync(groups []*group) error {
+	done, err := d.sync.running()
 	if err != nil {
 		return fmt.Errorf("sync state machines: %w", err)
 	}
 	if !done {
 		return nil
 	}
-	w.sync.running = nil
-	for _, g := range w.sorted {
+	d.sync.running = nil
+	for _, g := range groups {
 		g.durable = max(g.durable, g.syncedTo)
 	}
 	return nil
@@ -93,19 +93,20 @@ func (w *Worker) pollSync() error {
 
 // markLog stores the number of the last durable log record in the engine. Open refuses a log that ends before it, since votes
 // and acknowledged entries may be missing.
-func (w *Worker) markLog() error {
-	record := w.log.Durable()
-	if record == w.sync.mark {
+func (d *durability) markLog() error {
+	record := d.log.Durable()
+	if record == d.sync.mark {
 		return nil
 	}
-	b := w.engine.Batch()
+	b := d.engine.Batch()
 	defer b.Discard()
-	if err := layout.SetDurableLogRecord(b, record); err != nil {
-		return err
+	err := layout.SetDurableLogRecord(b, record)
+	if err == nil {
+		err = b.Commit()
 	}
-	if err := b.Commit(); err != nil {
-		return err
+	if err != nil {
+		return fmt.Errorf("store the position of the raft log: %w", err)
 	}
-	w.sync.mark, w.sync.dirty = record, true
+	d.sync.mark, d.sync.dirty = record, true
 	return nil
 }

@@ -15,27 +15,28 @@ import (
 // A pass only waits if all its entries are prepares of one transaction, or commits. The wait ends after Config.GroupCommitDelay
 // or when anything else arrives. An acknowledgement ends it too, since it shows that another node's disk was faster.
 type groupCommit struct {
-	until  time.Duration      // end of the wait
-	groups []ring.PartitionID // reused memory
+	delay        time.Duration      // Config.GroupCommitDelay
+	until        time.Duration      // end of the wait
+	participants []ring.PartitionID // reused memory
 }
 
-// awaitGroupCommit reports whether the pass should wait. isNew is set for a pass that has not waited yet.
-func (w *Worker) awaitGroupCommit(isNew bool) bool {
-	if w.cfg.GroupCommitDelay == 0 || !w.expectsPrepares() {
+// waits reports whether a pass should wait. isNew is set for one that has not waited yet.
+func (c *groupCommit) waits(pass []groupReady, groups map[ring.PartitionID]*group, isNew bool, now time.Duration) bool {
+	if c.delay == 0 || !c.expectsPrepares(pass, groups) {
 		return false
 	}
 	if isNew {
-		w.groupCommit.until = w.now + w.cfg.GroupCommitDelay
+		c.until = now + c.delay
 	}
-	return w.now < w.groupCommit.until
+	return now < c.until
 }
 
 // expectsPrepares reports whether the pass has nothing but prepares of one transaction and commits, and this node expects more
 // prepares of the transaction.
-func (w *Worker) expectsPrepares() bool {
+func (c *groupCommit) expectsPrepares(pass []groupReady, groups map[ring.PartitionID]*group) bool {
 	var txn command.TxnID
-	for i := range w.pass {
-		r := &w.pass[i]
+	for i := range pass {
+		r := &pass[i]
 		if r.rd.MustSync && len(r.rd.Entries) == 0 || r.g.rep.Leading() && len(r.rd.Committed) > 0 {
 			return false // a candidate waits for a vote, or a client for an answer
 		}
@@ -43,18 +44,18 @@ func (w *Worker) expectsPrepares() bool {
 			if command.IsCommit(e.GetData()) {
 				continue // no client waits for it
 			}
-			id, groups, ok := command.PrepareParticipants(e.GetData(), w.groupCommit.groups[:0])
+			id, participants, ok := command.PrepareParticipants(e.GetData(), c.participants[:0])
 			if !ok || !txn.IsZero() && id != txn {
 				return false
 			}
-			txn, w.groupCommit.groups = id, groups
+			txn, c.participants = id, participants
 		}
 	}
 	if txn.IsZero() {
 		return false
 	}
-	for _, p := range w.groupCommit.groups {
-		if g := w.groups[p]; g != nil && g.install == nil && !g.inPass && !endsWith(g.rep, txn) {
+	for _, p := range c.participants {
+		if g := groups[p]; g != nil && g.install == nil && !g.inPass && !endsWith(g.rep, txn) {
 			return true
 		}
 	}

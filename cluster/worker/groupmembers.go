@@ -29,9 +29,9 @@ type GroupMembers struct {
 // belong. Others know the members of the rest: from their leaders, or from the placement. The metadata group is among them.
 func (w *Worker) GroupMembers() []GroupMembers {
 	var out []GroupMembers
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		leads := g.rep.Serving()
-		if !leads && g.rep.Leader() != 0 && w.isPlaced(g) {
+		if !leads && g.rep.Leader() != 0 && g.isPlaced() {
 			continue
 		}
 		m := GroupMembers{Partition: g.id, Leads: leads, Voters: nodesOf(g.rep.Conf().GetVoters())}
@@ -49,11 +49,11 @@ func (w *Worker) GroupMembers() []GroupMembers {
 }
 
 // isPlaced reports whether a group has exactly the members of its placement, as the replica here knows them.
-func (w *Worker) isPlaced(g *group) bool {
-	if w.state == nil {
+func (g *group) isPlaced() bool {
+	if g.host.placement.state == nil {
 		return true
 	}
-	conf, t := g.rep.Conf(), w.target(g.id)
+	conf, t := g.rep.Conf(), g.host.placement.target(g.id)
 	return len(conf.GetVotersOutgoing()) == 0 && onNodes(conf.GetVoters(), t.Voters) && onNodes(conf.GetLearners(), t.Learners)
 }
 

@@ -43,7 +43,7 @@ func (w *Worker) Hold(id uint64, limit time.Duration) (led []Led, ok bool) {
 		return nil, false
 	}
 	h.id, h.until = id, w.now+limit
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.id != ring.MetaPartition && g.install == nil && g.rep.Leading() {
 			led = append(led, Led{g.id, g.rep.Term(), g.clockNow()})
 		}
@@ -61,13 +61,13 @@ func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
 	defer w.Release(id)
 	for i := range led {
 		l := &led[i]
-		g := w.groups[l.Partition]
+		g := w.replicas.groups[l.Partition]
 		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term || g.refusal() != nil {
 			return nil
 		}
 		l.Clock = g.clockNow()
 	}
-	return w.engine.View()
+	return w.cfg.Engine.View()
 }
 
 // Release ends a hold and proposes what has waited.

@@ -2,16 +2,18 @@ package worker
 
 import "time"
 
-// moment is the present time of a worker. Only the Worker advances it.
+// moment is the present time of a worker. Its parts only read it.
 type moment struct {
 	now   time.Duration // on the caller's monotonic clock
 	ticks int
 }
 
-// host is what the groups of a worker share: its time, its configuration, and the lists in which they leave work for it.
+// host is what the groups of a worker share: its time, its configuration, the placement, and the lists in which they
+// leave work for it.
 type host struct {
 	moment
-	cfg Config
+	cfg       Config
+	placement placement
 
 	scheduled     []*group // groups that may have a Ready
 	delayedGroups []*group // groups with delayed work

@@ -65,7 +65,7 @@ func (l *leader) noteConflictEnd(op *Op) {
 func (w *Worker) AddContention(members []GroupMembers) {
 	for i := range members {
 		m := &members[i]
-		if g := w.groups[m.Partition]; m.Leads && g.lead != nil {
+		if g := w.replicas.groups[m.Partition]; m.Leads && g.lead != nil {
 			m.Locks, m.Txns = g.waitingLocks(), g.lead.openTxns()
 			m.HeldLocks, _ = g.part.Leases().Count()
 		}

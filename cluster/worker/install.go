@@ -18,10 +18,7 @@ import (
 // DeliverSnapshot accepts a snapshot message after its data was received as s. The worker removes the file when it is no longer
 // needed.
 func (w *Worker) DeliverSnapshot(p ring.PartitionID, m *raftpb.Message, s SnapshotFile) {
-	g := w.groups[p]
-	if g == nil {
-		g = w.create(p, m)
-	}
+	g := w.receiver(p, m)
 	if g == nil || g.installing() || g.received != nil {
 		s.Remove()
 		return
@@ -39,11 +36,11 @@ func (g *group) removeReceived() {
 
 // install replaces a replica's state by a snapshot, one bounded step a turn.
 type install struct {
-	rd    replica.Ready
-	file  SnapshotFile
-	src   io.Closer
-	steps *snapshot.Installer
-	wipe  wipe
+	rd     replica.Ready
+	file   SnapshotFile
+	reader io.ReadCloser // of file, during the steps
+	steps  *snapshot.Installer
+	wipe   wipe
 }
 
 // beginInstall starts to install a snapshot that raft has accepted. Its file is the one of the last DeliverSnapshot, since raft
@@ -56,130 +53,84 @@ func (g *group) beginInstall(rd replica.Ready) {
 	g.host.cfg.Logger.Debug("installing snapshot", "partition", g.id, "index", rd.Snapshot.GetMetadata().GetIndex())
 }
 
-// stepInstalls takes one step of one installation.
-func (w *Worker) stepInstalls() error {
-	i := slices.IndexFunc(w.sorted, (*group).installing)
+// stepInstalls takes one step of one installation. It returns the group if that was the last step.
+func (s *replicaSet) stepInstalls() (*group, error) {
+	i := slices.IndexFunc(s.sorted, (*group).installing)
 	if i < 0 {
-		return nil
+		return nil, nil
 	}
-	g := w.sorted[i]
-	done, err := w.stepInstall(cmp.Or(g.install, g.restore), g.id)
-	switch {
-	case err != nil || !done:
-		return err
-	case g.restore != nil:
-		return w.endRestore(g)
+	g := s.sorted[i]
+	if done, err := s.stepInstall(cmp.Or(g.install, g.restore), g.id); !done {
+		return nil, err
 	}
-	return w.endInstall(g)
+	return g, nil
 }
 
-func (w *Worker) stepInstall(in *install, p ring.PartitionID) (done bool, err error) {
-	if in.steps == nil {
-		if err := in.open(w.engine, p); err != nil {
+// stepInstall opens the file for the first step, and closes it after the last one or if the installation must start again.
+func (s *replicaSet) stepInstall(in *install, p ring.PartitionID) (done bool, err error) {
+	if in.reader == nil {
+		if in.reader, err = in.file.Open(); err != nil {
+			return false, fmt.Errorf("install snapshot of partition %d: %w", p, err)
+		}
+		if in.steps, err = snapshot.NewInstaller(s.cfg.Engine, p, in.reader, in.file.Name()); err != nil {
 			return false, err
 		}
 	}
 	done, err = in.steps.Step()
-	w.sync.dirty = true
-	if done {
-		return true, nil
+	s.disk.sync.dirty = true
+	restart := false
+	if !done {
+		restart, err = s.mustRestart(&in.wipe, p, err)
 	}
-	restart, err := in.wipe.mustRestart(w, p, err)
-	if restart {
-		w.closeSource(in, p)
-		in.steps = nil
+	if done || restart {
+		if err := in.reader.Close(); err != nil {
+			s.cfg.Logger.Warn("closing a snapshot file failed", "partition", p, "err", err)
+		}
+		in.reader = nil
 	}
-	return false, err
-}
-
-func (w *Worker) closeSource(in *install, p ring.PartitionID) {
-	if err := in.src.Close(); err != nil {
-		w.logger.Warn("closing a snapshot file failed", "partition", p, "err", err)
-	}
-}
-
-func (in *install) open(e engine.Engine, p ring.PartitionID) error {
-	src, err := in.file.Open()
-	if err != nil {
-		return fmt.Errorf("install snapshot of partition %d: %w", p, err)
-	}
-	in.src = src
-	in.steps, err = snapshot.NewInstaller(e, p, src, in.file.Name())
-	return err
+	return done, err
 }
 
 // endInstall syncs the engine, and then resets the log to the snapshot. After a crash between the two, Open finds the engine
 // ahead of the log and resets the log.
-func (w *Worker) endInstall(g *group) error {
+func (s *replicaSet) endInstall(g *group) error {
 	in := g.install
 	md := in.rd.Snapshot.GetMetadata()
-	w.closeSource(in, g.id)
-	part, openErr := w.openPartition(g.id)
+	part, openErr := s.openPartition(g.id)
 	if errors.Is(openErr, engine.ErrCorrupt) {
 		part = emptyPartition(g.id)
 	} else if openErr != nil {
 		return openErr
 	}
-	if err := w.syncEngine(); err != nil {
+	if err := s.syncEngine(); err != nil {
 		return err
 	}
-	if err := w.resetLog(g, &in.rd); err != nil {
+	state := in.rd.State
+	if !in.rd.HasState {
+		state, _ = s.cfg.Log.HardState(g.id)
+	}
+	if err := s.disk.resetLog(g.id, md.GetIndex(), md.GetTerm(), state, in.rd.Entries); err != nil {
 		return err
 	}
 	in.file.Remove()
 	g.part, g.install, g.durable = part, nil, part.Meta().Applied
 	g.startChangeLog()
-	g.clock = Clock{part.Meta().Clock, w.now}
-	w.followClocks(g, in.rd.Entries)
+	g.clock = Clock{part.Meta().Clock, s.now}
 	g.finishAll(g.rep.Installed(in.rd.Snapshot), replica.ErrOutcomeUnknown)
 	g.rep.SetCondition(replica.Healthy)
 	if openErr != nil {
 		g.halt()
-		w.cfg.reportDamage(g.id, openErr)
-	} else if w.hasLoss(g.id) {
+		s.cfg.reportDamage(g.id, openErr)
+	} else if s.hasLoss(g.id) {
 		g.foundDamage(errLost)
 	}
-	w.logger.Debug("snapshot installed", "partition", g.id, "index", md.GetIndex())
-	return w.resume(g, in.rd)
-}
-
-func (w *Worker) resetLog(g *group, rd *replica.Ready) error {
-	md := rd.Snapshot.GetMetadata()
-	w.batch.Clear()
-	w.batch.Reset(g.id, md.GetIndex(), md.GetTerm())
-	if len(rd.Entries) > 0 {
-		w.batch.Append(g.id, replica.ToLog(nil, rd.Entries))
-	}
-	state := rd.State
-	if !rd.HasState {
-		state, _ = w.log.HardState(g.id)
-	}
-	state.Commit = max(state.Commit, md.GetIndex())
-	w.batch.SetHardState(g.id, state)
-	if err := w.log.Write(&w.batch, true); err != nil {
-		return fmt.Errorf("reset raft log of partition %d: %w", g.id, err)
-	}
-	return nil
-}
-
-// resume processes the rest of the Ready that contained the snapshot.
-func (w *Worker) resume(g *group, rd replica.Ready) error {
-	g.rep.Stable(&rd)
-	w.pass = append(w.pass[:0], groupReady{g, rd})
-	w.sendAll(&w.pass[0], rd.BeforeSync)
-	w.sendAll(&w.pass[0], rd.AfterSync)
-	if err := w.endPass(); err != nil {
-		return err
-	}
-	if g.id == ring.MetaPartition {
-		return w.readState()
-	}
+	s.cfg.Logger.Debug("snapshot installed", "partition", g.id, "index", md.GetIndex())
 	return nil
 }
 
 // resumeInstall repeats an installation that a crash interrupted, from the same file.
-func (w *Worker) resumeInstall(p ring.PartitionID) error {
-	v := w.engine.View()
+func (s *replicaSet) resumeInstall(p ring.PartitionID) error {
+	v := s.cfg.Engine.View()
 	name, pending, err := snapshot.PendingInstall(v, p)
 	v.Close()
 	if errors.Is(err, engine.ErrCorrupt) {
@@ -188,25 +139,22 @@ func (w *Worker) resumeInstall(p ring.PartitionID) error {
 	if err != nil || !pending {
 		return err
 	}
-	file, err := w.cfg.OpenSnapshot(name)
+	file, err := s.cfg.OpenSnapshot(name)
 	if err != nil {
 		return fmt.Errorf("partition %d: the node stopped while it installed snapshot %s, which cannot be read now (%w); "+
 			"empty this node's data directory to restore it from the other nodes", p, name, err)
 	}
 	in := &install{file: file}
 	for done := false; !done; {
-		if done, err = w.stepInstall(in, p); err != nil {
+		if done, err = s.stepInstall(in, p); err != nil {
 			return err
 		}
 	}
-	w.closeSource(in, p)
-	if err := w.engine.Sync(); err != nil {
+	if err := s.cfg.Engine.Sync(); err != nil {
 		return fmt.Errorf("sync state machines: %w", err)
 	}
-	if m := in.steps.Meta(); w.logOutdated(p, m) {
-		if err := w.followSnapshot(p, m); err != nil {
-			return err
-		}
+	if err := s.disk.followSnapshot(p, in.steps.Meta()); err != nil {
+		return err
 	}
 	file.Remove()
 	return nil

@@ -9,7 +9,7 @@ import (
 
 // Led calls fn for every group that this node leads.
 func (w *Worker) Led(fn func(p ring.PartitionID, term uint64)) {
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.rep.Leading() {
 			fn(g.id, g.rep.Term())
 		}
@@ -18,7 +18,7 @@ func (w *Worker) Led(fn func(p ring.PartitionID, term uint64)) {
 
 // Leader returns the node that leads p as the replica here knows it, 0 if there is none.
 func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
-	if g := w.groups[p]; g != nil {
+	if g := w.replicas.groups[p]; g != nil {
 		return g.rep.Leader().Node()
 	}
 	return 0
@@ -28,8 +28,8 @@ func (w *Worker) Leader(p ring.PartitionID) ring.NodeID {
 // that this node still leads although another voter could.
 func (w *Worker) TransferLeaderships() int {
 	n := 0
-	for _, g := range w.sorted {
-		if g.install == nil && w.transferAway(g) {
+	for _, g := range w.replicas.sorted {
+		if g.install == nil && w.elections.transferAway(g) {
 			g.schedule()
 			n++
 		}
@@ -39,20 +39,20 @@ func (w *Worker) TransferLeaderships() int {
 
 // TransferLeadership starts to transfer the leadership of a group, if this node has it. It reports whether it has.
 func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil || g.install != nil || !g.rep.Leading() {
 		return false
 	}
-	w.transferAway(g)
+	w.elections.transferAway(g)
 	g.schedule()
 	return true
 }
 
 // transferAway starts to transfer a leadership to any voter, if possible to one that is not sick. It reports whether it did.
-func (w *Worker) transferAway(g *group) bool {
-	if len(w.advice.Sick) > 0 && g.rep.Leading() {
-		for _, id := range w.rankedTarget(g.id).Voters {
-			if id != g.rep.ID() && !w.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
+func (e *elections) transferAway(g *group) bool {
+	if len(e.placement.advice.Sick) > 0 && g.rep.Leading() {
+		for _, id := range e.placement.rankedTarget(g.id).Voters {
+			if id != g.rep.ID() && !e.placement.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
 				return true
 			}
 		}
@@ -69,7 +69,9 @@ const (
 )
 
 // SetReachability reports a change. The worker keeps r.
-func (w *Worker) SetReachability(r Reachability) { w.reach, w.reachSince = r, w.ticks }
+func (w *Worker) SetReachability(r Reachability) {
+	w.elections.reach, w.elections.reachSince = r, w.ticks
+}
 
 // connected reports whether two nodes can exchange messages. It assumes so if neither has reported otherwise.
 func (r Reachability) connected(a, b ring.NodeID) bool {
@@ -109,32 +111,32 @@ func (r Reachability) bestVoter(self ring.NodeID, voters []uint64, excluded []ri
 
 // transferToReachable transfers the leadership to the voter that reaches the most members, if this node has reached fewer for
 // yieldAfter. It reports whether it did. Sick members do not count, and lead only if the others cannot work together.
-func (w *Worker) transferToReachable(g *group) bool {
-	if w.reach == nil || w.ticks-w.reachSince < yieldAfter || w.ticks < g.yieldNext {
+func (e *elections) transferToReachable(g *group) bool {
+	if e.reach == nil || e.ticks-e.reachSince < yieldAfter || e.ticks < g.yieldNext {
 		return false
 	}
-	best := w.reach.bestVoter(w.cfg.Node, w.neededVoters(g), w.lowDisk)
+	best := e.reach.bestVoter(e.node, e.neededVoters(g), e.placement.lowDisk)
 	if best == 0 || !g.rep.TransferLeadershipTo(best) {
 		return false
 	}
-	g.yieldNext = w.ticks + yieldEvery
-	w.logger.Debug("transferring the leadership to a node that reaches more members", "partition", g.id, "to", best.String())
+	g.yieldNext = e.ticks + yieldEvery
+	e.logger.Debug("transferring the leadership to a node that reaches more members", "partition", g.id, "to", best.String())
 	return true
 }
 
 // leadTarget returns the group's target. It omits the preferred leader if that node reaches fewer members than this one, and
 // for yieldEvery after a lasting network partition. For so long the preferred leader could not give the leadership away again,
 // and a node that restarts behind the partition would have no leader that it reaches.
-func (w *Worker) leadTarget(g *group) replica.Target {
-	t := w.rankedTarget(g.id)
-	if w.reach == nil || len(t.Voters) == 0 {
+func (e *elections) leadTarget(g *group) replica.Target {
+	t := e.placement.rankedTarget(g.id)
+	if e.reach == nil || len(t.Voters) == 0 {
 		return t
 	}
-	voters := w.neededVoters(g)
+	voters := e.neededVoters(g)
 	reachesFewer := func(id replica.ID) bool {
-		return w.reach.members(id.Node(), voters) < w.reach.members(w.cfg.Node, voters)
+		return e.reach.members(id.Node(), voters) < e.reach.members(e.node, voters)
 	}
-	if w.advice.IsSick(w.cfg.Node) {
+	if e.placement.advice.IsSick(e.node) {
 		for _, id := range t.Voters {
 			if reachesFewer(id) { // it would hand the leadership back
 				t.Avoid = append(slices.Clip(t.Avoid), id.Node())
@@ -145,9 +147,9 @@ func (w *Worker) leadTarget(g *group) replica.Target {
 		return t
 	}
 	cut := reachesFewer(t.Voters[0])
-	if cut && w.ticks-w.reachSince >= yieldAfter {
-		g.preferNext = w.ticks + yieldEvery
+	if cut && e.ticks-e.reachSince >= yieldAfter {
+		g.preferNext = e.ticks + yieldEvery
 	}
-	t.AnyLeader = cut || w.ticks < g.preferNext
+	t.AnyLeader = cut || e.ticks < g.preferNext
 	return t
 }

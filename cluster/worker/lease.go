@@ -87,7 +87,7 @@ func (g *group) waitForLease(op *Op, term uint64) {
 // CancelAcquire ends a pending request whose client has disconnected. The waiter keeps its place for cancelAfter, since the
 // client may come back by another connection.
 func (w *Worker) CancelAcquire(p ring.PartitionID, acquire *PendingAcquire) {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil || g.lead == nil {
 		return
 	}

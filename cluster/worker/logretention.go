@@ -140,14 +140,13 @@ func (r retainedIndexes) of(id replica.ID, m replica.Member, first uint64) uint6
 }
 
 // compact deletes entries from the log of a group that hardly anybody needs.
-func (w *Worker) compact(g *group) {
-	to, ok := w.retention.compactTo(g, w.diskUsage)
+func (d *durability) compact(g *group, usage DiskUsage) {
+	to, ok := d.retention.compactTo(g, usage)
 	if !ok {
 		return
 	}
-	w.batch.Clear()
-	w.batch.Compact(g.id, to)
-	if err := w.log.Write(&w.batch, false); err != nil {
-		w.logger.Error("compacting the raft log failed", "partition", g.id, "err", err) // the next turn fails at the same log
+	d.batch.Compact(g.id, to)
+	if err := d.writeRecord(false); err != nil {
+		d.logger.Error("compacting the raft log failed", "partition", g.id, "err", err) // the next turn fails at the same log
 	}
 }

@@ -29,38 +29,38 @@ func (w *Worker) MarkLosses() {
 		return
 	}
 	unused := engine.KeyRange{Start: []byte{}} // by any replica that this node has ever had
-	for _, p := range w.log.Groups() {
+	for _, p := range w.cfg.Log.Groups() {
 		keys := layout.PartitionRange(p)
 		unused.End = keys.Start
-		w.forgetUnused(unused)
+		w.replicas.forgetUnused(unused)
 		unused = engine.KeyRange{Start: keys.End}
-		switch g := w.groups[p]; {
-		case !w.hasLoss(p), w.deleting(p):
+		switch g := w.replicas.groups[p]; {
+		case !w.replicas.hasLoss(p), w.replicas.deleting(p):
 		case g == nil:
-			w.startDeletion(p) // the deletions of its keys may be lost
+			w.replicas.startDeletion(p) // the deletions of its keys may be lost
 		case !g.installing():
 			g.foundDamage(errLost)
 		}
 	}
 	if unused.Start != nil {
-		w.forgetUnused(unused)
+		w.replicas.forgetUnused(unused)
 	}
 }
 
-func (w *Worker) forgetUnused(keys engine.KeyRange) {
-	if !w.lost(keys) {
+func (s *replicaSet) forgetUnused(keys engine.KeyRange) {
+	if !s.lost(keys) {
 		return
 	}
-	if err := w.cfg.Losses.ForgetLost(keys); err != nil {
-		w.logger.Warn("a lost range of keys without a replica is not forgotten", "err", err)
+	if err := s.cfg.Losses.ForgetLost(keys); err != nil {
+		s.cfg.Logger.Warn("a lost range of keys without a replica is not forgotten", "err", err)
 	}
 }
 
-func (w *Worker) hasLoss(p ring.PartitionID) bool { return w.lost(layout.PartitionRange(p)) }
+func (s *replicaSet) hasLoss(p ring.PartitionID) bool { return s.lost(layout.PartitionRange(p)) }
 
 // lost reports whether the engine has lost keys in a range.
-func (w *Worker) lost(keys engine.KeyRange) bool {
-	return w.cfg.Losses != nil && slices.ContainsFunc(w.cfg.Losses.Lost(), keys.Overlaps)
+func (s *replicaSet) lost(keys engine.KeyRange) bool {
+	return s.cfg.Losses != nil && slices.ContainsFunc(s.cfg.Losses.Lost(), keys.Overlaps)
 }
 
 // maxWipes is how often an installation or a deletion starts again because of damage. Then the node stops.
@@ -76,10 +76,10 @@ type wipe struct {
 //
 // The engine forgets the losses of p only right after the first step, which has replaced the partition's Meta by a marker. Outdated keys
 // may appear then. Nobody reads them, also after a crash, because the marker is newer than the losses and is synced first.
-func (x *wipe) mustRestart(w *Worker, p ring.PartitionID, stepErr error) (bool, error) {
+func (s *replicaSet) mustRestart(x *wipe, p ring.PartitionID, stepErr error) (bool, error) {
 	x.steps++
-	damaged := errors.Is(stepErr, engine.ErrCorrupt) || stepErr == nil && w.hasLoss(p)
-	if !damaged || w.cfg.Losses == nil {
+	damaged := errors.Is(stepErr, engine.ErrCorrupt) || stepErr == nil && s.hasLoss(p)
+	if !damaged || s.cfg.Losses == nil {
 		return false, stepErr
 	}
 	if x.restarts++; x.restarts > maxWipes {
@@ -87,10 +87,10 @@ func (x *wipe) mustRestart(w *Worker, p ring.PartitionID, stepErr error) (bool, 
 	}
 	marked := x.steps == 1 && stepErr == nil
 	if x.steps = 0; !marked {
-		return true, w.cfg.Losses.Salvage()
+		return true, s.cfg.Losses.Salvage()
 	}
-	if err := w.syncEngine(); err != nil {
+	if err := s.syncEngine(); err != nil {
 		return false, err
 	}
-	return true, w.cfg.Losses.ForgetLost(layout.PartitionRange(p))
+	return true, s.cfg.Losses.ForgetLost(layout.PartitionRange(p))
 }

@@ -1,13 +1,15 @@
 package worker
 
+import "github.com/ringkv/ringkv/ring"
+
 // maintain does the periodic work of one group. Tick calls it.
 func (w *Worker) maintain(g *group) {
 	if !g.healthy() {
 		g.handOver()
 	}
 	if g.lead != nil {
-		if g.healthy() && !w.transferToReachable(g) {
-			g.rep.Reconfigure(w.leadTarget(g))
+		if g.healthy() && !w.elections.transferToReachable(g) {
+			g.rep.Reconfigure(w.elections.leadTarget(g))
 		}
 		if w.diskUsage < Full {
 			w.janitor.tick(g.lead)
@@ -19,17 +21,43 @@ func (w *Worker) maintain(g *group) {
 		g.age = logAge{old: g.age.recent, recent: g.rep.AppliedIndex()}
 	}
 	if w.diskUsage < Full && (w.ticks+int(g.id))%compactEvery == 0 {
-		w.compact(g)
+		w.disk.compact(g, w.diskUsage)
 	}
 }
 
 // stepMaintenance takes one step of each long-running task, so that requests hardly wait for it.
 func (w *Worker) stepMaintenance() error {
-	if err := w.stepDeletions(); err != nil {
+	if err := w.replicas.stepDeletions(); err != nil {
 		return err
 	}
-	if err := w.stepInstalls(); err != nil {
+	g, err := w.replicas.stepInstalls()
+	if g != nil {
+		err = w.resume(g)
+	}
+	if err == nil && g != nil && g.id == ring.MetaPartition {
+		err = w.readState()
+	}
+	if err != nil {
 		return err
 	}
-	return w.retention.reclaim()
+	return w.disk.retention.reclaim()
+}
+
+// resume lets a replica go on with the state that was installed. If raft has asked for the snapshot, the rest of its Ready follows.
+func (w *Worker) resume(g *group) error {
+	if g.restore != nil {
+		return w.replicas.endRestore(g)
+	}
+	r := groupReady{g, g.install.rd}
+	if err := w.replicas.endInstall(g); err != nil {
+		return err
+	}
+	if g.followClocks(r.rd.Entries) {
+		w.janitor.noteRequest()
+	}
+	g.rep.Stable(&r.rd)
+	r.sendAll(r.rd.BeforeSync)
+	r.sendAll(r.rd.AfterSync)
+	w.pass = append(w.pass[:0], r)
+	return w.endPass()
 }

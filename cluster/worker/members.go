@@ -30,12 +30,12 @@ func (m *Members) HasNode(id ring.NodeID) bool {
 // Members returns the replicas of a group that this node leads. ok is false if it does not lead. The caller must confirm the
 // leadership by a Read before.
 func (w *Worker) Members(p ring.PartitionID) (m Members, ok bool) {
-	g := w.groups[p]
-	if g == nil || !g.rep.Serving() || w.state == nil {
+	g := w.replicas.groups[p]
+	if g == nil || !g.rep.Serving() || w.placement.state == nil {
 		return Members{}, false
 	}
-	cs, t := g.rep.Conf(), w.target(p)
-	m.Epoch = w.state.Epoch
+	cs, t := g.rep.Conf(), w.placement.target(p)
+	m.Epoch = w.placement.state.Epoch
 	for _, list := range [][]uint64{cs.GetVoters(), cs.GetLearners(), cs.GetVotersOutgoing(), cs.GetLearnersNext()} {
 		for _, id := range list {
 			if !slices.Contains(m.Current, replica.ID(id)) {
@@ -51,7 +51,7 @@ func (w *Worker) Members(p ring.PartitionID) (m Members, ok bool) {
 // NotNeeded reports whether no group needs this node: it has no replica of a partition, and no vote in the metadata group, not
 // even in the outgoing half of a joint configuration.
 func (w *Worker) NotNeeded() bool {
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		cs, id := g.rep.Conf(), uint64(g.rep.ID())
 		if g.id != ring.MetaPartition || slices.Contains(cs.GetVoters(), id) || slices.Contains(cs.GetVotersOutgoing(), id) {
 			return false

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"fmt"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -49,14 +48,17 @@ func (w *Worker) gather() {
 
 // runPass processes the Readys in the order that replica.Ready demands. BeforeSync is already sent.
 func (w *Worker) runPass() error {
-	if err := w.persist(); err != nil {
+	if err := w.disk.persist(w.pass); err != nil {
 		return err
 	}
 	for i := range w.pass {
 		r := &w.pass[i]
-		w.sendAll(r, r.rd.AfterSync)
+		if r.g.followClocks(r.rd.Entries) {
+			w.janitor.noteRequest()
+		}
+		r.sendAll(r.rd.AfterSync)
 	}
-	w.out.Flush()
+	w.cfg.Outbox.Flush()
 	return w.endPass()
 }
 
@@ -75,24 +77,24 @@ func (w *Worker) endPass() error {
 }
 
 // sendBeforeSync sends what need not wait for the fsync, so that the followers' fsyncs run in parallel with ours.
-func (w *Worker) sendBeforeSync(readies []groupReady) {
+func sendBeforeSync(out Outbox, readies []groupReady) {
 	sent := false
 	for i := range readies {
 		r := &readies[i]
 		sent = sent || len(r.rd.BeforeSync) > 0
-		w.sendAll(r, r.rd.BeforeSync)
+		r.sendAll(r.rd.BeforeSync)
 	}
 	if sent {
-		w.out.Flush()
+		out.Flush()
 	}
 }
 
-func (w *Worker) sendAll(r *groupReady, msgs []*raftpb.Message) {
+func (r *groupReady) sendAll(msgs []*raftpb.Message) {
 	g := r.g
 	for _, m := range msgs {
 		switch {
 		case m.GetType() == raftpb.MsgSnap:
-			w.sendSnapshot(g, m)
+			g.sendSnapshot(m)
 		case g.isCommitUpdate(m) && !r.changesMembers():
 			g.delayUpdate(m)
 		default:
@@ -117,58 +119,6 @@ func (g *group) send(m *raftpb.Message) {
 	if sent := g.host.cfg.Outbox.Send(to.Node(), g.id, m); !sent && m.GetType() == raftpb.MsgApp {
 		g.rep.Unreachable(to)
 	}
-}
-
-// recordBytes is the size at which the next group starts a new log record, so that the buffer stays small enough to be reused.
-const recordBytes = 1 << 20
-
-// persist writes the entries and votes of all groups to the log, with one fsync. Those of one group are in one record. A new commit
-// index alone is not written. The next entry or vote includes it.
-func (w *Worker) persist() error {
-	w.batch.Clear()
-	sync := false
-	for i := range w.pass {
-		r := &w.pass[i]
-		if !r.rd.MustSync {
-			continue
-		}
-		if w.batch.Size() >= recordBytes {
-			if err := w.writeRecord(false); err != nil {
-				return err
-			}
-		}
-		sync = true
-		if n := len(r.rd.Entries); n > 0 {
-			from := len(w.entries)
-			w.entries = replica.ToLog(w.entries, r.rd.Entries)
-			w.batch.Append(r.g.id, w.entries[from:])
-			r.g.part.Progress().Logged(r.rd.Entries[n-1].GetIndex())
-			w.followClocks(r.g, r.rd.Entries)
-		}
-		if r.rd.HasState {
-			w.batch.SetHardState(r.g.id, r.rd.State)
-		}
-	}
-	if !sync {
-		return nil
-	}
-	if err := w.writeRecord(true); err != nil {
-		return err
-	}
-	for i := range w.pass {
-		w.pass[i].g.rep.Stable(&w.pass[i].rd)
-	}
-	return nil
-}
-
-func (w *Worker) writeRecord(sync bool) error {
-	err := w.log.Write(&w.batch, sync)
-	w.batch.Clear()
-	w.entries = reuse(w.entries) // releases the values
-	if err != nil {
-		return fmt.Errorf("write raft log: %w", err)
-	}
-	return nil
 }
 
 // advance ends the pass of one group.

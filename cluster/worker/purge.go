@@ -3,9 +3,6 @@ package worker
 import (
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
-	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -55,15 +52,8 @@ func (j *janitor) purgeFast(usage DiskUsage) bool {
 	return j.ticks-j.purger.lastRequest >= quietTicks || usage > Normal
 }
 
-// noteRequest notes a client's request, so that purges leave time for clients.
+// noteRequest notes a client's request, here or at another leader, so that purges leave time for clients.
 func (j *janitor) noteRequest() { j.purger.lastRequest = j.ticks }
-
-// noteEntry does the same for an entry of another leader, if a client's write is in it.
-func (j *janitor) noteEntry(g *group, e *raftpb.Entry) {
-	if command.NeedsSpace(e.GetData()) && g.id != ring.MetaPartition {
-		j.noteRequest()
-	}
-}
 
 // purge proposes the purges for this turn.
 func (j *janitor) purge(groups []*group, usage DiskUsage) {

@@ -15,7 +15,7 @@ var ErrCannotRestore = errors.New("replica cannot be restored now")
 // PinLog keeps the entries of p that are not applied yet in the log until unpin is called, on the worker's goroutine. So the log
 // continues from every copy that a leader makes after this call, however long the copy takes.
 func (w *Worker) PinLog(p ring.PartitionID) (unpin func()) {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	if g == nil {
 		return func() {}
 	}
@@ -29,60 +29,51 @@ func (w *Worker) PinLog(p ring.PartitionID) (unpin func()) {
 // with its votes and entries is intact, and entries after the snapshot are applied again. The replica is halted until the
 // installation is done, so it still votes and stores entries. The worker removes s when it is no longer needed. The error is
 // ErrCannotRestore.
-func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) error {
-	g := w.groups[p]
+func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err error) {
+	g, first := w.replicas.groups[p], w.cfg.Log.FirstIndex(p)
 	switch {
 	case g == nil || g.installing() || g.received != nil || g.rep.Leading():
-		s.Remove()
-		return fmt.Errorf("%w: partition %d", ErrCannotRestore, p)
+		err = fmt.Errorf("%w: partition %d", ErrCannotRestore, p)
 	case g.rep.Leader() != g.rep.MatchedLeader():
+		err = fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
+	case g.rep.Leader() == 0 && w.disk.logOutdated(p, m): // only a leader can tell that the logs do not conflict
+		err = fmt.Errorf("%w: partition %d has no leader, and the log lacks the copy's last entry", ErrCannotRestore, p)
+	case m.Applied == 0 || m.Applied+1 < first:
+		err = fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d", ErrCannotRestore, p, m.Applied, first)
+	}
+	if err != nil {
 		s.Remove()
-		return fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
-	case g.rep.Leader() == 0 && w.logOutdated(p, m): // only a leader can tell that the logs do not conflict
-		s.Remove()
-		return fmt.Errorf("%w: partition %d has no leader, and the log lacks the copy's last entry", ErrCannotRestore, p)
-	case m.Applied == 0 || m.Applied+1 < w.log.FirstIndex(p):
-		s.Remove()
-		return fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d",
-			ErrCannotRestore, p, m.Applied, w.log.FirstIndex(p))
+		return err
 	}
 	g.halt()
 	g.durable, g.syncedTo = 0, 0 // the log must not be compacted beyond the snapshot
 	g.restore = &install{file: s}
-	w.logger.Info("restoring replica", "partition", p, "index", m.Applied)
+	w.cfg.Logger.Info("restoring replica", "partition", p, "index", m.Applied)
 	return nil
 }
 
 // Restoring reports whether a snapshot is being installed in a replica.
 func (w *Worker) Restoring(p ring.PartitionID) bool {
-	g := w.groups[p]
+	g := w.replicas.groups[p]
 	return g != nil && g.installing()
 }
 
 // endRestore opens the replica with its new state.
-func (w *Worker) endRestore(g *group) error {
+func (s *replicaSet) endRestore(g *group) error {
 	in := g.restore
-	w.closeSource(in, g.id)
-	if err := w.reopen(g); err != nil {
+	if err := s.reopen(g); err != nil {
 		return err
 	}
 	in.file.Remove()
-	w.logger.Info("replica restored", "partition", g.id, "index", in.steps.Meta().Applied)
+	s.cfg.Logger.Info("replica restored", "partition", g.id, "index", in.steps.Meta().Applied)
 	return nil
 }
 
 // reopen opens a replica again as after a restart.
-func (w *Worker) reopen(g *group) error {
-	if err := w.syncEngine(); err != nil {
+func (s *replicaSet) reopen(g *group) error {
+	if err := s.syncEngine(); err != nil {
 		return err
 	}
-	w.closeGroup(g)
-	w.removeGroup(g)
-	if err := w.openGroup(g.id); err != nil {
-		return err
-	}
-	if g.id == ring.MetaPartition {
-		return w.readState()
-	}
-	return nil
+	s.remove(g)
+	return s.openGroup(g.id)
 }

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -18,20 +19,23 @@ func startsWork(k command.Kind) bool {
 
 // ClientsWait reports whether a replica of this node may have a part of a backup only. Any goroutine may call it. A reader must do so
 // after it has opened its view.
-func (w *Worker) ClientsWait() bool { return w.restoring.Load() }
+func (w *Worker) ClientsWait() bool { return w.backup.partial.Load() }
 
-// updateRestoring also waits for installations: a snapshot may bring a part of a backup.
-func (w *Worker) updateRestoring() {
-	w.restoring.Store(slices.ContainsFunc(w.sorted, func(g *group) bool {
-		return g.part.Restoring() || (g.install != nil || g.halted()) && w.restoring.Load()
+// backupRestore follows the restore of a backup into the cluster.
+type backupRestore struct{ partial atomic.Bool }
+
+// update also waits for installations: a snapshot may bring a part of a backup.
+func (b *backupRestore) update(groups []*group) {
+	b.partial.Store(slices.ContainsFunc(groups, func(g *group) bool {
+		return g.part.Restoring() || (g.install != nil || g.halted()) && b.partial.Load()
 	}))
 }
 
-// noteRestored is called when steps of a restore are visible. The changes before its end are not kept for watchers, so their cursors
-// become too old.
-func (w *Worker) noteRestored(groups []*group) {
-	w.updateRestoring()
-	for _, g := range groups {
+// noteSteps is called when steps of a restore are visible in some of the groups. The changes before its end are not kept for
+// watchers, so their cursors become too old.
+func (b *backupRestore) noteSteps(groups, changed []*group) {
+	b.update(groups)
+	for _, g := range changed {
 		if !g.part.Restoring() {
 			g.pauseChangeLog()
 			g.startChangeLog()

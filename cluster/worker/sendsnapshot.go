@@ -11,9 +11,9 @@ import (
 
 // sendSnapshot sends the present state. raft may have asked for a slightly older one, which can no longer be read. A damaged
 // replica sends none.
-func (w *Worker) sendSnapshot(g *group, m *raftpb.Message) {
+func (g *group) sendSnapshot(m *raftpb.Message) {
 	to := replica.ID(m.GetTo())
-	wouldReject := g.id != ring.MetaPartition && slices.Contains(w.lowDisk, to.Node())
+	wouldReject := g.id != ring.MetaPartition && slices.Contains(g.host.placement.lowDisk, to.Node())
 	if wouldReject || !g.healthy() {
 		g.rep.SnapshotSent(to, false)
 		g.schedule()
@@ -26,12 +26,12 @@ func (w *Worker) sendSnapshot(g *group, m *raftpb.Message) {
 	if g.lead != nil { // the same Ready may have deposed it
 		g.lead.retained[to] = meta.Applied
 	}
-	w.out.SendSnapshot(OutgoingSnapshot{Group: g.id, Message: m, View: w.engine.View()})
+	g.host.cfg.Outbox.SendSnapshot(OutgoingSnapshot{Group: g.id, Message: m, View: g.host.cfg.Engine.View()})
 }
 
 // SnapshotSent reports the end of a transfer.
 func (w *Worker) SnapshotSent(p ring.PartitionID, to replica.ID, ok bool) {
-	if g := w.groups[p]; g != nil && g.install == nil {
+	if g := w.replicas.groups[p]; g != nil && g.install == nil {
 		g.rep.SnapshotSent(to, ok)
 		g.schedule()
 	}
@@ -39,7 +39,7 @@ func (w *Worker) SnapshotSent(p ring.PartitionID, to replica.ID, ok bool) {
 
 // Unreachable reports that messages to a replica were lost.
 func (w *Worker) Unreachable(p ring.PartitionID, to replica.ID) {
-	if g := w.groups[p]; g != nil && g.install == nil {
+	if g := w.replicas.groups[p]; g != nil && g.install == nil {
 		g.rep.Unreachable(to)
 		g.schedule()
 	}

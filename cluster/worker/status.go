@@ -17,7 +17,7 @@ func (w *Worker) HasReplicas(s *meta.State) bool {
 			if id.Node() != w.cfg.Node {
 				continue
 			}
-			g := w.groups[ring.PartitionID(p)]
+			g := w.replicas.groups[ring.PartitionID(p)]
 			if g == nil || g.install != nil || g.halted() || !slices.Contains(g.rep.Conf().GetVoters(), uint64(g.rep.ID())) {
 				return false
 			}
@@ -65,8 +65,8 @@ func (g *GroupStatus) Metrics() []metric.Sample {
 
 // Status lists all replicas, with that of the metadata group last.
 func (w *Worker) Status() []GroupStatus {
-	out := make([]GroupStatus, 0, len(w.sorted))
-	for _, g := range w.sorted {
+	out := make([]GroupStatus, 0, len(w.replicas.sorted))
+	for _, g := range w.replicas.sorted {
 		m := g.part.Meta()
 		st := g.rep.Status()
 		held, waiting := g.part.Leases().Count()
@@ -77,7 +77,7 @@ func (w *Worker) Status() []GroupStatus {
 		}
 		out = append(out, GroupStatus{
 			Partition: g.id, Role: st.Role, Term: st.Term, Commit: st.Commit, Applied: m.Applied, Lag: st.Lag,
-			Keys: keys, Bytes: bytes, Expired: m.Expired, AtTarget: g.rep.AtTarget(w.target(g.id)),
+			Keys: keys, Bytes: bytes, Expired: m.Expired, AtTarget: g.rep.AtTarget(w.placement.target(g.id)),
 			InDoubt: len(g.part.InDoubt()), KeyLockWaiters: queued, Alarms: g.part.Alarms(),
 			Leases: held, ClientLockWaiters: waiting, Overdue: g.overdue(),
 		})
@@ -88,7 +88,7 @@ func (w *Worker) Status() []GroupStatus {
 // Installing counts the replicas in which a snapshot is being installed.
 func (w *Worker) Installing() int {
 	n := 0
-	for _, g := range w.sorted {
+	for _, g := range w.replicas.sorted {
 		if g.installing() {
 			n++
 		}

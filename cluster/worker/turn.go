@@ -7,19 +7,15 @@ func (w *Worker) Tick(now time.Duration) {
 	w.now = max(w.now, now)
 	w.ticks++
 	w.leaders.hold.endIfLate(w.now)
-	w.updateRestoring()
+	w.backup.update(w.replicas.sorted)
 	w.delayEnd, w.groupCommit.until = w.now, w.now // a tick ends all delays, even if the caller's clock stands still
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
-	w.retention.reclaiming = w.retention.reclaiming || w.ticks%reclaimEvery == 0
-	if w.ticks%compactEvery == 1 {
-		w.retention.divide(w.sorted, w.diskUsage)
-	}
-	w.sync.due = w.sync.due || w.ticks%syncEvery == 0
-	for _, g := range w.sorted {
+	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
+	for _, g := range w.replicas.sorted {
 		if g.install == nil {
-			w.tickReplica(g)
-			w.oustSickLeader(g)
-			w.tickLeaderLost(g)
+			w.elections.tickReplica(g)
+			w.elections.oustSickLeader(g)
+			w.elections.tickLeaderLost(g)
 			w.maintain(g)
 			g.schedule()
 		}
@@ -36,9 +32,9 @@ func (w *Worker) Turn(now time.Duration) error {
 	}
 	if w.diskUsage < Full {
 		w.janitor.expireRest()
-		w.janitor.purge(w.sorted, w.diskUsage)
+		w.janitor.purge(w.replicas.sorted, w.diskUsage)
 	}
-	w.leaders.expireLastAgents(w.sorted, w.now)
+	w.leaders.expireLastAgents(w.replicas.sorted, w.now)
 	late := w.endDelay()
 	if err := w.runPasses(); err != nil {
 		return err
@@ -47,10 +43,10 @@ func (w *Worker) Turn(now time.Duration) error {
 		g.sendUpdates()
 	}
 	if len(w.pass) > 0 { // a group commit; everything else can wait
-		w.out.Flush()
+		w.cfg.Outbox.Flush()
 		return nil
 	}
-	if err := w.syncInBackground(); err != nil {
+	if err := w.disk.syncInBackground(w.replicas.sorted); err != nil {
 		return err
 	}
 	if w.diskUsage < Full { // these tasks need disk space before they free any
@@ -58,7 +54,7 @@ func (w *Worker) Turn(now time.Duration) error {
 			return err
 		}
 	}
-	w.out.Flush()
+	w.cfg.Outbox.Flush()
 	return nil
 }
 
@@ -68,8 +64,8 @@ func (w *Worker) runPasses() error {
 	for pass := 0; pass < maxPasses && (len(w.scheduled) > 0 || len(w.pass) > 0); pass++ {
 		from := len(w.pass)
 		w.gather()
-		w.sendBeforeSync(w.pass[from:])
-		if pass == 0 && w.awaitGroupCommit(from == 0) {
+		sendBeforeSync(w.cfg.Outbox, w.pass[from:])
+		if pass == 0 && w.groupCommit.waits(w.pass, w.replicas.groups, from == 0, w.now) {
 			return nil
 		}
 		if err := w.runPass(); err != nil {
@@ -93,5 +89,5 @@ func (w *Worker) Busy() bool {
 	if w.diskUsage == Full {
 		return false
 	}
-	return w.janitor.busy(w.diskUsage) || len(w.deletions) > 0 || w.Installing() > 0
+	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0
 }

@@ -10,83 +10,62 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/ringkv/ringkv/cluster/internal/leaders"
-	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 // Worker owns the replicas of a node. It is not safe for concurrent use: one goroutine calls all its methods. Between two
 // Turns, it passes in what has arrived by Deliver, Submit and the like.
 type Worker struct {
 	host
-	log    *raftlog.Log
-	engine engine.Engine
-	out    Outbox
-	logger *slog.Logger
-	err    error // final: every later Turn returns it
+	err       error // final: every later Turn returns it
+	diskUsage DiskUsage
 
-	groups map[ring.PartitionID]*group
-	sorted []*group // the same groups, by number
-	state  *meta.State
+	replicas  replicaSet
+	disk      durability
+	leaders   leaderShared
+	elections elections
+	janitor   janitor
+	backup    backupRestore
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
 	pass        []groupReady // between turns it is empty, except during a group commit
 	groupCommit groupCommit
 	applier     applier
-	sync        engineSync
-
-	leaders   leaderShared
-	janitor   janitor
-	restoring atomic.Bool // see ClientsWait
-
-	deletions []*deletion
-	retention logRetention
-
-	diskUsage  DiskUsage
-	lowDisk    []ring.NodeID // nodes whose disks are nearly full
-	reach      Reachability
-	reachSince int // tick of the last change
-	advice     leaders.Advice
-
-	// Reused memory.
-	batch   raftlog.Batch
-	entries []raftlog.Entry
 }
 
 // Open starts the replicas that the log and the engine hold, and finishes what a crash interrupted.
 func Open(cfg Config, now time.Duration) (*Worker, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	w := &Worker{host: host{moment: moment{now: now}, cfg: cfg}, log: cfg.Log, engine: cfg.Engine, out: cfg.Outbox, logger: cfg.Logger,
-		groups: make(map[ring.PartitionID]*group)}
-	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
-	w.janitor.moment = &w.moment
-	w.retention = logRetention{
+	w := &Worker{host: host{moment: moment{now: now}, cfg: cfg}, groupCommit: groupCommit{delay: cfg.GroupCommitDelay}}
+	w.disk = durability{log: cfg.Log, engine: cfg.Engine, logger: cfg.Logger, retention: logRetention{
 		log: cfg.Log, keepEntries: cmp.Or(cfg.KeepEntries, keepEntries), budget: cmp.Or(cfg.LogBytes, defaultLogBytes),
-	}
-	if err := w.engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
+	}}
+	w.replicas = replicaSet{host: &w.host, disk: &w.disk, onRemove: w.forget, groups: make(map[ring.PartitionID]*group)}
+	w.elections = elections{moment: &w.moment, placement: &w.placement, logger: cfg.Logger,
+		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
+	w.janitor.moment = &w.moment
+	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
+	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)
 	}
-	for _, id := range w.log.Groups() {
-		if err := w.openGroup(id); err != nil {
+	for _, id := range cfg.Log.Groups() {
+		if err := w.replicas.openGroup(id); err != nil {
 			return nil, err
 		}
 	}
 	w.MarkLosses()
-	w.notifyLevel()
-	w.updateRestoring()
+	w.cfg.reportLevel()
+	w.backup.update(w.replicas.sorted)
 	if err := w.readState(); err != nil {
 		return nil, err
 	}
-	w.awaitLeaders()
+	w.elections.awaitLeaders(w.replicas.sorted, cfg.Log)
 	return w, nil
 }
 
@@ -99,9 +78,9 @@ func (w *Worker) Submit(op *Op) {
 	if op.Group != ring.MetaPartition {
 		w.janitor.noteRequest()
 	}
-	g := w.groups[op.Group]
+	g := w.replicas.groups[op.Group]
 	if g == nil || g.install != nil {
-		op.finish(&replica.NotLeaderError{Partition: op.Group, Leader: w.preferredLeader(op.Group)})
+		op.finish(&replica.NotLeaderError{Partition: op.Group, Leader: w.placement.preferredLeader(op.Group)})
 		return
 	}
 	if g.lead == nil {
@@ -125,16 +104,19 @@ func (w *Worker) Submit(op *Op) {
 
 // Deliver accepts a raft message from another node.
 func (w *Worker) Deliver(p ring.PartitionID, m *raftpb.Message) {
-	g := w.groups[p]
-	if g == nil {
-		if g = w.create(p, m); g == nil {
-			return
-		}
+	if g := w.receiver(p, m); g != nil && g.install == nil && !w.diskUsage.rejectsEntries(p, m) { // otherwise raft sends it again
+		w.step(g, m)
 	}
-	if g.install != nil || w.rejectsEntries(p, m) {
-		return // raft sends it again
+}
+
+// receiver returns the replica for a message, or nil. A leader's message may create one.
+func (w *Worker) receiver(p ring.PartitionID, m *raftpb.Message) *group {
+	if g := w.replicas.groups[p]; g != nil {
+		return g
 	}
-	w.step(g, m)
+	g, err := w.replicas.create(p, m)
+	w.err = cmp.Or(w.err, err)
+	return g
 }
 
 // step passes a message to a replica. The next Turn returns its error, which is final.
@@ -147,16 +129,16 @@ func (w *Worker) step(g *group, m *raftpb.Message) {
 
 // Close fails all pending requests. It does not close the log and the engine.
 func (w *Worker) Close() {
-	for _, g := range w.sorted {
-		w.closeGroup(g)
+	for _, g := range w.replicas.sorted {
+		g.failPending()
 	}
-	w.groups, w.sorted, w.scheduled, w.janitor.expireAgain = nil, nil, nil, nil
+	w.replicas.groups, w.replicas.sorted, w.pass, w.scheduled, w.janitor.expireAgain = nil, nil, nil, nil, nil
 }
 
-// closeGroup fails everything that waits for a replica which is being destroyed or restored. The replica's part of a pass that
-// waits for a group commit can be dropped, since nothing that promises it was sent.
-func (w *Worker) closeGroup(g *group) {
+// forget removes a replica that is destroyed or opened again from the lists of pending work. Its part of a pass that waits for a
+// group commit can be dropped, since nothing that promises it was sent.
+func (w *Worker) forget(g *group) {
 	w.pass = slices.DeleteFunc(w.pass, func(r groupReady) bool { return r.g == g })
-	g.inPass = false
-	g.failPending()
+	w.scheduled, w.delayedGroups = without(w.scheduled, g), without(w.delayedGroups, g)
+	w.janitor.expireAgain = without(w.janitor.expireAgain, g)
 }
