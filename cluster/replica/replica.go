@@ -27,7 +27,7 @@
 //   - The receiver turns that into a MsgApp (learnFromRefusal). raft commits only if its own log has that index and term. Its answer
 //     acknowledges a committed entry, or is a rejection, which at most makes a leader send entries again.
 //   - Step drops messages for other replica IDs. The worker drops all messages while it installs a snapshot of raft, a MsgSnap
-//     while it has another copy in hand, and entries for which its disk has no space. Executor and transport drop messages when their
+//     while it has another snapshot in hand, and entries for which its disk has no space. Executor and transport drop messages when their
 //     queues are full. raft tolerates loss.
 //   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
 //     without log data overtake the others. raft tolerates delay and reordering.
@@ -54,8 +54,8 @@
 //   - The worker writes the first state of a new cluster's groups as if they were restored from a snapshot (worker.Bootstrap). All
 //     first members write the same state.
 //   - The worker resets the log to a snapshot whose installation a crash interrupted, and restores a damaged state machine from a
-//     copy. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
-//     copy's last entry, so that none of them after it can be committed. A restored replica gets a new RawNode, as after a restart.
+//     snapshot. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
+//     snapshot's last entry, so that none of them after it can be committed. A restored replica gets a new RawNode, as after a restart.
 //   - Answers to the leader carry the replica's Condition in a field that raft ignores. It only guides transfers and reconfigurations.
 //   - A halted replica tells raft that it has applied entries which it skips (Skip). raft uses that index to allow campaigns and
 //     changes of members, and has got every configuration up to it. The state machine's own index limits the compaction of the log.

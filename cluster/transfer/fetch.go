@@ -14,31 +14,31 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// remoteSource is a source on another node.
-type remoteSource struct {
+// remoteSnapshot is an outgoingSnapshot of another node.
+type remoteSnapshot struct {
 	from  ring.NodeID
 	group ring.PartitionID
 	id    string
 }
 
-// Fetch copies the state of p for a member whose own is damaged. The other node must lead p, or know no leader.
+// Fetch fetches a snapshot of p for a member whose own is damaged. The other node must lead p, or know no leader.
 // It returns the state's metadata.
 func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeID) (File, layout.Meta, error) {
 	if t.cfg.Files.usage() > maxUsage(p) { // before the other node opens a view, which it keeps for minutes
 		return File{}, layout.Meta{}, diskspace.ErrFull
 	}
-	id, err := t.requestCopy(ctx, p, from)
+	id, err := t.requestSnapshot(ctx, p, from)
 	if errors.Is(err, errFirstRelease) {
 		return t.fetchStream(ctx, p, from)
 	}
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}
-	return t.fetch(ctx, remoteSource{from, p, id})
+	return t.fetch(ctx, remoteSnapshot{from, p, id})
 }
 
-// requestCopy asks a node to open a source of p, and returns its ID.
-func (t *Service) requestCopy(ctx context.Context, p ring.PartitionID, from ring.NodeID) (id string, err error) {
+// requestSnapshot asks a node to open a snapshot of p, and returns its ID.
+func (t *Service) requestSnapshot(ctx context.Context, p ring.PartitionID, from ring.NodeID) (id string, err error) {
 	req, err := t.request(ctx, http.MethodPost, from, p, "/copies")
 	if err != nil {
 		return "", err
@@ -58,20 +58,20 @@ func (t *Service) requestCopy(ctx context.Context, p ring.PartitionID, from ring
 	return "", refused(resp)
 }
 
-// fetch stores another node's source as a file. It continues after a broken connection while the other node keeps the view.
-func (t *Service) fetch(ctx context.Context, s remoteSource) (File, layout.Meta, error) {
+// fetch stores another node's snapshot as a file. It continues after a broken connection while the other node keeps the view.
+func (t *Service) fetch(ctx context.Context, s remoteSnapshot) (File, layout.Meta, error) {
 	f, err := t.cfg.Files.create(s.group)
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}
 	if err := t.fetchPieces(ctx, s, f); err != nil {
 		f.discard()
-		return File{}, layout.Meta{}, fmt.Errorf("copy partition %d from node %d: %w", s.group, s.from, err)
+		return File{}, layout.Meta{}, fmt.Errorf("fetch snapshot of partition %d from node %d: %w", s.group, s.from, err)
 	}
 	return f.finish()
 }
 
-func (t *Service) fetchPieces(ctx context.Context, s remoteSource, to io.Writer) error {
+func (t *Service) fetchPieces(ctx context.Context, s remoteSnapshot, to io.Writer) error {
 	running := t.progress.begin(s.group)
 	defer t.progress.end(running)
 	size, progress := int64(0), time.Now()
@@ -104,7 +104,7 @@ func (t *Service) fetchPieces(ctx context.Context, s remoteSource, to io.Writer)
 }
 
 // fetchPiece returns what follows offset from. With an error it may return a part of the piece.
-func (t *Service) fetchPiece(ctx context.Context, s remoteSource, from int64) (piece []byte, end bool, err error) {
+func (t *Service) fetchPiece(ctx context.Context, s remoteSnapshot, from int64) (piece []byte, end bool, err error) {
 	req, err := t.request(ctx, http.MethodGet, s.from, s.group, "/"+s.id+"?from="+strconv.FormatInt(from, 10))
 	if err != nil {
 		return nil, false, err

@@ -17,39 +17,39 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// maxDownloads is how many snapshots a node receives at a time, the metadata group's not counted.
-const maxDownloads = 4
+// maxIncoming is how many snapshots a node receives at a time, the metadata group's not counted.
+const maxIncoming = 4
 
 var (
 	errBusy     = errors.New("this node is receiving other snapshots: try again")
 	errReplaced = errors.New("a newer snapshot of the partition is being received")
 )
 
-// download is a snapshot that this node fetches because a leader has offered it.
-type download struct {
-	remoteSource
+// incomingSnapshot is a snapshot that this node fetches because a leader has offered it.
+type incomingSnapshot struct {
+	remoteSnapshot
 	message *raftpb.Message
 	cancel  context.CancelCauseFunc
 	ended   chan struct{}
 	err     error     // valid once ended is closed
-	endTime time.Time // guarded by downloads.mu
+	endTime time.Time // guarded by incomingSnapshots.mu
 }
 
-// downloads are those that are under way, and for a while those that have ended: a leader that missed the answer asks again.
-type downloads struct {
+// incomingSnapshots are those that are under way, and for a while those that have ended: a leader that missed the answer asks again.
+type incomingSnapshots struct {
 	slots chan struct{} // holds a token for each that is being received
 
 	mu   sync.Mutex // guards byID
-	byID map[string]*download
+	byID map[string]*incomingSnapshot
 }
 
-func newDownloads() *downloads {
-	return &downloads{slots: make(chan struct{}, maxDownloads), byID: make(map[string]*download)}
+func newIncomingSnapshots() *incomingSnapshots {
+	return &incomingSnapshots{slots: make(chan struct{}, maxIncoming), byID: make(map[string]*incomingSnapshot)}
 }
 
-// add returns the download with d's ID, or adds d. It cancels an older one of the same group: a leader that offers another
+// add returns the snapshot with d's ID, or adds d. It cancels an older one of the same group: a leader that offers another
 // snapshot has abandoned the first, and a leader of a later term does not depend on it. Ended ones are forgotten after keep.
-func (s *downloads) add(d *download, keep time.Duration) (have *download, added bool, err error) {
+func (s *incomingSnapshots) add(d *incomingSnapshot, keep time.Duration) (have *incomingSnapshot, added bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.byID[d.id]; old != nil {
@@ -72,7 +72,7 @@ func (s *downloads) add(d *download, keep time.Duration) (have *download, added 
 	return d, true, nil
 }
 
-func (s *downloads) end(d *download, err error) {
+func (s *incomingSnapshots) end(d *incomingSnapshot, err error) {
 	s.mu.Lock()
 	d.endTime = time.Now()
 	s.mu.Unlock()
@@ -82,7 +82,7 @@ func (s *downloads) end(d *download, err error) {
 
 // reserve waits for up to within until a snapshot of p may be received. The metadata group's is small and never waits. A long
 // wait would be of no use: the sender keeps its view open meanwhile, and had better come again with a new one.
-func (s *downloads) reserve(ctx context.Context, p ring.PartitionID, within time.Duration) (release func(), err error) {
+func (s *incomingSnapshots) reserve(ctx context.Context, p ring.PartitionID, within time.Duration) (release func(), err error) {
 	if p == ring.MetaPartition {
 		return func() {}, nil
 	}
@@ -124,7 +124,7 @@ func (t *Service) handleOffer(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	d, err := t.download(remoteSource{replica.ID(m.GetFrom()).Node(), group, r.PathValue("copy")}, m)
+	d, err := t.accept(remoteSnapshot{replica.ID(m.GetFrom()).Node(), group, r.PathValue("id")}, m)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
@@ -154,28 +154,28 @@ func (t *Service) answer(w http.ResponseWriter, err error) {
 	}
 }
 
-// download fetches and installs a snapshot in the background, unless that is under way.
-func (t *Service) download(s remoteSource, m *raftpb.Message) (*download, error) {
+// accept fetches and installs a snapshot in the background, unless that is under way.
+func (t *Service) accept(s remoteSnapshot, m *raftpb.Message) (*incomingSnapshot, error) {
 	ctx, cancel := context.WithCancelCause(t.cfg.Context)
-	d, added, err := t.downloads.add(&download{remoteSource: s, message: m, cancel: cancel, ended: make(chan struct{})}, 2*maxStalls*t.cfg.StallTimeout)
+	d, added, err := t.incoming.add(&incomingSnapshot{remoteSnapshot: s, message: m, cancel: cancel, ended: make(chan struct{})}, 2*maxStalls*t.cfg.StallTimeout)
 	if !added {
 		cancel(nil)
 		return d, err
 	}
 	t.cfg.Go(func() {
 		defer cancel(nil)
-		t.downloads.end(d, t.fetchAndInstall(ctx, d))
+		t.incoming.end(d, t.fetchAndInstall(ctx, d))
 	})
 	return d, nil
 }
 
-func (t *Service) fetchAndInstall(ctx context.Context, d *download) error {
-	release, err := t.downloads.reserve(ctx, d.group, t.cfg.StallTimeout/3)
+func (t *Service) fetchAndInstall(ctx context.Context, d *incomingSnapshot) error {
+	release, err := t.incoming.reserve(ctx, d.group, t.cfg.StallTimeout/3)
 	if err != nil {
 		return err
 	}
 	defer release()
-	f, _, err := t.fetch(ctx, d.remoteSource)
+	f, _, err := t.fetch(ctx, d.remoteSnapshot)
 	if err != nil {
 		return err
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // A snapshot waits only shortly for others, since its sender keeps a view open meanwhile; the metadata group's never does.
-func TestLimitOfDownloads(t *testing.T) {
-	s := newDownloads()
+func TestLimitOfIncomingSnapshots(t *testing.T) {
+	s := newIncomingSnapshots()
 	var releases []func()
-	for range maxDownloads {
+	for range maxIncoming {
 		release, err := s.reserve(t.Context(), testPartition, time.Minute)
 		if err != nil {
 			t.Fatal(err)
@@ -36,11 +36,11 @@ func TestLimitOfDownloads(t *testing.T) {
 
 // A leader may repeat its offer. Another offer for the same group ends the one before, unless it is of an older term.
 func TestOffersOfOneGroup(t *testing.T) {
-	s := newDownloads()
-	offer := func(id string, term uint64) (*download, bool, context.Context, error) {
+	s := newIncomingSnapshots()
+	offer := func(id string, term uint64) (*incomingSnapshot, bool, context.Context, error) {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		a, fresh, err := s.add(&download{
-			remoteSource: remoteSource{id: id, group: testPartition}, message: &raftpb.Message{Term: new(term)}, cancel: cancel, ended: make(chan struct{}),
+		a, fresh, err := s.add(&incomingSnapshot{
+			remoteSnapshot: remoteSnapshot{id: id, group: testPartition}, message: &raftpb.Message{Term: new(term)}, cancel: cancel, ended: make(chan struct{}),
 		}, time.Hour)
 		return a, fresh, ctx, err
 	}

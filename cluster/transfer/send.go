@@ -19,9 +19,9 @@ import (
 func (t *Service) Send(s worker.OutgoingSnapshot, sent func(to replica.ID, ok bool)) {
 	to := replica.ID(s.Message.GetTo())
 	t.cfg.Go(func() {
-		src := t.openSource(s.Group, s.View)
-		err := t.offer(s, to.Node(), src)
-		t.closeSource(src)
+		snap := t.openSnapshot(s.Group, s.View)
+		err := t.offer(s, to.Node(), snap)
+		t.closeSnapshot(snap)
 		if err != nil && t.cfg.Context.Err() == nil {
 			t.logFailure(s.Group, to.Node(), err)
 		}
@@ -38,8 +38,8 @@ func (t *Service) logFailure(p ring.PartitionID, to ring.NodeID, err error) {
 	t.cfg.Logger.Warn("replica snapshot failed", "partition", p, "to", to, "err", err)
 }
 
-// offer asks the receiver to fetch src, and repeats the request until the receiver says that it has the snapshot or refuses it.
-func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, src *source) error {
+// offer asks the receiver to fetch snap, and repeats the request until the receiver says that it has the snapshot or refuses it.
+func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, snap *outgoingSnapshot) error {
 	message, err := proto.Marshal(s.Message)
 	if err != nil {
 		return fmt.Errorf("encode message: %w", err)
@@ -47,18 +47,18 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, src *source) 
 	header := base64.StdEncoding.EncodeToString(message)
 	answered := time.Now()
 	for {
-		done, err := t.offerOnce(s.Group, to, src, header)
+		done, err := t.offerOnce(s.Group, to, snap, header)
 		var refused *refusedError
 		switch {
 		case done:
 			return nil
 		case errors.Is(err, errFirstRelease):
-			return t.sendStream(s.Group, to, header, src.body)
+			return t.sendStream(s.Group, to, header, snap.body)
 		case errors.As(err, &refused):
 			return err
 		case err == nil:
 			answered = time.Now()
-		case t.stalled(min(time.Since(answered), src.idle())):
+		case t.stalled(min(time.Since(answered), snap.idle())):
 			return err
 		}
 		if leader := t.cfg.LedElsewhere(s.Group); leader != 0 { // the receiver would ignore our message
@@ -76,8 +76,8 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, src *source) 
 }
 
 // offerOnce reports whether the receiver has the snapshot. Without an error it is still fetching it.
-func (t *Service) offerOnce(p ring.PartitionID, to ring.NodeID, src *source, message string) (done bool, err error) {
-	req, err := t.request(t.cfg.Context, http.MethodPut, to, p, "/"+src.id)
+func (t *Service) offerOnce(p ring.PartitionID, to ring.NodeID, snap *outgoingSnapshot, message string) (done bool, err error) {
+	req, err := t.request(t.cfg.Context, http.MethodPut, to, p, "/"+snap.id)
 	if err != nil {
 		return false, err
 	}

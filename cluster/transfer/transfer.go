@@ -1,16 +1,16 @@
-// Package transfer copies partitions between nodes over HTTP on the peer port.
+// Package transfer sends snapshots of partitions between nodes over HTTP on the peer port.
 //
 // raft asks for a snapshot when a member needs entries that are no longer in the log. The leader opens an engine view, gives it a
 // random ID and offers it. The member fetches the view in pieces of 1 MiB into a file, verifies and syncs the file, and then hands
-// the raft message to its worker. A member with a damaged replica fetches a copy in the same way.
+// the raft message to its worker. A member with a damaged replica fetches a snapshot in the same way.
 //
 //	PUT  /peer/v1/snapshot/{group}/{id}           leader to member; raft message in a header: 202 in progress, 204 done, 503 too many others
 //	GET  /peer/v1/snapshot/{group}/{id}?from=N    member to leader: a piece; 204 at the end, 410 if the view is closed
 //	POST /peer/v1/snapshot/{group}/copies         member with a damaged replica to leader: the ID of a new view
 //	PUT, GET /peer/v1/snapshot/{group}            nodes of the first release: everything in one request
 //
-// A copy has no time limit. It continues at the same byte after a broken connection, and starts again if either process ended. A
-// file holds pieces of one view only. A copy without progress for 5 minutes is abandoned, after 30 s if the disk is nearly full.
+// A transfer has no time limit. It continues at the same byte after a broken connection, and starts again if either process ended. A
+// file holds pieces of one view only. A transfer without progress for 5 minutes is abandoned, after 30 s if the disk is nearly full.
 // A node receives four snapshots at a time, and the metadata group's besides. Another one waits for 10 s, then raft asks again.
 package transfer
 
@@ -38,7 +38,7 @@ const (
 	messageHeader = "Ringkv-Raft-Message"
 	clusterHeader = "Ringkv-Cluster"
 
-	// maxStalls is for how many StallTimeouts a copy may make no progress before either end abandons it: 5 minutes.
+	// maxStalls is for how many StallTimeouts a transfer may make no progress before either end abandons it: 5 minutes.
 	maxStalls = 10
 	// retryPause is the time before a node that could not be reached is asked again.
 	retryPause = 500 * time.Millisecond
@@ -81,23 +81,23 @@ type Config struct {
 
 // Service sends and receives the snapshots of one node.
 type Service struct {
-	cfg       Config
-	sources   sources
-	downloads *downloads
-	progress  progress
+	cfg      Config
+	outgoing outgoingSnapshots
+	incoming *incomingSnapshots
+	progress progress
 }
 
 // New returns a Service. Handle must register its requests.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, downloads: newDownloads(), progress: progress{rate: cfg.BytesPerSecond}}
+	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}}
 }
 
 // Handle registers the requests of other nodes.
 func (t *Service) Handle(register func(pattern string, h http.Handler)) {
 	for pattern, h := range map[string]http.HandlerFunc{
-		"PUT " + basePath + "{group}/{copy}":  t.handleOffer,
-		"GET " + basePath + "{group}/{copy}":  t.handlePiece,
-		"POST " + basePath + "{group}/copies": t.handleCopy,
+		"PUT " + basePath + "{group}/{id}":    t.handleOffer,
+		"GET " + basePath + "{group}/{id}":    t.handlePiece,
+		"POST " + basePath + "{group}/copies": t.handleOpen,
 		"PUT " + basePath + "{group}":         t.handleStream,
 		"GET " + basePath + "{group}":         t.handleStreamRequest,
 	} {
@@ -121,10 +121,10 @@ func groupOf(r *http.Request) (ring.PartitionID, error) {
 	return ring.PartitionID(group), err
 }
 
-// errFirstRelease is returned if the other node is of the first release, which copies in a single request.
+// errFirstRelease is returned if the other node is of the first release, which sends a snapshot in a single request.
 var errFirstRelease = errors.New("the node runs the first release")
 
-// request is a request to another node about copies of p. path follows the partition's number.
+// request is a request to another node about snapshots of p. path follows the partition's number.
 func (t *Service) request(ctx context.Context, method string, to ring.NodeID, p ring.PartitionID, path string) (*http.Request, error) {
 	addr, err := t.cfg.Addr(to)
 	if err != nil {
@@ -153,7 +153,7 @@ func refused(resp *http.Response) error {
 	return &refusedError{resp.StatusCode, strings.TrimSpace(string(reason))}
 }
 
-// stalled reports whether a copy without progress for so long is to be abandoned. Its view prevents the engine from reclaiming
+// stalled reports whether a transfer without progress for so long is to be abandoned. Its view prevents the engine from reclaiming
 // overwritten data, so the limit is shorter while the disk is short of space.
 func (t *Service) stalled(idle time.Duration) bool {
 	limit := maxStalls * t.cfg.StallTimeout

@@ -22,13 +22,13 @@ import (
 // pieceBytes is the size of a piece. The last one stays in memory until the next is requested.
 const pieceBytes = 1 << 20
 
-// errNoSource is returned for a piece that the sender cannot send any more. The copy must start over from another view.
-var errNoSource = errors.New("the sender no longer has this copy")
+// errSnapshotGone is returned for a piece that the sender cannot send any more. The transfer must start over from another view.
+var errSnapshotGone = errors.New("the sender no longer has this snapshot")
 
-// source is a view of a partition that another node fetches piece by piece. Two views never have the same ID.
+// outgoingSnapshot is a view of a partition that another node fetches piece by piece. Two views never have the same ID.
 //
 // The view is read once. A receiver whose connection broke continues within the last piece or right behind it.
-type source struct {
+type outgoingSnapshot struct {
 	id        string
 	group     ring.PartitionID
 	body      *io.PipeReader
@@ -41,8 +41,8 @@ type source struct {
 	memory  budget.Claim  // for the last piece and the next one
 }
 
-// read returns what follows offset from, up to the end of a piece; nothing at the end of the copy.
-func (s *source) read(ctx context.Context, from int64) ([]byte, error) {
+// read returns what follows offset from, up to the end of a piece; nothing at the end of the snapshot.
+func (s *outgoingSnapshot) read(ctx context.Context, from int64) ([]byte, error) {
 	s.touch()
 	select {
 	case s.reading <- struct{}{}:
@@ -52,11 +52,11 @@ func (s *source) read(ctx context.Context, from int64) ([]byte, error) {
 	}
 	end := s.start + int64(len(s.piece))
 	if from < s.start || from > end {
-		return nil, fmt.Errorf("%w: offset %d, it is at %d to %d", errNoSource, from, s.start, end)
+		return nil, fmt.Errorf("%w: offset %d, it is at %d to %d", errSnapshotGone, from, s.start, end)
 	}
 	if from == end {
 		if s.memory.Bytes() == 0 && s.memory.Wait(ctx, 2*pieceBytes) != nil {
-			s.memory.Set(2 * pieceBytes) // a copy restores redundancy, so it is only delayed; each node fetches a few at most
+			s.memory.Set(2 * pieceBytes) // a snapshot restores redundancy, so it is only delayed; each node fetches a few at most
 		}
 		next, err := io.ReadAll(io.LimitReader(s.body, pieceBytes))
 		if err != nil {
@@ -67,46 +67,46 @@ func (s *source) read(ctx context.Context, from int64) ([]byte, error) {
 	return s.piece[from-s.start:], nil
 }
 
-func (s *source) touch() {
+func (s *outgoingSnapshot) touch() {
 	now := time.Now()
 	s.requested.Store(&now)
 }
 
 // idle is the time since a piece was last requested.
-func (s *source) idle() time.Duration { return time.Since(*s.requested.Load()) }
+func (s *outgoingSnapshot) idle() time.Duration { return time.Since(*s.requested.Load()) }
 
-// sources are the views that other nodes may fetch from this one.
-type sources struct {
+// outgoingSnapshots are the views that other nodes may fetch from this one.
+type outgoingSnapshots struct {
 	mu   sync.Mutex // guards byID
-	byID map[string]*source
+	byID map[string]*outgoingSnapshot
 }
 
-func (s *sources) get(id string) *source {
+func (s *outgoingSnapshots) get(id string) *outgoingSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.byID[id]
 }
 
-// openSource offers a view of a partition, and closes the view in the end. The caller must call closeSource.
-func (t *Service) openSource(p ring.PartitionID, v engine.View) *source {
+// openSnapshot offers a view of a partition, and closes the view in the end. The caller must call closeSnapshot.
+func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnapshot {
 	body, closed := t.stream(p, v)
-	s := &source{id: rand.Text(), group: p, body: body, closed: closed, reading: make(chan struct{}, 1)}
+	s := &outgoingSnapshot{id: rand.Text(), group: p, body: body, closed: closed, reading: make(chan struct{}, 1)}
 	s.memory.Pool = t.cfg.Memory
 	s.touch()
-	t.sources.mu.Lock()
-	defer t.sources.mu.Unlock()
-	if t.sources.byID == nil {
-		t.sources.byID = make(map[string]*source)
+	t.outgoing.mu.Lock()
+	defer t.outgoing.mu.Unlock()
+	if t.outgoing.byID == nil {
+		t.outgoing.byID = make(map[string]*outgoingSnapshot)
 	}
-	t.sources.byID[s.id] = s
+	t.outgoing.byID[s.id] = s
 	return s
 }
 
-// closeSource returns once the view is closed.
-func (t *Service) closeSource(s *source) {
-	t.sources.mu.Lock()
-	delete(t.sources.byID, s.id)
-	t.sources.mu.Unlock()
+// closeSnapshot returns once the view is closed.
+func (t *Service) closeSnapshot(s *outgoingSnapshot) {
+	t.outgoing.mu.Lock()
+	delete(t.outgoing.byID, s.id)
+	t.outgoing.mu.Unlock()
 	_ = s.body.Close()
 	<-s.closed
 	s.reading <- struct{}{}
@@ -130,21 +130,21 @@ func (t *Service) stream(p ring.PartitionID, v engine.View) (body *io.PipeReader
 	return pr, done
 }
 
-// handlePiece sends a piece of a copy, and 204 at its end.
+// handlePiece sends a piece of a snapshot, and 204 at its end.
 func (t *Service) handlePiece(w http.ResponseWriter, r *http.Request) {
 	from, err := strconv.ParseInt(r.URL.Query().Get("from"), 10, 64)
 	if err != nil {
 		http.Error(w, fmt.Sprintf("query parameter from: %v", err), http.StatusBadRequest)
 		return
 	}
-	s := t.sources.get(r.PathValue("copy"))
+	s := t.outgoing.get(r.PathValue("id"))
 	if s == nil {
-		http.Error(w, errNoSource.Error(), http.StatusGone)
+		http.Error(w, errSnapshotGone.Error(), http.StatusGone)
 		return
 	}
 	piece, err := s.read(r.Context(), from)
 	switch {
-	case errors.Is(err, errNoSource):
+	case errors.Is(err, errSnapshotGone):
 		http.Error(w, err.Error(), http.StatusGone)
 	case err != nil:
 		t.cfg.ReportCorrupt(s.group, err)
@@ -173,15 +173,15 @@ func (t *Service) openLeaderView(w http.ResponseWriter, r *http.Request) (p ring
 	return p, v, true
 }
 
-// handleCopy opens a source for a member whose replica is damaged. It is closed when the member has stopped requesting pieces.
-func (t *Service) handleCopy(w http.ResponseWriter, r *http.Request) {
+// handleOpen opens a snapshot for a member whose replica is damaged. It is closed when the member has stopped requesting pieces.
+func (t *Service) handleOpen(w http.ResponseWriter, r *http.Request) {
 	p, v, ok := t.openLeaderView(w, r)
 	if !ok {
 		return
 	}
-	s := t.openSource(p, v)
+	s := t.openSnapshot(p, v)
 	t.cfg.Go(func() {
-		defer t.closeSource(s)
+		defer t.closeSnapshot(s)
 		for !t.stalled(s.idle()) {
 			select {
 			case <-t.cfg.Context.Done():

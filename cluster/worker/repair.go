@@ -13,7 +13,7 @@ import (
 var ErrCannotRestore = errors.New("replica cannot be restored now")
 
 // PinLog keeps the entries of p that are not applied yet in the log until unpin is called, on the worker's goroutine. So the log
-// continues from every copy that a leader makes after this call, however long the copy takes.
+// continues from every snapshot that a leader takes after this call, however long its transfer takes.
 func (w *Worker) PinLog(p ring.PartitionID) (unpin func()) {
 	g := w.replicas.groups[p]
 	if g == nil {
@@ -37,7 +37,7 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err
 	case g.rep.Leader() != g.rep.MatchedLeader():
 		err = fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
 	case g.rep.Leader() == 0 && w.disk.logOutdated(p, m): // only a leader can tell that the logs do not conflict
-		err = fmt.Errorf("%w: partition %d has no leader, and the log lacks the copy's last entry", ErrCannotRestore, p)
+		err = fmt.Errorf("%w: partition %d has no leader, and the log lacks the snapshot's last entry", ErrCannotRestore, p)
 	case m.Applied == 0 || m.Applied+1 < first:
 		err = fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d", ErrCannotRestore, p, m.Applied, first)
 	}

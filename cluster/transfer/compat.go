@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// Nodes of the first release copy a snapshot in one request, and start over if the connection breaks. This file is for them.
+// Nodes of the first release send a snapshot in one request, and start over if the connection breaks. This file is for them.
 
 // streamStalls is for how many StallTimeouts such a node may be silent: it sends nothing while it receives four other snapshots,
 // and while it verifies.
@@ -37,7 +37,7 @@ func (t *Service) sendStream(p ring.PartitionID, to ring.NodeID, message string,
 	return nil
 }
 
-// fetchStream copies the state of p from such a node.
+// fetchStream fetches a snapshot of p from such a node.
 func (t *Service) fetchStream(ctx context.Context, p ring.PartitionID, from ring.NodeID) (File, layout.Meta, error) {
 	req, err := t.request(ctx, http.MethodGet, from, p, "")
 	if err != nil {
@@ -61,7 +61,7 @@ func (t *Service) handleStream(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	release, err := t.downloads.reserve(r.Context(), group, maxStalls*t.cfg.StallTimeout)
+	release, err := t.incoming.reserve(r.Context(), group, maxStalls*t.cfg.StallTimeout)
 	if err != nil {
 		t.answer(w, err)
 		return

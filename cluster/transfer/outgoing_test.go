@@ -9,7 +9,7 @@ import (
 )
 
 // A copy is of one view. What the sender cannot continue exactly, it refuses.
-func TestCopySourceContinuesExactly(t *testing.T) {
+func TestOutgoingSnapshotContinuesExactly(t *testing.T) {
 	e := filledEngine(t)
 	tr := testTransfer(t)
 	var want bytes.Buffer
@@ -18,7 +18,7 @@ func TestCopySourceContinuesExactly(t *testing.T) {
 		t.Fatal(err)
 	}
 	v.Close()
-	c, other := tr.openSource(testPartition, e.View()), tr.openSource(testPartition, e.View())
+	c, other := tr.openSnapshot(testPartition, e.View()), tr.openSnapshot(testPartition, e.View())
 	if c.id == other.id {
 		t.Error("two views have one id")
 	}
@@ -40,13 +40,13 @@ func TestCopySourceContinuesExactly(t *testing.T) {
 		t.Errorf("got %d bytes, not the %d of the snapshot", len(got), want.Len())
 	}
 	for _, from := range []int64{0, int64(len(got)) - pieceBytes, int64(len(got)) + 1} {
-		if _, err := c.read(t.Context(), from); !errors.Is(err, errNoSource) {
+		if _, err := c.read(t.Context(), from); !errors.Is(err, errSnapshotGone) {
 			t.Errorf("at offset %d: %v", from, err)
 		}
 	}
-	tr.closeSource(c)
-	tr.closeSource(other)
-	if tr.sources.get(c.id) != nil {
+	tr.closeSnapshot(c)
+	tr.closeSnapshot(other)
+	if tr.outgoing.get(c.id) != nil {
 		t.Error("a closed copy is still offered")
 	}
 }
