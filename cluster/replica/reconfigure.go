@@ -58,15 +58,7 @@ func (r *Replica) AtTarget(t Target) bool {
 }
 
 func sameMembers(have []uint64, want []ID) bool {
-	if len(have) != len(want) {
-		return false
-	}
-	for _, id := range want {
-		if !slices.Contains(have, uint64(id)) {
-			return false
-		}
-	}
-	return true
+	return len(have) == len(want) && !slices.ContainsFunc(want, func(id ID) bool { return !slices.Contains(have, uint64(id)) })
 }
 
 // Members calls fn for every member that this leader replicates to, itself included, in no particular order.

@@ -146,12 +146,6 @@ type Replica struct {
 
 // New starts a replica from its log and its state machine.
 func New(c Config) (*Replica, error) {
-	if c.ElectionTicks == 0 {
-		c.ElectionTicks = 15
-	}
-	if c.HeartbeatTicks == 0 {
-		c.HeartbeatTicks = 5
-	}
 	r := &Replica{
 		group: c.Group, id: c.ID,
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
@@ -188,8 +182,8 @@ func (r *Replica) raftConfig(c Config) *raft.Config {
 	inflight := cmp.Or(c.InflightBytes, defaultInflightBytes)
 	return &raft.Config{
 		ID:                        uint64(c.ID),
-		ElectionTick:              c.ElectionTicks,
-		HeartbeatTick:             c.HeartbeatTicks,
+		ElectionTick:              cmp.Or(c.ElectionTicks, 15),
+		HeartbeatTick:             cmp.Or(c.HeartbeatTicks, 5),
 		Storage:                   r.view,
 		Applied:                   c.Applied,
 		MaxSizePerMsg:             maxMessageBytes,

@@ -11,7 +11,10 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// Nodes of the first release send a snapshot in one request, and start over if the connection breaks. This file is for them.
+// Nodes of the first release (feature level 0) send a snapshot in one request, and start over if the connection breaks.
+
+// errFirstRelease is returned if the other node is of the first release, which sends a snapshot in a single request.
+var errFirstRelease = errors.New("the node runs the first release")
 
 // streamStalls is for how many StallTimeouts such a node may be silent: it sends nothing while it receives four other snapshots,
 // and while it verifies.
@@ -39,11 +42,7 @@ func (t *Service) sendStream(p ring.PartitionID, to ring.NodeID, message string,
 
 // fetchStream fetches a snapshot of p from such a node.
 func (t *Service) fetchStream(ctx context.Context, p ring.PartitionID, from ring.NodeID) (File, layout.Meta, error) {
-	req, err := t.request(ctx, http.MethodGet, from, p, "")
-	if err != nil {
-		return File{}, layout.Meta{}, err
-	}
-	resp, err := t.cfg.Client.Do(req)
+	resp, err := t.ask(ctx, http.MethodGet, from, p, "")
 	if err != nil {
 		return File{}, layout.Meta{}, err
 	}

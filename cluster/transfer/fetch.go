@@ -39,11 +39,7 @@ func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeI
 
 // requestSnapshot asks a node to open a snapshot of p, and returns its ID.
 func (t *Service) requestSnapshot(ctx context.Context, p ring.PartitionID, from ring.NodeID) (id string, err error) {
-	req, err := t.request(ctx, http.MethodPost, from, p, "/copies")
-	if err != nil {
-		return "", err
-	}
-	resp, err := t.cfg.Client.Do(req)
+	resp, err := t.ask(ctx, http.MethodPost, from, p, "/copies")
 	if err != nil {
 		return "", err
 	}
@@ -95,21 +91,15 @@ func (t *Service) fetchPieces(ctx context.Context, s remoteSnapshot, to io.Write
 		case errors.As(err, &refused) || t.stalled(time.Since(progress)):
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(retryPause):
+		if err := pause(ctx, retryPause); err != nil {
+			return err
 		}
 	}
 }
 
 // fetchPiece returns what follows offset from. With an error it may return a part of the piece.
 func (t *Service) fetchPiece(ctx context.Context, s remoteSnapshot, from int64) (piece []byte, end bool, err error) {
-	req, err := t.request(ctx, http.MethodGet, s.from, s.group, "/"+s.id+"?from="+strconv.FormatInt(from, 10))
-	if err != nil {
-		return nil, false, err
-	}
-	resp, err := t.cfg.Client.Do(req)
+	resp, err := t.ask(ctx, http.MethodGet, s.from, s.group, "/"+s.id+"?from="+strconv.FormatInt(from, 10))
 	if err != nil {
 		return nil, false, err
 	}

@@ -124,8 +124,8 @@ func TestFileOnAFullDisk(t *testing.T) {
 	}
 }
 
-// A node without the space for a copy does not ask for one: the other node would keep a view open for every attempt.
-func TestNoCopyIsRequestedWithoutSpace(t *testing.T) {
+// A node without the space for a snapshot does not ask for one: the other node would keep a view open for every attempt.
+func TestNoSnapshotIsRequestedWithoutSpace(t *testing.T) {
 	tr := New(Config{Files: newDir(t, worker.Tight)})
 	if _, _, err := tr.Fetch(t.Context(), testPartition, 2); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("got %v, want %v", err, diskspace.ErrFull)

@@ -95,9 +95,6 @@ func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnaps
 	s.touch()
 	t.outgoing.mu.Lock()
 	defer t.outgoing.mu.Unlock()
-	if t.outgoing.byID == nil {
-		t.outgoing.byID = make(map[string]*outgoingSnapshot)
-	}
 	t.outgoing.byID[s.id] = s
 	return s
 }
@@ -183,10 +180,8 @@ func (t *Service) handleOpen(w http.ResponseWriter, r *http.Request) {
 	t.cfg.Go(func() {
 		defer t.closeSnapshot(s)
 		for !t.stalled(s.idle()) {
-			select {
-			case <-t.cfg.Context.Done():
+			if pause(t.cfg.Context, t.cfg.StallTimeout/6) != nil {
 				return
-			case <-time.After(t.cfg.StallTimeout / 6):
 			}
 		}
 	})

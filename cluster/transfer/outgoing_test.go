@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// A copy is of one view. What the sender cannot continue exactly, it refuses.
+// A snapshot is of one view. What the sender cannot continue exactly, it refuses.
 func TestOutgoingSnapshotContinuesExactly(t *testing.T) {
 	e := filledEngine(t)
 	tr := testTransfer(t)
@@ -47,6 +47,6 @@ func TestOutgoingSnapshotContinuesExactly(t *testing.T) {
 	tr.closeSnapshot(c)
 	tr.closeSnapshot(other)
 	if tr.outgoing.get(c.id) != nil {
-		t.Error("a closed copy is still offered")
+		t.Error("a closed snapshot is still offered")
 	}
 }

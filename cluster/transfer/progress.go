@@ -50,12 +50,8 @@ func (p *progress) end(r *running) {
 
 // add counts received bytes, and waits until the next may be requested. Error: the cause of ctx's end.
 func (p *progress) add(ctx context.Context, r *running, bytes int) error {
-	if pause := p.pace(r, int64(bytes), time.Now()); pause > 0 {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(pause):
-		}
+	if d := p.pace(r, int64(bytes), time.Now()); d > 0 {
+		return pause(ctx, d)
 	}
 	return nil
 }

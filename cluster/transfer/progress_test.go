@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestPaceIsShared shows that two copies together keep to the rate, and that time without a copy is not saved up.
+// TestPaceIsShared shows that two snapshots together keep to the rate, and that time without a snapshot is not saved up.
 func TestPaceIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := progress{rate: 1 << 20}

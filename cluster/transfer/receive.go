@@ -157,7 +157,8 @@ func (t *Service) answer(w http.ResponseWriter, err error) {
 // accept fetches and installs a snapshot in the background, unless that is under way.
 func (t *Service) accept(s remoteSnapshot, m *raftpb.Message) (*incomingSnapshot, error) {
 	ctx, cancel := context.WithCancelCause(t.cfg.Context)
-	d, added, err := t.incoming.add(&incomingSnapshot{remoteSnapshot: s, message: m, cancel: cancel, ended: make(chan struct{})}, 2*maxStalls*t.cfg.StallTimeout)
+	offered := &incomingSnapshot{remoteSnapshot: s, message: m, cancel: cancel, ended: make(chan struct{})}
+	d, added, err := t.incoming.add(offered, 2*maxStalls*t.cfg.StallTimeout)
 	if !added {
 		cancel(nil)
 		return d, err

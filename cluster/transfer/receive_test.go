@@ -49,16 +49,16 @@ func TestOffersOfOneGroup(t *testing.T) {
 		t.Fatalf("first offer: fresh %t, %v", fresh, err)
 	}
 	if again, fresh, _, _ := offer("a", 5); fresh || again != first {
-		t.Error("a repeated offer begins another copy")
+		t.Error("a repeated offer begins another snapshot")
 	}
 	if _, _, _, err := offer("b", 4); !errors.Is(err, errReplaced) || ctx.Err() != nil {
-		t.Errorf("an older leader's offer: %v; the first copy: %v", err, ctx.Err())
+		t.Errorf("an older leader's offer: %v; the first snapshot: %v", err, ctx.Err())
 	}
 	if _, fresh, _, err := offer("c", 6); !fresh || err != nil || !errors.Is(context.Cause(ctx), errReplaced) {
-		t.Errorf("a newer leader's offer: fresh %t, %v; the first copy: %v", fresh, err, context.Cause(ctx))
+		t.Errorf("a newer leader's offer: fresh %t, %v; the first snapshot: %v", fresh, err, context.Cause(ctx))
 	}
 	s.end(first, errReplaced)
 	if again, fresh, _, _ := offer("a", 5); fresh || again.err == nil {
-		t.Error("the end of a copy is forgotten")
+		t.Error("the end of a snapshot is forgotten")
 	}
 }

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -67,10 +66,8 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, snap *outgoin
 		if err == nil {
 			continue
 		}
-		select {
-		case <-t.cfg.Context.Done():
-			return context.Cause(t.cfg.Context)
-		case <-time.After(retryPause):
+		if err := pause(t.cfg.Context, retryPause); err != nil {
+			return err
 		}
 	}
 }

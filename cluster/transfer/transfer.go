@@ -16,7 +16,6 @@ package transfer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -89,7 +88,8 @@ type Service struct {
 
 // New returns a Service. Handle must register its requests.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}}
+	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond},
+		outgoing: outgoingSnapshots{byID: make(map[string]*outgoingSnapshot)}}
 }
 
 // Handle registers the requests of other nodes.
@@ -121,9 +121,6 @@ func groupOf(r *http.Request) (ring.PartitionID, error) {
 	return ring.PartitionID(group), err
 }
 
-// errFirstRelease is returned if the other node is of the first release, which sends a snapshot in a single request.
-var errFirstRelease = errors.New("the node runs the first release")
-
 // request is a request to another node about snapshots of p. path follows the partition's number.
 func (t *Service) request(ctx context.Context, method string, to ring.NodeID, p ring.PartitionID, path string) (*http.Request, error) {
 	addr, err := t.cfg.Addr(to)
@@ -136,6 +133,25 @@ func (t *Service) request(ctx context.Context, method string, to ring.NodeID, p 
 	}
 	req.Header.Set(clusterHeader, t.cfg.ClusterID())
 	return req, nil
+}
+
+// ask sends a request without a body or a raft message.
+func (t *Service) ask(ctx context.Context, method string, to ring.NodeID, p ring.PartitionID, path string) (*http.Response, error) {
+	req, err := t.request(ctx, method, to, p, path)
+	if err != nil {
+		return nil, err
+	}
+	return t.cfg.Client.Do(req)
+}
+
+// pause waits for d. Error: the cause of ctx's end.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
 }
 
 // refusedError is an answer that does not change if the request is repeated.

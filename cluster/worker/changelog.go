@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 )
@@ -14,13 +13,6 @@ func (g *group) startChangeLog() {
 	g.part.RecordChanges()
 	g.recordTTLs()
 	g.host.cfg.Changes.SetApplied(g.id, g.part.Meta().Applied)
-}
-
-// recordTTLs lets a group record TTLs too, unless builds of feature level 1 may have to read them.
-func (g *group) recordTTLs() {
-	if g.level() >= feature.TTLsInWatchEvents {
-		g.part.RecordTTLs()
-	}
 }
 
 // pauseChangeLog is called before a replica's state is replaced.

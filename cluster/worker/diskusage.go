@@ -21,15 +21,8 @@ const (
 )
 
 func (s DiskUsage) String() string {
-	switch s {
-	case Normal:
-		return "normal"
-	case Low:
-		return "low"
-	case Tight:
-		return "tight"
-	case Full:
-		return "full"
+	if s <= Full {
+		return [...]string{"normal", "low", "tight", "full"}[s]
 	}
 	return "unknown"
 }
@@ -37,16 +30,12 @@ func (s DiskUsage) String() string {
 // SetDiskUsage sets the level of this node, and the nodes whose disks are nearly full, this one included. Those nodes transfer
 // their leaderships.
 func (w *Worker) SetDiskUsage(usage DiskUsage, lowDisk []ring.NodeID) {
-	changed := !slices.Equal(w.placement.lowDisk, lowDisk)
-	w.diskUsage, w.placement.lowDisk = usage, lowDisk
-	if !changed {
-		return
-	}
 	for _, g := range w.replicas.sorted {
-		if g.rep.Leading() {
+		if g.rep.Leading() && !slices.Equal(w.placement.lowDisk, lowDisk) {
 			g.rep.SkipReconfigureDelay()
 		}
 	}
+	w.diskUsage, w.placement.lowDisk = usage, lowDisk
 }
 
 // StoredBytes returns the size of all keys and values on this node.

@@ -88,7 +88,7 @@ func (e *elections) awaitLeaders(groups []*group, log *raftlog.Log) {
 // node leads do not count on the node for a reconfiguration until it answers again.
 func (w *Worker) NodeDisconnected(id ring.NodeID) {
 	for _, g := range w.replicas.sorted {
-		if g.install == nil && g.rep.Leading() {
+		if g.lead != nil {
 			g.rep.NodeDisconnected(id)
 		}
 		lead, term := g.rep.LatestLeader() // includes messages that arrived since the last turn

@@ -25,7 +25,6 @@ func (w *Worker) Sync() error { return w.disk.syncEngine(w.replicas.sorted) }
 
 // syncEngine makes everything that was applied durable in the engine.
 func (d *durability) syncEngine(groups []*group) error {
-	d.sync.due = false
 	if err := d.markLog(); err != nil {
 		return err
 	}
@@ -61,7 +60,6 @@ func (d *durability) syncInBackground(groups []*group) error {
 	if !ok {
 		return d.syncEngine(groups)
 	}
-	d.sync.due = false
 	if err := d.markLog(); err != nil {
 		return err
 	}
@@ -91,9 +89,10 @@ func (d *durability) pollSync(groups []*group) error {
 	return nil
 }
 
-// markLog stores the number of the last durable log record in the engine. Open refuses a log that ends before it, since votes
-// and acknowledged entries may be missing.
+// markLog begins a sync: it stores the number of the last durable log record in the engine. Open refuses a log that ends before it,
+// since votes and acknowledged entries may be missing.
 func (d *durability) markLog() error {
+	d.sync.due = false
 	record := d.log.Durable()
 	if record == d.sync.mark {
 		return nil

@@ -44,7 +44,7 @@ func (w *Worker) Hold(id uint64, limit time.Duration) (led []Led, ok bool) {
 	}
 	h.id, h.until = id, w.now+limit
 	for _, g := range w.replicas.sorted {
-		if g.id != ring.MetaPartition && g.install == nil && g.rep.Leading() {
+		if g.id != ring.MetaPartition && g.lead != nil {
 			led = append(led, Led{g.id, g.rep.Term(), g.clockNow()})
 		}
 	}

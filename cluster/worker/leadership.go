@@ -40,7 +40,7 @@ func (w *Worker) TransferLeaderships() int {
 // TransferLeadership starts to transfer the leadership of a group, if this node has it. It reports whether it has.
 func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 	g := w.replicas.groups[p]
-	if g == nil || g.install != nil || !g.rep.Leading() {
+	if g == nil || g.lead == nil {
 		return false
 	}
 	w.elections.transferAway(g)

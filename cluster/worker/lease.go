@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
@@ -119,10 +118,7 @@ func (l *leader) expireLeases(commands int) {
 	if !ok || l.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
 		return
 	}
-	c := command.Command{Kind: command.KindExpireLeases, Clock: now - expireSlack, Limit: lease.MaxExpire}
-	if l.g.level() >= feature.ExactLockExpiry {
-		c.Level = feature.ExactLockExpiry
-	}
+	c := command.Command{Kind: command.KindExpireLeases, Clock: now - expireSlack, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}
 	for l.proposed.expireLeases < commands && l.proposeMaintenance(&c) {
 		l.proposed.expireLeases++
 	}

@@ -36,11 +36,9 @@ func (w *Worker) Members(p ring.PartitionID) (m Members, ok bool) {
 	}
 	cs, t := g.rep.Conf(), w.placement.target(p)
 	m.Epoch = w.placement.state.Epoch
-	for _, list := range [][]uint64{cs.GetVoters(), cs.GetLearners(), cs.GetVotersOutgoing(), cs.GetLearnersNext()} {
-		for _, id := range list {
-			if !slices.Contains(m.Current, replica.ID(id)) {
-				m.Current = append(m.Current, replica.ID(id))
-			}
+	for _, id := range slices.Concat(cs.GetVoters(), cs.GetLearners(), cs.GetVotersOutgoing(), cs.GetLearnersNext()) {
+		if !slices.Contains(m.Current, replica.ID(id)) {
+			m.Current = append(m.Current, replica.ID(id))
 		}
 	}
 	m.Target = slices.Concat(t.Voters, t.Learners)
@@ -58,4 +56,14 @@ func (w *Worker) NotNeeded() bool {
 		}
 	}
 	return true
+}
+
+// CheckedVoters returns the nodes whose replicas of p a KindCheck compares: all voters. It returns nil if this node does not lead p, if
+// the cluster's feature level does not allow the command, or while the members change.
+func (w *Worker) CheckedVoters(p ring.PartitionID) []ring.NodeID {
+	g := w.replicas.groups[p]
+	if g == nil || !g.rep.Serving() || !g.mayCheck() || len(g.rep.Conf().GetVotersOutgoing()) > 0 {
+		return nil
+	}
+	return nodesOf(g.rep.Conf().GetVoters())
 }
