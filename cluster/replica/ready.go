@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -74,6 +75,10 @@ func (r *Replica) ready(rd *Ready) {
 	rd.raw, rd.fromRaft = raw, true
 	rd.Entries, rd.MustSync, rd.Committed = raw.Entries, raw.MustSync, raw.CommittedEntries
 	if !raft.IsEmptySnap(raw.Snapshot) {
+		// raft accepts only a snapshot beyond its commit index. An older one would undo applied entries.
+		if index := raw.Snapshot.GetMetadata().GetIndex(); index <= r.applied {
+			panic(fmt.Sprintf("partition %d: broken invariant: snapshot at index %d, but %d is applied", r.group, index, r.applied))
+		}
 		rd.Snapshot = raw.Snapshot
 		rd.MustSync = true
 	}
@@ -91,7 +96,12 @@ func (r *Replica) ready(rd *Ready) {
 // outdated configuration, even if its state machine has lost the change.
 func (r *Replica) addHardState(hs *raftpb.HardState, rd *Ready) {
 	if !raft.IsEmptyHardState(hs) {
-		r.hard, r.unwritten = r.stateOf(hs), true
+		// raft started from the log's state and changes a vote only with the term. Writing less would take back a promise.
+		s, old := r.stateOf(hs), r.hard
+		if s.Term < r.term || s.Commit < old.Commit || s.Term == old.Term && old.Vote != 0 && s.Vote != old.Vote {
+			panic(fmt.Sprintf("partition %d: broken invariant: hard state %+v follows %+v in term %d", r.group, s, old, r.term))
+		}
+		r.hard, r.unwritten = s, true
 		r.term = hs.GetTerm()
 	}
 	if rd.MustSync && r.unwritten {

@@ -14,6 +14,10 @@ import (
 func (w *Worker) apply() error {
 	for i := range w.pass {
 		r := &w.pass[i]
+		// The engine is not synced, so the log must be able to repeat each entry. It can, since the pass has persisted its entries.
+		if n := len(r.rd.Committed); n > 0 && r.rd.Committed[n-1].GetIndex() > w.cfg.Log.LastIndex(r.g.id) {
+			return r.g.broken("entry %d is to be applied before it is in the log", r.rd.Committed[n-1].GetIndex())
+		}
 		for _, e := range r.rd.Committed {
 			if err := w.applyEntry(r.g, e); err != nil {
 				return err
@@ -28,6 +32,11 @@ func (w *Worker) apply() error {
 func (w *Worker) applyEntry(g *group, e *raftpb.Entry) error {
 	if g.halted() {
 		return g.rep.Skip(e)
+	}
+	// raft hands out each entry once and in order. A replica that skips some is halted until it restarts from a snapshot, and one whose
+	// state is being replaced is halted or takes no part in passes.
+	if e.GetIndex() != g.rep.AppliedIndex()+1 || g.installing() {
+		return g.broken("entry %d is to be applied after %d (installing: %t)", e.GetIndex(), g.rep.AppliedIndex(), g.installing())
 	}
 	expired := g.part.Expirations()
 	res, err := w.applier.apply(g, e)

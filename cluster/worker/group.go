@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -106,4 +107,10 @@ func (g *group) failPending() {
 // without removes g from a list.
 func without(groups []*group, g *group) []*group {
 	return slices.DeleteFunc(groups, func(o *group) bool { return o == g })
+}
+
+// broken describes a broken invariant of this replica. The caller returns it as a final error, or panics if it returns none. Either
+// stops the node. Checks compare only the node's own state, so that neither a request nor the content of an entry can fail them.
+func (g *group) broken(format string, args ...any) error {
+	return fmt.Errorf("partition %d: broken invariant: %s", g.id, fmt.Sprintf(format, args...))
 }

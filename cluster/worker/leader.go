@@ -67,6 +67,9 @@ func (l *leader) close(err error) {
 func (g *group) updateLeader(shared *leaderShared) {
 	lead, term, cfg := g.rep.Leader(), g.rep.Term(), &g.host.cfg
 	if lead == g.leader && term == g.term {
+		if (g.lead != nil) != g.rep.Leading() { // a replica that begins or ceases to lead knows another leader than before
+			panic(g.broken("the role changed in term %d, but not the leader", term))
+		}
 		return
 	}
 	if g.lead != nil {

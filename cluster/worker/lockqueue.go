@@ -18,7 +18,7 @@ import (
 //   - A read waits until no transaction holds its keys exclusively.
 //
 // Safety does not depend on the queue. The state machine checks the locks again when it applies a command (rule R5 of
-// txn/PROTOCOL.md).
+// txn/PROTOCOL.md), and applyDecision does so for a read.
 
 // admitPlain takes a write that belongs to no transaction.
 func (l *leader) admitPlain(op *Op, h *command.Header) {
@@ -104,6 +104,9 @@ func (l *leader) applyDecision(d lockqueue.Decision) {
 	switch {
 	case !ok:
 	case op.Kind == Read && d.Verdict == lockqueue.Grant:
+		if l.g.locked(op) { // the queue has just looked at the same lock table
+			panic(l.g.broken("the lock queue grants a read of a locked key"))
+		}
 		l.grantRead(op)
 	case op.Kind == Write && d.Verdict == lockqueue.Grant:
 		l.propose(op)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
@@ -61,6 +62,7 @@ type Op struct {
 	// replica.ErrOutcomeUnknown (Write only).
 	Err error
 
+	pending    bool               // Submit has accepted it, and Done is not called yet
 	commits    command.TxnID      // Write: the transaction that this command commits
 	queueEntry *lockqueue.Request // its request in the lock queue, if it ever had one
 	duplicate  *Op                // the same prepare sent again; it gets the same answer
@@ -79,9 +81,15 @@ type Span struct {
 const MaxWait = 10 * time.Second
 
 // finish calls Done of the op and its duplicates. Done may reuse the op, so finish reads it before.
+//
+// A pending op is in one place at a time: the lock queue, a delay, a hold, the replica's proposals, a batch's results or the pending
+// acquisitions. Whoever takes it out finishes it or passes it on. A second answer could reach the client of another request.
 func (o *Op) finish(err error) {
+	if !o.pending {
+		panic(fmt.Sprintf("partition %d: broken invariant: a request is answered twice", o.Group))
+	}
 	dup, res := o.duplicate, o.Result
-	o.duplicate, o.queueEntry = nil, nil
+	o.pending, o.duplicate, o.queueEntry = false, nil, nil
 	o.Err = err
 	o.Done(o)
 	if dup != nil {

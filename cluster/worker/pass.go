@@ -93,6 +93,8 @@ func (r *groupReady) sendAll(msgs []*raftpb.Message) {
 	g := r.g
 	for _, m := range msgs {
 		switch {
+		case m.GetType() == raftpb.MsgVoteResp && !m.GetReject() && !g.logHasVote(m):
+			panic(g.broken("the vote for %v in term %d is not in the log", replica.ID(m.GetTo()), m.GetTerm()))
 		case m.GetType() == raftpb.MsgSnap:
 			g.sendSnapshot(m)
 		case g.isCommitUpdate(m) && !r.changesMembers():
@@ -104,6 +106,13 @@ func (r *groupReady) sendAll(msgs []*raftpb.Message) {
 			g.send(m)
 		}
 	}
+}
+
+// logHasVote reports whether the log keeps the replica from voting for another candidate in the term of a vote. It does when the
+// vote is sent, since votes are in AfterSync, and raft demands a sync for each.
+func (g *group) logHasVote(m *raftpb.Message) bool {
+	s, _ := g.host.cfg.Log.HardState(g.id)
+	return s.Term > m.GetTerm() || s.Term == m.GetTerm() && s.Vote == m.GetTo()
 }
 
 // changesMembers reports whether the pass commits a new configuration. Followers must learn that at once: if only the leader

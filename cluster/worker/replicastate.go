@@ -47,6 +47,9 @@ func (g *group) updateState() {
 	s.Voters, s.Outgoing = s.conf.GetVoters(), s.conf.GetVotersOutgoing()
 	if s.Leading {
 		s.Serving, s.Commit, s.Applied = g.rep.Serving(), g.rep.SentCommit(), g.rep.AppliedIndex()
+		if s.Applied > s.Commit { // a read at Commit would miss an acknowledged write; the Ready that commits an entry raises it first
+			panic(g.broken("entry %d is applied, but the commit index is %d", s.Applied, s.Commit))
+		}
 		s.Clock = g.clock
 		if g.halted() {
 			s.Applied = 0 // the engine may lack its last entries

@@ -19,7 +19,11 @@ func (g *group) sendSnapshot(m *raftpb.Message) {
 		g.schedule()
 		return
 	}
+	// Messages are sent between engine batches, so the view shows exactly what the replica has applied.
 	meta := g.part.Meta()
+	if meta.Applied != g.rep.AppliedIndex() {
+		panic(g.broken("the state machine is at index %d, raft at %d", meta.Applied, g.rep.AppliedIndex()))
+	}
 	m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
 		Index: new(meta.Applied), Term: new(meta.AppliedTerm), ConfState: g.rep.Conf(),
 	}}

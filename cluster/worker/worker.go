@@ -75,6 +75,7 @@ func (w *Worker) SetTime(now time.Duration) { w.now = max(w.now, now) }
 
 // Submit accepts a request. The worker calls op.Done, possibly before Submit returns.
 func (w *Worker) Submit(op *Op) {
+	op.pending = true
 	if op.Group != ring.MetaPartition {
 		w.janitor.noteRequest()
 	}
