@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -14,46 +15,37 @@ import (
 // tokenVariable is the environment variable of an access token: an argument would show it to all users of the machine.
 const tokenVariable = envPrefix + "TOKEN"
 
-// access holds the flags that prove who a client command is, and which nodes it trusts.
-type access struct {
-	secretFile, tokenFile, ca string
-}
-
-func (f *access) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file with the cluster's secret, which has all rights (env RINGKV_SECRET_FILE)")
-	cmd.Flags().StringVar(&f.tokenFile, "token-file", "", "file with an access token (env RINGKV_TOKEN_FILE; RINGKV_TOKEN has the token itself)")
-	cmd.Flags().StringVar(&f.ca, "ca", "", "file with the certificates that sign those of the nodes, from \"ringkv ca\" (env RINGKV_CA)")
+// accessFlags adds the flags that prove who a client command is, and which nodes it trusts.
+func (a *app) accessFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&a.secretFile, "secret-file", "", "file with the cluster's secret, which has all rights (env RINGKV_SECRET_FILE)")
+	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", "file with an access token (env RINGKV_TOKEN_FILE; RINGKV_TOKEN has the token itself)")
+	cmd.Flags().StringVar(&a.ca, "ca", "", "file with the certificates that sign those of the nodes, from \"ringkv ca\" (env RINGKV_CA)")
 	fileFlags(cmd, "secret-file", "token-file", "ca")
 }
 
 // orEnv returns the flag's value, or else that of its environment variable.
-func (a *app) orEnv(value, flag string) string {
-	if value != "" {
-		return value
-	}
-	return a.getenv(variable(flag))
-}
+func (a *app) orEnv(value, flag string) string { return cmp.Or(value, a.getenv(variable(flag))) }
 
-// secretFileOf returns the path of the secret file, "" if there is none.
-func (f *access) secretFileOf(a *app) string {
-	if f.secretFile == "" && f.tokenFile == "" { // a token that was asked for has precedence over a variable
+// secretPath returns the path of the secret file, "" if there is none.
+func (a *app) secretPath() string {
+	if a.secretFile == "" && a.tokenFile == "" { // a token that was asked for has precedence over a variable
 		return a.getenv(variable("secret-file"))
 	}
-	return f.secretFile
+	return a.secretFile
 }
 
-// tokenFileOf returns the path of the file from which credentials reads the token, "" if there is none.
-func (f *access) tokenFileOf(a *app) string {
-	if f.secretFileOf(a) != "" {
+// tokenPath returns the path of the file from which credentials reads the token, "" if there is none.
+func (a *app) tokenPath() string {
+	if a.secretPath() != "" {
 		return ""
 	}
-	return a.orEnv(f.tokenFile, "token-file")
+	return a.orEnv(a.tokenFile, "token-file")
 }
 
 // credentials returns the TLS configuration and the token of a client; nil and "" for plain HTTP without a token.
-func (f *access) credentials(a *app) (*tls.Config, string, error) {
-	tokenFile, ca := f.tokenFileOf(a), a.orEnv(f.ca, "ca")
-	if secretFile := f.secretFileOf(a); secretFile != "" {
+func (a *app) credentials() (*tls.Config, string, error) {
+	tokenFile, ca := a.tokenPath(), a.orEnv(a.ca, "ca")
+	if secretFile := a.secretPath(); secretFile != "" {
 		secrets, err := secret.Read(secretFile)
 		if err != nil {
 			return nil, "", err
@@ -84,18 +76,17 @@ func (f *access) credentials(a *app) (*tls.Config, string, error) {
 	return nil, "", nil
 }
 
-// newClient returns a client with t's credentials. cfg has the nodes.
-func (a *app) newClient(t *target, cfg client.Config) (*client.Client, error) {
+// newClient returns a client with the credentials of the flags. cfg has the nodes.
+func (a *app) newClient(cfg client.Config) (*client.Client, error) {
 	var err error
-	if cfg.TLS, cfg.Token, err = t.access.credentials(a); err != nil {
+	if cfg.TLS, cfg.Token, err = a.credentials(); err != nil {
 		return nil, err
 	}
-	cfg.TokenFile = t.access.tokenFileOf(a)
+	cfg.TokenFile = a.tokenPath()
 	return client.New(cfg)
 }
 
 func (a *app) caCommand() *cobra.Command {
-	var file string
 	cmd := &cobra.Command{
 		Use:   "ca",
 		Short: "Print the certificates that clients of a secured cluster trust",
@@ -106,7 +97,7 @@ all programs that use the cluster.`,
 			`curl --cacert ca.pem --connect-to ::db1:8080 -H @<(echo "Authorization: Bearer $TOKEN") https://ringkv.internal/v1/kv/greeting`),
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			path := a.orEnv(file, "secret-file")
+			path := a.secretPath()
 			if path == "" {
 				return usageError(cmd, errors.New("--secret-file is missing"))
 			}
@@ -118,7 +109,7 @@ all programs that use the cluster.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&file, "secret-file", "", "file with the cluster's secret (env RINGKV_SECRET_FILE)")
+	cmd.Flags().StringVar(&a.secretFile, "secret-file", "", "file with the cluster's secret (env RINGKV_SECRET_FILE)")
 	fileFlags(cmd, "secret-file")
 	return cmd
 }

@@ -17,11 +17,8 @@ import (
 const stream = "-"
 
 func (a *app) backupCommand() *cobra.Command {
-	var (
-		t      target
-		prefix string
-	)
-	cmd := &cobra.Command{
+	var prefix string
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "backup FILE|-",
 		Short: "Back up the whole cluster to a file",
 		Long: `Write everything that the cluster stores to a file, or with - to standard output:
@@ -33,12 +30,11 @@ If the command fails while it writes to standard output, a pipe or a device, do
 not use what was written.`,
 		Example: examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withStream(cmd, &t, func(ctx context.Context, c *client.Client) error { return a.backup(ctx, c, prefix, args[0]) })
-		},
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.backup(ctx, c, prefix, args[0])
+		}),
 		ValidArgsFunction: completeFiles,
-	}
-	t.nodeFlag(cmd)
+	})
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys and access tokens")
 	cmd.AddCommand(a.verifyCommand())
 	return cmd
@@ -62,20 +58,9 @@ func (a *app) verifyCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			_, err = fmt.Fprintf(a.stdout, "complete: %s, taken %s from cluster %s\n", contents(m.Keys, m.Bytes), h.Created.Format(time.RFC3339), h.Cluster)
-			return err
+			return a.printf("complete: %s, taken %s from cluster %s\n", contents(m.Keys, m.Bytes), h.Created.Format(time.RFC3339), h.Cluster)
 		},
 	}
-}
-
-// withStream is withClient without a time limit.
-func (a *app) withStream(cmd *cobra.Command, t *target, fn func(context.Context, *client.Client) error) error {
-	c, err := a.clientOf(t)
-	if err != nil {
-		return usageError(cmd, err)
-	}
-	defer func() { _ = c.Close() }()
-	return explain(fn(cmd.Context(), c), t.addrs(a))
 }
 
 // backup writes a backup to a file, and verifies it on the way.
@@ -96,8 +81,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 	if err := toFile(ctx, name, write); err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s: %s\n", name, contents(m.Keys, m.Bytes))
-	return err
+	return a.printf("%s: %s\n", name, contents(m.Keys, m.Bytes))
 }
 
 // cutStream explains the end of a backup that comes from a node and not from a file.

@@ -16,11 +16,9 @@ import (
 
 // benchFlags are the flags of bench.
 type benchFlags struct {
-	target
 	cfg      bench.Config
 	protocol string
 	once     bool
-	asJSON   bool
 
 	local   bool
 	secured bool
@@ -74,7 +72,7 @@ both in turn. This shows what TLS costs.`
 
 func (a *app) benchCommand() *cobra.Command {
 	var f benchFlags
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "bench [WORKLOAD…]",
 		Short: "Measure throughput and latency",
 		Long:  benchLong,
@@ -83,22 +81,21 @@ func (a *app) benchCommand() *cobra.Command {
 			"ringkv bench txn-add --local --count 1000000 --idle 16m --every 1m",
 			"ringkv bench get put --local --secured --rounds 5 --duration 5s"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.finish(args); err != nil {
+			if err := f.finish(args, a.nodes); err != nil {
 				return usageError(cmd, err)
 			}
 			if f.local {
 				return a.benchLocal(cmd.Context(), &f)
 			}
-			f.cfg.Nodes = f.addrs(a)
+			f.cfg.Nodes = a.addrs()
 			var err error
-			if f.cfg.TLS, f.cfg.Token, err = f.access.credentials(a); err != nil {
+			if f.cfg.TLS, f.cfg.Token, err = a.credentials(); err != nil {
 				return err
 			}
-			f.cfg.TokenFile = f.access.tokenFileOf(a)
+			f.cfg.TokenFile = a.tokenPath()
 			return a.bench(cmd.Context(), &f)
 		},
-	}
-	f.nodeFlag(cmd)
+	})
 	fs := cmd.Flags()
 	fs.StringSliceVar(&f.cfg.Workloads, "workload", nil, "workloads, if not given as arguments (default put; with --local put, get and mix)")
 	fs.IntVar(&f.cfg.Clients, "clients", 64, "number of clients, each with one request under way")
@@ -116,7 +113,7 @@ func (a *app) benchCommand() *cobra.Command {
 	fs.IntSliceVar(&f.cfg.PIDs, "server-pids", nil, "process ids of the nodes, to measure their CPU time and memory")
 	fs.BoolVar(&f.cfg.AnyNode, "any-node", false, "spread requests over the given nodes instead of sending them to the leaders")
 	fs.BoolVar(&f.cfg.NetHTTP, "net-http", false, "use Go's net/http instead of the client's own transport")
-	fs.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
+	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	fs.BoolVar(&f.local, "local", false, "start three nodes on this machine and measure them")
 	fs.BoolVar(&f.secured, "secured", false, "with --local: secure the nodes with a secret, so that all connections use TLS")
 	fs.IntVar(&f.rounds, "rounds", 0, "with --secured: number of rounds to compare with a cluster without TLS (default: do not compare)")
@@ -128,7 +125,7 @@ func (a *app) benchCommand() *cobra.Command {
 }
 
 // finish takes the positional arguments and validates the flags.
-func (f *benchFlags) finish(args []string) (err error) {
+func (f *benchFlags) finish(args, nodes []string) (err error) {
 	switch {
 	case len(args) > 0 && len(f.cfg.Workloads) > 0:
 		return errors.New("give the workloads either as arguments or with --workload")
@@ -139,7 +136,7 @@ func (f *benchFlags) finish(args []string) (err error) {
 	case len(f.cfg.Workloads) == 0:
 		f.cfg.Workloads = []string{"put"}
 	}
-	if f.local && (len(f.nodes) > 0 || len(f.cfg.PIDs) > 0) {
+	if f.local && (len(nodes) > 0 || len(f.cfg.PIDs) > 0) {
 		return errors.New("--local excludes --node and --server-pids")
 	}
 	switch {
@@ -175,12 +172,12 @@ func (a *app) bench(ctx context.Context, f *benchFlags) (err error) {
 		return err
 	}
 	f.cfg.Progress = output.Progress(a.stderr)
-	if !f.asJSON {
+	if !a.asJSON {
 		f.cfg.Out = a.stdout
 	}
 	report, err := bench.Run(ctx, f.cfg)
 	switch {
-	case err != nil || !f.asJSON:
+	case err != nil || !a.asJSON:
 		return err
 	case len(report.Workloads) == 1 && len(report.Samples) == 0 && !f.local:
 		return a.printJSON(report.Workloads[0])

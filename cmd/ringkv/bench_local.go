@@ -71,7 +71,7 @@ func (a *app) benchCompared(ctx context.Context, f *benchFlags, dir string) erro
 	if err != nil {
 		return err
 	}
-	if f.asJSON {
+	if a.asJSON {
 		return a.printJSON(results)
 	}
 	return bench.PrintCostOfTLS(a.stdout, results)

@@ -20,8 +20,7 @@ replace the disk. If no other node has these partitions, keep the directory, and
 // check verifies the data directory of a stopped node.
 func (a *app) check(ctx context.Context, dir, temp string) error {
 	n, err := a.openStopped(ctx, dir, temp)
-	var damage *offline.DamageError
-	if errors.As(err, &damage) {
+	if damage, ok := errors.AsType[*offline.DamageError](err); ok {
 		return a.damaged(dir, &offline.Findings{Node: []error{damage}})
 	}
 	if err != nil {
@@ -34,8 +33,7 @@ func (a *app) check(ctx context.Context, dir, temp string) error {
 	if f.Damaged() {
 		return a.damaged(dir, f)
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s: no damage in %d partitions with %d keys, and %d log entries\n", n.Name, f.Partitions, f.Keys, f.Entries)
-	return err
+	return a.printf("%s: no damage in %d partitions with %d keys, and %d log entries\n", n.Name, f.Partitions, f.Keys, f.Entries)
 }
 
 // damaged prints what is damaged and what to do.

@@ -23,23 +23,29 @@ const (
 	cliAttempts = 6
 )
 
-// target holds the flags for the nodes that a client command uses, and its time limit.
-type target struct {
-	nodes   nodeList
-	timeout time.Duration
-	access  access
+// defaultTimeout is the time limit of most client commands.
+const defaultTimeout = 15 * time.Second
+
+// clientCommand adds the flags of a command that sends requests: the nodes, the credentials and a time limit.
+func (a *app) clientCommand(cmd *cobra.Command) *cobra.Command {
+	a.streamCommand(cmd).Flags().Duration("timeout", defaultTimeout, "time limit")
+	return cmd
 }
 
-// flags adds t's flags to cmd.
-func (t *target) flags(cmd *cobra.Command) {
-	t.nodeFlag(cmd)
-	cmd.Flags().DurationVar(&t.timeout, "timeout", 15*time.Second, "time limit")
+// streamCommand is clientCommand without a time limit.
+func (a *app) streamCommand(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().VarP(&a.nodes, "node", "n", "HTTP host:port of any node; repeatable, tried in this order (env "+nodesVariable+")")
+	a.accessFlags(cmd)
+	return cmd
 }
 
-func (t *target) nodeFlag(cmd *cobra.Command) {
-	cmd.Flags().VarP(&t.nodes, "node", "n",
-		"HTTP host:port of any node; repeatable, tried in this order (env "+nodesVariable+")")
-	t.access.flags(cmd)
+// timeoutOf returns the value of --timeout, and 0 if cmd does not have that flag.
+func timeoutOf(cmd *cobra.Command) (time.Duration, error) {
+	timeout, err := cmd.Flags().GetDuration("timeout")
+	if err == nil && timeout <= 0 {
+		return 0, usageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", timeout))
+	}
+	return timeout, nil
 }
 
 // nodeList is the value of --node. It must not be empty: if a script passes an unset variable, the command would otherwise use
@@ -62,9 +68,9 @@ func (l *nodeList) String() string { return strings.Join(*l, ",") }
 func (l *nodeList) Type() string { return "strings" }
 
 // addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev.
-func (t *target) addrs(a *app) []string {
-	if len(t.nodes) > 0 {
-		return t.nodes
+func (a *app) addrs() []string {
+	if len(a.nodes) > 0 {
+		return a.nodes
 	}
 	if nodes := splitList(a.getenv(nodesVariable)); len(nodes) > 0 {
 		return nodes
@@ -93,39 +99,52 @@ func splitList(s string) []string {
 	return list
 }
 
-// clientOf returns a client that uses only t's nodes, in this order.
-func (a *app) clientOf(t *target) (*client.Client, error) {
+// directClient returns a client that uses only the nodes of a.addrs, in this order.
+func (a *app) directClient() (*client.Client, error) {
 	cfg := a.timeouts
-	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = t.addrs(a), true, cliAttempts
-	return a.newClient(t, cfg)
+	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, cliAttempts
+	return a.newClient(cfg)
 }
 
-// withClient calls fn with a client for t's nodes and a context with t's time limit.
-func (a *app) withClient(cmd *cobra.Command, t *target, fn func(context.Context, *client.Client) error) error {
-	if t.timeout <= 0 {
-		return usageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", t.timeout))
+// run returns the RunE of a client command that has nothing to check before it calls fn.
+func (a *app) run(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
-	c, err := a.clientOf(t)
+}
+
+// withClient calls fn with a direct client, and with the time limit of cmd's --timeout if it has that flag.
+func (a *app) withClient(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+	timeout, err := timeoutOf(cmd)
+	if err != nil {
+		return err
+	}
+	return a.withTimeout(cmd, timeout, fn)
+}
+
+// withTimeout is withClient with another time limit; 0 means none.
+func (a *app) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
+	c, err := a.directClient()
 	if err != nil {
 		return usageError(cmd, err)
 	}
 	defer func() { _ = c.Close() }()
-	ctx, cancel := context.WithTimeout(cmd.Context(), t.timeout)
-	defer cancel()
-	return explain(fn(ctx, c), t.addrs(a))
+	ctx := cmd.Context()
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return explain(fn(ctx, c), a.addrs())
 }
 
 // explainTLS adds advice to an error of a node that uses TLS when the client does not, or the other way round, or that has another
 // secret. It returns nil for other errors.
 func explainTLS(err error) error {
-	var (
-		unknown x509.UnknownAuthorityError
-		record  tls.RecordHeaderError
-	)
 	switch {
-	case errors.As(err, &unknown):
+	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w\nThe node has another secret than the file given with --secret-file or --ca: copy the cluster's current one", err)
-	case errors.As(err, &record), errors.Is(err, http.ErrSchemeMismatch):
+	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%w\nThe node does not use TLS: leave out --secret-file, --ca and --token-file, and their variables", err)
 	case err != nil && strings.Contains(err.Error(), "HTTP request to an HTTPS server"): // the text of net/http
 		return fmt.Errorf("%w\nThe cluster is secured: add --secret-file, or --ca and --token-file", err)
@@ -145,9 +164,8 @@ func explain(err error, addrs []string) error {
 	case errors.Is(err, api.ErrNotEmpty):
 		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix", err)
 	}
-	var failed *client.Error
-	var answered *api.Problem
-	if !errors.As(err, &failed) || errors.As(err, &answered) {
+	failed, ok := errors.AsType[*client.Error](err)
+	if !ok || errors.As(err, new(*api.Problem)) {
 		return err
 	}
 	if explained := explainTLS(err); explained != nil {

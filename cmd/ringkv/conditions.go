@@ -27,8 +27,7 @@ func (c *conditions) option() (*client.Condition, error) {
 	case len(c.ifMatch) > 0 && c.ifExists:
 		return nil, errors.New("--if-exists excludes --if-match")
 	case c.ifExists:
-		condition := client.IfExists()
-		return &condition, nil
+		return new(client.IfExists()), nil
 	case len(c.ifMatch) == 0:
 		return nil, nil //nolint:nilnil // no condition is no error
 	}
@@ -40,6 +39,5 @@ func (c *conditions) option() (*client.Condition, error) {
 		}
 		versions[i] = v
 	}
-	condition := client.IfMatch(versions...)
-	return &condition, nil
+	return new(client.IfMatch(versions...)), nil
 }

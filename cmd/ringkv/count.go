@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,32 +10,21 @@ import (
 )
 
 func (a *app) countCommand() *cobra.Command {
-	var (
-		t      target
-		asJSON bool
-	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "count [PREFIX]",
 		Short: "Count keys",
 		Long: `Print the number of keys with a prefix, or of all keys. Keys that are written
 meanwhile may be missing in it.`,
 		Example: examples("ringkv count", "ringkv count user/"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				n, err := c.Count(ctx, strings.Join(args, ""))
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return a.printJSON(map[string]int{"count": n})
-				}
-				_, err = fmt.Fprintln(a.stdout, n)
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			n, err := c.Count(ctx, strings.Join(args, ""))
+			if err != nil {
 				return err
-			})
-		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
+			}
+			return a.printResult(map[string]int{"count": n}, "%d\n", n)
+		}),
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }

@@ -13,17 +13,16 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 func (a *app) deleteCommand() *cobra.Command {
 	var (
-		t      target
 		cond   conditions
 		prefix string
 		yes    bool
-		asJSON bool
 	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:     "delete KEY | --prefix PREFIX",
 		Aliases: []string{"del", "rm"},
 		Short:   "Delete a key, or all keys with a prefix",
@@ -51,35 +50,27 @@ deleted.`,
 			case all && condition != nil:
 				return usageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
-				run := a.withStream
-				if cmd.Flags().Changed("timeout") {
-					run = a.withClient
+				deleteAll := func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) }
+				if !cmd.Flags().Changed("timeout") {
+					return a.withTimeout(cmd, 0, deleteAll)
 				}
-				return run(cmd, &t, func(ctx context.Context, c *client.Client) error {
-					if !yes {
-						if err := a.confirmDelete(ctx, c, prefix); err != nil {
-							return err
-						}
-					}
-					return a.deletePrefix(ctx, c, prefix, asJSON)
-				})
+				return a.withClient(cmd, deleteAll)
 			}
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return a.delete(ctx, c, args[0], condition, asJSON)
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				return a.delete(ctx, c, args[0], condition)
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cond.flags(cmd)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "delete all keys that begin with this")
 	cmd.Flags().BoolVar(&yes, "yes", false, "with --prefix: do not ask")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
-// confirmDelete asks whether to delete the keys with a prefix, if somebody can answer.
-func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string) error {
-	if !output.IsTerminal(a.stdin) || !output.IsTerminal(a.stderr) {
+// confirmDelete asks whether to delete the keys with a prefix, if somebody can answer and has not said yes already.
+func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string, yes bool) error {
+	if yes || !output.IsTerminal(a.stdin) || !output.IsTerminal(a.stderr) {
 		return nil
 	}
 	n, err := c.Count(ctx, prefix)
@@ -87,23 +78,20 @@ func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string
 		return err
 	}
 	_, _ = fmt.Fprintf(a.stderr, "Delete %d keys that begin with %q? [y/N] ", n, prefix)
-	answer := make(chan string, 1)
-	go func() {
+	said, err := routine.Await(ctx, func() (string, error) {
 		line, _ := bufio.NewReader(a.stdin).ReadString('\n') // at the end of the input, the answer is no
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case <-ctx.Done(): // the read cannot be cancelled
-		return context.Cause(ctx)
-	case said := <-answer:
-		if said == "y" || said == "yes" {
-			return nil
-		}
-		return errors.New("nothing was deleted")
+		return strings.ToLower(strings.TrimSpace(line)), nil
+	})
+	if err != nil || said == "y" || said == "yes" {
+		return err
 	}
+	return errors.New("nothing was deleted")
 }
 
-func (a *app) deletePrefix(ctx context.Context, c *client.Client, prefix string, asJSON bool) error {
+func (a *app) deletePrefix(ctx context.Context, c *client.Client, prefix string, yes bool) error {
+	if err := a.confirmDelete(ctx, c, prefix, yes); err != nil {
+		return err
+	}
 	p := a.newKeyProgress("deleted")
 	defer p.end()
 	items := c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit})
@@ -112,24 +100,20 @@ func (a *app) deletePrefix(ctx context.Context, c *client.Client, prefix string,
 	if err != nil {
 		return fmt.Errorf("%d keys were deleted, then: %w", n, err)
 	}
-	if asJSON {
-		return a.printJSON(map[string]int{"deleted": n})
-	}
-	_, err = fmt.Fprintf(a.stdout, "deleted %d keys\n", n)
-	return err
+	return a.printResult(map[string]int{"deleted": n}, "deleted %d keys\n", n)
 }
 
-func (a *app) delete(ctx context.Context, c *client.Client, key string, cond *client.Condition, asJSON bool) error {
+func (a *app) delete(ctx context.Context, c *client.Client, key string, cond *client.Condition) error {
 	var absent bool
 	opts := []client.DeleteOption{client.WasAbsent(&absent)}
 	if cond != nil {
 		opts = append(opts, *cond)
 	}
 	err := c.Delete(ctx, key, opts...)
-	if err == nil && !asJSON && absent {
+	if err == nil && !a.asJSON && absent {
 		_, err = fmt.Fprintf(a.stderr, "ringkv: key %s did not exist\n", strconv.Quote(key))
 	}
-	if err != nil || !asJSON {
+	if err != nil || !a.asJSON {
 		return err
 	}
 	return a.printJSON(struct {

@@ -16,10 +16,8 @@ import (
 
 // demoFlags are the flags of the demos.
 type demoFlags struct {
-	target
 	cfg      demo.Config
 	protocol string
-	asJSON   bool
 }
 
 const demoLong = `Run the transactions of an example business on a cluster, and then check the
@@ -75,7 +73,7 @@ counts are right; and each move was applied exactly once.`),
 
 func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 	f := demoFlags{cfg: demo.Config{Business: name}}
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:     name,
 		Short:   short,
 		Long:    long,
@@ -92,8 +90,7 @@ func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 			f.cfg.Options = opts
 			return a.demo(cmd.Context(), &f)
 		},
-	}
-	f.nodeFlag(cmd)
+	})
 	fs := cmd.Flags()
 	fs.IntVar(&f.cfg.Clients, "clients", 8, "number of clients")
 	fs.DurationVar(&f.cfg.Duration, "duration", 10*time.Second, "how long the clients run transactions")
@@ -101,7 +98,7 @@ func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 	fs.IntVar(&f.cfg.Size, "size", 20, size)
 	fs.StringVar(&f.protocol, "protocol", "", "commit protocol: auto, 2pc or 3pc (default auto)")
 	fs.BoolVar(&f.cfg.Keep, "keep", false, "keep the keys at the end")
-	fs.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
+	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -118,15 +115,15 @@ func (f *demoFlags) check(cmd *cobra.Command) error {
 }
 
 func (a *app) demo(ctx context.Context, f *demoFlags) error {
-	direct, err := a.clientOf(&f.target)
+	direct, err := a.directClient()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = direct.Close() }()
-	if _, err := countPartitions(ctx, direct, f.addrs(a)); err != nil {
+	if _, err := countPartitions(ctx, direct, a.addrs()); err != nil {
 		return err
 	}
-	c, err := a.newClient(&f.target, client.Config{Nodes: f.addrs(a)})
+	c, err := a.newClient(client.Config{Nodes: a.addrs()})
 	if err != nil {
 		return err
 	}
@@ -163,7 +160,7 @@ func demoLine(name string, part float64, now demo.Tally) string {
 }
 
 func (a *app) printDemo(r *demo.Report, f *demoFlags) error {
-	if f.asJSON {
+	if a.asJSON {
 		return a.printJSON(r)
 	}
 	what := "transactions"
@@ -192,6 +189,5 @@ func (a *app) printDemo(r *demo.Report, f *demoFlags) error {
 	if !f.cfg.Keep {
 		return nil
 	}
-	_, err := fmt.Fprintf(a.stdout, "the keys are kept: ringkv list %s --values\n", r.Prefix)
-	return err
+	return a.printf("the keys are kept: ringkv list %s --values\n", r.Prefix)
 }

@@ -40,9 +40,8 @@ lines a mark like #3f9a1c2b stands for a key or another quoted text.
 `
 
 func (a *app) doctorCommand() *cobra.Command {
-	var t target
 	var profile time.Duration
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "doctor [FILE]",
 		Short: "Collect what a bug report needs into one file",
 		Long: `Collect versions, settings, the end of the log, metrics, problems and figures of
@@ -63,18 +62,18 @@ In a secured cluster this needs the right "admin".`,
 			if len(args) > 0 {
 				path = args[0]
 			}
-			return a.doctor(cmd, &t, path, profile)
+			return a.doctor(cmd, path, profile)
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().DurationVar(&profile, "profile", 0, fmt.Sprintf("also profile the CPU time of all nodes for so long, 1s to %ds", api.MaxProfileSeconds))
 	cmd.ValidArgsFunction = completeFiles
 	return cmd
 }
 
-func (a *app) doctor(cmd *cobra.Command, t *target, path string, profile time.Duration) error {
-	if t.timeout <= 0 {
-		return usageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", t.timeout))
+func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) error {
+	timeout, err := timeoutOf(cmd)
+	if err != nil {
+		return err
 	}
 	if profile != 0 && (profile < time.Second || profile > api.MaxProfileSeconds*time.Second) {
 		return usageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
@@ -82,19 +81,19 @@ func (a *app) doctor(cmd *cobra.Command, t *target, path string, profile time.Du
 	if _, err := os.Lstat(path); err == nil && path != "-" {
 		return usageError(cmd, fmt.Errorf("%s exists: name a new file", path))
 	}
-	tlsConfig, token, err := t.access.credentials(a)
+	tlsConfig, token, err := a.credentials()
 	if err != nil {
 		return usageError(cmd, err)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), t.timeout+profile)
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout+profile)
 	defer cancel()
-	r := newReport(tlsConfig, token, cmp.Or(a.timeouts.ReadTimeout, t.timeout/3), profile)
+	r := newReport(tlsConfig, token, cmp.Or(a.timeouts.ReadTimeout, timeout/3), profile)
 	defer r.close()
-	nodes, err := r.members(ctx, t.addrs(a))
+	nodes, err := r.members(ctx, a.addrs())
 	if err != nil {
-		return explain(err, t.addrs(a))
+		return explain(err, a.addrs())
 	}
-	if r.collect(ctx, nodes); !slices.ContainsFunc(nodes, func(n *reportNode) bool { return len(n.has) > 0 }) {
+	if r.collect(ctx, nodes); !slices.ContainsFunc(nodes, func(n reportNode) bool { return len(n.has) > 0 }) {
 		return fmt.Errorf("%w: %s: %s\nName a running node with --node. Secured ones need --secret-file, or --ca and --token-file",
 			client.ErrUnavailable, nodes[0].addr, strings.Join(nodes[0].missing, "; "))
 	}
@@ -104,7 +103,7 @@ func (a *app) doctor(cmd *cobra.Command, t *target, path string, profile time.Du
 		}
 		return printReport(a.stderr, r, "The file")
 	}
-	if err := r.writeFile(path); err != nil {
+	if err := replaceFile(path, r.write); err != nil {
 		return err
 	}
 	return printReport(a.stdout, r, path)
@@ -119,10 +118,10 @@ type reportNode struct {
 
 // members asks one node after the other for the members of the cluster. If none can tell, as before a cluster has formed, the result is
 // the nodes that were asked. Error: the credentials are wrong.
-func (r *report) members(ctx context.Context, addrs []string) ([]*reportNode, error) {
-	asked := make([]*reportNode, 0, len(addrs))
+func (r *report) members(ctx context.Context, addrs []string) ([]reportNode, error) {
+	asked := make([]reportNode, 0, len(addrs))
 	for _, addr := range addrs {
-		asked = append(asked, &reportNode{name: addr, addr: addr})
+		asked = append(asked, reportNode{name: addr, addr: addr})
 		body, err := r.get(ctx, addr, api.PathCluster)
 		var c api.Cluster
 		if err == nil {
@@ -136,11 +135,9 @@ func (r *report) members(ctx context.Context, addrs []string) ([]*reportNode, er
 		}
 		r.add("cluster.json", body)
 		r.first = addr
-		var nodes []*reportNode
-		for i := range c.Nodes {
-			if n := &c.Nodes[i]; n.State != api.NodeLeft {
-				nodes = append(nodes, &reportNode{name: n.Name, addr: n.HTTP})
-			}
+		var nodes []reportNode
+		for _, n := range members(&c) {
+			nodes = append(nodes, reportNode{name: n.Name, addr: n.HTTP})
 		}
 		return nodes, nil
 	}
@@ -149,23 +146,14 @@ func (r *report) members(ctx context.Context, addrs []string) ([]*reportNode, er
 
 // printReport says what a file has, so that people can decide whether to send it.
 func printReport(out io.Writer, r *report, file string) error {
-	w := output.Table(out)
-	_, _ = fmt.Fprintln(w, "NODE\tCOLLECTED")
-	for _, n := range r.nodes {
-		parts := slices.Clone(n.has)
-		if len(n.missing) > 0 {
-			parts = append(parts, n.missing...)
-		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\n", orDash(n.name), output.Escape(strings.Join(parts, ", ")))
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(out, `
+	collected := table("NODE\tCOLLECTED\n", r.nodes, func(n *reportNode) string {
+		return orDash(n.name) + "\t" + output.Escape(strings.Join(slices.Concat(n.has, n.missing), ", "))
+	})
+	_, err := fmt.Fprintf(out, `%s
 %s can be attached to a bug report. It has names and addresses of
 nodes, settings, log lines and figures. It has no values, keys, tokens or secrets:
 in log lines a mark like #3f9a1c2b stands for a key. To see for yourself, unpack
 it with tar -xzf. Add the logs of nodes that did not answer.
-`, file)
+`, collected, file)
 	return err
 }

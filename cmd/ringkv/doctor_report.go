@@ -12,7 +12,6 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +30,7 @@ type report struct {
 	token  string
 	first  string // address of the node that named the others
 	cpu    int    // seconds of the CPU profiles; 0: none
-	nodes  []*reportNode
+	nodes  []reportNode
 
 	mu    sync.Mutex // guards files
 	files map[string][]byte
@@ -80,11 +79,11 @@ func (r *report) get(ctx context.Context, addr, path string) ([]byte, error) {
 }
 
 // collect asks all nodes at once, and one of them for what concerns the whole cluster.
-func (r *report) collect(ctx context.Context, nodes []*reportNode) {
+func (r *report) collect(ctx context.Context, nodes []reportNode) {
 	r.nodes = nodes
 	var calls sync.WaitGroup
-	for _, n := range nodes {
-		calls.Go(func() { r.collectNode(ctx, n) })
+	for i := range nodes {
+		calls.Go(func() { r.collectNode(ctx, &nodes[i]) })
 	}
 	for name, path := range map[string]string{"stats.json": api.PathStats + "?minutes=60", "moves.json": api.PathMoves} {
 		if r.first == "" {
@@ -176,21 +175,6 @@ func reasonOf(err error) string {
 		text = text[i+len(`": `):]
 	}
 	return text
-}
-
-// writeFile writes the archive to a file that only its owner can read. The file appears once it is complete.
-func (r *report) writeFile(path string) (err error) {
-	out, err := os.CreateTemp(filepath.Dir(path), ".ringkv-doctor-")
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(r.write(out), out.Close()); err == nil {
-		err = os.Rename(out.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(out.Name())
-	}
-	return err
 }
 
 // write writes all files as a compressed archive.

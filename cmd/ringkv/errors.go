@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -49,7 +48,7 @@ func (a *app) report(err error, asJSON bool) int {
 	case errors.As(err, &command):
 		return int(command)
 	case asJSON:
-		a.printProblem(err)
+		_ = writeJSON(a.stderr, problemOf(err)) // a failed write to standard error cannot be reported
 	default:
 		_, _ = fmt.Fprintln(a.stderr, "ringkv:", err)
 	}
@@ -76,9 +75,7 @@ func exitCode(err error) int {
 		return exitLeft
 	case hasDiverged(err):
 		return exitDiverged
-	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge):
-		return exitUsage
-	case isUsage(err):
+	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge), isUsage(err):
 		return exitUsage
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
@@ -110,25 +107,14 @@ func wantsJSON(cmd *cobra.Command, args []string) bool {
 	return err == nil && asJSON
 }
 
-// printProblem prints err on standard error as a problem document of the HTTP API.
-func (a *app) printProblem(err error) {
-	enc := json.NewEncoder(a.stderr)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(problemOf(err)) // a failed write to standard error cannot be reported
-}
-
 // problemOf returns the problem document that a node returned, or else one for an error that occurred here. It adds the outcome
 // and the transaction id that the client knows.
 func problemOf(err error) *api.Problem {
-	var (
-		problem *api.Problem
-		failed  *client.Error
-	)
 	text, _, _ := strings.Cut(err.Error(), "\nTry: ")
-	isClient := errors.As(err, &failed)
-	if errors.As(err, &problem) {
-		known := *problem
-		problem = &known
+	failed, isClient := errors.AsType[*client.Error](err)
+	problem, ok := errors.AsType[*api.Problem](err)
+	if ok {
+		problem = new(*problem)
 	} else {
 		write := isClient && failed.Outcome != ""
 		problem = api.NewProblem(err, write)

@@ -13,8 +13,7 @@ import (
 )
 
 func (a *app) exportCommand() *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
+	return a.streamCommand(&cobra.Command{
 		Use:   "export [PREFIX]",
 		Short: "Write keys and values as JSON lines",
 		Long: `Write all keys with a prefix, or all keys, to standard output in byte order: one
@@ -28,14 +27,10 @@ The export is not one snapshot: keys that are written meanwhile may have their
 old or their new value.`,
 		Example: examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withStream(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return a.export(ctx, c, strings.Join(args, ""))
-			})
-		},
-	}
-	t.nodeFlag(cmd)
-	return cmd
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.export(ctx, c, strings.Join(args, ""))
+		}),
+	})
 }
 
 func (a *app) export(ctx context.Context, c *client.Client, prefix string) error {

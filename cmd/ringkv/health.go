@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // printHealth prints what is wrong in the cluster, and what to do. It prints nothing if the node has an older build, or the token lacks
@@ -24,11 +24,10 @@ func (a *app) printHealth(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintln(a.stdout)
-	return writeHealth(a.stdout, &h)
+	return a.printf("\n%s", healthText(&h))
 }
 
-func writeHealth(w io.Writer, h *api.Health) error {
+func healthText(h *api.Health) string {
 	var b bytes.Buffer
 	if len(h.Problems) == 0 {
 		writeFolded(&b, "", h.Summary)
@@ -45,8 +44,7 @@ func writeHealth(w io.Writer, h *api.Health) error {
 			writeFolded(&b, fmt.Sprintf("  %d. ", j+1), s.Text)
 		}
 	}
-	_, err := w.Write(b.Bytes())
-	return err
+	return b.String()
 }
 
 // writeFolded writes a paragraph of lines of up to output.Width characters. The first one begins with head, the others are indented.
@@ -86,10 +84,7 @@ func (a *app) watchStatus(ctx context.Context, c *client.Client, timeout time.Du
 			return err
 		}
 		last = text
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchInterval):
-		}
+		routine.Sleep(ctx, watchInterval)
 	}
 	return nil
 }
@@ -114,21 +109,11 @@ func statusText(ctx context.Context, c *client.Client, timeout time.Duration) (s
 	if err != nil {
 		return "", err
 	}
-	var b bytes.Buffer
-	_ = writeHealth(&b, &h)
-	moves, err := c.Moves(ctx)
-	if err != nil { // without a majority of the metadata group nothing moves
-		return b.String(), nil
+	text := healthText(&h)
+	if moves, err := c.Moves(ctx); err == nil && len(moves) > 0 { // without a majority of the metadata group nothing moves
+		text += fmt.Sprintf("\n%s to move\n%s", counted(len(moves), "partition"), table("", moves[:min(len(moves), maxShownMoves)], moveText))
 	}
-	if len(moves) > 0 {
-		_, _ = fmt.Fprintf(&b, "\n%s to move\n", counted(len(moves), "partition"))
-	}
-	w := output.Table(&b)
-	for i := range moves[:min(len(moves), maxShownMoves)] {
-		_, _ = fmt.Fprintln(w, moveText(&moves[i]))
-	}
-	_ = w.Flush()
-	return b.String(), nil
+	return text, nil
 }
 
 // moveText is a line of a table: partition, receiver, step and progress.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,10 +13,8 @@ import (
 
 func (a *app) healthcheckCommand() *cobra.Command {
 	var (
-		addr    string
-		ready   bool
-		access  access
-		timeout time.Duration
+		addr  string
+		ready bool
 	)
 	cmd := &cobra.Command{
 		Use:   "healthcheck",
@@ -30,16 +27,11 @@ too, or else 127.0.0.1:8080.`,
 		Example: examples("ringkv healthcheck", "ringkv healthcheck --http 127.0.0.1:8081 --ready"),
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if timeout <= 0 {
-				return usageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", timeout))
+			timeout, err := timeoutOf(cmd)
+			if err != nil {
+				return err
 			}
-			if addr == "" {
-				addr = a.getenv(envPrefix + "HTTP")
-			}
-			if addr == "" {
-				addr = defaultHTTP
-			}
-			tlsConfig, _, err := access.credentials(a)
+			tlsConfig, _, err := a.credentials()
 			if err != nil {
 				return usageError(cmd, err)
 			}
@@ -49,13 +41,13 @@ too, or else 127.0.0.1:8080.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			err = localcluster.Probe(ctx, tlsConfig, localAddr(addr), path)
+			err = localcluster.Probe(ctx, tlsConfig, localAddr(cmp.Or(a.orEnv(addr, "http"), defaultHTTP)), path)
 			return cmp.Or(explainTLS(err), err)
 		},
 	}
 	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+defaultHTTP+")")
-	access.flags(cmd)
+	a.accessFlags(cmd)
 	cmd.Flags().BoolVar(&ready, "ready", false, "check whether the node is ready for requests")
-	cmd.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "time limit")
+	cmd.Flags().Duration("timeout", 3*time.Second, "time limit")
 	return cmd
 }

@@ -17,19 +17,17 @@ import (
 
 // importFlags are the flags of import.
 type importFlags struct {
-	target
 	encoding string
 	prefix   string
 	ifAbsent bool
 	skipBad  bool
 	partial  bool
 	dryRun   bool
-	asJSON   bool
 }
 
 func (a *app) importCommand() *cobra.Command {
 	var f importFlags
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "import FILE|-",
 		Short: "Write the keys of a file",
 		Long: `Write the keys and values of a file, or with - of standard input. The format is
@@ -67,15 +65,14 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 			return a.runImport(cmd, &f, args[0], in)
 		},
 		ValidArgsFunction: completeFiles,
-	}
-	f.nodeFlag(cmd)
+	})
 	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "put this in front of every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or has only empty values")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file")
-	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -94,7 +91,7 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 	if f.dryRun {
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
 	}
-	return a.withStream(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
+	return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 		p := a.newKeyProgress("imported")
 		defer p.end()
 		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
@@ -198,15 +195,6 @@ func (f *importFlags) items(file io.ReadSeeker, keys int) iter.Seq2[client.Item,
 }
 
 func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, found fileCheck) error {
-	if f.asJSON {
-		return a.printJSON(struct {
-			Imported int    `json:"imported"`
-			Existed  int    `json:"existed"`
-			Skipped  int    `json:"skipped"`
-			Format   string `json:"format"`
-			DryRun   bool   `json:"dry_run,omitempty"`
-		}{r.Written, r.Existed, found.bad, found.format, f.dryRun})
-	}
 	parts := []string{verb + " " + strconv.Itoa(r.Written) + " keys"}
 	if f.ifAbsent && !f.dryRun {
 		parts = append(parts, strconv.Itoa(r.Existed)+" existed")
@@ -214,6 +202,11 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	if found.bad > 0 {
 		parts = append(parts, strconv.Itoa(found.bad)+" bad rows skipped")
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s (%s)\n", strings.Join(parts, ", "), found.format)
-	return err
+	return a.printResult(struct {
+		Imported int    `json:"imported"`
+		Existed  int    `json:"existed"`
+		Skipped  int    `json:"skipped"`
+		Format   string `json:"format"`
+		DryRun   bool   `json:"dry_run,omitempty"`
+	}{r.Written, r.Existed, found.bad, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/textfile"
 )
 
@@ -17,35 +18,20 @@ func isWholeFile(stream any) bool {
 	if !ok {
 		return true
 	}
-	info, err := f.Stat()
-	if err != nil || !info.Mode().IsRegular() {
-		return false
-	}
 	at, err := f.Seek(0, io.SeekCurrent)
-	return err == nil && at == 0
+	return err == nil && at == 0 && isRegular(f)
 }
 
 // input reads standard input to its end. If ctx ends first, it returns the cause and leaves the read running, because a read
 // cannot be cancelled. If there are more than limit bytes, the error is an *api.LimitError.
 func (a *app) input(ctx context.Context, limit int64) ([]byte, error) {
-	type read struct {
-		b   []byte
-		err error
-	}
-	done := make(chan read, 1)
-	go func() {
+	return routine.Await(ctx, func() ([]byte, error) {
 		b, err := textfile.ReadAll(a.stdin, limit)
-		done <- read{b, err}
-	}()
-	select {
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	case r := <-done:
-		if r.err != nil {
-			return nil, asLimitError("standard input", fmt.Errorf("standard input: %w", r.err))
+		if err != nil {
+			return nil, asLimitError("standard input", fmt.Errorf("standard input: %w", err))
 		}
-		return r.b, nil
-	}
+		return b, nil
+	})
 }
 
 // asLimitError returns an *api.LimitError if err says that an input is too long, and otherwise err.

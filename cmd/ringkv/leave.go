@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // movesInterval is how often drain, remove and replicas ask how many partitions are left to move.
@@ -20,24 +21,16 @@ const movesInterval = 500 * time.Millisecond
 // stalledRounds is after how many of these questions without any progress they say what the node waits for.
 const stalledRounds = 10
 
-// leaveFlags are the flags of drain, remove and replicas.
-type leaveFlags struct {
-	target
-	noWait bool
-}
-
-func (f *leaveFlags) flags(cmd *cobra.Command) {
-	f.nodeFlag(cmd)
-	cmd.Flags().DurationVar(&f.timeout, "timeout", 24*time.Hour, "how long to wait; the operation continues afterwards")
-	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait; see ringkv status for the progress")
+// moveCommand adds the flags of drain, remove and replicas.
+func (a *app) moveCommand(noWait *bool, cmd *cobra.Command) *cobra.Command {
+	a.streamCommand(cmd).Flags().Duration("timeout", 24*time.Hour, "how long to wait; the operation continues afterwards")
+	cmd.Flags().BoolVar(noWait, "no-wait", false, "do not wait; see ringkv status for the progress")
+	return cmd
 }
 
 func (a *app) drainCommand() *cobra.Command {
-	var (
-		f    leaveFlags
-		undo bool
-	)
-	cmd := &cobra.Command{
+	var noWait, undo bool
+	cmd := a.moveCommand(&noWait, &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all data of a node to the other nodes",
 		Long: `Move all replicas of a node to the other nodes, and wait until that is done.
@@ -50,26 +43,21 @@ copies of the data remain, and both nodes must run. The command is refused if
 too few other nodes run to take the replicas.`,
 		Example: examples("ringkv drain n2", "ringkv drain n2 --undo"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
-				change := nodeCommand{c.DrainNode, func(n api.Node, left int) bool { return left == 0 && n.Replicas == 0 }, "is drained", func(name string) api.PlanRequest {
-					return api.PlanRequest{Drain: []string{name}}
-				}}
-				if undo {
-					change = nodeCommand{c.RefillNode, func(n api.Node, _ int) bool { return n.State == api.NodeActive }, "has its replicas again", nil}
-				}
-				return a.runNodeCommand(ctx, c, args[0], change, &f)
-			})
-		},
-	}
-	f.flags(cmd)
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			change := nodeCommand{c.DrainNode, func(n api.Node, left int) bool { return left == 0 && n.Replicas == 0 }, "is drained", &api.PlanRequest{Drain: args}}
+			if undo {
+				change = nodeCommand{c.RefillNode, func(n api.Node, _ int) bool { return n.State == api.NodeActive }, "has its replicas again", nil}
+			}
+			return a.runNodeCommand(ctx, c, args[0], change, noWait)
+		}),
+	})
 	cmd.Flags().BoolVar(&undo, "undo", false, "move replicas to the node again")
 	return cmd
 }
 
 func (a *app) removeCommand() *cobra.Command {
-	var f leaveFlags
-	cmd := &cobra.Command{
+	var noWait bool
+	return a.moveCommand(&noWait, &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster",
 		Long: `Remove a node from the cluster permanently, and wait until that is done. NODE is
@@ -83,17 +71,11 @@ copies of the data remain, and both nodes must run. The command is refused if
 the node runs, and too few others run to take its replicas.`,
 		Example: examples("ringkv remove n4"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
-				change := nodeCommand{c.RemoveNode, func(n api.Node, _ int) bool { return n.State == api.NodeLeft }, "has left the cluster", func(name string) api.PlanRequest {
-					return api.PlanRequest{Remove: []string{name}}
-				}}
-				return a.runNodeCommand(ctx, c, args[0], change, &f)
-			})
-		},
-	}
-	f.flags(cmd)
-	return cmd
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			change := nodeCommand{c.RemoveNode, func(n api.Node, _ int) bool { return n.State == api.NodeLeft }, "has left the cluster", &api.PlanRequest{Remove: args}}
+			return a.runNodeCommand(ctx, c, args[0], change, noWait)
+		}),
+	})
 }
 
 // nodeCommand is a change of a node's membership.
@@ -101,12 +83,12 @@ type nodeCommand struct {
 	send func(ctx context.Context, id string) (api.Node, error)
 	// done reports whether the change is complete: n is the node now, and left is how many partitions still have to move.
 	done    func(n api.Node, left int) bool
-	message string                            // printed after the node's name when the change is complete
-	plan    func(name string) api.PlanRequest // nil: the change is not announced
+	message string           // printed after the node's name when the change is complete
+	plan    *api.PlanRequest // nil: the change is not announced
 }
 
-// runNodeCommand sends cmd for the node called name. Unless f.noWait is set, it waits until the change is complete.
-func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string, cmd nodeCommand, f *leaveFlags) error {
+// runNodeCommand sends cmd for the node called name. Unless noWait is set, it waits until the change is complete.
+func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string, cmd nodeCommand, noWait bool) error {
 	cluster, err := c.Cluster(ctx)
 	if err != nil {
 		return err
@@ -116,22 +98,16 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 		return fmt.Errorf("%w: %s; ringkv status shows the nodes", api.ErrNodeNotFound, name)
 	}
 	if cmd.plan != nil {
-		a.showPlan(ctx, c, cmd.plan(name))
+		a.showPlan(ctx, c, *cmd.plan)
 	}
 	node, err := cmd.send(ctx, cluster.Nodes[i].ID)
 	if err != nil {
 		return err
 	}
-	if f.noWait {
-		_, err = fmt.Fprintf(a.stdout, "%s is %s\n", name, node.State)
-		return err
+	if noWait {
+		return a.printf("%s is %s\n", name, node.State)
 	}
-	c, err = f.clientForAll(a, cluster.Nodes)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return a.awaitMoves(ctx, name, cmd.message, func() (progressOf, error) {
+	return a.awaitMoves(ctx, cluster.Nodes, name, cmd.message, func(c *client.Client) (progressOf, error) {
 		now, err := updateNode(ctx, c, &node)
 		now.state, now.done = string(node.State), cmd.done(node, now.left)
 		return now, err
@@ -140,12 +116,17 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 
 // awaitMoves waits until a change of the subject is complete, and shows the progress that poll returns. Then it prints the subject and
 // the message.
-func (a *app) awaitMoves(ctx context.Context, subject, message string, poll func() (progressOf, error)) error {
+func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message string, poll func(*client.Client) (progressOf, error)) error {
+	c, err := a.clientForAll(nodes)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
 	show := output.Progress(a.stderr)
 	defer show("")
 	var last progressOf
 	for rounds := 0; ; rounds++ {
-		now, err := poll()
+		now, err := poll(c)
 		if now != last {
 			rounds, last = 0, now
 		}
@@ -156,8 +137,7 @@ func (a *app) awaitMoves(ctx context.Context, subject, message string, poll func
 			show(fmt.Sprintf("%s: %v", subject, err))
 		case now.done:
 			show("")
-			_, err := fmt.Fprintf(a.stdout, "%s %s\n", subject, message)
-			return err
+			return a.printf("%s %s\n", subject, message)
 		default:
 			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, counted(now.left, "partition")))
 		}
@@ -165,22 +145,19 @@ func (a *app) awaitMoves(ctx context.Context, subject, message string, poll func
 			show("")
 			_, _ = fmt.Fprintf(a.stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, counted(now.left, "partition"), output.Escape(now.waitsFor))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(movesInterval):
-		}
+		routine.Sleep(ctx, movesInterval)
 	}
 }
 
 // clientForAll returns a client that uses the given nodes and, if those have left, the rest of the cluster.
-func (f *leaveFlags) clientForAll(a *app, nodes []api.Node) (*client.Client, error) {
-	addrs := slices.Clone(f.addrs(a))
+func (a *app) clientForAll(nodes []api.Node) (*client.Client, error) {
+	addrs := slices.Clone(a.addrs())
 	for _, n := range nodes {
 		if n.Alive && !slices.Contains(addrs, n.HTTP) {
 			addrs = append(addrs, n.HTTP)
 		}
 	}
-	return a.newClient(&f.target, client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cliAttempts})
+	return a.newClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cliAttempts})
 }
 
 // progressOf is how far a change is.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,11 +19,10 @@ import (
 
 func (a *app) listCommand() *cobra.Command {
 	var (
-		t              target
-		opts           client.ListOptions
-		values, asJSON bool
+		opts   client.ListOptions
+		values bool
 	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:     "list [PREFIX]",
 		Aliases: []string{"ls"},
 		Short:   "List keys in byte order",
@@ -42,29 +42,24 @@ and possibly some of the later ones. It may show half of a transaction.`,
 				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", opts.Limit))
 			}
 			opts.Prefix = strings.Join(args, "")
-			opts.KeysOnly = !values && !asJSON
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return a.list(ctx, c, opts, asJSON)
+			opts.KeysOnly = !values && !a.asJSON
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				return a.list(ctx, c, opts)
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key")
 	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key")
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON lines, with values and versions")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and versions")
 	return cmd
 }
 
-func (a *app) list(ctx context.Context, c *client.Client, opts client.ListOptions, asJSON bool) error {
+func (a *app) list(ctx context.Context, c *client.Client, opts client.ListOptions) error {
 	out := bufio.NewWriter(a.stdout)
-	err := printItems(ctx, c, opts, asJSON, out)
-	if flushErr := out.Flush(); err == nil {
-		err = flushErr
-	}
-	return err
+	return cmp.Or(printItems(ctx, c, opts, a.asJSON, out), out.Flush())
 }
 
 func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, asJSON bool, out io.Writer) error {

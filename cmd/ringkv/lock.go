@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -36,16 +37,14 @@ const (
 
 // lockFlags are the flags of lock.
 type lockFlags struct {
-	target target
-	ttl    time.Duration
-	wait   time.Duration
-	owner  string
-	asJSON bool
+	ttl   time.Duration
+	wait  time.Duration
+	owner string
 }
 
 func (a *app) lockCommand() *cobra.Command {
 	var f lockFlags
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "lock NAME [-- COMMAND [ARG…]]",
 		Short: "Run a command while holding a lock, or show its holder",
 		Long: `Acquire a lock, run COMMAND, and release the lock. Without COMMAND, show who
@@ -85,19 +84,17 @@ was lost. Without COMMAND, it is 3 if nobody holds the lock.`,
 				return usageError(cmd, err)
 			}
 			if len(args) == 1 {
-				f.target.timeout = unlockTimeout
-				return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
-					return a.showLock(ctx, c, args[0], f.asJSON)
+				return a.withTimeout(cmd, unlockTimeout, func(ctx context.Context, c *client.Client) error {
+					return a.showLock(ctx, c, args[0])
 				})
 			}
 			return a.lock(cmd, &f, args[0], args[1:])
 		},
-	}
-	f.target.nodeFlag(cmd)
+	})
 	cmd.Flags().DurationVar(&f.ttl, "ttl", api.DefaultLockTTL, "lock TTL, renewed while COMMAND runs; 100ms to 24h")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "how long to wait for the lock; 0s: do not wait (default: no limit)")
 	cmd.Flags().StringVar(&f.owner, "owner", "", "name of the holder, shown to others (default: host name and process id)")
-	cmd.Flags().BoolVar(&f.asJSON, "json", false, "without COMMAND: print the holder as JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "without COMMAND: print the holder as JSON")
 	return cmd
 }
 
@@ -120,16 +117,15 @@ func (f *lockFlags) check(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func (a *app) showLock(ctx context.Context, c *client.Client, name string, asJSON bool) error {
+func (a *app) showLock(ctx context.Context, c *client.Client, name string) error {
 	l, err := c.LockState(ctx, name)
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if a.asJSON {
 		return a.printJSON(l)
 	}
-	_, err = fmt.Fprintf(a.stdout, "held by %s, token %d, for another %v unless it is renewed; %d waiting\n", appendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
-	return err
+	return a.printf("held by %s, token %d, for another %v unless it is renewed; %d waiting\n", appendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
 }
 
 // lock runs argv while holding the named lock.
@@ -137,14 +133,14 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	if _, err := exec.LookPath(argv[0]); err != nil { // before waiting for the lock
 		return &codedError{code: exitNotStarted, err: err}
 	}
-	c, err := a.clientOf(&f.target)
+	c, err := a.directClient()
 	if err != nil {
 		return usageError(cmd, err)
 	}
 	defer func() { _ = c.Close() }()
 	l, err := acquireLock(cmd, c, f, name)
 	if err != nil {
-		return explain(err, f.target.addrs(a))
+		return explain(err, a.addrs())
 	}
 	result, err := a.runLocked(l, cmp.Or(f.ttl, api.DefaultLockTTL), argv)
 	ended := exitOf(name, result, err)
@@ -193,7 +189,7 @@ func (a *app) runLocked(l *client.Lock, ttl time.Duration, argv []string) (watch
 		return watchdog.Result{}, cmd.Err
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, output.Unguarded(a.stdout), output.Unguarded(a.stderr)
-	cmd.Env = append(append([]string(nil), a.env...), lockNameVariable+"="+l.Name(), lockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
+	cmd.Env = append(slices.Clone(a.env), lockNameVariable+"="+l.Name(), lockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
 	return watchdog.Run(cmd, l, min(ttl/10, watchdog.MaxGrace))
 }
 

@@ -35,6 +35,11 @@ type app struct {
 
 	timeouts client.Config // of the client commands; zeros mean the defaults. Tests set it
 	logQueue *output.Queue // the queue in front of stderr; nil except in serve
+
+	// The flags that many commands have. They can share these fields, because a process runs one command.
+	nodes                     nodeList
+	secretFile, tokenFile, ca string
+	asJSON                    bool
 }
 
 // main runs the command line args, and returns the exit code. The first SIGINT or SIGTERM cancels the command; the second one

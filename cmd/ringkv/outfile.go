@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // isStdout reports whether a file name leads to standard output, as /dev/stdout does.
@@ -88,7 +89,8 @@ func replaceFile(path string, write func(io.Writer) error) error {
 }
 
 func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func(io.Writer) error) error {
-	f, err := openForWriting(ctx, name)
+	// Opening a pipe blocks until it has a reader.
+	f, err := routine.Await(ctx, func() (*os.File, error) { return os.OpenFile(name, os.O_WRONLY|os.O_TRUNC, 0) })
 	if err != nil {
 		return err
 	}
@@ -101,23 +103,4 @@ func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
-}
-
-// openForWriting returns when ctx ends, although opening a pipe blocks until it has a reader.
-func openForWriting(ctx context.Context, name string) (*os.File, error) {
-	type result struct {
-		f   *os.File
-		err error
-	}
-	opened := make(chan result, 1)
-	go func() { // if ctx ends first, so does the process
-		f, err := os.OpenFile(name, os.O_WRONLY|os.O_TRUNC, 0)
-		opened <- result{f, err}
-	}()
-	select {
-	case r := <-opened:
-		return r.f, r.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
 }

@@ -7,23 +7,48 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
-// printJSON prints v as one line of JSON.
-func (a *app) printJSON(v any) error {
-	enc := json.NewEncoder(a.stdout)
+// writeJSON writes v as one line of JSON.
+func writeJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }
 
-// table returns a writer that aligns tab-separated columns. The caller must flush it.
-func (a *app) table() *tabwriter.Writer { return output.Table(a.stdout) }
+func (a *app) printJSON(v any) error { return writeJSON(a.stdout, v) }
+
+// printf prints text on standard output.
+func (a *app) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(a.stdout, format, args...)
+	return err
+}
+
+// printResult prints v with --json, and otherwise the text.
+func (a *app) printResult(v any, format string, args ...any) error {
+	if a.asJSON {
+		return a.printJSON(v)
+	}
+	return a.printf(format, args...)
+}
+
+// table returns a header and a line for each row, with their tab-separated columns aligned.
+func table[T any](header string, rows []T, line func(*T) string) string {
+	var text strings.Builder
+	w := output.Table(&text)
+	_, _ = io.WriteString(w, header) // writes to memory do not fail
+	for i := range rows {
+		_, _ = fmt.Fprintln(w, line(&rows[i]))
+	}
+	_ = w.Flush()
+	return text.String()
+}
 
 // useColour reports whether output to w should have colours: w is a terminal, and NO_COLOR is not set.
 func (a *app) useColour(w io.Writer) bool { return output.IsTerminal(w) && a.getenv("NO_COLOR") == "" }

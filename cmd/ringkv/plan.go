@@ -16,13 +16,11 @@ import (
 
 func (a *app) planCommand() *cobra.Command {
 	var (
-		t        target
 		r        api.PlanRequest
 		add      []string
 		replicas string
-		asJSON   bool
 	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "plan",
 		Short: "Show what a change of nodes or replicas would move",
 		Long: `Show what a change of the nodes or of the number of replicas would move,
@@ -45,43 +43,32 @@ A new node is given as NAME or NAME=ZONE.`,
 			if len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas == 0 {
 				return usageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
 			}
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
-				switch {
-				case err != nil:
+				if err != nil {
 					return err
-				case asJSON:
-					return a.printJSON(p)
 				}
-				return a.printPlan(&r, &p)
+				return a.printResult(p, "%s\n\n%s", planText(&r, &p), planDetails(&p))
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().StringSliceVar(&add, "add", nil, "new node, as NAME or NAME=ZONE; repeatable")
 	cmd.Flags().StringSliceVar(&r.Drain, "drain", nil, "node to drain; repeatable")
 	cmd.Flags().StringSliceVar(&r.Remove, "remove", nil, "node to remove; repeatable")
 	cmd.Flags().StringVar(&replicas, "replicas", "", "new `number` of replicas of each partition")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *app) printPlan(r *api.PlanRequest, p *api.Plan) error {
-	_, _ = fmt.Fprintf(a.stdout, "%s\n\n", planText(r, p))
-	w := a.table()
-	_, _ = fmt.Fprintln(w, "NAME\tREPLICAS\tLEADERS")
-	for _, n := range p.Nodes {
-		_, _ = fmt.Fprintf(w, "%s\t%d\t%d\n", output.Escape(n.Name), n.Replicas, n.Leaders)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
+// planDetails returns what each node would hold, and the warnings.
+func planDetails(p *api.Plan) string {
+	text := table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
+		return fmt.Sprintf("%s\t%d\t%d", output.Escape(n.Name), n.Replicas, n.Leaders)
+	})
 	for _, warning := range p.Warnings {
-		if _, err := fmt.Fprintf(a.stdout, "\nwarning: %s\n", output.Escape(warning)); err != nil {
-			return err
-		}
+		text += fmt.Sprintf("\nwarning: %s\n", output.Escape(warning))
 	}
-	return nil
+	return text
 }
 
 // planText is a plan in a sentence.

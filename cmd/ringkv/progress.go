@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
@@ -16,6 +15,7 @@ type progress struct {
 	started time.Time
 	shown   time.Time
 	done    int64
+	total   int64 // for Write: about how many bytes there will be, 0 if that is not known
 }
 
 // newProgress returns a progress that counts bytes.
@@ -60,18 +60,8 @@ func (p *progress) end() {
 	}
 }
 
-// reader counts what is read from r.
-func (p *progress) reader(r io.Reader, total int64) io.Reader { return &progressReader{p, r, total} }
-
-type progressReader struct {
-	*progress
-	r     io.Reader
-	total int64
-}
-
-// Read implements io.Reader.
-func (r *progressReader) Read(b []byte) (int, error) {
-	n, err := r.r.Read(b)
-	r.add(n, r.total)
-	return n, err
+// Write implements io.Writer: it counts the bytes.
+func (p *progress) Write(b []byte) (int, error) {
+	p.add(len(b), p.total)
+	return len(b), nil
 }

@@ -15,19 +15,17 @@ import (
 
 // putFlags are the flags of put.
 type putFlags struct {
-	target
 	conditions
 	ifAbsent    bool
 	ttl         time.Duration
 	keepTTL     bool
 	contentType string
 	coding      string
-	asJSON      bool
 }
 
 func (a *app) putCommand() *cobra.Command {
 	var f putFlags
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "put KEY [VALUE]",
 		Short: "Store a value under a key",
 		Long: `Store a value under a key. Without VALUE, or if VALUE is -, the value is read
@@ -55,7 +53,7 @@ stored.`,
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			if len(args) == 1 && !f.asJSON {
+			if len(args) == 1 && !a.asJSON {
 				a.noteInput()
 			}
 			value, err := a.value(cmd.Context(), args[1:])
@@ -65,19 +63,18 @@ stored.`,
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
-				return a.put(ctx, c, args[0], value, opts, f.asJSON)
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				return a.put(ctx, c, args[0], value, opts)
 			})
 		},
-	}
-	f.target.flags(cmd)
+	})
 	f.conditions.flags(cmd)
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "write only if the key does not exist")
 	cmd.Flags().DurationVar(&f.ttl, "ttl", 0, "time until the key expires, 1ms to 87600h")
 	cmd.Flags().BoolVar(&f.keepTTL, "keep-ttl", false, "keep the key's current TTL")
 	cmd.Flags().StringVar(&f.contentType, "content-type", "", "media type of the value, stored with it")
 	cmd.Flags().StringVar(&f.coding, "content-encoding", "", "compression of the value, for example gzip, stored with it")
-	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -130,24 +127,18 @@ func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 	return a.input(ctx, api.DefaultMaxValueBytes) // no node takes more
 }
 
-func (a *app) put(
-	ctx context.Context, c *client.Client, key string, value []byte, opts []client.PutOption, asJSON bool,
-) error {
+func (a *app) put(ctx context.Context, c *client.Client, key string, value []byte, opts []client.PutOption) error {
 	res, err := c.Put(ctx, key, value, opts...)
 	if err != nil {
 		return err
-	}
-	if asJSON {
-		return a.printJSON(struct {
-			keyField
-			Version api.Version `json:"version"`
-			Created bool        `json:"created"`
-		}{keyOf(key), res.Version, res.Created})
 	}
 	verb := "replaced"
 	if res.Created {
 		verb = "created"
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s version %d\n", verb, res.Version)
-	return err
+	return a.printResult(struct {
+		keyField
+		Version api.Version `json:"version"`
+		Created bool        `json:"created"`
+	}{keyOf(key), res.Version, res.Created}, "%s version %d\n", verb, res.Version)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +14,8 @@ import (
 )
 
 func (a *app) replicasCommand() *cobra.Command {
-	var f leaveFlags
-	cmd := &cobra.Command{
+	var noWait bool
+	return a.moveCommand(&noWait, &cobra.Command{
 		Use:   "replicas [NUMBER]",
 		Short: "Show or change the number of replicas",
 		Long: `Show the number of replicas of each partition, or change it to NUMBER, 1 to 9,
@@ -31,25 +30,20 @@ change continues; run it again to wait for the end.`,
 		Example: examples("ringkv replicas", "ringkv replicas 5"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && !cmd.Flags().Changed("timeout") { // its default is meant for a change
+				return a.withTimeout(cmd, defaultTimeout, a.showReplicas)
+			}
 			if len(args) == 0 {
-				if !cmd.Flags().Changed("timeout") {
-					f.timeout = showReplicasTimeout
-				}
-				return a.withClient(cmd, &f.target, a.showReplicas)
+				return a.withClient(cmd, a.showReplicas)
 			}
 			n, err := parseReplicas(args[0])
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, &f) })
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, noWait) })
 		},
-	}
-	f.flags(cmd)
-	return cmd
+	})
 }
-
-// showReplicasTimeout replaces the default of --timeout, which is meant for a change.
-const showReplicasTimeout = 15 * time.Second
 
 func parseReplicas(text string) (int, error) {
 	n, err := strconv.Atoi(text)
@@ -83,8 +77,8 @@ func countReplicas(c *api.Cluster) (held, placed int) {
 	return held, c.Partitions * min(c.Replication, taking)
 }
 
-// setReplicas changes the number of replicas. Unless f.noWait is set, it waits until the change is complete.
-func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, f *leaveFlags) error {
+// setReplicas changes the number of replicas. Unless noWait is set, it waits until the change is complete.
+func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait bool) error {
 	before, err := c.Cluster(ctx)
 	if err != nil {
 		return err
@@ -100,20 +94,13 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, f *leave
 	}
 	number := counted(n, "replica")
 	if held, placed := countReplicas(&before); before.Replication == n && held == placed { // other moves are not waited for
-		_, err = fmt.Fprintf(a.stdout, "the cluster is set to %s already\n", number)
-		return err
+		return a.printf("the cluster is set to %s already\n", number)
 	}
 	state := "changing to " + number
-	if f.noWait {
-		_, err = fmt.Fprintf(a.stdout, "the cluster is %s\n", state)
-		return err
+	if noWait {
+		return a.printf("the cluster is %s\n", state)
 	}
-	c, err = f.clientForAll(a, before.Nodes)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return a.awaitMoves(ctx, "the cluster", "has changed to "+number, func() (progressOf, error) {
+	return a.awaitMoves(ctx, before.Nodes, "the cluster", "has changed to "+number, func(c *client.Client) (progressOf, error) {
 		now, err := replicasProgress(ctx, c)
 		now.state = state
 		return now, err

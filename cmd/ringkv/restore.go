@@ -14,11 +14,10 @@ import (
 
 func (a *app) restoreCommand() *cobra.Command {
 	var (
-		t    target
 		undo bool
 		move move
 	)
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "restore FILE|-",
 		Short: "Restore a backup into an empty cluster",
 		Long: `Restore a backup into a cluster that has no keys. It may have any number of nodes,
@@ -39,16 +38,13 @@ cluster has, and clients go on. Keys that exist are left as they are. With
 			return cobra.ExactArgs(1)(cmd, args)
 		}),
 		ValidArgsFunction: completeFiles,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withStream(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				if undo {
-					return c.GiveUpRestore(ctx)
-				}
-				return a.restore(ctx, c, args[0], move)
-			})
-		},
-	}
-	t.nodeFlag(cmd)
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			if undo {
+				return c.GiveUpRestore(ctx)
+			}
+			return a.restore(ctx, c, args[0], move)
+		}),
+	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "only keys with this prefix, beside what is there")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that takes the place of --prefix (default: the same)")
 	cmd.Flags().BoolVar(&undo, "undo", false, "give up an interrupted restore, and delete what came")
@@ -92,15 +88,16 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		}
 	}
 	p := a.newProgress("restored")
+	p.total = length
 	if m == (move{}) {
-		done, err := c.Restore(ctx, p.reader(in, length))
+		done, err := c.Restore(ctx, io.TeeReader(in, p))
 		p.end()
 		if err == nil {
 			_, err = fmt.Fprintf(a.stdout, "restored %s\n", contents(done.Keys, done.Bytes))
 		}
 		return err
 	}
-	done, err := c.ImportBackup(ctx, p.reader(in, length), m.prefix, m.into)
+	done, err := c.ImportBackup(ctx, io.TeeReader(in, p), m.prefix, m.into)
 	p.end()
 	if err == nil {
 		_, err = fmt.Fprintf(a.stdout, "restored %s; %d existed and were left as they are\n", contents(done.Keys, done.Bytes), done.Skipped)

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,70 +14,55 @@ import (
 )
 
 func (a *app) ringCommand() *cobra.Command {
-	var (
-		t      target
-		asJSON bool
-	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:     "ring [KEY]",
 		Short:   "Show the nodes of the partitions, or of one key",
 		Example: examples("ringkv ring", "ringkv ring user/42", "ringkv ring --json"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				if len(args) == 1 {
-					return a.locate(ctx, c, args[0], asJSON)
-				}
-				return a.ring(ctx, c, asJSON)
-			})
-		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			if len(args) == 1 {
+				return a.locate(ctx, c, args[0])
+			}
+			return a.ring(ctx, c)
+		}),
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *app) locate(ctx context.Context, c *client.Client, key string, asJSON bool) error {
+func (a *app) locate(ctx context.Context, c *client.Client, key string) error {
 	loc, err := c.Locate(ctx, key)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case asJSON:
-		return a.printJSON(loc)
 	}
-	_, err = fmt.Fprintf(a.stdout, "partition %d, leader %s, replicas %s\n",
-		loc.Partition, orNone(loc.Leader), strings.Join(loc.Replicas, " "))
-	return err
+	return a.printResult(loc, "partition %d, leader %s, replicas %s\n", loc.Partition, cmp.Or(loc.Leader, "none"), strings.Join(loc.Replicas, " "))
 }
 
-func (a *app) ring(ctx context.Context, c *client.Client, asJSON bool) error {
+func (a *app) ring(ctx context.Context, c *client.Client) error {
 	r, err := c.Ring(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case asJSON:
-		return a.printJSON(r)
 	}
-	_, _ = fmt.Fprintf(a.stdout, "epoch %d, %d partitions by %s\n\n", r.Epoch, len(r.Partitions), r.Hash)
-	w := a.table()
-	_, _ = fmt.Fprintln(w, "PARTITIONS\tLEADER\tREPLICAS")
-	for i := 0; i < len(r.Partitions); {
-		n := countAlike(r.Partitions[i:])
-		p := r.Partitions[i]
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n",
-			span(p.ID, r.Partitions[i+n-1].ID), orNone(p.Leader), strings.Join(p.Replicas, " "))
-		i += n
-	}
-	return w.Flush()
+	runs := table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
+		return fmt.Sprintf("%s\t%s\t%s", span(r.ID, r.last), cmp.Or(r.Leader, "none"), strings.Join(r.Replicas, " "))
+	})
+	return a.printResult(r, "epoch %d, %d partitions by %s\n\n%s", r.Epoch, len(r.Partitions), r.Hash, runs)
 }
 
-// countAlike counts the partitions at the start of ps that have the same leader and replicas.
-func countAlike(ps []api.Partition) int {
-	n := 1
-	for n < len(ps) && ps[n].Leader == ps[0].Leader && strings.Join(ps[n].Replicas, " ") == strings.Join(ps[0].Replicas, " ") {
-		n++
+// partitionRun is a partition, and those after it up to last, which have the same leader and replicas.
+type partitionRun struct {
+	api.Partition
+	last api.PartitionID
+}
+
+func runsOf(partitions []api.Partition) (runs []partitionRun) {
+	for _, p := range partitions {
+		if n := len(runs); n == 0 || p.Leader != runs[n-1].Leader || !slices.Equal(p.Replicas, runs[n-1].Replicas) {
+			runs = append(runs, partitionRun{Partition: p})
+		}
+		runs[len(runs)-1].last = p.ID
 	}
-	return n
+	return runs
 }
 
 func span(first, last api.PartitionID) string {
@@ -83,11 +70,4 @@ func span(first, last api.PartitionID) string {
 		return fmt.Sprint(first)
 	}
 	return fmt.Sprintf("%d-%d", first, last)
-}
-
-func orNone(leader string) string {
-	if leader == "" {
-		return "none"
-	}
-	return leader
 }

@@ -31,7 +31,7 @@ func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writ
 		nodes = append(nodes, n)
 	}
 	p := a.newProgress("written")
-	r, err := offline.Salvage(ctx, nodes, progressWriter{p, w})
+	r, err := offline.Salvage(ctx, nodes, io.MultiWriter(w, p))
 	p.end()
 	if err != nil {
 		return err
@@ -45,17 +45,4 @@ func (a *app) openStopped(ctx context.Context, dir, temp string) (*offline.Node,
 	p := a.newProgress(dir + ": copied")
 	defer p.end()
 	return offline.Open(ctx, dir, offline.Options{Temp: temp, Copied: func(bytes int) { p.add(bytes, 0) }})
-}
-
-// progressWriter counts what is written to w.
-type progressWriter struct {
-	p *progress
-	w io.Writer
-}
-
-// Write implements io.Writer.
-func (w progressWriter) Write(b []byte) (int, error) {
-	n, err := w.w.Write(b)
-	w.p.add(n, 0)
-	return n, err
 }

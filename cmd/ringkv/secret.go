@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,8 +28,7 @@ Keep a copy in a safe place. Whoever has the file has all rights in the cluster.
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.stdout, "%s has the new secret %s\n", args[0], s.ID())
-			return err
+			return a.printf("%s has the new secret %s\n", args[0], s.ID())
 		},
 	}
 	cmd.AddCommand(a.secretStatusCommand())
@@ -38,11 +36,7 @@ Keep a copy in a safe place. Whoever has the file has all rights in the cluster.
 }
 
 func (a *app) secretStatusCommand() *cobra.Command {
-	var (
-		t      target
-		asJSON bool
-	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show which node has which secret, and the next step",
 		Long: `Show which node accepts and signs with which secrets, by their IDs, and what to do
@@ -53,40 +47,33 @@ then a connection without TLS.`,
 		Example: examples("ringkv secret status --secret-file cluster.secret"),
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cluster, err := a.clusterAtAnyStep(cmd, &t)
+			cluster, err := a.clusterAtAnyStep(cmd)
 			if err != nil {
 				return err
 			}
 			nodes := securityOf(&cluster)
-			if asJSON {
-				return a.printJSON(map[string]any{"nodes": nodes, "next": nextStep(nodes)})
-			}
-			w := a.table()
-			_, _ = fmt.Fprintln(w, "NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS")
-			for _, n := range nodes {
-				_, _ = fmt.Fprintln(w, n.line())
-			}
-			if err := w.Flush(); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(a.stdout, "\n%s\n", strings.Join(nextStep(nodes), "\n"))
-			return err
+			next := nextStep(nodes)
+			return a.printResult(map[string]any{"nodes": nodes, "next": next}, "%s\n%s\n",
+				table("NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS\n", nodes, (*nodeSecurity).line), strings.Join(next, "\n"))
 		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
 // clusterAtAnyStep returns the cluster as a node describes it that may know only some of the secrets in the file, or none.
-func (a *app) clusterAtAnyStep(cmd *cobra.Command, t *target) (api.Cluster, error) {
+func (a *app) clusterAtAnyStep(cmd *cobra.Command) (api.Cluster, error) {
 	var cluster api.Cluster
 	ask := func(ctx context.Context, c *client.Client) (err error) {
 		cluster, err = c.Cluster(ctx)
 		return err
 	}
-	first := a.withClient(cmd, t, ask)
-	path := t.access.secretFileOf(a)
+	timeout, err := timeoutOf(cmd)
+	if err != nil {
+		return cluster, err
+	}
+	first := a.withTimeout(cmd, timeout, ask)
+	path := a.secretPath()
 	if first == nil || path == "" {
 		return cluster, first
 	}
@@ -95,7 +82,7 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command, t *target) (api.Cluster, erro
 		return cluster, first
 	}
 	cfg := a.timeouts
-	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = t.addrs(a), true, 1
+	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, 1
 	for i := range len(secrets) + 1 {
 		cfg.TLS, cfg.Token = nil, ""
 		if i < len(secrets) {
@@ -105,7 +92,7 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command, t *target) (api.Cluster, erro
 		if err != nil {
 			return cluster, errors.Join(first, err)
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), t.timeout)
+		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 		err = ask(ctx, c)
 		cancel()
 		_ = c.Close()

@@ -19,10 +19,7 @@ type nodeSecurity struct {
 
 func securityOf(c *api.Cluster) []nodeSecurity {
 	var nodes []nodeSecurity
-	for _, n := range c.Nodes {
-		if n.State == api.NodeLeft {
-			continue
-		}
+	for _, n := range members(c) {
 		node := nodeSecurity{Name: n.Name, Alive: n.Alive}
 		if words := strings.Fields(n.Security); n.Alive && len(words) > 0 {
 			node.Mode, node.Secrets = words[0], words[1:]
@@ -53,21 +50,13 @@ func (n *nodeSecurity) line() string {
 // nextStep says what to do next, in one line or several. Nothing tells which of two secrets is the new one, or whether security is being
 // turned on or off: then it says both.
 func nextStep(nodes []nodeSecurity) []string {
-	var silent, known []nodeSecurity
-	for _, n := range nodes {
-		if n.Mode == "" {
-			silent = append(silent, n)
-		} else {
-			known = append(known, n)
-		}
+	if silent := names(nodes, func(n nodeSecurity) bool { return n.Mode == "" }); silent != "" {
+		return []string{"Not known of " + silent + ": each is down, runs an older build, or has another secret or none. Their logs say which. Mend that first."}
 	}
-	if len(silent) > 0 {
-		return []string{"Not known of " + names(silent) + ": each is down, runs an older build, or has another secret or none. Their logs say which. Mend that first."}
-	}
-	if steps := transitionSteps(known); steps != nil {
+	if steps := transitionSteps(nodes); steps != nil {
 		return steps
 	}
-	return rotationSteps(known)
+	return rotationSteps(nodes)
 }
 
 // modes are the steps from an open to a secured cluster. Nodes understand those of the step before and after.
@@ -92,7 +81,7 @@ func transitionSteps(nodes []nodeSecurity) []string {
 		low, high = min(low, mode), max(high, mode)
 	}
 	in := func(mode int) string {
-		return names(slices.DeleteFunc(slices.Clone(nodes), func(n nodeSecurity) bool { return n.Mode != modes[mode] }))
+		return names(nodes, func(n nodeSecurity) bool { return n.Mode == modes[mode] })
 	}
 	switch {
 	case low < 0:
@@ -135,9 +124,8 @@ func rotationSteps(nodes []nodeSecurity) []string {
 		return []string{"All nodes have the same secret. Nothing is left to do."}
 	}
 	for _, id := range all {
-		without := slices.DeleteFunc(slices.Clone(nodes), func(n nodeSecurity) bool { return slices.Contains(n.Secrets, id) })
-		if len(without) > 0 {
-			steps = append(steps, fmt.Sprintf("%s is missing on %s: append its line there if it is new; if it is old, delete it on the other nodes.", id, names(without)))
+		if without := names(nodes, func(n nodeSecurity) bool { return !slices.Contains(n.Secrets, id) }); without != "" {
+			steps = append(steps, fmt.Sprintf("%s is missing on %s: append its line there if it is new; if it is old, delete it on the other nodes.", id, without))
 		}
 	}
 	if steps != nil {
@@ -154,10 +142,13 @@ func rotationSteps(nodes []nodeSecurity) []string {
 	}
 }
 
-func names(nodes []nodeSecurity) string {
-	list := make([]string, len(nodes))
-	for i, n := range nodes {
-		list[i] = n.Name
+// names lists the nodes that match; "" if none does.
+func names(nodes []nodeSecurity, match func(nodeSecurity) bool) string {
+	var list []string
+	for _, n := range nodes {
+		if match(n) {
+			list = append(list, n.Name)
+		}
 	}
 	return strings.Join(list, ", ")
 }

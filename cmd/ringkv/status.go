@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,11 +15,8 @@ import (
 )
 
 func (a *app) statusCommand() *cobra.Command {
-	var (
-		t             target
-		asJSON, watch bool
-	)
-	cmd := &cobra.Command{
+	var watch bool
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them, and below them what is
@@ -30,48 +28,46 @@ second until interrupted.`,
 		Example: examples("ringkv status", "ringkv status --watch", "ringkv status --node 10.0.0.7:8080 --json"),
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if watch && asJSON {
+			if watch && a.asJSON {
 				return usageError(cmd, errors.New("--watch prints text: omit --json"))
 			}
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if watch {
-					return a.watchStatus(cmd.Context(), c, t.timeout)
+					timeout, _ := timeoutOf(cmd) // withClient has checked it
+					return a.watchStatus(cmd.Context(), c, timeout)
 				}
 				cluster, err := c.Cluster(ctx)
-				switch {
-				case err != nil:
+				if err != nil {
 					return err
-				case asJSON:
-					return a.printJSON(cluster)
 				}
-				if err := a.printCluster(&cluster); err != nil {
+				if err := a.printResult(cluster, "%s", clusterText(&cluster)); err != nil || a.asJSON {
 					return err
 				}
 				return a.printHealth(ctx, c)
 			})
 		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show problems and moving replicas until interrupted")
 	return cmd
 }
 
-func (a *app) printCluster(c *api.Cluster) error {
-	nodes := slices.DeleteFunc(slices.Clone(c.Nodes), func(n api.Node) bool { return n.State == api.NodeLeft })
-	_, _ = fmt.Fprintf(a.stdout, "cluster %s, epoch %d: %d partitions, up to %d replicas of each, %s\n\n",
+// members returns the nodes that have not left the cluster.
+func members(c *api.Cluster) []api.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n api.Node) bool { return n.State == api.NodeLeft })
+}
+
+func clusterText(c *api.Cluster) string {
+	nodes := members(c)
+	text := fmt.Sprintf("cluster %s, epoch %d: %d partitions, up to %d replicas of each, %s\n\n",
 		c.ClusterID, c.Epoch, c.Partitions, c.Replication, counted(len(nodes), "node"))
-	w := a.table()
-	_, _ = fmt.Fprintln(w, "NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS")
-	for _, n := range nodes {
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\n",
-			n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
+	text += table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
+	})
+	if c.Upgrade != nil {
+		text += "\n" + upgradeText(c.Upgrade) + "\n"
 	}
-	if err := w.Flush(); err != nil || c.Upgrade == nil {
-		return err
-	}
-	_, err := fmt.Fprintf(a.stdout, "\n%s\n", upgradeText(c.Upgrade))
-	return err
+	return text
 }
 
 func yesNo(b bool) string {
@@ -82,8 +78,6 @@ func yesNo(b bool) string {
 }
 
 func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return strconv.QuoteToGraphic(s)[1 : len(strconv.QuoteToGraphic(s))-1]
+	quoted := strconv.QuoteToGraphic(s)
+	return cmp.Or(quoted[1:len(quoted)-1], "-")
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -32,12 +31,10 @@ it needs. Use --secret-file, or a token with the right admin.`,
 
 func (a *app) tokenCreateCommand() *cobra.Command {
 	var (
-		t      target
-		r      api.TokenRequest
-		ttl    time.Duration
-		asJSON bool
+		r   api.TokenRequest
+		ttl time.Duration
 	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. It is shown only now: the cluster stores just
@@ -52,59 +49,39 @@ its hash. A prefix of "" permits all keys.`,
 			if ttl != 0 {
 				r.TTL = ttl.String()
 			}
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				token, err := c.CreateToken(ctx, r)
 				if err != nil {
 					return err
 				}
-				if asJSON {
-					return a.printJSON(&token)
-				}
-				_, err = fmt.Fprintln(a.stdout, token.Token)
-				return err
+				return a.printResult(&token, "%s\n", token.Token)
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().StringArrayVar(&r.Read, "read", nil, "prefix of keys and locks that it may read; repeatable")
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that it may write; repeatable")
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "it may read metrics")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "it has all rights")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "how long it is valid (default: until it is revoked)")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with the token's id")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON, with the token's id")
 	return cmd
 }
 
 func (a *app) tokenListCommand() *cobra.Command {
-	var (
-		t      target
-		asJSON bool
-	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:     "list",
 		Short:   "List the access tokens",
 		Example: examples("ringkv token list"),
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				tokens, err := c.Tokens(ctx)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return a.printJSON(&api.Tokens{Tokens: tokens})
-				}
-				w := a.table()
-				_, _ = fmt.Fprintln(w, "ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN")
-				for i := range tokens {
-					_, _ = fmt.Fprintln(w, tokenLine(&tokens[i]))
-				}
-				return w.Flush()
-			})
-		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+			tokens, err := c.Tokens(ctx)
+			if err != nil {
+				return err
+			}
+			return a.printResult(&api.Tokens{Tokens: tokens}, "%s", table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
+		}),
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -130,17 +107,12 @@ func tokenLine(t *api.Token) string {
 }
 
 func (a *app) tokenRevokeCommand() *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
+	return a.clientCommand(&cobra.Command{
 		Use:     "revoke ID",
 		Short:   "Revoke an access token",
 		Long:    "Revoke an access token. Nodes that reach the metadata majority refuse it within 5 s. ringkv token list shows the ids.",
 		Example: examples("ringkv token revoke 3f1c9a6b2d7e8054"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, args[0]) })
-		},
-	}
-	t.flags(cmd)
-	return cmd
+		RunE:    a.run(func(ctx context.Context, c *client.Client, args []string) error { return c.RevokeToken(ctx, args[0]) }),
+	})
 }

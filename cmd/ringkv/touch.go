@@ -14,12 +14,10 @@ import (
 
 func (a *app) touchCommand() *cobra.Command {
 	var (
-		t      target
 		ttl    time.Duration
 		forget bool
-		asJSON bool
 	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "touch KEY (--ttl DURATION | --no-ttl)",
 		Short: "Change when a key expires",
 		Long: `Give a key another time to live, or none, without changing its value.
@@ -35,25 +33,20 @@ changed.`,
 			case !forget && (ttl < api.MinTTL || ttl > api.MaxTTL):
 				return usageError(cmd, fmt.Errorf("--ttl %v: want 1ms to 87600h", ttl))
 			}
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				version, err := c.Touch(ctx, args[0], ttl)
 				if err != nil {
 					return err
 				}
-				if asJSON {
-					return a.printJSON(struct {
-						keyField
-						Version api.Version `json:"version"`
-					}{keyOf(args[0]), version})
-				}
-				_, err = fmt.Fprintf(a.stdout, "touched version %d\n", version)
-				return err
+				return a.printResult(struct {
+					keyField
+					Version api.Version `json:"version"`
+				}{keyOf(args[0]), version}, "touched version %d\n", version)
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the key expires, 1ms to 87600h")
 	cmd.Flags().BoolVar(&forget, "no-ttl", false, "let the key never expire")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,12 +20,11 @@ import (
 
 // txnFlags are the flags of txn.
 type txnFlags struct {
-	target
+	timeout  time.Duration
 	short    shortTxn
 	protocol string
 	key      string
 	once     bool
-	asJSON   bool
 }
 
 const txnLong = `Run a transaction on any keys. Either all of its operations are applied, or
@@ -62,7 +62,7 @@ transactions lasted until the timeout, and 5 if the outcome is unknown; then try
 
 func (a *app) txnCommand() *cobra.Command {
 	var f txnFlags
-	cmd := &cobra.Command{
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "txn [FILE | --if … --put … --add …]",
 		Short: "Run a transaction on several keys",
 		Long:  txnLong,
@@ -82,19 +82,18 @@ func (a *app) txnCommand() *cobra.Command {
 			if err != nil {
 				return usageError(cmd, err)
 			}
-			return a.withClient(cmd, &f.target, func(ctx context.Context, c *client.Client) error {
-				return a.transact(ctx, c, t, f.asJSON)
+			return a.withTimeout(cmd, f.timeout, func(ctx context.Context, c *client.Client) error {
+				return a.transact(ctx, c, t)
 			})
 		},
-	}
-	f.nodeFlag(cmd)
+	})
 	f.short.flags(cmd)
 	fs := cmd.Flags()
 	fs.DurationVar(&f.timeout, "timeout", api.DefaultTxnTimeout, "time limit of the transaction, 1ms to 60s")
 	fs.StringVar(&f.protocol, "protocol", "", "commit protocol: auto, 2pc or 3pc (default auto)")
 	fs.StringVar(&f.key, "idempotency-key", "", "apply transactions with this key at most once in 24 hours")
 	fs.BoolVar(&f.once, "exactly-once", false, "generate an idempotency key; retry until answered")
-	fs.BoolVar(&f.asJSON, "json", false, "print the result as JSON, also if a condition failed")
+	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON, also if a condition failed")
 	cmd.ValidArgsFunction = completeFiles
 	cmd.AddCommand(a.txnStatusCommand())
 	return cmd
@@ -202,39 +201,34 @@ func checkSyntax(body []byte) error {
 	return fmt.Errorf("line %d of the transaction: %w: look for a comma after the last item, a comment, or text without quotes", line, malformed)
 }
 
-func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn, asJSON bool) error {
+func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn) error {
 	r, err := c.Transact(ctx, t)
 	switch {
 	case err != nil:
-		return a.txnFailed(err, asJSON)
-	case asJSON:
+		return a.txnFailed(err)
+	case a.asJSON:
 		return a.printTxnJSON(r)
 	default:
 		return a.printTxn(r)
 	}
 }
 
-// txnFailed returns err with the failed conditions, or with the command that shows the outcome later. With asJSON it also
+// txnFailed returns err with the failed conditions, or with the command that shows the outcome later. With --json it also
 // prints the failed conditions on standard output.
-func (a *app) txnFailed(err error, asJSON bool) error {
-	var (
-		failed  *client.Error
-		refused *client.TxnFailedError
-	)
-	if !errors.As(err, &failed) {
+func (a *app) txnFailed(err error) error {
+	failed, ok := errors.AsType[*client.Error](err)
+	if !ok {
 		return err
 	}
 	if failed.Outcome == api.Unknown && failed.Txn != "" {
 		return fmt.Errorf("%w\nFor the outcome, try later: ringkv txn status %s", err, failed.Txn)
 	}
-	if !errors.As(err, &refused) {
+	refused, ok := errors.AsType[*client.TxnFailedError](err)
+	if !ok {
 		return err
 	}
-	if asJSON {
-		if printErr := a.printJSON(txnRefusal{Txn: failed.Txn, Failed: refused.Failed}); printErr != nil {
-			return printErr
-		}
-		return err
+	if a.asJSON {
+		return cmp.Or(a.printJSON(txnRefusal{Txn: failed.Txn, Failed: refused.Failed}), err)
 	}
 	text := "nothing was written"
 	for i := range refused.Failed {

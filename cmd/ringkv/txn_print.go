@@ -14,8 +14,7 @@ import (
 // printTxn prints r as text: a summary, and a line for each operation.
 func (a *app) printTxn(r *client.TxnResult) error {
 	if r.Lost {
-		_, err := fmt.Fprintf(a.stdout, "committed %s (the response with the results was lost)\n", r.ID)
-		return err
+		return a.printf("committed %s (the response with the results was lost)\n", r.ID)
 	}
 	again := ""
 	switch {
@@ -24,13 +23,8 @@ func (a *app) printTxn(r *client.TxnResult) error {
 	case r.Replayed:
 		again = ", already applied earlier with this idempotency key"
 	}
-	_, _ = fmt.Fprintf(a.stdout, "committed %s: branch %s, %s, %s, %s%s\n", r.ID, r.Branch, r.Protocol,
-		counted(len(r.Partitions), "partition"), counted(r.Attempts, "attempt"), again)
-	w := a.table()
-	for i := range r.Results {
-		_, _ = fmt.Fprintln(w, resultLine(&r.Results[i]))
-	}
-	return w.Flush()
+	return a.printf("committed %s: branch %s, %s, %s, %s%s\n%s", r.ID, r.Branch, r.Protocol,
+		counted(len(r.Partitions), "partition"), counted(r.Attempts, "attempt"), again, table("", r.Results, resultLine))
 }
 
 func counted(n int, what string) string {
@@ -75,16 +69,11 @@ func (a *app) printTxnJSON(r *client.TxnResult) error {
 	if r.Replayed {
 		text = append(text[:len(text)-1], `,"replayed":true}`...)
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s\n", text)
-	return err
+	return a.printf("%s\n", text)
 }
 
 func (a *app) txnStatusCommand() *cobra.Command {
-	var (
-		t      target
-		asJSON bool
-	)
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "status ID",
 		Short: "Show the outcome of a transaction",
 		Long: `Show the outcome of a transaction: committed, aborted (it has written nothing,
@@ -95,21 +84,15 @@ The exit code is 0 for each of these outcomes, and 3 if the transaction is not
 known.`,
 		Example: examples("ringkv txn status 1A2b…"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				state, err := c.TxnStatus(ctx, strings.TrimSpace(args[0]))
-				switch {
-				case err != nil:
-					return err
-				case asJSON:
-					return a.printJSON(api.TxnStatus{Txn: strings.TrimSpace(args[0]), Status: state})
-				}
-				_, err = fmt.Fprintln(a.stdout, state)
+		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+			id := strings.TrimSpace(args[0])
+			state, err := c.TxnStatus(ctx, id)
+			if err != nil {
 				return err
-			})
-		},
-	}
-	t.flags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+			}
+			return a.printResult(api.TxnStatus{Txn: id, Status: state}, "%s\n", state)
+		}),
+	})
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }

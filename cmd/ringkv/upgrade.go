@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -13,8 +14,7 @@ import (
 )
 
 func (a *app) upgradeCommand() *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "upgrade",
 		Short: "Show or control the feature level of the cluster",
 		Long: `Show the build of each node, and the feature level of the cluster.
@@ -27,76 +27,48 @@ after the last node started the new build. Until then, you can go back to the
 old build; afterwards the old build does not start any more.`,
 		Example: examples("ringkv upgrade", "ringkv upgrade hold", "ringkv upgrade finish"),
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, &t, a.printUpgrade)
-		},
-	}
-	t.flags(cmd)
+		RunE:    a.run(a.printUpgrade),
+	})
 	cmd.AddCommand(a.holdCommand(), a.finishCommand())
 	return cmd
 }
 
 func (a *app) holdCommand() *cobra.Command {
-	var (
-		t    target
-		undo bool
-	)
-	cmd := &cobra.Command{
+	var undo bool
+	cmd := a.clientCommand(&cobra.Command{
 		Use:     "hold",
 		Short:   "Prevent the feature level from rising",
 		Long:    "Prevent the feature level from rising, so that you can go back to the old build at any time. --undo ends this.",
 		Example: examples("ringkv upgrade hold", "ringkv upgrade hold --undo"),
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return c.HoldUpgrade(ctx, !undo)
-			})
-		},
-	}
-	t.flags(cmd)
+		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+			return c.HoldUpgrade(ctx, !undo)
+		}),
+	})
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the feature level rise again")
 	return cmd
 }
 
 func (a *app) finishCommand() *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
+	return a.clientCommand(&cobra.Command{
 		Use:     "finish",
 		Short:   "Raise the feature level now",
 		Long:    "Raise the feature level now, without waiting for an hour. Afterwards you cannot go back to an older build.",
 		Example: examples("ringkv upgrade finish"),
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return c.FinishUpgrade(ctx)
-			})
-		},
-	}
-	t.flags(cmd)
-	return cmd
+		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+			return c.FinishUpgrade(ctx)
+		}),
+	})
 }
 
-func (a *app) printUpgrade(ctx context.Context, c *client.Client) error {
+func (a *app) printUpgrade(ctx context.Context, c *client.Client, _ []string) error {
 	cluster, err := c.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	w := a.table()
-	_, _ = fmt.Fprintln(w, "NAME\tBUILD")
-	for _, n := range cluster.Nodes {
-		if n.State != api.NodeLeft {
-			_, _ = fmt.Fprintf(w, "%s\t%s\n", n.Name, orDash(n.Build))
-		}
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	u := cluster.Upgrade
-	if u == nil {
-		u = &api.Upgrade{} // the first release does not report it
-	}
-	_, err = fmt.Fprintf(a.stdout, "\n%s\n", upgradeText(u))
-	return err
+	builds := table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
+	return a.printf("%s\n%s\n", builds, upgradeText(cmp.Or(cluster.Upgrade, &api.Upgrade{}))) // a build of level 0 does not report it
 }
 
 // upgradeText describes the feature level of the cluster and when it rises.

@@ -26,21 +26,16 @@ func (v buildVersion) String() string {
 }
 
 func (a *app) versionCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this program",
 		Args:  usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			v := readVersion()
-			if asJSON {
-				return a.printJSON(v)
-			}
-			_, err := fmt.Fprintln(a.stdout, v)
-			return err
+			return a.printResult(v, "%v\n", v)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	return cmd
 }
 

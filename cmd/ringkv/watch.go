@@ -14,12 +14,8 @@ import (
 )
 
 func (a *app) watchCommand() *cobra.Command {
-	var (
-		t target
-		p watchPrinter
-		o watchFlags
-	)
-	cmd := &cobra.Command{
+	var o watchFlags
+	cmd := a.clientCommand(&cobra.Command{
 		Use:   "watch [PREFIX]",
 		Short: "Print changes as they happen",
 		Long: `Print the changes of all keys with a prefix until interrupted. Each line has
@@ -39,28 +35,27 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 			if o.limit < 0 {
 				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
 			}
-			p.a = a
-			return a.withClient(cmd, &t, func(ctx context.Context, c *client.Client) error {
-				return a.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o, &p)
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				return a.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
 			})
 		},
-	}
-	t.flags(cmd)
+	})
 	cmd.Flags().StringVar(&o.cursor, "cursor", "", "continue after this cursor, which an earlier watch of the same prefix printed")
 	cmd.Flags().IntVar(&o.limit, "limit", 0, "stop after this many changes; 0: no limit")
-	cmd.Flags().BoolVar(&p.values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&p.json, "json", false, "print JSON lines, with values and cursors")
+	cmd.Flags().BoolVar(&o.values, "values", false, "also print the values")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and cursors")
 	return cmd
 }
 
-// watchFlags are the flags that select the changes.
+// watchFlags are the flags of watch.
 type watchFlags struct {
 	cursor string
 	limit  int
+	values bool
 }
 
 // watch prints changes until ctx ends. startCtx limits only the time until the watch has started.
-func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix string, o watchFlags, p *watchPrinter) error {
+func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix string, o watchFlags) error {
 	var opts []client.WatchOption
 	if o.cursor != "" {
 		opts = append(opts, client.WatchFrom(o.cursor))
@@ -78,33 +73,27 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 		case err != nil:
 			return err
 		}
-		if err := p.print(&e); err != nil {
+		if err := a.printEvent(&e, o.values); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// watchPrinter prints each event immediately.
-type watchPrinter struct {
-	a      *app
-	values bool
-	json   bool
-}
-
-func (p *watchPrinter) print(e *client.Event) error {
+// printEvent prints an event immediately.
+func (a *app) printEvent(e *client.Event, values bool) error {
 	var line []byte
-	if p.json {
+	if a.asJSON {
 		line = appendWatchJSON(nil, e)
 	} else {
 		line = append(append(line, e.Kind...), '\t')
 		line = strconv.AppendUint(line, uint64(e.Version), 10)
 		line = appendPlain(append(line, '\t'), e.Key)
-		if p.values && e.Value != nil {
+		if values && e.Value != nil {
 			line = appendPlain(append(line, '\t'), string(e.Value))
 		}
 	}
-	_, err := p.a.stdout.Write(append(line, '\n'))
+	_, err := a.stdout.Write(append(line, '\n'))
 	return err
 }
 
