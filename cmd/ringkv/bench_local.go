@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -88,9 +86,11 @@ func (a *app) startBenchCluster(ctx context.Context, f *benchFlags, dir string, 
 	flags := []string{"--log-level", "warn"}
 	if secured {
 		file := filepath.Join(dir, "cluster.secret")
-		if cfg.TLS, cfg.Token, err = newSecret(dir, file); err != nil {
+		secrets, err := ownSecrets(file)
+		if err != nil {
 			return cfg, stop, err
 		}
+		cfg.TLS, cfg.Token = secret.ClientTLS(secrets), secrets[0].Operator()
 		flags = append(flags, "--secret-file", file)
 	}
 	if f.copying != 0 {
@@ -118,16 +118,4 @@ func (a *app) startBenchCluster(ctx context.Context, f *benchFlags, dir string, 
 	}
 	cfg.PIDs = cluster.PIDs()
 	return cfg, stop, localcluster.AwaitPlacement(readyCtx, client.Config{Nodes: cfg.Nodes, TLS: cfg.TLS, Token: cfg.Token})
-}
-
-// newSecret writes a new cluster secret to file in dir, and returns the settings of its clients.
-func newSecret(dir, file string) (*tls.Config, string, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, "", err
-	}
-	s, err := secret.Create(file)
-	if err != nil {
-		return nil, "", err
-	}
-	return secret.ClientTLS([]secret.Secret{s}), s.Operator(), nil
 }

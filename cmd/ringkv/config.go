@@ -97,8 +97,7 @@ func hostname() string {
 
 // logger returns a logger that writes to w with the configured level and format. c must be valid.
 func (c *serveConfig) logger(w io.Writer) *slog.Logger {
-	level, _ := logLevel(c.LogLevel)
-	opts := &slog.HandlerOptions{Level: level}
+	opts := &slog.HandlerOptions{Level: logLevels[strings.ToLower(c.LogLevel)]}
 	if strings.EqualFold(c.LogFormat, "json") {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}
@@ -112,18 +111,5 @@ func (c *serveConfig) droppedLines(lines uint64) []byte {
 	return b.Bytes()
 }
 
-// logLevel returns the named level, in upper or lower case.
-func logLevel(name string) (slog.Level, bool) {
-	switch strings.ToLower(name) {
-	case "debug":
-		return slog.LevelDebug, true
-	case "info":
-		return slog.LevelInfo, true
-	case "warn":
-		return slog.LevelWarn, true
-	case "error":
-		return slog.LevelError, true
-	default:
-		return 0, false
-	}
-}
+// logLevels has the values of --log-level, in lower case.
+var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}

@@ -142,6 +142,7 @@ func scalarText(node *yaml.Node, flag *pflag.Flag) string {
 	return node.Value
 }
 
+// knownKeys lists the keys of a file. VisitAll sorts them.
 func knownKeys(fs *pflag.FlagSet) string {
 	var names []string
 	fs.VisitAll(func(f *pflag.Flag) {
@@ -149,6 +150,5 @@ func knownKeys(fs *pflag.FlagSet) string {
 			names = append(names, f.Name)
 		}
 	})
-	slices.Sort(names)
 	return strings.Join(names, ", ")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -23,15 +24,8 @@ const (
 
 // validate checks c, and splits and cleans c.Join. The error names the flag and says what is valid.
 func (c *serveConfig) validate() error {
-	for _, check := range []func() error{
-		c.checkIdentity, c.checkAddresses, c.checkJoin, c.checkShape, c.checkLimits, c.checkMemory,
-		c.secretConfig.check, c.httpsConfig.check, c.checkCertificate, c.checkLog,
-	} {
-		if err := check(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(c.checkIdentity(), c.checkAddresses(), c.checkJoin(), c.checkNumbers(), c.checkMemory(),
+		c.secretConfig.check(), c.httpsConfig.check(), c.checkCertificate(), checkLogLevel(c.LogLevel), c.checkLogFormat())
 }
 
 func (c *serveConfig) checkIdentity() error {
@@ -54,10 +48,7 @@ func (c *serveConfig) checkIdentity() error {
 
 // checkLabel limits a name to characters that are readable in logs, tables and URLs.
 func checkLabel(flag, s string) error {
-	invalid := strings.ContainsFunc(s, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
-	})
-	if s == "" || len(s) > maxNameBytes || invalid {
+	if len(s) > maxNameBytes || !regexp.MustCompile(`^[\w.-]+$`).MatchString(s) {
 		return fmt.Errorf("%s %q: must have 1 to %d letters, digits, '-', '_' and '.'", flag, s, maxNameBytes)
 	}
 	return nil
@@ -104,28 +95,19 @@ func (c *serveConfig) checkListen(flag, addr string) error {
 	return nil
 }
 
+// exampleAddrs has the default address for each flag, as an example.
+var exampleAddrs = map[string]string{"--http": defaultHTTP, "--peer": defaultPeer, "--gossip": defaultGossip, "--join": defaultGossip}
+
 // checkHostPort returns the host of addr, which must have a numeric port.
 func checkHostPort(flag, addr string) (host string, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", fmt.Errorf("%s %q: want host:port, for example %s", flag, addr, exampleAddr(flag))
+		return "", fmt.Errorf("%s %q: want host:port, for example %s", flag, addr, exampleAddrs[flag])
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return "", fmt.Errorf("%s %q: port %q must be 1 to 65535", flag, addr, port)
 	}
 	return host, nil
-}
-
-// exampleAddr returns the default address for flag, as an example.
-func exampleAddr(flag string) string {
-	switch flag {
-	case "--gossip", "--join":
-		return defaultGossip
-	case "--peer":
-		return defaultPeer
-	default:
-		return defaultHTTP
-	}
 }
 
 // checkHost requires a host name or IP address without a port.
@@ -187,7 +169,7 @@ func (c *serveConfig) ownGossip() string {
 	return net.JoinHostPort(c.Advertise, port)
 }
 
-func (c *serveConfig) checkShape() error {
+func (c *serveConfig) checkNumbers() error {
 	switch {
 	case c.Partitions < 1 || c.Partitions > maxPartitions || c.Partitions&(c.Partitions-1) != 0:
 		return fmt.Errorf("--partitions %d: want a power of two, 1 to %d", c.Partitions, maxPartitions)
@@ -195,12 +177,6 @@ func (c *serveConfig) checkShape() error {
 		return fmt.Errorf("--replicas %d: want 1 to %d; with 3, one node can fail", c.Replicas, maxReplicas)
 	case c.Weight < 1 || c.Weight > maxWeight:
 		return fmt.Errorf("--weight %d: want 1 to %d", c.Weight, maxWeight)
-	}
-	return nil
-}
-
-func (c *serveConfig) checkLimits() error {
-	switch {
 	case c.MaxValueBytes < 1 || c.MaxValueBytes > api.DefaultMaxValueBytes:
 		return fmt.Errorf("--max-value-bytes %d: want 1 to %d", c.MaxValueBytes, api.DefaultMaxValueBytes)
 	case c.DeadAfter < minDeadAfter:
@@ -217,10 +193,14 @@ func (c *serveConfig) checkLimits() error {
 	return nil
 }
 
-func (c *serveConfig) checkLog() error {
-	if _, ok := logLevel(c.LogLevel); !ok {
-		return fmt.Errorf("--log-level %q: want debug, info, warn or error", c.LogLevel)
+func checkLogLevel(name string) error {
+	if _, ok := logLevels[strings.ToLower(name)]; !ok {
+		return fmt.Errorf("--log-level %q: want debug, info, warn or error", name)
 	}
+	return nil
+}
+
+func (c *serveConfig) checkLogFormat() error {
 	if !strings.EqualFold(c.LogFormat, "text") && !strings.EqualFold(c.LogFormat, "json") {
 		return fmt.Errorf("--log-format %q: want text or json", c.LogFormat)
 	}

@@ -76,26 +76,20 @@ func (f *devFlags) check() error {
 			return fmt.Errorf("%s %d: want 1 to %d, because each further node uses the next port", flag, port, most)
 		}
 	}
-	if _, ok := logLevel(f.logLevel); !ok {
-		return fmt.Errorf("--log-level %q: want debug, info, warn or error", f.logLevel)
-	}
-	return nil
+	return checkLogLevel(f.logLevel)
 }
 
 // localCluster returns a cluster of these nodes, whose output goes to out. tlsConfig is nil unless they have a secret.
 func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out io.Writer, restart bool) *localcluster.Cluster {
-	return localcluster.New(localcluster.Config{
-		Nodes: nodes, Console: a.console(nodes, out), Env: withoutSettings(a.env), TLS: tlsConfig, Restart: restart,
-		StopTimeout: stopGrace + 5*time.Second, LeftCode: exitLeft,
-	})
-}
-
-func (a *app) console(nodes []localcluster.Node, out io.Writer) *output.Console {
 	names := make([]string, len(nodes))
 	for i, n := range nodes {
 		names[i] = n.Name
 	}
-	return output.NewConsole(out, a.useColour(out), names...)
+	console := output.NewConsole(out, a.useColour(out), names...)
+	return localcluster.New(localcluster.Config{
+		Nodes: nodes, Console: console, Env: withoutSettings(a.env), TLS: tlsConfig, Restart: restart,
+		StopTimeout: stopGrace + 5*time.Second, LeftCode: exitLeft,
+	})
 }
 
 // dev runs a cluster until ctx ends.

@@ -33,12 +33,7 @@ func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
 		curlFile:     filepath.Join(dir, "curl.conf"),
 		passwordFile: filepath.Join(dir, "password"),
 	}
-	if _, err := os.Stat(a.secretFile); errors.Is(err, fs.ErrNotExist) {
-		if _, err := secret.Create(a.secretFile); err != nil {
-			return devAccess{}, err
-		}
-	}
-	secrets, err := secret.Read(a.secretFile)
+	secrets, err := ownSecrets(a.secretFile)
 	if err != nil {
 		return devAccess{}, err
 	}
@@ -58,4 +53,16 @@ func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
 		nodes[i].Flags = append(nodes[i].Flags, "--secret-file", a.secretFile)
 	}
 	return a, nil
+}
+
+// ownSecrets reads the secret file of a local cluster, and first creates it if there is none.
+func ownSecrets(path string) ([]secret.Secret, error) {
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return secret.Read(path)
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	s, err := secret.Create(path)
+	return []secret.Secret{s}, err
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/localcluster"
@@ -54,10 +55,7 @@ and the password that cat prints:
 
 // shellQuote quotes s for a shell if that is necessary.
 func shellQuote(s string) string {
-	special := func(r rune) bool {
-		return !strings.ContainsRune("/._-+=:,@%", r) && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
-	}
-	if s != "" && !strings.ContainsFunc(s, special) {
+	if regexp.MustCompile(`^[\w/.+=:,@%-]+$`).MatchString(s) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -24,33 +23,12 @@ type logTail struct {
 	size  int        // of lines, bytes
 }
 
-// newLogTail returns a logTail, and a logger that writes to it as well as to log.
-func newLogTail(log *slog.Logger) (*logTail, *slog.Logger) {
+// newLogTail returns a logTail, and a logger that writes to it from level on, as well as to log.
+func newLogTail(log *slog.Logger, level slog.Level) (*logTail, *slog.Logger) {
 	t := &logTail{}
 	_, _ = rand.Read(t.salt[:]) // never fails
-	own := slog.NewTextHandler(t, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: t.hideKeys})
-	return t, slog.New(slog.NewMultiHandler(log.Handler(), sameLevel{own, log.Handler()}))
-}
-
-// sameLevel is a handler that takes what another one takes.
-type sameLevel struct {
-	slog.Handler
-	other slog.Handler
-}
-
-// Enabled implements slog.Handler.
-func (h sameLevel) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.other.Enabled(ctx, level)
-}
-
-// WithAttrs implements slog.Handler.
-func (h sameLevel) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return sameLevel{h.Handler.WithAttrs(attrs), h.other}
-}
-
-// WithGroup implements slog.Handler.
-func (h sameLevel) WithGroup(name string) slog.Handler {
-	return sameLevel{h.Handler.WithGroup(name), h.other}
+	own := slog.NewTextHandler(t, &slog.HandlerOptions{Level: level, ReplaceAttr: t.hideKeys})
+	return t, slog.New(slog.NewMultiHandler(log.Handler(), own))
 }
 
 // Write implements io.Writer for one line.

@@ -11,7 +11,7 @@ import (
 
 // TestLogTailHidesKeys logs keys in all the places where nodes log them.
 func TestLogTailHidesKeys(t *testing.T) {
-	tail, log := newLogTail(slog.New(slog.NewTextHandler(io.Discard, nil)))
+	tail, log := newLogTail(slog.New(slog.NewTextHandler(io.Discard, nil)), slog.LevelInfo)
 	log.Error("request failed", "method", "PUT", "path", "/v1/kv/planted%2Fone?ttl=3s", "err", errors.New(`the token lacks the right "write" for "planted \"two\""`))
 	log.Error("request failed", "path", "/v1/locks/planted-three")
 	log.With("path", "/v1/kv?prefix=planted&limit=3").Error("request failed", "partition", 7)
@@ -38,7 +38,7 @@ func TestLogTailHidesKeys(t *testing.T) {
 }
 
 func TestLogTailIsBounded(t *testing.T) {
-	tail, log := newLogTail(slog.New(slog.NewTextHandler(io.Discard, nil)))
+	tail, log := newLogTail(slog.New(slog.NewTextHandler(io.Discard, nil)), slog.LevelInfo)
 	for i := range 10_000 {
 		log.Info("line", "i", i, "text", strings.Repeat("x", 500))
 	}

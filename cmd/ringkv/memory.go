@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // By default Go collects garbage when the heap has doubled. Most of a node's heap are memtables and values: some hundred MiB
@@ -30,17 +32,11 @@ func gcPercentIsSet(environ []string) bool {
 
 // tuneGC adjusts the garbage collector until ctx ends, so that the heap grows by about heapHeadroom between collections.
 func tuneGC(ctx context.Context) {
-	ticker := time.NewTicker(tuneInterval)
-	defer ticker.Stop()
 	sample := []metrics.Sample{{Name: liveHeapBytes}}
 	was := debug.SetGCPercent(maxPercent)
 	defer debug.SetGCPercent(was)
-	for set := maxPercent; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	set := maxPercent
+	for range routine.Ticks(ctx, tuneInterval) {
 		metrics.Read(sample)
 		if percent := gcPercent(sample[0].Value.Uint64()); percent != set {
 			set = percent

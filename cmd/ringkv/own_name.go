@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -79,10 +81,8 @@ func (w *nameWaiter) await(ctx context.Context, n ownName) error {
 			w.log.Warn("waiting until this node's name leads to it", "name", n.host, "addresses", found, "error", err)
 			warned = true
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, namePoll) {
 			return ctx.Err()
-		case <-time.After(namePoll):
 		}
 	}
 }

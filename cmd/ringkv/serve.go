@@ -1,13 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // stopGrace is how long a stopping node may take to transfer its leaderships and to finish requests.
@@ -81,7 +85,7 @@ override variables, and variables override the file.`,
 
 // serve runs a node until ctx ends or the node fails.
 func (a *app) serve(ctx context.Context, cfg serveConfig) error {
-	tail, log := newLogTail(cfg.logger(a.stderr))
+	tail, log := newLogTail(cfg.logger(a.stderr), logLevels[strings.ToLower(cfg.LogLevel)])
 	cfg.Tail = tail
 	cfg.Stderr = a.stderr
 	if a.logQueue != nil {
@@ -98,13 +102,7 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 		return fmt.Errorf("serve: %w", err)
 	}
 	if !gcPercentIsSet(a.env) {
-		tunerCtx, stopTuner := context.WithCancel(ctx)
-		tuned := make(chan struct{})
-		go func() {
-			defer close(tuned)
-			tuneGC(tunerCtx)
-		}()
-		defer func() { stopTuner(); <-tuned }()
+		defer routine.Start(ctx, tuneGC)()
 	}
 	log.Info("node is up", "name", cfg.Name, "http", cfg.HTTP, "data_dir", cfg.DataDir, "memory_bytes", cfg.MemoryBytes)
 	a.notify(log, "READY=1\nSTATUS="+cfg.Name+" serves "+cfg.HTTP)
@@ -117,10 +115,7 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 	a.notify(log, "STOPPING=1\nSTATUS="+cfg.Name+" stops")
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 	defer cancel()
-	if stopErr := n.Stop(stopCtx); err == nil {
-		err = stopErr
-	}
-	if err != nil {
+	if err := cmp.Or(err, n.Stop(stopCtx)); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
 	log.Info("stopped", "name", cfg.Name)

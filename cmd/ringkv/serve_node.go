@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/txn/service"
 )
 
@@ -35,12 +36,10 @@ func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingL
 
 // clusterNode is a cluster node with its transaction service and its HTTP server.
 type clusterNode struct {
-	node    *cluster.Node
-	txns    *service.Service
-	server  *server.Server
-	https   *httpsFiles
-	secrets *nodeSecrets
-	served  chan error // receives the result of Serve
+	*cluster.Node
+	server *server.Server
+	served chan error // receives the result of Serve
+	stops  []func()   // of what runs beside the node and the server
 }
 
 func checkExpect(expect int, join []string, own string) error {
@@ -49,7 +48,7 @@ func checkExpect(expect int, join []string, own string) error {
 
 // startNode starts the cluster node and the HTTP server. It opens the listener first, so that it fails before it
 // writes any data if the port is in use.
-func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, error) {
+func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, err error) {
 	if err := awaitOwnNames(ctx, &cfg, log); err != nil {
 		return nil, err
 	}
@@ -57,6 +56,12 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients (--http): %w", err)
 	}
+	c := &clusterNode{served: make(chan error, 1)}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, ln.Close(), c.close())
+		}
+	}()
 	hooks := &service.Hooks{}
 	clusterConfig := cluster.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir,
@@ -77,47 +82,55 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, er
 		AllowedOrigins: cfg.AllowOrigin,
 		Logger:         log, LogDropped: cfg.LogDropped,
 	}
-	secrets, err := secureNode(cfg, &clusterConfig, &serverConfig)
+	keys, err := secureNode(cfg, &clusterConfig, &serverConfig)
 	if err != nil {
-		return nil, errors.Join(err, ln.Close())
+		return nil, err
 	}
-	https, err := startHTTPS(cfg, &serverConfig, log)
-	if err != nil {
-		return nil, errors.Join(err, ln.Close())
+	if err := c.useCertificate(cfg, &serverConfig, log); err != nil {
+		return nil, err
+	}
+	if err := c.openAuditLog(cfg, &serverConfig); err != nil {
+		return nil, err
 	}
 	clusterConfig.CertificateExpiry = serverConfig.CertificateExpiry
 	n, err := cluster.Start(clusterConfig)
 	if err != nil {
-		https.close()
-		return nil, errors.Join(err, ln.Close())
+		return nil, err
 	}
 	txns := service.ForNode(n, hooks, log)
+	c.Node, c.stops = n, append(c.stops, txns.Close)
 	s, err := server.New(serverConfig, server.ForNode(n),
 		server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)), server.WithTokens(server.TokensOf(n)),
 		server.WithMonitor(server.MonitorOf(n)), server.WithBackups(server.BackupsOf(n)),
 		server.WithDiagnostics(cfg.diagnostics()))
 	if err != nil {
-		https.close()
-		txns.Close()
-		return nil, errors.Join(err, ln.Close(), n.Close())
+		return nil, err
 	}
-	secrets.follow(n)
-	c := &clusterNode{node: n, txns: txns, server: s, https: https, secrets: secrets, served: make(chan error, 1)}
+	c.server = s
+	if keys != nil {
+		c.start(func(ctx context.Context) { followSecrets(ctx, keys, cfg.SecretFile, n, log) })
+	}
 	go func() { c.served <- s.Serve(ln) }() // joined by Stop
 	return c, nil
 }
 
-// Done implements node.
-func (c *clusterNode) Done() <-chan struct{} { return c.node.Done() }
-
-// Err implements node.
-func (c *clusterNode) Err() error { return c.node.Err() }
+// start runs fn in a goroutine until close.
+func (c *clusterNode) start(fn func(context.Context)) {
+	c.stops = append(c.stops, routine.Start(context.Background(), fn))
+}
 
 // Stop implements node. It stops the HTTP server first, then the transactions, and then the cluster node.
 func (c *clusterNode) Stop(ctx context.Context) error {
-	err := errors.Join(c.server.Shutdown(ctx), <-c.served)
-	c.https.close()
-	c.secrets.close()
-	c.txns.Close()
-	return errors.Join(err, c.node.Close())
+	return errors.Join(c.server.Shutdown(ctx), <-c.served, c.close())
+}
+
+// close stops all that was started but the server.
+func (c *clusterNode) close() error {
+	for _, stop := range c.stops {
+		stop()
+	}
+	if c.Node == nil {
+		return nil
+	}
+	return c.Node.Close()
 }
