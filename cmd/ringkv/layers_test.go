@@ -282,13 +282,13 @@ var layers = []layer{
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
 	},
 
-	{pkg: "cmd/ringkv/demo", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
+	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output"},
 	{pkg: "cmd/ringkv/internal/sysmem"},
 	{pkg: "cmd/ringkv/process"},
-	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
-	{pkg: "cmd/ringkv/bench", deps: []string{"ring", "cluster/backup/backupfile", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
+	{pkg: "cmd/ringkv/internal/watchdog", deps: []string{"cmd/ringkv/output", "cmd/ringkv/process"}},
+	{pkg: "cmd/ringkv/localcluster", deps: []string{"internal/routine", "internal/freeport", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
+	{pkg: "cmd/ringkv/bench", deps: []string{"internal/routine", "ring", "cluster/backup/backupfile", "api", "api/client", "cmd/ringkv/output", "cmd/ringkv/process"}},
 	{pkg: "cmd/ringkv/importfile", deps: []string{"api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{
 		pkg: "cmd/ringkv",

@@ -2,12 +2,9 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -41,7 +38,7 @@ const (
 
 func (l *load) runBackups(ctx context.Context) (*Result, error) {
 	if err := l.fillByPartition(ctx); err != nil {
-		return nil, fmt.Errorf("load keys: %w", err)
+		return nil, err
 	}
 	var r BackupResult
 	var err error
@@ -58,7 +55,7 @@ func (l *load) runBackups(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Baseline, result.Backup = baseline, &r
+	r.Baseline, result.Backup, result.printMore = baseline, &r, r.print
 	return result, nil
 }
 
@@ -90,8 +87,6 @@ func (l *load) backup(ctx context.Context) (BackupSpeed, error) {
 
 // fillByPartition writes all keys, many of a partition at once.
 func (l *load) fillByPartition(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	parts := make([][]string, l.cfg.Partitions)
 	for i := range l.keys.n {
 		key := l.keys.plainKey(i)
@@ -99,47 +94,26 @@ func (l *load) fillByPartition(ctx context.Context) error {
 		parts[p] = append(parts[p], key)
 	}
 	batch := max(1, min(fillTxnKeys, fillTxnBytes/(l.cfg.ValueBytes+1)))
-	var (
-		next atomic.Int64
-		wg   sync.WaitGroup
-	)
-	for i := range min(16, l.cfg.Clients) {
-		wg.Go(func() {
-			c, value := l.clients[i%len(l.clients)], l.workload.value(l.cfg.ValueBytes)
-			for p := int(next.Add(1) - 1); p < len(parts); p = int(next.Add(1) - 1) {
-				for keys := range slices.Chunk(parts[p], batch) {
-					txn := client.NewTxn()
-					for _, key := range keys {
-						txn.Put(key, value)
-					}
-					if _, err := c.Transact(ctx, txn); err != nil {
-						cancel(err)
-						return
-					}
-					l.finished.Add(int64(len(keys)))
-				}
+	return l.fill(ctx, "loading keys", fillers, len(parts), l.workload.value, func(ctx context.Context, c *client.Client, p int, value []byte) error {
+		for keys := range slices.Chunk(parts[p], batch) {
+			txn := client.NewTxn()
+			for _, key := range keys {
+				txn.Put(key, value)
 			}
-		})
-	}
-	stop := l.showProgress("loading keys")
-	wg.Wait()
-	stop()
-	l.finished.Store(0)
-	return context.Cause(ctx)
+			if _, err := c.Transact(ctx, txn); err != nil {
+				return err
+			}
+			l.finished.Add(int64(len(keys)))
+		}
+		return nil
+	})
 }
 
 func (r *BackupResult) print(out io.Writer) error {
-	r.Idle.print(out, "idle nodes")
-	for i := range r.Loaded {
-		r.Loaded[i].print(out, "during the load")
-	}
-	if len(r.Loaded) == 0 {
-		return errors.New("no backup was complete before the end of the load: give a longer --duration")
-	}
-	return r.Baseline.print(out)
+	return printJobs(out, "backup", r.Idle, r.Loaded, &r.Baseline, "no backup was complete")
 }
 
-func (s *BackupSpeed) print(out io.Writer, when string) {
-	_, _ = fmt.Fprintf(out, "  backup, %s: %d keys in %.2f s, %.0f keys/s, %.0f MB/s, largest node %.0f MB RSS\n", when,
+func (s BackupSpeed) String() string {
+	return fmt.Sprintf("%d keys in %.2f s, %.0f keys/s, %.0f MB/s, largest node %.0f MB RSS",
 		s.Keys, s.Seconds, float64(s.Keys)/s.Seconds, float64(s.Bytes)/s.Seconds/1e6, float64(s.PeakRSS)/1e6)
 }

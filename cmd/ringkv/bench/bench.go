@@ -8,13 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Config configures a run. There are no defaults.
@@ -57,7 +60,7 @@ func (c *Config) Validate() error {
 		if err == nil {
 			err = checkHot(c.Hot, w)
 		}
-		if err == nil && w.expires {
+		if err == nil && name == workloadExpire {
 			err = c.checkExpiring()
 		}
 		if err != nil {
@@ -98,10 +101,14 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if cfg.Out != nil {
 		cfg.Out = &syncWriter{w: cfg.Out} // shared with the sampler
 	}
-	s := &sampler{cfg: &cfg}
-	stop := s.start(ctx)
-	report, err := runAll(ctx, &cfg, s)
-	samples, sampleErr := stop()
+	var (
+		sampled   atomic.Int64 // successful operations of all workloads
+		samples   []Sample
+		sampleErr error
+	)
+	stop := routine.Start(ctx, func(ctx context.Context) { samples, sampleErr = takeSamples(ctx, &cfg, &sampled) })
+	report, err := runAll(ctx, &cfg, &sampled)
+	stop()
 	if err := errors.Join(err, sampleErr); err != nil {
 		return nil, err
 	}
@@ -109,10 +116,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return report, nil
 }
 
-func runAll(ctx context.Context, cfg *Config, s *sampler) (*Report, error) {
+func runAll(ctx context.Context, cfg *Config, sampled *atomic.Int64) (*Report, error) {
 	var report Report
 	for _, name := range cfg.Workloads {
-		r, err := measure(ctx, cfg, name, s)
+		r, err := measure(ctx, cfg, name, sampled)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -137,31 +144,23 @@ func runAll(ctx context.Context, cfg *Config, s *sampler) (*Report, error) {
 }
 
 // measure runs one workload.
-func measure(ctx context.Context, cfg *Config, name string, s *sampler) (*Result, error) {
-	clients, closeAll, err := newClients(cfg)
-	if err != nil {
-		return nil, err
-	}
-	defer closeAll()
-	l := &load{cfg: *cfg, clients: clients, sampled: &s.done}
+func measure(ctx context.Context, cfg *Config, name string, sampled *atomic.Int64) (*Result, error) {
+	l := &load{cfg: *cfg, sampled: sampled}
+	defer l.close()
 	if err := l.prepare(ctx, name); err != nil {
 		return nil, err
 	}
-	switch {
-	case l.workload.expires:
-		return l.runExpiry(ctx)
-	case l.workload.backups:
-		return l.runBackups(ctx)
-	case l.workload.rebalances:
-		return l.runRebalance(ctx)
-	case l.workload.imports:
-		return l.runImports(ctx)
+	if l.workload.run != nil {
+		return l.workload.run(l, ctx)
 	}
 	return l.run(ctx)
 }
 
-// prepare sets the workload and its keys, and writes the keys if the workload reads them.
+// prepare opens the clients, sets the workload and its keys, and writes the keys if the workload reads them. The caller must call close.
 func (l *load) prepare(ctx context.Context, name string) (err error) {
+	if err := l.openClients(); err != nil {
+		return err
+	}
 	if l.workload, err = findWorkload(name); err != nil {
 		return err
 	}
@@ -172,39 +171,36 @@ func (l *load) prepare(ctx context.Context, name string) (err error) {
 	if l.keys, err = newKeySet(prefix, cmp.Or(l.cfg.Hot, l.cfg.Keys), l.cfg.Partitions, l.cfg.Hot > 0); err != nil || !l.workload.filled {
 		return err
 	}
-	if err := l.fill(ctx); err != nil {
-		return fmt.Errorf("load keys: %w", err)
+	return l.fill(ctx, "loading keys", l.cfg.Clients, l.keys.n, l.workload.value, l.fillKey)
+}
+
+// openClients opens the clients that share the load: one that knows the leaders, or with AnyNode one for each node.
+func (l *load) openClients() error {
+	configs := []client.Config{{Nodes: l.cfg.Nodes}}
+	if l.cfg.AnyNode {
+		configs = nil
+		for _, n := range l.cfg.Nodes {
+			configs = append(configs, client.Config{Nodes: []string{n}, Direct: true})
+		}
+	}
+	for _, c := range configs {
+		c.TLS, c.Token, c.TokenFile = l.cfg.TLS, l.cfg.Token, l.cfg.TokenFile
+		if l.cfg.NetHTTP { // with one idle connection for each worker
+			c.HTTPClient, c.TLS = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: l.cfg.Clients, TLSClientConfig: l.cfg.TLS}}, nil
+		}
+		opened, err := client.New(c)
+		if err != nil {
+			return err
+		}
+		l.clients = append(l.clients, opened)
 	}
 	return nil
 }
 
-// newClients returns the clients that share the load: one that knows the leaders, or with AnyNode one for each node.
-func newClients(cfg *Config) (clients []*client.Client, closeAll func(), err error) {
-	configs := []client.Config{{Nodes: cfg.Nodes}}
-	if cfg.AnyNode {
-		configs = nil
-		for _, n := range cfg.Nodes {
-			configs = append(configs, client.Config{Nodes: []string{n}, Direct: true})
-		}
+func (l *load) close() {
+	for _, c := range l.clients {
+		_ = c.Close()
 	}
-	closeAll = func() {
-		for _, c := range clients {
-			_ = c.Close()
-		}
-	}
-	for _, c := range configs {
-		c.TLS, c.Token, c.TokenFile = cfg.TLS, cfg.Token, cfg.TokenFile
-		if cfg.NetHTTP {
-			c.HTTPClient, c.TLS = netHTTPClient(cfg), nil
-		}
-		opened, err := client.New(c)
-		if err != nil {
-			closeAll()
-			return nil, nil, err
-		}
-		clients = append(clients, opened)
-	}
-	return clients, closeAll, nil
 }
 
 // errorKind returns the name under which an error is counted.
@@ -237,7 +233,7 @@ func measureIdle(ctx context.Context, d time.Duration, pids []int) ([]IdleUsage,
 	if d <= 0 {
 		return nil, nil
 	}
-	if !sleep(ctx, idlePause) {
+	if !routine.Sleep(ctx, idlePause) {
 		return nil, context.Cause(ctx)
 	}
 	before, err := process.ReadUsages(pids)
@@ -245,7 +241,7 @@ func measureIdle(ctx context.Context, d time.Duration, pids []int) ([]IdleUsage,
 		return nil, err
 	}
 	began := time.Now()
-	if !sleep(ctx, d) {
+	if !routine.Sleep(ctx, d) {
 		return nil, context.Cause(ctx)
 	}
 	after, err := process.ReadUsages(pids)
@@ -279,16 +275,4 @@ func (s *syncWriter) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.w.Write(b)
-}
-
-// sleep waits for d. It reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

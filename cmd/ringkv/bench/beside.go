@@ -3,10 +3,12 @@ package bench
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
-	"sync"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Baseline compares a load beside a job, such as a backup, with the same load alone.
@@ -24,23 +26,16 @@ func (l *load) runBeside(ctx context.Context, job func(context.Context) error) (
 	if err != nil {
 		return nil, Baseline{}, err
 	}
-	jobCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var (
-		jobs   sync.WaitGroup
-		jobErr error
-	)
-	jobs.Go(func() {
-		for jobCtx.Err() == nil {
-			if err := job(jobCtx); err != nil && jobCtx.Err() == nil {
+	var jobErr error
+	stop := routine.Start(ctx, func(ctx context.Context) {
+		for ctx.Err() == nil && jobErr == nil {
+			if err := job(ctx); ctx.Err() == nil {
 				jobErr = err
-				return
 			}
 		}
 	})
 	result, err := l.run(ctx)
-	cancel()
-	jobs.Wait()
+	stop()
 	if err := cmp.Or(err, jobErr); err != nil {
 		return nil, Baseline{}, err
 	}
@@ -53,14 +48,28 @@ func newBaseline(result, calm *Result) Baseline {
 	}
 }
 
-func (b *Baseline) print(out io.Writer) error {
+// print prints the baseline. late is only for the workload expire.
+func (b *Baseline) print(out io.Writer, late *OpResult) error {
 	w := output.Table(out)
 	b.CalmGet.print(w, "baseline "+workloadGet)
 	b.CalmPut.print(w, "baseline "+workloadPut)
+	late.print(w, "late")
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	printRatio(out, workloadGet, b.GetRatio)
 	printRatio(out, workloadPut, b.PutRatio)
 	return nil
+}
+
+// printJobs prints how fast a job was alone and during the load, and the baseline. none says what it means if there was no run.
+func printJobs[S fmt.Stringer](out io.Writer, job string, idle S, loaded []S, b *Baseline, none string) error {
+	_, _ = fmt.Fprintf(out, "  %s, idle nodes: %v\n", job, idle)
+	for _, speed := range loaded {
+		_, _ = fmt.Fprintf(out, "  %s, during the load: %v\n", job, speed)
+	}
+	if len(loaded) == 0 {
+		return errors.New(none + " before the end of the load: give a longer --duration")
+	}
+	return b.print(out, nil)
 }

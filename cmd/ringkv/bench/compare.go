@@ -43,27 +43,15 @@ func Compare(ctx context.Context, plain, secured Config, rounds int) ([]Comparis
 }
 
 func compare(ctx context.Context, name string, configs [2]*Config, rounds int) (Comparison, error) {
-	var (
-		loads   [2]*load
-		results [2][]*Result
-		closers []func() // of the clients
-	)
-	defer func() {
-		for _, closeAll := range closers {
-			closeAll()
-		}
-	}()
-	for i, cfg := range configs {
-		clients, closeAll, err := newClients(cfg)
-		if err != nil {
-			return Comparison{}, err
-		}
-		closers = append(closers, closeAll)
-		loads[i] = &load{cfg: *cfg, clients: clients, sampled: new(atomic.Int64)}
-		if err := loads[i].prepare(ctx, name); err != nil {
+	loads := [2]*load{{cfg: *configs[0], sampled: new(atomic.Int64)}, {cfg: *configs[1], sampled: new(atomic.Int64)}}
+	defer loads[0].close()
+	defer loads[1].close()
+	for _, l := range loads {
+		if err := l.prepare(ctx, name); err != nil {
 			return Comparison{}, err
 		}
 	}
+	var results [2][]*Result
 	for range rounds {
 		for i, l := range loads {
 			next := &load{cfg: l.cfg, clients: l.clients, sampled: l.sampled, workload: l.workload, keys: l.keys}
@@ -83,8 +71,7 @@ func compare(ctx context.Context, name string, configs [2]*Config, rounds int) (
 		ClientCPU: newFigure(results, func(r *Result) float64 { return r.ClientCPUUs }),
 	}
 	if len(configs[0].PIDs) > 0 {
-		f := newFigure(results, func(r *Result) float64 { return r.ServerCPUUs })
-		c.ServerCPU = &f
+		c.ServerCPU = new(newFigure(results, func(r *Result) float64 { return r.ServerCPUUs }))
 	}
 	return c, nil
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // The workload expire measures the same load twice: first as a baseline, and then while many other keys expire.
@@ -70,14 +70,14 @@ func (l *load) runExpiry(ctx context.Context) (*Result, error) {
 	began := time.Now()
 	baseline := began.Add(time.Duration(keys)*loadPerKey + loadRest)
 	e.first = baseline.Add(2*l.cfg.Warmup + l.cfg.Duration + time.Second)
-	if err := e.fill(ctx); err != nil {
-		return nil, fmt.Errorf("load keys: %w", err)
+	if err := l.fill(ctx, "loading keys that will expire", fillers, e.batches(), newText, e.fillBatch); err != nil {
+		return nil, err
 	}
 	r.LoadSeconds = time.Since(began).Seconds()
 	if time.Until(baseline) < 0 {
 		return nil, fmt.Errorf("%d keys in %.0f s: %w", keys, r.LoadSeconds, errSlowLoad)
 	}
-	if !sleep(ctx, time.Until(baseline)) {
+	if !routine.Sleep(ctx, time.Until(baseline)) {
 		return nil, context.Cause(ctx)
 	}
 	if err := r.addStorageSample(ctx, e, "loaded"); err != nil {
@@ -113,37 +113,10 @@ func (e *expiry) measure(ctx context.Context, r *ExpiryResult) (*Result, error) 
 		return nil, err
 	}
 	sampling.Wait()
-	result.Expiry = r
+	result.Expiry, result.printMore = r, r.print
 	r.Samples, r.Early, r.Late = int(e.late.latency.TotalCount()), e.early, e.late.result()
 	r.compare(result, baseline)
 	return result, nil
-}
-
-// fill writes the keys that will expire.
-func (e *expiry) fill(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var (
-		next atomic.Int64
-		wg   sync.WaitGroup
-	)
-	for i := range min(16, e.load.cfg.Clients) {
-		wg.Go(func() {
-			c := e.load.clients[i%len(e.load.clients)]
-			value := newText(e.load.cfg.ValueBytes)
-			for b := int(next.Add(1) - 1); b < e.batches() && ctx.Err() == nil; b = int(next.Add(1) - 1) {
-				if err := e.fillBatch(ctx, c, b, value); err != nil {
-					cancel(err)
-					return
-				}
-			}
-		})
-	}
-	stop := e.load.showProgress("loading keys that will expire")
-	wg.Wait()
-	stop()
-	e.load.finished.Store(0)
-	return context.Cause(ctx)
 }
 
 func (e *expiry) fillBatch(ctx context.Context, c *client.Client, b int, value []byte) error {
@@ -164,7 +137,7 @@ func (e *expiry) fillBatch(ctx context.Context, c *client.Client, b int, value [
 func (e *expiry) sample(ctx context.Context, i int) {
 	c := e.load.clients[i%len(e.load.clients)]
 	key, due := e.key(i), e.due(i).Add(-time.Millisecond) // -1 ms, because the TTL was truncated to milliseconds
-	if !sleep(ctx, time.Until(due)-earlyBy) {
+	if !routine.Sleep(ctx, time.Until(due)-earlyBy) {
 		return
 	}
 	if _, err := c.Get(ctx, key); errors.Is(err, client.ErrNotFound) && time.Now().Before(due) {
@@ -173,7 +146,7 @@ func (e *expiry) sample(ctx context.Context, i int) {
 		e.mu.Unlock()
 		return
 	}
-	for sleep(ctx, max(latePoll, time.Until(due))) {
+	for routine.Sleep(ctx, max(latePoll, time.Until(due))) {
 		if _, err := c.Get(ctx, key); errors.Is(err, client.ErrNotFound) {
 			e.mu.Lock()
 			e.late.record(time.Since(due), nil)
@@ -200,7 +173,7 @@ func (e *expiry) awaitExpiry(ctx context.Context, r *ExpiryResult) error {
 			return fmt.Errorf("%d of %d keys have expired, and %d are still on disk",
 				now.Expired-r.Space[0].Expired, e.keys, now.Unpurged)
 		}
-		if !sleep(ctx, latePoll) {
+		if !routine.Sleep(ctx, latePoll) {
 			return context.Cause(ctx)
 		}
 	}

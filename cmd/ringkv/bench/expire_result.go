@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
 )
 
@@ -137,18 +136,9 @@ func sumSamples(r io.Reader, sums map[string]*int64) error {
 func (r *ExpiryResult) print(out io.Writer) error {
 	_, _ = fmt.Fprintf(out, "  %d keys expired during the measurement, loaded in %.1f s; baseline: %.0f operations/s\n",
 		r.Keys, r.LoadSeconds, r.CalmOpsPerSec)
-	w := output.Table(out)
-	r.CalmGet.print(w, "baseline "+workloadGet)
-	r.CalmPut.print(w, "baseline "+workloadPut)
-	r.Late.print(w, "late")
-	if err := w.Flush(); err != nil {
+	baseline := Baseline{r.CalmGet, r.CalmPut, r.GetRatio, r.PutRatio}
+	if err := baseline.print(out, r.Late); err != nil {
 		return err
-	}
-	for _, x := range []struct {
-		name string
-		r    *Ratio
-	}{{workloadGet, r.GetRatio}, {workloadPut, r.PutRatio}} {
-		printRatio(out, x.name, x.r)
 	}
 	_, _ = fmt.Fprintf(out, "  %.0f expired/s, %.1f us of server CPU for each; the last was deleted from disk %.2f s after its deadline; %d sampled, %d expired early\n",
 		r.ExpiredPerSec, r.CPUUs, r.GoneSeconds, r.Samples, r.Early)

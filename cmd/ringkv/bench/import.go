@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -28,7 +27,7 @@ type ImportSpeed struct {
 
 func (l *load) runImports(ctx context.Context) (*Result, error) {
 	if err := l.fillByPartition(ctx); err != nil {
-		return nil, fmt.Errorf("load keys: %w", err)
+		return nil, err
 	}
 	var r ImportResult
 	var err error
@@ -45,7 +44,7 @@ func (l *load) runImports(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Baseline, result.Import = baseline, &r
+	r.Baseline, result.Import, result.printMore = baseline, &r, r.print
 	return result, nil
 }
 
@@ -64,16 +63,9 @@ func (l *load) importKeys(ctx context.Context, prefix string) (ImportSpeed, erro
 }
 
 func (r *ImportResult) print(out io.Writer) error {
-	r.Idle.print(out, "idle nodes")
-	for i := range r.Loaded {
-		r.Loaded[i].print(out, "during the load")
-	}
-	if len(r.Loaded) == 0 {
-		return errors.New("no batch of an import was written before the end of the load: give a longer --duration")
-	}
-	return r.Baseline.print(out)
+	return printJobs(out, "import", r.Idle, r.Loaded, &r.Baseline, "no batch of an import was written")
 }
 
-func (s *ImportSpeed) print(out io.Writer, when string) {
-	_, _ = fmt.Fprintf(out, "  import, %s: %d keys in %.2f s, %.0f keys/s\n", when, s.Keys, s.Seconds, float64(s.Keys)/s.Seconds)
+func (s ImportSpeed) String() string {
+	return fmt.Sprintf("%d keys in %.2f s, %.0f keys/s", s.Keys, s.Seconds, float64(s.Keys)/s.Seconds)
 }

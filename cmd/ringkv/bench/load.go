@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // phase is the phase of a load.
@@ -42,31 +42,36 @@ type load struct {
 	seconds      atomic.Pointer[secondsTracker] // of the measured time
 }
 
-// fill writes all keys. It fails with the first write that fails.
-func (l *load) fill(ctx context.Context) error {
+// fillers is how many goroutines write batches of keys at most.
+const fillers = 16
+
+// fill calls write for the numbers below n, from so many goroutines. Each has a client, and a value of its own from newValue. The first
+// error ends all.
+func (l *load) fill(ctx context.Context, what string, goroutines, n int, newValue func(size int) []byte,
+	write func(ctx context.Context, c *client.Client, i int, value []byte) error,
+) error {
+	defer l.finished.Store(0)
+	defer l.showProgress(ctx, what)()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
 		next atomic.Int64
 		wg   sync.WaitGroup
 	)
-	for i := range l.cfg.Clients {
+	for g := range min(goroutines, l.cfg.Clients) {
 		wg.Go(func() {
-			value := l.workload.value(l.cfg.ValueBytes)
-			c := l.clients[i%len(l.clients)]
-			for k := next.Add(1) - 1; k < int64(l.keys.n) && ctx.Err() == nil; k = next.Add(1) - 1 {
-				if err := l.fillKey(ctx, c, int(k), value); err != nil {
+			c, value := l.clients[g%len(l.clients)], newValue(l.cfg.ValueBytes)
+			for i := int(next.Add(1) - 1); i < n && ctx.Err() == nil; i = int(next.Add(1) - 1) {
+				if err := write(ctx, c, i, value); err != nil {
 					cancel(err)
-					return
 				}
 			}
 		})
 	}
-	stop := l.showProgress("loading keys")
-	wg.Wait()
-	stop()
-	l.finished.Store(0)
-	return context.Cause(ctx)
+	if wg.Wait(); ctx.Err() != nil {
+		return fmt.Errorf("load keys: %w", context.Cause(ctx))
+	}
+	return nil
 }
 
 // fillKey writes the keys with number k.
@@ -91,7 +96,7 @@ func (l *load) run(ctx context.Context) (*Result, error) {
 		workers[i] = newWorker(l, i)
 		wg.Go(func() { workers[i].loop(ctx) })
 	}
-	stop := l.showProgress(l.workload.name)
+	stop := l.showProgress(ctx, l.workload.name)
 	result, err := l.runPhases(ctx)
 	l.phase.Store(int32(done))
 	wg.Wait()
@@ -106,7 +111,7 @@ func (l *load) run(ctx context.Context) (*Result, error) {
 // runPhases switches between the phases, and reads the usage of the servers at the start and end of the measured
 // time.
 func (l *load) runPhases(ctx context.Context) (*Result, error) {
-	if !sleep(ctx, l.cfg.Warmup) {
+	if !routine.Sleep(ctx, l.cfg.Warmup) {
 		return nil, context.Cause(ctx)
 	}
 	before, err := process.ReadUsages(l.cfg.PIDs)
@@ -137,7 +142,7 @@ func (l *load) awaitEnd(ctx context.Context) bool {
 		return ctx.Err() == nil
 	}
 	if l.cfg.Count == 0 {
-		return sleep(ctx, l.cfg.Duration)
+		return routine.Sleep(ctx, l.cfg.Duration)
 	}
 	select {
 	case <-l.countReached:
@@ -211,37 +216,19 @@ func (l *load) awaitTurn(ctx context.Context) bool {
 		return true
 	}
 	turn := l.began.Add(time.Duration(l.issued.Add(1)) * time.Second / time.Duration(l.cfg.Rate))
-	return sleep(ctx, max(0, time.Until(turn)))
-}
-
-// netHTTPClient returns a client that keeps one idle connection for each worker.
-func netHTTPClient(cfg *Config) *http.Client {
-	return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: cfg.Clients, TLSClientConfig: cfg.TLS}}
+	return routine.Sleep(ctx, max(0, time.Until(turn)))
 }
 
 // showProgress prints the progress every second until stop is called.
-func (l *load) showProgress(what string) (stop func()) {
-	quit, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		ticker := time.NewTicker(time.Second)
-		defer ticker.Stop()
+func (l *load) showProgress(ctx context.Context, what string) (stop func()) {
+	return routine.Start(ctx, func(ctx context.Context) {
 		began, last := time.Now(), l.finished.Load()
-		for {
-			select {
-			case <-quit:
-				l.cfg.Progress("")
-				return
-			case now := <-ticker.C:
-				total := l.finished.Load()
-				l.cfg.Progress(fmt.Sprintf("%s  %2.0f s  %d operations/s  %d in all  %d failed",
-					what, now.Sub(began).Seconds(), total-last, total, l.failed.Load()))
-				last = total
-			}
+		for now := range routine.Ticks(ctx, time.Second) {
+			total := l.finished.Load()
+			l.cfg.Progress(fmt.Sprintf("%s  %2.0f s  %d operations/s  %d in all  %d failed",
+				what, now.Sub(began).Seconds(), total-last, total, l.failed.Load()))
+			last = total
 		}
-	}()
-	return func() {
-		close(quit)
-		<-ended
-	}
+		l.cfg.Progress("")
+	})
 }

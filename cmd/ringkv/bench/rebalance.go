@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // The workload rebalance measures the same load twice: first as a baseline, and then while a new node gets its share of the data.
@@ -32,9 +34,9 @@ func (l *load) runRebalance(ctx context.Context) (*Result, error) {
 		return nil, errors.New("it starts a node, so it needs --local")
 	}
 	if err := l.fillByPartition(ctx); err != nil {
-		return nil, fmt.Errorf("load keys: %w", err)
+		return nil, err
 	}
-	if !sleep(ctx, settlePause) {
+	if !routine.Sleep(ctx, settlePause) {
 		return nil, context.Cause(ctx)
 	}
 	baseline, err := l.run(ctx)
@@ -59,8 +61,7 @@ func (l *load) runRebalance(ctx context.Context) (*Result, error) {
 	if err := errors.Join(<-moved, err); err != nil {
 		return nil, err
 	}
-	r.Baseline = newBaseline(result, baseline)
-	result.Rebalance = r
+	r.Baseline, result.Rebalance, result.printMore = newBaseline(result, baseline), r, r.print
 	return result, nil
 }
 
@@ -79,7 +80,7 @@ func (l *load) rebalance(ctx context.Context, r *RebalanceResult) error {
 		if done {
 			break
 		}
-		if !sleep(ctx, movesPoll) {
+		if !routine.Sleep(ctx, movesPoll) {
 			return context.Cause(ctx)
 		}
 	}
@@ -118,10 +119,8 @@ func bytesOn(ctx context.Context, c *client.Client, name string) (uint64, error)
 	}
 	sum := uint64(0)
 	for _, p := range ring.Partitions {
-		for _, on := range p.Replicas {
-			if on == name {
-				sum += sizes[p.ID]
-			}
+		if slices.Contains(p.Replicas, name) {
+			sum += sizes[p.ID]
 		}
 	}
 	return sum, nil
@@ -129,5 +128,5 @@ func bytesOn(ctx context.Context, c *client.Client, name string) (uint64, error)
 
 func (r *RebalanceResult) print(out io.Writer) error {
 	_, _ = fmt.Fprintf(out, "  the new node got %.0f MB in %.1f s, %.1f MB/s\n", float64(r.Bytes)/1e6, r.Seconds, float64(r.Bytes)/r.Seconds/1e6)
-	return r.Baseline.print(out)
+	return r.Baseline.print(out, nil)
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -73,8 +74,9 @@ type Result struct {
 	ServerCPUUs  float64          `json:"server_cpu_us_per_operation,omitempty"` // sum of all servers
 	Servers      []ServerUsage    `json:"servers,omitempty"`
 
-	elapsed time.Duration
-	ownCPU  time.Duration
+	elapsed   time.Duration
+	ownCPU    time.Duration
+	printMore func(io.Writer) error // prints Expiry, Backup, Rebalance or Import; nil for other workloads
 }
 
 // OpResult is the latency of one kind of operation in microseconds.
@@ -170,23 +172,8 @@ func (r *Result) print(out io.Writer) error {
 		_, _ = fmt.Fprintf(out, "  retries after conflicts: %d, %.3f per transaction; longest transaction %.1f ms\n",
 			r.Conflicts, float64(r.Conflicts)/float64(r.Txn.Ops), float64(r.Txn.MaxUs)/1000)
 	}
-	if r.Backup != nil {
-		if err := r.Backup.print(out); err != nil {
-			return err
-		}
-	}
-	if r.Rebalance != nil {
-		if err := r.Rebalance.print(out); err != nil {
-			return err
-		}
-	}
-	if r.Import != nil {
-		if err := r.Import.print(out); err != nil {
-			return err
-		}
-	}
-	if r.Expiry != nil {
-		if err := r.Expiry.print(out); err != nil {
+	if r.printMore != nil {
+		if err := r.printMore(out); err != nil {
 			return err
 		}
 	}
@@ -255,12 +242,7 @@ func printComparison(out io.Writer, results []*Result) error {
 
 // main returns the latency of the workload's main operation, nil if none succeeded.
 func (r *Result) main() *OpResult {
-	for _, o := range []*OpResult{r.Lock, r.Txn, r.Put, r.Get} {
-		if o != nil {
-			return o
-		}
-	}
-	return nil
+	return cmp.Or(r.Lock, r.Txn, r.Put, r.Get)
 }
 
 // ServerUsage is what a server process used while a workload was measured.

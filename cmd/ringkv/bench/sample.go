@@ -13,12 +13,6 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
 )
 
-// sampler measures the servers' memory and disk space periodically, so that slow growth is visible.
-type sampler struct {
-	cfg  *Config
-	done atomic.Int64 // successful operations of all workloads
-}
-
 // Sample is the state of the servers at one moment.
 type Sample struct {
 	Seconds   float64 `json:"seconds"`
@@ -27,66 +21,46 @@ type Sample struct {
 	DiskBytes []int64 `json:"disk_bytes,omitempty"`
 }
 
-// start takes samples until stop is called, which returns them.
-func (s *sampler) start(ctx context.Context) (stop func() ([]Sample, error)) {
-	if s.cfg.SampleEvery <= 0 {
-		return func() ([]Sample, error) { return nil, nil }
+// takeSamples measures the servers' memory and disk space until ctx ends, so that slow growth is visible. ops counts the operations.
+func takeSamples(ctx context.Context, cfg *Config, ops *atomic.Int64) (samples []Sample, err error) {
+	if cfg.SampleEvery <= 0 {
+		return nil, nil
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var (
-		samples []Sample
-		failed  error
-		ended   = make(chan struct{})
-	)
-	go func() {
-		defer close(ended)
-		samples, failed = s.run(ctx)
-	}()
-	return func() ([]Sample, error) {
-		cancel()
-		<-ended
-		return samples, failed
-	}
-}
-
-func (s *sampler) run(ctx context.Context) (samples []Sample, err error) {
-	ticker := time.NewTicker(s.cfg.SampleEvery)
-	defer ticker.Stop()
-	for began := time.Now(); ; {
-		now, err := s.take(time.Since(began))
-		if err != nil {
+	for began, ticks := time.Now(), time.Tick(cfg.SampleEvery); ; {
+		now := Sample{Seconds: time.Since(began).Seconds(), Ops: ops.Load()}
+		if err := now.read(cfg); err != nil {
 			return samples, err
 		}
 		samples = append(samples, now)
-		if s.cfg.Out != nil {
-			s.cfg.Progress("")
-			_, _ = fmt.Fprintln(s.cfg.Out, now)
+		if cfg.Out != nil {
+			cfg.Progress("")
+			_, _ = fmt.Fprintln(cfg.Out, now)
 		}
 		select {
-		case <-ticker.C:
+		case <-ticks:
 		case <-ctx.Done():
 			return samples, nil
 		}
 	}
 }
 
-func (s *sampler) take(at time.Duration) (Sample, error) {
-	now := Sample{Seconds: at.Seconds(), Ops: s.done.Load()}
-	usages, err := process.ReadUsages(s.cfg.PIDs)
+// read fills in the memory and disk space.
+func (s *Sample) read(cfg *Config) error {
+	usages, err := process.ReadUsages(cfg.PIDs)
 	if err != nil {
-		return now, err
+		return err
 	}
 	for _, u := range usages {
-		now.RSSBytes = append(now.RSSBytes, u.RSS)
+		s.RSSBytes = append(s.RSSBytes, u.RSS)
 	}
-	for _, dir := range s.cfg.Dirs {
+	for _, dir := range cfg.Dirs {
 		size, err := diskUsage(dir)
 		if err != nil {
-			return now, err
+			return err
 		}
-		now.DiskBytes = append(now.DiskBytes, size)
+		s.DiskBytes = append(s.DiskBytes, size)
 	}
-	return now, nil
+	return nil
 }
 
 // diskUsage returns the disk space of all files below dir, in bytes.

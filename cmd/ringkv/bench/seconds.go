@@ -71,8 +71,7 @@ func (s *secondsTracker) end(now time.Time) *SecondsResult {
 	if s.result.Seconds == 0 {
 		return nil
 	}
-	result := s.result
-	return &result
+	return new(s.result)
 }
 
 func (r *SecondsResult) String() string {

@@ -34,13 +34,9 @@ type workload struct {
 	filled  bool // write all keys before the measurement
 	numbers bool // values are numbers; otherwise text if txn is set, or random bytes
 	txn     bool
-	expires bool // other keys expire during the measurement
-	imports bool // other keys are imported during the measurement
-	backups bool // backups are taken during the measurement
-	// rebalances says that a node is added during the measurement.
-	rebalances bool
-	names      func(k *keySet, i int) []string // returns the keys with number i
-	step       func(w *worker, ctx context.Context) (*opStats, error)
+	run     func(l *load, ctx context.Context) (*Result, error) // measures the load beside another job; nil: the load alone
+	names   func(k *keySet, i int) []string                     // returns the keys with number i
+	step    func(w *worker, ctx context.Context) (*opStats, error)
 }
 
 // workloadTable lists all workloads.
@@ -52,10 +48,10 @@ var workloadTable = [...]workload{
 	{name: workloadTxn2, filled: true, txn: true, names: (*keySet).plain, step: (*worker).readAndWriteBoth},
 	{name: workloadTxnAdd, filled: true, numbers: true, txn: true, names: (*keySet).plain, step: (*worker).transfer},
 	{name: workloadOrder, filled: true, numbers: true, txn: true, names: (*keySet).plain, step: (*worker).order},
-	{name: workloadExpire, filled: true, expires: true, names: (*keySet).plain, step: (*worker).getOrPut},
-	{name: workloadBackup, backups: true, names: (*keySet).plain, step: (*worker).getOrPut},
-	{name: workloadRebalance, rebalances: true, names: (*keySet).plain, step: (*worker).getOrPut},
-	{name: workloadImport, imports: true, names: (*keySet).plain, step: (*worker).getOrPut},
+	{name: workloadExpire, filled: true, run: (*load).runExpiry, names: (*keySet).plain, step: (*worker).getOrPut},
+	{name: workloadBackup, run: (*load).runBackups, names: (*keySet).plain, step: (*worker).getOrPut},
+	{name: workloadRebalance, run: (*load).runRebalance, names: (*keySet).plain, step: (*worker).getOrPut},
+	{name: workloadImport, run: (*load).runImports, names: (*keySet).plain, step: (*worker).getOrPut},
 	{name: workloadLock, names: (*keySet).plain, step: (*worker).lockAndUnlock},
 }
 

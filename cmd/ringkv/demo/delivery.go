@@ -109,7 +109,7 @@ func (d *delivery) check(data snapshot, workers []*worker) []Check {
 		moved += hops
 		perHub[hub]++
 	}
-	if n := len(data.under(d.prefix + "shelf/")); n != d.parcels {
+	if n := data.count(d.prefix + "shelf/"); n != d.parcels {
 		lost = append(lost, fmt.Sprintf("%d parcels are on shelves", n))
 	}
 	var miscounted, counts []string

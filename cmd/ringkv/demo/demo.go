@@ -10,6 +10,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -39,15 +40,7 @@ type Config struct {
 func Businesses() []string { return []string{"bank", "shop", "delivery"} }
 
 func (cfg Config) withDefaults() Config {
-	if cfg.Clients == 0 {
-		cfg.Clients = 8
-	}
-	if cfg.Size == 0 {
-		cfg.Size = 20
-	}
-	if cfg.Duration == 0 {
-		cfg.Duration = 10 * time.Second
-	}
+	cfg.Clients, cfg.Size, cfg.Duration = cmp.Or(cfg.Clients, 8), cmp.Or(cfg.Size, 20), cmp.Or(cfg.Duration, 10*time.Second)
 	if cfg.Progress == nil {
 		cfg.Progress = func(float64, Tally) {}
 	}

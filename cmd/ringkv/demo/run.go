@@ -3,12 +3,14 @@ package demo
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -31,16 +33,15 @@ type run struct {
 	prefix   string
 	business business
 
-	started   atomic.Int64 // number of transactions started
-	stop      atomic.Bool  // no more transactions may start
-	violation chan Check   // the first failed check while the workers ran
+	started   atomic.Int64          // number of transactions started
+	stop      atomic.Bool           // no more transactions may start
+	violation atomic.Pointer[Check] // the first failed check while the workers ran
 	workers   []*worker
 	tally     tally
 }
 
 // execute writes the initial values, runs the workers, and checks the data.
 func (r *run) execute(ctx context.Context) (*Report, error) {
-	r.violation = make(chan Check, 1)
 	if err := r.writeInitial(ctx); err != nil {
 		return nil, fmt.Errorf("set up: %w", err)
 	}
@@ -57,10 +58,8 @@ func (r *run) execute(ctx context.Context) (*Report, error) {
 	}
 	report.Keys, report.ReadIn = len(data), how
 	report.Checks = r.business.check(data, r.workers)
-	select {
-	case c := <-r.violation:
-		report.Checks = append([]Check{c}, report.Checks...)
-	default:
+	if c := r.violation.Load(); c != nil {
+		report.Checks = append([]Check{*c}, report.Checks...)
 	}
 	return report, report.err()
 }
@@ -73,12 +72,7 @@ func (r *run) writeInitial(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, txnTimeout)
 	defer cancel()
 	values := r.business.initial()
-	keys := make([]string, 0, len(values))
-	for key := range values {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	for part := range slices.Chunk(keys, pageSize) {
+	for part := range slices.Chunk(slices.Sorted(maps.Keys(values)), pageSize) {
 		t := client.NewTxn(client.ExactlyOnce())
 		for _, key := range part {
 			t.Put(key, values[key])
@@ -99,40 +93,22 @@ func (r *run) work(ctx context.Context) time.Duration {
 		r.workers = append(r.workers, w)
 		wg.Go(func() { w.work(ctx) })
 	}
-	over := make(chan struct{})
-	go func() {
-		wg.Wait()
-		close(over)
-	}()
-	r.watch(ctx, start, over)
-	<-over
+	if r.cfg.Count == 0 {
+		defer time.AfterFunc(r.cfg.Duration, func() { r.stop.Store(true) }).Stop()
+	}
+	defer routine.Start(ctx, func(ctx context.Context) { r.showProgress(ctx, start) })()
+	wg.Wait()
 	return time.Since(start)
 }
 
-// watch reports the progress until over is closed, and sets r.stop when the time is up.
-func (r *run) watch(ctx context.Context, start time.Time, over <-chan struct{}) {
-	ticker := time.NewTicker(progressInterval)
-	defer ticker.Stop()
-	deadline := time.NewTimer(r.cfg.Duration)
-	defer deadline.Stop()
-	if r.cfg.Count > 0 {
-		deadline.Stop()
-	}
-	for {
-		select {
-		case <-over:
-			return
-		case <-ctx.Done():
-			return
-		case <-deadline.C:
-			r.stop.Store(true)
-		case now := <-ticker.C:
-			part := float64(now.Sub(start)) / float64(r.cfg.Duration)
-			if r.cfg.Count > 0 {
-				part = float64(r.started.Load()) / float64(r.cfg.Count)
-			}
-			r.cfg.Progress(min(1, part), r.tally.now())
+// showProgress reports the progress until ctx ends.
+func (r *run) showProgress(ctx context.Context, start time.Time) {
+	for now := range routine.Ticks(ctx, progressInterval) {
+		part := float64(now.Sub(start)) / float64(r.cfg.Duration)
+		if r.cfg.Count > 0 {
+			part = float64(r.started.Load()) / float64(r.cfg.Count)
 		}
+		r.cfg.Progress(min(1, part), r.tally.now())
 	}
 }
 
@@ -146,10 +122,7 @@ func (r *run) next(ctx context.Context) bool {
 
 // fail ends the run because a worker has seen inconsistent data.
 func (r *run) fail(c Check) {
-	select {
-	case r.violation <- c:
-	default:
-	}
+	r.violation.CompareAndSwap(nil, &c)
 	r.stop.Store(true)
 }
 

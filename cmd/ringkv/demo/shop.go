@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // shop is a flash sale of one article. Each transaction takes one piece from the stock and writes an order, so all of them change
@@ -78,20 +78,18 @@ func (s *shop) buy(ctx context.Context, w *worker, key string) error {
 		case err == nil, errors.Is(err, errRefused):
 			return err
 		}
-		select { // any other error says nothing about the first attempt
-		case <-ctx.Done():
-			return first
-		case <-time.After(failurePause):
+		if !routine.Sleep(ctx, failurePause) {
+			return first // any other error says nothing about the first attempt
 		}
 	}
 }
 
 func (s *shop) check(data snapshot, workers []*worker) []Check {
-	found := data.under(s.prefix + "order/")
+	found := data.count(s.prefix + "order/")
 	left, err := data.number(s.stock())
 	sold := s.pieces - left
-	stock := Check{Name: "stock", Kept: err == nil && left >= 0 && sold == int64(len(found))}
-	stock.Detail = fmt.Sprintf("%d pieces at the start, %d left, %d orders", s.pieces, left, len(found))
+	stock := Check{Name: "stock", Kept: err == nil && left >= 0 && sold == int64(found)}
+	stock.Detail = fmt.Sprintf("%d pieces at the start, %d left, %d orders", s.pieces, left, found)
 	if err != nil {
 		stock.Detail = err.Error()
 	}

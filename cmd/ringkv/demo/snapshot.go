@@ -29,16 +29,14 @@ func (s snapshot) number(key string) (int64, error) {
 	return n, nil
 }
 
-// under returns the keys with prefix in order.
-func (s snapshot) under(prefix string) []string {
-	var keys []string
+// count returns the number of keys with prefix.
+func (s snapshot) count(prefix string) (n int) {
 	for key := range s {
 		if strings.HasPrefix(key, prefix) {
-			keys = append(keys, key)
+			n++
 		}
 	}
-	slices.Sort(keys)
-	return keys
+	return n
 }
 
 // errChanged means that keys changed while the snapshot was read.

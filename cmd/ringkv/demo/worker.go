@@ -11,6 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Tally counts transactions by outcome.
@@ -100,10 +101,7 @@ func (w *worker) count(ctx context.Context, err error) {
 	}
 	text := err.Error()
 	t.lastError.Store(&text)
-	select {
-	case <-ctx.Done():
-	case <-time.After(failurePause):
-	}
+	routine.Sleep(ctx, failurePause)
 }
 
 // options returns the options of every transaction.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -97,7 +99,7 @@ func (c *Cluster) supervise(ctx context.Context, i int) {
 				return
 			}
 			c.cfg.Console.PrintLine(name, fmt.Sprintf("node ended: %v; restarting it", err))
-			if !sleep(ctx, restartPause) {
+			if !routine.Sleep(ctx, restartPause) {
 				return
 			}
 		}
@@ -138,7 +140,7 @@ func (c *Cluster) setPID(i, pid int) {
 func (c *Cluster) PIDs() []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]int(nil), c.pids...)
+	return slices.Clone(c.pids)
 }
 
 func (c *Cluster) report(err error) {
@@ -164,24 +166,12 @@ func (c *Cluster) await(ctx context.Context, nodes []Node, path string) error {
 				return ended
 			default:
 			}
-			if !sleep(ctx, probePause) {
+			if !routine.Sleep(ctx, probePause) {
 				return fmt.Errorf("node %s at %s is not up: %w", n.Name, n.HTTP, err)
 			}
 		}
 	}
 	return nil
-}
-
-// sleep waits for d. It reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // args returns the node's command line. --join has no effect if the data directory already belongs to a cluster.

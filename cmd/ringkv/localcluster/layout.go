@@ -26,18 +26,7 @@ type Node struct {
 // one. If all data directories are empty, the first node forms a new cluster.
 func Layout(n int, dir string, httpPort, peerPort, gossipPort int) []Node {
 	at := func(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-	nodes := make([]Node, n)
-	fresh := true
-	for i := range nodes {
-		name := "n" + strconv.Itoa(i+1)
-		nodes[i] = Node{
-			Name: name, Dir: filepath.Join(dir, name),
-			HTTP: at(httpPort + i), Peer: at(peerPort + i), Gossip: at(gossipPort + i),
-		}
-		fresh = fresh && IsEmptyDir(nodes[i].Dir)
-	}
-	join(nodes, fresh)
-	return nodes
+	return layout(n, dir, func(i int) (http, peer, gossip string) { return at(httpPort + i), at(peerPort + i), at(gossipPort + i) })
 }
 
 // LayoutOnFreePorts returns n nodes like Layout, with data directories that must be empty, on ports that are free now.
@@ -46,19 +35,19 @@ func LayoutOnFreePorts(ctx context.Context, n int, dir string) ([]Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes := make([]Node, n)
-	for i := range nodes {
-		name := "n" + strconv.Itoa(i+1)
-		nodes[i] = Node{
-			Name: name, Dir: filepath.Join(dir, name), HTTP: addrs[3*i], Peer: addrs[3*i+1], Gossip: addrs[3*i+2],
-		}
-	}
-	join(nodes, true)
-	return nodes, nil
+	return layout(n, dir, func(i int) (http, peer, gossip string) { return addrs[3*i], addrs[3*i+1], addrs[3*i+2] }), nil
 }
 
-// join lets each node join the others, except for the first node of a new cluster.
-func join(nodes []Node, newCluster bool) {
+// layout lets each node join the others, except for the first node of a new cluster.
+func layout(n int, dir string, addrs func(i int) (http, peer, gossip string)) []Node {
+	nodes, newCluster := make([]Node, n), true
+	for i := range nodes {
+		node := &nodes[i]
+		node.Name = "n" + strconv.Itoa(i+1)
+		node.Dir = filepath.Join(dir, node.Name)
+		node.HTTP, node.Peer, node.Gossip = addrs(i)
+		newCluster = newCluster && IsEmptyDir(node.Dir)
+	}
 	for i := range nodes {
 		for j := range nodes {
 			if i != j && (i > 0 || !newCluster) {
@@ -66,6 +55,7 @@ func join(nodes []Node, newCluster bool) {
 			}
 		}
 	}
+	return nodes
 }
 
 // IsEmptyDir reports whether dir is empty or does not exist.

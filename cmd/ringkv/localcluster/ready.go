@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Probe requests path from the node at addr. It fails unless the status is 200. With a tlsConfig, it uses HTTPS.
@@ -27,9 +28,7 @@ func Probe(ctx context.Context, tlsConfig *tls.Config, addr, path string) error 
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: tlsConfig}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		var certificate *tls.CertificateVerificationError
-		var record tls.RecordHeaderError
-		if errors.As(err, &certificate) || errors.As(err, &record) {
+		if errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 		return fmt.Errorf("%w\nNo node responds at %s. Check that it is running and that this is its --http address", err, addr)
@@ -67,7 +66,7 @@ func AwaitPlacement(ctx context.Context, cfg client.Config) error {
 		if err == nil && isBalanced(&cluster, len(cfg.Nodes)) {
 			return nil
 		}
-		if !sleep(ctx, probePause) {
+		if !routine.Sleep(ctx, probePause) {
 			return fmt.Errorf("the nodes do not share all partitions evenly: %+v, %w", cluster.Nodes, context.Cause(ctx))
 		}
 	}

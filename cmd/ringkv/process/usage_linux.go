@@ -12,19 +12,6 @@ import (
 // clockTick is the unit of CPU times in /proc: Linux fixes it at 100 a second for all programs.
 const clockTick = 10 * time.Millisecond
 
-// ReadUsages reads the usage of every process of pids.
-func ReadUsages(pids []int) ([]Usage, error) {
-	usages := make([]Usage, len(pids))
-	for i, pid := range pids {
-		u, err := readUsage(pid)
-		if err != nil {
-			return nil, fmt.Errorf("process %d: %w", pid, err)
-		}
-		usages[i] = u
-	}
-	return usages, nil
-}
-
 func readUsage(pid int) (Usage, error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

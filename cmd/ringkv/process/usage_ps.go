@@ -10,20 +10,14 @@ import (
 	"time"
 )
 
-// ReadUsages reads the usage of every process of pids from ps, which tells no peak.
-func ReadUsages(pids []int) ([]Usage, error) {
-	usages := make([]Usage, len(pids))
-	for i, pid := range pids {
-		//nolint:gosec,noctx // ps answers at once
-		line, err := exec.Command("ps", "-o", "time=", "-o", "rss=", "-p", strconv.Itoa(pid)).Output()
-		if err != nil {
-			return nil, fmt.Errorf("process %d: ps: %w", pid, err)
-		}
-		if usages[i], err = parsePS(pid, string(line)); err != nil {
-			return nil, fmt.Errorf("process %d: %w", pid, err)
-		}
+// readUsage asks ps, which tells no peak.
+func readUsage(pid int) (Usage, error) {
+	//nolint:gosec,noctx // ps answers at once
+	line, err := exec.Command("ps", "-o", "time=", "-o", "rss=", "-p", strconv.Itoa(pid)).Output()
+	if err != nil {
+		return Usage{}, fmt.Errorf("ps: %w", err)
 	}
-	return usages, nil
+	return parsePS(pid, string(line))
 }
 
 // parsePS reads a line like "61:02.53 20480": minutes, seconds and hundredths of CPU time, and KiB of resident memory.

@@ -3,6 +3,7 @@
 package process
 
 import (
+	"fmt"
 	"syscall"
 	"time"
 )
@@ -14,4 +15,17 @@ func OwnCPU() time.Duration {
 		return 0
 	}
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
+}
+
+// ReadUsages reads the usage of every process of pids.
+func ReadUsages(pids []int) ([]Usage, error) {
+	usages := make([]Usage, len(pids))
+	for i, pid := range pids {
+		u, err := readUsage(pid)
+		if err != nil {
+			return nil, fmt.Errorf("process %d: %w", pid, err)
+		}
+		usages[i] = u
+	}
+	return usages, nil
 }

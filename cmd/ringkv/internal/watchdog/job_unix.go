@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
 // job makes ringkv's process group and the command's act like one job of a shell: they share the terminal, and stop and continue
@@ -35,13 +37,8 @@ func newJob(cmd *exec.Cmd, signals chan<- os.Signal, forward func(syscall.Signal
 	own, _ := unix.Getpgid(0)
 	return &job{
 		tty: openTerminal(), own: group(own), signals: signals, forward: forward,
-		alone: own == os.Getpid() && isTerminal(cmd.Stdin) && isTerminal(cmd.Stdout),
+		alone: own == os.Getpid() && output.IsTerminal(cmd.Stdin) && output.IsTerminal(cmd.Stdout),
 	}
-}
-
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // started notes the command's group.
