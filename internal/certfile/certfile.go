@@ -9,6 +9,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 const (
@@ -25,9 +28,8 @@ type Pair struct {
 
 	// Only Watch uses the fields below.
 	serving [sha256.Size]byte // hash of the contents that current was made of
-	problem string            // of the contents at the last poll, if they cannot be used
-	logged  bool              // problem was logged
-	warned  time.Time         // time of the last warning about the expiry
+	fault   textfile.Fault
+	warned  time.Time // time of the last warning about the expiry
 }
 
 // Load reads a certificate, followed by its chain if it has one, and its key, both in PEM. The error names the cause and the remedy.
@@ -55,16 +57,10 @@ func (p *Pair) Expires() time.Time { return p.Certificate().Leaf.NotAfter }
 // Watch takes over new contents of the files, and warns before the certificate expires, until ctx ends. It compares contents, because
 // dates and inodes tell nothing about files behind symbolic links, as Kubernetes and certbot make them.
 func (p *Pair) Watch(ctx context.Context) {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for {
+	p.warnOfExpiry()
+	for range routine.Ticks(ctx, pollInterval) {
 		p.reload()
 		p.warnOfExpiry()
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 
@@ -75,20 +71,17 @@ func (p *Pair) reload() {
 	var cert *tls.Certificate
 	if err == nil {
 		if c.hash() == p.serving {
-			p.problem = ""
+			p.fault.Clear()
 			return
 		}
 		cert, err = c.parse(time.Now())
 	}
 	switch {
 	case err == nil:
-		p.serving, p.problem, p.warned = c.hash(), "", time.Time{}
+		p.serving, p.fault, p.warned = c.hash(), textfile.Fault{}, time.Time{}
 		p.current.Store(cert)
 		p.log.Info("HTTPS certificate replaced", "file", p.certPath, "expires", cert.Leaf.NotAfter)
-	case err.Error() != p.problem:
-		p.problem, p.logged = err.Error(), false
-	case !p.logged:
-		p.logged = true
+	case p.fault.Due(err):
 		p.log.Error("new HTTPS certificate refused, the old one stays in use", "error", err, "expires", p.Expires())
 	}
 }

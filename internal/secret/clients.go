@@ -53,11 +53,7 @@ func (c *clients) add(signer Secret, hello *tls.ClientHelloInfo) {
 	if len(c.opened) <= max(c.sweep, 1000) {
 		return
 	}
-	for addr, old := range c.opened {
-		if isClosed(old.socket) {
-			delete(c.opened, addr)
-		}
-	}
+	maps.DeleteFunc(c.opened, func(_ string, old client) bool { return isClosed(old.socket) })
 	c.sweep = 2 * len(c.opened)
 }
 

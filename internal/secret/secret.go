@@ -12,6 +12,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ringkv/ringkv/internal/textfile"
@@ -90,10 +91,8 @@ func Parse(text []byte) ([]Secret, error) {
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
-		for _, old := range all {
-			if old == s {
-				return nil, fmt.Errorf("line %d: %w: it repeats an earlier line", n, ErrInvalid)
-			}
+		if slices.Contains(all, s) {
+			return nil, fmt.Errorf("line %d: %w: it repeats an earlier line", n, ErrInvalid)
 		}
 		all = append(all, s)
 	}
