@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net"
@@ -54,25 +55,21 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	setDefault(&c.ProbeInterval, time.Second)
-	setDefault(&c.GossipInterval, 200*time.Millisecond)
-	setDefault(&c.SyncInterval, 10*time.Second)
-	setDefault(&c.ForgetDeadAfter, 30*time.Second)
-	setDefault(&c.RejoinMin, 500*time.Millisecond)
-	setDefault(&c.RejoinMax, 10*time.Second)
-	setDefault(&c.StreamTimeout, 3*time.Second)
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, time.Second)
+	c.GossipInterval = cmp.Or(c.GossipInterval, 200*time.Millisecond)
+	c.SyncInterval = cmp.Or(c.SyncInterval, 10*time.Second)
+	c.ForgetDeadAfter = cmp.Or(c.ForgetDeadAfter, 30*time.Second)
+	c.RejoinMin = cmp.Or(c.RejoinMin, 500*time.Millisecond)
+	c.RejoinMax = cmp.Or(c.RejoinMax, 10*time.Second)
+	c.StreamTimeout = cmp.Or(c.StreamTimeout, 3*time.Second)
 	if c.KnownAddrs == nil {
 		c.KnownAddrs = func() []string { return nil }
 	}
-	if c.Resolver == nil {
-		c.Resolver = net.DefaultResolver
-	}
+	c.Resolver = cmp.Or(c.Resolver, net.DefaultResolver)
 	if c.OnChange == nil {
 		c.OnChange = func() {}
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c
 }
 
@@ -85,10 +82,4 @@ func (c Config) validate() error {
 		return errors.New("gossip: config: RejoinMin exceeds RejoinMax")
 	}
 	return nil
-}
-
-func setDefault(p *time.Duration, value time.Duration) {
-	if *p == 0 {
-		*p = value
-	}
 }

@@ -9,10 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The types below implement memberlist's callbacks. memberlist holds its own locks during a callback, so they only lock g.mu for a
-// short time and leave other work to the goroutines of Gossip.
-
-// delegate provides this node's metadata.
+// delegate implements memberlist's callbacks. memberlist holds its own locks during a callback, so they only lock g.mu for a short time
+// and leave other work to the goroutines of Gossip.
 type delegate struct{ g *Gossip }
 
 func (d delegate) NodeMeta(int) []byte {
@@ -26,12 +24,9 @@ func (delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// events updates Gossip.members.
-type events struct{ g *Gossip }
-
-func (e events) NotifyJoin(n *memberlist.Node)   { e.g.observe(n, true) }
-func (e events) NotifyUpdate(n *memberlist.Node) { e.g.observe(n, true) }
-func (e events) NotifyLeave(n *memberlist.Node)  { e.g.observe(n, false) }
+func (d delegate) NotifyJoin(n *memberlist.Node)   { d.g.observe(n, true) }
+func (d delegate) NotifyUpdate(n *memberlist.Node) { d.g.observe(n, true) }
+func (d delegate) NotifyLeave(n *memberlist.Node)  { d.g.observe(n, false) }
 
 // observe records a change that memberlist detected.
 func (g *Gossip) observe(n *memberlist.Node, alive bool) {
@@ -49,13 +44,10 @@ func (g *Gossip) observe(n *memberlist.Node, alive bool) {
 	signal(g.changed)
 }
 
-// clusterFilter refuses nodes of other clusters.
-type clusterFilter struct{ g *Gossip }
-
 var errForeign = errors.New("node belongs to another cluster")
 
 // NotifyAlive refuses a node of another cluster and one with invalid metadata.
-func (f clusterFilter) NotifyAlive(n *memberlist.Node) error {
+func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	meta, err := decodeMeta(n.Meta)
 	if err != nil {
 		return err
@@ -63,8 +55,8 @@ func (f clusterFilter) NotifyAlive(n *memberlist.Node) error {
 	if meta.name() != n.Name {
 		return fmt.Errorf("%w: name and UUID differ", errMalformed)
 	}
-	if f.g.foreign(meta) {
-		f.g.logForeign(meta, n.Address())
+	if d.g.foreign(meta) {
+		d.g.logForeign(meta, n.Address())
 		return errForeign
 	}
 	return nil
@@ -72,18 +64,18 @@ func (f clusterFilter) NotifyAlive(n *memberlist.Node) error {
 
 // NotifyMerge refuses a state exchange if all its nodes belong to another cluster. A node that is not a member yet may know nodes
 // of two clusters; NotifyAlive then accepts the right ones.
-func (f clusterFilter) NotifyMerge(nodes []*memberlist.Node) error {
+func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	var last *Meta
 	for _, n := range nodes {
 		meta, err := decodeMeta(n.Meta)
 		if err != nil {
 			continue
 		}
-		if !f.g.foreign(meta) {
+		if !d.g.foreign(meta) {
 			return nil
 		}
 		last = &meta
-		f.g.logForeign(meta, n.Address())
+		d.g.logForeign(meta, n.Address())
 	}
 	if last != nil {
 		return errForeign

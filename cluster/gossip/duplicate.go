@@ -33,15 +33,13 @@ func (g *Gossip) Exchange() {
 	g.forEach(addrs, g.join)
 }
 
-// conflicts implements memberlist's callback for a node that is gossiped with two addresses.
-type conflicts struct{ g *Gossip }
-
-func (c conflicts) NotifyConflict(_, other *memberlist.Node) {
+// NotifyConflict is called for a node that is gossiped with two addresses.
+func (d delegate) NotifyConflict(_, other *memberlist.Node) {
 	meta, err := decodeMeta(other.Meta)
 	if err != nil {
 		return
 	}
-	g := c.g
+	g := d.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if meta.UUID == g.self.UUID && meta.Peer != g.self.Peer && len(g.duplicates) < maxDuplicates {

@@ -14,6 +14,7 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,7 +111,8 @@ func (g *Gossip) listConfig() (*memberlist.Config, error) {
 	}
 	ml := memberlist.DefaultLANConfig()
 	ml.Name = g.self.name()
-	if ml.BindAddr, err = resolveBind(host); err != nil {
+	// memberlist would treat a host name as "all interfaces".
+	if ml.BindAddr, err = resolve(cmp.Or(host, "0.0.0.0")); err != nil {
 		return nil, fmt.Errorf("gossip: bind address: %w", err)
 	}
 	ml.BindPort = port
@@ -128,11 +130,8 @@ func (g *Gossip) listConfig() (*memberlist.Config, error) {
 	ml.GossipToTheDeadTime = g.cfg.ForgetDeadAfter
 	ml.DeadNodeReclaimTime = g.cfg.ProbeInterval // accept a dead node that returns with a new address, as containers do
 	ml.EnableCompression = false                 // not worth it for small messages
-	ml.Delegate = delegate{g}
-	ml.Events = events{g}
-	ml.Alive = clusterFilter{g}
-	ml.Merge = clusterFilter{g}
-	ml.Conflict = conflicts{g}
+	d := delegate{g}
+	ml.Delegate, ml.Events, ml.Alive, ml.Merge, ml.Conflict = d, d, d, d, d
 	ml.Logger = newLogger(g.cfg.Logger, &g.refusals)
 	if len(g.cfg.Keys) > 0 {
 		if ml.Keyring, err = memberlist.NewKeyring(g.cfg.Keys, g.cfg.Keys[0]); err != nil {
@@ -255,14 +254,6 @@ func resolveAdvertise(addr string, port int) (string, int, error) {
 	return ip, port, err
 }
 
-// resolveBind resolves the host to listen on. memberlist would treat a host name as "all interfaces".
-func resolveBind(host string) (string, error) {
-	if host == "" {
-		return "0.0.0.0", nil
-	}
-	return resolve(host)
-}
-
 // resolve returns host if it is an IP address, else its first IPv4 address, else its first address.
 func resolve(host string) (string, error) {
 	if net.ParseIP(host) != nil {
@@ -272,10 +263,5 @@ func resolve(host string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, ip := range ips {
-		if ip.To4() != nil {
-			return ip.String(), nil
-		}
-	}
-	return ips[0].String(), nil
+	return ips[max(0, slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil }))].String(), nil
 }

@@ -27,6 +27,7 @@ type limitedTransport struct {
 	life    time.Duration
 	streams chan net.Conn // accepted ones
 	done    chan struct{}
+	closing sync.Once
 	wg      sync.WaitGroup
 
 	mu   sync.Mutex // guards open
@@ -136,11 +137,7 @@ func (t *limitedTransport) DialAddressTimeout(a memberlist.Address, timeout time
 // Shutdown implements memberlist.Transport.
 func (t *limitedTransport) Shutdown() error {
 	err := t.NodeAwareTransport.Shutdown() // needs accept until it returns
-	select {
-	case <-t.done:
-	default:
-		close(t.done)
-	}
+	t.closing.Do(func() { close(t.done) })
 	t.wg.Wait()
 	return err
 }

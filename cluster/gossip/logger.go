@@ -5,7 +5,6 @@ import (
 	"log"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -17,9 +16,7 @@ const warnEvery = 30 * time.Second
 type logBridge struct {
 	logger   *slog.Logger
 	refusals *refusals
-
-	mu   sync.Mutex
-	last time.Time // of the last warning
+	warnings throttle
 }
 
 func newLogger(logger *slog.Logger, r *refusals) *log.Logger {
@@ -37,7 +34,7 @@ func (b *logBridge) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	refusal := strings.Contains(text, errForeign.Error()) // logForeign has logged it
-	if !refusal && strings.HasPrefix(text, "[ERR]") && b.due() {
+	if !refusal && strings.HasPrefix(text, "[ERR]") && b.warnings.isDue("", warnEvery) {
 		level = slog.LevelWarn
 	}
 	if _, after, ok := strings.Cut(text, "memberlist: "); ok {
@@ -45,15 +42,4 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	}
 	b.logger.Log(context.Background(), level, "memberlist", "text", text)
 	return len(line), nil
-}
-
-func (b *logBridge) due() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	if now.Sub(b.last) < warnEvery {
-		return false
-	}
-	b.last = now
-	return true
 }

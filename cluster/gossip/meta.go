@@ -1,13 +1,13 @@
 package gossip
 
 import (
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -46,18 +46,16 @@ func (m Meta) append(dst []byte) ([]byte, error) {
 	dst = append(dst, metaVersion)
 	dst = append(dst, m.Cluster[:]...)
 	dst = append(dst, m.UUID[:]...)
-	dst = binary.AppendUvarint(dst, uint64(m.Node))
-	dst = binary.AppendUvarint(dst, m.Epoch)
+	dst = codec.AppendUvarints(dst, uint64(m.Node), m.Epoch)
 	for _, s := range []string{m.HTTP, m.Peer, m.Name} {
-		dst = binary.AppendUvarint(dst, uint64(len(s)))
-		dst = append(dst, s...)
+		dst = codec.AppendBytes(dst, []byte(s))
 	}
-	dst = append(dst, flags(m))
+	dst = append(dst, codec.BoolByte(m.LowDisk)*flagLowDisk|codec.BoolByte(m.FullDisk)*flagFullDisk)
 	if n := len(dst) - start; n > memberlist.MetaMaxSize {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrMetaTooLarge, n, memberlist.MetaMaxSize)
 	}
 	short := len(dst)
-	dst = append(binary.AppendUvarint(dst, uint64(len(m.Security))), m.Security...)
+	dst = codec.AppendBytes(dst, []byte(m.Security))
 	if len(dst)-start > memberlist.MetaMaxSize {
 		return dst[:short], nil
 	}
@@ -65,34 +63,19 @@ func (m Meta) append(dst []byte) ([]byte, error) {
 }
 
 // decodeMeta decodes a Meta and ignores fields that later versions appended.
-func decodeMeta(b []byte) (Meta, error) {
-	var m Meta
-	const fixed = 1 + len(m.Cluster) + len(m.UUID)
-	if len(b) < fixed || b[0] != metaVersion {
+func decodeMeta(b []byte) (m Meta, _ error) {
+	d := codec.NewDecoder(b)
+	version := d.Byte()
+	d.Fixed(m.Cluster[:])
+	d.Fixed(m.UUID[:])
+	m.Node, m.Epoch = ring.NodeID(d.Uint32()), d.Uvarint()
+	m.HTTP, m.Peer, m.Name = string(d.Bytes()), string(d.Bytes()), string(d.Bytes())
+	flags := d.Byte() // later versions may use the other bits
+	if d.Err != nil || version != metaVersion {
 		return Meta{}, errMalformed
 	}
-	b = b[1:]
-	b = b[copy(m.Cluster[:], b):]
-	b = b[copy(m.UUID[:], b):]
-	node, b, ok := cutUvarint(b)
-	if !ok || node > 1<<32-1 {
-		return Meta{}, errMalformed
-	}
-	m.Node = ring.NodeID(node)
-	if m.Epoch, b, ok = cutUvarint(b); !ok {
-		return Meta{}, errMalformed
-	}
-	for _, s := range []*string{&m.HTTP, &m.Peer, &m.Name} {
-		if *s, b, ok = cutString(b); !ok {
-			return Meta{}, errMalformed
-		}
-	}
-	if len(b) == 0 {
-		return Meta{}, errMalformed
-	}
-	m.LowDisk = b[0]&flagLowDisk != 0 // later versions may use the other bits
-	m.FullDisk = b[0]&flagFullDisk != 0
-	m.Security, _, _ = cutString(b[1:]) // "" from the first versions
+	m.LowDisk, m.FullDisk = flags&flagLowDisk != 0, flags&flagFullDisk != 0
+	m.Security = string(d.Bytes()) // "" from the first versions
 	return m, nil
 }
 
@@ -100,29 +83,3 @@ const (
 	flagLowDisk = 1 << iota
 	flagFullDisk
 )
-
-func flags(m Meta) (b byte) {
-	if m.LowDisk {
-		b |= flagLowDisk
-	}
-	if m.FullDisk {
-		b |= flagFullDisk
-	}
-	return b
-}
-
-func cutUvarint(b []byte) (v uint64, rest []byte, ok bool) {
-	v, n := binary.Uvarint(b)
-	if n <= 0 {
-		return 0, nil, false
-	}
-	return v, b[n:], true
-}
-
-func cutString(b []byte) (s string, rest []byte, ok bool) {
-	n, b, ok := cutUvarint(b)
-	if !ok || n > uint64(len(b)) {
-		return "", nil, false
-	}
-	return string(b[:n]), b[n:], true
-}

@@ -18,10 +18,13 @@ var secretProblems = []struct{ text, cause string }{
 // refusalEvery is the minimum time between two log lines about the same host and cause.
 const refusalEvery = 5 * time.Minute
 
-// refusals remembers what was logged about nodes with different secrets.
-type refusals struct {
+// refusals remembers what was logged about nodes with different secrets, by host and cause.
+type refusals struct{ throttle }
+
+// throttle limits how often a line is logged. It remembers at most maxForeign subjects.
+type throttle struct {
 	mu   sync.Mutex
-	last map[[2]string]time.Time // by host and cause
+	last map[string]time.Time // by subject
 }
 
 // explain returns the cause and the remedy if text is about different secrets. due says whether to log it
@@ -30,22 +33,22 @@ func (r *refusals) explain(text, addr string) (cause string, due bool) {
 	for _, p := range secretProblems {
 		if strings.Contains(text, p.text) {
 			host, _, err := net.SplitHostPort(addr)
-			return p.cause, err == nil && r.isDue([2]string{host, p.cause})
+			return p.cause, err == nil && r.isDue(host+" "+p.cause, refusalEvery)
 		}
 	}
 	return "", false
 }
 
-func (r *refusals) isDue(key [2]string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (t *throttle) isDue(subject string, every time.Duration) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	now := time.Now()
-	if at, ok := r.last[key]; ok && now.Sub(at) < refusalEvery {
+	if at, ok := t.last[subject]; ok && now.Sub(at) < every {
 		return false
 	}
-	if r.last == nil || len(r.last) >= maxForeign {
-		r.last = make(map[[2]string]time.Time)
+	if t.last == nil || len(t.last) >= maxForeign {
+		t.last = make(map[string]time.Time)
 	}
-	r.last[key] = now
+	t.last[subject] = now
 	return true
 }

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // keepDead is how long a dead member is listed and tried at its last address.
@@ -29,12 +32,8 @@ func (g *Gossip) rejoin() {
 			pause = g.cfg.RejoinMin
 		}
 		missing = now
-		timer := time.NewTimer(pause/2 + rand.N(pause))
-		select {
-		case <-g.ctx.Done():
-			timer.Stop()
+		if !routine.Sleep(g.ctx, pause/2+rand.N(pause)) {
 			return
-		case <-timer.C:
 		}
 		pause = min(2*pause, g.cfg.RejoinMax)
 	}
@@ -106,26 +105,18 @@ func (g *Gossip) lookup(addr string) ([]string, error) {
 
 // knownAddrs returns the addresses of Config.Join, Config.KnownAddrs and dead members, without duplicates.
 func (g *Gossip) knownAddrs() []string {
-	var all []string
-	seen := make(map[string]bool)
-	add := func(addr string) {
-		if addr != "" && !seen[addr] {
-			seen[addr] = true
-			all = append(all, addr)
-		}
-	}
-	for _, addr := range g.cfg.Join {
-		add(addr)
-	}
-	for _, addr := range g.cfg.KnownAddrs() {
-		add(addr)
-	}
+	all := slices.Concat(g.cfg.Join, g.cfg.KnownAddrs())
 	for _, m := range g.Members() {
 		if !m.Alive {
-			add(m.Addr)
+			all = append(all, m.Addr)
 		}
 	}
-	return all
+	seen := map[string]bool{"": true}
+	return slices.DeleteFunc(all, func(addr string) bool {
+		repeated := seen[addr]
+		seen[addr] = true
+		return repeated
+	})
 }
 
 // isAlive reports whether addr belongs to this node or to a member that is alive.
@@ -147,9 +138,5 @@ func (g *Gossip) isAlive(addr string) bool {
 func (g *Gossip) forgetDead() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for name, m := range g.members {
-		if !m.Alive && time.Since(m.Since) > keepDead {
-			delete(g.members, name)
-		}
-	}
+	maps.DeleteFunc(g.members, func(_ string, m Member) bool { return !m.Alive && time.Since(m.Since) > keepDead })
 }
