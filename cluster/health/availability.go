@@ -31,9 +31,6 @@ func checkLeaders(f *Facts) (Check, []Problem) {
 	if len(electing) > 0 {
 		problems = append(problems, f.noLeader(len(electing)))
 	}
-	if len(problems) > 0 {
-		c.State = Outage
-	}
 	return c, problems
 }
 
@@ -42,13 +39,10 @@ func (f *Facts) noQuorum(lost []*Partition) Problem {
 	down := f.downVoters(lost)
 	names, all := f.names(down), len(f.Partitions)
 	p := Problem{
-		Code: "no_quorum", State: Outage, Since: f.majorityLostAt(lost),
+		Code: "no_quorum", State: Outage, Subject: subject(names), Since: f.majorityLostAt(lost),
 		Summary: fmt.Sprintf("%d of %s %s unavailable because %s %s down.", len(lost), count(all, "partition"), are(len(lost)), list(names, "and"), are(len(down))),
 		Effect: fmt.Sprintf("%s No data is lost if the %s of %s %s intact.",
 			share(len(lost), all), either(len(down) == 1, "disk", "disks"), list(names, "and"), are(len(down))),
-	}
-	if len(down) == 1 {
-		p.Subject = names[0]
 	}
 	p.Steps = []Step{
 		{Text: f.whichToStart(lost, down)},
@@ -137,7 +131,7 @@ func checkRestore(f *Facts) (Check, []Problem) {
 // checkNodes finds nodes that are down, or do not answer. If keys are unavailable because of them, checkLeaders has said so.
 func checkNodes(f *Facts) (Check, []Problem) {
 	down, silent := f.down(), f.silent()
-	alive := f.running(f.all())
+	alive := countIf(f.Nodes, func(n Node) bool { return n.Alive })
 	c := Check{"nodes", OK, fmt.Sprintf("%d of %d answer", alive-len(silent), alive+len(down))} // without those that were drained and stopped
 	var problems []Problem
 	if len(down) > 0 {
@@ -145,21 +139,12 @@ func checkNodes(f *Facts) (Check, []Problem) {
 	}
 	if len(silent) > 0 {
 		names := f.names(silent)
-		p := Problem{
-			Code: "node_silent", State: Warning,
+		problems = append(problems, Problem{
+			Code: "node_silent", State: Warning, Subject: subject(names),
 			Summary: fmt.Sprintf("%s %s not answer in time.", list(names, "and"), either(len(names) == 1, "does", "do")),
-			Effect:  "Requests may take longer. Others take over its leaderships if that lasts.",
+			Effect:  "Requests may take longer. Others take over " + either(len(names) == 1, "its", "their") + " leaderships if that lasts.",
 			Steps:   []Step{{Text: "Look at the load, the disk and the log of " + list(names, "and") + "."}},
-		}
-		if len(names) == 1 {
-			p.Subject = names[0]
-		} else {
-			p.Effect = "Requests may take longer. Others take over their leaderships if that lasts."
-		}
-		problems = append(problems, p)
-	}
-	if len(problems) > 0 {
-		c.State = Warning
+		})
 	}
 	return c, problems
 }
@@ -168,10 +153,7 @@ func checkNodes(f *Facts) (Check, []Problem) {
 func (f *Facts) nodesDown(down []int) Problem {
 	names := f.names(down)
 	one := len(down) == 1
-	p := Problem{Code: "node_down", State: Warning, Summary: fmt.Sprintf("%s %s down.", list(names, "and"), are(len(down)))}
-	if one {
-		p.Subject = names[0]
-	}
+	p := Problem{Code: "node_down", State: Warning, Subject: subject(names), Summary: fmt.Sprintf("%s %s down.", list(names, "and"), are(len(down)))}
 	for _, i := range down {
 		if seen := f.Nodes[i].LastSeen; !seen.IsZero() && (p.Since.IsZero() || seen.Before(p.Since)) {
 			p.Since = seen

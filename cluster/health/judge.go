@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// rules are all rules, the most important first. A rule returns no check if the facts are not sufficient.
+// rules are all rules, the most important first. A rule returns no check if the facts are not sufficient. Judge makes a check
+// as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkFsync, checkSick,
 	checkWrites, checkEquality, checkCertificates, checkVersions,
@@ -16,6 +17,11 @@ func Judge(f *Facts) Report {
 	r := Report{State: OK}
 	for _, rule := range rules {
 		check, problems := rule(f)
+		for i := range problems {
+			if problems[i].State.rank() > check.State.rank() {
+				check.State = problems[i].State
+			}
+		}
 		if check.Summary != "" {
 			r.Checks = append(r.Checks, check)
 		}
@@ -27,11 +33,6 @@ func Judge(f *Facts) Report {
 		r.State, r.Summary, r.Effect = worst.State, worst.Summary, worst.Effect
 		return r
 	}
-	r.Summary, r.Effect = "All is well.", wellEffect(f)
+	r.Summary, r.Effect = "All is well.", join(moving(f), tolerance(f))
 	return r
-}
-
-// wellEffect says what moves, and what may fail without an effect.
-func wellEffect(f *Facts) string {
-	return join(moving(f), tolerance(f))
 }

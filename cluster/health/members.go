@@ -11,88 +11,58 @@ func (f *Facts) LostMajority(p *Partition) bool { return 2*f.running(p.Voters) <
 // abandoned reports whether a partition can never elect a leader, because half of its voters or more were replaced.
 func (p *Partition) abandoned() bool { return p.Leader < 0 && p.Left > 0 && p.Left >= len(p.Voters) }
 
-func (f *Facts) running(nodes []int) int {
-	n := 0
-	for _, i := range nodes {
-		if f.Nodes[i].Alive {
+// countIf returns how many elements match.
+func countIf[T any](all []T, match func(T) bool) (n int) {
+	for _, e := range all {
+		if match(e) {
 			n++
 		}
 	}
 	return n
+}
+
+// nodesWhere returns the indexes of the nodes that match.
+func (f *Facts) nodesWhere(match func(i int, n *Node) bool) (nodes []int) {
+	for i := range f.Nodes {
+		if match(i, &f.Nodes[i]) {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+func (f *Facts) running(nodes []int) int {
+	return countIf(nodes, func(i int) bool { return f.Nodes[i].Alive })
 }
 
 // complete is the number of replicas of a partition that run and have everything.
 func (f *Facts) complete(p *Partition) int {
-	n := 0
-	for _, i := range p.Voters {
-		if f.Nodes[i].Alive && !slices.Contains(p.Behind, i) {
-			n++
-		}
-	}
-	return n
+	return countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !slices.Contains(p.Behind, i) })
 }
 
 // down are the nodes that do not run and are missed: those that are removed, or were drained, are not.
 func (f *Facts) down() []int {
-	var out []int
-	for i := range f.Nodes {
-		if n := &f.Nodes[i]; !n.Alive && !n.Removing && (!n.Draining || f.replicasOn(i) > 0) {
-			out = append(out, i)
-		}
-	}
-	return out
-}
-
-func (f *Facts) all() []int {
-	out := make([]int, len(f.Nodes))
-	for i := range out {
-		out[i] = i
-	}
-	return out
+	return f.nodesWhere(func(i int, n *Node) bool { return !n.Alive && !n.Removing && (!n.Draining || f.replicasOn(i) > 0) })
 }
 
 // takers is the number of nodes that run and take data.
 func (f *Facts) takers() int {
-	taking := 0
-	for i := range f.Nodes {
-		if n := &f.Nodes[i]; n.Alive && !n.Draining {
-			taking++
-		}
-	}
-	return taking
+	return countIf(f.Nodes, func(n Node) bool { return n.Alive && !n.Draining })
 }
 
 // silent are the nodes that run, and did not answer in time.
 func (f *Facts) silent() []int {
-	var out []int
-	for i := range f.Nodes {
-		if n := &f.Nodes[i]; n.Alive && !n.Answers {
-			out = append(out, i)
-		}
-	}
-	return out
+	return f.nodesWhere(func(_ int, n *Node) bool { return n.Alive && !n.Answers })
 }
 
 // leads is the number of partitions that a node leads.
 func (f *Facts) leads(node int) int {
-	n := 0
-	for i := range f.Partitions {
-		if f.Partitions[i].Leader == node {
-			n++
-		}
-	}
-	return n
+	return countIf(f.Partitions, func(p Partition) bool { return p.Leader == node })
 }
 
 // replicasOn is the number of partitions that have a vote on a node.
 func (f *Facts) replicasOn(node int) int {
-	n := 0
-	for i := range f.Partitions {
-		if f.Partitions[i].votes(node) {
-			n++
-		}
-	}
-	return n
+	return countIf(f.Partitions, func(p Partition) bool { return p.votes(node) })
 }
 
 // votes reports whether a node has a vote in a group.

@@ -14,7 +14,8 @@ func checkMetadata(f *Facts) (Check, []Problem) {
 	down := f.downVoters(lost)
 	names, one := f.names(down), len(down) == 1
 	p := Problem{
-		Code: "no_metadata_quorum", State: Outage, Since: f.majorityLostAt(lost), Summary: "The metadata group has no majority.",
+		Code: "no_metadata_quorum", State: Outage, Subject: subject(names), Since: f.majorityLostAt(lost),
+		Summary: "The metadata group has no majority.",
 		Effect: fmt.Sprintf("Its %s %s %s down. ", either(one, "voter", "voters"), list(names, "and"), are(len(down))) +
 			"Nodes can't be added, removed or replaced, access tokens can't be created or revoked, and full backups fail. " +
 			"A node that restarts takes no locks and coordinates no transactions.",
@@ -23,9 +24,6 @@ func checkMetadata(f *Facts) (Check, []Problem) {
 			{Text: fmt.Sprintf("Don't restart other nodes, and don't wipe the %s of %s.", either(one, "disk", "disks"), list(names, "and"))},
 			{Text: salvage(len(down))},
 		},
-	}
-	if one {
-		p.Subject = names[0]
 	}
 	return Check{"metadata", Outage, "no majority"}, []Problem{p}
 }

@@ -33,14 +33,7 @@ func salvage(down int) string {
 
 // downVoters are the nodes that are down, and that these partitions need.
 func (f *Facts) downVoters(partitions []*Partition) []int {
-	var down []int
-	for _, p := range partitions {
-		for _, i := range p.Voters {
-			if !f.Nodes[i].Alive && !slices.Contains(down, i) {
-				down = append(down, i)
-			}
-		}
-	}
-	slices.Sort(down)
-	return down
+	return f.nodesWhere(func(i int, n *Node) bool {
+		return !n.Alive && slices.ContainsFunc(partitions, func(p *Partition) bool { return slices.Contains(p.Voters, i) })
+	})
 }

@@ -107,14 +107,9 @@ func tolerance(f *Facts) string {
 
 // behindForSpace are the nodes whose replicas fall behind because their disks are nearly full.
 func (f *Facts) behindForSpace() []int {
-	var full []int
-	for i := range f.Nodes {
-		g := f.Nodes[i].Figures
-		if g != nil && g.DiskLevel > 1 && slices.ContainsFunc(f.Partitions, func(p Partition) bool { return slices.Contains(p.Behind, i) }) {
-			full = append(full, i)
-		}
-	}
-	return full
+	return f.nodesWhere(func(i int, n *Node) bool {
+		return n.diskLevel() > 1 && slices.ContainsFunc(f.Partitions, func(p Partition) bool { return slices.Contains(p.Behind, i) })
+	})
 }
 
 // zones are the zones of the nodes; nil if a node has none.
@@ -136,12 +131,7 @@ func (f *Facts) survivesZones(zones []string) bool {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
 		for _, z := range zones {
-			left := 0
-			for _, v := range p.Voters {
-				if n := &f.Nodes[v]; n.Alive && n.Zone != z && !slices.Contains(p.Behind, v) {
-					left++
-				}
-			}
+			left := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].Zone != z && !slices.Contains(p.Behind, v) })
 			if 2*left <= len(p.Voters) {
 				return false
 			}

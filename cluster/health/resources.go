@@ -43,12 +43,7 @@ func checkDisks(f *Facts) (Check, []Problem) {
 		c.Summary = "enough for " + about(soonest)
 	}
 	if len(problems) > 0 {
-		c.State, c.Summary = problems[0].State, "low on "+list(subjects(problems), "and")
-		for _, p := range problems {
-			if p.State == Outage {
-				c.State = Outage
-			}
-		}
+		c.Summary = "low on " + list(subjects(problems), "and")
 	}
 	return c, problems
 }
@@ -71,38 +66,27 @@ func diskLow(f *Facts, node, refusing int) Problem {
 	}
 	if refusing > 0 {
 		p.State = Outage
-		p.Effect = fmt.Sprintf("Puts to %d of %s are refused, because too few of their nodes have space. Reads and deletes work.", refusing, count(len(f.Partitions), "partition"))
-		if g.DiskLevel > 2 {
-			p.Effect = fmt.Sprintf("Puts to %d of %s are refused, because too few of their nodes have space. Reads work.", refusing, count(len(f.Partitions), "partition"))
-		}
+		p.Effect = fmt.Sprintf("Puts to %d of %s are refused, because too few of their nodes have space. %s work.",
+			refusing, count(len(f.Partitions), "partition"), either(g.DiskLevel > 2, "Reads", "Reads and deletes"))
 	}
 	return p
 }
 
 // refusesPuts counts the partitions that take no puts, because too few of their replicas have space.
 func (f *Facts) refusesPuts() int {
-	refusing := 0
-	for i := range f.Partitions {
-		p := &f.Partitions[i]
-		low, stores := 0, 0
-		for _, v := range p.Voters {
-			n := &f.Nodes[v]
-			level := 0
-			if n.Figures != nil {
-				level = n.Figures.DiskLevel
-			}
-			if n.Alive && level > 0 {
-				low++
-			}
-			if n.Alive && level < 2 {
-				stores++
-			}
-		}
-		if !f.LostMajority(p) && RefusesPuts(len(p.Voters), low, stores) {
-			refusing++
-		}
+	return countIf(f.Partitions, func(p Partition) bool {
+		low := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].diskLevel() > 0 })
+		stores := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].diskLevel() < 2 })
+		return !f.LostMajority(&p) && RefusesPuts(len(p.Voters), low, stores)
+	})
+}
+
+// diskLevel is Figures.DiskLevel, and 0 for a node without figures.
+func (n *Node) diskLevel() int {
+	if n.Figures == nil {
+		return 0
 	}
-	return refusing
+	return n.Figures.DiskLevel
 }
 
 // RefusesPuts reports whether a partition takes no puts: half of its replicas or more are low on space, so that its leader refuses them, or
@@ -144,9 +128,6 @@ func checkFsync(f *Facts) (Check, []Problem) {
 	if slowest >= 0 {
 		c.Summary = fmt.Sprintf("slowest: %s, %s", f.Nodes[slowest].Name, millis(f.Nodes[slowest].Figures.Fsync))
 	}
-	if len(problems) > 0 {
-		c.State = Warning
-	}
 	return c, problems
 }
 
@@ -174,13 +155,10 @@ func slowFsync(f *Facts, node int) Problem {
 
 // canDrain reports whether enough other nodes with fast disks remain for all replicas.
 func (f *Facts) canDrain(node int) bool {
-	others := 0
-	for i := range f.Nodes {
-		if n := &f.Nodes[i]; i != node && n.Alive && !n.Draining && n.Sick == nil && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero()) {
-			others++
-		}
-	}
-	return others >= f.Replicas && !f.Nodes[node].Draining
+	others := f.nodesWhere(func(i int, n *Node) bool {
+		return i != node && n.Alive && !n.Draining && n.Sick == nil && (n.Figures == nil || n.Figures.FsyncSlowSince.IsZero())
+	})
+	return len(others) >= f.Replicas && !f.Nodes[node].Draining
 }
 
 // checkWrites finds nodes that refused writes in the last minute.
@@ -218,16 +196,13 @@ func checkWrites(f *Facts) (Check, []Problem) {
 	}
 	names := f.names(refusing)
 	p := Problem{
-		Code: "refused_writes", State: Warning, Since: since,
+		Code: "refused_writes", State: Warning, Subject: subject(names), Since: since,
 		Summary: fmt.Sprintf("%s refused %s in the last minute.", list(names, "and"), count(writes, "write")),
 		Effect:  "They had no effect, and clients were told so. Programs that don't repeat them have lost them.",
 		Steps: []Step{
 			{Text: "Look at the other problems here: a refused write is usually their effect."},
 			{Text: "If there are none, the nodes are overloaded: send less, or add a node."},
 		},
-	}
-	if len(names) == 1 {
-		p.Subject = names[0]
 	}
 	return c, []Problem{p}
 }
@@ -267,11 +242,6 @@ func checkCertificates(f *Facts) (Check, []Problem) {
 		c.Summary = "expired"
 	case soonest > 0:
 		c.Summary = "valid for " + about(soonest)
-	}
-	for _, p := range problems {
-		if c.State != Outage {
-			c.State = p.State
-		}
 	}
 	return c, problems
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -42,14 +43,11 @@ func list(names []string, and string) string {
 
 // join joins sentences.
 func join(sentences ...string) string {
-	var out []string
-	for _, s := range sentences {
-		if s != "" {
-			out = append(out, s)
-		}
-	}
-	return strings.Join(out, " ")
+	return strings.Join(slices.DeleteFunc(slices.Clone(sentences), func(s string) bool { return s == "" }), " ")
 }
+
+// subject returns the Subject of a problem of these nodes: it has one only if it is about one node.
+func subject(names []string) string { return either(len(names) == 1, strings.Join(names, ""), "") }
 
 // about returns a duration in words, as "3 minutes".
 func about(d time.Duration) string {

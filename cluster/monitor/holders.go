@@ -59,13 +59,5 @@ func holdersOf(f *health.Facts, answers []answer, before [][]ring.NodeID) [][]ri
 // isSettled reports whether all groups match the placement of s, and their leaders follow no older one. Then they stay as they are until
 // the placement changes.
 func isSettled(s *meta.State, answers []answer) bool {
-	led := make([]bool, len(s.Placement))
-	for i := range answers {
-		for _, g := range answers[i].groups() {
-			if g.Leads && int(g.Partition) < len(led) && answers[i].report.Epoch >= s.Epoch {
-				led[g.Partition] = true
-			}
-		}
-	}
-	return !slices.Contains(led, false) && len(movesOf(s, answers)) == 0
+	return !slices.Contains(reportedBy(s, answers, s.Epoch), false) && len(movesOf(s, answers)) == 0
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -119,7 +120,7 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 	for p, load := range sumLoad(s, answers) {
 		h.Partitions[p] = PartitionLoad{Partition: ring.PartitionID(p), RequestsPerSecond: load}
 	}
-	keys := make(map[string]*KeyLoad)
+	keys := make(map[string]KeyLoad)
 	for _, a := range answers {
 		if a.report == nil {
 			continue
@@ -131,7 +132,11 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 			a.report.Hot.addTo(keys)
 		}
 	}
-	h.Keys = sortedKeys(keys)
+	h.Keys = slices.AppendSeq([]KeyLoad{}, maps.Values(keys))
+	slices.SortFunc(h.Keys, func(a, b KeyLoad) int {
+		return cmp.Or(cmp.Compare(b.ConflictsPerMinute, a.ConflictsPerMinute), cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond),
+			bytes.Compare(a.Key, b.Key))
+	})
 	slices.SortStableFunc(h.Locks, func(a, b worker.WaitingLock) int { return cmp.Compare(b.Waiters, a.Waiters) })
 	h.Transactions = mergeTxns(h.Transactions)
 	return h, nil
@@ -149,35 +154,17 @@ func (h *Hot) add(g *worker.GroupMembers) {
 }
 
 // addTo adds the keys of a node. Followers answer reads too, so several nodes may name a key.
-func (h *hotSpots) addTo(keys map[string]*KeyLoad) {
-	load := func(key []byte) *KeyLoad {
-		k := keys[string(key)]
-		if k == nil {
-			k = &KeyLoad{Key: key}
-			keys[string(key)] = k
-		}
-		return k
-	}
+func (h *hotSpots) addTo(keys map[string]KeyLoad) {
 	for _, r := range h.Requested {
-		load(r.Key).RequestsPerSecond += r.PerSecond
+		k := keys[string(r.Key)]
+		k.Key, k.RequestsPerSecond = r.Key, k.RequestsPerSecond+r.PerSecond
+		keys[string(r.Key)] = k
 	}
 	for _, c := range h.Contended {
-		k := load(c.Key)
-		k.ConflictsPerMinute += 60 * c.PerSecond
-		k.WaitP99 = max(k.WaitP99, c.WaitP99)
+		k := keys[string(c.Key)]
+		k.Key, k.ConflictsPerMinute, k.WaitP99 = c.Key, k.ConflictsPerMinute+60*c.PerSecond, max(k.WaitP99, c.WaitP99)
+		keys[string(c.Key)] = k
 	}
-}
-
-func sortedKeys(keys map[string]*KeyLoad) []KeyLoad {
-	out := make([]KeyLoad, 0, len(keys))
-	for _, k := range keys {
-		out = append(out, *k)
-	}
-	slices.SortFunc(out, func(a, b KeyLoad) int {
-		return cmp.Or(cmp.Compare(b.ConflictsPerMinute, a.ConflictsPerMinute), cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond),
-			bytes.Compare(a.Key, b.Key))
-	})
-	return out
 }
 
 // mergeTxns makes one of the reports about a transaction. It may be in doubt in one partition, and wait for a lock in another one.

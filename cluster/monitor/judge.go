@@ -1,9 +1,8 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
@@ -12,10 +11,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 )
-
-func sortByName(answers []answer) {
-	slices.SortFunc(answers, func(a, b answer) int { return strings.Compare(a.node.Name, b.node.Name) })
-}
 
 // Health judges the cluster as it is now, or was half a second ago. Error: router.ErrNotMember.
 func (m *Monitor) Health(ctx context.Context) (health.Report, error) {
@@ -72,11 +67,7 @@ func (m *Monitor) remember(problems []health.Problem, now time.Time) {
 	for i := range problems {
 		p := &problems[i]
 		id := p.Code + " " + p.Subject
-		if first, ok := m.since[id]; ok {
-			since[id] = first
-		} else {
-			since[id] = now
-		}
+		since[id] = cmp.Or(m.since[id], now)
 		if p.Since.IsZero() {
 			p.Since = since[id]
 		}

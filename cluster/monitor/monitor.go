@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +27,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -34,8 +36,6 @@ const (
 	askTimeout = time.Second
 	// sharedFor is how old an answer about the whole cluster may be.
 	sharedFor = 500 * time.Millisecond
-	// levelStatus is the feature level from which on a build that lacks a method says so.
-	levelStatus feature.Level = 1
 )
 
 // Config is what a Monitor needs of its node. All fields but Sick and CertificateExpiry are required.
@@ -95,15 +95,9 @@ func New(cfg Config) *Monitor {
 
 // Run ends a step of the recorder every 10 s, until the node stops.
 func (m *Monitor) Run() {
-	for {
-		now := time.Now()
-		select {
-		case <-m.cfg.Context.Done():
-			return
-		case <-time.After(now.Truncate(history.Step).Add(history.Step).Sub(now)):
-			m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
-			m.measureLoad()
-		}
+	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(history.Step).Add(history.Step))) {
+		m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
+		m.measureLoad()
 	}
 }
 
@@ -202,15 +196,20 @@ type answer struct {
 	report  *report // nil if it did not answer, or its build has no reports
 }
 
+// members returns all members in the order of their names, without reports.
+func (m *Monitor) members(s *meta.State) (out []answer) {
+	for _, n := range s.Present() {
+		out = append(out, answer{node: n, alive: m.cfg.Alive(n.ID)})
+	}
+	slices.SortFunc(out, func(a, b answer) int { return strings.Compare(a.node.Name, b.node.Name) })
+	return out
+}
+
 // ask asks all members at once. They come in the order of their names.
 func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	out := make([]answer, 0, len(s.Nodes))
-	for _, n := range s.Present() {
-		out = append(out, answer{node: n, alive: m.cfg.Alive(n.ID)})
-	}
-	sortByName(out)
+	out := m.members(s)
 	var calls sync.WaitGroup
 	for i := range out {
 		if a := &out[i]; a.alive {
@@ -222,7 +221,7 @@ func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 }
 
 func (m *Monitor) askNode(ctx context.Context, a *answer, q query) {
-	if a.node.ID != m.cfg.Self() && m.cfg.Router.Level(a.node.ID) < levelStatus {
+	if m.belowLevelStatus(a.node.ID) {
 		a.answers = m.cfg.Router.Reaches(a.node.ID)
 		return
 	}

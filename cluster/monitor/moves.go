@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -30,15 +31,7 @@ type Move struct {
 // Moves returns the partitions that are not where s places them, as their leaders say. unknown are those that no leader has reported.
 func (m *Monitor) Moves(ctx context.Context, s *meta.State) (moves []Move, unknown []ring.PartitionID) {
 	answers := m.ask(ctx, s, query{Health: true})
-	reported := make([]bool, len(s.Placement))
-	for i := range answers {
-		for _, g := range answers[i].groups() {
-			if g.Leads && int(g.Partition) < len(reported) {
-				reported[g.Partition] = true
-			}
-		}
-	}
-	for p, ok := range reported {
+	for p, ok := range reportedBy(s, answers, 0) {
 		if !ok {
 			unknown = append(unknown, ring.PartitionID(p))
 		}
@@ -71,6 +64,23 @@ func (a *answer) groups() []worker.GroupMembers {
 	return a.report.Groups
 }
 
+// reportedBy tells for each partition whether a leader has reported it that follows the placement of minEpoch, or a later one.
+func reportedBy(s *meta.State, answers []answer, minEpoch uint32) []bool {
+	reported := make([]bool, len(s.Placement))
+	for i := range answers {
+		for _, g := range answers[i].groups() {
+			if g.Leads && int(g.Partition) < len(reported) && answers[i].report.Epoch >= minEpoch {
+				reported[g.Partition] = true
+			}
+		}
+	}
+	return reported
+}
+
+func indexOf(answers []answer, id ring.NodeID) int {
+	return slices.IndexFunc(answers, func(a answer) bool { return a.node.ID == id })
+}
+
 func movesOf(s *meta.State, answers []answer) []Move {
 	var out []Move
 	for i := range answers {
@@ -89,7 +99,7 @@ func movesOf(s *meta.State, answers []answer) []Move {
 // moveOf reports what a group lacks until it matches the placement, and whether it lacks anything.
 func moveOf(s *meta.State, g *worker.GroupMembers, answers []answer) (Move, bool) {
 	target, current := replica.Nodes(s.Placement[g.Partition]), slices.Concat(g.Voters, g.Outgoing, g.Learners)
-	missing := slices.DeleteFunc(slices.Clone(target), func(id ring.NodeID) bool { return slices.Contains(g.Voters, id) })
+	missing := without(target, g.Voters)
 	if len(missing) == 0 && len(current) == len(target) && !g.Joint {
 		return Move{}, false
 	}
@@ -109,15 +119,13 @@ func moveOf(s *meta.State, g *worker.GroupMembers, answers []answer) (Move, bool
 func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []answer) string {
 	ready, why := 0, ""
 	for _, id := range target {
-		i := slices.IndexFunc(answers, func(a answer) bool { return a.node.ID == id })
+		i := indexOf(answers, id)
 		switch {
 		case i < 0:
 		case !answers[i].alive:
 			why = answers[i].node.Name + ", which is down"
 		case slices.Contains(g.Behind, id):
-			if why == "" {
-				why = answers[i].node.Name + ", which lacks writes"
-			}
+			why = cmp.Or(why, answers[i].node.Name+", which lacks writes")
 		default:
 			ready++
 		}
@@ -131,7 +139,7 @@ func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []ans
 // describeCopy says how far the next of the missing replicas is. One that is being copied comes first.
 func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answers []answer) {
 	for _, id := range missing {
-		i := slices.IndexFunc(answers, func(a answer) bool { return a.node.ID == id })
+		i := indexOf(answers, id)
 		if i < 0 {
 			continue
 		}

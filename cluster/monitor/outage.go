@@ -14,11 +14,10 @@ const workerTimeout = 100 * time.Millisecond
 // Outage says which requests fail because nodes are down, and what helps; "" if all partitions have a majority. It asks no other node,
 // and costs little: every request that fails may call it.
 func (m *Monitor) Outage() string {
-	f := m.localFacts()
-	if f == nil {
-		return ""
+	if f := m.localFacts(); f != nil {
+		return health.Unavailable(f)
 	}
-	return health.Unavailable(f)
+	return ""
 }
 
 // HasMajority reports whether enough replicas of p run to elect a leader, as far as this node knows.
@@ -54,16 +53,10 @@ func (m *Monitor) newLocalFacts() *health.Facts {
 	}
 	ctx, cancel := context.WithTimeout(m.cfg.Context, workerTimeout)
 	defer cancel()
-	own := &report{Groups: m.localGroups(ctx)}
-	var answers []answer
-	for _, n := range s.Present() {
-		a := answer{node: n, alive: m.cfg.Alive(n.ID)}
-		if n.ID == m.cfg.Self() {
-			a.report = own
-		}
-		answers = append(answers, a)
+	own, answers := &report{Groups: m.localGroups(ctx)}, m.members(s)
+	if i := indexOf(answers, m.cfg.Self()); i >= 0 {
+		answers[i].report = own
 	}
-	sortByName(answers)
 	now := time.Now()
 	f := m.facts(s, answers, now)
 	m.mu.Lock()

@@ -50,8 +50,7 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 
 // note adds damage to a list. It returns every other error.
 func (f *Findings) note(list *[]error, err error) error {
-	var damage *DamageError
-	if err == nil || !errors.As(err, &damage) && !errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, raftlog.ErrCorrupt) {
+	if err == nil || !errors.As(err, new(*DamageError)) && !errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, raftlog.ErrCorrupt) {
 		return err
 	}
 	*list = append(*list, err)

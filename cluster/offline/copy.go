@@ -3,6 +3,7 @@
 package offline
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -104,7 +105,7 @@ func (c *copier) copy(in io.ReadSeeker, to string) error {
 	for err == nil {
 		var n int
 		n, err = io.ReadFull(in, c.buf)
-		if n > 0 && !allZero(c.buf[:n]) {
+		if bytes.Count(c.buf[:n], []byte{0}) < n {
 			if _, err := out.WriteAt(c.buf[:n], size); err != nil {
 				return errors.Join(err, out.Close())
 			}
@@ -131,15 +132,6 @@ func skipPage(f io.Seeker, at int64) (int64, error) {
 		return f.Seek(next, io.SeekStart)
 	}
 	return end, cmp.Or(err, io.EOF)
-}
-
-func allZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // checkRoom returns an error if a copy of dir does not fit into the file system of temp.

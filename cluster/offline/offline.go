@@ -63,18 +63,14 @@ func (e *DamageError) Error() string {
 // damageOf returns the damage that err reports, nil if it reports something else. The errors of both packages name a file of the
 // copy, and recommend to empty the directory, which may be the last one.
 func damageOf(err error, copied, dir string) *DamageError {
-	var (
-		table *badgerdb.CorruptError
-		log   *raftlog.CorruptError
-	)
-	switch {
-	case errors.As(err, &table):
+	if table, ok := errors.AsType[*badgerdb.CorruptError](err); ok {
 		reason := table.Reason
 		if table.Err != nil {
 			reason += ": " + table.Err.Error()
 		}
 		return &DamageError{strings.Replace(table.Path, copied, dir, 1), table.Offset, reason}
-	case errors.As(err, &log):
+	}
+	if log, ok := errors.AsType[*raftlog.CorruptError](err); ok {
 		return &DamageError{strings.Replace(log.File, copied, dir, 1), log.Offset, log.Reason}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,9 +52,7 @@ type Node struct {
 
 // Open opens the data directory of a stopped node. Errors: ErrInUse, *DamageError, and others that name the directory.
 func Open(ctx context.Context, dir string, o Options) (*Node, error) {
-	if o.Temp == "" {
-		o.Temp = os.TempDir()
-	}
+	o.Temp = cmp.Or(o.Temp, os.TempDir())
 	if o.Copied == nil {
 		o.Copied = func(int) {}
 	}

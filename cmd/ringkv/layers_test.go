@@ -19,8 +19,8 @@ var layers = []layer{
 	{pkg: "internal/browser"},  // for tests
 	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
-	{pkg: "internal/secret", deps: []string{"internal/textfile"}, tests: []string{"internal/testlog"}},
-	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/textfile", "internal/secret"}},
+	{pkg: "internal/secret", deps: []string{"internal/routine", "internal/textfile"}, tests: []string{"internal/testlog"}},
+	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/routine", "internal/textfile", "internal/secret"}},
 	{pkg: "internal/mixedtls"},
 	{pkg: "internal/mutation"}, // runs the tests of other packages
 	{pkg: "internal/sched"},
@@ -76,7 +76,7 @@ var layers = []layer{
 	{pkg: "internal/machine", deps: []string{"internal/network", "storage/raftlog"}},
 
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
-	{pkg: "cluster/gossip", deps: []string{"internal/network", "ring"}},
+	{pkg: "cluster/gossip", deps: []string{"internal/codec", "internal/routine", "internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
 	{pkg: "cluster/transport", deps: []string{"internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
@@ -193,7 +193,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/monitor",
 		deps: []string{
-			"internal/metric",
+			"internal/metric", "internal/routine",
 			"internal/feature", "ring", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/worker", "cluster/diskspace",
 			"cluster/router", "cluster/executor", "cluster/transfer", "cluster/history", "cluster/health", "cluster/hotkeys",
 			"cluster/internal/leaders",
