@@ -3,6 +3,7 @@ package web_test
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +13,6 @@ import (
 // TestFiles shows that the dashboard is small, complete and loads nothing from elsewhere.
 func TestFiles(t *testing.T) {
 	files, size := web.Files(), 0
-	imports := regexp.MustCompile(`(?m)^import .*?from '([^']+)';$`)
 	used := map[string]bool{"": true, "main.js": true}
 	for name, file := range files {
 		size += len(file.Body)
@@ -20,11 +20,10 @@ func TestFiles(t *testing.T) {
 		if strings.Contains(text, "http:") || strings.Contains(text, "https://") {
 			t.Errorf("%s names another host", name)
 		}
-		for _, m := range imports.FindAllStringSubmatch(text, -1) {
-			module := path.Join(path.Dir(name), m[1])
+		for _, module := range importsOf(name, file.Body) {
 			used[module] = true
 			if _, ok := files[module]; !ok {
-				t.Errorf("%s imports %s, which does not exist", name, m[1])
+				t.Errorf("%s imports %s, which does not exist", name, module)
 			}
 		}
 	}
@@ -36,4 +35,30 @@ func TestFiles(t *testing.T) {
 	if size > 200_000 {
 		t.Errorf("all files together have %d bytes: at most 200,000 may be loaded", size)
 	}
+}
+
+// importsOf returns the modules that a module imports.
+func importsOf(name string, text []byte) (modules []string) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:import|export) (?:[^;]*?from )?'([^']+)';$`).FindAllSubmatch(text, -1) {
+		modules = append(modules, path.Join(path.Dir(name), string(m[1])))
+	}
+	return modules
+}
+
+// TestNoCircleOfImports shows that each module can be read, and is evaluated, after all that it imports.
+func TestNoCircleOfImports(t *testing.T) {
+	files, visited := web.Files(), make(map[string]bool)
+	var visit func(name string, importers []string)
+	visit = func(name string, importers []string) {
+		if i := slices.Index(importers, name); i >= 0 {
+			t.Errorf("circle of imports: %s -> %s", strings.Join(importers[i:], " -> "), name)
+		}
+		if !visited[name] {
+			visited[name] = true
+			for _, module := range importsOf(name, files[name].Body) {
+				visit(module, append(importers, name))
+			}
+		}
+	}
+	visit("main.js", nil) // TestFiles shows that every other module is imported
 }

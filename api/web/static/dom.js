@@ -74,3 +74,13 @@ function setStyle(node, old, now) {
   for (const name in old) if (!(name in now)) node.style.removeProperty(name);
   for (const name in now) if (now[name] !== old[name]) node.style.setProperty(name, now[name]);
 }
+
+// copy puts a text on the clipboard, and says so on the button. shown is the element that has the text.
+export async function copy(text, button, shown) {
+  try {
+    await navigator.clipboard.writeText(text);
+    button.textContent = 'Copied';
+  } catch { // plain HTTP has no clipboard: select the text instead
+    getSelection().selectAllChildren(shown);
+  }
+}

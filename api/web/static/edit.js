@@ -3,11 +3,11 @@ import { keyPath, showKey } from './bytes.js';
 import { send } from './client.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
+import { load, readItem } from './item.js';
 import { indent } from './json.js';
+import { reload } from './listing.js';
 import { confirm } from './members.js';
 import { redraw, go, route } from './route.js';
-import { load, readItem } from './value.js';
-import { reload } from './views/keys.js';
 
 const headers = version => version ? { 'If-Match': `"${version}"` } : { 'If-None-Match': '*' }; // version "": the key must not exist
 

@@ -123,3 +123,10 @@ function nodeInside(f, nodes, { name, angle, r, note, big, inside, fresh }) {
 }
 
 const middle = (f, [title, ...lines]) => [text(f.c, f.c - 24, 28, { 'font-weight': 650 }, title), lines.map((line, i) => text(f.c, f.c + 8 + 20 * i, 14, { fill: 'var(--muted)' }, line))];
+
+// bothSizes draws the ring for the width of the window: on a phone the small one, which has figures in place of names.
+export const bothSizes = (options, props) => drawRing({ ...options, props, size: innerWidth < 700 ? 440 : 760 });
+
+// around places nodes inside the ring: one in the middle, several in a circle.
+export const around = (names, more) => names.map((name, i) => names.length === 1
+  ? { name, angle: 0, r: 0, big: true, ...more(name) } : { name, angle: (i / names.length) * TAU, r: 0.32 });

@@ -1,47 +1,14 @@
 // One key: its facts, its value as JSON, text or hex, and what one may do with it.
-import { hex, keyPath, showKey, textOf } from './bytes.js';
-import { send } from './client.js';
-import { h } from './dom.js';
+import { hex, showKey } from './bytes.js';
+import { copy, h } from './dom.js';
 import { changeValue, deleteKey } from './edit.js';
 import { feeds } from './feeds.js';
-import { indent } from './json.js';
+import { MOST, load, open } from './item.js';
 import { bullet, nodesOf } from './nodes.js';
 import { mayWrite } from './rights.js';
 import { link, redraw, route } from './route.js';
 import { empty } from './states.js';
 import { bytes, num, span } from './text.js';
-
-const MOST = 64 << 10; // bytes that are shown
-
-// open is the key that is shown, with what the node answered.
-const open = { key: '', error: null, item: null, mode: '' };
-
-// load reads a key again.
-export async function load(key) {
-  const path = keyPath(key), fresh = open.key !== key;
-  Object.assign(open, { key, error: null }, fresh && { item: null, mode: '' });
-  if (!path) {
-    open.error = { message: 'A browser can’t ask for this key. Use “ringkv get”.' };
-    return redraw();
-  }
-  try {
-    const item = await readItem(key);
-    if (open.key === key) open.item = item;
-  } catch (err) {
-    if (open.key === key) Object.assign(open, { error: err, item: null });
-  }
-  return redraw();
-}
-
-// readItem returns a key's value and facts.
-export async function readItem(key) {
-  const response = await send('GET', keyPath(key)), ttl = response.headers.get('Ringkv-Ttl-Ms');
-  const value = new Uint8Array(await response.arrayBuffer()), text = textOf(value);
-  return {
-    key, value, text, lines: text != null && text.length <= MOST ? indent(text) : null, version: response.headers.get('ETag').replaceAll('"', ''), type: response.headers.get('Content-Type') || 'none',
-    expires: ttl ? Date.now() + Number(ttl) : 0, partition: response.headers.get('Ringkv-Partition'),
-  };
-}
 
 export function drawValue(key) {
   if (key !== open.key) load(key);
@@ -50,7 +17,7 @@ export function drawValue(key) {
   if (!item) return h('section', { class: 'value' }, title);
   const modes = [item.lines && 'JSON', item.text != null && 'Text', 'Hex'].filter(Boolean), mode = modes.includes(open.mode) ? open.mode : modes[0];
   const choose = m => () => { open.mode = m; redraw(); };
-  return h('section', { key, class: 'value', 'aria-label': 'Value' }, h('div', { class: 'head' }, title, item.text != null && h('button', { class: 'btn', onclick: event => copy(item.text, event.currentTarget) }, 'Copy'),
+  return h('section', { key, class: 'value', 'aria-label': 'Value' }, h('div', { class: 'head' }, title, item.text != null && h('button', { class: 'btn', onclick: event => copy(item.text, event.currentTarget, event.currentTarget.closest('.value').querySelector('.code')) }, 'Copy'),
     h('a', { class: 'btn back', href: link('keys', { prefix: route.params.get('prefix') }) }, 'Close')), facts(item),
     h('div', { class: 'seg', role: 'group', 'aria-label': 'Shown as' }, modes.map(m => h('button', { class: 'btn', 'aria-pressed': String(m === mode), onclick: choose(m) }, m))),
     h('p', { class: 'muted small hint' }, hint(item, mode)), h('pre', { class: 'code', tabindex: 0 }, body(item, mode)), actions(item));
@@ -89,13 +56,4 @@ function actions(item) {
   if (!mayWrite(item.key)) return h('p', { class: 'muted quiet' }, `This token lacks the right to write ${showKey(item.key)}.`);
   return h('div', { class: 'row' }, h('button', { class: 'btn main', disabled: item.text == null, title: item.text == null ? 'Only text can be changed here' : null, onclick: () => changeValue(item) }, 'Change…'),
     h('a', { class: 'btn', href: link('watch', { prefix: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…'));
-}
-
-async function copy(text, button) {
-  try {
-    await navigator.clipboard.writeText(text);
-    button.textContent = 'Copied';
-  } catch { // plain HTTP has no clipboard: select the text instead
-    getSelection().selectAllChildren(button.closest('.value').querySelector('.code'));
-  }
 }

@@ -1,17 +1,17 @@
 // What if: the ring as it would be after nodes were added, drained or removed. Nothing changes until somebody carries it out.
 import { after, newcomers } from '../after.js';
 import { postJSON } from '../client.js';
-import { h } from '../dom.js';
+import { copy, h } from '../dom.js';
 import { feeds } from '../feeds.js';
 import { icon } from '../marks.js';
 import { drain, remove } from '../members.js';
 import { bullet, fill, nodesOf, zoneText } from '../nodes.js';
 import { panel } from '../panel.js';
 import { isAdmin } from '../rights.js';
+import { around, bothSizes } from '../ring.js';
 import { change, link, redraw, route } from '../route.js';
 import { sayPlain } from '../say.js';
 import { about, bytes, list, num, plural } from '../text.js';
-import { around, bothSizes } from './ring.js';
 
 // asked is the last request for a plan: its changes as text, and the answer or the error. old says that the node's build makes no plans.
 const asked = { text: '', plan: null, error: '', old: false };
@@ -129,14 +129,5 @@ function newMachine(c) {
   const host = location.hostname.includes(':') ? `[${location.hostname}]` : location.hostname;
   const command = ['ringkv serve', `--name ${c.name}`, c.zone && `--zone ${c.zone}`, c.weight > 1 && `--weight ${c.weight}`, location.protocol === 'https:' && '--secret-file cluster.secret', `--join ${host}:7946`].filter(Boolean).join(' ');
   return [h('p', {}, 'A node joins when it starts. On the new machine, with its own addresses added:'), h('pre', { class: 'cmd', tabindex: 0 }, command),
-    h('div', { class: 'row' }, h('button', { class: 'btn main', onclick: event => copy(command, event.target) }, 'Copy the command'))];
-}
-
-async function copy(text, button) {
-  try {
-    await navigator.clipboard.writeText(text);
-    button.textContent = 'Copied';
-  } catch { // plain HTTP has no clipboard: select the text instead
-    getSelection().selectAllChildren(button.closest('.panel').querySelector('.cmd'));
-  }
+    h('div', { class: 'row' }, h('button', { class: 'btn main', onclick: event => copy(command, event.target, event.target.closest('.panel').querySelector('.cmd')) }, 'Copy the command'))];
 }

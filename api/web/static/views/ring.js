@@ -7,7 +7,7 @@ import { movesPanel, progress, receivers } from '../moves.js';
 import { bullet, nodesOf, zoneText } from '../nodes.js';
 import { panel } from '../panel.js';
 import { placement } from '../placement.js';
-import { drawRing } from '../ring.js';
+import { around, bothSizes } from '../ring.js';
 import { change, route } from '../route.js';
 import { sayPlain } from '../say.js';
 import { loading } from '../states.js';
@@ -57,13 +57,6 @@ function picture(placed, nodes, moves, selected) {
     unled && h('span', {}, h('span', { class: 'swatch unled' }), ' no leader'), gaps && h('span', {}, h('span', { class: 'swatch' }), ' missing'),
     threads.some(t => !t.queued) && h('span', {}, h('span', { class: 'stroke' }), ' copying'), threads.some(t => t.queued) && h('span', {}, h('span', { class: 'stroke queued' }), ' queued')));
 }
-
-// bothSizes draws the ring for the width of the window: on a phone the small one, which has figures in place of names.
-export const bothSizes = (options, props) => drawRing({ ...options, props, size: innerWidth < 700 ? 440 : 760 });
-
-// around places nodes inside the ring: one in the middle, several in a circle.
-export const around = (names, more) => names.map((name, i) => names.length === 1
-  ? { name, angle: 0, r: 0, big: true, ...more(name) } : { name, angle: (i / names.length) * TAU, r: 0.32 });
 
 // choose makes the ring answer to clicks and arrow keys. A second key may come before the ring is drawn again.
 function choose(partitions) {

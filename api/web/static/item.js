@@ -1,0 +1,37 @@
+// The key that is shown: what the node has answered about it.
+import { keyPath, textOf } from './bytes.js';
+import { send } from './client.js';
+import { indent } from './json.js';
+import { redraw } from './route.js';
+
+export const MOST = 64 << 10; // bytes that are shown
+
+// open is the key that is shown, with what the node answered.
+export const open = { key: '', error: null, item: null, mode: '' };
+
+// load reads a key again.
+export async function load(key) {
+  const path = keyPath(key), fresh = open.key !== key;
+  Object.assign(open, { key, error: null }, fresh && { item: null, mode: '' });
+  if (!path) {
+    open.error = { message: 'A browser can’t ask for this key. Use “ringkv get”.' };
+    return redraw();
+  }
+  try {
+    const item = await readItem(key);
+    if (open.key === key) open.item = item;
+  } catch (err) {
+    if (open.key === key) Object.assign(open, { error: err, item: null });
+  }
+  return redraw();
+}
+
+// readItem returns a key's value and facts.
+export async function readItem(key) {
+  const response = await send('GET', keyPath(key)), ttl = response.headers.get('Ringkv-Ttl-Ms');
+  const value = new Uint8Array(await response.arrayBuffer()), text = textOf(value);
+  return {
+    key, value, text, lines: text != null && text.length <= MOST ? indent(text) : null, version: response.headers.get('ETag').replaceAll('"', ''), type: response.headers.get('Content-Type') || 'none',
+    expires: ttl ? Date.now() + Number(ttl) : 0, partition: response.headers.get('Ringkv-Partition'),
+  };
+}
