@@ -163,7 +163,7 @@ func (r *report) addDiagnostics(dir string, d *api.Diagnostics) {
 func reasonOf(err error) string {
 	var problem *api.Problem
 	switch {
-	case errors.As(err, &problem) && errors.Is(err, api.ErrNoRoute):
+	case errors.As(err, &problem) && lacksRoute(err):
 		return "its build is older and has none"
 	case errors.As(err, &problem):
 		return problem.Detail

@@ -18,7 +18,7 @@ import (
 // the right "monitor".
 func (a *app) printHealth(ctx context.Context, c *client.Client) error {
 	h, err := c.Health(ctx)
-	if errors.Is(err, api.ErrNoRoute) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNotReady) {
+	if lacksRoute(err) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNotReady) {
 		return nil
 	}
 	if err != nil {

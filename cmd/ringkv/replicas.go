@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -87,7 +86,7 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
 	}
 	switch err := c.SetReplicas(ctx, n); {
-	case errors.Is(err, api.ErrNoRoute):
+	case lacksRoute(err):
 		return fmt.Errorf("the node's build cannot change the number of replicas; upgrade all nodes first: %w", err)
 	case err != nil:
 		return err

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -68,7 +67,7 @@ func (a *app) printUpgrade(ctx context.Context, c *client.Client, _ []string) er
 		return err
 	}
 	builds := table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
-	return a.printf("%s\n%s\n", builds, upgradeText(cmp.Or(cluster.Upgrade, &api.Upgrade{}))) // a build of level 0 does not report it
+	return a.printf("%s\n%s\n", builds, upgradeText(upgradeOf(&cluster)))
 }
 
 // upgradeText describes the feature level of the cluster and when it rises.
