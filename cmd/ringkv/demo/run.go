@@ -20,6 +20,8 @@ const (
 	snapshotTimeout = time.Minute
 	// cleanUpTimeout is the time limit for deleting the keys.
 	cleanUpTimeout = 30 * time.Second
+	// interruptGrace is how long running transactions may go on after the run was interrupted.
+	interruptGrace = 2 * time.Second
 	// progressInterval is the time between two calls of Config.Progress.
 	progressInterval = 200 * time.Millisecond
 	// failurePause is the time that a worker waits after a failed transaction, to spare a cluster that has no majority.
@@ -87,11 +89,15 @@ func (r *run) writeInitial(ctx context.Context) error {
 // work runs the workers until the time or the count is reached, and returns how long that took. Running transactions are finished.
 func (r *run) work(ctx context.Context) time.Duration {
 	start := time.Now()
+	// A cancelled transaction may still commit, and would then write its keys again after cleanUp.
+	txnCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
 	var wg sync.WaitGroup
 	for i := range r.cfg.Clients {
 		w := newWorker(r, i)
 		r.workers = append(r.workers, w)
-		wg.Go(func() { w.work(ctx) })
+		wg.Go(func() { w.work(ctx, txnCtx) })
 	}
 	if r.cfg.Count == 0 {
 		defer time.AfterFunc(r.cfg.Duration, func() { r.stop.Store(true) }).Stop()

@@ -70,10 +70,10 @@ func newWorker(r *run, number int) *worker {
 // errRefused is the error of a step whose transaction was correctly refused, for example because of too little money.
 var errRefused = errors.New("refused")
 
-// work runs transactions until the run ends.
-func (w *worker) work(ctx context.Context) {
+// work runs transactions until the run or ctx ends. Only txnCtx cancels one that has begun.
+func (w *worker) work(ctx, txnCtx context.Context) {
 	for w.run.next(ctx) {
-		stepCtx, cancel := context.WithTimeout(ctx, txnTimeout)
+		stepCtx, cancel := context.WithTimeout(txnCtx, txnTimeout)
 		err := w.run.business.step(stepCtx, w)
 		cancel()
 		w.count(ctx, err)
