@@ -115,14 +115,14 @@ func (m *Monitor) Local(ctx context.Context) Local {
 	if len(voters[ring.MetaPartition]) == 0 {
 		voters[ring.MetaPartition] = replica.Nodes(s.MetaVoters)
 	}
-	l.MetadataQuorumless = !hasQuorum(voters[ring.MetaPartition], up)
+	l.MetadataQuorumless = !replica.HasQuorum(voters[ring.MetaPartition], up)
 	low := m.lowDisk()
 	for p, target := range s.Placement {
 		id := ring.PartitionID(p)
 		if voters[id] == nil { // without a replica here they are not known, but where they belong
 			voters[id] = replica.Nodes(target)
 		}
-		quorum := hasQuorum(voters[id], up)
+		quorum := replica.HasQuorum(voters[id], up)
 		if !up[m.cfg.Router.Leader(id)] {
 			l.Leaderless++
 			if !quorum {
@@ -190,15 +190,4 @@ func complete(g *worker.GroupMembers, up map[ring.NodeID]bool) int {
 		}
 	}
 	return n
-}
-
-// hasQuorum reports whether the majority of a group runs.
-func hasQuorum(voters []ring.NodeID, up map[ring.NodeID]bool) bool {
-	running := 0
-	for _, id := range voters {
-		if up[id] {
-			running++
-		}
-	}
-	return 2*running > len(voters)
 }

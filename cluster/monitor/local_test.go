@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -38,7 +39,7 @@ func TestQuorumOfAGroup(t *testing.T) {
 		{"one of three runs", []ring.NodeID{1, 3, 6}, false},
 		{"two of four run", []ring.NodeID{1, 2, 3, 6}, false},
 	} {
-		if got := hasQuorum(tt.voters, up); got != tt.want {
+		if got := replica.HasQuorum(tt.voters, up); got != tt.want {
 			t.Errorf("%s: %t", tt.name, got)
 		}
 	}

@@ -36,3 +36,14 @@ func Nodes(ids []ID) []ring.NodeID {
 func IsOn(ids []ID, node ring.NodeID) bool {
 	return slices.ContainsFunc(ids, func(id ID) bool { return id.Node() == node })
 }
+
+// HasQuorum reports whether the majority of a group runs.
+func HasQuorum(voters []ring.NodeID, up map[ring.NodeID]bool) bool {
+	running := 0
+	for _, id := range voters {
+		if up[id] {
+			running++
+		}
+	}
+	return 2*running > len(voters)
+}

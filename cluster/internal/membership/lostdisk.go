@@ -94,7 +94,7 @@ func groupsOf(
 			return
 		}
 		// A report does not have all voters of the outgoing half of a joint configuration, which is left within moments.
-		if slices.ContainsFunc(reports, func(g worker.GroupMembers) bool { return g.Joint || !majorityRuns(g.Voters, runs) }) {
+		if slices.ContainsFunc(reports, func(g worker.GroupMembers) bool { return g.Joint || !replica.HasQuorum(g.Voters, runs) }) {
 			needing = append(needing, p)
 		} else {
 			others = append(others, p)
@@ -110,16 +110,6 @@ func groupsOf(
 // votes reports whether a node has a vote in a group, if only until a change of its members has ended.
 func votes(g *worker.GroupMembers, id ring.NodeID) bool {
 	return slices.Contains(g.Voters, id) || slices.Contains(g.Outgoing, id)
-}
-
-func majorityRuns(voters []ring.NodeID, runs map[ring.NodeID]bool) bool {
-	running := 0
-	for _, id := range voters {
-		if runs[id] {
-			running++
-		}
-	}
-	return 2*running > len(voters)
 }
 
 // withoutLeader returns the groups whose leaders do not confirm now that a majority follows them. A node counts as alive for some
