@@ -92,10 +92,7 @@ func (n *Node) join() error {
 
 // formAlone makes this node a cluster of one.
 func (n *Node) formAlone() error {
-	a := n.joinRequest()
-	s, err := meta.Bootstrap(uuid.NewString(), n.cfg.Partitions, n.cfg.Replicas, meta.Node{
-		UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Zone: a.Zone, Weight: a.Weight,
-	})
+	s, err := meta.Bootstrap(uuid.NewString(), n.cfg.Partitions, n.cfg.Replicas, n.joinRequest().Node())
 	if err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}

@@ -231,10 +231,7 @@ func newState(s Settings, votes []Reply, clusterID string) (*meta.State, error) 
 	slices.SortFunc(votes, func(a, b Reply) int { return cmp.Compare(a.JoinRequest.Name, b.JoinRequest.Name) })
 	var founders []meta.Node
 	for _, v := range votes {
-		a := v.JoinRequest
-		founders = append(founders, meta.Node{
-			UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Zone: a.Zone, Weight: a.Weight,
-		})
+		founders = append(founders, v.JoinRequest.Node())
 	}
 	return meta.Bootstrap(clusterID, s.Partitions, s.Replicas, founders...)
 }

@@ -62,6 +62,11 @@ type JoinRequest struct {
 	Weight    uint32 `json:"weight"`
 }
 
+// Node returns the member that a asks to be, without an ID and a state.
+func (a JoinRequest) Node() Node {
+	return Node{UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Zone: a.Zone, Weight: a.Weight}
+}
+
 // Admit adds a node, or updates the addresses, zone and weight of a member. If another member has the node's name, the node is
 // refused while that member is alive. If it is dead, the new node replaces it: a machine that returns with an empty disk is a new
 // node with the old name. The caller must check that no group needs the dead member.
@@ -89,8 +94,8 @@ func (s *State) Admit(a JoinRequest, alive func(ring.NodeID) bool) (*State, Node
 		n.State, n.Removing = Left, false
 	}
 	c.LastNode++
-	n := Node{ID: c.LastNode, UUID: a.UUID, Name: a.Name, HTTP: a.HTTP, Peer: a.Peer, Gossip: a.Gossip, Zone: a.Zone, Weight: a.Weight, State: Joining}
-	n.Meta = replica.MakeID(n.ID, c.Epoch+1)
+	n := a.Node()
+	n.ID, n.State, n.Meta = c.LastNode, Joining, replica.MakeID(c.LastNode, c.Epoch+1)
 	c.Nodes = append(c.Nodes, n)
 	next, err := c.updatePlacement()
 	return next, n, err
@@ -115,17 +120,13 @@ func (s *State) update(i int, a JoinRequest) (*State, Node, error) {
 // StartIncarnation assigns the next incarnation to a new process of a node.
 func (s *State) StartIncarnation(id ring.NodeID, instanceID string) (*State, uint64, error) {
 	var incarnation uint64
-	c, err := s.change(id, func(n *Node) bool {
+	c, err := s.change(id, (*State).raiseEpoch, func(n *Node) bool {
 		n.Incarnation++
 		n.InstanceID = instanceID
 		incarnation = n.Incarnation
 		return true
 	})
-	if err != nil {
-		return nil, 0, err
-	}
-	c.Epoch++
-	return c, incarnation, nil
+	return c, incarnation, err
 }
 
 // SetForgotten records that all groups have forgotten the incarnations of a node below first. The current incarnation of a member
@@ -137,48 +138,32 @@ func (s *State) SetForgotten(id ring.NodeID, first uint64) (*State, error) {
 		return nil, fmt.Errorf("%w: %d", ErrUnknownNode, id)
 	}
 	n := &c.Nodes[i]
-	limit := n.Incarnation
-	if n.State == Left {
-		limit++
-	}
 	switch {
-	case first > limit:
+	case first > n.FirstLive():
 		return nil, fmt.Errorf("%w: node %s, %d", ErrAlive, n.Name, first-1)
 	case first <= n.ForgottenBelow:
 		return nil, ErrNoChange
 	}
 	n.ForgottenBelow = first
-	c.Epoch++
-	return c, nil
+	return c.raiseEpoch()
 }
 
 // Activate makes a joining node active. The caller has checked that the node has all its replicas.
 func (s *State) Activate(id ring.NodeID) (*State, error) {
-	c, err := s.change(id, func(n *Node) bool {
-		ok := n.State == Joining
-		if ok {
-			n.State = Active
-		}
-		return ok
+	return s.change(id, (*State).raiseEpoch, func(n *Node) bool {
+		was := n.State
+		n.State = Active
+		return was == Joining
 	})
-	if err != nil {
-		return nil, err
-	}
-	c.Epoch++
-	return c, nil
 }
 
 // SetDown marks a node as down or up. The replicas of a node that is down are placed on other nodes.
 func (s *State) SetDown(id ring.NodeID, down bool) (*State, error) {
-	c, err := s.change(id, func(n *Node) bool {
+	return s.change(id, (*State).updatePlacement, func(n *Node) bool {
 		ok := n.Down != down
 		n.Down = down
 		return ok
 	})
-	if err != nil {
-		return nil, err
-	}
-	return c.updatePlacement()
 }
 
 // SpreadMetaVoters spreads the voters of the metadata group over the zones. Every change of the placement does that too, but not in
@@ -189,8 +174,7 @@ func (s *State) SpreadMetaVoters() (*State, error) {
 	if slices.Equal(slices.Sorted(slices.Values(c.MetaVoters)), slices.Sorted(slices.Values(s.MetaVoters))) {
 		return nil, ErrNoChange
 	}
-	c.Epoch++
-	return c, nil
+	return c.raiseEpoch()
 }
 
 // Drain moves all replicas off a node. It stays a member and serves requests.
@@ -205,57 +189,47 @@ func (s *State) Remove(id ring.NodeID) (*State, error) {
 }
 
 func (s *State) drain(id ring.NodeID, remove bool) (*State, error) {
-	c, err := s.change(id, func(n *Node) bool {
+	placeOnOthers := func(c *State) (*State, error) {
+		if slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.acceptsReplicas() && !n.Down }) {
+			return c.updatePlacement()
+		}
+		n, _ := c.Node(id)
+		return nil, fmt.Errorf("node %s: %w", n.Name, ErrLastNode)
+	}
+	return s.change(id, placeOnOthers, func(n *Node) bool {
 		changed := n.State != Draining || remove && !n.Removing
 		n.State, n.Removing = Draining, n.Removing || remove
 		return changed
 	})
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range c.Nodes {
-		if n.ID != id && n.acceptsReplicas() && !n.Down {
-			return c.updatePlacement()
-		}
-	}
-	n, _ := s.Node(id)
-	return nil, fmt.Errorf("node %s: %w", n.Name, ErrLastNode)
 }
 
 // Undrain cancels Drain and Remove. The node gets replicas again, like one that has just joined.
 func (s *State) Undrain(id ring.NodeID) (*State, error) {
-	c, err := s.change(id, func(n *Node) bool {
+	return s.change(id, (*State).updatePlacement, func(n *Node) bool {
 		drained := n.State == Draining
-		if drained {
-			n.State, n.Removing = Joining, false
-		}
+		n.State, n.Removing = Joining, false
 		return drained
 	})
-	if err != nil {
-		return nil, err
-	}
-	return c.updatePlacement()
 }
 
 // Leave ends the membership of a node after Remove. The caller has checked that the node has stopped and that no group depends on
 // its replicas.
 func (s *State) Leave(id ring.NodeID) (*State, error) {
-	c, err := s.change(id, func(n *Node) bool {
+	return s.change(id, (*State).updatePlacement, func(n *Node) bool {
 		removing := n.Removing
-		if removing {
-			n.State, n.Removing = Left, false
-		}
+		n.State, n.Removing = Left, false
 		return removing
 	})
-	if err != nil {
-		return nil, err
-	}
-	return c.updatePlacement()
 }
 
-// change returns a copy of s with one member changed by fn. fn returns false if there is nothing to change. The caller must raise
-// the epoch.
-func (s *State) change(id ring.NodeID, fn func(*Node) bool) (*State, error) {
+func (s *State) raiseEpoch() (*State, error) {
+	s.Epoch++
+	return s, nil
+}
+
+// change returns a copy of s with one member changed by fn, and completed by finish, which must raise the epoch. fn returns false if
+// there is nothing to change; then the copy is dropped.
+func (s *State) change(id ring.NodeID, finish func(*State) (*State, error), fn func(*Node) bool) (*State, error) {
 	c := s.clone()
 	i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.ID == id })
 	switch {
@@ -266,5 +240,5 @@ func (s *State) change(id ring.NodeID, fn func(*Node) bool) (*State, error) {
 	case !fn(&c.Nodes[i]):
 		return nil, ErrNoChange
 	}
-	return c, nil
+	return finish(c)
 }

@@ -14,9 +14,7 @@ func (s *State) updatePlacement() (*State, error) {
 	s.Epoch++
 	prev := ring.Placement{Replicas: make([][]ring.NodeID, s.Partitions)}
 	for p, ids := range s.Placement {
-		for _, id := range ids {
-			prev.Replicas[p] = append(prev.Replicas[p], id.Node())
-		}
+		prev.Replicas[p] = replica.Nodes(ids)
 	}
 	next, err := ring.Place(s.Partitions, s.Replicas, s.ringMembers(), prev)
 	if err != nil {

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -17,13 +16,12 @@ type ReplicasStayError struct {
 }
 
 func (e *ReplicasStayError) Error() string {
-	one, down := len(e.Down) == 1, strings.Join(e.Down, ", ")
-	are, it, start := "are", "they", "one of them"
-	if one {
-		are, it, start = "is", "it", "it"
+	are, start, they, them := "are", "one of them", "they", "them"
+	if len(e.Down) == 1 {
+		are, start, they, them = "is", "it", "it", "it"
 	}
 	return fmt.Sprintf("too few other nodes run to take the replicas of node %s: %s %s down. Start %s, or another node, first. If %s won't come back, remove %s",
-		e.Node, down, are, start, it, map[bool]string{true: "it", false: "them"}[one])
+		e.Node, strings.Join(e.Down, ", "), are, start, they, them)
 }
 
 // Is makes errors.Is(err, ErrLastNode) hold.
@@ -73,10 +71,7 @@ func (s *State) replaces(was *State, id ring.NodeID, alive func(ring.NodeID) boo
 // waits reports whether a group with a replica on the node id keeps it: a new replica belongs on a node that is down, or no majority of the
 // new members runs. See replica.NextAction.
 func waits(was, target []replica.ID, id ring.NodeID, alive func(ring.NodeID) bool) bool {
-	holds := func(ids []replica.ID, node ring.NodeID) bool {
-		return slices.ContainsFunc(ids, func(r replica.ID) bool { return r.Node() == node })
-	}
-	if !holds(was, id) {
+	if !replica.IsOn(was, id) {
 		return false
 	}
 	running := 0
@@ -84,7 +79,7 @@ func waits(was, target []replica.ID, id ring.NodeID, alive func(ring.NodeID) boo
 		switch {
 		case alive(r.Node()):
 			running++
-		case !holds(was, r.Node()):
+		case !replica.IsOn(was, r.Node()):
 			return true
 		}
 	}

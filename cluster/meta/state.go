@@ -62,6 +62,9 @@ type Node struct {
 	ForgottenBelow uint64 `json:"swept,omitempty"`
 }
 
+// FirstLive is the first incarnation that may still begin transactions: the present one, or the next of a node that left.
+func (n *Node) FirstLive() uint64 { return n.Incarnation + uint64(oneIf(n.State == Left)) }
+
 // State describes the members and the placement. It is immutable: changes return a new State.
 type State struct {
 	ClusterID  string         `json:"cluster_id"`

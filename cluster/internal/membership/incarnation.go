@@ -165,11 +165,7 @@ func IncarnationsOf(s *meta.State) ([]Incarnations, error) {
 	}
 	out := make([]Incarnations, 0, len(s.Nodes))
 	for _, m := range s.Nodes {
-		in := Incarnations{Node: m.ID, Live: m.Incarnation, ForgottenBelow: max(1, m.ForgottenBelow)}
-		if m.State == meta.Left {
-			in.Live++
-		}
-		out = append(out, in)
+		out = append(out, Incarnations{Node: m.ID, Live: m.FirstLive(), ForgottenBelow: max(1, m.ForgottenBelow)})
 	}
 	return out, nil
 }
