@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -110,20 +111,20 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.given.partitions, c.given.replicas = c.Partitions, c.Replicas
-	setDefault(&c.Partitions, 64)
-	setDefault(&c.Replicas, 3)
-	setDefault(&c.Weight, 1)
-	setDefault(&c.DeadAfter, 5*time.Minute)
-	setDefault(&c.MinFreeBytes, 512<<20)
-	setDefault(&c.RaftLogBytes, 256<<20)
-	setDefault(&c.CopyBytesPerSecond, 32<<20)
-	setDefault(&c.ScrubInterval, 24*time.Hour)
-	setDefault(&c.Version, "unknown")
-	setDefault(&c.UpgradeWait, time.Hour)
-	setDefault(&c.Tick, 100*time.Millisecond)
-	setDefault(&c.ElectionTicks, 15)
-	setDefault(&c.HeartbeatTicks, 5)
-	setDefault(&c.stallTimeout, 30*time.Second)
+	c.Partitions = cmp.Or(c.Partitions, 64)
+	c.Replicas = cmp.Or(c.Replicas, 3)
+	c.Weight = cmp.Or(c.Weight, 1)
+	c.DeadAfter = cmp.Or(c.DeadAfter, 5*time.Minute)
+	c.MinFreeBytes = cmp.Or(c.MinFreeBytes, 512<<20)
+	c.RaftLogBytes = cmp.Or(c.RaftLogBytes, 256<<20)
+	c.CopyBytesPerSecond = cmp.Or(c.CopyBytesPerSecond, 32<<20)
+	c.ScrubInterval = cmp.Or(c.ScrubInterval, 24*time.Hour)
+	c.Version = cmp.Or(c.Version, "unknown")
+	c.UpgradeWait = cmp.Or(c.UpgradeWait, time.Hour)
+	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 15)
+	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 5)
+	c.stallTimeout = cmp.Or(c.stallTimeout, 30*time.Second)
 	parts := machine.PartsOf(c.Machine)
 	if parts.FreeBytes != nil {
 		c.freeBytes = parts.FreeBytes
@@ -131,9 +132,7 @@ func (c Config) withDefaults() Config {
 	if network.SocketsOf(parts.Network) != nil {
 		c.dial = network.Dialer(parts.Network, net.Dialer{})
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c
 }
 
@@ -186,13 +185,6 @@ func (c Config) validate() error {
 	return formation.CheckExpect(c.Expect, c.Join, c.reachable(c.Gossip))
 }
 
-func setDefault[T comparable](p *T, value T) {
-	var zero T
-	if *p == zero {
-		*p = value
-	}
-}
-
 // CheckExpect checks Config.Expect against Config.Join and this node's own gossip address, which counts as one of them.
 func CheckExpect(expect int, join []string, own string) error {
 	return formation.CheckExpect(expect, join, own)
@@ -210,10 +202,7 @@ func (c Config) reachable(addr string) string {
 // reachableHTTP is HTTP with the advertised host where the API is bound to all addresses.
 func (c Config) reachableHTTP() string {
 	host, _, err := net.SplitHostPort(c.HTTP)
-	if err != nil {
-		return c.HTTP
-	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
 		return c.reachable(c.HTTP)
 	}
 	return c.HTTP

@@ -161,10 +161,7 @@ func (n *Node) gossipMeta() gossip.Meta {
 	id := n.proc.Identity()
 	m := gossip.Meta{Node: id.Node, HTTP: n.cfg.reachableHTTP(), Peer: n.peerAddr(), Name: id.Name}
 	m.LowDisk, m.FullDisk = n.space.Usage() > worker.Normal, n.space.Usage() == worker.Full
-	m.UUID = membership.GossipUUID(id.UUID)
-	if id.ClusterID != "" {
-		m.Cluster = membership.GossipUUID(id.ClusterID)
-	}
+	m.UUID, m.Cluster = membership.GossipUUID(id.UUID), membership.GossipUUID(id.ClusterID)
 	if n.cfg.Security != nil {
 		m.Security = n.cfg.Security()
 	}
@@ -176,12 +173,9 @@ func (n *Node) gossipMeta() gossip.Meta {
 
 // gossipAddr is this node's gossip address as --join would name it.
 func (n *Node) gossipAddr() string {
-	_, port, err := net.SplitHostPort(n.gossip.Addr())
-	if err != nil {
-		return n.gossip.Addr()
-	}
-	host, _, err := net.SplitHostPort(n.cfg.Gossip)
-	if err != nil {
+	_, port, badPort := net.SplitHostPort(n.gossip.Addr())
+	host, _, badHost := net.SplitHostPort(n.cfg.Gossip)
+	if badPort != nil || badHost != nil {
 		return n.gossip.Addr()
 	}
 	return n.cfg.reachable(net.JoinHostPort(host, port))

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/machine"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -73,13 +74,8 @@ func (n *Node) transferLeaderships() {
 	ctx, cancel := context.WithTimeout(n.ctx, transferTimeout)
 	defer cancel()
 	for left := 1; left > 0; {
-		if n.executor.Wait(ctx, func(w *worker.Worker) { left = w.TransferLeaderships() }) != nil {
+		if n.executor.Wait(ctx, func(w *worker.Worker) { left = w.TransferLeaderships() }) != nil || !routine.Sleep(ctx, transferPoll) {
 			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(transferPoll):
 		}
 	}
 }

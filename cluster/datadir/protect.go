@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,9 +19,7 @@ func Protect(dir string) error {
 	for _, e := range entries {
 		switch {
 		case isOwn(e.Name()):
-			if failed := protectAll(filepath.Join(dir, e.Name())); err == nil {
-				err = failed
-			}
+			err = cmp.Or(err, protectAll(filepath.Join(dir, e.Name())))
 		case e.Name() != "lost+found":
 			dedicated = false
 		}

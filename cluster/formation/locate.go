@@ -29,11 +29,7 @@ func CheckExpect(expect int, join []string, own string) error {
 	return err
 }
 
-func distinct(addrs []string) []string {
-	addrs = slices.Clone(addrs)
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
-}
+func distinct(addrs []string) []string { return slices.Compact(slices.Sorted(slices.Values(addrs))) }
 
 // hasName reports whether an address has a host name rather than an IP address.
 func hasName(addr string) bool {

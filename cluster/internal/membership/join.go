@@ -82,7 +82,7 @@ func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.St
 		if s := j.cfg.Formation.Step(ctx); s != nil {
 			return nil, s, nil
 		}
-		var refused *refusedJoinError
+		var denied *denial
 		resp, err := j.askAll(ctx)
 		if err == nil && resp.isNewFounder() {
 			if founderSince = cmp.Or(founderSince, time.Now()); time.Since(founderSince) < firstStateTimeout {
@@ -94,7 +94,7 @@ func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.St
 			return resp, nil, nil
 		case ctx.Err() != nil:
 			return nil, nil, nil //nolint:nilerr // the node stops; that is no failure to join
-		case !errors.As(err, &refused):
+		case !errors.As(err, &denied) || denied.postponed:
 			refusedSince = time.Time{}
 		case refusedSince.IsZero():
 			refusedSince = time.Now()
@@ -122,9 +122,9 @@ type joinWarning struct {
 
 // warn logs why this node is not admitted: every joinWarnInterval, and at once if other groups than before need its former disk.
 func (j *Joiner) warn(err error, last *joinWarning) {
-	var waits *postponedJoinError
+	var denied *denial
 	switch due := time.Since(last.at) > joinWarnInterval; {
-	case errors.As(err, &waits) && (due || last.reason != waits.reason):
+	case errors.As(err, &denied) && denied.postponed && (due || last.reason != denied.reason):
 		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster needs its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
 	case due && (j.cfg.Expect == 0 || j.cfg.Formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
 		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
@@ -143,15 +143,13 @@ func (j *Joiner) NotMember() error {
 	return fmt.Errorf("%w: waiting to be admitted (--join %v)", router.ErrNotMember, j.cfg.Join)
 }
 
-// refusedJoinError is a member's refusal.
-type refusedJoinError struct{ reason string }
+// denial is a member's decision not to admit this node: for good, or while the cluster needs its former disk (diskNeededError).
+type denial struct {
+	reason    string
+	postponed bool
+}
 
-func (e *refusedJoinError) Error() string { return "refused: " + e.reason }
-
-// postponedJoinError is a member's diskNeededError.
-type postponedJoinError struct{ reason string }
-
-func (e *postponedJoinError) Error() string { return e.reason }
+func (e *denial) Error() string { return e.reason }
 
 // askAll asks one member after the other until one decides. Its refusal counts: the next member may know less.
 func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
@@ -162,7 +160,7 @@ func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
 		}
 		var resp *Admission
 		resp, err = j.ask(ctx, m.Peer)
-		if err == nil || errors.As(err, new(*refusedJoinError)) || errors.As(err, new(*postponedJoinError)) {
+		if err == nil || errors.As(err, new(*denial)) {
 			return resp, err
 		}
 	}
@@ -201,9 +199,9 @@ func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
 		}
 		return &admitted, nil
 	case http.StatusConflict:
-		return nil, &refusedJoinError{string(bytes.TrimSpace(b))}
+		return nil, &denial{reason: "refused: " + string(bytes.TrimSpace(b))}
 	case http.StatusLocked:
-		return nil, &postponedJoinError{string(bytes.TrimSpace(b))}
+		return nil, &denial{reason: string(bytes.TrimSpace(b)), postponed: true}
 	}
 	return nil, fmt.Errorf("%s: %s: %s", peer, resp.Status, bytes.TrimSpace(b))
 }

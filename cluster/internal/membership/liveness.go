@@ -79,7 +79,7 @@ func isOtherMember(id *datadir.Identity, m *gossip.Member) bool {
 	return m.Alive && m.Node != 0 && m.Node != id.Node && m.Cluster == GossipUUID(id.ClusterID)
 }
 
-// GossipUUID returns a UUID as gossip has it. A malformed one matches no cluster and no node.
+// GossipUUID returns a UUID as gossip has it. An empty or malformed one is zero, which matches no cluster and no node.
 func GossipUUID(s string) [16]byte {
 	id, err := uuid.Parse(s)
 	if err != nil {
