@@ -166,17 +166,6 @@ func (s *State) SetDown(id ring.NodeID, down bool) (*State, error) {
 	})
 }
 
-// SpreadMetaVoters spreads the voters of the metadata group over the zones. Every change of the placement does that too, but not in
-// released builds. Those keep the voters that are up, so they do not undo it. It returns ErrNoChange if the voters are spread.
-func (s *State) SpreadMetaVoters() (*State, error) {
-	c := s.clone()
-	c.placeMeta()
-	if slices.Equal(slices.Sorted(slices.Values(c.MetaVoters)), slices.Sorted(slices.Values(s.MetaVoters))) {
-		return nil, ErrNoChange
-	}
-	return c.raiseEpoch()
-}
-
 // Drain moves all replicas off a node. It stays a member and serves requests.
 func (s *State) Drain(id ring.NodeID) (*State, error) { return s.drain(id, false) }
 

@@ -159,14 +159,6 @@ func (c *Controller) setDown(ctx context.Context, m meta.Node, down bool) {
 	c.change(ctx, "rebalance replicas", func(s *meta.State) (*meta.State, error) { return s.SetDown(m.ID, down) })
 }
 
-// spreadMetaVoters corrects voters of the metadata group that a released build has chosen.
-func (c *Controller) spreadMetaVoters(ctx context.Context, s *meta.State) {
-	if _, err := s.SpreadMetaVoters(); err == nil {
-		c.Logger.Info("spreading the voters of the metadata group over the zones")
-		c.change(ctx, "spread metadata voters", (*meta.State).SpreadMetaVoters)
-	}
-}
-
 // FinishRemove ends the membership of a node that was removed and has stopped, once no partition has a replica on it and
 // it has no vote in the metadata group. So a dead node that a group still needs stays a member, and can come back.
 func (c *Controller) FinishRemove(ctx context.Context, s *meta.State, m meta.Node) {
