@@ -231,13 +231,14 @@ var layers = []layer{
 	{
 		pkg: "cluster",
 		deps: []string{
-			"internal/feature", "internal/metric", "internal/budget", "internal/network", "ring", "storage/engine", "storage/command",
-			"storage/layout", "storage/filelock", "storage/raftlog", "storage/badgerdb", "storage/writeback", "storage/changelog",
-			"internal/machine", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica", "cluster/meta",
-			"cluster/bootstrap", "cluster/watch", "cluster/internal/leaders", "cluster/worker", "cluster/datadir", "cluster/diskspace",
-			"cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor", "cluster/internal/keys",
-			"cluster/internal/backups", "cluster/history", "cluster/selfcheck", "cluster/health", "cluster/monitor",
-			"cluster/internal/balancer", "cluster/internal/local", "cluster/internal/membership", "cluster/internal/upkeep",
+			"internal/feature", "internal/routine", "internal/metric", "internal/budget", "internal/network", "ring", "storage/engine",
+			"storage/command", "storage/layout", "storage/filelock", "storage/raftlog", "storage/badgerdb", "storage/writeback",
+			"storage/changelog", "internal/machine", "cluster/wire", "cluster/gossip", "cluster/transport", "cluster/replica",
+			"cluster/meta", "cluster/bootstrap", "cluster/watch", "cluster/internal/leaders", "cluster/worker", "cluster/datadir",
+			"cluster/diskspace", "cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
+			"cluster/internal/keys", "cluster/internal/backups", "cluster/history", "cluster/selfcheck", "cluster/health",
+			"cluster/monitor", "cluster/internal/balancer", "cluster/internal/local", "cluster/internal/membership",
+			"cluster/internal/upkeep",
 		},
 		tests: []string{
 			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
