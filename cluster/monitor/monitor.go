@@ -6,9 +6,7 @@ package monitor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -89,7 +87,7 @@ type Monitor struct {
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, since: make(map[string]time.Time)}
 	cfg.Router.SetMajority(m.HasMajority)
-	m.method = router.Register(cfg.Router, router.NumberReport, encodeQuery, decodeQuery, encodeReport, decodeReport, m.report)
+	m.method = router.RegisterJSON(cfg.Router, router.NumberReport, m.report)
 	return m
 }
 
@@ -125,37 +123,11 @@ type report struct {
 	DataBytes int64             `json:"data_bytes,omitempty"`
 }
 
-func encodeQuery(p ring.PartitionID, q query) []byte {
-	return append(router.AppendPartition(nil, p), mustEncode(q)...)
-}
-
-func decodeQuery(b []byte) (q query, err error) {
-	if json.Unmarshal(b, &q) != nil || q.Steps < 0 || q.Steps > history.Steps {
-		return query{}, router.ErrMalformed
-	}
-	return q, nil
-}
-
-func encodeReport(r report) []byte { return mustEncode(r) }
-
-func decodeReport(b []byte) (r report, err error) {
-	if err := json.Unmarshal(b, &r); err != nil {
-		return report{}, fmt.Errorf("%w: %w", router.ErrMalformed, err)
-	}
-	return r, nil
-}
-
-// mustEncode encodes a value that always has a JSON form.
-func mustEncode(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("encode for another node: " + err.Error())
-	}
-	return b
-}
-
 // report answers a query about this node.
 func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (report, error) {
+	if q.Steps < 0 || q.Steps > history.Steps {
+		return report{}, router.ErrMalformed
+	}
 	r := report{Version: m.cfg.Version}
 	if q.Steps > 0 {
 		r.Samples = m.cfg.Recorder.Until(q.End, q.Steps)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -27,10 +28,8 @@ func (r *Router) Announce(ctx context.Context, leading func() []wire.Leader) {
 			return
 		case <-ticker.C:
 		case <-r.changed:
-			select {
-			case <-ctx.Done():
+			if !routine.Sleep(ctx, announceDelay) {
 				return
-			case <-time.After(announceDelay):
 			}
 		}
 		if led := leading(); len(led) > 0 {

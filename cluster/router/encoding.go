@@ -2,6 +2,8 @@ package router
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/ringkv/ringkv/ring"
@@ -39,4 +41,30 @@ func RegisterCommand(
 		func(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
 			return apply(ctx, p, slices.Clone(cmd))
 		})
+}
+
+// RegisterJSON is Register for a method whose request and response travel as JSON.
+func RegisterJSON[Req, Resp any](
+	r *Router, number Number, local func(ctx context.Context, p ring.PartitionID, req Req) (Resp, error),
+) Method[Req, Resp] {
+	return Register(r, number, EncodeJSON[Req], DecodeJSON[Req], mustMarshal[Resp], DecodeJSON[Resp], local)
+}
+
+// EncodeJSON encodes a request as JSON. All values of its type must have a JSON form.
+func EncodeJSON[T any](p ring.PartitionID, v T) []byte { return EncodeBytes(p, mustMarshal(v)) }
+
+func mustMarshal[T any](v T) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic("encode for another node: " + err.Error())
+	}
+	return b
+}
+
+// DecodeJSON decodes a request or a response. Error: ErrMalformed.
+func DecodeJSON[T any](b []byte) (v T, err error) {
+	if err := json.Unmarshal(b, &v); err != nil {
+		return *new(T), fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	return v, nil
 }

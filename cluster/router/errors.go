@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -54,33 +55,39 @@ const (
 	statusCorrupt    uint8 = 13 // body: the reason; released builds take it for statusFailed
 )
 
+// wireError is an error that travels as a status without a body.
+type wireError struct {
+	status uint8
+	err    error
+}
+
+// wireErrors lists them. The first match counts, in both directions.
+func wireErrors() []wireError {
+	return []wireError{
+		{statusDropped, replica.ErrDropped}, {statusDropped, ErrNotMember}, {statusDropped, ErrClosed},
+		{statusNotFound, engine.ErrNotFound},
+		{statusOverloaded, ErrOverloaded}, {statusOverloaded, budget.ErrExhausted},
+		{statusDiskFull, diskspace.ErrFull},
+		{statusLocked, worker.ErrLocked},
+		{statusTooLarge, engine.ErrTooLarge},
+		{statusSuperseded, worker.ErrSuperseded},
+		{statusRestoring, worker.ErrRestoring},
+		{statusMalformed, ErrMalformed},
+		{statusUnknown, replica.ErrOutcomeUnknown}, {statusUnknown, context.DeadlineExceeded}, {statusUnknown, context.Canceled},
+	}
+}
+
 // EncodeError encodes the error of a request for the node that sent it.
 func EncodeError(err error) (status uint8, body []byte) {
-	var notLeader *replica.NotLeaderError
-	switch {
-	case errors.As(err, &notLeader):
+	if notLeader, ok := errors.AsType[*replica.NotLeaderError](err); ok {
 		return statusNotLeader, binary.BigEndian.AppendUint32(nil, uint32(notLeader.Leader.Node()))
-	case errors.Is(err, replica.ErrDropped), errors.Is(err, ErrNotMember), errors.Is(err, ErrClosed):
-		return statusDropped, nil
-	case errors.Is(err, engine.ErrNotFound):
-		return statusNotFound, nil
-	case errors.Is(err, ErrOverloaded), errors.Is(err, budget.ErrExhausted):
-		return statusOverloaded, nil
-	case errors.Is(err, diskspace.ErrFull):
-		return statusDiskFull, nil
-	case errors.Is(err, worker.ErrLocked):
-		return statusLocked, nil
-	case errors.Is(err, engine.ErrTooLarge):
-		return statusTooLarge, nil
-	case errors.Is(err, worker.ErrSuperseded):
-		return statusSuperseded, nil
-	case errors.Is(err, worker.ErrRestoring):
-		return statusRestoring, nil
-	case errors.Is(err, ErrMalformed):
-		return statusMalformed, nil
-	case errors.Is(err, replica.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return statusUnknown, nil
-	case errors.Is(err, engine.ErrCorrupt):
+	}
+	for _, w := range wireErrors() {
+		if errors.Is(err, w.err) {
+			return w.status, nil
+		}
+	}
+	if errors.Is(err, engine.ErrCorrupt) {
 		return statusCorrupt, []byte(err.Error())
 	}
 	return statusFailed, []byte(err.Error())
@@ -100,28 +107,13 @@ func DecodeError(p ring.PartitionID, err error) error {
 			e.Leader = replica.MakeID(ring.NodeID(binary.BigEndian.Uint32(s.Body)), 0)
 		}
 		return e
-	case statusDropped:
-		return replica.ErrDropped
-	case statusUnknown:
-		return replica.ErrOutcomeUnknown
-	case statusNotFound:
-		return engine.ErrNotFound
-	case statusOverloaded:
-		return ErrOverloaded
-	case statusDiskFull:
-		return diskspace.ErrFull
-	case statusLocked:
-		return worker.ErrLocked
-	case statusTooLarge:
-		return engine.ErrTooLarge
-	case statusSuperseded:
-		return worker.ErrSuperseded
-	case statusRestoring:
-		return worker.ErrRestoring
-	case statusMalformed:
-		return ErrMalformed
 	case statusCorrupt:
 		return engine.Corruptf("on another node: %s", s.Body)
+	}
+	for _, w := range wireErrors() {
+		if w.status == s.Status {
+			return w.err
+		}
 	}
 	return fmt.Errorf("answer of another node: status %d: %s", s.Status, s.Body)
 }
@@ -129,27 +121,27 @@ func DecodeError(p ring.PartitionID, err error) error {
 // NotApplied reports whether an attempt that ended with err certainly had no effect.
 func NotApplied(err error) bool {
 	var notLeader *replica.NotLeaderError
-	for _, known := range []error{
-		replica.ErrDropped, worker.ErrLocked, ErrNotMember, ErrOverloaded, diskspace.ErrFull, ErrClosed, ErrMalformed,
-		worker.ErrRestoring, engine.ErrCorrupt,
-	} {
-		if errors.Is(err, known) {
-			return true
-		}
-	}
-	return errors.As(err, &notLeader) || transport.Unsent(err)
+	return refused(err) || isAny(err, replica.ErrDropped, ErrNotMember, ErrMalformed) || errors.As(err, &notLeader) || transport.Unsent(err)
+}
+
+// refused reports whether a node has refused a write for a reason that its client should hear.
+func refused(err error) bool {
+	return isAny(err, diskspace.ErrFull, ErrOverloaded, worker.ErrLocked, ErrClosed, worker.ErrRestoring, engine.ErrCorrupt)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // WriteError turns an error of Route into one for the caller of a write. ErrUnavailable, ErrOverloaded, ErrClosed, a full disk,
 // damage and a locked key say that the write had no effect and never will have. Everything else is ErrUnknownOutcome.
 func WriteError(err error) error {
 	switch {
-	case err == nil, errors.Is(err, diskspace.ErrFull), errors.Is(err, ErrOverloaded), errors.Is(err, worker.ErrLocked), errors.Is(err, ErrClosed),
-		errors.Is(err, worker.ErrRestoring), errors.Is(err, engine.ErrCorrupt):
+	case err == nil, refused(err):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)
-	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrMalformed), errors.Is(err, transport.ErrClosed), errors.Is(err, transport.ErrTooLarge):
+	case isAny(err, ErrNoLeader, ErrMalformed, transport.ErrClosed, transport.ErrTooLarge):
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
@@ -161,9 +153,8 @@ func UnknownOutcome(err error) error { return fmt.Errorf("%w: %v", ErrUnknownOut
 // ReadError turns an error of Route into one for the caller of a read, which has no effect in any case.
 func ReadError(err error) error {
 	switch {
-	case err == nil, errors.Is(err, engine.ErrNotFound), errors.Is(err, ErrOverloaded), errors.Is(err, worker.ErrLocked),
-		errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrTooLarge), errors.Is(err, worker.ErrRestoring),
-		errors.Is(err, budget.ErrExhausted), errors.Is(err, budget.ErrTooLarge):
+	case err == nil, isAny(err, engine.ErrNotFound, ErrOverloaded, worker.ErrLocked, engine.ErrCorrupt, engine.ErrTooLarge,
+		worker.ErrRestoring, budget.ErrExhausted, budget.ErrTooLarge):
 		return err
 	case errors.Is(err, transport.ErrOverloaded):
 		return fmt.Errorf("%w: %w", ErrOverloaded, err)

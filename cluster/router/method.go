@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringkv/ringkv/ring"
 )
@@ -101,16 +102,12 @@ func CallNode[Req, Resp any](ctx context.Context, r *Router, to ring.NodeID, m *
 
 // Call executes a request on the leader of p, or with Options.Stale on any replica. Each attempt encodes the request anew, since
 // the worker changes commands in place. Errors are those of Route.
-func Call[Req, Resp any](ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, o Options, req Req) (resp Resp, err error) {
-	err = r.Route(ctx, p, o, func(ctx context.Context, to ring.NodeID) (err error) {
-		resp, err = CallNode(ctx, r, to, m, p, req)
-		return err
-	})
-	return resp, err
+func Call[Req, Resp any](ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, o Options, req Req) (Resp, error) {
+	return Read(ctx, r, m, p, o, req, nil)
 }
 
 // Read is Call for a request whose response needs memory. This node's replicas take that before they read. If another node has answered,
-// Read calls admit, and drops the response after an error.
+// Read calls admit unless that is nil, and drops the response after an error.
 func Read[Req, Resp any](
 	ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, o Options, req Req, admit func(Resp) error,
 ) (resp Resp, err error) {
@@ -120,7 +117,7 @@ func Read[Req, Resp any](
 		resp, err = CallNode(ctx, r, to, m, p, req)
 		return err
 	})
-	if err == nil && from != r.self() {
+	if err == nil && admit != nil && from != r.self() {
 		err = admit(resp)
 	}
 	if err != nil {
@@ -128,4 +125,20 @@ func Read[Req, Resp any](
 		return none, err
 	}
 	return resp, nil
+}
+
+// Repeat executes a write that may be applied twice on the leader of p. repeated reports whether an attempt without an answer may have
+// had an effect. If so, any error is an ErrUnknownOutcome. Otherwise errors are those of WriteError.
+func Repeat[Req, Resp any](
+	ctx context.Context, r *Router, m *Method[Req, Resp], p ring.PartitionID, req Req,
+) (resp Resp, repeated bool, err error) {
+	err = WriteError(r.Route(ctx, p, Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) (err error) {
+		resp, err = CallNode(ctx, r, to, m, p, req)
+		repeated = repeated || err != nil && !NotApplied(err)
+		return err
+	}))
+	if err != nil && repeated && !errors.Is(err, ErrUnknownOutcome) {
+		err = UnknownOutcome(err)
+	}
+	return resp, repeated, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -54,13 +55,11 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 		case !o.Patient && !o.Stale && time.Since(begin) > patience && r.lostMajority(p):
 			return fmt.Errorf("%w: partition %d: %w", ErrNoLeader, p, ErrNoMajority)
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, pause/2+rand.N(pause/2)) {
 			if r.lostMajority(p) {
 				return fmt.Errorf("%w: partition %d: %w", ErrNoLeader, p, ErrNoMajority)
 			}
 			return fmt.Errorf("%w: partition %d: after %d attempts, the last: %w", ErrNoLeader, p, attempt+1, err)
-		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 		pause = min(2*pause, MaxPause)
 	}

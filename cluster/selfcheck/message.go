@@ -2,11 +2,8 @@ package selfcheck
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"github.com/ringkv/ringkv/cluster/replicacheck"
-	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -36,33 +33,4 @@ func (c *Checker) answer(ctx context.Context, p ring.PartitionID, q question) (a
 		return answer{}, nil
 	}
 	return c.hashOf(ctx, p, q.Index), nil
-}
-
-func encodeQuestion(p ring.PartitionID, q question) []byte {
-	return append(router.AppendPartition(nil, p), mustEncode(q)...)
-}
-
-func decodeQuestion(b []byte) (q question, err error) {
-	if json.Unmarshal(b, &q) != nil {
-		err = router.ErrMalformed
-	}
-	return q, err
-}
-
-func encodeAnswer(a answer) []byte { return mustEncode(a) }
-
-func decodeAnswer(b []byte) (a answer, err error) {
-	if err := json.Unmarshal(b, &a); err != nil {
-		return answer{}, fmt.Errorf("%w: %w", router.ErrMalformed, err)
-	}
-	return a, nil
-}
-
-// mustEncode encodes a value that always has a JSON form.
-func mustEncode(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic("encode for another node: " + err.Error())
-	}
-	return b
 }

@@ -70,7 +70,7 @@ func New(cfg Config) *Checker {
 		hashes: make(map[ring.PartitionID]*replicaHash), outcomes: make(map[ring.PartitionID]*knownOutcome),
 		replaced: make(map[ring.PartitionID]time.Time),
 	}
-	c.method = router.Register(cfg.Router, router.NumberReplicaCheck, encodeQuestion, decodeQuestion, encodeAnswer, decodeAnswer, c.answer)
+	c.method = router.RegisterJSON(cfg.Router, router.NumberReplicaCheck, c.answer)
 	return c
 }
 

@@ -139,7 +139,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/router",
 		deps: []string{
-			"internal/budget", "internal/feature", "ring", "storage/engine", "storage/command", "cluster/wire", "cluster/transport", "cluster/replica",
+			"internal/budget", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "cluster/wire", "cluster/transport", "cluster/replica",
 			"cluster/meta", "cluster/worker", "cluster/diskspace",
 		},
 	},
