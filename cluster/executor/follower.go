@@ -19,12 +19,10 @@ import (
 func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (v engine.View, clock command.Millis, ok bool) {
 	r := e.newRequest(p, worker.Read)
 	r.confirmOnly, r.follower = true, true
-	if e.run(ctx, r) != nil {
-		return nil, 0, false
-	}
-	replica, index, clock := r.replica, r.index, r.clock
-	e.release(r)
-	if replica.progress == nil || !replica.progress.Reached(index) {
+	var replica replicaState
+	var index uint64
+	err := e.run(ctx, r, func() { replica, index, clock = r.replica, r.index, r.clock })
+	if err != nil || replica.progress == nil || !replica.progress.Reached(index) {
 		return nil, 0, false
 	}
 	since, free := replica.locks.Check(keys)

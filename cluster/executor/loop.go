@@ -128,7 +128,7 @@ func (l *loop) run(ctx context.Context) (err error) {
 
 func (l *loop) resume() {
 	l.paused.Store(false)
-	l.signal()
+	signal(l.wake)
 }
 
 // end syncs the worker if the node was closed. A node that has failed must not write to its disk.
@@ -183,9 +183,10 @@ func (l *loop) close() {
 	l.worker.Close()
 }
 
-func (l *loop) signal() {
+// signal puts a token into a channel of capacity 1 unless there is one. It does not block.
+func signal(wake chan struct{}) {
 	select {
-	case l.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
@@ -203,7 +204,7 @@ func (l *loop) submit(op *worker.Op) error {
 	}
 	l.in.ops = append(l.in.ops, op)
 	l.mu.Unlock()
-	l.signal()
+	signal(l.wake)
 	return nil
 }
 
@@ -237,7 +238,7 @@ func (l *loop) deliver(batch []wire.RaftMessage) {
 	l.in.messages = append(l.in.messages, batch...)
 	l.in.bytes += size
 	l.mu.Unlock()
-	l.signal()
+	signal(l.wake)
 }
 
 // entryBytes is the size of the entries that a message appends. The one that a heartbeat or a response names does not count.
@@ -260,7 +261,7 @@ func (l *loop) do(fn func(*worker.Worker)) bool {
 	}
 	l.in.funcs = append(l.in.funcs, fn)
 	l.mu.Unlock()
-	l.signal()
+	signal(l.wake)
 	return true
 }
 

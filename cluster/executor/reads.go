@@ -233,21 +233,20 @@ func (r *reads) begin(q *request) error {
 		r.mu.Unlock()
 		return router.ErrOverloaded
 	case q.follower && !r.beginAsFollower(p, q):
-		wake := r.startTicking() // a leader that was silent is asked again after some ticks
+		r.startTicking() // a leader that was silent is asked again after some ticks
 		r.mu.Unlock()
-		wake()
 		return readindex.ErrUnconfirmed
 	case !q.follower && !r.index.Read(p, q):
 		r.mu.Unlock()
 		// If the router names this node, the worker is about to publish that it leads. The caller then tries again.
 		return &replica.NotLeaderError{Partition: p, Leader: replica.MakeID(r.router.Leader(p), 0)}
 	}
-	wake, ask := r.startTicking(), !r.asking
+	r.startTicking()
+	ask := !r.asking
 	r.asking = true
 	e := r.take()
 	r.mu.Unlock()
 	r.carryOut(e)
-	wake()
 	if ask {
 		runtime.Gosched() // lets other reads share the question
 		r.change(func() { r.asking = false })
@@ -255,17 +254,11 @@ func (r *reads) begin(q *request) error {
 	return nil
 }
 
-// startTicking makes run tick. The caller must hold mu, and call wake after it has released mu.
-func (r *reads) startTicking() (wake func()) {
-	if r.ticking {
-		return func() {}
-	}
-	r.ticking = true
-	return func() {
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
+// startTicking makes run tick. The caller must hold mu.
+func (r *reads) startTicking() {
+	if !r.ticking {
+		r.ticking = true
+		signal(r.wake)
 	}
 }
 

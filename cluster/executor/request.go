@@ -68,26 +68,24 @@ func (e *Executor) release(r *request) {
 	e.requests.Put(r)
 }
 
-// run executes a request and waits. Without an error the caller must release it; after an error the caller must not touch it.
-func (e *Executor) run(ctx context.Context, r *request) error {
+// run executes a request, waits, and releases it. After a success it calls take, the only place where the caller may touch r again.
+func (e *Executor) run(ctx context.Context, r *request, take func()) error {
 	err := e.begin(ctx, r)
-	if err != nil {
-		e.release(r)
-		return err
-	}
-	select {
-	case <-r.ended:
-	case <-ctx.Done():
-		if r.stage.CompareAndSwap(pending, abandoned) {
-			return context.Cause(ctx) // it is still in use, so it is not reused
+	if err == nil {
+		select {
+		case <-r.ended:
+		case <-ctx.Done():
+			if r.stage.CompareAndSwap(pending, abandoned) {
+				return context.Cause(ctx) // it is still in use, so it is not reused
+			}
+			<-r.ended
 		}
-		<-r.ended
+		if err = r.Op.Err; err == nil {
+			take()
+		}
 	}
-	if err := r.Op.Err; err != nil {
-		e.release(r)
-		return err
-	}
-	return nil
+	e.release(r)
+	return err
 }
 
 func (e *Executor) begin(ctx context.Context, r *request) error {
@@ -114,16 +112,12 @@ func (e *Executor) Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (c
 	return e.apply(ctx, p, cmd, nil)
 }
 
-func (e *Executor) apply(ctx context.Context, p ring.PartitionID, cmd []byte, acquire *worker.PendingAcquire) (command.Result, error) {
+func (e *Executor) apply(ctx context.Context, p ring.PartitionID, cmd []byte, acquire *worker.PendingAcquire) (res command.Result, err error) {
 	e.samples.write(cmd)
 	r := e.newRequest(p, worker.Write)
 	r.Op.Data, r.Op.Acquire = cmd, acquire
-	if err := e.run(ctx, r); err != nil {
-		return command.Result{}, err
-	}
-	res := r.Op.Result
-	e.release(r)
-	return res, nil
+	err = e.run(ctx, r, func() { res = r.Op.Result })
+	return res, err
 }
 
 // ApplyAcquire has the group p apply the acquisition of a client lock, and waits until the lock is granted or refused.

@@ -13,61 +13,48 @@ import (
 	"github.com/ringkv/ringkv/storage/locktable"
 )
 
+// confirm confirms that this node leads p, without a turn of the worker. It returns the replica's state and the term.
+func (e *Executor) confirm(ctx context.Context, p ring.PartitionID) (state replicaState, term uint64, err error) {
+	r := e.newRequest(p, worker.Read)
+	r.confirmOnly = true
+	err = e.run(ctx, r, func() { state, term = r.replica, r.Op.Term })
+	return state, term, err
+}
+
 // ConfirmRead confirms that this node leads p. After it, the engine has every write acknowledged before the call. It returns the
 // partition's clock.
 func (e *Executor) ConfirmRead(ctx context.Context, p ring.PartitionID) (command.Millis, error) {
-	r := e.newRequest(p, worker.Read)
-	r.confirmOnly = true
-	if err := e.run(ctx, r); err != nil {
+	state, _, err := e.confirm(ctx, p)
+	if err != nil {
 		return 0, err
 	}
-	clock := r.replica.clock.Now(e.loop.now())
-	e.release(r)
-	return clock, nil
+	return state.clock.Now(e.loop.now()), nil
 }
 
 // ConfirmTerm is ConfirmRead, and returns an error if this node leads p in another term.
 func (e *Executor) ConfirmTerm(ctx context.Context, p ring.PartitionID, term uint64) error {
-	r := e.newRequest(p, worker.Read)
-	r.confirmOnly = true
-	if err := e.run(ctx, r); err != nil {
-		return err
-	}
-	defer e.release(r)
-	if r.Op.Term != term {
+	_, now, err := e.confirm(ctx, p)
+	if err == nil && now != term {
 		return &replica.NotLeaderError{Partition: p}
 	}
-	return nil
+	return err
 }
 
 // ConfirmKeyRead is ConfirmRead, and waits until no transaction holds the key exclusively.
-func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error) {
+func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (clock command.Millis, err error) {
 	e.samples.read(key)
-	r := e.newRequest(p, worker.Read)
-	r.confirmOnly = true
-	if err := e.run(ctx, r); err != nil {
+	state, term, err := e.confirm(ctx, p)
+	if err != nil {
 		return 0, err
 	}
-	if state, term := r.replica, r.Op.Term; state.locks.MayContain(key) {
-		e.release(r)
-		return e.waitForKey(ctx, p, term, key)
+	if state.locks.MayContain(key) { // the worker knows the exact locks, and delays the read
+		r := e.newRequest(p, worker.Read)
+		r.key[0] = key
+		r.Op.Keys, r.Op.Term = r.key[:], term
+		err = e.run(ctx, r, func() { clock = r.Op.Clock })
+		return clock, err
 	}
-	clock := r.replica.clock.Now(e.loop.now())
-	e.release(r)
-	return clock, nil
-}
-
-// waitForKey has the worker, which knows the exact locks, delay the read while a transaction holds the key.
-func (e *Executor) waitForKey(ctx context.Context, p ring.PartitionID, term uint64, key []byte) (command.Millis, error) {
-	r := e.newRequest(p, worker.Read)
-	r.key[0] = key
-	r.Op.Keys, r.Op.Term = r.key[:], term
-	if err := e.run(ctx, r); err != nil {
-		return 0, err
-	}
-	clock := r.Op.Clock
-	e.release(r)
-	return clock, nil
+	return state.clock.Now(e.loop.now()), nil
 }
 
 // LockedRange is a confirmed read of a range of keys.
@@ -77,53 +64,38 @@ type LockedRange struct {
 }
 
 // ConfirmRangeRead is ConfirmRead. It does not wait for transactions, but returns the keys that they held exclusively.
-func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (LockedRange, error) {
+func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (out LockedRange, err error) {
 	r := e.newRequest(p, worker.Read)
 	r.Op.Span = &worker.Span{Start: start, End: end}
-	if err := e.run(ctx, r); err != nil {
-		return LockedRange{}, err
-	}
-	out := LockedRange{r.Op.Clock, r.Op.Locked}
-	e.release(r)
-	return out, nil
+	err = e.run(ctx, r, func() { out = LockedRange{r.Op.Clock, r.Op.Locked} })
+	return out, err
 }
 
 // ReadLock returns who holds a client lock.
-func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error) {
+func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (l lease.Lease, err error) {
 	r := e.newRequest(p, worker.Read)
 	r.Op.LeaseName = name
-	if err := e.run(ctx, r); err != nil {
-		return lease.Lease{}, err
-	}
-	l := r.Op.Lease
-	e.release(r)
-	return l, nil
+	err = e.run(ctx, r, func() { l = r.Op.Lease })
+	return l, err
 }
 
 // View returns the state of a group that this node leads, as of a moment between the call and the return at which no transaction
 // held one of the keys, or of the client locks called names, exclusively. The caller must close it.
-func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][]byte) (engine.View, error) {
+func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][]byte) (v engine.View, err error) {
 	e.samples.read(keys...)
-	r := e.newRequest(p, worker.Read)
-	r.confirmOnly = true
-	if err := e.run(ctx, r); err != nil {
+	state, term, err := e.confirm(ctx, p)
+	if err != nil {
 		return nil, err
 	}
-	locks, term := r.replica.locks, r.Op.Term
-	e.release(r)
 	if len(names) == 0 {
-		if v := e.unlockedView(p, locks, keys); v != nil {
+		if v := e.unlockedView(p, state.locks, keys); v != nil {
 			return v, nil
 		}
 	}
-	r = e.newRequest(p, worker.Read)
+	r := e.newRequest(p, worker.Read)
 	r.Op.Keys, r.Op.Names, r.Op.Exact, r.Op.Term = keys, names, true, term
-	if err := e.run(ctx, r); err != nil {
-		return nil, err
-	}
-	v := r.Op.View
-	e.release(r)
-	return v, nil
+	err = e.run(ctx, r, func() { v = r.Op.View })
+	return v, err
 }
 
 // unlockedView opens a view without a turn of the worker. It returns nil if a transaction may have held one of the keys.

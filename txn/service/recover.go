@@ -14,14 +14,12 @@ import (
 
 // recovery is a transaction that this node finishes because its coordinator does not.
 type recovery struct {
-	txn     command.InDoubtTxn
-	started time.Time
-	number  uint64        // counts the recoveries that got a place
-	task    *task         // nil while the coordinator is being asked
-	done    chan struct{} // closed at the conclusion or the end; never if another recovery took the place
-
-	conclusion txn.Conclusion // valid once done is closed
-	decision   command.Decision
+	txn       command.InDoubtTxn
+	started   time.Time
+	number    uint64        // counts the recoveries that got a place
+	task      *task         // nil while the coordinator is being asked
+	done      chan struct{} // closed at the conclusion or the end; never if another recovery took the place
+	concluded bool          // used by the task only
 }
 
 // ReportInDoubt is called when an attempt was in doubt for too long. If its coordinator does not reply that it is still
@@ -111,7 +109,7 @@ func (s *Service) recover(r *recovery) {
 		Txn: o, PublicID: id.keys().Format(o.ID, o.Primary),
 		Ballot: command.Ballot{Node: id.Node, Nonce: s.newNonce(id.Incarnation)}, Seed: s.sched.Seed(),
 	})
-	t := s.newTask(core, func(e *txn.Effects) { s.onRecoveryEffects(r, core, e) })
+	t := s.newTask(core, func(e *txn.Effects) { s.onRecoveryEffects(r, e) })
 	if s.cfg.Observer != nil {
 		t.observe = s.cfg.Observer.Recovery(o.ID, core)
 	}
@@ -123,13 +121,13 @@ func (s *Service) recover(r *recovery) {
 	r.task.step(txn.Start{})
 }
 
-func (s *Service) onRecoveryEffects(r *recovery, core *txn.Recovery, e *txn.Effects) {
+func (s *Service) onRecoveryEffects(r *recovery, e *txn.Effects) {
 	if e.Conclusion != txn.Inconclusive {
-		r.conclusion, r.decision = e.Conclusion, core.Decision()
+		r.concluded = true
 		close(r.done)
 	}
 	if e.Finished {
-		if r.conclusion == txn.Inconclusive {
+		if !r.concluded {
 			close(r.done)
 		}
 		s.release(r)

@@ -95,17 +95,11 @@ func (s *Service) Close() {
 func (s *Service) drain() {
 	ctx, cancel := sched.WithTimeout(context.Background(), s.sched, closeTimeout)
 	defer cancel()
-	for s.unfinished() > 0 {
+	for s.TxnCounts().Running > 0 {
 		if !sched.Sleep(ctx, s.sched, 5*time.Millisecond) {
 			return
 		}
 	}
-}
-
-func (s *Service) unfinished() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.coordinating)
 }
 
 // TxnCounts returns the numbers for the node's metrics.
