@@ -164,7 +164,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/internal/keys",
 		deps: []string{
-			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout",
+			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout",
 			"storage/change", "storage/lease", "storage", "storage/changelog", "cluster/transport", "cluster/replica", "cluster/meta",
 			"cluster/watch", "cluster/worker", "cluster/diskspace", "cluster/router", "cluster/executor",
 		},
@@ -173,7 +173,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/internal/backups",
 		deps: []string{
-			"internal/budget", "internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage",
+			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage",
 			"cluster/meta", "cluster/worker", "cluster/backup", "cluster/backup/backupfile", "cluster/diskspace", "cluster/router",
 			"cluster/executor", "cluster/internal/keys",
 		},

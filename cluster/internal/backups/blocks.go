@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -146,10 +146,8 @@ func (b *Views) awaitResponse(ctx context.Context, p ring.PartitionID, key *comm
 		if err != nil || len(response) > 0 {
 			return response, err
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, router.MaxPause) {
 			return nil, context.Cause(ctx)
-		case <-time.After(router.MaxPause):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -107,27 +109,13 @@ func (i *importer) eachItem(file *os.File, fn func(it *command.RestoredItem) err
 		return badBackup(err)
 	}
 	defer b.Close()
-	for {
-		records, err := b.Next()
-		if errors.Is(err, io.EOF) {
+	return eachRecord(b, func(r *command.RestoredRecord) error {
+		if r.Item == nil || !bytes.HasPrefix(r.Item.Key, i.prefix) {
 			return nil
 		}
-		if err != nil {
-			return badBackup(err)
-		}
-		if err := command.VisitRestored(records, func(r *command.RestoredRecord) error {
-			if r.Item == nil || len(r.Item.Key) < len(i.prefix) || string(r.Item.Key[:len(i.prefix)]) != string(i.prefix) {
-				return nil
-			}
-			r.Item.Key = slices.Concat(i.into, r.Item.Key[len(i.prefix):])
-			return fn(r.Item)
-		}); err != nil {
-			if errors.Is(err, command.ErrMalformed) {
-				err = badBackup(err)
-			}
-			return err
-		}
-	}
+		r.Item.Key = slices.Concat(i.into, r.Item.Key[len(i.prefix):])
+		return fn(r.Item)
+	})
 }
 
 func (i *importer) check(it *command.RestoredItem) error {
@@ -176,10 +164,8 @@ func (i *importer) put(ctx context.Context, w keys.Write) error {
 		case !errors.Is(err, router.ErrUnavailable) && !errors.Is(err, router.ErrOverloaded) && !errors.Is(err, router.ErrUnknownOutcome):
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, router.MaxPause) {
 			return err
-		case <-time.After(router.MaxPause):
 		}
 	}
 }

@@ -1,9 +1,9 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"io"
 
 	"golang.org/x/sync/errgroup"
 
@@ -77,34 +77,22 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 		})
 	})
 	var keys uint64
-	for loadCtx.Err() == nil {
-		records, err := file.Next()
-		if errors.Is(err, io.EOF) {
-			break
+	err := eachRecord(file, func(r *command.RestoredRecord) error {
+		if r.Item != nil {
+			keys++
+			entries.add(rg.Partition(r.Item.Key), r.Encoded)
+		} else {
+			entries.add(rg.Partition(r.Response.Hash[:]), r.Encoded)
 		}
-		if err == nil {
-			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				var p ring.PartitionID
-				if r.Item != nil {
-					p = rg.Partition(r.Item.Key)
-					keys++
-				} else {
-					p = rg.Partition(r.Response.Hash[:])
-				}
-				entries.add(p, r.Encoded)
-				return nil
-			})
-		}
-		if err != nil {
-			return errors.Join(badBackup(err), g.Wait())
-		}
+		return context.Cause(loadCtx)
+	})
+	if err == nil {
+		entries.flushAll()
 	}
-	entries.flushAll()
-	if err := g.Wait(); err != nil {
+	if failed := g.Wait(); errors.Is(err, ErrBadBackup) {
+		return errors.Join(err, failed)
+	} else if err = cmp.Or(failed, err); err != nil {
 		return err
-	}
-	if file.Manifest == nil {
-		return context.Cause(ctx)
 	}
 	if keys != file.Manifest.Keys {
 		return badBackup(backupfile.ErrDamaged)

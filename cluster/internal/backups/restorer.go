@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -62,10 +63,8 @@ func (r *Restorer) awaitLevel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, firstLevelTime)
 	defer cancel()
 	for r.cfg.Level() < feature.Restores {
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, router.MaxPause) {
 			return fmt.Errorf("%w: finish the upgrade of the cluster first (ringkv upgrade finish)", router.ErrUnavailable)
-		case <-time.After(router.MaxPause):
 		}
 	}
 	return nil
@@ -133,6 +132,24 @@ func (r *Restorer) floor(file *backupfile.Reader) (command.Version, error) {
 			"created", created, "clock", now.UTC())
 	}
 	return restoreFloor(file.Manifest.HighestVersion, created, now)
+}
+
+// eachRecord calls fn for all records of a backup, up to the first error.
+func eachRecord(file *backupfile.Reader, fn func(*command.RestoredRecord) error) error {
+	for {
+		records, err := file.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return badBackup(err)
+		}
+		if err := command.VisitRestored(records, fn); errors.Is(err, command.ErrMalformed) {
+			return badBackup(err)
+		} else if err != nil {
+			return err
+		}
+	}
 }
 
 // badBackup keeps errors of the connection apart from those of the backup.

@@ -21,7 +21,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -132,10 +134,8 @@ func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {
 		if errors.Is(err, router.ErrMalformed) {
 			return nil, err
 		}
-		select {
-		case <-limit.Done():
+		if !routine.Sleep(limit, cutPause+rand.N(2*cutPause)) {
 			return nil, fmt.Errorf("%w: no moment found at which all partitions have a leader: %w", router.ErrUnavailable, err)
-		case <-time.After(cutPause + rand.N(2*cutPause)):
 		}
 	}
 }
@@ -195,7 +195,7 @@ func askBackup[T any](ctx context.Context, b *Taker, to ring.NodeID, r Request) 
 	if err != nil {
 		return v, err
 	}
-	return decodeJSON[T](answer)
+	return router.DecodeJSON[T](answer)
 }
 
 // close closes the views. Nodes that do not hear it close theirs later.
@@ -259,10 +259,8 @@ func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.
 		if err != nil || live.Decision != command.Undecided {
 			return live.Decision, err
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, router.MaxPause/4) {
 			return 0, fmt.Errorf("%w: it is not decided yet", router.ErrUnavailable)
-		case <-time.After(router.MaxPause / 4):
 		}
 	}
 	return decision, nil
@@ -310,7 +308,7 @@ func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) e
 }
 
 func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.PartitionID) error {
-	from := backupPosition{Partition: p, Key: c.prefix, End: prefixEnd(c.prefix)}
+	from := backupPosition{Partition: p, Key: c.prefix, End: storage.PastFolder(c.prefix, false)}
 	for {
 		next, err := c.copyBlock(ctx, node, from)
 		switch {
@@ -342,30 +340,14 @@ func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, from backupPos
 	if err != nil || len(block.Compressed) == 0 {
 		return block.next, err
 	}
-	rest := time.NewTimer(min(time.Since(began)*3/2, maxRest))
-	defer rest.Stop()
+	rested := time.Now().Add(min(time.Since(began)*3/2, maxRest))
 	select {
 	case c.blocks <- &block.Records:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	select {
-	case <-rest.C:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	return block.next, nil
-}
-
-// prefixEnd returns the first key behind all keys with a prefix, nil if there is none.
-func prefixEnd(prefix []byte) []byte {
-	end := slices.Clone(prefix)
-	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
-			return end[:i+1]
-		}
-	}
-	return nil
+	routine.Sleep(ctx, time.Until(rested))
+	return block.next, context.Cause(ctx)
 }
 
 // tokens returns all access tokens.

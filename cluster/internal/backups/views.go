@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -86,7 +87,7 @@ type Views struct {
 func NewViews(cfg Config) *Views {
 	b := &Views{cfg: cfg, open: make(map[uint64]*backupView)}
 	b.method = router.Register(cfg.Router, router.NumberBackup,
-		encodeJSON[Request], decodeJSON[Request], router.SameBytes, router.DecodeBytes, b.handle)
+		router.EncodeJSON[Request], router.DecodeJSON[Request], router.SameBytes, router.DecodeBytes, b.handle)
 	return b
 }
 
@@ -110,21 +111,6 @@ type backupView struct {
 }
 
 var errNoView = errors.New("the node has no view for this backup any more")
-
-func encodeJSON[T any](p ring.PartitionID, v T) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic(err) // the types of this file have no such values
-	}
-	return append(router.AppendPartition(make([]byte, 0, 2+len(b)), p), b...)
-}
-
-func decodeJSON[T any](b []byte) (v T, err error) {
-	if json.Unmarshal(b, &v) != nil {
-		err = router.ErrMalformed
-	}
-	return v, err
-}
 
 // handle executes a step on this node.
 func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]byte, error) {
@@ -247,12 +233,7 @@ func (b *Views) watch(ctx context.Context, id uint64, v *backupView) {
 	v.err = why
 	v.view.Close()
 	v.mu.Unlock()
-	if ctx.Err() == nil { // says why for a while
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Minute):
-		}
-	}
+	routine.Sleep(ctx, time.Minute) // unless the backup has ended, it hears why
 	b.mu.Lock()
 	delete(b.open, id)
 	b.mu.Unlock()

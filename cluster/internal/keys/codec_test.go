@@ -63,7 +63,7 @@ func TestScanAnswerRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var want scanResponse
 		if rapid.Bool().Draw(t, "more") {
-			want.next = rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "next")
+			want.Next = rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "next")
 		}
 		omit, sizes := rapid.Bool().Draw(t, "omit"), rapid.Bool().Draw(t, "sizes")
 		for range rapid.IntRange(0, 5).Draw(t, "items") {
@@ -74,7 +74,7 @@ func TestScanAnswerRoundTrip(t *testing.T) {
 			if omit && len(it.Value) == 0 {
 				it.Omitted = rapid.IntRange(0, 1<<20).Draw(t, "omitted")
 			}
-			want.items = append(want.items, it)
+			want.Items = append(want.Items, it)
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "not led") {
 			want.notLed = append(want.notLed, ring.PartitionID(rapid.Uint16().Draw(t, "p")))
@@ -107,7 +107,7 @@ func FuzzDecodeItem(f *testing.F) {
 func FuzzDecodeScan(f *testing.F) {
 	req := scanRequest{List: List{Start: []byte("a"), Limit: 10}, partitions: []ring.PartitionID{1, 2}}
 	f.Add(req.append(nil)[2:])
-	resp := scanResponse{part: part{next: []byte("l"), items: []Item{{Item: storage.Item{Key: []byte("k")}}}}, notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{1}}
+	resp := scanResponse{Page: Page{Next: []byte("l"), Items: []Item{{Item: storage.Item{Key: []byte("k")}}}}, notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{1}}
 	f.Add(resp.append(nil, &scanRequest{}))
 	f.Add(resp.append(nil, &scanRequest{omit: true, sizes: true}))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -132,20 +132,20 @@ func TestMergeIsAPrefix(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-e]{1,4}`), 0, 40, rapid.ID[string]).Draw(t, "keys")
 		split := rapid.IntRange(1, 5).Draw(t, "parts")
-		parts := make([]part, split)
+		parts := make([]Page, split)
 		for i, k := range all {
 			p := &parts[i%split]
-			p.items = append(p.items, Item{Item: storage.Item{Key: []byte(k), Value: make([]byte, 10)}})
+			p.Items = append(p.Items, Item{Item: storage.Item{Key: []byte(k), Value: make([]byte, 10)}})
 		}
 		for i := range parts {
 			p := &parts[i]
-			sortItems(p.items)
-			if n := rapid.IntRange(0, len(p.items)).Draw(t, "kept"); n < len(p.items) {
-				p.next = p.items[n].Key // the part has gone up to there, or less far
+			sortItems(p.Items)
+			if n := rapid.IntRange(0, len(p.Items)).Draw(t, "kept"); n < len(p.Items) {
+				p.Next = p.Items[n].Key // the part has gone up to there, or less far
 				if n > 0 && rapid.Bool().Draw(t, "right behind") {
-					p.next = append(slices.Clone(p.items[n-1].Key), 0)
+					p.Next = append(slices.Clone(p.Items[n-1].Key), 0)
 				}
-				p.items = p.items[:n]
+				p.Items = p.Items[:n]
 			}
 		}
 		l := List{Limit: rapid.IntRange(1, 50).Draw(t, "limit"), MaxBytes: rapid.IntRange(1, 500).Draw(t, "bytes")}
@@ -211,12 +211,12 @@ func FuzzReadKeys(f *testing.F) {
 
 func TestTxnIDRoundTrip(t *testing.T) {
 	want := command.TxnID{Node: 1<<32 - 1, Incarnation: 7, Seq: 1<<64 - 2}
-	b := encodeTxnID(0, want)[2:]
-	if got, err := decodeTxnID(b); err != nil || got != want {
+	b := encodeFixed(0, want)[2:]
+	if got, err := decodeFixed[command.TxnID](b); err != nil || got != want {
 		t.Fatalf("%v became %v, %v", want, got, err)
 	}
 	for _, bad := range [][]byte{nil, b[1:], append(b, 0)} {
-		if _, err := decodeTxnID(bad); err == nil {
+		if _, err := decodeFixed[command.TxnID](bad); err == nil {
 			t.Errorf("%x decodes", bad)
 		}
 	}

@@ -46,3 +46,9 @@ type Executor interface {
 	Damaged(p ring.PartitionID) bool
 	ClientsWait() bool
 }
+
+// read executes a request without an effect on the leader of p.
+func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method[Req, Resp], p ring.PartitionID, req Req) (Resp, error) {
+	resp, err := router.Call(ctx, r, m, p, router.Options{Repeatable: true}, req)
+	return resp, router.ReadError(err)
+}

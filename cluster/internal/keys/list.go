@@ -6,12 +6,12 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -68,7 +68,7 @@ func (r *Lister) List(ctx context.Context, l List) (Page, error) {
 
 // listIn reads one page of the keys in some partitions.
 func (r *Lister) listIn(ctx context.Context, open []ring.PartitionID, l List) (Page, error) {
-	var parts []part
+	var parts []Page
 	var damage router.DamageRetries
 	pause := router.MinPause
 	for len(open) > 0 {
@@ -83,29 +83,24 @@ func (r *Lister) listIn(ctx context.Context, open []ring.PartitionID, l List) (P
 		if open = rest; len(open) == 0 {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, pause) {
 			return Page{}, router.ReadError(router.ErrNoLeader)
-		case <-time.After(pause):
 		}
 		pause = min(2*pause, router.MaxPause)
 	}
 	page := merge(parts, l)
-	if err := r.getOmitted(ctx, &page, &l); err != nil {
+	err := page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
+		return r.store.getFrom(ctx, it.Partition, it.Key, false)
+	})
+	if err != nil {
 		return Page{}, router.ReadError(err)
 	}
+	page.cut(&l) // the values that other nodes had omitted may have grown
 	return page, nil
 }
 
-// part is what one node found in its partitions, in the order of their keys: all in the range that are before next, or with
-// List.Reverse not before next; all if next is nil.
-type part struct {
-	items []Item
-	next  []byte
-}
-
 // scanLeaders asks every leader once for its partitions among open. rest are those that must be asked for again.
-func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l List) (parts []part, rest []ring.PartitionID, err error) {
+func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l List) (parts []Page, rest []ring.PartitionID, err error) {
 	byNode := make(map[ring.NodeID][]ring.PartitionID)
 	for i, p := range open {
 		to := r.cfg.Router.Pick(p, false, i)
@@ -119,10 +114,10 @@ func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l Lis
 			l.Limit = min(l.Limit, share+minPartItems) // more would only be cut off
 		}
 		g.Go(func() error {
-			scan := func(l List) (part, []ring.PartitionID, error) {
-				return r.scanNode(ctx, to, scanRequest{List: l, partitions: ps, omit: len(byNode) > 1 && r.omits(to)})
+			scan := func(l List) (Page, []ring.PartitionID, error) {
+				return r.scanNode(ctx, to, scanRequest{List: l, partitions: ps, omit: len(byNode) > 1 && r.knows(to, feature.SmallListings)})
 			}
-			if l.Delimiter != "" && !r.folds(to) {
+			if l.Delimiter != "" && !r.knows(to, feature.FoldedListings) {
 				scan = folderWalk{scan, ps}.run
 			}
 			got, left, err := scan(l)
@@ -140,72 +135,64 @@ func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l Lis
 	return parts, rest, err
 }
 
-// omits reports whether a node's build can omit large values.
-func (r *Lister) omits(to ring.NodeID) bool {
-	return to == r.cfg.Router.Self() || r.cfg.Router.Level(to) >= feature.SmallListings
-}
-
-// reverses reports whether a node's build can scan in reverse.
-func (r *Lister) reverses(to ring.NodeID) bool {
-	return to == r.cfg.Router.Self() || r.cfg.Router.Level(to) >= feature.ReversedListings
-}
-
 // scanNode asks one node for its partitions. It returns those that must be asked for again.
-func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) (part, []ring.PartitionID, error) {
+func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
 	if to == 0 {
-		return part{}, ps, nil
+		return Page{}, ps, nil
 	}
-	if req.Reverse && !r.reverses(to) {
-		return part{}, nil, ErrUpgradePending
+	if req.Reverse && !r.knows(to, feature.ReversedListings) {
+		return Page{}, nil, ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
 	if (req.omit || req.Delimiter != "") && errors.Is(err, router.ErrMalformed) {
-		return part{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
+		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
 	if err != nil {
 		if r.cfg.Router.ShouldRetry(ps[0], to, router.Options{Repeatable: true}, err) {
 			for _, p := range ps {
 				r.cfg.Router.Invalidate(p, to, 0)
 			}
-			return part{}, ps, nil
+			return Page{}, ps, nil
 		}
-		return part{}, nil, err
+		return Page{}, nil, err
 	}
 	for i, p := range resp.notLed {
 		r.cfg.Router.Invalidate(p, to, resp.leaders[i])
 	}
-	return resp.part, resp.notLed, nil
+	return resp.Page, resp.notLed, nil
 }
 
 func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
 	if to == r.cfg.Router.Self() {
 		return r.scanLocal(ctx, req)
 	}
-	req.sizes = req.KeysOnly && r.omits(to)
-	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
-	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {
-		req.sizes = false // an older build
-		b, err = r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
-	}
+	b, err := r.sendScan(ctx, to, &req)
 	if err != nil {
 		return scanResponse{}, router.DecodeError(req.partitions[0], err)
 	}
 	return decodeScanResponse(b, &req)
 }
 
-// merge joins the parts. The page ends at the first next of a part in the order of the listing, since that part lacks the keys behind it.
-func merge(parts []part, l List) Page {
+// search returns where key is among ascending items, or would be.
+func search(items []Item, key []byte) (i int, found bool) {
+	return slices.BinarySearchFunc(items, key, func(it Item, k []byte) int { return bytes.Compare(it.Key, k) })
+}
+
+// merge joins parts: what nodes or partitions have found. A part has all its keys in the range that are before its Next, or with
+// List.Reverse not before it; all if Next is nil. The page ends at the first Next in the order of the listing, since that part lacks
+// the keys behind it.
+func merge(parts []Page, l List) Page {
 	var page Page
 	for _, p := range parts {
-		page.Items = append(page.Items, p.items...)
-		if p.next != nil && (page.Next == nil || bytes.Compare(p.next, page.Next) < 0 != l.Reverse) {
-			page.Next = p.next
+		page.Items = append(page.Items, p.Items...)
+		if p.Next != nil && (page.Next == nil || bytes.Compare(p.Next, page.Next) < 0 != l.Reverse) {
+			page.Next = p.Next
 		}
 	}
 	slices.SortFunc(page.Items, func(a, b Item) int { return bytes.Compare(a.Key, b.Key) })
 	if page.Next != nil {
-		i, _ := slices.BinarySearchFunc(page.Items, page.Next, func(it Item, k []byte) int { return bytes.Compare(it.Key, k) })
+		i, _ := search(page.Items, page.Next)
 		if l.Reverse {
 			page.Items = page.Items[i:]
 		} else {

@@ -52,43 +52,23 @@ func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 	return nil
 }
 
-// getOmitted replaces items whose values other nodes have omitted by what a GET finds now.
-func (r *Lister) getOmitted(ctx context.Context, page *Page, l *List) error {
+// getAgain replaces the items that are outdated by what get finds now, with so many calls at a time. It removes those that are absent.
+func (p *Page) getAgain(ctx context.Context, calls int, outdated func(*Item) bool, get func(context.Context, *Item) (Item, error)) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxValueReads)
-	removed := make([]bool, len(page.Items))
-	got := false
-	for i := range page.Items {
-		it := &page.Items[i]
-		if it.Omitted == 0 {
-			continue
-		}
-		got = true
-		g.Go(func() error {
-			now, err := r.store.getFrom(ctx, it.Partition, it.Key, false)
-			if errors.Is(err, engine.ErrNotFound) {
-				removed[i] = true
-				return nil
-			}
-			if err == nil {
-				*it = now
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil || !got {
-		return err
-	}
-	left := page.Items[:0]
-	for i := range page.Items {
-		if !removed[i] {
-			left = append(left, page.Items[i])
+	g.SetLimit(calls)
+	for i := range p.Items {
+		if it := &p.Items[i]; outdated(it) {
+			g.Go(func() (err error) {
+				if *it, err = get(ctx, it); errors.Is(err, engine.ErrNotFound) {
+					*it, err = Item{}, nil
+				}
+				return err
+			})
 		}
 	}
-	clear(page.Items[len(left):])
-	page.Items = left
-	page.cut(l)
-	return nil
+	err := g.Wait()
+	p.Items = slices.DeleteFunc(p.Items, func(it Item) bool { return it.Key == nil })
+	return err
 }
 
 // cut ends the page where it reaches the limits of l.

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
@@ -122,7 +120,7 @@ func (a *acquisition) try(ctx context.Context) (reply *command.LeaseReply, err e
 	part, cancel := context.WithTimeout(ctx, acquireAttempt)
 	defer cancel()
 	err = a.cfg.Router.Route(part, a.p, router.Options{Repeatable: true, Patient: true}, func(ctx context.Context, to ring.NodeID) error {
-		reply, err = a.applyAt(ctx, to, a.p, a.command())
+		reply, err = replyOf(router.CallNode(ctx, a.cfg.Router, to, &a.lock, a.p, a.command()))
 		a.sent = a.sent || err != nil && a.mayBeKnown(err)
 		return err
 	})
@@ -172,10 +170,7 @@ func (a *acquisition) cancel(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
-	_, _, failed := a.apply(ctx, a.p, &command.Command{
-		Kind: command.KindCancelLease, Lease: &command.Lease{Name: a.req.Name, Waiter: a.id},
-	})
-	if failed != nil {
+	if _, _, failed := a.apply(ctx, command.KindCancelLease, &command.Lease{Name: a.req.Name, Waiter: a.id}); failed != nil {
 		return router.UnknownOutcome(err)
 	}
 	if err = router.WriteError(err); errors.Is(err, router.ErrUnknownOutcome) {
@@ -196,13 +191,7 @@ func errUnexpectedReply(r *command.LeaseReply) error {
 
 // Renew restarts a lock's TTL.
 func (l *Locks) Renew(ctx context.Context, name []byte, token command.Version, ttl time.Duration) (Lock, error) {
-	p, err := l.cfg.Router.Partition(name)
-	if err != nil {
-		return Lock{}, err
-	}
-	r, _, err := l.apply(ctx, p, &command.Command{Kind: command.KindRenewLease, Lease: &command.Lease{
-		Name: name, FencingToken: token, TTL: command.Millis(ttl.Milliseconds()),
-	}})
+	r, _, err := l.apply(ctx, command.KindRenewLease, &command.Lease{Name: name, FencingToken: token, TTL: command.Millis(ttl.Milliseconds())})
 	switch {
 	case err != nil:
 		return Lock{}, err
@@ -216,11 +205,7 @@ func (l *Locks) Renew(ctx context.Context, name []byte, token command.Version, t
 
 // Release releases a lock.
 func (l *Locks) Release(ctx context.Context, name []byte, token command.Version) error {
-	p, err := l.cfg.Router.Partition(name)
-	if err != nil {
-		return err
-	}
-	r, repeated, err := l.apply(ctx, p, &command.Command{Kind: command.KindReleaseLease, Lease: &command.Lease{Name: name, FencingToken: token}})
+	r, repeated, err := l.apply(ctx, command.KindReleaseLease, &command.Lease{Name: name, FencingToken: token})
 	switch {
 	case err != nil:
 		return err
@@ -234,25 +219,21 @@ func (l *Locks) Release(ctx context.Context, name []byte, token command.Version)
 	return nil
 }
 
-// apply has the leader of p apply a command that may be repeated. repeated reports whether an attempt before the answered one
-// may have had an effect.
-func (l *Locks) apply(ctx context.Context, p ring.PartitionID, c *command.Command) (r *command.LeaseReply, repeated bool, err error) {
-	cmd := command.Append(nil, c)
-	err = l.cfg.Router.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) error {
-		r, err = l.applyAt(ctx, to, p, cmd)
-		repeated = repeated || err != nil && !router.NotApplied(err)
-		return err
-	})
-	if err = router.WriteError(err); err != nil && repeated && !errors.Is(err, router.ErrUnknownOutcome) {
-		err = router.UnknownOutcome(err)
+// apply has the lock's group apply a command that may be repeated, by router.Repeat.
+func (l *Locks) apply(ctx context.Context, kind command.Kind, c *command.Lease) (r *command.LeaseReply, repeated bool, err error) {
+	p, err := l.cfg.Router.Partition(c.Name)
+	if err != nil {
+		return nil, false, err
 	}
+	res, repeated, err := router.Repeat(ctx, l.cfg.Router, &l.lock, p, command.Append(nil, &command.Command{Kind: kind, Lease: c}))
+	r, err = replyOf(res, err)
 	return r, repeated, err
 }
 
-func (l *Locks) applyAt(ctx context.Context, to ring.NodeID, p ring.PartitionID, cmd []byte) (*command.LeaseReply, error) {
-	res, err := router.CallNode(ctx, l.cfg.Router, to, &l.lock, p, cmd)
+// replyOf returns the reply in the result of a command about a lock.
+func replyOf(res command.Result, err error) (*command.LeaseReply, error) {
 	if err == nil && res.Lease == nil {
-		err = fmt.Errorf("command about a lock: %s", res.Status)
+		err = fmt.Errorf("%w: command about a lock: %s", router.ErrUnknownOutcome, res.Status)
 	}
 	return res.Lease, err
 }
@@ -271,11 +252,10 @@ func (l *Locks) applyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) 
 	if c.Kind != command.KindAcquireLease || c.Lease.Wait == 0 && !c.Lease.Retried && !c.Lease.Waiter.Shared() {
 		return l.cfg.Executor.Apply(ctx, p, cmd)
 	}
+	defer l.waiting.Add(-1)
 	if l.waiting.Add(1) > maxWaitingAcquires {
-		l.waiting.Add(-1)
 		return command.Result{}, router.ErrOverloaded
 	}
-	defer l.waiting.Add(-1)
 	return l.cfg.Executor.ApplyAcquire(ctx, p, cmd, c.Lease.Waiter)
 }
 
@@ -285,31 +265,6 @@ func (l *Locks) Read(ctx context.Context, name []byte) (Lock, error) {
 	if err != nil {
 		return Lock{}, err
 	}
-	held, err := router.Call(ctx, l.cfg.Router, &l.readLock, p, router.Options{Repeatable: true}, name)
-	return Lock{Name: name, Owner: held.Owner, Token: held.FencingToken, TTL: millis(held.TTL), Waiters: held.Waiters}, router.ReadError(err)
-}
-
-// encodeLease encodes all of a lease but its name.
-func encodeLease(l lease.Lease) []byte {
-	b := binary.AppendUvarint(nil, uint64(l.FencingToken))
-	b = binary.AppendUvarint(b, uint64(l.TTL))
-	b = binary.AppendUvarint(b, uint64(l.Waiters))
-	return append(b, l.Owner...)
-}
-
-func decodeLease(b []byte) (lease.Lease, error) {
-	r := codec.Decoder{Rest: b}
-	l := lease.Lease{FencingToken: command.Version(r.UpTo(1 << 53)), TTL: command.Millis(r.UpTo(1 << 53)), Waiters: int(r.UpTo(1 << 31))}
-	if r.Err != nil || l.FencingToken == 0 {
-		return lease.Lease{}, router.ErrMalformed
-	}
-	l.Owner = string(r.Rest)
-	return l, nil
-}
-
-func decodeName(b []byte) ([]byte, error) {
-	if len(b) == 0 {
-		return nil, router.ErrMalformed
-	}
-	return b, nil
+	held, err := read(ctx, l.cfg.Router, &l.readLock, p, name)
+	return Lock{Name: name, Owner: held.Owner, Token: held.FencingToken, TTL: millis(held.TTL), Waiters: held.Waiters}, err
 }

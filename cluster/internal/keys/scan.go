@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sort"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -19,6 +18,24 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 )
+
+// scanRequest asks a node for a page of some partitions.
+type scanRequest struct {
+	List
+	partitions []ring.PartitionID
+	// omit allows the answer to omit large values: the requesting node gets those that it needs one by one. Released builds of
+	// feature level 0 refuse such a request.
+	omit bool
+	// sizes asks for the lengths of the values that KeysOnly leaves out. Builds that do not know it refuse the request.
+	sizes bool
+}
+
+// scanResponse is a node's page, and the partitions that it does not lead with the nodes to ask instead (0: unknown).
+type scanResponse struct {
+	Page
+	notLed  []ring.PartitionID
+	leaders []ring.NodeID
+}
 
 // minPartBytes is how much a scan may read of each partition, however many there are.
 const minPartBytes = 64 << 10
@@ -42,21 +59,17 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, 
 	if err != nil {
 		return scanResponse{}, err
 	}
-	page := merge(parts, req.List)
+	resp.Page = merge(parts, req.List)
 	limit := math.MaxInt
 	if req.omit {
 		limit = scanValueBytes
 	}
-	if err := r.readOmitted(v, page.Items, limit); err != nil {
-		return scanResponse{}, err
-	}
-	resp.part = part{items: page.Items, next: page.Next}
-	return resp, nil
+	return resp, r.readOmitted(v, resp.Items, limit)
 }
 
 // run is what was read so far of a partition.
 type run struct {
-	part
+	Page
 	from confirmedRead
 	full bool // it has as many items as were asked for
 }
@@ -73,9 +86,9 @@ func likelyShare(limit, partitions int) int {
 
 // scanConfirmed reads what the first l.Limit items of all partitions together need. It asks each partition for somewhat more than
 // its share, and then some of them for the rest.
-func (r *Lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]part, error) {
+func (r *Lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []confirmedRead, resp *scanResponse, l List) ([]Page, error) {
 	if l.Delimiter != "" {
-		return r.scanFolders(ctx, v, confirmed, resp, l)
+		return r.scanFolded(ctx, v, confirmed, resp, l)
 	}
 	l.MaxBytes = max(l.MaxBytes/max(len(confirmed), 1), minPartBytes) // bounds the memory for many partitions of large values
 	share := l
@@ -89,17 +102,17 @@ func (r *Lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []c
 		if err != nil {
 			return nil, err
 		}
-		runs = append(runs, run{p, c, share.Limit < l.Limit && len(p.items) >= share.Limit && p.next != nil})
+		runs = append(runs, run{p, c, share.Limit < l.Limit && len(p.Items) >= share.Limit && p.Next != nil})
 	}
 	bound := l.narrow(runs)
-	parts := make([]part, len(runs))
+	parts := make([]Page, len(runs))
 	for i := range runs {
-		if runs[i].full && l.includes(runs[i].next) {
+		if runs[i].full && l.includes(runs[i].Next) {
 			if err := r.extend(ctx, v, &runs[i], l, bound); err != nil {
 				return nil, err
 			}
 		}
-		parts[i] = runs[i].part
+		parts[i] = runs[i].Page
 	}
 	return parts, nil
 }
@@ -111,8 +124,8 @@ func (l *List) narrow(runs []run) (bound []byte) {
 	}
 	var keys [][]byte
 	for i := range runs {
-		for j := range runs[i].items {
-			keys = append(keys, runs[i].items[j].Key)
+		for j := range runs[i].Items {
+			keys = append(keys, runs[i].Items[j].Key)
 		}
 	}
 	if len(keys) < l.Limit {
@@ -137,25 +150,25 @@ func (l *List) includes(next []byte) bool {
 
 // extend reads on in a partition until the range of l ends. bound is the end if there may be keys behind it.
 func (r *Lister) extend(ctx context.Context, v engine.View, p *run, l List, bound []byte) error {
-	more, err := r.scanPartition(ctx, v, p.from, l.from(p.next))
+	more, err := r.scanPartition(ctx, v, p.from, l.from(p.Next))
 	if err != nil {
 		return err
 	}
 	if l.Reverse {
-		p.items = append(more.items, p.items...)
+		p.Items = append(more.Items, p.Items...)
 	} else {
-		p.items = append(p.items, more.items...)
+		p.Items = append(p.Items, more.Items...)
 	}
-	if p.next = more.next; p.next == nil {
-		p.next = bound
+	if p.Next = more.Next; p.Next == nil {
+		p.Next = bound
 	}
 	return nil
 }
 
 // scanPartition reads one partition: each key as it was at some moment since the leadership was confirmed.
-func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRead, l List) (part, error) {
+func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRead, l List) (Page, error) {
 	if _, err := executor.ReplicaMeta(v, c.p); err != nil {
-		return part{}, err
+		return Page{}, err
 	}
 	for {
 		found, next, err := storage.Scan(v, c.p, storage.ScanOptions{
@@ -164,19 +177,17 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		})
 		if err != nil {
 			r.cfg.Corrupt(c.p, err)
-			return part{}, err
+			return Page{}, err
 		}
-		p := part{next: next}
+		p := Page{Next: next}
 		for _, it := range found {
-			item := newItem(it, c.Clock)
-			item.Partition = c.p
-			p.items = append(p.items, item)
+			p.Items = append(p.Items, newItem(it, c.p, c.Clock))
 		}
 		if len(c.Locked) == 0 {
 			return p, nil
 		}
 		err = r.reread(ctx, c, &p, l)
-		if err != nil || next == nil || len(p.items) > 0 || len(found) == 0 { // the last: it found only expired keys
+		if err != nil || next == nil || len(p.Items) > 0 || len(found) == 0 { // the last: it found only expired keys
 			return p, err
 		}
 		l = l.from(next)
@@ -187,54 +198,27 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 const maxRereads = 16
 
 // reread reads those keys of a part again that a transaction held exclusively, since the scan may have found outdated values.
-func (r *Lister) reread(ctx context.Context, c confirmedRead, p *part, l List) error {
-	keys := c.lockedIn(&l)
-	if p.next != nil { // the others belong to the next page
-		at := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], p.next) >= 0 })
-		if l.Reverse {
-			keys = keys[at:]
-		} else {
-			keys = keys[:at]
+func (r *Lister) reread(ctx context.Context, c confirmedRead, p *Page, l List) error {
+	if p.Next != nil && l.includes(p.Next) { // the keys behind it belong to the next page
+		l = l.until(p.Next)
+	}
+	keys := slices.DeleteFunc(slices.Clone(c.lockedIn(&l)), func(k []byte) bool { return l.inKnownFolder(p.Items, k) })
+	for _, k := range keys {
+		if i, found := search(p.Items, k); !found { // the transaction may create it
+			p.Items = slices.Insert(p.Items, i, Item{Item: storage.Item{Key: k}})
 		}
 	}
-	keys = slices.DeleteFunc(slices.Clone(keys), func(k []byte) bool { return l.inKnownFolder(p.items, k) })
-	items := make([]*Item, len(keys))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxRereads)
-	for i, k := range keys {
-		g.Go(func() error {
-			item, err := r.store.getLocal(ctx, c.p, getRequest{key: k})
-			if errors.Is(err, engine.ErrNotFound) {
-				return nil
-			}
-			item.Key, item.Partition = k, c.p
-			if l.KeysOnly || l.folders().Of(k) != nil {
-				item.Size, item.Value = len(item.Value), nil
-			}
-			items[i] = &item
-			return err
-		})
+	locked := func(it *Item) bool {
+		_, found := slices.BinarySearchFunc(keys, it.Key, bytes.Compare)
+		return found
 	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	for i, k := range keys {
-		p.replace(k, items[i])
-	}
-	return nil
-}
-
-// replace replaces the item of a key by a newer one; nil: the key is absent.
-func (p *part) replace(key []byte, it *Item) {
-	i, found := slices.BinarySearchFunc(p.items, key, func(it Item, k []byte) int { return bytes.Compare(it.Key, k) })
-	switch {
-	case found && it != nil:
-		p.items[i] = *it
-	case found:
-		p.items = slices.Delete(p.items, i, i+1)
-	case it != nil:
-		p.items = slices.Insert(p.items, i, *it)
-	}
+	return p.getAgain(ctx, maxRereads, locked, func(ctx context.Context, it *Item) (Item, error) {
+		item, err := r.store.getLocal(ctx, c.p, getRequest{key: it.Key})
+		if item.Key = it.Key; l.KeysOnly || l.folders().Of(it.Key) != nil {
+			item.Size, item.Value = len(item.Value), nil
+		}
+		return item, err
+	})
 }
 
 // confirmedRead is a partition that this node was confirmed to lead.
@@ -245,14 +229,12 @@ type confirmedRead struct {
 
 // lockedIn returns the locked keys in the range of l, in their order.
 func (c *confirmedRead) lockedIn(l *List) [][]byte {
-	at := func(bound []byte) int {
-		return sort.Search(len(c.Locked), func(i int) bool { return bytes.Compare(c.Locked[i], bound) >= 0 })
-	}
+	from, _ := slices.BinarySearchFunc(c.Locked, l.Start, bytes.Compare)
 	to := len(c.Locked)
 	if l.End != nil {
-		to = at(l.End)
+		to, _ = slices.BinarySearchFunc(c.Locked, l.End, bytes.Compare)
 	}
-	return c.Locked[min(at(l.Start), to):to]
+	return c.Locked[min(from, to):to]
 }
 
 // confirmAll confirms the leadership of each partition that this node leads. The others go into the response.

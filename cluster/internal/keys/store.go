@@ -23,13 +23,11 @@ type Item struct {
 	TTL       time.Duration // left, at least 1 ms; 0 if it never expires
 }
 
-func newItem(it storage.Item, clock command.Millis) Item {
-	item := Item{Item: it}
+// newItem returns an item of partition p, whose clock is at clock.
+func newItem(it storage.Item, p ring.PartitionID, clock command.Millis) Item {
+	item := Item{Item: it, Partition: p}
 	if it.ExpiresAt > 0 {
-		item.TTL = time.Millisecond
-		if it.ExpiresAt > clock {
-			item.TTL = time.Duration(it.ExpiresAt-clock) * time.Millisecond
-		}
+		item.TTL = millis(max(it.ExpiresAt, clock+1) - clock)
 	}
 	return item
 }
@@ -178,9 +176,7 @@ func (s *Store) GetAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 		s.cfg.Corrupt(p, err)
 		return Item{}, false, nil
 	}
-	item = newItem(it, clock)
-	item.Key, item.Partition = key, p
-	return item, true, nil
+	return newItem(it, p, clock), true, nil
 }
 
 func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
@@ -211,7 +207,7 @@ func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 		s.cfg.Corrupt(p, err)
 		return Item{}, err
 	}
-	return newItem(it, clock), nil
+	return newItem(it, p, clock), nil
 }
 
 // refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what

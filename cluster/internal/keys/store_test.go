@@ -130,8 +130,8 @@ func TestReadOfRemovedReplica(t *testing.T) {
 				t.Errorf("stale get: %v", err)
 			}
 			resp, err := confirmedStore(t, change).scanLocal(t.Context(), firstItems)
-			if err != nil || len(resp.notLed) != 1 || len(resp.items) != 0 {
-				t.Errorf("scan: %d items, not led %v, %v", len(resp.items), resp.notLed, err)
+			if err != nil || len(resp.notLed) != 1 || len(resp.Items) != 0 {
+				t.Errorf("scan: %d items, not led %v, %v", len(resp.Items), resp.notLed, err)
 			}
 		})
 	}
@@ -148,8 +148,8 @@ func TestReadOfReplica(t *testing.T) {
 		}
 	}
 	resp, err := l.scanLocal(t.Context(), firstItems)
-	if err != nil || len(resp.notLed) != 0 || len(resp.items) != 10 {
-		t.Errorf("scan: %d items, not led %v, %v", len(resp.items), resp.notLed, err)
+	if err != nil || len(resp.notLed) != 0 || len(resp.Items) != 10 {
+		t.Errorf("scan: %d items, not led %v, %v", len(resp.Items), resp.notLed, err)
 	}
 }
 

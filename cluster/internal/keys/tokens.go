@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -99,12 +99,10 @@ func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, t
 
 // Find returns the token with this hash as this node knows it. Errors: ErrNotFound.
 func (t *Tokens) Find(ctx context.Context, hash [32]byte, now time.Time) (Token, error) {
-	key := []byte(meta.TokenPrefix + hex.EncodeToString(hash[:]))
-	item, err := t.read(ctx, key)
+	item, err := t.read(ctx, meta.TokenPrefix+hex.EncodeToString(hash[:]))
 	if err != nil {
 		return Token{}, err
 	}
-	item.Key = key
 	stored, err := decodeToken(item)
 	if err != nil {
 		return Token{}, err
@@ -120,31 +118,20 @@ const leaderTimeout = 3 * time.Second
 
 // read returns a record from this node's replica. If that is damaged, it asks the leader first: the replica may have lost the record,
 // or have stopped applying revocations.
-func (t *Tokens) read(ctx context.Context, key []byte) (Item, error) {
+func (t *Tokens) read(ctx context.Context, key string) (Item, error) {
 	if t.cfg.Executor.Damaged(ring.MetaPartition) {
 		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 		defer cancel()
-		if item, err := t.store.getFrom(ctx, ring.MetaPartition, key, false); err == nil || errors.Is(err, engine.ErrNotFound) {
+		if item, err := t.store.GetMeta(ctx, key); err == nil || errors.Is(err, engine.ErrNotFound) {
 			return item, err
 		}
 	}
-	return t.store.getLocal(ctx, ring.MetaPartition, getRequest{key: key, stale: true})
-}
-
-// view shows this node's replica, unless that is being replaced: then it lacks tokens, and may show revoked ones.
-func (t *Tokens) view() (engine.View, error) {
-	v := t.cfg.Engine.View()
-	marker, err := layout.ReadMarker(v, ring.MetaPartition)
-	if err == nil && marker.Kind == layout.NoMarker {
-		return v, nil
-	}
-	v.Close()
-	return nil, cmp.Or(err, fmt.Errorf("%w: this node is replacing its copy of the access tokens", router.ErrUnavailable))
+	return t.store.GetMetaLocal(ctx, key)
 }
 
 // List returns all valid tokens as this node knows them.
 func (t *Tokens) List(now time.Time) ([]Token, error) {
-	all, err := t.all()
+	all, err := t.all("")
 	var list []Token
 	for i := range all {
 		if token, valid := all[i].at(now); valid {
@@ -154,27 +141,27 @@ func (t *Tokens) List(now time.Time) ([]Token, error) {
 	return list, err
 }
 
-// all returns the records in this node's replica.
-func (t *Tokens) all() ([]storedToken, error) {
-	v, err := t.view()
-	if err != nil {
-		return nil, err
-	}
+// all returns the records in this node's replica whose hashes begin with prefix. It refuses while the replica is being replaced: then
+// that lacks tokens, and may show revoked ones.
+func (t *Tokens) all(prefix string) ([]storedToken, error) {
+	v := t.cfg.Engine.View()
 	defer v.Close()
+	if marker, err := layout.ReadMarker(v, ring.MetaPartition); err != nil || marker.Kind != layout.NoMarker {
+		return nil, cmp.Or(err, fmt.Errorf("%w: this node is replacing its copy of the access tokens", router.ErrUnavailable))
+	}
 	m, err := layout.ReadMeta(v, ring.MetaPartition)
 	if err != nil {
 		return nil, err
 	}
-	const start = meta.TokenPrefix
 	var list []storedToken
-	for next := []byte(start); next != nil; {
+	for l := tokenRange(prefix); l.Start != nil; {
 		var items []storage.Item
-		o := storage.ScanOptions{Start: next, End: []byte(start + "g"), Limit: 1000, MaxBytes: 1 << 20} // g follows the digits of hex
-		if items, next, err = storage.Scan(v, ring.MetaPartition, o); err != nil {
+		o := storage.ScanOptions{Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes}
+		if items, l.Start, err = storage.Scan(v, ring.MetaPartition, o); err != nil {
 			return nil, fmt.Errorf("list access tokens: %w", err)
 		}
 		for _, it := range items {
-			token, err := decodeToken(newItem(it, m.Clock))
+			token, err := decodeToken(newItem(it, ring.MetaPartition, m.Clock))
 			if err != nil {
 				return nil, err
 			}
@@ -184,26 +171,22 @@ func (t *Tokens) all() ([]storedToken, error) {
 	return list, nil
 }
 
+// tokenRange asks for the first page of the records whose hashes begin with prefix.
+func tokenRange(prefix string) List {
+	start := meta.TokenPrefix + prefix
+	return List{Start: []byte(start), End: []byte(start + "g"), Limit: 1000, MaxBytes: 1 << 20} // g follows the digits of hex
+}
+
 // Revoke deletes the token with this ID. Errors: ErrNotFound.
 func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	if len(id) != tokenIDLength {
 		return engine.ErrNotFound
 	}
-	v, err := t.view()
-	if err != nil {
-		return err
+	found, err := t.all(id)
+	if len(found) == 0 {
+		return cmp.Or(err, engine.ErrNotFound)
 	}
-	items, _, err := storage.Scan(v, ring.MetaPartition, storage.ScanOptions{
-		Start: []byte(meta.TokenPrefix + id), End: []byte(meta.TokenPrefix + id + "g"), Limit: 1, MaxBytes: 1 << 20,
-	})
-	v.Close()
-	if err != nil {
-		return fmt.Errorf("find access token: %w", err)
-	}
-	if len(items) == 0 {
-		return engine.ErrNotFound
-	}
-	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: items[0].Key})
+	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: found[0].item.Key})
 	if err == nil && res.Status == command.StatusAbsent {
 		return engine.ErrNotFound
 	}
@@ -211,65 +194,6 @@ func (t *Tokens) Revoke(ctx context.Context, id string) error {
 }
 
 func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefix)[:tokenIDLength] }
-
-// replicaMeta describes this node's replica of the metadata group.
-func (t *Tokens) replicaMeta() (layout.Meta, error) {
-	v := t.cfg.Engine.View()
-	defer v.Close()
-	return layout.ReadMeta(v, ring.MetaPartition)
-}
-
-const (
-	dateInterval = time.Second // how often the leader of the metadata group looks for tokens of older builds
-	dateTimeout  = 5 * time.Second
-)
-
-// KeepDated adds ExpiresAt to the tokens that older builds have created or backed up, while this node leads the metadata group. It
-// returns when ctx ends.
-func (t *Tokens) KeepDated(ctx context.Context, logger *slog.Logger) {
-	ticker := time.NewTicker(dateInterval)
-	defer ticker.Stop()
-	for done := command.Version(0); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		if t.cfg.Router.Leader(ring.MetaPartition) != t.cfg.Router.Self() {
-			continue
-		}
-		if m, err := t.replicaMeta(); err == nil && m.Revision != done {
-			if err := t.date(ctx); err != nil {
-				logger.Debug("add expiry times to access tokens", "err", err)
-				continue
-			}
-			done = m.Revision
-		}
-	}
-}
-
-// date adds ExpiresAt to each token that has only a TTL. The condition keeps it from bringing back one that was revoked meanwhile.
-func (t *Tokens) date(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, dateTimeout)
-	defer cancel()
-	all, err := t.all()
-	if err != nil {
-		return err
-	}
-	for _, old := range all {
-		if old.item.TTL == 0 || old.ExpiresAt != 0 {
-			continue
-		}
-		w := Write{Key: old.item.Key, KeepTTL: true, Cond: command.Condition{IfMatch: []command.Version{old.item.Version}}}
-		if w.Value, err = encodeToken(old.TokenRights, old.item.TTL); err != nil {
-			return err
-		}
-		if _, err := t.store.WriteMeta(ctx, w); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // atLeaderTimeout is how long AtLeader waits for a leader.
 const atLeaderTimeout = 20 * time.Second
@@ -279,8 +203,7 @@ func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, atLeaderTimeout)
 	defer cancel()
 	var items []Item
-	l := List{Start: []byte(meta.TokenPrefix), End: storage.PastFolder([]byte(meta.TokenPrefix), false), Limit: 1000, MaxBytes: 1 << 20}
-	for l.Start != nil {
+	for l := tokenRange(""); l.Start != nil; {
 		page, err := t.lister.listIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
 		if err != nil {
 			return nil, err
@@ -301,17 +224,12 @@ func (t *Tokens) AreCurrent(ctx context.Context) bool {
 	for _, it := range atLeader {
 		valid[string(it.Key)] = true
 	}
-	local, err := t.all()
+	local, err := t.all("")
 	if err != nil {
 		return false
 	}
 	if !slices.ContainsFunc(local, func(t storedToken) bool { return !valid[string(t.item.Key)] }) {
 		return true
 	}
-	select { // a token may have been created or revoked just now
-	case <-ctx.Done():
-		return false
-	case <-time.After(router.MaxPause):
-		return t.AreCurrent(ctx)
-	}
+	return routine.Sleep(ctx, router.MaxPause) && t.AreCurrent(ctx) // a token may have been created or revoked just now
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Txns carries the commit protocol: between coordinators and groups, and between coordinators.
@@ -34,13 +35,13 @@ func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body 
 	t, r := &Txns{cfg: cfg, onAsk: onAsk}, cfg.Router
 	t.transact = router.RegisterCommand(r, router.NumberTransact, t.transactLocal)
 	t.readKeys = router.Register(r, router.NumberReadKeys,
-		encodeReadKeys, decodeReadKeys, encodeReadSet, command.DecodeReadSet, t.readKeysLocal)
+		encodeReadKeys, decodeReadKeys, byValue(command.AppendReadSet), command.DecodeReadSet, t.readKeysLocal)
 	t.txnState = router.Register(r, router.NumberTxnState,
-		encodeTxnID, decodeTxnID, encodeTxnStatus, command.DecodeTxnStatus, t.stateLocal)
+		encodeFixed, decodeFixed[command.TxnID], byValue(command.AppendTxnStatus), command.DecodeTxnStatus, atLeader(cfg.Executor, storage.ReadTxn))
 	t.storedAnswer = router.Register(r, router.NumberStoredAnswer,
-		encodeIdempotencyKey, decodeIdempotencyKey, router.SameBytes, router.DecodeBytes, t.storedAnswerLocal)
+		encodeFixed, decodeIdempotencyKey, router.SameBytes, router.DecodeBytes, atLeader(cfg.Executor, storage.StoredResponse))
 	t.keyRecord = router.Register(r, router.NumberKeyRecord,
-		encodeIdempotencyKey, decodeIdempotencyKey, encodeKeyRecord, command.DecodeKeyRecord, t.keyRecordLocal)
+		encodeFixed, decodeIdempotencyKey, byValue(command.AppendKeyRecord), command.DecodeKeyRecord, atLeader(cfg.Executor, storage.ReadKeyRecord))
 	r.HandleAsync(router.NumberTransact, t.handleTransact)
 	r.Handle(router.NumberAskTxn, func(ctx context.Context, from ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
 		return onAsk(ctx, from, body)
@@ -50,17 +51,7 @@ func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body 
 
 // Transact sends a command to the leader of p.
 func (t *Txns) Transact(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
-	var res command.Result
-	sent := false // an attempt may have had an effect
-	err := t.cfg.Router.Route(ctx, p, router.Options{Repeatable: true}, func(ctx context.Context, to ring.NodeID) (err error) {
-		res, err = router.CallNode(ctx, t.cfg.Router, to, &t.transact, p, cmd)
-		sent = sent || err != nil && !router.NotApplied(err)
-		return err
-	})
-	err = router.WriteError(err)
-	if err != nil && sent && !errors.Is(err, router.ErrUnknownOutcome) {
-		return command.Result{}, router.UnknownOutcome(err)
-	}
+	res, _, err := router.Repeat(ctx, t.cfg.Router, &t.transact, p, cmd)
 	return res, err
 }
 
@@ -185,52 +176,37 @@ func (t *Txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeys
 	return storage.ReadKeysIf(v, p, r.keys, r.locks, budget.Of(ctx).Take)
 }
 
+// atLeader makes the local half of a call that reads records of transactions, which no key lock guards.
+func atLeader[Req, Resp any](
+	e Executor, find func(engine.Reader, ring.PartitionID, Req) (Resp, error),
+) func(context.Context, ring.PartitionID, Req) (Resp, error) {
+	return func(ctx context.Context, p ring.PartitionID, req Req) (resp Resp, err error) {
+		v, err := e.View(ctx, p, nil, nil)
+		if err != nil {
+			return resp, err
+		}
+		defer v.Close()
+		return find(v, p, req)
+	}
+}
+
 // State returns what p knows of a transaction.
 func (t *Txns) State(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
-	status, err := router.Call(ctx, t.cfg.Router, &t.txnState, p, router.Options{Repeatable: true}, id)
-	return status, router.ReadError(err)
+	return read(ctx, t.cfg.Router, &t.txnState, p, id)
 }
 
-func (t *Txns) stateLocal(ctx context.Context, p ring.PartitionID, id command.TxnID) (command.TxnStatus, error) {
-	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
-	if err != nil {
-		return command.TxnStatus{}, err
-	}
-	defer v.Close()
-	return storage.ReadTxn(v, p, id)
-}
-
-// StoredAnswer returns the stored answer to an idempotency key.
-func (t *Txns) StoredAnswer(ctx context.Context, p ring.PartitionID, token *command.IdempotencyKey) ([]byte, error) {
-	answer, err := router.Call(ctx, t.cfg.Router, &t.storedAnswer, p, router.Options{Repeatable: true}, token)
+// StoredAnswer returns the stored answer to an idempotency key, nil if there is none.
+func (t *Txns) StoredAnswer(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) ([]byte, error) {
+	answer, err := read(ctx, t.cfg.Router, &t.storedAnswer, p, key)
 	if len(answer) == 0 {
 		answer = nil
 	}
-	return answer, router.ReadError(err)
-}
-
-func (t *Txns) storedAnswerLocal(ctx context.Context, p ring.PartitionID, token *command.IdempotencyKey) ([]byte, error) {
-	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	return storage.StoredResponse(v, p, token)
+	return answer, err
 }
 
 // KeyRecord returns what p has stored for an idempotency key.
 func (t *Txns) KeyRecord(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) (command.KeyRecord, error) {
-	record, err := router.Call(ctx, t.cfg.Router, &t.keyRecord, p, router.Options{Repeatable: true}, key)
-	return record, router.ReadError(err)
-}
-
-func (t *Txns) keyRecordLocal(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) (command.KeyRecord, error) {
-	v, err := t.cfg.Executor.View(ctx, p, nil, nil)
-	if err != nil {
-		return command.KeyRecord{}, err
-	}
-	defer v.Close()
-	return storage.ReadKeyRecord(v, p, key)
+	return read(ctx, t.cfg.Router, &t.keyRecord, p, key)
 }
 
 // Ask asks the coordinator of a node.

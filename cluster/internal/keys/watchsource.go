@@ -37,7 +37,7 @@ type WatchSource struct {
 func NewWatchSource(cfg Config, changes *changelog.Log, clusterID func() string, stop <-chan struct{}) *WatchSource {
 	s := &WatchSource{cfg: cfg, changes: changes, clusterID: clusterID, stop: stop}
 	s.appliedIndex = router.Register(cfg.Router, router.NumberAppliedIndex,
-		router.EncodeNothing, router.DecodeNothing, encodeIndex, decodeIndex, s.appliedIndexLocal)
+		router.EncodeNothing, router.DecodeNothing, encodeIndex, decodeFixed[uint64], s.appliedIndexLocal)
 	s.history = router.Register(cfg.Router, router.NumberHistory,
 		encodeHistoryQuery, decodeHistoryQuery, encodeHistoryAnswers, decodeHistoryAnswers, s.historyLocal)
 	return s

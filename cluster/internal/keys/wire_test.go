@@ -23,7 +23,7 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		partitions: []ring.PartitionID{1, 258}, omit: true, sizes: true,
 	}
 	page := scanResponse{notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{4}}
-	page.items, page.next = []Item{item}, []byte("n")
+	page.Items, page.Next = []Item{item}, []byte("n")
 	query := watch.Query{Wait: time.Second, MaxBytes: 9, Wants: []watch.Want{{Partition: 2, After: 300}}, Prefix: []byte("p")}
 	for name, c := range map[string]struct {
 		got  []byte
@@ -36,8 +36,8 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
 		"last page":       {new(scanResponse).append(nil, scan), "0000"},
 		"keys to read":    {encodeReadKeys(258, readKeysRequest{[][]byte{[]byte("k")}, [][]byte{[]byte("l")}}), "010201016b016c"},
-		"transaction ID":  {encodeTxnID(258, command.TxnID{Node: 1, Incarnation: 2, Seq: 3}), "010200000001000000020000000000000003"},
-		"idempotency key": {encodeIdempotencyKey(258, &command.IdempotencyKey{Hash: [16]byte{1}, BodyHash: [32]byte{2}}), "0102010000000000000000000000000000000200000000000000000000000000000000000000000000000000000000000000"},
+		"transaction ID":  {encodeFixed(258, command.TxnID{Node: 1, Incarnation: 2, Seq: 3}), "010200000001000000020000000000000003"},
+		"idempotency key": {encodeFixed(258, &command.IdempotencyKey{Hash: [16]byte{1}, BodyHash: [32]byte{2}}), "0102010000000000000000000000000000000200000000000000000000000000000000000000000000000000000000000000"},
 		"lock":            {encodeLease(lease.Lease{FencingToken: 300, TTL: 2, Waiters: 3, Owner: "o"}), "ac0202036f"},
 		"index":           {encodeIndex(258), "0000000000000102"},
 		"history query":   {encodeHistoryQuery(0, query), "0000e807090102ac020170"},

@@ -18,25 +18,25 @@ type oldNode struct {
 	sent, values int
 }
 
-func (n *oldNode) scan(l List) (part, []ring.PartitionID, error) {
+func (n *oldNode) scan(l List) (Page, []ring.PartitionID, error) {
 	if l.Delimiter != "" || l.Limit < 1 || l.MaxBytes < 1 {
 		n.t.Fatalf("an old node is asked for %+v", l)
 	}
-	var all part
+	var all Page
 	for _, k := range n.keys {
 		if k >= string(l.Start) && (l.End == nil || k < string(l.End)) {
 			it := Item{Item: storage.Item{Key: []byte(k)}}
 			if !l.KeysOnly {
 				it.Value = bytes.Repeat(it.Key[:1], 100)
 			}
-			all.items = append(all.items, it)
+			all.Items = append(all.Items, it)
 		}
 	}
-	page := merge([]part{all}, l)
+	page := merge([]Page{all}, l)
 	if n.sent += len(page.Items); !l.KeysOnly {
 		n.values += len(page.Items)
 	}
-	return part{page.Items, page.Next}, nil, nil
+	return Page{page.Items, page.Next}, nil, nil
 }
 
 // An older node sends a few keys of each folder, and only the values of keys outside folders.
@@ -75,10 +75,10 @@ func walkPages(t *testing.T, node *oldNode, l List) (names []string) {
 	t.Helper()
 	for {
 		p, _, err := folderWalk{scan: node.scan}.run(l)
-		if err != nil || len(p.items) > l.Limit || itemBytes(p.items) > l.MaxBytes+110 {
-			t.Fatalf("%+v: %d items of %d bytes, %v", l, len(p.items), itemBytes(p.items), err)
+		if err != nil || len(p.Items) > l.Limit || itemBytes(p.Items) > l.MaxBytes+110 {
+			t.Fatalf("%+v: %d items of %d bytes, %v", l, len(p.Items), itemBytes(p.Items), err)
 		}
-		for _, it := range p.items {
+		for _, it := range p.Items {
 			name := l.folders().Of(it.Key)
 			if (name == nil && !l.KeysOnly) != (len(it.Value) > 0) {
 				t.Errorf("%+v: %s has a value of %d bytes", l, it.Key, len(it.Value))

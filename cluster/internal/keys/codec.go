@@ -1,0 +1,290 @@
+package keys
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/change"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/lease"
+)
+
+// The requests and answers on their way between nodes. Encodings never change, see router.Number. An encoder of a request writes the
+// partition first, and its decoder gets the rest. Integers are uvarints and byte strings have their length before them, unless a
+// comment says otherwise.
+
+// decoded returns v, which was read from d, or ErrMalformed if d has failed or has bytes left.
+func decoded[T any](d *codec.Decoder, v T) (T, error) {
+	if d.Finish() != nil {
+		return *new(T), router.ErrMalformed
+	}
+	return v, nil
+}
+
+// encodeFixed encodes a request of a fixed size: its fields in their order, big-endian. It is for rare calls, since it uses reflection.
+func encodeFixed[T command.TxnID | *command.IdempotencyKey](p ring.PartitionID, v T) []byte {
+	b, _ := binary.Append(router.AppendPartition(nil, p), binary.BigEndian, v) // fails only for types without a fixed size
+	return b
+}
+
+func decodeFixed[T command.TxnID | command.IdempotencyKey | uint64](b []byte) (v T, err error) {
+	if n, err := binary.Decode(b, binary.BigEndian, &v); err != nil || n != len(b) {
+		return *new(T), router.ErrMalformed
+	}
+	return v, nil
+}
+
+func decodeIdempotencyKey(b []byte) (*command.IdempotencyKey, error) {
+	key, err := decodeFixed[command.IdempotencyKey](b)
+	return &key, err
+}
+
+func encodeIndex(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
+
+// byValue makes an encoder of responses of one of package command.
+func byValue[T any](appendTo func(dst []byte, v *T) []byte) func(T) []byte {
+	return func(v T) []byte { return appendTo(nil, &v) }
+}
+
+type getRequest struct {
+	key   []byte
+	stale bool
+}
+
+// encodeGet encodes a byte, 1 for a stale read, and the key to the end.
+func encodeGet(p ring.PartitionID, r getRequest) []byte {
+	b := router.AppendPartition(make([]byte, 0, 3+len(r.key)), p)
+	return append(append(b, codec.BoolByte(r.stale)), r.key...)
+}
+
+func decodeGet(b []byte) (getRequest, error) {
+	d := codec.NewDecoder(b)
+	return decoded(&d, getRequest{stale: d.Byte() == 1, key: d.Next(max(len(b)-1, 0))})
+}
+
+func encodeItem(it Item) []byte {
+	const numbers = 40 // bytes at most, beside the three fields
+	return appendItem(make([]byte, 0, len(it.Key)+len(it.ContentType)+len(it.Value)+numbers), &it)
+}
+
+// appendItem encodes version, TTL left in ms (0: none), partition, key, content type and value.
+func appendItem(dst []byte, it *Item) []byte {
+	dst = codec.AppendUvarints(dst, uint64(it.Version), uint64(it.TTL/time.Millisecond), uint64(it.Partition))
+	dst = codec.AppendBytes(dst, it.Key)
+	dst = codec.AppendBytes(dst, []byte(it.ContentType))
+	return codec.AppendBytes(dst, it.Value)
+}
+
+func decodeItem(b []byte) (Item, error) {
+	d := codec.NewDecoder(b)
+	return decoded(&d, nextItem(&d))
+}
+
+func nextItem(d *codec.Decoder) (it Item) {
+	it.Version, it.TTL, it.Partition = command.Version(d.Uvarint()), nextMillis(d, math.MaxInt64), nextPartition(d)
+	it.Key, it.ContentType, it.Value = d.Bytes(), string(d.Bytes()), d.Bytes()
+	return it
+}
+
+func nextPartition(d *codec.Decoder) ring.PartitionID {
+	return ring.PartitionID(d.UpTo(math.MaxUint16))
+}
+
+func nextMillis(d *codec.Decoder, limit time.Duration) time.Duration {
+	return time.Duration(d.UpTo(uint64(limit/time.Millisecond))) * time.Millisecond
+}
+
+// The flags of a scanRequest.
+const (
+	scanKeysOnly = 1 << iota
+	scanHasEnd
+	scanOmit    // since level 1
+	scanReverse // since level 2
+	scanSizes
+	scanFolders  // since level 6
+	allScanFlags = 1<<iota - 1
+)
+
+// append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, the
+// number of partitions, and each as a u16.
+func (r *scanRequest) append(dst []byte) []byte {
+	flag := func(bit byte, set bool) byte { return bit * codec.BoolByte(set) }
+	dst = append(dst, 0, 0, flag(scanKeysOnly, r.KeysOnly)|flag(scanHasEnd, r.End != nil)|flag(scanOmit, r.omit)|
+		flag(scanReverse, r.Reverse)|flag(scanSizes, r.sizes)|flag(scanFolders, r.Delimiter != ""))
+	dst = codec.AppendUvarints(dst, uint64(r.Limit), uint64(r.MaxBytes))
+	dst = codec.AppendBytes(codec.AppendBytes(dst, r.Start), r.End)
+	if r.Delimiter != "" {
+		dst = binary.AppendUvarint(codec.AppendBytes(dst, []byte(r.Delimiter)), uint64(r.PrefixBytes))
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(r.partitions)))
+	for _, p := range r.partitions {
+		dst = router.AppendPartition(dst, p)
+	}
+	return dst
+}
+
+func decodeScanRequest(b []byte) (req scanRequest, err error) {
+	d := codec.NewDecoder(b)
+	flags := d.Flags(allScanFlags)
+	req.KeysOnly, req.omit, req.Reverse, req.sizes = flags&scanKeysOnly != 0, flags&scanOmit != 0, flags&scanReverse != 0, flags&scanSizes != 0
+	req.Limit, req.MaxBytes, req.Start, req.End = int(d.UpTo(math.MaxInt32)), int(d.UpTo(math.MaxInt32)), d.Bytes(), d.Bytes()
+	if req.Limit < 1 {
+		return scanRequest{}, router.ErrMalformed
+	}
+	if flags&scanHasEnd == 0 {
+		req.End = nil
+	}
+	if flags&scanFolders != 0 {
+		req.Delimiter, req.PrefixBytes = string(d.NonEmpty()), int(d.UpTo(command.MaxKeyBytes))
+	}
+	for n := d.UpTo(math.MaxUint16); n > 0 && d.Err == nil; n-- {
+		req.partitions = append(req.partitions, ring.PartitionID(d.Byte())<<8|ring.PartitionID(d.Byte()))
+	}
+	return decoded(&d, req)
+}
+
+// append encodes a byte, 1 if Next follows; the number of partitions that are not led, and each with its leader; then items to the end.
+// If the request has omit, each item is followed by the length of its value if that is omitted, else 0. If it has sizes, the length of
+// the value follows.
+func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
+	if dst = append(dst, codec.BoolByte(r.Next != nil)); r.Next != nil {
+		dst = codec.AppendBytes(dst, r.Next)
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(r.notLed)))
+	for i, p := range r.notLed {
+		dst = codec.AppendUvarints(dst, uint64(p), uint64(r.leaders[i]))
+	}
+	for i := range r.Items {
+		dst = appendItem(dst, &r.Items[i])
+		if req.omit {
+			dst = binary.AppendUvarint(dst, uint64(r.Items[i].Omitted))
+		}
+		if req.sizes {
+			dst = binary.AppendUvarint(dst, uint64(r.Items[i].Size))
+		}
+	}
+	return dst
+}
+
+func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err error) {
+	d := codec.NewDecoder(b)
+	if d.Bool() {
+		resp.Next = d.Bytes()
+	}
+	for n := d.Uvarint(); n > 0 && d.Err == nil; n-- {
+		resp.notLed, resp.leaders = append(resp.notLed, nextPartition(&d)), append(resp.leaders, ring.NodeID(d.Uint32()))
+	}
+	for len(d.Rest) > 0 {
+		it := nextItem(&d)
+		if req.omit {
+			it.Omitted = int(d.UpTo(command.MaxValueBytes))
+		}
+		if req.sizes {
+			it.Size = int(d.UpTo(math.MaxInt32))
+		} else if req.KeysOnly {
+			it.Size = -1
+		}
+		resp.Items = append(resp.Items, it)
+	}
+	return decoded(&d, resp)
+}
+
+type readKeysRequest struct{ keys, locks [][]byte }
+
+// encodeReadKeys encodes the number of keys, the keys, and the names of locks to the end.
+func encodeReadKeys(p ring.PartitionID, r readKeysRequest) []byte {
+	b := binary.AppendUvarint(router.AppendPartition(nil, p), uint64(len(r.keys)))
+	for _, k := range slices.Concat(r.keys, r.locks) {
+		b = codec.AppendBytes(b, k)
+	}
+	return b
+}
+
+func decodeReadKeys(b []byte) (req readKeysRequest, err error) {
+	d := codec.NewDecoder(b)
+	for range d.Count(1) {
+		req.keys = append(req.keys, d.Bytes())
+	}
+	for len(d.Rest) > 0 {
+		req.locks = append(req.locks, d.Bytes())
+	}
+	return decoded(&d, req)
+}
+
+func decodeName(b []byte) ([]byte, error) {
+	if len(b) == 0 {
+		return nil, router.ErrMalformed
+	}
+	return b, nil
+}
+
+// encodeLease encodes fencing token, TTL, the number of waiters, and the owner to the end.
+func encodeLease(l lease.Lease) []byte {
+	return append(codec.AppendUvarints(nil, uint64(l.FencingToken), uint64(l.TTL), uint64(l.Waiters)), l.Owner...)
+}
+
+func decodeLease(b []byte) (lease.Lease, error) {
+	d := codec.NewDecoder(b)
+	l := lease.Lease{FencingToken: command.Version(d.UpTo(1 << 53)), TTL: command.Millis(d.UpTo(1 << 53)), Waiters: int(d.UpTo(1 << 31))}
+	if l.Owner = string(d.Next(len(d.Rest))); l.FencingToken == 0 {
+		d.Fail(codec.ErrEmpty)
+	}
+	return decoded(&d, l)
+}
+
+// encodeHistoryQuery encodes the wait in ms, the bytes, the number of wants, and of each the partition and the index. Since level 5 a
+// prefix may follow.
+func encodeHistoryQuery(p ring.PartitionID, q watch.Query) []byte {
+	dst := codec.AppendUvarints(router.AppendPartition(nil, p), uint64(q.Wait/time.Millisecond), uint64(q.MaxBytes), uint64(len(q.Wants)))
+	for _, w := range q.Wants {
+		dst = codec.AppendUvarints(dst, uint64(w.Partition), w.After)
+	}
+	if len(q.Prefix) > 0 {
+		dst = codec.AppendBytes(dst, q.Prefix)
+	}
+	return dst
+}
+
+func decodeHistoryQuery(b []byte) (watch.Query, error) {
+	d := codec.NewDecoder(b)
+	q := watch.Query{Wait: nextMillis(&d, maxHistoryWait), MaxBytes: int(d.UpTo(maxHistoryBytes))}
+	for n := d.UpTo(maxHistoryWants); n > 0 && d.Err == nil; n-- {
+		q.Wants = append(q.Wants, watch.Want{Partition: nextPartition(&d), After: d.Uvarint()})
+	}
+	if len(d.Rest) > 0 {
+		q.Prefix = d.Bytes()
+	}
+	return decoded(&d, q)
+}
+
+// encodeHistoryAnswers encodes of each answer the partition, the status and, if it has one, the history.
+func encodeHistoryAnswers(answers []watch.Answer) (dst []byte) {
+	for i := range answers {
+		a := &answers[i]
+		dst = codec.AppendUvarints(dst, uint64(a.Partition), uint64(a.Status))
+		if a.Status == watch.Found {
+			dst = codec.AppendBytes(dst, change.AppendHistory(nil, &a.History))
+		}
+	}
+	return dst
+}
+
+func decodeHistoryAnswers(b []byte) (answers []watch.Answer, err error) {
+	d := codec.NewDecoder(b)
+	for len(d.Rest) > 0 {
+		a := watch.Answer{Partition: nextPartition(&d), Status: watch.ReadStatus(d.UpTo(uint64(watch.NoReplica)))}
+		if a.Status == watch.Found && d.Err == nil {
+			if a.History, err = change.DecodeHistory(d.Bytes()); err != nil {
+				return nil, err
+			}
+		}
+		answers = append(answers, a)
+	}
+	return decoded(&d, answers)
+}
