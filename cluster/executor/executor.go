@@ -47,9 +47,8 @@ type Executor struct {
 	load    load
 	samples sampler
 
-	started     atomic.Bool
-	requests    sync.Pool // of *request
-	asyncWrites sync.Pool // of *asyncWrite
+	started  atomic.Bool
+	requests sync.Pool // of *request
 }
 
 // New returns an Executor that refuses requests with ErrNotMember until Start.
@@ -58,7 +57,7 @@ func New(c Config) *Executor {
 	e.loop.queueBytes = cmp.Or(c.QueueBytes, defaultQueueBytes)
 	e.reads = newReads(c.Router, e.loop)
 	e.samples.now = e.loop.now
-	e.requests.New, e.asyncWrites.New = newRequest, newAsyncWrite
+	e.requests.New = newRequest
 	return e
 }
 

@@ -12,11 +12,12 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// request is an op that a goroutine of this node waits for.
+// request is an op that a goroutine of this node waits for, or one that calls done.
 type request struct {
 	worker.Op
-	loop  *loop
-	ended chan struct{} // cap 1
+	e     *Executor
+	done  func(command.Result, error) // of ApplyAsync
+	ended chan struct{}               // cap 1
 	stage atomic.Uint32
 	key   [1][]byte // backs Op.Keys of a read of one key
 
@@ -45,10 +46,15 @@ func newRequest() any {
 
 // end is called by the worker, or by reads for what needs no worker. It closes the view of an abandoned request.
 func (r *request) end() {
-	r.loop.release(&r.Op)
-	if r.stage.CompareAndSwap(pending, answered) {
+	r.e.loop.release(&r.Op)
+	switch {
+	case r.done != nil:
+		done, res, err := r.done, r.Op.Result, r.Op.Err
+		r.e.release(r) // the worker does not use the op any more
+		done(res, err)
+	case r.stage.CompareAndSwap(pending, answered):
 		r.ended <- struct{}{}
-	} else if r.Op.View != nil {
+	case r.Op.View != nil:
 		r.Op.View.Close()
 	}
 }
@@ -56,13 +62,13 @@ func (r *request) end() {
 func (e *Executor) newRequest(p ring.PartitionID, kind worker.Kind) *request {
 	e.load.count(p)
 	r, _ := e.requests.Get().(*request)
-	r.Op.Group, r.Op.Kind, r.loop = p, kind, e.loop
+	r.Op.Group, r.Op.Kind, r.e = p, kind, e
 	return r
 }
 
 func (e *Executor) release(r *request) {
 	r.Op = worker.Op{Done: r.Op.Done}
-	r.key[0], r.confirmOnly, r.follower = nil, false, false
+	r.done, r.key[0], r.confirmOnly, r.follower = nil, nil, false, false
 	r.replica, r.index, r.clock = replicaState{}, 0, 0
 	r.stage.Store(pending)
 	e.requests.Put(r)
@@ -131,49 +137,21 @@ func (e *Executor) ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []b
 	return res, err
 }
 
-// asyncWrite is a write without a waiting goroutine: done is called when it has ended.
-type asyncWrite struct {
-	worker.Op
-	e    *Executor
-	done func(command.Result, error)
-}
-
-func newAsyncWrite() any {
-	a := &asyncWrite{}
-	a.Op.Done = func(*worker.Op) { a.end() }
-	return a
-}
-
-// end is called by the worker, which does not use the op any more.
-func (a *asyncWrite) end() {
-	e, done, res, err := a.e, a.done, a.Op.Result, a.Op.Err
-	e.loop.release(&a.Op)
-	e.releaseAsync(a)
-	done(res, err)
-}
-
-func (e *Executor) releaseAsync(a *asyncWrite) {
-	*a = asyncWrite{Op: worker.Op{Done: a.Op.Done}}
-	e.asyncWrites.Put(a)
-}
-
 // ApplyAsync is Apply without waiting. done is called on the worker's goroutine; after an error it is not. If wait is not 0, the
 // command waits for key locks as one whose client waits for so long.
 func (e *Executor) ApplyAsync(p ring.PartitionID, cmd []byte, wait time.Duration, done func(command.Result, error)) error {
 	if !e.started.Load() {
 		return router.ErrNotMember
 	}
-	e.load.count(p)
 	e.samples.write(cmd)
-	a, _ := e.asyncWrites.Get().(*asyncWrite)
-	a.e, a.done = e, done
-	a.Op.Group, a.Op.Kind, a.Op.Data = p, worker.Write, cmd
+	r := e.newRequest(p, worker.Write)
+	r.Op.Data, r.done = cmd, done
 	if wait > 0 {
-		a.Op.Deadline = e.lockDeadline(wait)
+		r.Op.Deadline = e.lockDeadline(wait)
 	}
-	err := e.loop.submit(&a.Op)
+	err := e.loop.submit(&r.Op)
 	if err != nil {
-		e.releaseAsync(a)
+		e.release(r)
 	}
 	return err
 }

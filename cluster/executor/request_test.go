@@ -30,7 +30,7 @@ func TestAbandonedRequestsLeaveNoView(t *testing.T) {
 			t.Fatal("no request")
 		}
 		v := &closedView{}
-		r.loop = &loop{}
+		r.e = &Executor{loop: &loop{}}
 		r.stage.Store(c.stage)
 		r.Op.View = v
 		r.Op.Done(&r.Op)
