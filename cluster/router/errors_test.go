@@ -10,6 +10,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // After its way between two nodes an error says the same of whether a command may have had an effect.
@@ -53,5 +55,29 @@ func TestMalformedWriteHadNoEffect(t *testing.T) {
 	err := WriteError(DecodeError(0, &transport.StatusError{Status: status, Body: body}))
 	if errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("the client gets: %v", err)
+	}
+}
+
+// Nodes of released builds know these statuses.
+func TestStatusesStayTheSame(t *testing.T) {
+	for status, errs := range map[uint8][]error{ // the first is what the other node gets
+		2:  {replica.ErrDropped, ErrNotMember, ErrClosed},
+		3:  {replica.ErrOutcomeUnknown, context.DeadlineExceeded, context.Canceled},
+		4:  {engine.ErrNotFound},
+		5:  {ErrOverloaded, budget.ErrExhausted},
+		6:  {diskspace.ErrFull},
+		7:  {ErrMalformed},
+		9:  {worker.ErrLocked},
+		10: {engine.ErrTooLarge},
+		11: {worker.ErrSuperseded},
+		12: {worker.ErrRestoring},
+		13: {engine.ErrCorrupt},
+	} {
+		for _, err := range errs {
+			got, body := EncodeError(fmt.Errorf("wrapped: %w", err))
+			if back := DecodeError(0, &transport.StatusError{Status: got, Body: body}); got != status || !errors.Is(back, errs[0]) {
+				t.Errorf("%v has status %d and became %v; want %d and %v", err, got, back, status, errs[0])
+			}
+		}
 	}
 }
