@@ -48,7 +48,7 @@ type fileReader struct {
 }
 
 func (r *fileReader) close() {
-	_ = syscall.Munmap(r.buffer) // fails only if there is none
+	unmap(r.buffer)
 	r.buffer = nil
 }
 
@@ -94,7 +94,7 @@ func (r *fileReader) readWith(path string, direct bool) ([]byte, error) {
 	aligned := (size + alignment - 1) / alignment * alignment
 	if aligned > len(r.buffer) {
 		r.close()
-		if r.buffer, err = syscall.Mmap(-1, 0, aligned, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE); err != nil {
+		if r.buffer, err = mapMemory(aligned); err != nil {
 			return nil, fmt.Errorf("allocate %d bytes to read %s: %w", aligned, path, err)
 		}
 	}

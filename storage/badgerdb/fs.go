@@ -100,21 +100,21 @@ func (osFS) Map(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := syscall.Mmap(int(f.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
+	data, err := mapFile(f, int(size))
 	if err != nil {
 		return nil, fmt.Errorf("map %s: %w", path, err)
 	}
 	return data, nil
 }
 
-func (osFS) Unmap(data []byte) { _ = syscall.Munmap(data) } // fails only for an address that is not mapped
+func (osFS) Unmap(data []byte) { unmap(data) }
 
 type osReader struct{ *os.File }
 
 // ReadAt reads with one system call. os.File would continue after the end of the file, at an offset that is not aligned.
 func (r osReader) ReadAt(b []byte, at int64) (int, error) {
 	for {
-		if n, err := syscall.Pread(int(r.Fd()), b, at); !errors.Is(err, syscall.EINTR) {
+		if n, err := pread(r.File, b, at); !errors.Is(err, syscall.EINTR) {
 			return max(n, 0), err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -60,11 +59,11 @@ func readLogFile(path string) (logSummary, error) {
 	}
 	// The file is 128 MiB long, so it is mapped instead of read. Its header counts as data even if it is a hole.
 	end := max(dataEnd(f, info.Size()), logHeaderBytes)
-	data, err := syscall.Mmap(int(f.Fd()), 0, int(end), syscall.PROT_READ, syscall.MAP_SHARED)
+	data, err := mapFile(f, int(end))
 	if err != nil {
 		return logSummary{}, fmt.Errorf("map %s: %w", path, err)
 	}
-	defer func() { _ = syscall.Munmap(data) }()
+	defer unmap(data)
 	return scanLog(path, data, info.Size())
 }
 

@@ -1,5 +1,3 @@
-//go:build unix
-
 // Package filelock keeps two processes from using the same directory.
 package filelock
 
@@ -20,7 +18,7 @@ func Lock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	err = flock(f)
 	if err == nil {
 		return f, nil
 	}
