@@ -266,7 +266,6 @@ var layers = []layer{
 	{pkg: "api/internal/strictjson"},
 	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
-	{pkg: "api/client/clienttest", deps: []string{"ring", "api/internal/mediatype", "api"}, tests: []string{"api/client"}},
 	{pkg: "api/server/http1"},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
@@ -281,6 +280,14 @@ var layers = []layer{
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
+	},
+	{
+		pkg: "api/client/clienttest", // the server over one state machine in memory
+		deps: []string{
+			"internal/feature", "ring", "storage/engine", "storage/command", "storage/change", "storage", "storage/memdb", "cluster/watch",
+			"cluster/history", "cluster/monitor", "txn", "api", "api/server",
+		},
+		tests: []string{"api/client"},
 	},
 
 	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},

@@ -1,16 +1,15 @@
 package clienttest
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
-// keptAnswers is how long the answer to an idempotency key is stored.
-const keptAnswers = 24 * time.Hour
+// roundingMargin is what nodes add to a TTL, because their clock is rounded down to a millisecond. This clock is exact, so the store
+// takes it off again: Advance by a TTL ends that TTL.
+const roundingMargin command.Millis = 1
 
 // Advance moves the cluster's clock forward, which otherwise stands still. Keys whose TTL ends meanwhile expire, and watchers are
 // told. Locks expire too, and go to the next request that waits for them. Answers to idempotency keys are forgotten after 24 hours.
@@ -18,42 +17,37 @@ const keptAnswers = 24 * time.Hour
 // No client renews a lock during d: for the program under test it is as if it had been suspended for that long. It notices the loss at
 // the next renewal, after a third of the lock's TTL.
 func (c *Cluster) Advance(d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	begin, end := c.now, c.now+d
-	for _, key := range c.expiring(end) {
-		c.now = max(begin, c.items[key].expires)
-		c.remove(api.EventExpire, key)
-	}
-	c.now = begin
-	for name := c.nextLock(end); name != ""; name = c.nextLock(end) {
-		c.now = c.locks[name].expires
-		c.release(name)
-	}
-	c.now = end
-	maps.DeleteFunc(c.answers, func(_ string, a storedResponse) bool { return a.at+keptAnswers <= end })
+	c.store.mu.Lock()
+	defer c.store.mu.Unlock()
+	c.store.advance(c.store.now + max(d, 0))
 }
 
-// expiring returns the keys that expire until end, in the order of their times. c.mu is held.
-func (c *Cluster) expiring(end time.Duration) []string {
-	var keys []string
-	for key, it := range c.items {
-		if it.expires != 0 && it.expires <= end {
-			keys = append(keys, key)
+// advance does what a leader does periodically, each at its time, until end.
+func (s *store) advance(end time.Duration) {
+	for {
+		kind, at := s.nextDue(millis(end))
+		if kind == command.KindInvalid {
+			s.now = end
+			return
+		}
+		s.now = max(s.now, duration(at))
+		s.apply(&command.Command{Kind: kind, Limit: storage.MaxExpire})
+		if kind == command.KindExpireLeases {
+			s.grantLocks()
 		}
 	}
-	slices.SortFunc(keys, func(a, b string) int {
-		return cmp.Or(cmp.Compare(c.items[a].expires, c.items[b].expires), cmp.Compare(a, b))
-	})
-	return keys
 }
 
-// nextLock returns the lock that expires next, "" if none does until end. c.mu is held.
-func (c *Cluster) nextLock(end time.Duration) (next string) {
-	for name, l := range c.locks {
-		if l.expires <= end && (next == "" || cmp.Or(cmp.Compare(l.expires, c.locks[next].expires), cmp.Compare(name, next)) < 0) {
-			next = name
+// nextDue returns the kind of the first periodic command that is due until end, and its time; KindInvalid if there is none.
+func (s *store) nextDue(end command.Millis) (kind command.Kind, at command.Millis) {
+	at = end + 1
+	consider := func(k command.Kind, next func() (command.Millis, bool)) {
+		if due, ok := next(); ok && due < at {
+			kind, at = k, due
 		}
 	}
-	return next
+	consider(command.KindExpire, s.partition.NextExpiry)
+	consider(command.KindExpireLeases, s.partition.Leases().NextExpiry)
+	consider(command.KindGC, s.partition.NextGC)
+	return kind, at
 }

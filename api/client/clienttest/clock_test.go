@@ -104,3 +104,38 @@ func TestAdvanceForgetsAnswers(t *testing.T) {
 		}
 	}
 }
+
+// TestAdvanceByATTLEndsIt covers all ways to set a TTL, in several steps, so that an error of a millisecond would show.
+func TestAdvanceByATTLEndsIt(t *testing.T) {
+	cluster, c := start(t)
+	ctx := t.Context()
+	const ttl = time.Hour
+	_, plain := c.Put(ctx, "plain", nil, client.TTL(ttl))
+	_, once := c.Put(ctx, "once", nil, client.TTL(ttl), client.IdempotencyKey("k"))
+	_, inTxn := c.Transact(ctx, client.NewTxn().Put("put", nil, client.TTL(ttl)).Add("add", 1, client.CounterTTL(ttl)).
+		Put("touch", nil).Touch("touch", ttl))
+	_, locked := c.Lock(ctx, "m", client.LockTTL(ttl))
+	if err := errors.Join(plain, once, inTxn, locked); err != nil {
+		t.Fatal(err)
+	}
+	left := ttl
+	for _, step := range []time.Duration{0, time.Millisecond, ttl / 2, ttl/2 - 3*time.Millisecond} {
+		cluster.Advance(step)
+		left -= step
+		if lock, err := c.LockState(ctx, "m"); err != nil || lock.TTL != left {
+			t.Errorf("the lock has %v left, want %v: %v", lock.TTL, left, err)
+		}
+		for _, key := range []string{"plain", "once", "put", "add", "touch"} {
+			if item, err := c.Get(ctx, key); err != nil || item.TTL != left {
+				t.Errorf("%s has %v left, want %v: %v", key, item.TTL, left, err)
+			}
+		}
+	}
+	cluster.Advance(left)
+	if n, err := c.Count(ctx, ""); n != 0 || err != nil {
+		t.Errorf("%d keys are left: %v", n, err)
+	}
+	if _, err := c.LockState(ctx, "m"); !errors.Is(err, client.ErrLockNotFound) {
+		t.Errorf("the lock at its end: %v", err)
+	}
+}

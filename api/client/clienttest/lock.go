@@ -1,193 +1,130 @@
 package clienttest
 
 import (
-	"encoding/json"
-	"io"
-	"net/http"
+	"context"
 	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
-// lock is a lock that is held.
-type lock struct {
-	api.Lock
-
-	expires time.Duration // on the cluster's clock
-	queue   []*waiter     // in order of arrival
-}
-
-// waiter is a request that waits for a lock.
+// waiter is a request that waits for a lock. It does not wait in the state machine, where Advance would end its wait: clients count
+// that in real time.
 type waiter struct {
-	req     api.LockRequest
-	granted chan api.Lock // has room for one
+	lease   command.Lease
+	lock    api.Lock // valid once granted is closed
+	granted chan struct{}
 }
 
 // BreakLock takes a lock away from its holder, as if its TTL had ended.
 func (c *Cluster) BreakLock(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.release(name)
-}
-
-// release releases a lock. The first waiting request gets it. c.mu is held.
-func (c *Cluster) release(name string) {
-	l := c.locks[name]
-	delete(c.locks, name)
-	if l == nil || len(l.queue) == 0 {
-		return
+	c.store.mu.Lock()
+	defer c.store.mu.Unlock()
+	if held, err := c.store.readLock([]byte(name)); err == nil {
+		c.store.release(held.Name, command.Version(held.Token))
 	}
-	next := l.queue[0]
-	next.granted <- c.grant(name, next.req, l.queue[1:])
 }
 
-// grant gives a free lock to a request. c.mu is held.
-func (c *Cluster) grant(name string, req api.LockRequest, queue []*waiter) api.Lock {
-	c.revision++
-	l := &lock{queue: queue, expires: c.now + req.TTL}
-	l.Lock = api.Lock{Name: []byte(name), Owner: req.Owner, Token: api.FencingToken(c.revision), TTL: req.TTL}
-	c.locks[name] = l
-	return l.Lock
-}
-
-func (n *Node) serveLock(w http.ResponseWriter, r *http.Request, escaped string) {
-	name, err := nameIn(escaped)
-	if err == nil {
-		switch r.Method {
-		case http.MethodGet, http.MethodHead:
-			err = n.serveLockState(w, r, name)
-		case http.MethodPost:
-			err = n.serveAcquire(w, r, name)
-		case http.MethodPut, http.MethodDelete:
-			err = n.serveHeld(w, r, name)
-		default:
-			err = notAllowed(w, "GET, HEAD, POST, PUT, DELETE")
+// AcquireLock implements server.Locker.
+func (s *store) AcquireLock(ctx context.Context, name []byte, r api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
+	w := &waiter{lease: command.Lease{Name: name, Owner: r.Owner, TTL: millis(r.TTL) - roundingMargin}, granted: make(chan struct{})}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastWaiter++
+	w.lease.Waiter = command.WaiterID{Node: 1, Incarnation: 1, Number: s.lastWaiter}
+	if key != nil {
+		w.lease.Waiter = command.SharedWaiter(key, 1)
+	}
+	if !s.grant(w) && r.Wait > 0 {
+		s.waiters = append(s.waiters, w)
+		s.mu.Unlock()
+		select {
+		case <-w.granted:
+		case <-time.After(r.Wait):
+		case <-ctx.Done():
+		case <-s.closing:
 		}
+		s.mu.Lock()
+		s.waiters = slices.DeleteFunc(s.waiters, func(other *waiter) bool { return other == w })
 	}
-	if err != nil {
-		WriteProblem(w, r, err)
+	if w.lock.Token != 0 {
+		return w.lock, nil // if the client has gone, the server releases the lock
 	}
+	held, err := s.readLock(name)
+	if err != nil || ctx.Err() != nil {
+		return api.Lock{}, api.ErrUnavailable
+	}
+	return api.Lock{}, &api.LockHeldError{Holder: api.LockHolder{Owner: held.Owner, TTLMs: held.TTL.Milliseconds()}}
 }
 
-func (n *Node) serveLockState(w http.ResponseWriter, r *http.Request, name string) error {
-	if _, err := parameters(r); err != nil {
-		return err
+// grant reports whether w has got its lock now.
+func (s *store) grant(w *waiter) bool {
+	lock, ok := s.applyLock(command.KindAcquireLease, &w.lease)
+	if ok {
+		w.lock = lock
+		close(w.granted)
 	}
-	c := n.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	l := c.locks[name]
-	if l == nil {
-		return api.ErrLockNotFound
-	}
-	state, waiters := l.Lock, len(l.queue)
-	state.TTL, state.Waiters = l.expires-c.now, &waiters
-	writeLock(w, http.StatusOK, state)
-	return nil
+	return ok
 }
 
-// serveHeld renews or releases a lock.
-func (n *Node) serveHeld(w http.ResponseWriter, r *http.Request, name string) error {
-	query, err := parameters(r, api.QueryToken)
-	if err != nil {
-		return err
+// grantLocks gives each free lock to the first request that waits for it.
+func (s *store) grantLocks() { s.waiters = slices.DeleteFunc(s.waiters, s.grant) }
+
+// applyLock applies an acquisition or a renewal, and reports whether it has succeeded.
+func (s *store) applyLock(kind command.Kind, l *command.Lease) (api.Lock, bool) {
+	r := s.apply(&command.Command{Kind: kind, Lease: l}).Lease
+	lock := api.Lock{Name: l.Name, Owner: r.Owner, Token: api.FencingToken(r.FencingToken), TTL: duration(r.TTL + roundingMargin)}
+	return lock, r.Kind == command.LeaseGranted
+}
+
+// RenewLock implements server.Locker.
+func (s *store) RenewLock(_ context.Context, name []byte, token command.Version, ttl time.Duration) (api.Lock, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	renewal := &command.Lease{Name: name, FencingToken: token, TTL: max(millis(ttl), roundingMargin) - roundingMargin}
+	if lock, ok := s.applyLock(command.KindRenewLease, renewal); ok {
+		return lock, nil
 	}
-	token, ok := api.ParseOpaqueTag(query[api.QueryToken])
-	if !ok {
-		return badParameter(api.QueryToken, "must be the lock's token, a positive integer below 2^53")
-	}
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err // the client has gone
-	}
-	ttl := time.Duration(0)
-	if r.Method == http.MethodPut {
-		if ttl, err = api.DecodeLockRenewal(body); err != nil {
-			return err
-		}
-	}
-	c := n.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	l := c.locks[name]
-	switch {
-	case l == nil || l.Token != api.FencingToken(token):
+	return api.Lock{}, api.ErrLockLost
+}
+
+// ReleaseLock implements server.Locker.
+func (s *store) ReleaseLock(_ context.Context, name []byte, token command.Version) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.release(name, token) {
 		return api.ErrLockLost
-	case r.Method == http.MethodDelete:
-		c.release(name)
-		w.WriteHeader(http.StatusNoContent)
-		return nil
-	case ttl != 0:
-		l.TTL = ttl
 	}
-	l.expires = c.now + l.TTL
-	writeLock(w, http.StatusOK, l.Lock)
 	return nil
 }
 
-func (n *Node) serveAcquire(w http.ResponseWriter, r *http.Request, name string) error {
-	if _, err := parameters(r); err != nil {
-		return err
-	}
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return err // the client has gone
-	}
-	req, err := api.DecodeLockRequest(body)
-	if err != nil {
-		return err
-	}
-	waiting := n.cluster.enqueue(name, req)
-	timer := time.NewTimer(req.Wait)
-	defer timer.Stop()
-	select {
-	case l := <-waiting.granted:
-		writeLock(w, http.StatusCreated, l)
-		return nil
-	case <-timer.C:
-	case <-r.Context().Done():
-	case <-n.cluster.watches.closing:
-	}
-	return n.cluster.leave(w, r, name, waiting)
+// release reports whether the lock was held with token.
+func (s *store) release(name []byte, token command.Version) bool {
+	res := s.apply(&command.Command{Kind: command.KindReleaseLease, Lease: &command.Lease{Name: name, FencingToken: token}})
+	s.grantLocks()
+	return res.Lease.Kind == command.LeaseReleased
 }
 
-// enqueue acquires a free lock, or lets req wait for it.
-func (c *Cluster) enqueue(name string, req api.LockRequest) *waiter {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	waiting := &waiter{req: req, granted: make(chan api.Lock, 1)}
-	if l := c.locks[name]; l != nil {
-		l.queue = append(l.queue, waiting)
-	} else {
-		waiting.granted <- c.grant(name, req, nil)
-	}
-	return waiting
+// ReadLock implements server.Locker.
+func (s *store) ReadLock(_ context.Context, name []byte) (api.Lock, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.readLock(name)
 }
 
-// leave ends the wait for a lock. The lock may just have been granted: a client that has disconnected gives it back.
-func (c *Cluster) leave(w http.ResponseWriter, r *http.Request, name string, waiting *waiter) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	select {
-	case l := <-waiting.granted:
-		if r.Context().Err() != nil {
-			c.release(name)
+func (s *store) readLock(name []byte) (api.Lock, error) {
+	v := s.engine.View()
+	defer v.Close()
+	l, err := s.partition.Leases().Read(v, name, millis(s.now)+roundingMargin)
+	if err != nil {
+		return api.Lock{}, api.ErrLockNotFound
+	}
+	waiters := 0
+	for _, w := range s.waiters {
+		if slices.Equal(w.lease.Name, name) {
+			waiters++
 		}
-		writeLock(w, http.StatusCreated, l)
-		return nil
-	default:
 	}
-	l := c.locks[name]
-	l.queue = slices.DeleteFunc(l.queue, func(other *waiter) bool { return other == waiting })
-	if r.Context().Err() != nil {
-		return api.ErrUnavailable // a client that has closed only its sending direction reads this
-	}
-	return &api.LockHeldError{Holder: api.LockHolder{Owner: l.Owner, TTLMs: api.TTLMillis(l.expires - c.now)}}
-}
-
-func writeLock(w http.ResponseWriter, status int, l api.Lock) {
-	w.Header().Set(api.HeaderContentType, api.TypeJSON)
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(l)
+	return api.Lock{Name: name, Owner: l.Owner, Token: api.FencingToken(l.FencingToken), TTL: duration(l.TTL + roundingMargin), Waiters: &waiters}, nil
 }

@@ -1,9 +1,9 @@
-// Package clienttest runs a fake cluster for tests of programs that use package client. Its nodes listen on loopback, speak
-// the HTTP API, and share one map in memory.
+// Package clienttest runs a cluster in memory for tests of programs that use package client. Its nodes listen on loopback. They share
+// the HTTP server and the state machine of a real node, without replication and without a disk.
 //
-// It answers like a real cluster: keys, listings, transactions, locks, watches, and the routes that describe the cluster. Its clock
-// stands still. Advance moves it, so that tests need not wait until keys and locks expire. Tests can also freeze nodes, change
-// answers, break locks and invalidate cursors.
+// It answers like a real cluster: keys, listings, transactions, locks, watches, and the routes that describe the cluster. It has no
+// backups, and its nodes never change. Its clock stands still. Advance moves it, so that tests need not wait until keys and locks
+// expire. Tests can also freeze nodes, change answers, break locks and invalidate cursors.
 package clienttest
 
 import (
@@ -11,32 +11,22 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // Partitions is the number of partitions of a Cluster.
 const Partitions = 8
 
-// Cluster is a set of nodes that share one map. It is safe for concurrent use.
+// Cluster is a set of nodes that share their data. It is safe for concurrent use.
 type Cluster struct {
 	Nodes []*Node
 
-	hash *ring.Ring
-
-	mu       sync.Mutex // guards what follows
-	id       string
-	now      time.Duration             // since New, moved by Advance
-	answers  map[string]storedResponse // by idempotency key
-	revision api.Version
-	items    map[string]item
-	txns     txns
-	locks    map[string]*lock // that are held
-	watches  watches
-	leaders  []int // by partition: index into Nodes
-	epoch    uint64
+	topology *topology
+	store    *store
+	server   *server.Server
 }
 
 // Node is a node of a Cluster.
@@ -53,37 +43,32 @@ type Node struct {
 }
 
 // New starts a cluster of n nodes named n1, n2, …. Close stops it.
-func New(n int) *Cluster {
-	hash, err := ring.New(Partitions)
-	if err != nil {
-		panic(err) // Partitions is a power of two
-	}
-	c := &Cluster{id: "c0ffee", hash: hash, items: make(map[string]item), leaders: make([]int, Partitions), epoch: 1}
-	c.txns.states, c.answers = make(map[string]api.TxnState), make(map[string]storedResponse)
-	c.locks = make(map[string]*lock)
-	c.watches = newWatches()
-	for i := range n {
-		node := &Node{Name: "n" + strconv.Itoa(i+1), cluster: c}
-		node.Server = httptest.NewServer(node)
-		c.Nodes = append(c.Nodes, node)
-	}
-	for p := range c.leaders {
-		c.leaders[p] = p % n
-	}
-	return c
-}
+func New(n int) *Cluster { return newCluster(n, httptest.NewServer) }
 
 // NewHandler returns a one-node cluster without a listener, for a server of the caller that clients reach at addr.
 func NewHandler(addr string) http.Handler {
-	c := New(1)
-	c.Nodes[0].Close()
-	c.Nodes[0].Server = &httptest.Server{URL: "http://" + addr}
-	return c.Nodes[0]
+	return newCluster(1, func(http.Handler) *httptest.Server { return &httptest.Server{URL: "http://" + addr} }).Nodes[0]
+}
+
+func newCluster(n int, listen func(http.Handler) *httptest.Server) *Cluster {
+	t := &topology{hash: must(ring.New(Partitions)), id: "c0ffee", epoch: 1}
+	for p := range t.leaders {
+		t.leaders[p] = p % n
+	}
+	c := &Cluster{topology: t, store: newStore(t)}
+	c.server = newServer(c.store)
+	for i := range n {
+		node := &Node{Name: "n" + strconv.Itoa(i+1), cluster: c}
+		node.Server = listen(node)
+		c.Nodes = append(c.Nodes, node)
+	}
+	t.nodes = c.Nodes
+	return c
 }
 
 // Close stops all nodes.
 func (c *Cluster) Close() {
-	close(c.watches.closing)
+	close(c.store.closing)
 	for _, n := range c.Nodes {
 		n.Close()
 	}
@@ -91,9 +76,9 @@ func (c *Cluster) Close() {
 
 // SetID changes the cluster's id, which is "c0ffee" at first. Clients tell clusters apart by it.
 func (c *Cluster) SetID(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.id = id
+	c.topology.mu.Lock()
+	defer c.topology.mu.Unlock()
+	c.topology.id = id
 }
 
 // Addrs returns the addresses of all nodes as host:port.
@@ -107,19 +92,19 @@ func (c *Cluster) Addrs() []string {
 
 // Leader returns the node that leads key's partition.
 func (c *Cluster) Leader(key string) *Node {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.Nodes[c.leaders[c.hash.Partition([]byte(key))]]
+	c.topology.mu.Lock()
+	defer c.topology.mu.Unlock()
+	return c.Nodes[c.topology.leaders[c.topology.hash.Partition([]byte(key))]]
 }
 
 // MoveLeaders makes the node with this index lead all partitions.
 func (c *Cluster) MoveLeaders(node int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for p := range c.leaders {
-		c.leaders[p] = node
+	c.topology.mu.Lock()
+	defer c.topology.mu.Unlock()
+	for p := range c.topology.leaders {
+		c.topology.leaders[p] = node
 	}
-	c.epoch++
+	c.topology.epoch++
 }
 
 // Addr returns the node's address as host:port.
@@ -146,9 +131,9 @@ func (n *Node) Requests() []string {
 // ServeHTTP implements http.Handler.
 func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.whileFrozen(r)
-	n.cluster.mu.Lock()
-	id := n.cluster.id
-	n.cluster.mu.Unlock()
+	n.cluster.topology.mu.Lock()
+	id := n.cluster.topology.id
+	n.cluster.topology.mu.Unlock()
 	w.Header().Set(api.HeaderCluster, id)
 	if named := r.Header.Get(api.HeaderCluster); named != "" && named != id {
 		WriteProblem(w, r, api.ErrWrongCluster)
@@ -200,10 +185,6 @@ func (n *Node) whileFrozen(r *http.Request) {
 	select {
 	case <-frozen:
 	case <-r.Context().Done():
-	case <-n.cluster.watches.closing:
+	case <-n.cluster.store.closing:
 	}
 }
-
-// Answer sends the cluster's own response to r. A function given to Intercept can call it, and then change or break
-// the response.
-func (n *Node) Answer(w http.ResponseWriter, r *http.Request) { n.route(w, r) }

@@ -1,83 +1,73 @@
 package clienttest
 
 import (
+	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
+	"maps"
+	"net"
 	"net/http"
-	"strconv"
-	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
 )
 
-func (n *Node) route(w http.ResponseWriter, r *http.Request) {
-	path := r.URL.EscapedPath()
-	var err error
-	switch escaped, isKey := strings.CutPrefix(path, api.PathKV+"/"); {
-	case isKey:
-		n.serveKey(w, r, escaped)
-	case path == api.PathKV:
-		err = n.serveList(w, r)
-	case path == api.PathTxn && r.Method == http.MethodPost:
-		n.once(w, r, func(w http.ResponseWriter) error { return n.serveTxn(w, r) })
-	case strings.HasPrefix(path, api.PathTxn+"/"):
-		n.serveTxnStatus(w, r, path[len(api.PathTxn)+1:])
-	case strings.HasPrefix(path, api.PathLocks+"/"):
-		n.serveLock(w, r, path[len(api.PathLocks)+1:])
-	case path == api.PathWatch:
-		n.serveWatch(w, r)
-	case path == api.PathRing:
-		n.serveRing(w, r)
-	case path == api.PathRingLocate:
-		n.serveLocate(w, r)
-	case path == api.PathCluster:
-		n.serveCluster(w)
-	case path == api.PathProblems:
-		_ = json.NewEncoder(w).Encode(api.Health{State: api.HealthOK, Summary: "All is well.", Problems: []api.HealthProblem{}, Checks: []api.HealthCheck{}})
-	case path == api.PathHot:
-		_ = json.NewEncoder(w).Encode(api.Hot{Partitions: []api.PartitionLoad{}, Keys: []api.ContendedKey{}, Locks: []api.WaitedLock{}, Transactions: []api.OpenTxn{}})
-	case path == api.PathPlan:
-		err = api.ErrLastNode // its nodes do not change
-	case path == api.PathReplicas:
-		err = api.ErrReplicasRefused
-	case path == api.PathDiagnostics:
-		_ = json.NewEncoder(w).Encode(api.Diagnostics{Name: "n1", Version: "test", Settings: map[string]string{}, Log: []string{}})
-	case path == api.PathStats:
-		n.serveStats(w)
-	case strings.HasPrefix(path, api.PathUpgrade+"/"):
-		w.WriteHeader(http.StatusNoContent) // there is one feature level
-	case path == api.PathTokens, strings.HasPrefix(path, api.PathTokens+"/"):
-		serveTokens(w, r)
-	case path == api.PathHealth, path == api.PathReady:
-		w.WriteHeader(http.StatusOK)
-	default:
-		err = api.ErrNoRoute
+func newServer(s *store) *server.Server {
+	describe := func() api.Diagnostics { return api.Diagnostics{Name: "n1", Version: "test"} }
+	return must(server.New(server.Config{Authenticate: func(string) bool { return true }}, s,
+		server.WithTransactor(s), server.WithWatches(s), server.WithMonitor(s), server.WithTokens(s), server.WithDiagnostics(describe)))
+}
+
+// Answer sends the cluster's own response to r. A function given to Intercept can call it, and then change or break
+// the response.
+func (n *Node) Answer(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == api.PathBackup || r.URL.Path == api.PathRestore { // the server would say "not ready", as if a retry could help
+		WriteProblem(w, r, api.ErrNoRoute)
+		return
 	}
-	if err != nil {
-		WriteProblem(w, r, err)
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer test") // with any token or none, a client may do everything
+	if r.Body == nil {                           // a RoundTripper has passed its request on
+		r.Body = http.NoBody
+	}
+	piped := &pipeWriter{ResponseWriter: w}
+	n.cluster.server.ServeHTTP(piped, r)
+	if piped.stream != nil {
+		n.relay(w, r, piped.stream)
 	}
 }
 
-// serveTokens answers as a cluster whose tokens nobody checks: it forgets them.
-func serveTokens(w http.ResponseWriter, r *http.Request) {
-	var body any = api.Tokens{Tokens: []api.Token{}}
-	switch r.Method {
-	case http.MethodDelete:
-		w.WriteHeader(http.StatusNoContent)
+// pipeWriter gives the server a pipe when it takes over the connection for a watch. So the test's ResponseWriter gets the stream, and
+// the connection remains one that httptest.Server can close.
+type pipeWriter struct {
+	http.ResponseWriter
+	stream net.Conn // the other end of the pipe; nil before Hijack
+}
+
+func (w *pipeWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *pipeWriter) Hijack() (conn net.Conn, _ *bufio.ReadWriter, _ error) {
+	conn, w.stream = net.Pipe()
+	return conn, bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)), nil
+}
+
+// relay copies the response in stream to w until either side ends it.
+func (n *Node) relay(w http.ResponseWriter, r *http.Request, stream net.Conn) {
+	defer stream.Close()
+	defer context.AfterFunc(r.Context(), func() { _ = stream.Close() })()
+	resp, err := http.ReadResponse(bufio.NewReader(stream), r) //nolint:bodyclose // it ends with stream; Close would wait for that
+	if err != nil {
 		return
-	case http.MethodPost:
-		var req api.TokenRequest
-		if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-			WriteProblem(w, r, &api.InvalidError{Where: "body", Detail: "is not a token request"})
-			return
-		}
-		body = api.Token{ID: "0000000000000001", Name: req.Name, Token: "rkv-test", Read: req.Read, Write: req.Write, Monitor: req.Monitor, Admin: req.Admin}
 	}
-	w.Header()[api.HeaderContentType] = []string{api.TypeJSON}
-	if r.Method == http.MethodPost {
-		w.WriteHeader(http.StatusCreated)
+	maps.Copy(w.Header(), resp.Header)
+	w.WriteHeader(resp.StatusCode)
+	for buf, size := make([]byte, 32<<10), 0; err == nil; {
+		size, err = resp.Body.Read(buf)
+		n.whileFrozen(r)
+		_, _ = w.Write(buf[:size]) // the client's leaving ends the request
+		_ = http.NewResponseController(w).Flush()
 	}
-	_ = json.NewEncoder(w).Encode(body)
 }
 
 // WriteProblem responds to r with err as a problem document.
@@ -90,70 +80,4 @@ func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
 	w.Header()[api.HeaderContentType] = []string{api.TypeProblem}
 	w.WriteHeader(p.Status)
 	_ = json.NewEncoder(w).Encode(p)
-}
-
-func (n *Node) serveRing(w http.ResponseWriter, r *http.Request) {
-	c := n.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	etag := strconv.Quote(strconv.FormatUint(c.epoch, 10))
-	w.Header().Set(api.HeaderETag, etag)
-	if r.Header.Get(api.HeaderIfNoneMatch) == etag {
-		w.WriteHeader(http.StatusNotModified)
-		return
-	}
-	v := api.Ring{Epoch: c.epoch, Hash: api.HashXXH64}
-	for p, leader := range c.leaders {
-		v.Partitions = append(v.Partitions, api.Partition{
-			ID: api.PartitionID(p), Replicas: c.names(), Leader: c.Nodes[leader].Name,
-		})
-	}
-	_ = json.NewEncoder(w).Encode(v)
-}
-
-// names returns the names of all nodes. Every node holds all partitions.
-func (c *Cluster) names() []string {
-	var names []string
-	for _, n := range c.Nodes {
-		names = append(names, n.Name)
-	}
-	return names
-}
-
-func (n *Node) serveLocate(w http.ResponseWriter, r *http.Request) {
-	c := n.cluster
-	key := r.URL.Query().Get(api.QueryKey)
-	_ = json.NewEncoder(w).Encode(api.Location{
-		Key: []byte(key), Partition: c.hash.Partition([]byte(key)),
-		Replicas: c.names(), Leader: c.Leader(key).Name,
-	})
-}
-
-func (n *Node) serveCluster(w http.ResponseWriter) {
-	c := n.cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	v := api.Cluster{ClusterID: c.id, Epoch: c.epoch, Partitions: Partitions, Replication: len(c.Nodes), Upgrade: &api.Upgrade{Level: 2}}
-	for i, node := range c.Nodes {
-		leads := 0
-		for _, leader := range c.leaders {
-			if leader == i {
-				leads++
-			}
-		}
-		v.Nodes = append(v.Nodes, api.Node{
-			ID: strconv.Itoa(i + 1), Name: node.Name, State: api.NodeActive, Alive: true, HTTP: node.Addr(),
-			Weight: 1, Replicas: Partitions, Leaders: leads,
-		})
-	}
-	_ = json.NewEncoder(w).Encode(v)
-}
-
-// serveStats answers as a cluster whose nodes have no figures.
-func (n *Node) serveStats(w http.ResponseWriter) {
-	v := api.Stats{StepMs: 10_000}
-	for _, name := range n.cluster.names() {
-		v.Nodes = append(v.Nodes, api.NodeStats{Name: name, Answers: true})
-	}
-	_ = json.NewEncoder(w).Encode(v)
 }

@@ -1,112 +1,105 @@
 package clienttest
 
 import (
-	"cmp"
-	"encoding/json"
-	"fmt"
-	"net/http"
+	"bytes"
+	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/change"
 )
-
-// watches is the history of changes. A cursor is the number of changes before it.
-type watches struct {
-	log     []loggedEvent
-	oldest  int           // cursors below this number are too old
-	changed chan struct{} // closed and replaced after each change
-	closing chan struct{} // closed by Close
-}
-
-type loggedEvent struct {
-	name   string
-	change api.WatchChange
-}
-
-func newWatches() watches {
-	return watches{changed: make(chan struct{}), closing: make(chan struct{})}
-}
-
-// recordChange appends a change to the history. c.mu is held.
-func (c *Cluster) recordChange(event, key string, value []byte, version api.Version, txn string) {
-	change := api.WatchChange{Key: []byte(key), Version: version, Txn: txn}
-	if event == api.EventPut {
-		change.Value, change.TTL = append([]byte{}, value...), c.ttl(c.items[key])
-	}
-	c.watches.log = append(c.watches.log, loggedEvent{event, change})
-	close(c.watches.changed)
-	c.watches.changed = make(chan struct{})
-}
 
 // ForgetChanges makes all existing cursors too old.
 func (c *Cluster) ForgetChanges() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.watches.oldest = len(c.watches.log) + 1
+	c.store.mu.Lock()
+	defer c.store.mu.Unlock()
+	c.store.oldest = len(c.store.events) + 1
 }
 
-// serveWatch answers GET /v1/watch until the client disconnects or the cluster is closed.
-func (n *Node) serveWatch(w http.ResponseWriter, r *http.Request) {
-	c := n.cluster
-	query, err := parameters(r, api.QueryPrefix, api.QueryCursor)
-	if err != nil {
-		WriteProblem(w, r, err)
-		return
-	}
-	at, err := c.position(cmp.Or(r.Header.Get(api.HeaderLastEventID), query[api.QueryCursor]))
-	if err != nil {
-		WriteProblem(w, r, err)
-		return
-	}
-	w.Header().Set(api.HeaderContentType, api.TypeEventStream)
-	out := http.NewResponseController(w)
-	position, _ := json.Marshal(api.WatchPosition{Cursor: cursorAt(at)})
-	fmt.Fprintf(w, "event: ready\ndata: %s\nid: %s\n\n", position, cursorAt(at))
-	for {
-		_ = out.Flush() // the client's leaving ends the request
-		events, news := c.changesSince(at)
-		n.whileFrozen(r)
-		for _, e := range events {
-			at++
-			if strings.HasPrefix(string(e.change.Key), query[api.QueryPrefix]) {
-				fmt.Fprintf(w, "event: %s\ndata: %s\nid: %s\n\n", e.name, e.change.AppendJSON(nil), cursorAt(at))
-			}
+// publishChanges gives watchers the changes of the last command.
+func (s *store) publishChanges() {
+	v := s.engine.View()
+	defer v.Close()
+	batch := s.partition.TakeChanges()
+	for _, c := range must(change.Decode(batch, batch.From)) {
+		must(c, storage.ReadChangeValue(v, only, &c))
+		s.events = append(s.events, &watch.Event{Change: c.Clone()})
+		if s.changed != nil {
+			close(s.changed)
+			s.changed = nil
 		}
-		if len(events) > 0 {
-			continue
+	}
+}
+
+// Watch implements server.Watches.
+func (s *store) Watch(_ context.Context, prefix []byte, cursor string) (server.Watch, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := &watcher{store: s, prefix: prefix, at: len(s.events)}
+	if cursor == "" {
+		return w, nil
+	}
+	w.at, _ = strconv.Atoi(strings.TrimPrefix(cursor, "w")) // after an error, Cursor differs
+	switch {
+	case w.Cursor() != cursor || w.at < 0 || w.at > len(s.events):
+		return nil, &api.InvalidError{Where: "header Last-Event-ID", Detail: "is " + watch.ErrBadCursor.Error()}
+	case w.at < s.oldest:
+		return nil, api.ErrCursorTooOld
+	}
+	return w, nil
+}
+
+// TxnID implements server.Watches.
+func (*store) TxnID(e *watch.Event) string { return publicID(e.Txn) }
+
+// WatchStats implements server.Watches.
+func (*store) WatchStats() watch.Stats { return watch.Stats{} }
+
+// watcher implements server.Watch.
+type watcher struct {
+	store  *store
+	prefix []byte
+	at     int // index into store.events
+}
+
+func (w *watcher) Cursor() string { return "w" + strconv.Itoa(w.at) }
+func (*watcher) Close()           {}
+
+func (w *watcher) Next(ctx context.Context, wait time.Duration) (*watch.Event, error) {
+	for timeout := time.After(wait); ; {
+		e, changed := w.poll()
+		if e != nil || wait == 0 {
+			return e, nil
 		}
 		select {
-		case <-news:
-		case <-r.Context().Done():
-			return
-		case <-c.watches.closing:
-			return
+		case <-changed:
+		case <-timeout:
+			wait = 0
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-w.store.closing:
+			return nil, watch.ErrClosed
 		}
 	}
 }
 
-func cursorAt(at int) string { return "w" + strconv.Itoa(at) }
-
-// position decodes a cursor. An empty cursor is the current position.
-func (c *Cluster) position(cursor string) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if cursor == "" {
-		return len(c.watches.log), nil
+// poll returns the next event, or else a channel that is closed at the next change.
+func (w *watcher) poll() (*watch.Event, <-chan struct{}) {
+	s := w.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.events[w.at:] {
+		if w.at++; bytes.HasPrefix(e.Key, w.prefix) {
+			return e, nil
+		}
 	}
-	at, err := strconv.Atoi(strings.TrimPrefix(cursor, "w"))
-	switch {
-	case err != nil || cursorAt(at) != cursor || at > len(c.watches.log):
-		return 0, &api.InvalidError{Where: "header Last-Event-ID", Detail: "is not a cursor of this cluster for this prefix"}
-	case at < c.watches.oldest:
-		return 0, api.ErrCursorTooOld
+	if s.changed == nil {
+		s.changed = make(chan struct{})
 	}
-	return at, nil
-}
-
-func (c *Cluster) changesSince(at int) ([]loggedEvent, <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return append([]loggedEvent(nil), c.watches.log[at:]...), c.watches.changed
+	return nil, s.changed
 }

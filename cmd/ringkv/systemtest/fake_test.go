@@ -15,7 +15,7 @@ import (
 )
 
 // TestFakeAnswersLikeANode sends the requests in testdata/fake.txt to a real node and to the fake one that programs are tested
-// with. It shows that both give the same answers.
+// with. Both have the same server and state machine, so it compares what lies between: package cluster with clienttest's store.
 func TestFakeAnswersLikeANode(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("testdata/fake.txt")
