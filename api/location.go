@@ -1,9 +1,7 @@
 package api
 
 import (
-	"encoding/base64"
 	"encoding/json"
-	"unicode/utf8"
 )
 
 // wireLocation is the JSON form of Location.
@@ -18,13 +16,7 @@ type wireLocation struct {
 // MarshalJSON implements json.Marshaler.
 func (l Location) MarshalJSON() ([]byte, error) {
 	w := wireLocation{Partition: l.Partition, Replicas: l.Replicas, Leader: l.Leader}
-	if utf8.Valid(l.Key) {
-		key := string(l.Key)
-		w.Key = &key
-	} else {
-		key := base64.StdEncoding.EncodeToString(l.Key)
-		w.KeyB64 = &key
-	}
+	w.Key, w.KeyB64 = forms(l.Key)
 	return json.Marshal(&w)
 }
 

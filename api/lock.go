@@ -1,11 +1,9 @@
 package api
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"time"
-	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
@@ -45,13 +43,7 @@ type wireLock struct {
 // MarshalJSON implements json.Marshaler.
 func (l Lock) MarshalJSON() ([]byte, error) {
 	w := wireLock{Owner: l.Owner, Token: l.Token, TTLMs: l.TTL.Milliseconds(), Waiters: l.Waiters}
-	if utf8.Valid(l.Name) {
-		name := string(l.Name)
-		w.Name = &name
-	} else {
-		name := base64.StdEncoding.EncodeToString(l.Name)
-		w.NameB64 = &name
-	}
+	w.Name, w.NameB64 = forms(l.Name)
 	return json.Marshal(&w)
 }
 

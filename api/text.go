@@ -48,6 +48,14 @@ func appendArray[T any](dst []byte, elements []T, appendJSON func(*T, []byte) []
 	return append(dst, ']')
 }
 
+// forms returns b for the members name and name_b64 of a struct for encoding/json. One of them is nil.
+func forms(b []byte) (plain, b64 *string) {
+	if utf8.Valid(b) {
+		return new(string(b)), nil
+	}
+	return nil, new(base64.StdEncoding.EncodeToString(b))
+}
+
 // texts decodes members that have the forms name and name_b64, and keeps the first error.
 type texts struct{ err error }
 

@@ -30,16 +30,9 @@ func ParseETag(tag string) (Version, bool) {
 
 // ParseOpaqueTag is ParseETag for a tag without its quotes.
 func ParseOpaqueTag(digits string) (Version, bool) {
-	if len(digits) == 0 || len(digits) > 16 || digits[0] == '0' {
+	n, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil || digits[0] == '0' {
 		return 0, false
 	}
-	var v Version
-	for i := range len(digits) {
-		c := digits[i]
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		v = v*10 + Version(c-'0')
-	}
-	return v, v <= MaxVersion
+	return Version(n), Version(n) <= MaxVersion
 }

@@ -16,40 +16,25 @@ type response struct {
 	body []byte
 }
 
-// field returns a pointer to the field for the header called name, in any case; nil if the client does not use it.
-func (r *response) field(name string) *string {
-	switch {
-	case strings.EqualFold(name, api.HeaderETag):
-		return &r.etag
-	case strings.EqualFold(name, api.HeaderContentType):
-		return &r.contentType
-	case strings.EqualFold(name, api.HeaderContentEncoding):
-		return &r.contentEncoding
-	case strings.EqualFold(name, api.HeaderExisted):
-		return &r.existed
-	case strings.EqualFold(name, api.HeaderPartition):
-		return &r.partition
-	case strings.EqualFold(name, api.HeaderTTLMs):
-		return &r.ttlMs
-	case strings.EqualFold(name, api.HeaderRetryAfter):
-		return &r.retryAfter
-	case strings.EqualFold(name, api.HeaderIdempotencyReplayed):
-		return &r.replayed
-	case strings.EqualFold(name, api.HeaderCluster):
-		return &r.cluster
-	default:
-		return nil
+// headerField is a header that the client uses, and its place in a response.
+type headerField struct {
+	name  string
+	value *string
+}
+
+func (r *response) fields() [9]headerField {
+	return [...]headerField{
+		{api.HeaderETag, &r.etag}, {api.HeaderContentType, &r.contentType}, {api.HeaderContentEncoding, &r.contentEncoding},
+		{api.HeaderExisted, &r.existed}, {api.HeaderPartition, &r.partition}, {api.HeaderTTLMs, &r.ttlMs},
+		{api.HeaderRetryAfter, &r.retryAfter}, {api.HeaderIdempotencyReplayed, &r.replayed}, {api.HeaderCluster, &r.cluster},
 	}
 }
 
 // responseFrom copies the status and headers of hresp; the body is still to be read.
 func responseFrom(hresp *http.Response) *response {
 	r := &response{status: hresp.StatusCode}
-	for _, name := range []string{
-		api.HeaderETag, api.HeaderContentType, api.HeaderPartition, api.HeaderTTLMs, api.HeaderRetryAfter,
-		api.HeaderIdempotencyReplayed, api.HeaderContentEncoding, api.HeaderExisted, api.HeaderCluster,
-	} {
-		*r.field(name) = hresp.Header.Get(name)
+	for _, f := range r.fields() {
+		*f.value = hresp.Header.Get(f.name)
 	}
 	return r
 }
@@ -136,17 +121,16 @@ func (h *head) setLength(value []byte) bool {
 
 // store saves the value of a header that the client uses. It reports false if the header is repeated or empty.
 func (h *head) store(name, value []byte) bool {
-	field := h.resp.field(string(name))
-	if field == nil {
-		return true
-	}
-	if *field != "" || len(value) == 0 {
-		return false
-	}
-	if string(value) == api.TypeOctetStream { // the usual case, without an allocation
-		*field = api.TypeOctetStream
-	} else {
-		*field = string(value)
+	for _, f := range h.resp.fields() {
+		switch {
+		case !isName(name, f.name):
+		case *f.value != "" || len(value) == 0:
+			return false
+		case string(value) == api.TypeOctetStream: // the usual case, without an allocation
+			*f.value = api.TypeOctetStream
+		default:
+			*f.value = string(value)
+		}
 	}
 	return true
 }
