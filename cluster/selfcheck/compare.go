@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -79,10 +80,8 @@ func (c *Checker) ask(ctx context.Context, voter ring.NodeID, p ring.PartitionID
 		case err == nil && !a.Behind:
 			return a.Answer
 		}
-		select {
-		case <-ctx.Done():
-			return replicacheck.Answer{Node: voter}
-		case <-time.After(askPause):
+		if !routine.Sleep(ctx, askPause) {
+			break
 		}
 	}
 	return replicacheck.Answer{Node: voter}

@@ -1,6 +1,7 @@
 package selfcheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -29,12 +31,7 @@ func (c *Checker) compareInTurn(ctx context.Context) {
 		return
 	}
 	look := min(max(c.cfg.Interval/10, 10*time.Millisecond), time.Second)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(look):
-		}
+	for routine.Sleep(ctx, look) {
 		led, err := executor.Ask(ctx, c.cfg.Executor, func(w *worker.Worker) (led []ring.PartitionID) {
 			w.Led(func(p ring.PartitionID, _ uint64) { led = append(led, p) })
 			return led
@@ -77,10 +74,7 @@ func (c *Checker) nextDue(led []ring.PartitionID, now time.Time) (next ring.Part
 func (c *Checker) note(p ring.PartitionID, index uint64, o *outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.outcomes[p]
-	if old == nil {
-		old = &knownOutcome{}
-	}
+	old := cmp.Or(c.outcomes[p], &knownOutcome{})
 	if index <= old.index {
 		return
 	}

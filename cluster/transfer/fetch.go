@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -82,17 +83,16 @@ func (t *Service) fetchPieces(ctx context.Context, s remoteSnapshot, to io.Write
 			}
 			size, progress = size+int64(len(piece)), time.Now()
 		}
-		var refused *refusedError
 		switch {
 		case end:
 			return nil
 		case err == nil:
 			continue
-		case errors.As(err, &refused) || t.stalled(time.Since(progress)):
+		case errors.As(err, new(*refusedError)) || t.stalled(time.Since(progress)):
 			return err
 		}
-		if err := pause(ctx, retryPause); err != nil {
-			return err
+		if !routine.Sleep(ctx, retryPause) {
+			return context.Cause(ctx)
 		}
 	}
 }

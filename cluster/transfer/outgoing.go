@@ -9,11 +9,11 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/snapshot"
@@ -67,25 +67,10 @@ func (s *outgoingSnapshot) read(ctx context.Context, from int64) ([]byte, error)
 	return s.piece[from-s.start:], nil
 }
 
-func (s *outgoingSnapshot) touch() {
-	now := time.Now()
-	s.requested.Store(&now)
-}
+func (s *outgoingSnapshot) touch() { s.requested.Store(new(time.Now())) }
 
 // idle is the time since a piece was last requested.
 func (s *outgoingSnapshot) idle() time.Duration { return time.Since(*s.requested.Load()) }
-
-// outgoingSnapshots are the views that other nodes may fetch from this one.
-type outgoingSnapshots struct {
-	mu   sync.Mutex // guards byID
-	byID map[string]*outgoingSnapshot
-}
-
-func (s *outgoingSnapshots) get(id string) *outgoingSnapshot {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byID[id]
-}
 
 // openSnapshot offers a view of a partition, and closes the view in the end. The caller must call closeSnapshot.
 func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnapshot {
@@ -93,17 +78,13 @@ func (t *Service) openSnapshot(p ring.PartitionID, v engine.View) *outgoingSnaps
 	s := &outgoingSnapshot{id: rand.Text(), group: p, body: body, closed: closed, reading: make(chan struct{}, 1)}
 	s.memory.Pool = t.cfg.Memory
 	s.touch()
-	t.outgoing.mu.Lock()
-	defer t.outgoing.mu.Unlock()
-	t.outgoing.byID[s.id] = s
+	t.outgoing.Store(s.id, s)
 	return s
 }
 
 // closeSnapshot returns once the view is closed.
 func (t *Service) closeSnapshot(s *outgoingSnapshot) {
-	t.outgoing.mu.Lock()
-	delete(t.outgoing.byID, s.id)
-	t.outgoing.mu.Unlock()
+	t.outgoing.Delete(s.id)
 	_ = s.body.Close()
 	<-s.closed
 	s.reading <- struct{}{}
@@ -134,8 +115,9 @@ func (t *Service) handlePiece(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("query parameter from: %v", err), http.StatusBadRequest)
 		return
 	}
-	s := t.outgoing.get(r.PathValue("id"))
-	if s == nil {
+	found, _ := t.outgoing.Load(r.PathValue("id"))
+	s, ok := found.(*outgoingSnapshot)
+	if !ok {
 		http.Error(w, errSnapshotGone.Error(), http.StatusGone)
 		return
 	}
@@ -180,7 +162,7 @@ func (t *Service) handleOpen(w http.ResponseWriter, r *http.Request) {
 	t.cfg.Go(func() {
 		defer t.closeSnapshot(s)
 		for !t.stalled(s.idle()) {
-			if pause(t.cfg.Context, t.cfg.StallTimeout/6) != nil {
+			if !routine.Sleep(t.cfg.Context, t.cfg.StallTimeout/6) {
 				return
 			}
 		}

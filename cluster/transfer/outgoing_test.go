@@ -46,7 +46,7 @@ func TestOutgoingSnapshotContinuesExactly(t *testing.T) {
 	}
 	tr.closeSnapshot(c)
 	tr.closeSnapshot(other)
-	if tr.outgoing.get(c.id) != nil {
+	if _, ok := tr.outgoing.Load(c.id); ok {
 		t.Error("a closed snapshot is still offered")
 	}
 }

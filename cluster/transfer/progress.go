@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -50,8 +51,8 @@ func (p *progress) end(r *running) {
 
 // add counts received bytes, and waits until the next may be requested. Error: the cause of ctx's end.
 func (p *progress) add(ctx context.Context, r *running, bytes int) error {
-	if d := p.pace(r, int64(bytes), time.Now()); d > 0 {
-		return pause(ctx, d)
+	if d := p.pace(r, int64(bytes), time.Now()); d > 0 && !routine.Sleep(ctx, d) {
+		return context.Cause(ctx)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -29,8 +31,7 @@ func (t *Service) Send(s worker.OutgoingSnapshot, sent func(to replica.ID, ok bo
 }
 
 func (t *Service) logFailure(p ring.PartitionID, to ring.NodeID, err error) {
-	var refused *refusedError
-	if errors.As(err, &refused) && refused.status == http.StatusServiceUnavailable {
+	if refused, ok := errors.AsType[*refusedError](err); ok && refused.status == http.StatusServiceUnavailable {
 		t.cfg.Logger.Debug("replica snapshot has to wait", "partition", p, "to", to, "err", err)
 		return
 	}
@@ -47,13 +48,12 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, snap *outgoin
 	answered := time.Now()
 	for {
 		done, err := t.offerOnce(s.Group, to, snap, header)
-		var refused *refusedError
 		switch {
 		case done:
 			return nil
 		case errors.Is(err, errFirstRelease):
 			return t.sendStream(s.Group, to, header, snap.body)
-		case errors.As(err, &refused):
+		case errors.As(err, new(*refusedError)):
 			return err
 		case err == nil:
 			answered = time.Now()
@@ -63,11 +63,8 @@ func (t *Service) offer(s worker.OutgoingSnapshot, to ring.NodeID, snap *outgoin
 		if leader := t.cfg.LedElsewhere(s.Group); leader != 0 { // the receiver would ignore our message
 			return fmt.Errorf("node %d leads partition %d now", leader, s.Group)
 		}
-		if err == nil {
-			continue
-		}
-		if err := pause(t.cfg.Context, retryPause); err != nil {
-			return err
+		if err != nil && !routine.Sleep(t.cfg.Context, retryPause) {
+			return context.Cause(t.cfg.Context)
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -81,15 +82,14 @@ type Config struct {
 // Service sends and receives the snapshots of one node.
 type Service struct {
 	cfg      Config
-	outgoing outgoingSnapshots
+	outgoing sync.Map // ID to *outgoingSnapshot: the views that other nodes may fetch from this one
 	incoming *incomingSnapshots
 	progress progress
 }
 
 // New returns a Service. Handle must register its requests.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond},
-		outgoing: outgoingSnapshots{byID: make(map[string]*outgoingSnapshot)}}
+	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}}
 }
 
 // Handle registers the requests of other nodes.
@@ -142,16 +142,6 @@ func (t *Service) ask(ctx context.Context, method string, to ring.NodeID, p ring
 		return nil, err
 	}
 	return t.cfg.Client.Do(req)
-}
-
-// pause waits for d. Error: the cause of ctx's end.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // refusedError is an answer that does not change if the request is repeated.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -120,28 +121,24 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	setDefault(&c.DialTimeout, 2*time.Second)
-	setDefault(&c.PingInterval, 700*time.Millisecond)
-	setDefault(&c.ReadTimeout, 2500*time.Millisecond)
-	setDefault(&c.BackoffMin, 50*time.Millisecond)
-	setDefault(&c.BackoffMax, time.Second)
-	setDefault(&c.StallTimeout, 30*time.Second)
-	setDefault(&c.MaxQueueBytes, 64<<20)
-	setDefault(&c.FrameBytes, 1<<20)
-	setDefault(&c.MaxCalls, 4096)
-	setDefault(&c.MaxHandlers, 4096)
+	c.DialTimeout = cmp.Or(c.DialTimeout, 2*time.Second)
+	c.PingInterval = cmp.Or(c.PingInterval, 700*time.Millisecond)
+	c.ReadTimeout = cmp.Or(c.ReadTimeout, 2500*time.Millisecond)
+	c.BackoffMin = cmp.Or(c.BackoffMin, 50*time.Millisecond)
+	c.BackoffMax = cmp.Or(c.BackoffMax, time.Second)
+	c.StallTimeout = cmp.Or(c.StallTimeout, 30*time.Second)
+	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
+	c.FrameBytes = cmp.Or(c.FrameBytes, 1<<20)
+	c.MaxCalls = cmp.Or(c.MaxCalls, 4096)
+	c.MaxHandlers = cmp.Or(c.MaxHandlers, 4096)
 	if c.Answers == nil {
 		c.Answers = budget.NewPool(int64(c.MaxQueueBytes))
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Dial == nil {
 		c.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
-	if c.InstanceID == "" {
-		c.InstanceID = rand.Text()
-	}
+	c.InstanceID = cmp.Or(c.InstanceID, rand.Text())
 	if c.OnDuplicateNode == nil {
 		c.OnDuplicateNode = func(ring.NodeID) {}
 	}
@@ -176,11 +173,4 @@ func (c Config) validate() error {
 		return errors.New("transport: config: BackoffMin exceeds BackoffMax")
 	}
 	return nil
-}
-
-func setDefault[T comparable](p *T, value T) {
-	var zero T
-	if *p == zero {
-		*p = value
-	}
 }

@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // drainQuiet is how long no request must have come for Drain to end: longer than an answer takes to leave.
@@ -15,12 +17,7 @@ func (t *Transport) Drain(ctx context.Context) {
 	n := &t.counters
 	for {
 		came := n.requests.Load()
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(drainQuiet):
-		}
-		if n.handling.Load() == 0 && n.requests.Load() == came {
+		if !routine.Sleep(ctx, drainQuiet) || n.handling.Load() == 0 && n.requests.Load() == came {
 			return
 		}
 	}

@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Errors of calls. All except ErrConnLost and context errors prove that the other node did not start to handle the request;
@@ -35,13 +36,6 @@ func (e *StatusError) Error() string {
 
 // Unsent reports whether err, returned by a call, proves that the other node did not start to handle the request.
 func Unsent(err error) bool {
-	if errors.Is(err, ErrConnLost) {
-		return false
-	}
-	for _, target := range []error{ErrUnreachable, ErrOverloaded, ErrExpired, ErrTooLarge, ErrClosed} {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
+	is := func(target error) bool { return errors.Is(err, target) }
+	return !is(ErrConnLost) && slices.ContainsFunc([]error{ErrUnreachable, ErrOverloaded, ErrExpired, ErrTooLarge, ErrClosed}, is)
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -97,11 +98,7 @@ func (t *Transport) register(in *inbound) bool {
 		endReplaced(old, in)
 	}
 	t.inbound[in.from] = in
-	for key := range t.refusals {
-		if key.from == in.from {
-			delete(t.refusals, key)
-		}
-	}
+	maps.DeleteFunc(t.refusals, func(key refusal, _ struct{}) bool { return key.from == in.from })
 	return true
 }
 
@@ -157,7 +154,10 @@ func (in *inbound) dispatch(payload []byte) error {
 		case wire.KindRequest:
 			err = in.handleRequest(body)
 		case wire.KindLeaders:
-			err = in.handleLeaders(body)
+			var leaders []wire.Leader
+			if leaders, err = wire.DecodeLeaders(body); err == nil {
+				in.t.cfg.OnLeaders(in.from, leaders)
+			}
 		case wire.KindLevel:
 			err = in.adoptLevel(body)
 		default: // a ping, or a kind of a later version
@@ -193,15 +193,6 @@ func (in *inbound) adoptLevel(body []byte) error {
 		return err
 	}
 	return in.t.cfg.Adopt(feature.Level(level))
-}
-
-func (in *inbound) handleLeaders(body []byte) error {
-	leaders, err := wire.DecodeLeaders(body)
-	if err != nil {
-		return err
-	}
-	in.t.cfg.OnLeaders(in.from, leaders)
-	return nil
 }
 
 // handleRequest offers a request to HandleInline and HandleAsync, then starts a goroutine with Handler. It refuses the request

@@ -277,13 +277,12 @@ func (o *outbox) run(conn net.Conn, interval time.Duration, keepalive func() wir
 	conn, o.secured = splitTLS(conn)
 	o.conn = nonblocking(conn)
 	o.writing.Unlock()
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	ticks := time.Tick(interval)
 	for {
 		select {
 		case <-o.done:
 			return nil
-		case <-ticker.C:
+		case <-ticks:
 			o.addEmpty(keepalive())
 		case <-o.wake:
 			// Let other runnable goroutines add their envelopes first. With 64 callers (BenchmarkCall) this raises the calls per

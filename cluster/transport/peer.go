@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -179,20 +180,14 @@ func (p *peer) readResponses(s *session, r *bufio.Reader) error {
 // pause waits for BackoffMin, then for a random part of backoff, which skipBackoff ends early. It returns false if the peer is
 // removed.
 func (p *peer) pause(backoff time.Duration) bool {
-	minimum := time.NewTimer(p.t.cfg.BackoffMin)
-	defer minimum.Stop()
-	select {
-	case <-p.ctx.Done():
+	if !routine.Sleep(p.ctx, p.t.cfg.BackoffMin) {
 		return false
-	case <-minimum.C:
 	}
-	rest := time.NewTimer(rand.N(backoff))
-	defer rest.Stop()
 	select {
 	case <-p.ctx.Done():
 		return false
 	case <-p.retry:
-	case <-rest.C:
+	case <-time.After(rand.N(backoff)):
 	}
 	return true
 }

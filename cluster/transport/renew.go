@@ -10,6 +10,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // When the certificates of nodes change, each node replaces its streams. The old stream stays open until the calls on it have ended:
@@ -40,7 +42,7 @@ type renewal struct {
 func (t *Transport) RenewTLS() {
 	t.tlsChanges.Add(1)
 	for _, p := range *t.peers.Load() {
-		p.startRenewal()
+		p.t.spawn(p.renew)
 	}
 	t.client.CloseIdleConnections()
 	t.mu.Lock()
@@ -60,15 +62,6 @@ func (in *inbound) endIfUntrusted() {
 	}
 }
 
-func (p *peer) startRenewal() {
-	if p.t.track() {
-		go func() {
-			defer p.t.wg.Done()
-			p.renew()
-		}()
-	}
-}
-
 // renew replaces the current stream, if there is one. Otherwise run connects with the new configuration anyway.
 func (p *peer) renew() {
 	for attempt := 1; ; attempt++ {
@@ -85,10 +78,8 @@ func (p *peer) renew() {
 			p.t.cfg.Logger.Warn("the stream to a peer keeps its old certificate", "node", p.id, "addr", p.addr, "error", err)
 			return
 		}
-		select {
-		case <-p.ctx.Done():
+		if !routine.Sleep(p.ctx, renewPause) {
 			return
-		case <-time.After(renewPause):
 		}
 	}
 }
@@ -126,12 +117,7 @@ func (p *peer) replaceStream(s *session, next *renewal) (*streamConn, *bufio.Rea
 	p.next = next
 	oldSession, oldConn := p.session.Swap(s), p.conn.Swap(conn)
 	p.mu.Unlock()
-	if p.t.track() {
-		go func() {
-			defer p.t.wg.Done()
-			p.retire(oldSession, oldConn)
-		}()
-	}
+	p.t.spawn(func() { p.retire(oldSession, oldConn) })
 	return conn, r, nil
 }
 
@@ -139,10 +125,8 @@ func (p *peer) replaceStream(s *session, next *renewal) (*streamConn, *bufio.Rea
 func (p *peer) retire(s *session, conn *streamConn) {
 	verified := conn.tlsChanges
 	for end := time.Now().Add(renewWait); time.Now().Before(end); {
-		select {
-		case <-p.ctx.Done():
+		if !routine.Sleep(p.ctx, drainQuiet) {
 			return
-		case <-time.After(drainQuiet):
 		}
 		if s.closeIdle() {
 			break
@@ -175,7 +159,7 @@ func (p *peer) serveRenewing(s *session, conn *streamConn, r *bufio.Reader) erro
 	p.renewable = true
 	p.mu.Unlock()
 	if conn.tlsChanges != p.t.tlsChanges.Load() { // during the handshake, when renew found no stream
-		p.startRenewal()
+		p.t.spawn(p.renew)
 	}
 	err := p.serve(s, conn, r)
 	for next := p.takeNext(); next != nil; next = p.takeNext() {

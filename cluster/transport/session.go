@@ -18,7 +18,7 @@ type call struct {
 	resp  wire.Response
 	err   error
 
-	// Of an asynchronous call: its callback, and the time at which it expires, zero for never.
+	// The callback of an asynchronous call, and the time at which a call expires, zero for never.
 	done     func(resp []byte, err error)
 	deadline time.Time
 }
@@ -47,18 +47,9 @@ func newSession(to ring.NodeID, c *Config, n *counters, pool *sync.Pool) *sessio
 	}
 }
 
-// start queues a request and returns the call to wait for. An error proves that nothing was sent.
-func (s *session) start(method uint8, timeout time.Duration, body []byte) (*call, error) {
-	c := s.pool.Get().(*call)
-	if err := s.queue(c, method, timeout, body, false); err != nil {
-		s.release(c)
-		return nil, err
-	}
-	return c, nil
-}
-
-// startAsync queues a request whose result is passed to done. If it returns an error, nothing was sent and done is not called.
-func (s *session) startAsync(method uint8, deadline time.Time, body []byte, urgent bool, done func([]byte, error)) error {
+// start queues a request. Its result is passed to done. If done is nil, the caller waits for the returned call instead, and watches the
+// deadline itself. If start returns an error, nothing was sent and done is not called.
+func (s *session) start(method uint8, deadline time.Time, body []byte, urgent bool, done func([]byte, error)) (*call, error) {
 	timeout := time.Duration(0)
 	if !deadline.IsZero() {
 		timeout = max(time.Until(deadline), 1)
@@ -67,9 +58,9 @@ func (s *session) startAsync(method uint8, deadline time.Time, body []byte, urge
 	c.done, c.deadline = done, deadline
 	if err := s.queue(c, method, timeout, body, urgent); err != nil {
 		s.release(c)
-		return err
+		return nil, err
 	}
-	return nil
+	return c, nil
 }
 
 // queue adds the request of a call to the outbox. If it returns nil, the call may already have ended.
@@ -125,10 +116,15 @@ func (s *session) finish(c *call, resp wire.Response, err error) {
 
 // result converts the end of a call into what its caller gets.
 func (s *session) result(resp wire.Response, err error) ([]byte, error) {
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, callError(s.to, err)
+	case resp.Status == statusOverloaded:
+		return nil, ErrOverloaded
+	case resp.Status != StatusOK:
+		return nil, &StatusError{Status: resp.Status, Body: resp.Body}
 	}
-	return resultOf(resp)
+	return resp.Body, nil
 }
 
 // release returns a finished call to the pool.
@@ -142,7 +138,7 @@ func (s *session) expire(now time.Time) {
 	var expired []*call
 	s.mu.Lock()
 	for id, c := range s.calls {
-		if !c.deadline.IsZero() && !now.Before(c.deadline) {
+		if c.done != nil && !c.deadline.IsZero() && !now.Before(c.deadline) {
 			delete(s.calls, id)
 			expired = append(expired, c)
 		}

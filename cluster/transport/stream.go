@@ -28,8 +28,9 @@ const (
 	// headerLevelUpdates in the answer says that the node understands wire.KindLevel.
 	headerLevelUpdates = "Ringkv-Level-Updates"
 
-	readBuffer = 64 << 10 // bytes
-	maxReason  = 512      // bytes of a refusal that are read
+	maxClusterID = 128      // bytes of another node's cluster ID that are shown
+	readBuffer   = 64 << 10 // bytes
+	maxReason    = 512      // bytes of a refusal that are read
 )
 
 // refusedError is returned when the other node responded to the handshake but refused the stream.
@@ -167,7 +168,7 @@ func (t *Transport) checkHandshake(h http.Header) (from ring.NodeID, status int,
 	case self.Cluster == "" || self.Node == 0:
 		return from, http.StatusServiceUnavailable, "this node belongs to no cluster yet"
 	case cluster != self.Cluster:
-		return from, http.StatusConflict, fmt.Sprintf("cluster is %q here, not %q", self.Cluster, truncate(cluster))
+		return from, http.StatusConflict, fmt.Sprintf("cluster is %q here, not %q", self.Cluster, cluster[:min(len(cluster), maxClusterID)])
 	case to != self.Node:
 		return from, http.StatusConflict, fmt.Sprintf("this is node %d, not node %d", self.Node, to)
 	case from == self.Node:
@@ -225,9 +226,4 @@ func formatNode(id ring.NodeID) string {
 func parseNode(s string) (ring.NodeID, bool) {
 	n, err := strconv.ParseUint(s, 10, 32)
 	return ring.NodeID(n), err == nil && n > 0
-}
-
-// truncate limits text received from another node before it is shown.
-func truncate(s string) string {
-	return s[:min(len(s), 128)]
 }

@@ -135,6 +135,15 @@ func (t *Transport) track() bool {
 	return true
 }
 
+// spawn runs fn in a goroutine that Close waits for. It does nothing after Close.
+func (t *Transport) spawn(fn func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.closed {
+		t.wg.Go(fn)
+	}
+}
+
 // SetPeers sets the nodes to connect to and their addresses. It skips this node. It closes the streams to nodes that are missing
 // or have a new address, and does not wait for their goroutines.
 func (t *Transport) SetPeers(addrs map[ring.NodeID]string) {
@@ -249,7 +258,8 @@ func (t *Transport) Call(ctx context.Context, to ring.NodeID, method uint8, body
 	if err != nil {
 		return nil, callError(to, err)
 	}
-	c, err := s.start(method, remaining(ctx), body)
+	deadline, _ := ctx.Deadline()
+	c, err := s.start(method, deadline, body, false, nil)
 	if err != nil {
 		return nil, callError(to, err)
 	}
@@ -300,7 +310,7 @@ func (t *Transport) tryStart(to ring.NodeID, method uint8, deadline time.Time, b
 	if err != nil {
 		return err
 	}
-	if err := s.startAsync(method, deadline, body, urgent, done); err != nil || !urgent {
+	if _, err := s.start(method, deadline, body, urgent, done); err != nil || !urgent {
 		return err
 	}
 	s.out.flush()
@@ -322,26 +332,6 @@ func (t *Transport) sessionOf(to ring.NodeID) (*session, error) {
 		return nil, fmt.Errorf("%w: no connection", ErrUnreachable)
 	}
 	return s, nil
-}
-
-func resultOf(r wire.Response) ([]byte, error) {
-	switch r.Status {
-	case StatusOK:
-		return r.Body, nil
-	case statusOverloaded:
-		return nil, ErrOverloaded
-	default:
-		return nil, &StatusError{Status: r.Status, Body: r.Body}
-	}
-}
-
-// remaining returns the time to ctx's deadline, at least 1 ns, or 0 if there is no deadline.
-func remaining(ctx context.Context) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return 0
-	}
-	return max(time.Until(deadline), 1)
 }
 
 func ignoreClosed(err error) error {

@@ -110,27 +110,29 @@ func RaftSize(m *raftpb.Message) int {
 	return n
 }
 
-func maskOf(m *raftpb.Message) uint16 {
-	var mask uint16
-	set := func(present bool, bit uint16) {
-		if present {
-			mask |= bit
-		}
+// bitIf returns bit if present is true, else 0.
+func bitIf(present bool, bit uint16) uint16 {
+	if present {
+		return bit
 	}
-	set(m.Type != nil, hasType)
-	set(m.To != nil, hasTo)
-	set(m.From != nil, hasFrom)
-	set(m.Term != nil, hasTerm)
-	set(m.LogTerm != nil, hasLogTerm)
-	set(m.Index != nil, hasIndex)
-	set(m.Commit != nil, hasCommit)
-	set(m.Vote != nil, hasVote)
-	set(m.Reject != nil, hasReject)
-	set(m.GetReject(), rejectIsTrue)
-	set(m.RejectHint != nil, hasRejectHint)
-	set(m.Context != nil, hasContext)
-	set(len(m.Entries) != 0, hasEntries)
-	set(m.Snapshot != nil, hasSnapshot)
+	return 0
+}
+
+func maskOf(m *raftpb.Message) (mask uint16) {
+	mask |= bitIf(m.Type != nil, hasType)
+	mask |= bitIf(m.To != nil, hasTo)
+	mask |= bitIf(m.From != nil, hasFrom)
+	mask |= bitIf(m.Term != nil, hasTerm)
+	mask |= bitIf(m.LogTerm != nil, hasLogTerm)
+	mask |= bitIf(m.Index != nil, hasIndex)
+	mask |= bitIf(m.Commit != nil, hasCommit)
+	mask |= bitIf(m.Vote != nil, hasVote)
+	mask |= bitIf(m.Reject != nil, hasReject)
+	mask |= bitIf(m.GetReject(), rejectIsTrue)
+	mask |= bitIf(m.RejectHint != nil, hasRejectHint)
+	mask |= bitIf(m.Context != nil, hasContext)
+	mask |= bitIf(len(m.Entries) != 0, hasEntries)
+	mask |= bitIf(m.Snapshot != nil, hasSnapshot)
 	return mask
 }
 
@@ -142,20 +144,9 @@ func appendOptional(dst []byte, p *uint64) []byte {
 }
 
 func appendEntry(dst []byte, e *raftpb.Entry) []byte {
-	var mask byte
-	if e.Term != nil {
-		mask |= entryHasTerm
-	}
-	if e.Index != nil {
-		mask |= entryHasIndex
-	}
-	if e.Type != nil {
-		mask |= entryHasType | byte(*e.Type)<<entryTypeShift
-	}
-	if e.Data != nil {
-		mask |= entryHasData
-	}
-	dst = append(dst, mask)
+	mask := bitIf(e.Term != nil, entryHasTerm) | bitIf(e.Index != nil, entryHasIndex) | bitIf(e.Data != nil, entryHasData)
+	mask |= bitIf(e.Type != nil, entryHasType|uint16(e.GetType())<<entryTypeShift)
+	dst = append(dst, byte(mask))
 	dst = appendOptional(dst, e.Term)
 	dst = appendOptional(dst, e.Index)
 	if e.Data != nil {
@@ -165,8 +156,7 @@ func appendEntry(dst []byte, e *raftpb.Entry) []byte {
 }
 
 func appendSnapshot(dst []byte, s *raftpb.Snapshot) []byte {
-	mask := snapshotMask(s)
-	dst = append(dst, mask)
+	dst = append(dst, byte(snapshotMask(s)))
 	if s.Data != nil {
 		dst = codec.AppendBytes(dst, s.Data)
 	}
@@ -180,29 +170,20 @@ func appendSnapshot(dst []byte, s *raftpb.Snapshot) []byte {
 		return dst
 	}
 	for _, ids := range [...][]uint64{conf.Voters, conf.Learners, conf.VotersOutgoing, conf.LearnersNext} {
-		dst = binary.AppendUvarint(dst, uint64(len(ids)))
-		for _, id := range ids {
-			dst = binary.AppendUvarint(dst, id)
-		}
+		dst = codec.AppendUvarints(binary.AppendUvarint(dst, uint64(len(ids))), ids...)
 	}
 	return dst
 }
 
-func snapshotMask(s *raftpb.Snapshot) byte {
-	var mask byte
-	set := func(present bool, bit byte) {
-		if present {
-			mask |= bit
-		}
-	}
+func snapshotMask(s *raftpb.Snapshot) (mask uint16) {
 	meta := s.Metadata
 	conf := meta.GetConfState()
-	set(s.Data != nil, snapHasData)
-	set(meta != nil, snapHasMeta)
-	set(meta != nil && meta.Index != nil, snapHasIndex)
-	set(meta != nil && meta.Term != nil, snapHasTerm)
-	set(conf != nil, snapHasConf)
-	set(conf != nil && conf.AutoLeave != nil, snapHasAutoLeave)
-	set(conf.GetAutoLeave(), snapAutoLeave)
+	mask |= bitIf(s.Data != nil, snapHasData)
+	mask |= bitIf(meta != nil, snapHasMeta)
+	mask |= bitIf(meta != nil && meta.Index != nil, snapHasIndex)
+	mask |= bitIf(meta != nil && meta.Term != nil, snapHasTerm)
+	mask |= bitIf(conf != nil, snapHasConf)
+	mask |= bitIf(conf != nil && conf.AutoLeave != nil, snapHasAutoLeave)
+	mask |= bitIf(conf.GetAutoLeave(), snapAutoLeave)
 	return mask
 }

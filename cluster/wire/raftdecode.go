@@ -55,22 +55,8 @@ func DecodeRaft(b []byte) (group uint16, m *raftpb.Message, err error) {
 }
 
 func decodeMessage(d *decoder) *messageBlock {
-	mask := d.u16()
 	block := &messageBlock{}
-	decodeFields(d, mask, block)
-	if mask&hasEntries != 0 {
-		block.m.Entries = decodeEntries(d)
-	}
-	return block
-}
-
-// decodeFields decodes all fields except the entries, which come last.
-func decodeFields(d *decoder, mask uint16, block *messageBlock) {
-	m := &block.m
-	if mask&^messageMask != 0 {
-		d.fail()
-		return
-	}
+	m, mask := &block.m, d.u16()
 	if mask&hasType != 0 {
 		block.typ = raftpb.MessageType(d.Byte())
 		m.Type = &block.typ
@@ -90,9 +76,13 @@ func decodeFields(d *decoder, mask uint16, block *messageBlock) {
 	if mask&hasSnapshot != 0 {
 		m.Snapshot = decodeSnapshot(d)
 	}
-	if block.typ > maxMessageType {
+	if mask&^messageMask != 0 || block.typ > maxMessageType {
 		d.fail()
 	}
+	if mask&hasEntries != 0 {
+		m.Entries = decodeEntries(d)
+	}
+	return block
 }
 
 func decodeEntries(d *decoder) []*raftpb.Entry {
@@ -117,11 +107,7 @@ func decodeEntries(d *decoder) []*raftpb.Entry {
 }
 
 func decodeEntry(d *decoder, block *entryBlock) {
-	mask := d.Byte()
-	if mask&^entryMask != 0 {
-		d.fail()
-		return
-	}
+	mask := d.Flags(entryMask)
 	e := &block.e
 	block.typ = raftpb.EntryType(mask >> entryTypeShift)
 	if mask&entryHasType != 0 {
@@ -142,10 +128,9 @@ func decodeEntry(d *decoder, block *entryBlock) {
 func decodeSnapshot(d *decoder) *raftpb.Snapshot {
 	block := &snapshotBlock{}
 	s := &block.s
-	mask := d.Byte()
-	if !validSnapshotMask(mask) {
-		d.fail()
-		return s
+	mask := d.Flags(snapMask)
+	if mask&snapHasMeta == 0 && mask&snapMetaOnly != 0 || mask&snapHasConf == 0 && mask&snapConfOnly != 0 {
+		d.fail() // a bit describes a part that is not present
 	}
 	if mask&snapHasData != 0 {
 		s.Data = d.Bytes()
@@ -167,15 +152,4 @@ func decodeSnapshot(d *decoder) *raftpb.Snapshot {
 	conf.LearnersNext = d.uvarints()
 	conf.AutoLeave = d.optionalBool(mask&snapHasAutoLeave != 0, mask&snapAutoLeave != 0, &block.autoLeave)
 	return s
-}
-
-// validSnapshotMask reports whether all bits are known and none describes a part that is not present.
-func validSnapshotMask(mask byte) bool {
-	if mask&^byte(snapMask) != 0 {
-		return false
-	}
-	if mask&snapHasMeta == 0 && mask&snapMetaOnly != 0 {
-		return false
-	}
-	return mask&snapHasConf != 0 || mask&snapConfOnly == 0
 }

@@ -78,7 +78,7 @@ var layers = []layer{
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"internal/codec", "internal/routine", "internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
+	{pkg: "cluster/transport", deps: []string{"internal/routine", "internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
 	{
 		pkg:   "cluster/meta",
@@ -131,6 +131,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/transfer",
 		deps: []string{
+			"internal/routine",
 			"internal/budget", "ring", "storage/engine", "storage/layout", "storage/snapshot", "storage/datasync", "cluster/replica",
 			"cluster/worker", "cluster/diskspace",
 		},
@@ -184,6 +185,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/selfcheck",
 		deps: []string{
+			"internal/routine",
 			"internal/feature", "ring", "storage/engine", "storage/command", "storage", "cluster/worker", "cluster/router", "cluster/executor",
 			"cluster/replicacheck",
 		},
@@ -266,7 +268,7 @@ var layers = []layer{
 	{pkg: "api/internal/strictjson"},
 	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
-	{pkg: "api/server/http1"},
+	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
 	{pkg: "api/python", tests: []string{"internal/freeport"}},            // a Go test that runs those in Python

@@ -3,6 +3,8 @@ package http1
 import (
 	"context"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // A client whose connection is closed while it sends a request cannot know whether the request was handled. So before it stops, a
@@ -37,10 +39,8 @@ func waitWhile(ctx context.Context, limit time.Duration, busy func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for busy() {
-		select {
-		case <-ctx.Done():
+		if !routine.Sleep(ctx, drainPoll) {
 			return
-		case <-time.After(drainPoll):
 		}
 	}
 }
