@@ -12,13 +12,11 @@ func (b bitset) has(p int) bool { return b[p>>6]&(1<<(p&63)) != 0 }
 func (b bitset) set(p int)      { b[p>>6] |= 1 << (p & 63) }
 func (b bitset) clear(p int)    { b[p>>6] &^= 1 << (p & 63) }
 
-// each calls f for every partition of the set, ascending, until f returns false.
-func (b bitset) each(f func(p int) bool) {
+// each calls f for every partition of the set, ascending.
+func (b bitset) each(f func(p int)) {
 	for i, word := range b {
 		for ; word != 0; word &= word - 1 {
-			if !f(i<<6 + bits.TrailingZeros64(word)) {
-				return
-			}
+			f(i<<6 + bits.TrailingZeros64(word))
 		}
 	}
 }
@@ -56,16 +54,13 @@ func newAllocation(r rules) *allocation {
 		holders:  make([][]uint16, q),
 		held:     newBitsets(nodes, q),
 		previous: newBitsets(nodes, q),
-		wasEmpty: make([]bool, nodes),
+		wasEmpty: slices.Repeat([]bool{true}, nodes),
 		count:    make([]int, nodes),
 		inZone:   make([]uint16, q*len(r.zoneNodes)),
 	}
 	slots := make([]uint16, q*r.degree)
 	for p := range a.holders {
 		a.holders[p] = slots[p*r.degree : p*r.degree : (p+1)*r.degree]
-	}
-	for v := range a.wasEmpty {
-		a.wasEmpty[v] = true
 	}
 	a.newestEmpty = nodes - 1
 	a.empty = q * r.degree
@@ -74,12 +69,7 @@ func newAllocation(r rules) *allocation {
 
 func newBitsets(n, size int) []bitset {
 	words := (size + 63) / 64
-	all := make(bitset, n*words)
-	sets := make([]bitset, n)
-	for i := range sets {
-		sets[i] = all[i*words : (i+1)*words]
-	}
-	return sets
+	return slices.Collect(slices.Chunk(make(bitset, n*words), words))
 }
 
 // addPrevious gives node v the slot in p that it has in the previous placement. p may get too many holders; trim corrects that.
@@ -164,12 +154,5 @@ func (a *allocation) surplus(u, v uint16) int {
 	if d := (a.count[u] - su.lo) - (a.count[v] - sv.lo); d != 0 {
 		return d
 	}
-	ru, rv := ratio{su.rem, su.den}, ratio{sv.rem, sv.den}
-	switch {
-	case ru.less(rv):
-		return 1
-	case rv.less(ru):
-		return -1
-	}
-	return 0
+	return ratio{sv.rem, sv.den}.compare(ratio{su.rem, su.den})
 }

@@ -8,7 +8,10 @@ type Placement struct {
 
 // Leader returns the preferred leader of p, or 0 if the placement has no replica of it.
 func (pl Placement) Leader(p PartitionID) NodeID {
-	return first(pl.replicas(p))
+	if nodes := pl.replicas(p); len(nodes) > 0 {
+		return nodes[0]
+	}
+	return 0
 }
 
 // replicas returns the replicas of p, or nil if there is no such partition. The placement owns the slice.
@@ -17,11 +20,4 @@ func (pl Placement) replicas(p PartitionID) []NodeID {
 		return nil
 	}
 	return pl.Replicas[p]
-}
-
-func first(nodes []NodeID) NodeID {
-	if len(nodes) == 0 {
-		return 0
-	}
-	return nodes[0]
 }

@@ -1,6 +1,9 @@
 package ring
 
-import "math/bits"
+import (
+	"cmp"
+	"math/bits"
+)
 
 // share is the number of replicas or leaders that a node should have: lo + rem/den, with rem < den. It is an exact fraction, so
 // that every machine rounds it alike.
@@ -21,10 +24,10 @@ func (s share) hi() int {
 // ratio is num/den, den > 0.
 type ratio struct{ num, den uint64 }
 
-func (r ratio) less(o ratio) bool {
+func (r ratio) compare(o ratio) int {
 	ah, al := bits.Mul64(r.num, o.den)
 	bh, bl := bits.Mul64(o.num, r.den)
-	return ah < bh || ah == bh && al < bl
+	return cmp.Or(cmp.Compare(ah, bh), cmp.Compare(al, bl))
 }
 
 // times returns the share of a node of weight w if each unit of weight gets r. r.num is below 2^32, so the product fits 64 bits.
@@ -79,7 +82,7 @@ func (w *filling) step() bool {
 	level := ratio{w.left, w.weight}
 	node, zone := -1, -1
 	for i, m := range w.eligible.nodes {
-		if full := (ratio{w.perNode, uint64(m.Weight)}); !w.settled[i] && full.less(level) {
+		if full := (ratio{w.perNode, uint64(m.Weight)}); !w.settled[i] && full.compare(level) < 0 {
 			level, node = full, i
 		}
 	}
@@ -87,7 +90,7 @@ func (w *filling) step() bool {
 		if weight == 0 {
 			continue
 		}
-		if full := (ratio{w.zoneLeft[z], weight}); full.less(level) {
+		if full := (ratio{w.zoneLeft[z], weight}); full.compare(level) < 0 {
 			level, zone = full, z
 		}
 	}

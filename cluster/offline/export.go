@@ -31,7 +31,7 @@ func (x *exporter) write(records []byte, r backupfile.Records) error {
 }
 
 // partition writes the keys and idempotency keys of a replica.
-func (x *exporter) partition(ctx context.Context, m *member) error {
+func (x *exporter) partition(ctx context.Context, m *member) (err error) {
 	view := m.node.Engine.View()
 	defer view.Close()
 	clock, items := m.part.Meta().Clock, view
@@ -42,18 +42,14 @@ func (x *exporter) partition(ctx context.Context, m *member) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		next, err := x.items(items, m.id, clock, from)
-		if err != nil {
+		if from, err = x.items(items, m.id, clock, from); err != nil {
 			return err
 		}
-		from = next
 	}
 	for from, more := []byte(nil), true; more; more = from != nil {
-		next, err := x.responses(view, m.id, clock, from)
-		if err != nil {
+		if from, err = x.responses(view, m.id, clock, from); err != nil {
 			return err
 		}
-		from = next
 	}
 	return nil
 }

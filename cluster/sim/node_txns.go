@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,10 +140,7 @@ func (s *txnService) serve(c *txnCall) {
 
 // watchAnswer checks that the client gets its answer in time.
 func (s *txnService) watchAnswer(c *txnCall) {
-	timeout := c.request.Timeout
-	if timeout == 0 {
-		timeout = defaultTimeout
-	}
+	timeout := cmp.Or(c.request.Timeout, defaultTimeout)
 	var check func()
 	check = func() {
 		pauses := s.n.pauses

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -90,12 +91,8 @@ const (
 // send starts a request at a gateway.
 func (w *world) send(gateway *node, r *request) {
 	r.w, r.gateway, r.gatewayPID = w, gateway, gateway.pid
-	if r.deadline == 0 {
-		r.deadline = w.now + requestTimeout
-	}
-	if r.attemptTimeout == 0 {
-		r.attemptTimeout = defaultAttemptTimeout
-	}
+	r.deadline = cmp.Or(r.deadline, w.now+requestTimeout)
+	r.attemptTimeout = cmp.Or(r.attemptTimeout, defaultAttemptTimeout)
 	if r.kind != readKey && r.kind != readKeySet || !gateway.readAsFollower(r) {
 		r.startAttempt()
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -62,21 +63,11 @@ const (
 func newWorld(cfg Config) *world {
 	w := &world{rng: rand.New(rand.NewPCG(cfg.Seed, partSeed)), trace: traceOffset}
 	w.drawShape(&cfg)
-	if cfg.Clients == 0 {
-		cfg.Clients = 5
-	}
-	if cfg.Keys == 0 {
-		cfg.Keys = 6
-	}
-	if cfg.FaultTime == 0 {
-		cfg.FaultTime = 12 * time.Second
-	}
-	if cfg.SettleTime == 0 {
-		cfg.SettleTime = 120 * time.Second
-	}
-	if cfg.TxnClients == 0 {
-		cfg.TxnClients = 8
-	}
+	cfg.Clients = cmp.Or(cfg.Clients, 5)
+	cfg.Keys = cmp.Or(cfg.Keys, 6)
+	cfg.FaultTime = cmp.Or(cfg.FaultTime, 12*time.Second)
+	cfg.SettleTime = cmp.Or(cfg.SettleTime, 120*time.Second)
+	cfg.TxnClients = cmp.Or(cfg.TxnClients, 8)
 	if cfg.TxnClients < 0 {
 		cfg.LockClients = 0 // lock clients need the transaction service
 	}

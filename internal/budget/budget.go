@@ -10,6 +10,7 @@
 package budget
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -62,9 +63,7 @@ type Budget struct {
 
 // New divides so many bytes, at least MinBytes. 0 means 4 GiB.
 func New(bytes int64) *Budget {
-	if bytes == 0 {
-		bytes = defaultBytes
-	}
+	bytes = cmp.Or(bytes, defaultBytes)
 	bytes = max(bytes, MinBytes)
 	rest := bytes - engineBytes
 	return &Budget{

@@ -16,6 +16,7 @@
 package changelog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -35,15 +36,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.MaxBytes == 0 {
-		o.MaxBytes = 128 << 20
-	}
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = min(o.MaxBytes/16, math.MaxInt32)
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.MaxBytes = cmp.Or(o.MaxBytes, 128<<20)
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, min(o.MaxBytes/16, math.MaxInt32))
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
 

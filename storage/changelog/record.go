@@ -19,9 +19,7 @@ const (
 func appendRecord(dst []byte, c *change.Batch) []byte {
 	start := len(dst)
 	dst = append(dst, make([]byte, recordHeaderBytes)...)
-	dst = binary.AppendUvarint(dst, uint64(c.Partition))
-	dst = binary.AppendUvarint(dst, c.From)
-	dst = binary.AppendUvarint(dst, c.Through-c.From)
+	dst = codec.AppendUvarints(dst, uint64(c.Partition), c.From, c.Through-c.From)
 	dst = append(dst, c.Data...)
 	payload := dst[start+recordHeaderBytes:]
 	binary.LittleEndian.PutUint32(dst[start:], uint32(len(payload)))

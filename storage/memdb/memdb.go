@@ -4,6 +4,7 @@ package memdb
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"sync"
@@ -71,9 +72,7 @@ func (d *Disk) Open(o Options) (*Engine, error) {
 	if d.engine != nil {
 		return nil, ErrOpen
 	}
-	if o.MaxBatchBytes == 0 {
-		o.MaxBatchBytes = DefaultMaxBatchBytes
-	}
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, DefaultMaxBatchBytes)
 	d.unsynced = nil
 	d.engine = &Engine{disk: d, opts: o}
 	return d.engine, nil

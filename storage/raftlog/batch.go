@@ -29,7 +29,6 @@ func (b *Batch) Append(g GroupID, entries []Entry) {
 // SetHardState replaces g's HardState. Write refuses a state that contradicts the current one: a lower Replica, a removed
 // Replica that is no longer removed, a lower Term of the same Replica, or another Vote in the same Term.
 func (b *Batch) SetHardState(g GroupID, s HardState) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindHardState, group: g, checkpoint: int32(len(b.checkpoints))})
 	b.checkpoints = append(b.checkpoints, checkpoint{state: s, hasState: true})
 	b.buf = appendHardStateOp(b.buf, kindHardState, g, s, true)
@@ -37,7 +36,6 @@ func (b *Batch) SetHardState(g GroupID, s HardState) {
 
 // Reset drops all entries of g. The log of g continues after the given index and term, those of a snapshot.
 func (b *Batch) Reset(g GroupID, index, term uint64) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindReset, group: g, index: index, term: term})
 	b.buf = appendPositionOp(b.buf, kindReset, g, index, term)
 }
@@ -45,14 +43,12 @@ func (b *Batch) Reset(g GroupID, index, term uint64) {
 // Compact drops the entries of g up to index, which must be at most the last index. Term(index) is still known afterwards.
 // Compacting to an index that is already compacted changes nothing.
 func (b *Batch) Compact(g GroupID, index uint64) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindCompact, group: g, index: index})
 	b.buf = appendPositionOp(b.buf, kindCompact, g, index, 0) // Write fills in the term
 }
 
 // Remove drops all entries of g and its compacted index. The HardState stays.
 func (b *Batch) Remove(g GroupID) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindRemove, group: g})
 	b.buf = appendShortOp(b.buf, kindRemove, g, 0)
 }
@@ -82,6 +78,7 @@ func (b *Batch) reserveHeader() {
 
 // addOp adds an operation, whose encoding the caller appends to buf next.
 func (b *Batch) addOp(o op) {
+	b.reserveHeader()
 	o.off = uint32(len(b.buf))
 	b.ops = append(b.ops, o)
 }
@@ -89,20 +86,17 @@ func (b *Batch) addOp(o op) {
 // Only the Log itself uses the following operations.
 
 func (b *Batch) trim(number uint32) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindTrim, index: uint64(number)})
 	b.buf = appendShortOp(b.buf, kindTrim, 0, number)
 }
 
 func (b *Batch) checkpoint(g GroupID, c checkpoint) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindCheckpoint, group: g, checkpoint: int32(len(b.checkpoints))})
 	b.checkpoints = append(b.checkpoints, c)
 	b.buf = appendCheckpointOp(b.buf, g, c)
 }
 
 func (b *Batch) move(g GroupID, e *Entry) {
-	b.reserveHeader()
 	b.addOp(op{kind: kindMoved, group: g, size: uint32(len(e.Data)), index: e.Index, term: e.Term})
 	b.buf = appendEntryOp(b.buf, kindMoved, g, e)
 }

@@ -1,6 +1,10 @@
 package raftlog
 
-import "sort"
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
 
 // location is the position of an entry in a segment. During recovery, segment 0 means that the location is not known yet.
 type location struct {
@@ -28,12 +32,7 @@ func (g *group) last() uint64 { return g.compactedIndex + uint64(len(g.locations
 // at returns the location of an entry, which must be above compactedIndex and at most last.
 func (g *group) at(index uint64) *location { return &g.locations[index-g.compactedIndex-1] }
 
-func (g *group) lastTerm() uint64 {
-	if len(g.locations) == 0 {
-		return g.compactedTerm
-	}
-	return g.locations[len(g.locations)-1].term
-}
+func (g *group) lastTerm() uint64 { return g.term(g.last()) }
 
 func (g *group) term(index uint64) uint64 {
 	if index == g.compactedIndex {
@@ -95,14 +94,8 @@ func (x *index) group(id GroupID) *group {
 
 // sorted returns all known groups by ID.
 func (x *index) sorted() []*group {
-	list := make([]*group, 0, len(x.groups))
-	for _, g := range x.groups {
-		if g.known() {
-			list = append(list, g)
-		}
-	}
-	sort.Slice(list, func(i, j int) bool { return list[i].id < list[j].id })
-	return list
+	list := slices.SortedFunc(maps.Values(x.groups), func(a, b *group) int { return cmp.Compare(a.id, b.id) })
+	return slices.DeleteFunc(list, func(g *group) bool { return !g.known() })
 }
 
 // count adds an entry to the counters, or removes it if sign is -1.
@@ -220,12 +213,10 @@ func (x *index) apply(o *op, checkpoints []checkpoint, segment uint32, base int6
 		return setState(g, checkpoints[o.checkpoint].state)
 	case kindReset:
 		x.reset(g, o.index, o.term)
-		return nil
 	case kindCompact:
 		return x.compact(g, o.index, o.term)
 	case kindRemove:
 		x.reset(g, 0, 0)
-		return nil
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 package raftlog
 
 import (
-	"crypto/rand"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,7 +36,7 @@ type Log struct {
 // Open recovers the log in dir, or creates it. Errors: *CorruptError, filelock.ErrLocked, ErrNoLog, ErrVersion, and errors of
 // the file system.
 func Open(fs FS, dir string, opt Options) (*Log, error) {
-	opt = opt.withDefaults()
+	opt.SegmentBytes = cmp.Or(opt.SegmentBytes, defaultSegmentBytes)
 	if err := opt.validate(); err != nil {
 		return nil, err
 	}
@@ -283,14 +283,4 @@ func (l *Log) release() error {
 	}
 	l.segments = nil
 	return errors.Join(err, l.lock.Close())
-}
-
-// newID returns the ID of a new log.
-func (o Options) newID() uint64 {
-	if o.ID != 0 {
-		return o.ID
-	}
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return le.Uint64(b[:])
 }

@@ -58,11 +58,14 @@ const (
 	flagHasState = 2
 )
 
+// appendOpHead appends the shortOpBytes with which every operation begins.
+func appendOpHead(b []byte, k opKind, flags byte, g GroupID, number uint32) []byte {
+	return le.AppendUint32(le.AppendUint16(append(b, byte(k), flags), uint16(g)), number)
+}
+
 func appendEntryOp(b []byte, k opKind, g GroupID, e *Entry) []byte {
 	start := len(b)
-	b = append(b, byte(k), e.Type)
-	b = le.AppendUint16(b, uint16(g))
-	b = le.AppendUint32(b, uint32(len(e.Data)))
+	b = appendOpHead(b, k, e.Type, g, uint32(len(e.Data)))
 	b = le.AppendUint64(b, e.Index)
 	b = le.AppendUint64(b, e.Term)
 	sum := codec.UpdateChecksum(codec.Checksum(b[start:]), e.Data)
@@ -71,30 +74,18 @@ func appendEntryOp(b []byte, k opKind, g GroupID, e *Entry) []byte {
 }
 
 func appendPositionOp(b []byte, k opKind, g GroupID, index, term uint64) []byte {
-	b = append(b, byte(k), 0)
-	b = le.AppendUint16(b, uint16(g))
-	b = le.AppendUint32(b, 0)
+	b = appendOpHead(b, k, 0, g, 0)
 	b = le.AppendUint64(b, index)
 	return le.AppendUint64(b, term)
 }
 
 func appendShortOp(b []byte, k opKind, g GroupID, number uint32) []byte {
-	b = append(b, byte(k), 0)
-	b = le.AppendUint16(b, uint16(g))
-	return le.AppendUint32(b, number)
+	return appendOpHead(b, k, 0, g, number)
 }
 
 func appendHardStateOp(b []byte, k opKind, g GroupID, s HardState, has bool) []byte {
-	var flags byte
-	if s.Removed {
-		flags |= flagRemoved
-	}
-	if has {
-		flags |= flagHasState
-	}
-	b = append(b, byte(k), flags)
-	b = le.AppendUint16(b, uint16(g))
-	b = le.AppendUint32(b, 0)
+	flags := codec.BoolByte(s.Removed)*flagRemoved | codec.BoolByte(has)*flagHasState
+	b = appendOpHead(b, k, flags, g, 0)
 	b = le.AppendUint64(b, s.Replica)
 	b = le.AppendUint64(b, s.Term)
 	b = le.AppendUint64(b, s.Vote)

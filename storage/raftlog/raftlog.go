@@ -56,13 +56,6 @@ const (
 	maxRecordBytes      = 1 << 30
 )
 
-func (o Options) withDefaults() Options {
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = defaultSegmentBytes
-	}
-	return o
-}
-
 func (o Options) validate() error {
 	if o.SegmentBytes < minSegmentBytes || o.SegmentBytes > maxSegmentBytes {
 		return fmt.Errorf("raftlog: SegmentBytes %d is outside %d to %d", o.SegmentBytes, minSegmentBytes, maxSegmentBytes)

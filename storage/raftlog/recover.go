@@ -1,6 +1,8 @@
 package raftlog
 
 import (
+	"cmp"
+	"crypto/rand"
 	"fmt"
 	"path/filepath"
 )
@@ -78,7 +80,9 @@ func (l *Log) create() error {
 	if l.options.MustExist || l.options.MinRecord > 0 {
 		return ErrNoLog
 	}
-	l.id = l.options.newID()
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // never fails
+	l.id = cmp.Or(l.options.ID, le.Uint64(random[:]))
 	return l.addSegment(1, 1)
 }
 
@@ -212,7 +216,6 @@ func (r *recovery) applyCheckpoint() error {
 		return errMalformedOp
 	}
 	r.oldest = max(r.oldest, r.ops[0].index)
-	known := 0
 	for _, o := range r.ops[1:] {
 		if o.kind != kindCheckpoint {
 			return errMalformedOp
@@ -225,9 +228,8 @@ func (r *recovery) applyCheckpoint() error {
 		} else if g.checkpoint() != c {
 			return fmt.Errorf("group %d is not as the records before say", o.group)
 		}
-		known++
 	}
-	if known != len(r.l.index.sorted()) {
+	if known := len(r.ops) - 1; known != len(r.l.index.sorted()) {
 		return fmt.Errorf("it knows %d groups, the records before %d", known, len(r.l.index.sorted()))
 	}
 	return nil

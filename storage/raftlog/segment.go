@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"github.com/ringkv/ringkv/internal/codec"
 )
 
 // allocateBytes is how far a segment is filled with zeros in advance. An fsync of blocks that already exist needs no journal
@@ -125,10 +127,7 @@ func (s *segment) content(buf []byte) ([]byte, error) {
 		return nil, fmt.Errorf("size of %s: %w", s.path, err)
 	}
 	s.size = size
-	if int64(cap(buf)) < size {
-		buf = make([]byte, size)
-	}
-	buf = buf[:size]
+	buf = codec.Resize(buf, int(size))
 	return buf, s.read(buf, 0)
 }
 

@@ -1,5 +1,7 @@
 package raftlog
 
+import "slices"
+
 // This file distinguishes torn writes from damage. The bytes after the last record are zeros before a write. A power loss
 // leaves each sector old or new, or cuts a write at some byte. So a torn record has zeros where there should be data. A record
 // that was written completely and has a wrong checksum is damaged.
@@ -68,10 +70,5 @@ func allZero(b []byte) bool {
 		}
 		b = b[8:]
 	}
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b, func(c byte) bool { return c != 0 })
 }

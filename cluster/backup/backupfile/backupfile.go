@@ -237,10 +237,7 @@ func (r *Reader) block() (blockKind, []byte, error) {
 	if n > maxBlock {
 		return 0, nil, ErrDamaged
 	}
-	if uint32(cap(r.buf)) < n {
-		r.buf = make([]byte, n)
-	}
-	r.buf = r.buf[:n]
+	r.buf = codec.Resize(r.buf, int(n))
 	if _, err := io.ReadFull(r.r, r.buf); err != nil {
 		return 0, nil, cut(err)
 	}

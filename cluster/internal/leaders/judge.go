@@ -1,6 +1,7 @@
 package leaders
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -230,9 +231,5 @@ func Merge(verdicts ...[]Verdict) []Verdict {
 			merged[v.Node] = v
 		}
 	}
-	var out []Verdict
-	for _, id := range slices.Sorted(maps.Keys(merged)) {
-		out = append(out, merged[id])
-	}
-	return out
+	return slices.SortedFunc(maps.Values(merged), func(a, b Verdict) int { return cmp.Compare(a.Node, b.Node) })
 }

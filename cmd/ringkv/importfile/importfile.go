@@ -121,7 +121,7 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 			readErr = errors.New("the file is empty")
 		}
 		return func(*bufio.Reader, func(Row) bool) error { return readErr }
-	case opens(begin, '[', "{]"):
+	case opens(begin, '[', "{]"), begin[0] == '[' && headerErr != nil:
 		r.format = "JSON array"
 		return r.readArray
 	case opens(begin, '{', `"}`) && isEtcd(begin):
@@ -134,9 +134,6 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 		return refuse("this is a code fence of Markdown: remove it, and the one at the end")
 	case headerErr != nil && (bytes.HasPrefix(begin, []byte("//")) || bytes.HasPrefix(begin, []byte("/*"))):
 		return refuse("this is a comment, which JSON does not have: remove it")
-	case begin[0] == '[' && headerErr != nil:
-		r.format = "JSON array"
-		return r.readArray
 	}
 	r.format = "CSV"
 	return r.readTable

@@ -19,17 +19,12 @@ type elements struct {
 
 func newElements(text *bufio.Reader) *elements {
 	e := &elements{in: text}
-	e.Decoder = json.NewDecoder(readerFunc(e.fill))
+	e.Decoder = json.NewDecoder(e)
 	return e
 }
 
-type readerFunc func([]byte) (int, error)
-
-// Read implements io.Reader.
-func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
-
-// fill reads for the decoder, which keeps a whole value in memory. So it fails as soon as a value is too long.
-func (e *elements) fill(p []byte) (int, error) {
+// Read reads for the decoder, which keeps a whole value in memory. So it fails as soon as a value is too long.
+func (e *elements) Read(p []byte) (int, error) {
 	if e.read-e.InputOffset() > maxLineBytes {
 		return 0, fmt.Errorf("an element is longer than %d MiB: %s", maxLineBytes>>20, valueLimit)
 	}

@@ -153,10 +153,7 @@ func (v *validReader) invalid() error {
 		to++
 	}
 	word := append(bytes.Clone(v.last[from:]), next[:to]...)
-	guess, err := charmap.Windows1252.NewDecoder().Bytes(word)
-	if err != nil {
-		guess = nil
-	}
+	guess, _ := charmap.Windows1252.NewDecoder().Bytes(word) // nil after an error
 	return &LineError{v.line, fmt.Errorf("%+q is not UTF-8. If it reads %s, the file is in windows-1252: add --encoding windows-1252. "+
 		"Otherwise name its encoding, such as windows-1250 or shift_jis", word, guess)}
 }
