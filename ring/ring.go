@@ -37,6 +37,9 @@ func (r *Ring) Partition(key []byte) PartitionID {
 	return PartitionID(xxhash.Sum64(hashed(key)) >> r.shift)
 }
 
+// HasTag reports whether a key contains a complete hash tag. All keys that begin with such a key are in its partition.
+func HasTag(key []byte) bool { return len(hashed(key)) < len(key) }
+
 // hashed returns the hash tag of a key, or the key if it has none. The tag is the text between the first '{' and the next '}', if
 // it is not empty.
 func hashed(key []byte) []byte {

@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 6
+const Newest Level = 7
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -27,4 +27,5 @@ const (
 	LargeTouches      Level = 6 // the value of a touched key counts once for the size of a transaction, not twice
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 	LeaderBalance     Level = 6 // leaders leave sick and busy nodes
+	Ranges            Level = 7 // count, list and delete over ranges in transactions
 )

@@ -13,6 +13,8 @@ const (
 	LeaseSpace       LockSpace = 1 // names of leases, for conditions on their fencing tokens
 	IdempotencySpace LockSpace = 2 // IdempotencyKey.Hash
 
+	// RangeSpace marks a lock on a range of ItemSpace. Unlike those of other spaces, it conflicts with the locks on its keys.
+	RangeSpace LockSpace = 3
 )
 
 // Header has the parts of a command that a leader needs before it proposes it.
@@ -36,7 +38,8 @@ type Header struct {
 // Inspect reads the header of an encoded command and calls visit for each lock that the command needs: on the key of a put or a
 // delete, on the names of a prepare or a single, and on the lease of an acquire, a cancel or a release. It may visit a name
 // more than once; the lock is exclusive if any visit says so. key aliases b. With a nil visit it reads only the header. It
-// allocates nothing except for bounds of additions. It returns ErrMalformed if the part that it reads does not decode.
+// allocates nothing except for bounds of additions and ranges. A range is visited with RangeSpace and its prefix; RangeLocksOf has
+// its bounds. It returns ErrMalformed if the part that it reads does not decode.
 func Inspect(b []byte, visit func(space LockSpace, key []byte, exclusive bool)) (Header, error) {
 	d := NewDecoder(b)
 	d.commandLevel()
@@ -158,7 +161,11 @@ func (d *Decoder) peekOps(visit func(LockSpace, []byte, bool)) {
 	for range d.items() {
 		var op TxnOp
 		d.txnOp(&op)
-		d.visit(visit, ItemSpace, op.Key, op.Kind != OpGet)
+		space := ItemSpace
+		if op.Range != nil {
+			space = RangeSpace
+		}
+		d.visit(visit, space, op.Key, op.Kind.Exclusive())
 	}
 }
 
@@ -176,8 +183,11 @@ func (d *Decoder) visit(visit func(LockSpace, []byte, bool), space LockSpace, ke
 
 // LockSpace returns the space of the lock that the condition needs.
 func (c *TxnCondition) LockSpace() LockSpace {
-	if c.Test == TestFencingToken {
+	switch c.Test {
+	case TestFencingToken:
 		return LeaseSpace
+	case TestCount:
+		return RangeSpace
 	}
 	return ItemSpace
 }

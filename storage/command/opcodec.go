@@ -27,6 +27,8 @@ func appendTxnCondition(dst []byte, c *TxnCondition) []byte {
 		dst = codec.AppendBytes(dst, c.Value)
 	case TestVersionIn, TestVersionNotIn:
 		dst = appendVersions(dst, c.OneOf)
+	case TestCount:
+		dst = appendCount(dst, c.Range)
 	}
 	return dst
 }
@@ -42,6 +44,8 @@ func (d *Decoder) txnCondition(c *TxnCondition) {
 		c.Value = d.Bytes()
 	case TestVersionIn, TestVersionNotIn:
 		c.OneOf = d.versions()
+	case TestCount:
+		c.Range = d.count()
 	case TestExists, TestAbsent:
 	default:
 		d.Fail(codec.ErrEnum)
@@ -76,6 +80,8 @@ func appendTxnOp(dst []byte, op *TxnOp) []byte {
 		return appendAddOp(dst, op)
 	case OpTouch:
 		return appendOptional(append(dst, codec.BoolByte(op.TTL != 0)*opTTL), op.TTL)
+	case OpList, OpDeleteRange:
+		return appendRangeOp(dst, op)
 	}
 	return dst
 }
@@ -91,6 +97,8 @@ func (d *Decoder) txnOp(op *TxnOp) {
 		d.addOp(op)
 	case OpTouch:
 		op.TTL = d.optionalTTL(d.Flags(opTTL)&opTTL != 0)
+	case OpList, OpDeleteRange:
+		op.Range = d.rangeOp(op.Kind)
 	case OpGet, OpDelete, OpStat:
 	default:
 		d.Fail(codec.ErrEnum)

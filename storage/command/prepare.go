@@ -31,11 +31,11 @@ func sortedOnce(names [][]byte) [][]byte {
 	return slices.CompactFunc(names, bytes.Equal)
 }
 
-// Writes reports whether p has an operation other than a get.
+// Writes reports whether p has an operation other than a get and a list.
 func (p *Prepare) Writes() bool {
 	for _, ops := range [...][]TxnOp{p.Then, p.Else} {
 		for i := range ops {
-			if ops[i].Kind != OpGet {
+			if ops[i].Kind.Exclusive() {
 				return true
 			}
 		}
@@ -48,6 +48,9 @@ func (p *Prepare) Level() feature.Level {
 	level := max(OpsLevel(p.Then), OpsLevel(p.Else))
 	if p.Others != 0 {
 		level = max(level, feature.LastAgents)
+	}
+	if p.ListBytes != 0 {
+		level = max(level, feature.Ranges)
 	}
 	for i := range p.If {
 		level = max(level, p.If[i].Test.level())
@@ -75,6 +78,8 @@ func (t Test) level() feature.Level {
 		return 0
 	case TestVersionIn, TestVersionNotIn:
 		return feature.RicherTxns
+	case TestCount:
+		return feature.Ranges
 	}
 	return feature.Newest
 }
@@ -86,6 +91,8 @@ func (k OpKind) level() feature.Level {
 		return 0
 	case OpTouch, OpStat:
 		return feature.RicherTxns
+	case OpList, OpDeleteRange:
+		return feature.Ranges
 	}
 	return feature.Newest
 }
@@ -111,17 +118,17 @@ func (p *Prepare) BelongsTo(rg *ring.Ring, id ring.PartitionID) bool {
 	return p.IdempotencyKey == nil || rg.Partition(p.IdempotencyKey.Hash[:]) == id
 }
 
-// bytes returns the length of all keys, values and content types.
+// bytes returns the length of all keys, values, content types and bounds.
 func (p *Prepare) bytes() int {
 	n := 0
 	for i := range p.If {
-		n += len(p.If[i].Key) + len(p.If[i].Value) + 8*len(p.If[i].OneOf)
+		n += len(p.If[i].Key) + len(p.If[i].Value) + 8*len(p.If[i].OneOf) + p.If[i].Range.bytes()
 	}
 	for i := range p.Then {
-		n += len(p.Then[i].Key) + len(p.Then[i].Value) + len(p.Then[i].ContentType)
+		n += len(p.Then[i].Key) + len(p.Then[i].Value) + len(p.Then[i].ContentType) + p.Then[i].Range.bytes()
 	}
 	for i := range p.Else {
-		n += len(p.Else[i].Key) + len(p.Else[i].Value) + len(p.Else[i].ContentType)
+		n += len(p.Else[i].Key) + len(p.Else[i].Value) + len(p.Else[i].ContentType) + p.Else[i].Range.bytes()
 	}
 	return n
 }

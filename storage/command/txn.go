@@ -99,14 +99,15 @@ const (
 	TxnForgotten TxnState = 4 // GONE in the protocol: finished everywhere, the record may be removed
 )
 
-// TxnCondition is one condition of a transaction. It needs a shared lock on its key or lease.
+// TxnCondition is one condition of a transaction. It needs a shared lock on its key, lease or range.
 type TxnCondition struct {
 	Index uint32 // position in the client's list
 	Test  Test
-	Key   []byte    // name of the lease for TestFencingToken
+	Key   []byte    // name of the lease for TestFencingToken; prefix for TestCount
 	Want  Version   // TestVersion: 0 means absent; TestFencingToken: the token
 	Value []byte    // TestValue
 	OneOf []Version // TestVersionIn, TestVersionNotIn
+	Range *Range    // TestCount
 }
 
 // Test is what a condition checks. The numbers are on disk: append only.
@@ -121,12 +122,13 @@ const (
 	TestFencingToken Test = 5 // the lease Key is held with fencing token Want
 	TestVersionIn    Test = 6 // the key exists and has a version of OneOf; since level 2
 	TestVersionNotIn Test = 7 // the key is absent or has none of these versions; since level 2
+	TestCount        Test = 8 // the range has from Min to Max keys; since level 7
 )
 
 // OpKind is the type of an operation. The numbers are on disk: append only.
 type OpKind uint8
 
-// The operations. A get needs a shared lock, the others an exclusive one.
+// The operations. A get and a list need a shared lock, the others an exclusive one.
 const (
 	OpGet    OpKind = 1
 	OpPut    OpKind = 2
@@ -134,13 +136,16 @@ const (
 	OpAdd    OpKind = 4
 	OpTouch  OpKind = 5 // replaces the TTL of an existing key; since level 2
 	OpStat   OpKind = 6 // a get without the value, for a key that the transaction also writes; since level 2
+
+	OpList        OpKind = 7 // the first keys of a range; since level 7
+	OpDeleteRange OpKind = 8 // deletes the first keys of a range, or all; since level 7
 )
 
 // TxnOp is one operation of a branch. It sees the effects of those before it.
 type TxnOp struct {
 	Index       uint32 // position in the client's list
 	Kind        OpKind
-	Key         []byte
+	Key         []byte // the prefix of a range
 	Value       []byte // put
 	TTL         Millis // put, touch: 0 means no expiry; add: of a key that was absent, since level 2
 	KeepTTL     bool   // put
@@ -148,6 +153,7 @@ type TxnOp struct {
 	By          int64  // add
 	Min         *int64 // add: inclusive; nil means no bound
 	Max         *int64 // add
+	Range       *Range // list, delete of a range
 }
 
 // IdempotencyKey identifies a request that a client may repeat. One participant stores its record and needs an exclusive lock
@@ -169,6 +175,9 @@ type Prepare struct {
 
 	// Others is what the other participants have voted, if this one is the last agent, which decides; otherwise 0.
 	Others OtherVotes
+
+	// ListBytes limits what the lists of both branches may find, for the coordinator's memory; 0 means no limit. Since level 7.
+	ListBytes uint32
 
 	// the coordinator's clock at attempt 1: the smaller, the older the transaction
 	StartTS      Millis
@@ -222,7 +231,7 @@ type Txn struct {
 type ConditionResult struct {
 	Index   uint32
 	Holds   bool
-	Version Version // of the key, 0 if absent; TestFencingToken: the lease's token, 0 if free
+	Version Version // of the key, 0 if absent; TestFencingToken: the lease's token, 0 if free; TestCount: the count
 }
 
 // OpResult is the result of an operation.
@@ -230,9 +239,11 @@ type OpResult struct {
 	Index   uint32
 	Kind    OpKind
 	Key     []byte
-	Exists  bool // the key exists after the operation: always for put and add, never for delete
+	Exists  bool   // the key exists after the operation: always for put and add, never for delete and ranges
+	Deleted uint32 // delete of a range: the number of keys
 	Value   []byte
-	Version Version // 0 if the key is absent or was deleted
+	Version Version      // 0 if the key is absent or was deleted
+	Items   []ListedItem // list: ascending; the state machine does not reuse their memory
 }
 
 // OpFailure is why an operation cannot be executed. The numbers are on disk: append only.
@@ -244,6 +255,7 @@ const (
 	OpOverflow    OpFailure = 2 // the sum does not fit 64 bits
 	OpNotNumber   OpFailure = 3 // the value is not a number
 	OpAbsent      OpFailure = 4 // touch: the key is absent; since level 2
+	OpTooMany     OpFailure = 5 // a delete without a limit finds more than MaxRangeKeys; since level 7
 )
 
 // FailedOp is the operation that makes a branch impossible.

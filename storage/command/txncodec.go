@@ -31,8 +31,9 @@ const (
 	prepareOrdered = 1 << iota
 	prepareElse
 	prepareIdempotencyKey
-	prepareOthers // since level 3
-	prepareFlags  = prepareOrdered | prepareElse | prepareIdempotencyKey | prepareOthers
+	prepareOthers    // since level 3
+	prepareListBytes // since level 7
+	prepareFlags     = prepareOrdered | prepareElse | prepareIdempotencyKey | prepareOthers | prepareListBytes
 )
 
 // IsTxn reports whether commands of kind k have a Txn.
@@ -85,7 +86,7 @@ func appendTxn(dst []byte, k Kind, t *Txn) []byte {
 	dst = appendTxnHeader(dst, t)
 	switch k {
 	case KindPrepare, KindSingle:
-		return appendPrepare(dst, t.Prepare)
+		return AppendPrepare(dst, t.Prepare)
 	case KindDecide:
 		return append(dst, byte(t.Decision))
 	case KindPropose:
@@ -127,14 +128,19 @@ func (d *Decoder) txn(k Kind, t *Txn) {
 	}
 }
 
-func appendPrepare(dst []byte, p *Prepare) []byte {
+// AppendPrepare appends what DecodePrepare reads.
+func AppendPrepare(dst []byte, p *Prepare) []byte {
 	flags := codec.BoolByte(p.Ordered) * prepareOrdered
 	flags |= codec.BoolByte(p.HasElse) * prepareElse
 	flags |= codec.BoolByte(p.IdempotencyKey != nil) * prepareIdempotencyKey
 	flags |= codec.BoolByte(p.Others != 0) * prepareOthers
+	flags |= codec.BoolByte(p.ListBytes != 0) * prepareListBytes
 	dst = append(dst, byte(p.RejectReason), flags, byte(p.Protocol))
 	if p.Others != 0 {
 		dst = append(dst, byte(p.Others))
+	}
+	if p.ListBytes != 0 {
+		dst = binary.AppendUvarint(dst, uint64(p.ListBytes))
 	}
 	dst = binary.AppendUvarint(dst, uint64(p.StartTS))
 	dst = binary.AppendUvarint(dst, uint64(p.Partitions))
@@ -159,10 +165,15 @@ func (d *Decoder) prepareHead(p *Prepare) (flags byte) {
 	flags = d.Flags(prepareFlags)
 	p.Ordered, p.HasElse = flags&prepareOrdered != 0, flags&prepareElse != 0
 	p.Protocol = Protocol(d.Enum(byte(ThreePhase)))
-	p.Others = 0
+	p.Others, p.ListBytes = 0, 0
 	if flags&prepareOthers != 0 {
 		if p.Others = OtherVotes(d.Flags(byte(allOtherVotes))); p.Others&OthersVoted == 0 {
 			d.Fail(errors.New("the last agent needs the other votes"))
+		}
+	}
+	if flags&prepareListBytes != 0 {
+		if p.ListBytes = d.Uint32(); p.ListBytes == 0 {
+			d.Fail(codec.ErrEmpty)
 		}
 	}
 	p.StartTS = Millis(d.Uvarint())

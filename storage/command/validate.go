@@ -75,7 +75,7 @@ func (p *Prepare) valid(k Kind, primary ring.PartitionID) bool {
 	if q := p.Partitions; q == 0 || q > ring.MaxPartitions || q&(q-1) != 0 {
 		return false
 	}
-	if len(p.If)+len(p.Then)+len(p.Else) > MaxTxnItems || p.bytes() > MaxTxnBytes {
+	if len(p.If)+len(p.Then)+len(p.Else) > MaxTxnItems || p.bytes() > MaxTxnBytes || p.CheckRanges() != nil {
 		return false
 	}
 	badOp := func(op TxnOp) bool { return !op.valid() }

@@ -66,7 +66,7 @@ func appendBranch(dst []byte, b *BranchVote) []byte {
 func (d *Decoder) branch(b *BranchVote) {
 	if d.Bool() {
 		b.Failed = &FailedOp{
-			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpAbsent))), Version: Version(d.Uvarint()), Key: d.Bytes(),
+			Index: d.Uint32(), Failure: OpFailure(d.Enum(byte(OpTooMany))), Version: Version(d.Uvarint()), Key: d.Bytes(),
 		}
 	}
 	if n := d.items(); n > 0 {
@@ -88,16 +88,17 @@ func appendOpResult(dst []byte, r *OpResult) []byte {
 	if r.hasValue() {
 		dst = codec.AppendBytes(dst, r.Value)
 	}
-	return dst
+	return AppendRangeResult(dst, r)
 }
 
 func (d *Decoder) opResult(r *OpResult) {
 	r.Index = d.Uint32()
-	r.Kind = OpKind(d.Enum(byte(OpStat)))
+	r.Kind = OpKind(d.Enum(byte(OpDeleteRange)))
 	r.Exists = d.Flags(resultFlags)&resultExists != 0
 	r.Version = Version(d.Uvarint())
 	r.Key = d.Bytes()
 	if r.hasValue() {
 		r.Value = d.Bytes()
 	}
+	d.RangeResult(r)
 }
