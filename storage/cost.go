@@ -41,7 +41,11 @@ func (p *Partition) txnCost(data []byte) int {
 	cost += p.deferredCost(rec)
 	switch h.Kind {
 	case command.KindPrepare:
-		return cost + recordCost(len(data), len(data), was)
+		body := len(data)
+		if hasRanges(data) {
+			body += narrowingCost
+		}
+		return cost + recordCost(len(data), body, was)
 	case command.KindSingle:
 		return cost + p.singleCost(data, was)
 	}
@@ -112,6 +116,10 @@ func (p *Partition) singleCost(data []byte, was int) int {
 type opsCost struct{ writes, results, longest int }
 
 func (c *opsCost) add(op *command.TxnOp, mostChunks int) {
+	if op.Range != nil { // any number of keys of any length
+		c.writes, c.results = engine.MaxApplyBytes, engine.MaxApplyBytes
+		return
+	}
 	c.longest = max(c.longest, len(op.Value)) // a later get may return it
 	c.results += len(op.Key) + resultOverhead + maxNumber
 	if op.Kind == command.OpGet {
@@ -166,7 +174,11 @@ func (p *Partition) ApplyCost(data []byte) int {
 	case command.KindDelete:
 		return (2 + maxChunks) * layout.WriteCost(len(c.Key))
 	case command.KindExpire:
-		return min(int(min(c.Limit, MaxExpire)), p.locks.Len()) * layout.WriteCost(command.MaxKeyBytes) // records of deferred keys
+		deferred := int(min(c.Limit, MaxExpire))
+		if !p.locks.HasRanges() {
+			deferred = min(deferred, p.locks.Len())
+		}
+		return deferred * layout.WriteCost(command.MaxKeyBytes)
 	case command.KindPurge:
 		most := (2 + maxChunks) * layout.WriteCost(command.MaxKeyBytes) // of one key
 		return min(int(min(c.Limit, MaxPurge))*most, gcBytes+most)
@@ -229,6 +241,9 @@ func (p *Partition) deferredCost(r *txnRecord) int {
 		return 0
 	}
 	cost := 0
+	for _, key := range p.deferredInRanges(r) {
+		cost += layout.WriteCost(len(key))
+	}
 	for i := range r.locks {
 		key := r.locks[i].ItemKey()
 		if _, ok := p.deferred[string(key)]; ok {

@@ -21,6 +21,8 @@ type source interface {
 	value(key []byte, r *layout.Item) ([]byte, error)
 	// fencingToken returns the fencing token of a lease, 0 if the lease is free.
 	fencingToken(name []byte) (command.Version, error)
+	// scan visits the keys of a span in ascending order, until visit returns false. Its arguments are valid until it returns.
+	scan(span command.Span, visit func(key []byte, rec *layout.Item) (bool, error)) error
 }
 
 // partitionSource reads from a partition while it applies an entry.
@@ -47,8 +49,9 @@ func (p *Partition) reading(r engine.Reader) source {
 	return &p.source
 }
 
-// evaluation evaluates the conditions and branches of a Prepare without changing anything. The same Prepare over the same items
-// gives the same result. That is why a YES record stores the Prepare and not the results.
+// evaluation evaluates the conditions and branches of a Prepare without changing the partition. The same Prepare over the same
+// items gives the same result. That is why a YES record stores the Prepare and not the results. It narrows the ranges of the
+// Prepare to what it has read, which keeps the result.
 type evaluation struct {
 	read         source
 	prepare      *command.Prepare
@@ -60,6 +63,8 @@ type evaluation struct {
 	sums         []byte                    // results of additions, concatenated
 	size         uint64                    // length of the keys and values in the vote, plus touched
 	touched      uint64                    // length of the values that touches have read
+	listed       uint64                    // the part of size that lists have found
+	lastRead     *rangeRead                // nil before the first range
 	deferralCost int                       // upper bound of what ending the deferral of its keys adds to a batch
 	tooLarge     bool                      // the vote exceeds the limit and is incomplete
 }
@@ -200,22 +205,15 @@ func (e *evaluation) evalBranch(ws *pendingWrites, ops []command.TxnOp, vote *co
 	ws.results = codec.Resize(ws.results, len(ops))
 	vote.Results = ws.results
 	for i := range ops {
-		w, err := ws.at(e.read, &ops[i])
-		if err != nil {
-			return err
-		}
-		e.deferralCost += deferralCost(w.key, &w.old)
 		res := &vote.Results[i]
-		failure, err := e.execute(w, &ops[i], res)
+		failure, version, err := e.evalOp(ws, &ops[i], res)
 		if err != nil {
 			return err
 		}
 		if failure != 0 {
-			vote.Failed = &command.FailedOp{Index: ops[i].Index, Key: ops[i].Key, Failure: failure, Version: w.old.Version}
+			vote.Failed = &command.FailedOp{Index: ops[i].Index, Key: ops[i].Key, Failure: failure, Version: version}
 			vote.Results = nil
-			for _, rest := range ops[i+1:] {
-				e.deferralCost += layout.WriteCost(len(rest.Key)) // locked, but not read
-			}
+			e.skip(ops[i+1:])
 			return nil
 		}
 		if e.size += uint64(len(res.Key) + len(res.Value) + resultOverhead); e.size > engine.MaxApplyBytes {
@@ -228,10 +226,37 @@ func (e *evaluation) evalBranch(ws *pendingWrites, ops []command.TxnOp, vote *co
 	return nil
 }
 
+// evalOp executes an operation on a key or a range. version is that of the key before the branch.
+func (e *evaluation) evalOp(ws *pendingWrites, op *command.TxnOp, res *command.OpResult) (f command.OpFailure, version command.Version,
+	err error) {
+	if op.Range != nil {
+		f, err = e.executeRange(ws, op, res)
+		return f, 0, err
+	}
+	w, err := ws.at(e.read, op)
+	if err != nil {
+		return 0, 0, err
+	}
+	e.deferralCost += deferralCost(w.key, &w.old)
+	f, err = e.execute(w, op, res)
+	return f, w.old.Version, err
+}
+
+// skip accounts for the operations after one that has failed. Their keys are locked, but not read. Their ranges are neither.
+func (e *evaluation) skip(ops []command.TxnOp) {
+	for i := range ops {
+		if op := &ops[i]; op.Range != nil {
+			readNothing(op.Key, op.Range)
+		} else {
+			e.deferralCost += layout.WriteCost(len(op.Key))
+		}
+	}
+}
+
 // resultOverhead is an upper bound of the encoding of an OpResult without key and value.
 const resultOverhead = 32
 
-// execute executes one operation.
+// execute executes an operation on a key.
 func (e *evaluation) execute(w *pendingWrite, op *command.TxnOp, res *command.OpResult) (command.OpFailure, error) {
 	*res = command.OpResult{Index: op.Index, Kind: op.Kind, Key: op.Key}
 	switch op.Kind {
@@ -325,6 +350,9 @@ func (e *evaluation) add(w *pendingWrite, op *command.TxnOp, res *command.OpResu
 
 // evalCondition evaluates one condition.
 func (e *evaluation) evalCondition(c *command.TxnCondition) (command.ConditionResult, error) {
+	if c.Range != nil {
+		return e.evalCount(c)
+	}
 	read, seen := e.read, command.ConditionResult{Index: c.Index}
 	if c.Test == command.TestFencingToken {
 		held, err := read.fencingToken(c.Key)

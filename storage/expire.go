@@ -6,7 +6,6 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
-	"github.com/ringkv/ringkv/storage/locktable"
 )
 
 const (
@@ -115,7 +114,7 @@ func (p *Partition) noteExpired(expiresAt command.Millis, key []byte, length uin
 // release locks. It does not visit all deferred keys, of which there may be thousands while a coordinator is down.
 func (p *Partition) expireDeferred(b engine.Batch) error {
 	slices.Sort(p.unlocked)
-	for _, name := range p.unlocked {
+	for _, name := range slices.Compact(p.unlocked) { // a key may be locked by name and in a range
 		if _, locked := p.locks.Holder(command.ItemSpace, []byte(name), true, command.TxnID{}); locked {
 			continue
 		}
@@ -145,13 +144,14 @@ func (p *Partition) endDeferral(b engine.Batch, key []byte) error {
 	return nil
 }
 
-// noteUnlocked notes the deferred keys among locks that are about to be released.
-func (p *Partition) noteUnlocked(locks []locktable.Held) {
+// noteUnlocked notes the deferred keys under the locks of r, which are about to be released.
+func (p *Partition) noteUnlocked(r *txnRecord) {
 	if len(p.deferred) == 0 {
 		return
 	}
-	for i := range locks {
-		key := locks[i].ItemKey()
+	p.unlocked = append(p.unlocked, p.deferredInRanges(r)...)
+	for i := range r.locks {
+		key := r.locks[i].ItemKey()
 		if _, ok := p.deferred[string(key)]; ok {
 			p.unlocked = append(p.unlocked, string(key))
 		}

@@ -53,11 +53,17 @@ func (ws *pendingWrites) at(read source, op *command.TxnOp) (*pendingWrite, erro
 		ws.writes[i] = w
 		return &ws.writes[i], nil
 	}
+	i = ws.add(w)
+	return &ws.writes[i], nil
+}
+
+// add appends the write of a new key, and returns its position.
+func (ws *pendingWrites) add(w pendingWrite) int {
 	if ws.index != nil {
-		ws.index[string(op.Key)] = len(ws.writes)
+		ws.index[string(w.key)] = len(ws.writes)
 	}
 	ws.writes = append(ws.writes, w)
-	return &ws.writes[len(ws.writes)-1], nil
+	return len(ws.writes) - 1
 }
 
 func (ws *pendingWrites) find(key []byte) (int, bool) {

@@ -14,6 +14,9 @@ type prepareBuf struct {
 	bounds  []int64         // of additions
 	locks   []locktable.Lock
 	keep    bool // there is memory to keep it if the vote is YES
+
+	ranges   bool   // the Prepare has some; then the buffer may hold many keys, and is not reused
+	narrowed []byte // the encoded Prepare after narrow
 }
 
 // prepareBufs are the unused buffers of a partition.
@@ -72,7 +75,7 @@ func (bs *prepareBufs) release(b *prepareBuf) { bs.used = append(bs.used, b) }
 func (bs *prepareBufs) recycle() {
 	for i, b := range bs.used {
 		bs.used[i] = nil
-		if len(bs.free) < maxFreePrepareBufs && b.items() <= maxReusedItems {
+		if len(bs.free) < maxFreePrepareBufs && b.items() <= maxReusedItems && !b.ranges {
 			b.read = nil
 			clear(b.then.writes)
 			clear(b.otherwise.writes)
@@ -83,7 +86,12 @@ func (bs *prepareBufs) recycle() {
 }
 
 // body returns the encoded Prepare, which a YES record stores.
-func (b *prepareBuf) body() []byte { return command.PrepareBody(b.entry) }
+func (b *prepareBuf) body() []byte {
+	if b.narrowed != nil {
+		return b.narrowed
+	}
+	return command.PrepareBody(b.entry)
+}
 
 // collectLocks computes the locks that the Prepare needs.
 func (b *prepareBuf) collectLocks() { b.locks = locktable.AppendLocks(b.locks[:0], b.prepare) }

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage/lease"
 )
 
-// ErrNotRead is returned by EvaluateReads if the Prepare writes, or if the ReadSet does not belong to its keys.
+// ErrNotRead is returned by EvaluateReads if the Prepare writes or has a range, or if the ReadSet does not belong to its keys.
 var ErrNotRead = errors.New("storage: evaluation needs what was not read")
 
 // EvaluateReads evaluates a read-only Prepare over the ReadSet of its Keys. The result is the vote that the participant would
@@ -20,7 +20,7 @@ var ErrNotRead = errors.New("storage: evaluation needs what was not read")
 // ErrTooLarge if the gets of both branches return more than MaxApplyBytes.
 func EvaluateReads(p *command.Prepare, s *command.ReadSet) (command.Vote, error) {
 	keys, locks := p.Keys()
-	if p.Writes() || p.IdempotencyKey != nil || len(keys) != len(s.Items) || len(locks) != len(s.FencingTokens) {
+	if p.Writes() || p.HasRanges() || p.IdempotencyKey != nil || len(keys) != len(s.Items) || len(locks) != len(s.FencingTokens) {
 		return command.Vote{}, ErrNotRead
 	}
 	ev := evaluation{read: readSource{keys, locks, s}, prepare: p}
@@ -51,6 +51,10 @@ func (s readSource) item(key []byte) (layout.Item, error) {
 func (s readSource) head(key []byte) (layout.Item, error) { return s.item(key) }
 
 func (s readSource) value(_ []byte, r *layout.Item) ([]byte, error) { return r.Inline, nil }
+
+func (readSource) scan(command.Span, func([]byte, *layout.Item) (bool, error)) error {
+	return ErrNotRead
+}
 
 func (s readSource) fencingToken(name []byte) (command.Version, error) {
 	i, ok := slices.BinarySearchFunc(s.locks, name, bytes.Compare)

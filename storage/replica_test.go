@@ -69,7 +69,7 @@ func (r *replica) applyEntry(data []byte) command.Result {
 	r.t.Helper()
 	b := r.e.Batch()
 	defer b.Discard()
-	locked := r.p.Locks().ExclusiveKeys(nil, nil)
+	locked := r.exclusive()
 	bound := r.p.ApplyCost(data)
 	res, err := r.p.Apply(b, r.p.Meta().Applied+1, 1, data)
 	r.must(err)
@@ -86,12 +86,17 @@ func (r *replica) applyEntry(data []byte) command.Result {
 	return r.keep(res)
 }
 
+// exclusive returns the exclusively locked keys, and one of each such range.
+func (r *replica) exclusive() [][]byte {
+	return append(r.p.Locks().ExclusiveKeys(nil, nil), r.p.Locks().ExclusiveRanges(nil, nil)...)
+}
+
 // shadow checks the lock filter for keys that were locked until the last commit, and for those that are locked now.
 func (r *replica) shadow(until [][]byte) {
 	r.t.Helper()
 	r.fall(until)
 	r.p.Committed()
-	locked := r.p.Locks().ExclusiveKeys(nil, nil)
+	locked := r.exclusive()
 	r.fall(locked)
 	for i := range shadowKeys {
 		if len(locked) == 0 && r.p.LockFilter().MayContain(shadowKeys[i]) {

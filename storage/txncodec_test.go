@@ -49,6 +49,14 @@ func txnCommands() []command.Command {
 	last := *single
 	last.Protocol, last.Participants, last.Partitions = command.Auto, []ring.PartitionID{1, 4}, 8
 	last.Others = command.OthersVoted | command.OthersThen
+	ranges := &command.Prepare{
+		Protocol: command.OnePhase, Participants: []ring.PartitionID{1}, Partitions: 2, HasElse: true, ListBytes: 1 << 20,
+		If: []command.TxnCondition{
+			{Test: command.TestCount, Key: []byte("{a}"), Range: &command.Range{Start: []byte("{a}1"), Min: 1, Max: command.NoMax}},
+		},
+		Then: []command.TxnOp{{Kind: command.OpList, Key: []byte("{a}"), Range: &command.Range{Limit: 1000, KeysOnly: true}}},
+		Else: []command.TxnOp{{Kind: command.OpDeleteRange, Key: []byte("{a}"), Range: &command.Range{End: []byte("{a}2"), Limit: 1}}},
+	}
 	cmd := func(k command.Kind, t command.Txn) command.Command {
 		t.ID, t.Attempt, t.Primary, t.Watermark = id, 1, 1, 2
 		return command.Command{Kind: k, Clock: 5, Txn: &t}
@@ -59,6 +67,7 @@ func txnCommands() []command.Command {
 		cmd(command.KindPrepare, command.Txn{Prepare: part}),
 		cmd(command.KindSingle, command.Txn{Prepare: single}),
 		cmd(command.KindSingle, command.Txn{Prepare: &last}),
+		cmd(command.KindSingle, command.Txn{Prepare: ranges}),
 		cmd(command.KindRefuse, command.Txn{}),
 		cmd(command.KindDecide, command.Txn{Decision: command.DecideElse}),
 		cmd(command.KindPropose, command.Txn{Ballot: ballot, Decision: command.DecideAbort}),
@@ -89,6 +98,11 @@ func txnReplies() []command.TxnReply {
 			{Index: 1, Kind: command.OpGet, Key: []byte("g"), Exists: true, Value: []byte("v"), Version: 1 << 52},
 			{Index: 2, Kind: command.OpGet, Key: []byte("none")},
 			{Index: 3, Kind: command.OpPut, Key: []byte("p"), Exists: true, Version: 4},
+			{Index: 4, Kind: command.OpList, Key: []byte("{a}"), Items: []command.ListedItem{
+				{Key: []byte("{a}1"), Version: 1}, {Key: []byte("{a}2"), Value: []byte{}, Version: 2}, {Key: []byte("{a}3"), Value: []byte("v"), Version: 3},
+			}},
+			{Index: 5, Kind: command.OpList, Key: []byte("{a}")},
+			{Index: 6, Kind: command.OpDeleteRange, Key: []byte("{a}"), Deleted: 1000},
 		}},
 	}
 	ballot := command.Ballot{Round: 1, Node: 2, Nonce: 3}
@@ -102,6 +116,7 @@ func txnReplies() []command.TxnReply {
 		{Kind: command.ReplyInDoubt, InDoubt: []*command.InDoubtTxn{holder, {}}},
 		{Kind: command.ReplyAlarm, Alarm: "I2"},
 		{Kind: command.ReplyAbsent},
+		{Kind: command.ReplyYes, Vote: &command.Vote{Then: command.BranchVote{Failed: &command.FailedOp{Key: []byte("{a}"), Failure: command.OpTooMany}}}},
 	}
 }
 
@@ -194,14 +209,12 @@ func wantKeys(c *command.Command) (keys []string) {
 			add(command.IdempotencySpace, p.IdempotencyKey.Hash[:], true)
 		}
 		for _, cond := range p.If {
-			space := command.ItemSpace
-			if cond.Test == command.TestFencingToken {
-				space = command.LeaseSpace
-			}
-			add(space, cond.Key, false)
+			spaces := map[command.Test]command.LockSpace{command.TestFencingToken: command.LeaseSpace, command.TestCount: command.RangeSpace}
+			add(spaces[cond.Test], cond.Key, false)
 		}
 		for _, op := range append(append([]command.TxnOp{}, p.Then...), p.Else...) {
-			add(command.ItemSpace, op.Key, op.Kind != command.OpGet)
+			spaces := map[command.OpKind]command.LockSpace{command.OpList: command.RangeSpace, command.OpDeleteRange: command.RangeSpace}
+			add(spaces[op.Kind], op.Key, op.Kind != command.OpGet && op.Kind != command.OpList)
 		}
 	}
 	return keys

@@ -31,7 +31,9 @@ type modelTxn struct {
 	protocol command.Protocol
 	home     ring.PartitionID
 	version  command.Version
-	part     *command.Prepare // YES, and COMMITTED without its token's answer
+	part     *command.Prepare  // YES, and COMMITTED without its token's answer
+	locks    map[lockName]bool // YES: whether each is exclusive
+	voted    []string          // YES: the vote as it was given
 	promised command.Ballot
 	accepted command.Decision
 	at       command.Ballot // of accepted
@@ -132,7 +134,7 @@ func (m *participant) holders(space command.LockSpace, name string, exclusive bo
 		if x.state != command.TxnYes || id == own {
 			continue
 		}
-		if mode, locked := locksOfPart(x.part)[lockName{space, name}]; locked && (mode || exclusive) {
+		if mode, locked := x.locks[lockName{space, name}]; locked && (mode || exclusive) {
 			ids = append(ids, id)
 		}
 	}
@@ -144,10 +146,13 @@ type lockName struct {
 	name  string
 }
 
-// locksOfPart maps what a prepare locks to whether the lock is exclusive.
-func locksOfPart(p *command.Prepare) map[lockName]bool {
+// locksOfKeys maps what a prepare locks, apart from ranges, to whether the lock is exclusive.
+func locksOfKeys(p *command.Prepare) map[lockName]bool {
 	locks := map[lockName]bool{}
 	for _, c := range p.If {
+		if c.Range != nil {
+			continue
+		}
 		space := command.ItemSpace
 		if c.Test == command.TestFencingToken {
 			space = command.LeaseSpace
@@ -156,6 +161,9 @@ func locksOfPart(p *command.Prepare) map[lockName]bool {
 		locks[n] = locks[n] || false
 	}
 	for _, op := range slices.Concat(p.Then, p.Else) {
+		if op.Range != nil {
+			continue
+		}
 		n := lockName{command.ItemSpace, string(op.Key)}
 		locks[n] = locks[n] || op.Kind != command.OpGet
 	}

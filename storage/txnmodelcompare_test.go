@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ func (m *participant) compare(t *rapid.T, r *replica) {
 		t.Fatalf("locks\n%s, want\n%s", got, want)
 	}
 	m.compareOpen(t, r)
+	m.compareRanges(t, r)
 	v := r.e.View()
 	defer v.Close()
 	for id := range m.txns {
@@ -54,11 +56,14 @@ func (m *participant) compareOpen(t *rapid.T, r *replica) {
 func (m *participant) renderLocks() string {
 	held := map[lockName]bool{}
 	by := map[lockName][]string{}
+	named, ranges := map[lockName]bool{}, 0
 	for id, x := range m.txns {
 		if x.state != command.TxnYes {
 			continue
 		}
-		for n, exclusive := range locksOfPart(x.part) {
+		maps.Copy(named, locksOfKeys(x.part))
+		ranges += len(x.part.RangeLocks())
+		for n, exclusive := range x.locks {
 			held[n] = exclusive
 			by[n] = append(by[n], id.String())
 		}
@@ -78,16 +83,16 @@ func (m *participant) renderLocks() string {
 			mode := "S"
 			if held[n] {
 				mode = "X"
-				if space == command.ItemSpace {
+				if space == command.ItemSpace && named[n] {
 					exclusive = append(exclusive, name)
 				}
 			}
 			slices.Sort(by[n])
-			fmt.Fprintf(&out, "%s %s %s by %s\n", [...]string{"item", "lock", "token"}[space], strings.TrimRight(name, "\x00"), mode,
+			fmt.Fprintf(&out, "%s %s %s by %s\n", [...]string{"item", "lock", "token"}[space], renderName(space, name), mode,
 				strings.Join(by[n], ", "))
 		}
 	}
-	fmt.Fprintf(&out, "%d locked, X %q\n", len(held), exclusive)
+	fmt.Fprintf(&out, "%d locked, X %q\n", len(named)+ranges, exclusive)
 	return out.String()
 }
 

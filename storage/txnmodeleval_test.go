@@ -10,7 +10,6 @@ import (
 
 // modelBranch is the effect of a branch on the keys that it uses.
 type modelBranch struct {
-	ops   []command.TxnOp
 	items map[string]*storage.Item // nil: absent
 }
 
@@ -29,6 +28,10 @@ func (m *participant) adopt(b *modelBranch) {
 func (m *participant) evaluate(p *command.Prepare, version command.Version) (v *command.Vote, then, otherwise *modelBranch) {
 	v = &command.Vote{HasElse: p.HasElse, HasIdempotencyKey: p.IdempotencyKey != nil}
 	for _, c := range p.If {
+		if c.Range != nil {
+			v.If = append(v.If, m.count(c))
+			continue
+		}
 		it, exists := m.items[string(c.Key)]
 		holds := map[command.Test]bool{
 			command.TestVersion: it.Version == c.Want, command.TestExists: exists, command.TestAbsent: !exists,
@@ -44,9 +47,13 @@ func (m *participant) evaluate(p *command.Prepare, version command.Version) (v *
 }
 
 func (m *participant) execOps(ops []command.TxnOp, version command.Version) (*modelBranch, command.BranchVote) {
-	b := &modelBranch{ops: ops, items: map[string]*storage.Item{}}
+	b := &modelBranch{items: map[string]*storage.Item{}}
 	var vote command.BranchVote
 	for _, op := range ops {
+		if op.Range != nil {
+			vote.Results = append(vote.Results, m.execRange(op, b))
+			continue
+		}
 		key := string(op.Key)
 		var now *storage.Item
 		stored, exists := m.items[key]

@@ -33,8 +33,10 @@ func (m *participant) prepare(k command.Kind, t *command.Txn, x *modelTxn, close
 	}
 	m.txns[t.ID] = y
 	vote, then, otherwise := m.evaluate(part, y.version)
+	y.locks, y.voted = m.heldLocks(part, vote), renderVote(vote)
 	if k == command.KindPrepare {
-		if slices.ContainsFunc(slices.Concat(part.Then, part.Else), func(op command.TxnOp) bool { return op.Kind != command.OpGet }) {
+		writes := func(op command.TxnOp) bool { return op.Kind != command.OpGet && op.Kind != command.OpList }
+		if slices.ContainsFunc(slices.Concat(part.Then, part.Else), writes) {
 			m.revision++
 		}
 		return &command.TxnReply{Kind: command.ReplyYes, Attempt: a, Vote: vote}
@@ -44,8 +46,7 @@ func (m *participant) prepare(k command.Kind, t *command.Txn, x *modelTxn, close
 	if d == command.DecideElse {
 		written = otherwise
 	}
-	if d != command.DecideNothing && slices.ContainsFunc(written.ops,
-		func(op command.TxnOp) bool { return op.Kind != command.OpGet && op.Kind != command.OpStat }) {
+	if d != command.DecideNothing && len(written.items) > 0 {
 		m.revision++
 	}
 	return m.execute(&command.Txn{ID: t.ID, Attempt: a, Decision: d}, y)
@@ -90,7 +91,7 @@ func (m *participant) objection(t *command.Txn) (command.Reason, []byte) {
 			return command.ReasonIdempotencyKeyAnswered, []byte(tok.answer)
 		}
 	}
-	for n, exclusive := range locksOfPart(part) {
+	for n, exclusive := range wantedLocks(part) {
 		if len(m.holders(n.space, n.name, exclusive, t.ID)) > 0 {
 			return command.ReasonConflict, nil
 		}

@@ -27,6 +27,8 @@ type drawer struct {
 	parts map[command.TxnID]*command.Prepare
 	clock command.Millis
 	last  command.Txn // its ID and Attempt are often taken again
+
+	ranges bool // keys have a tag, and transactions have ranges
 }
 
 func newDrawer() *drawer { return &drawer{parts: map[command.TxnID]*command.Prepare{}} }
@@ -61,6 +63,9 @@ func (w *drawer) part(t *rapid.T, id command.TxnID) *command.Prepare {
 	if rapid.IntRange(0, 4).Draw(t, "token?") == 0 {
 		p.IdempotencyKey = &command.IdempotencyKey{BodyHash: [32]byte{byte(rapid.IntRange(1, 2).Draw(t, "body"))}}
 		p.IdempotencyKey.Hash[0] = rapid.SampledFrom([]byte("ac")).Draw(t, "token")
+	}
+	if w.ranges {
+		addRanges(t, p)
 	}
 	w.parts[id] = p
 	return p
@@ -126,6 +131,9 @@ func (w *drawer) command(t *rapid.T) *command.Command {
 		int(storage.IdempotencyTTL)}).Draw(t, "pass"))
 	kind := command.Kind(rapid.SampledFrom([]int{1, 2, 3, 4, 4, 4, 4, 5, 5, 6, 7, 8, 9, 10, 10, 10, 11, 11, 12, 13, 14, 15, 3,
 		21}).Draw(t, "kind"))
+	if w.ranges && rapid.IntRange(0, 4).Draw(t, "busy?") < 4 {
+		kind = busyKind(t)
+	}
 	c := &command.Command{Kind: kind, Clock: w.clock}
 	switch kind {
 	case command.KindExpire, command.KindPurge, command.KindGC:
@@ -135,6 +143,9 @@ func (w *drawer) command(t *rapid.T) *command.Command {
 		}
 	case command.KindPut, command.KindDelete:
 		c.Key = rapid.SampledFrom(theirKeys()).Draw(t, "key")
+		if w.ranges {
+			c.Key = tagged(c.Key)
+		}
 		if kind == command.KindPut {
 			c.Value = []byte(rapid.SampledFrom([]string{"0", "1", "x"}).Draw(t, "value"))
 			c.ContentType = rapid.SampledFrom([]string{"", "text/plain"}).Draw(t, "type")
@@ -199,33 +210,35 @@ func (w *drawer) txn(t *rapid.T, kind command.Kind) *command.Txn {
 
 // TestTxnModel compares a partition with the model, with restarts, snapshots and lost batches in between.
 func TestTxnModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		r, m, w := newReplica(t, theirs), newParticipant(theirs), newDrawer()
-		for range rapid.IntRange(1, 150).Draw(t, "commands") {
-			c := w.command(t)
-			if rapid.IntRange(0, 9).Draw(t, "lost?") == 0 {
-				r.lose(command.Append(nil, c))
-			}
-			before := r.p.Alarms()
-			got, want := r.apply(c), m.step(c)
-			checkReply(t, m, c, got, want)
-			if alarm := got.Txn != nil && got.Txn.Alarm != ""; alarm != (r.p.Alarms() > before) {
-				t.Fatalf("%d alarms, before it were %d: %s", r.p.Alarms(), before, renderTxnResult(got))
-			}
-			r.verify()
-			r.checkReopened()
-			switch rapid.IntRange(0, 9).Draw(t, "between") {
-			case 0:
-				r.open()
-			case 1:
-				b := r.snapshot()
-				r = newReplica(t, theirs)
-				r.must(r.install(b))
-			}
-			m.compare(t, r)
+	rapid.Check(t, func(t *rapid.T) { checkTxnModel(t, newDrawer()) })
+}
+
+func checkTxnModel(t *rapid.T, w *drawer) {
+	r, m := newReplica(t, theirs), newParticipant(theirs)
+	for range rapid.IntRange(1, 150).Draw(t, "commands") {
+		c := w.command(t)
+		if rapid.IntRange(0, 9).Draw(t, "lost?") == 0 {
+			r.lose(command.Append(nil, c))
 		}
-		rest(t, r, m)
-	})
+		before := r.p.Alarms()
+		got, want := r.apply(c), m.step(c)
+		checkReply(t, m, c, got, want)
+		if alarm := got.Txn != nil && got.Txn.Alarm != ""; alarm != (r.p.Alarms() > before) {
+			t.Fatalf("%d alarms, before it were %d: %s", r.p.Alarms(), before, renderTxnResult(got))
+		}
+		r.verify()
+		r.checkReopened()
+		switch rapid.IntRange(0, 9).Draw(t, "between") {
+		case 0:
+			r.open()
+		case 1:
+			b := r.snapshot()
+			r = newReplica(t, theirs)
+			r.must(r.install(b))
+		}
+		m.compare(t, r)
+	}
+	rest(t, r, m)
 }
 
 // lose applies an entry in a batch that is never committed, as before a crash.
@@ -320,6 +333,7 @@ func TestTxnDeterminism(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		one, many := newReplicaOn(t, theirs, memdb.New()), newReplicaOn(t, theirs, e)
 		w := newDrawer()
+		w.ranges = rapid.Bool().Draw(t, "ranges?")
 		var entries [][]byte
 		for range rapid.IntRange(1, 150).Draw(t, "commands") {
 			c := w.command(t)

@@ -32,6 +32,7 @@ func (a *txnApplier) prepare(level feature.Level) (*command.TxnReply, error) {
 		return r, err
 	}
 	d := a.buf
+	d.ranges = d.prepare.HasRanges()
 	d.collectLocks()
 	no, err := a.objection(d.prepare, d.locks)
 	if err != nil || no != nil {
@@ -44,9 +45,15 @@ func (a *txnApplier) prepare(level feature.Level) (*command.TxnReply, error) {
 	if err := d.evalBoth(); err != nil {
 		return nil, err
 	}
+	if d.ranges {
+		d.narrow()
+	}
 	cost := d.cost(len(d.body()), level)
 	if d.tooLarge || cost > engine.MaxApplyBytes {
 		return a.voteNo(a.voteNoReply(command.ReasonTooLarge), nil)
+	}
+	if a.crowdedOut(recordCost(0, len(d.body()), 0)) {
+		return a.voteNo(a.voteNoReply(command.ReasonConflict), nil)
 	}
 	r := a.reply(command.ReplyYes)
 	r.Vote = &d.vote
@@ -58,6 +65,7 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 		return r, err
 	}
 	ev := &a.buf.evaluation
+	a.buf.ranges = ev.prepare.HasRanges()
 	if a.p.locks.Len() > 0 {
 		a.buf.collectLocks() // a single holds no locks, but it must not conflict with those of others
 	}
@@ -70,8 +78,12 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if ev.tooLarge || ev.cost(0, level) > engine.MaxApplyBytes {
+	cost := ev.cost(0, level)
+	if ev.tooLarge || cost > engine.MaxApplyBytes {
 		return a.voteNo(a.voteNoReply(command.ReasonTooLarge), nil)
+	}
+	if a.crowdedOut(cost) {
+		return a.voteNo(a.voteNoReply(command.ReasonConflict), nil)
 	}
 	if ev.changesKeys(d) {
 		a.p.meta.Revision = ev.version

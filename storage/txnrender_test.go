@@ -77,16 +77,19 @@ func renderVote(v *command.Vote) (out []string) {
 
 func renderBranch(name string, b *command.BranchVote) (out []string) {
 	for _, r := range b.Results {
-		kind := [...]string{"?", "get", "put", "delete", "add", "touch", "stat"}[r.Kind]
+		kind := [...]string{"?", "get", "put", "delete", "add", "touch", "stat", "list", "delete-range"}[r.Kind]
 		value := ""
 		if r.Exists {
 			value = fmt.Sprintf("=%.20s@%d", r.Value, r.Version)
+		}
+		if r.Kind.OnRange() {
+			value = renderRangeResult(&r)
 		}
 		out = append(out, fmt.Sprintf("%s%d:%s %s%s", name, r.Index, kind, r.Key, value))
 	}
 	if f := b.Failed; f != nil {
 		out = append(out, fmt.Sprintf("%s%d:FAILED %s %s@%d", name, f.Index, [...]string{"", "bound", "overflow",
-			"not-a-number", "absent"}[f.Failure], f.Key, f.Version))
+			"not-a-number", "absent", "too-many"}[f.Failure], f.Key, f.Version))
 	}
 	return out
 }
@@ -136,6 +139,7 @@ func renderLocks(l *locktable.Table) string {
 		names[command.ItemSpace] = append(names[command.ItemSpace], string(c))
 	}
 	names[command.ItemSpace] = append(names[command.ItemSpace], "num", "big")
+	names[command.ItemSpace] = append(names[command.ItemSpace], rangeKeys()...)
 	found := 0
 	for _, space := range []command.LockSpace{command.ItemSpace, command.LeaseSpace, command.IdempotencySpace} {
 		for _, name := range names[space] {
@@ -147,7 +151,7 @@ func renderLocks(l *locktable.Table) string {
 		}
 	}
 	fmt.Fprintf(&out, "%d locked, X %q\n", l.Len(), l.ExclusiveKeys(nil, nil))
-	if found != l.Len() {
+	if found != l.Len() && !l.HasRanges() {
 		fmt.Fprintf(&out, "BUT %d found\n", found)
 	}
 	return out.String()
@@ -164,11 +168,19 @@ func renderLock(l *locktable.Table, space command.LockSpace, name string) string
 		return true
 	})
 	slices.Sort(ids)
+	ids = slices.Compact(ids) // a transaction may hold a key by name and in ranges
 	if len(ids) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s %s by %s\n", [...]string{"item", "lock", "token"}[space], strings.TrimRight(name, "\x00"), mode,
+	return fmt.Sprintf("%s %s %s by %s\n", [...]string{"item", "lock", "token"}[space], renderName(space, name), mode,
 		strings.Join(ids, ", "))
+}
+
+func renderName(space command.LockSpace, name string) string {
+	if space == command.ItemSpace {
+		return strings.ReplaceAll(name, "\x00", `\0`)
+	}
+	return strings.TrimRight(name, "\x00")
 }
 
 func renderStatus(s command.TxnStatus) string {

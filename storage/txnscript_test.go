@@ -22,6 +22,7 @@ import (
 //	prepare|single t=NODE.INC.SEQ [a=ATTEMPT] [proto=auto|2pc|3pc] [in=(1,9)] [q=2] [mark=L] [token=K body=B] [deny=REASON] …
 //	if KEY exists|absent|version=V|value=V|token=N
 //	then|else get KEY | put KEY VALUE [ttl=MS] [keepttl] | delete KEY | add KEY N [min=N] [max=N]
+//	if PREFIX count OPTIONS; then|else list|delete-range PREFIX OPTIONS (see parseRange)
 //
 //	refuse|decide|propose|inquire|commit|abort t=… [a=…] [home=P] [branch=then|else|nothing|abort] [ballot=R.NODE.NONCE]
 //	[answer=A] [final]; mark|close|forget n=NODE.INC [below=L]; sweep; status t=…; open; locks; cells; sweepable; alarms;
@@ -193,9 +194,11 @@ func parseTest(t *testing.T, f []string, index int) command.TxnCondition {
 	name, value, _ := strings.Cut(f[1], "=")
 	c.Test = map[string]command.Test{
 		"exists": command.TestExists, "absent": command.TestAbsent, "version": command.TestVersion, "value": command.TestValue,
-		"token": command.TestFencingToken,
+		"token": command.TestFencingToken, "count": command.TestCount,
 	}[name]
 	switch c.Test {
+	case command.TestCount:
+		c.Range = parseRange(t, f[1:])
 	case command.TestValue:
 		c.Value = []byte(value)
 	case command.TestVersion, command.TestFencingToken:
@@ -207,8 +210,12 @@ func parseTest(t *testing.T, f []string, index int) command.TxnCondition {
 func parseOp(t *testing.T, f []string, index int) command.TxnOp {
 	op := command.TxnOp{Index: uint32(index), Key: []byte(f[1])}
 	op.Kind = map[string]command.OpKind{"get": command.OpGet, "put": command.OpPut, "delete": command.OpDelete,
-		"add": command.OpAdd, "touch": command.OpTouch, "stat": command.OpStat}[f[0]]
+		"add": command.OpAdd, "touch": command.OpTouch, "stat": command.OpStat, "list": command.OpList,
+		"delete-range": command.OpDeleteRange}[f[0]]
 	switch op.Kind {
+	case command.OpList, command.OpDeleteRange:
+		op.Range = parseRange(t, f[2:])
+		return op
 	case command.OpPut:
 		op.Value = []byte(f[2])
 		if v, ok := strings.CutPrefix(f[2], "bytes="); ok {

@@ -20,7 +20,7 @@ func (a *txnApplier) release() {
 		return
 	}
 	r := a.rec
-	a.p.noteUnlocked(r.locks)
+	a.p.noteUnlocked(r)
 	a.p.locks.Release(r.inDoubt, r.locks)
 	a.p.txns.removeYes(r)
 	if r.buf != nil {

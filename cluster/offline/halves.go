@@ -82,7 +82,8 @@ func (s *settler) findKeys(ctx context.Context) error {
 				return nil //nolint:nilerr // as above
 			}
 			_, _ = command.Inspect(e.Data, func(space command.LockSpace, key []byte, exclusive bool) {
-				if space == command.ItemSpace && exclusive && len(t.Keys) < maxKeys && !slices.Contains(t.Keys, string(key)) {
+				item := space == command.ItemSpace || space == command.RangeSpace // the prefix stands for a range
+				if item && exclusive && len(t.Keys) < maxKeys && !slices.Contains(t.Keys, string(key)) {
 					t.Keys = append(t.Keys, string(key))
 				}
 			})

@@ -9,7 +9,7 @@ import (
 )
 
 // Filter tells other goroutines whether a transaction may hold the exclusive lock on a key. It has false positives, about one
-// key in 60 for each lock, and no false negatives.
+// key in 60 for each lock, and no false negatives. While a range is locked exclusively, it contains all keys.
 //
 // A lock is in the filter from before its transaction's vote is in the engine until after the transaction's effects are. So a
 // reader that finds no lock, and then reads the engine, cannot miss the writes of a decided transaction (I7): when it looked,
@@ -62,6 +62,19 @@ func (s *filterWriter) acquire(space command.LockSpace, name []byte) {
 func (s *filterWriter) release(space command.LockSpace, name []byte) {
 	if space == command.ItemSpace {
 		s.released = append(s.released, counterOf(name))
+	}
+}
+
+func (s *filterWriter) acquireAll() {
+	for i := range s.filter.counters {
+		s.filter.counters[i].Add(1)
+	}
+	s.filter.acquired.Add(1)
+}
+
+func (s *filterWriter) releaseAll() {
+	for i := range uint8(filterCounters) {
+		s.released = append(s.released, i)
 	}
 }
 

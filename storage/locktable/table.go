@@ -1,4 +1,4 @@
-// Package locktable holds the key locks of a partition's transactions in memory.
+// Package locktable holds the locks on keys and ranges of a partition's transactions in memory.
 //
 // The goroutine that applies log entries owns the Table. Other goroutines may read its Filter.
 package locktable
@@ -19,9 +19,10 @@ import (
 // name.
 type Table struct {
 	seed              maphash.Seed
-	buckets           []*entry // heads of chains; a power of two of them, none before the first lock
-	free              []*entry // unused entries
-	exclusive, shared int      // number of names with an exclusive lock, and with shared locks
+	buckets           []*entry    // heads of chains; a power of two of them, none before the first lock
+	free              []*entry    // unused entries
+	exclusive, shared int         // number of names with an exclusive lock, and with shared locks
+	ranges            []heldRange // the oldest vote first
 	filter            filterWriter
 }
 
@@ -39,10 +40,11 @@ type entry struct {
 type Lock struct {
 	Space     command.LockSpace
 	Exclusive bool
-	Name      []byte
+	Name      []byte // in RangeSpace the first key
+	End       []byte // in RangeSpace the key after the last
 }
 
-// Held is a lock that a transaction holds.
+// Held is a lock on a name that a transaction holds.
 type Held struct {
 	entry     *entry
 	exclusive bool
@@ -63,14 +65,20 @@ const (
 	maxFreeHolders = 8 // shared holders of an entry that is reused
 )
 
-// Len returns the number of locked names. If it is 0, no request conflicts.
-func (l *Table) Len() int { return l.exclusive + l.shared }
+// Len returns the number of locked names and ranges. If it is 0, no request conflicts.
+func (l *Table) Len() int { return l.exclusive + l.shared + len(l.ranges) }
 
 // Holder returns a transaction other than own that conflicts with a request for a lock: an exclusive request conflicts with
-// every lock on the name, a shared one with the exclusive lock. own is zero for a request without a transaction.
+// every lock on the name, a shared one with the exclusive lock. A range is a lock on each of its keys. own is zero
+// for a request without a transaction.
 func (l *Table) Holder(space command.LockSpace, name []byte, exclusive bool, own command.TxnID) (*command.InDoubtTxn, bool) {
 	if l.Len() == 0 {
 		return nil, false
+	}
+	if l.HasRanges() {
+		if o := l.rangeHolder(space, name, exclusive, own); o != nil {
+			return o, true
+		}
 	}
 	h := l.find(space, name)
 	if h == nil {
@@ -91,7 +99,7 @@ func (l *Table) Holder(space command.LockSpace, name []byte, exclusive bool, own
 
 // Holders calls visit for every transaction that conflicts with a request, until visit returns false.
 func (l *Table) Holders(space command.LockSpace, name []byte, exclusive bool, visit func(*command.InDoubtTxn) bool) {
-	if l.Len() == 0 {
+	if l.Len() == 0 || !l.rangesOver(space, name, exclusive, visit) {
 		return
 	}
 	h := l.find(space, name)
@@ -105,20 +113,17 @@ func (l *Table) Holders(space command.LockSpace, name []byte, exclusive bool, vi
 	}
 }
 
-// ExclusiveHolder returns the transaction with the exclusive lock on a key. A linearizable read of the key waits for it.
+// ExclusiveHolder returns the transaction with the exclusive lock on a key, or on a range with it. A linearizable read of the
+// key waits for it.
 func (l *Table) ExclusiveHolder(key []byte) (*command.InDoubtTxn, bool) {
-	if l.exclusive == 0 {
+	if l.exclusive == 0 && !l.HasRanges() {
 		return nil, false
 	}
-	h := l.find(command.ItemSpace, key)
-	if h == nil || h.exclusive == nil {
-		return nil, false
-	}
-	return h.exclusive, true
+	return l.Holder(command.ItemSpace, key, false, command.TxnID{})
 }
 
 // ExclusiveKeys returns the exclusively locked keys in [start, end), in ascending order; a nil end means no bound. It visits
-// all locks.
+// all locks. It leaves out ranges: see ExclusiveRanges.
 func (l *Table) ExclusiveKeys(start, end []byte) [][]byte {
 	if l.exclusive == 0 {
 		return nil
@@ -140,16 +145,24 @@ func (l *Table) ExclusiveKeys(start, end []byte) [][]byte {
 // is none.
 func (l *Table) Conflict(locks []Lock, own command.TxnID) *command.InDoubtTxn {
 	for i := range locks {
-		if o, ok := l.Holder(locks[i].Space, locks[i].Name, locks[i].Exclusive, own); ok {
+		if locks[i].Space == command.RangeSpace {
+			if o := l.spanHolder(&locks[i], own); o != nil {
+				return o
+			}
+		} else if o, ok := l.Holder(locks[i].Space, locks[i].Name, locks[i].Exclusive, own); ok {
 			return o
 		}
 	}
 	return nil
 }
 
-// Acquire gives o all locks and appends them to held. The caller has checked that none conflicts.
+// Acquire gives o all locks and appends those on names to holds. The caller has checked that none conflicts.
 func (l *Table) Acquire(o *command.InDoubtTxn, locks []Lock, holds []Held) []Held {
 	for i := range locks {
+		if locks[i].Space == command.RangeSpace {
+			l.acquireRange(o, &locks[i])
+			continue
+		}
 		h := l.add(locks[i].Space, locks[i].Name)
 		switch {
 		case locks[i].Exclusive:
@@ -167,8 +180,11 @@ func (l *Table) Acquire(o *command.InDoubtTxn, locks []Lock, holds []Held) []Hel
 	return holds
 }
 
-// Release releases what Acquire returned.
+// Release releases what Acquire returned, and the ranges of o.
 func (l *Table) Release(o *command.InDoubtTxn, holds []Held) {
+	if l.HasRanges() {
+		l.releaseRanges(o)
+	}
 	for i := range holds {
 		h := holds[i].entry
 		switch {
@@ -252,7 +268,7 @@ func (l *Table) remove(h *entry) {
 		at = &(*at).next
 	}
 	*at, h.next = h.next, nil
-	if l.Len() == 0 && len(l.buckets) > maxIdleBuckets {
+	if l.exclusive+l.shared == 0 && len(l.buckets) > maxIdleBuckets {
 		l.buckets = nil // otherwise one large transaction would slow down ExclusiveKeys for good
 	}
 	if len(l.free) < maxFreeEntries && cap(h.shared) <= maxFreeHolders {
@@ -261,20 +277,28 @@ func (l *Table) remove(h *entry) {
 }
 
 // AppendLocks appends to the empty list locks what p needs to lock (R4), each name once and sorted: shared for conditions and
-// gets, exclusive for the other operations of both branches and for the idempotency key. The names alias p.
+// gets, exclusive for the other operations of both branches and for the idempotency key. Its ranges follow. The names alias p.
 func AppendLocks(locks []Lock, p *command.Prepare) []Lock {
 	for i := range p.If {
-		locks = append(locks, Lock{Space: p.If[i].LockSpace(), Name: p.If[i].Key})
+		if p.If[i].Range == nil {
+			locks = append(locks, Lock{Space: p.If[i].LockSpace(), Name: p.If[i].Key})
+		}
 	}
 	for _, ops := range [...][]command.TxnOp{p.Then, p.Else} {
 		for i := range ops {
-			locks = append(locks, Lock{command.ItemSpace, ops[i].Kind != command.OpGet, ops[i].Key})
+			if ops[i].Range == nil {
+				locks = append(locks, Lock{Space: command.ItemSpace, Exclusive: ops[i].Kind.Exclusive(), Name: ops[i].Key})
+			}
 		}
 	}
 	if p.IdempotencyKey != nil {
-		locks = append(locks, Lock{command.IdempotencySpace, true, p.IdempotencyKey.Hash[:]})
+		locks = append(locks, Lock{Space: command.IdempotencySpace, Exclusive: true, Name: p.IdempotencyKey.Hash[:]})
 	}
-	return normalLocks(locks)
+	locks = normalLocks(locks)
+	for _, r := range p.RangeLocks() {
+		locks = append(locks, Lock{Space: command.RangeSpace, Exclusive: r.Exclusive, Name: r.Start, End: r.End})
+	}
+	return locks
 }
 
 // normalLocks sorts locks and merges those on the same name.
