@@ -61,13 +61,15 @@ func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key [
 type LockedRange struct {
 	Clock  command.Millis // of the partition
 	Locked [][]byte       // keys in the range that a transaction held exclusively then, ascending
+	// Ranges has one key of each range that a transaction held exclusively then. Call ConfirmKeyRead for each before reading (T4).
+	Ranges [][]byte
 }
 
-// ConfirmRangeRead is ConfirmRead. It does not wait for transactions, but returns the keys that they held exclusively.
+// ConfirmRangeRead is ConfirmRead. It does not wait for transactions, but returns the keys and ranges that they held exclusively.
 func (e *Executor) ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (out LockedRange, err error) {
 	r := e.newRequest(p, worker.Read)
 	r.Op.Span = &worker.Span{Start: start, End: end}
-	err = e.run(ctx, r, func() { out = LockedRange{r.Op.Clock, r.Op.Locked} })
+	err = e.run(ctx, r, func() { out = LockedRange{r.Op.Clock, r.Op.Locked, r.Op.LockedRanges} })
 	return out, err
 }
 

@@ -134,11 +134,16 @@ func (g *group) verifyKeys(data []byte) (err error) {
 	}
 	b := g.host.cfg.Engine.Batch() // unlike a view, it fills the cache that the entry will use
 	defer b.Discard()
+	ranges := false
 	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) { // the state machine refuses a malformed command
 		if space == command.ItemSpace && err == nil {
 			err = storage.VerifyKey(b, g.id, key, !g.healthy())
 		}
+		ranges = ranges || space == command.RangeSpace
 	})
+	if ranges && err == nil {
+		err = g.verifyRanges(b, data)
+	}
 	if !errors.Is(err, engine.ErrCorrupt) {
 		return nil
 	}

@@ -48,7 +48,7 @@ func (w *Worker) ContendedKeys(n int) []hotkeys.Key {
 func (l *leader) noteConflict(op *Op) {
 	op.queuedAt = l.now
 	c := l.lockQueue.ConflictOf(op.queueEntry, l.g.part.Locks())
-	if c.Lock != nil && c.Lock.Space == command.ItemSpace {
+	if c.Lock != nil && (c.Lock.Space == command.ItemSpace || c.Lock.Space == command.RangeSpace) {
 		op.conflictKey = c.Lock.Key
 	}
 }

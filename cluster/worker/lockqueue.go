@@ -56,10 +56,18 @@ func (l *leader) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
 		Txn: h.ID, Attempt: h.Attempt, Age: h.StartTS, Ordered: h.Ordered,
 		Deadline: l.deadline(op), Bytes: len(op.Data), Owner: op,
 	}
+	ranges := false
 	// The state machine refuses commands that do not decode, so the error can be ignored here.
 	_, _ = command.Inspect(op.Data, func(space command.LockSpace, key []byte, exclusive bool) {
+		if space == command.RangeSpace {
+			ranges = true
+			return
+		}
 		r.Locks = append(r.Locks, lockqueue.Lock{Space: space, Key: key, Exclusive: exclusive, NoWait: space == command.IdempotencySpace})
 	})
+	if ranges {
+		r.Locks = append(r.Locks, lockqueue.RangeLocks(op.Data)...)
+	}
 	r.Locks = lockqueue.Merge(r.Locks)
 	return r
 }

@@ -38,7 +38,7 @@ type Op struct {
 	// Keys and Names are the keys and client locks to read. The read is answered at a moment when no transaction holds one of
 	// them exclusively. Any later view of the engine has this state or a newer one of each key.
 	Keys, Names [][]byte
-	Span        *Span  // Read: set Locked
+	Span        *Span  // Read: set Locked and LockedRanges
 	Exact       bool   // Read: set View
 	LeaseName   []byte // Read: set Lease. Err is engine.ErrNotFound if nobody holds the lock.
 
@@ -55,6 +55,9 @@ type Op struct {
 	Clock  command.Millis // Read: the partition clock
 	// Locked lists the keys of Span that transactions hold exclusively. Their values may be outdated.
 	Locked [][]byte
+	// LockedRanges has one key of each range in Span that a transaction holds exclusively. Any key of these ranges may be deleted
+	// already, so a reader of Span must first wait for a Read of each (T4).
+	LockedRanges [][]byte
 	// View shows all keys as of one moment. The receiver must close it.
 	View  engine.View
 	Lease lease.Lease // of LeaseName

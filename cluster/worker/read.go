@@ -55,6 +55,7 @@ func (l *leader) grantRead(op *Op) {
 	op.Clock = l.g.clockNow()
 	if op.Span != nil {
 		op.Locked = l.g.part.Locks().ExclusiveKeys(op.Span.Start, op.Span.End)
+		op.LockedRanges = l.g.part.Locks().ExclusiveRanges(op.Span.Start, op.Span.End)
 	}
 	if op.Exact {
 		op.View = l.g.host.cfg.Engine.View()

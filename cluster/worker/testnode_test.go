@@ -57,6 +57,7 @@ type testNode struct {
 	wrapEngine func(engine.Engine) engine.Engine // optional wrapper around engine
 	onInDoubt  func(ring.PartitionID, command.InDoubtTxn)
 	onCheck    func(ring.PartitionID, uint64)
+	losses     worker.Losses
 }
 
 func newTestNode(t testing.TB) *testNode {
@@ -130,6 +131,7 @@ func (m *testNode) tryOpen(id ring.NodeID) (err error) {
 	m.worker, err = worker.Open(worker.Config{
 		Node: id, Log: m.log, Engine: engine, Outbox: m, OpenSnapshot: m.openSnapshot, ElectionTicks: m.electionTicks, HeartbeatTicks: 1, KeepEntries: m.keepEntries, LogBytes: m.logBytes,
 		OnInDoubt: m.onInDoubt, OnCheck: m.onCheck, BatchDelay: m.batchDelay, GroupCommitDelay: m.groupCommitDelay, States: m.checker,
+		Losses: m.losses,
 	}, m.now)
 	return err
 }

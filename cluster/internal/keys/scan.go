@@ -246,6 +246,9 @@ func (r *Lister) confirmAll(ctx context.Context, req scanRequest) ([]confirmedRe
 	for _, p := range req.partitions {
 		g.Go(func() error {
 			locked, err := r.cfg.Executor.ConfirmRangeRead(ctx, p, req.Start, req.End)
+			for i := 0; err == nil && i < len(locked.Ranges); i++ { // their keys may be deleted already
+				locked.Clock, err = r.cfg.Executor.ConfirmKeyRead(ctx, p, locked.Ranges[i])
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {

@@ -87,7 +87,7 @@ func (s *WatchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID,
 	// A transaction is acknowledged once it has committed in one partition; the others follow.
 	wait, cancel := context.WithTimeout(ctx, maxCommitWait)
 	defer cancel()
-	for _, key := range open.Locked {
+	for _, key := range slices.Concat(open.Locked, open.Ranges) {
 		if _, err := s.cfg.Executor.ConfirmKeyRead(wait, p, key); err != nil {
 			break
 		}

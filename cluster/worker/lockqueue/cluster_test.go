@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -21,6 +22,7 @@ type world struct {
 	plains        int  // plain requests to come
 	changes       int  // changes of leader to come
 	followCommits bool // requests are proposed behind a proposed commit
+	ranges        bool // some locks are on ranges
 	pending       []func()
 	err           error
 }
@@ -52,8 +54,8 @@ type txn struct {
 	done    bool
 }
 
-func newWorld(rng *rand.Rand, rule func(*search, blocker) bool) *world {
-	w := &world{rng: rng, rule: rule, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0}
+func newWorld(rng *rand.Rand, rule func(*search, blocker) bool, ranges bool) *world {
+	w := &world{rng: rng, rule: rule, ranges: ranges, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0}
 	for range 2 + rng.IntN(2) {
 		g := &group{w: w, lockTable: newLockTable()}
 		g.queue = w.newQueue()
@@ -94,12 +96,15 @@ func (w *world) addTxn(i int) {
 	w.later(func() { w.begin(t) })
 }
 
-// someLocks returns least to 2 locks on the two keys of a group.
+// someLocks returns least to 2 locks on the two keys of a group, or on ranges around them.
 func (w *world) someLocks(least int) []Lock {
 	var locks []Lock
 	keys := w.rng.Perm(2)[:max(least, w.rng.IntN(3))]
 	for _, k := range keys {
 		locks = append(locks, Lock{Key: []byte{'x' + byte(k)}, Exclusive: w.rng.IntN(3) > 0})
+		if l := &locks[len(locks)-1]; w.ranges && w.rng.IntN(2) == 0 {
+			l.Space, l.Key, l.End = command.RangeSpace, []byte{l.Key[0] - byte(w.rng.IntN(2))}, []byte{l.Key[0] + byte(w.rng.IntN(3))}
+		}
 	}
 	return Merge(locks)
 }
@@ -136,7 +141,7 @@ func (w *world) run() error {
 		}
 	}
 	for i, g := range w.groups {
-		if len(g.lockTable.txns) > 0 || !g.queue.Idle() || len(g.queue.queues) > 0 {
+		if len(g.lockTable.txns) > 0 || !g.queue.Idle() || len(g.queue.queues)+len(g.queue.ranged.waiters)+len(g.queue.ranged.granted) > 0 {
 			return fmt.Errorf("group %d is not idle", i)
 		}
 	}
@@ -263,7 +268,7 @@ func (g *group) checkOrder(r *Request) {
 		}
 		for i := range r.Locks {
 			for _, l := range o.Locks {
-				if string(l.Key) == string(r.Locks[i].Key) && (l.Exclusive || r.Locks[i].Exclusive) {
+				if conflict(l, r.Locks[i]) {
 					g.w.err = fmt.Errorf("a request overtook one that came before it")
 				}
 			}
@@ -313,15 +318,32 @@ func (g *group) vote(e entry, r *Request) {
 	g.lockTable.free(t.id)
 	yes := !e.deny && r.Attempt == t.attempt && !t.done // a dead attempt finds the record of its abort
 	for _, l := range r.Locks {
-		g.lockTable.Holders(l.Space, l.Key, l.Exclusive, func(*command.InDoubtTxn) bool { yes = false; return false })
+		if yes && len(g.lockTable.blocking(l)) > 0 {
+			yes = false
+			if g.w.changes == 0 {
+				g.w.err = fmt.Errorf("transaction %v was granted, and meets a lock", t.id)
+			}
+		}
 	}
 	if yes {
-		g.lockTable.hold(r)
+		g.lockTable.hold(g.w.narrowed(r))
 		if e.leader != g.queue {
 			g.queue.UnexpectedHolder()
 		}
 	}
 	g.w.later(func() { g.w.receiveVote(t, g, r.Attempt, yes) })
+}
+
+// narrowed returns r with what its vote holds: any beginning of each range (T3).
+func (w *world) narrowed(r *Request) *Request {
+	held := *r
+	held.Locks = slices.Clone(r.Locks)
+	for i, l := range held.Locks {
+		if l.Space == command.RangeSpace {
+			held.Locks[i].End = []byte{l.End[0] - byte(w.rng.IntN(int(l.End[0]-l.Key[0])+1))}
+		}
+	}
+	return &held
 }
 
 // changeLeader replaces the queue by an empty one. The log stays, and waiting requests are sent again.
@@ -340,8 +362,10 @@ func (g *group) changeLeader() {
 func TestNoDeadlock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
-		if err := newWorld(rand.New(rand.NewPCG(seed, 1)), nil).run(); err != nil {
-			t.Fatal(err)
+		for _, ranges := range []bool{false, true} {
+			if err := newWorld(rand.New(rand.NewPCG(seed, 1)), nil, ranges).run(); err != nil {
+				t.Fatalf("ranges %t: %v", ranges, err)
+			}
 		}
 	})
 }
@@ -360,12 +384,13 @@ func TestBrokenRulesAreDetected(t *testing.T) {
 		"a plain request hides whom it waits for": func(s *search, b blocker) bool {
 			return b.waiter != nil && b.waiter.Kind == Plain || cannotDeadlock(s, b)
 		},
+		"always wait for ranges": func(s *search, b blocker) bool { return len(s.r.ranges()) > 0 || cannotDeadlock(s, b) },
 	}
 	const seeds = 100_000
 	for name, rule := range rules {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(seeds) {
-				if err := newWorld(rand.New(rand.NewPCG(seed, 2)), rule).run(); err != nil {
+				if err := newWorld(rand.New(rand.NewPCG(seed, 2)), rule, strings.HasSuffix(name, "ranges")).run(); err != nil {
 					t.Logf("seed %d: %v", seed, err)
 					return
 				}

@@ -132,25 +132,33 @@ func blockerOf(r, waiter *Request) blocker {
 func (q *Queue) eachWaiterAhead(r *Request, visit func(blocker) bool) bool {
 	for i := range r.Locks {
 		lock := &r.Locks[i]
-		kq := q.findQueue(lock)
-		if kq == nil || lock.NoWait {
-			continue
+		if !lock.NoWait && !q.eachWaiterFor(r, lock, func(w *Request) bool { return visit(blockerOf(w, w)) }) {
+			return false
 		}
-		for j := len(kq.waiters) - 1; j >= 0; j-- {
-			w := kq.waiters[j]
+	}
+	return true
+}
+
+// eachWaiterFor is eachWaiterAhead for one lock of r.
+func (q *Queue) eachWaiterFor(r *Request, lock *Lock, visit func(*Request) bool) bool {
+	if kq := q.findQueue(lock); kq != nil {
+		for _, w := range slices.Backward(kq.waiters) {
 			ahead := r.stage != waiting || w.order < r.order
-			if ahead && w != r && (lock.Exclusive || w.wantsExclusive(lock)) && !visit(blockerOf(w, w)) {
+			if ahead && (lock.Exclusive || w.wantsExclusive(lock)) && !visit(w) {
 				return false
 			}
 		}
 	}
-	return true
+	return q.eachWaiterByRange(r, lock, visit)
 }
 
 // eachGranted visits the granted prepares of other transactions that conflict with lock. It returns false if visit did.
 func (q *Queue) eachGranted(r *Request, lock *Lock, visit func(*Request) bool) bool {
 	if q.granted == 0 {
 		return true
+	}
+	if !q.eachGrantedByRange(r, lock, visit) {
+		return false
 	}
 	kq := q.findQueue(lock)
 	if kq == nil {
@@ -184,9 +192,16 @@ func (q *Queue) eachHolder(r *Request, h Holders, visit func(*command.InDoubtTxn
 }
 
 func (q *Queue) eachHolderOf(r *Request, lock *Lock, h Holders, visit func(*command.InDoubtTxn) bool) {
-	h.Holders(lock.Space, lock.Key, lock.Exclusive, func(o *command.InDoubtTxn) bool {
-		return o.ID == r.Txn || q.mayFollow(o, r) || visit(o)
-	})
+	more := func(o *command.InDoubtTxn) bool { return o.ID == r.Txn || q.mayFollow(o, r) || visit(o) }
+	if !lock.isRange() {
+		h.Holders(lock.Space, lock.Key, lock.Exclusive, more)
+		return
+	}
+	for _, o := range spanHolders(lock, h) {
+		if !more(o) {
+			return
+		}
+	}
 }
 
 // mayFollow reports whether r may be proposed although o has a conflicting lock, because o's commit precedes it in the log.
@@ -199,8 +214,13 @@ func (q *Queue) mayFollow(o *command.InDoubtTxn, r *Request) bool {
 }
 
 // heldAttempt returns the attempt of r's own transaction that has locks in the state machine, or 0. All attempts of a
-// transaction need the same locks, so checking one lock is enough.
+// transaction hold the same keys, so checking one is enough. Of a range each holds what it has read, which may be nothing (T3).
 func heldAttempt(r *Request, h Holders) command.Attempt {
+	if len(r.ranges()) > 0 {
+		if ranges, ok := h.(RangeHolders); ok {
+			return ranges.RangeAttempt(r.Txn)
+		}
+	}
 	var own command.Attempt
 	if len(r.Locks) == 0 {
 		return 0

@@ -40,13 +40,14 @@ const (
 // Lock is a lock that a request needs.
 type Lock struct {
 	Space     command.LockSpace
-	Key       []byte // must not change while the request is queued
+	Key       []byte // must not change while the request is queued; in RangeSpace the first key
+	End       []byte // in RangeSpace the key after the last
 	Exclusive bool
 	// NoWait is set if a conflict is answered at once instead of queued.
 	NoWait bool
 }
 
-// Merge sorts locks and merges those on the same key, which becomes exclusive if one of them is. It reuses the memory of locks.
+// Merge sorts locks and merges those on the same key or range, which becomes exclusive if one of them is. It reuses the memory of locks.
 func Merge(locks []Lock) []Lock {
 	slices.SortFunc(locks, compareLocks)
 	out := locks[:0]
@@ -61,7 +62,7 @@ func Merge(locks []Lock) []Lock {
 }
 
 func compareLocks(a, b Lock) int {
-	return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key))
+	return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key), bytes.Compare(a.End, b.End))
 }
 
 // Request is a request for locks. The caller sets the fields up to Owner. After Submit it may only change Deadline.
@@ -83,7 +84,7 @@ type Request struct {
 
 	stage      stage
 	order      uint64   // order of arrival
-	prev, next *Request // waiting requests
+	prev, next *Request // waiting requests, or granted ones
 	blockedBy  *Request // a waiting request ahead of it, if known; until that leaves, this one need not be checked
 	lastSearch uint64   // the last search that has visited it
 }
@@ -138,8 +139,10 @@ type Queue struct {
 	reads       int // waiting reads
 	bytes       int // of waiting requests
 	granted     int
+	lastGranted *Request // end of the list of granted prepares
 	arrivals    uint64
 	queues      map[lockName]*keyQueue
+	ranged      keyQueue                   // the requests with ranges
 	prepares    map[command.TxnID]*Request // waiting or granted
 	committing  map[command.TxnID]struct{} // transactions whose commit is proposed
 	searches    uint64
@@ -178,9 +181,10 @@ func (q *Queue) Idle() bool { return q.waiting == 0 && q.granted == 0 }
 // Waiting returns the number of waiting requests.
 func (q *Queue) Waiting() int { return q.waiting }
 
-// Contains reports whether a request for the key waits or is granted. If not, only Holders can block a request for it.
+// Contains reports whether a request for the key, or for a range with it, waits or is granted. If not, only Holders can block a
+// request for it.
 func (q *Queue) Contains(space command.LockSpace, key []byte) bool {
-	return len(q.queues) > 0 && q.queues[lockName{space, string(key)}] != nil
+	return len(q.queues) > 0 && q.queues[lockName{space, string(key)}] != nil || q.rangeCovers(space, key)
 }
 
 // PrepareOf returns the waiting or granted prepare of a transaction, or nil.
@@ -224,14 +228,7 @@ func (q *Queue) Release(r *Request) bool {
 	if r.stage != granted {
 		return false
 	}
-	r.stage = notQueued
-	q.granted--
-	if q.prepares[r.Txn] == r {
-		delete(q.prepares, r.Txn)
-	}
-	for i := range r.Locks {
-		q.removeFrom(&r.Locks[i], func(kq *keyQueue) { kq.granted = without(kq.granted, r) })
-	}
+	q.ungrant(r)
 	return true
 }
 
@@ -314,15 +311,11 @@ func (q *Queue) Clear(dst []*Request) []*Request {
 		dst = append(dst, q.first)
 		q.dequeue(q.first)
 	}
-	for _, kq := range q.queues {
-		for _, r := range kq.granted {
-			r.stage = notQueued
-		}
+	for q.lastGranted != nil {
+		q.ungrant(q.lastGranted)
 	}
-	clear(q.queues)
-	clear(q.prepares)
 	clear(q.committing)
-	q.granted, q.newHolder = 0, false
+	q.newHolder = false
 	return dst
 }
 

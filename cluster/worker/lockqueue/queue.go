@@ -11,9 +11,42 @@ func (q *Queue) grant(r *Request) {
 	r.stage = granted
 	q.granted++
 	q.prepares[r.Txn] = r
-	for i := range r.Locks {
-		kq := q.queueOf(&r.Locks[i])
+	if r.prev = q.lastGranted; r.prev != nil {
+		r.prev.next = r
+	}
+	q.lastGranted = r
+	keys := r.keys()
+	for i := range keys {
+		kq := q.queueOf(&keys[i])
 		kq.granted = append(kq.granted, r)
+	}
+	if len(keys) < len(r.Locks) {
+		q.ranged.granted = append(q.ranged.granted, r)
+	}
+}
+
+// ungrant undoes grant.
+func (q *Queue) ungrant(r *Request) {
+	r.stage = notQueued
+	q.granted--
+	if q.prepares[r.Txn] == r {
+		delete(q.prepares, r.Txn)
+	}
+	if r.prev != nil {
+		r.prev.next = r.next
+	}
+	if r.next != nil {
+		r.next.prev = r.prev
+	} else {
+		q.lastGranted = r.prev
+	}
+	r.prev, r.next = nil, nil
+	keys := r.keys()
+	for i := range keys {
+		q.removeFrom(&keys[i], func(kq *keyQueue) { kq.granted = without(kq.granted, r) })
+	}
+	if len(keys) < len(r.Locks) {
+		q.ranged.granted = without(q.ranged.granted, r)
 	}
 }
 
@@ -36,11 +69,15 @@ func (q *Queue) enqueue(r *Request) {
 		q.reads++
 		return
 	}
-	for i := range r.Locks {
-		if lock := &r.Locks[i]; !lock.NoWait {
+	keys := r.keys()
+	for i := range keys {
+		if lock := &keys[i]; !lock.NoWait {
 			kq := q.queueOf(lock)
 			kq.waiters = append(kq.waiters, r)
 		}
+	}
+	if len(keys) < len(r.Locks) {
+		q.ranged.waiters = append(q.ranged.waiters, r)
 	}
 }
 
@@ -66,10 +103,14 @@ func (q *Queue) dequeue(r *Request) {
 		q.reads--
 		return
 	}
-	for i := range r.Locks {
-		if !r.Locks[i].NoWait {
-			q.removeFrom(&r.Locks[i], func(kq *keyQueue) { kq.waiters = without(kq.waiters, r) })
+	keys := r.keys()
+	for i := range keys {
+		if !keys[i].NoWait {
+			q.removeFrom(&keys[i], func(kq *keyQueue) { kq.waiters = without(kq.waiters, r) })
 		}
+	}
+	if len(keys) < len(r.Locks) {
+		q.ranged.waiters = without(q.ranged.waiters, r)
 	}
 }
 

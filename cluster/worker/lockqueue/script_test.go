@@ -35,11 +35,43 @@ func (h *lockTable) free(t command.TxnID) {
 func (h *lockTable) Holders(space command.LockSpace, key []byte, exclusive bool, visit func(*command.InDoubtTxn) bool) {
 	for _, o := range h.txns {
 		for _, l := range h.locks[o.ID] {
-			if l.Space == space && string(l.Key) == string(key) && (exclusive || l.Exclusive) && !visit(o) {
+			if conflict(l, Lock{Space: space, Key: key, Exclusive: exclusive}) && !visit(o) {
 				return
 			}
 		}
 	}
+}
+
+func (h *lockTable) SpanHolders(span command.Span, exclusive bool) []*command.InDoubtTxn {
+	return h.blocking(Lock{Space: command.RangeSpace, Key: span.Start, End: span.End, Exclusive: exclusive})
+}
+
+func (h *lockTable) blocking(want Lock) []*command.InDoubtTxn {
+	return slices.DeleteFunc(slices.Clone(h.txns), func(o *command.InDoubtTxn) bool {
+		return !slices.ContainsFunc(h.locks[o.ID], func(l Lock) bool { return conflict(l, want) })
+	})
+}
+
+func (h *lockTable) RangeAttempt(t command.TxnID) command.Attempt {
+	if i := slices.IndexFunc(h.txns, func(o *command.InDoubtTxn) bool { return o.ID == t }); i >= 0 {
+		return h.txns[i].Attempt
+	}
+	return 0
+}
+
+// conflict compares two locks key by key. The bounds of ranges are letters.
+func conflict(a, b Lock) bool {
+	names := func(l Lock) (all []lockName) {
+		if l.Space != command.RangeSpace {
+			return []lockName{{l.Space, string(l.Key)}}
+		}
+		for c := l.Key[0]; c < l.End[0]; c++ {
+			all = append(all, lockName{command.ItemSpace, string(c)})
+		}
+		return all
+	}
+	others := names(b)
+	return (a.Exclusive || b.Exclusive) && slices.ContainsFunc(names(a), func(n lockName) bool { return slices.Contains(others, n) })
 }
 
 // script is a queue, its holders and requests by name.
@@ -53,6 +85,7 @@ type script struct {
 //
 //	limits requests=N bytes=N     start again with these limits
 //	prepare T1 [a=N] [age=N] [ordered] [until=N] [bytes=N] x s:y t!:z   exclusive on x, shared on y, idempotency key z
+//	… a..c s:a..c                 the same on the range from a to before c
 //	plain p1 … / read r1 …        the same for the other kinds
 //	hold T1 … [unexpected] / free T1   add a holder, or remove it
 //	committing T1 / committed T1  CommitProposed, CommitDone
@@ -208,6 +241,11 @@ func option(r *Request, name string, n int) {
 }
 
 func lockOf(word string) Lock {
+	if start, end, ok := strings.Cut(word, ".."); ok {
+		l := lockOf(start)
+		l.Space, l.End = command.RangeSpace, []byte(end)
+		return l
+	}
 	if key, ok := strings.CutPrefix(word, "s:"); ok {
 		return Lock{Key: []byte(key)}
 	}

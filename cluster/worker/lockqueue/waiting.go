@@ -39,12 +39,16 @@ func (q *Queue) ConflictOf(r *Request, h Holders) (c Conflict) {
 // ahead returns the request that gets a conflicting lock on the key before r, nil if there is none.
 func (q *Queue) ahead(r *Request, lock *Lock) (first *Request) {
 	q.eachGranted(r, lock, func(g *Request) bool { first = g; return false })
-	if kq := q.findQueue(lock); first == nil && kq != nil {
+	if first != nil {
+		return first
+	}
+	if kq := q.findQueue(lock); kq != nil {
 		for _, w := range kq.waiters {
 			if w != r && (r.stage != waiting || w.order < r.order) && (lock.Exclusive || w.wantsExclusive(lock)) {
 				return w
 			}
 		}
 	}
+	q.eachWaiterByRange(r, lock, func(w *Request) bool { first = w; return false })
 	return first
 }

@@ -1,0 +1,43 @@
+package keys
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/changelog"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// withLocks has a locked key and a locked range, and notes the keys that reads wait for.
+type withLocks struct {
+	Executor
+	awaited []string
+}
+
+func (*withLocks) ConfirmRangeRead(context.Context, ring.PartitionID, []byte, []byte) (executor.LockedRange, error) {
+	return executor.LockedRange{Locked: [][]byte{[]byte("key")}, Ranges: [][]byte{[]byte("{range}")}}, nil
+}
+
+func (e *withLocks) ConfirmKeyRead(_ context.Context, _ ring.PartitionID, key []byte) (command.Millis, error) {
+	e.awaited = append(e.awaited, string(key))
+	return 1, nil
+}
+
+// Otherwise a new watch would report changes that were acknowledged before it began.
+func TestNewWatchWaitsForKeysAndRanges(t *testing.T) {
+	changes, err := changelog.Open(t.TempDir(), changelog.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = changes.Close() })
+	changes.SetApplied(testPartition, 5)
+	e := &withLocks{}
+	s := &WatchSource{cfg: Config{Executor: e}, changes: changes}
+	index, err := s.appliedIndexLocal(t.Context(), testPartition, struct{}{})
+	if index != 5 || err != nil || !slices.Equal(e.awaited, []string{"key", "{range}"}) {
+		t.Errorf("index %d, %v, after waiting for %q", index, err, e.awaited)
+	}
+}
