@@ -98,6 +98,9 @@ func (c *clients) transact() {
 			o.request.Then = append(o.request.Then, command.TxnOp{Kind: command.OpPut, Key: []byte(key), Value: []byte(value)})
 		}
 	}
+	if w.weights.ranges > 0 {
+		c.useRanges(o.request)
+	}
 	if w.chance(35) {
 		c.tokens++
 		o.request.IdempotencyKey = idempotencyKeyIn(w.ring, w.groups[w.rng.IntN(len(w.groups))].id)
@@ -290,17 +293,27 @@ func (c *clients) answered(o *operation, out *txn.Outcome) {
 		ops = append(ops, o.unknown()...)
 	case command.DecideElse:
 		for _, r := range out.Results {
+			if r.Kind == command.OpList {
+				ops = append(ops, c.listed(&r, out.Replayed))
+				continue
+			}
 			ops = append(ops, serial.Read(serial.Key(r.Key), listOf(string(r.Value))...))
 		}
 	case command.DecideNothing: // R6: all conditions are of one moment, true or false
 		failed := map[string]command.Version{}
 		for _, f := range out.Failed {
+			if f.Range { // the key exists, in a version that the count does not tell
+				failed[string(f.Key)+keyInRange] = 0
+				continue
+			}
 			failed[string(f.Key)] = f.Version
 		}
 		for _, key := range o.reads {
 			v, isFalse := failed[key]
 			if !isFalse {
 				v = o.base[key]
+			} else if v == 0 && o.base[key] == 0 {
+				continue
 			}
 			ops = append(ops, c.readAt(key, v))
 		}

@@ -46,6 +46,7 @@ const (
 	noTombstoneLast
 	lastAgentIn2pc
 	lastAgentFirst
+	lockOnlyFoundKeys
 )
 
 // TestConvicts checks that a limited number of random runs detects each shortcut:
@@ -85,6 +86,7 @@ func TestConvicts(t *testing.T) {
 		"3pc: answer after the first pre-commit":   {firstPreCommit, three, usual(), 1},
 		"next attempt on a timeout":                {nextOnTimeout, auto, usual(), 1},
 		"abort on a timeout":                       {abortOnTimeout, auto, usual(), 1},
+		"a range locks only the keys found":        {lockOnlyFoundKeys, auto, rangeReaders(), 1},
 		"last agent: NO without a tombstone":       {noTombstoneLast, auto, lastAgents(), 1},
 		"last agent: the others' records say 2pc":  {lastAgentIn2pc, two, lastAgents(), 1},
 		"last agent: asked before the others vote": {lastAgentFirst, auto, lastAgents(), 1},

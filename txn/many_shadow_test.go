@@ -154,7 +154,7 @@ func resultsString(branch string, results []command.OpResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, " %s=", branch)
 	for _, r := range results {
-		fmt.Fprintf(&b, "[%d %d %t %q@%d]", r.Index, r.Kind, r.Exists, r.Value, r.Version)
+		fmt.Fprintf(&b, "[%d %d %t %q@%d %v]", r.Index, r.Kind, r.Exists, r.Value, r.Version, r.Items)
 	}
 	return b.String()
 }

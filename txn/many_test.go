@@ -89,6 +89,9 @@ func TestMany(t *testing.T) {
 			}
 			for seed := first; seed <= last; seed++ {
 				cfg := worldConfig{seed: seed, groups: 2 + int(seed%2), protocols: protocols, weights: lastAgents(), trace: *manySeed != 0}
+				if seed%4 >= 2 {
+					cfg.weights.ranges = rangeReaders().ranges
+				}
 				cfg.shadow = !*modelOnly
 				w, verdict := cfg.run()
 				if cfg.trace {
@@ -113,7 +116,7 @@ func mustHaveSeen(t *testing.T, seen map[string]int) {
 		"answer: timeout", "answer: unavailable", "answer: in flight", "restart", "suspect", "zombie", "retry", "PUT", "PUT held", "read",
 		"recovery: committed", "recovery: aborted", "recovery: forgotten", "sweep finished",
 		"status: committed", "status: aborted", "status: refused", "status: stub", "attempt 3",
-		"last agent: committed", "last agent: refused",
+		"last agent: committed", "last agent: refused", "list: empty", "list: found", "list: replayed",
 	} {
 		t.Logf("%-22s %d", what, seen[what])
 		if seen[what] == 0 && *manySeed == 0 {

@@ -89,6 +89,7 @@ type weights struct {
 	cut                                                          int // percent of processes
 	wide                                                         int // percent of transactions that span all groups
 	contended                                                    int // percent of transactions with a contended group; 0: no last agents
+	ranges                                                       int // percent of keys that transactions read by a range
 }
 
 func usual() weights {
@@ -136,7 +137,11 @@ func newWorld(cfg worldConfig) *world {
 			w.judge.saw(g.id, t, a, s, d)
 		}
 		w.groups = append(w.groups, g)
-		w.keys = append(w.keys, string(keyIn(rg, g.id)))
+		key := string(keyIn(rg, g.id))
+		if cfg.weights.ranges > 0 {
+			key = "{" + key + "}" + keyInRange
+		}
+		w.keys = append(w.keys, key)
 	}
 	for i := range 2 {
 		n := &node{id: ring.NodeID(1 + i)}

@@ -10,12 +10,12 @@ import (
 func locksOf(p *command.Prepare) map[string]bool {
 	locks := map[string]bool{}
 	for i := range p.If {
-		locks[string(p.If[i].Key)] = false
+		locks[keyOf(p.If[i].Key, p.If[i].Range)] = false
 	}
 	for _, ops := range [][]command.TxnOp{p.Then, p.Else} {
 		for i := range ops {
-			key := string(ops[i].Key)
-			locks[key] = locks[key] || ops[i].Kind != command.OpGet
+			key := keyOf(ops[i].Key, ops[i].Range)
+			locks[key] = locks[key] || ops[i].Kind == command.OpPut
 		}
 	}
 	return locks
@@ -62,11 +62,14 @@ func decideLast(own *command.Vote, o command.OtherVotes) command.Decision {
 	return decide([]*command.Vote{own, others})
 }
 
-// evaluate returns the vote. It supports version conditions, get and put.
+// evaluate returns the vote. It supports version conditions, counts with max 0, get, list and put.
 func (g *modelGroup) evaluate(p *command.Prepare) *command.Vote {
 	v := &command.Vote{HasElse: p.HasElse, HasIdempotencyKey: p.IdempotencyKey != nil}
 	for _, c := range p.If {
-		version := g.items[string(c.Key)].version
+		version := g.items[keyOf(c.Key, c.Range)].version
+		if c.Range != nil {
+			version = min(version, 1) // the count
+		}
 		v.If = append(v.If, command.ConditionResult{Index: c.Index, Holds: version == c.Want, Version: version})
 	}
 	v.Then.Results = g.results(p.Then)
@@ -85,6 +88,11 @@ func (g *modelGroup) results(ops []command.TxnOp) []command.OpResult {
 		case command.OpPut:
 			overlay[string(op.Key)] = modelItem{value: string(op.Value)}
 			r.Exists = true
+		case command.OpList:
+			key := keyOf(op.Key, op.Range)
+			if it, exists := overlay[key]; exists {
+				r.Items = []command.ListedItem{{Key: []byte(key), Value: []byte(it.value), Version: it.version}}
+			}
 		case command.OpGet:
 			it, exists := overlay[string(op.Key)]
 			r.Exists, r.Value, r.Version = exists, []byte(it.value), it.version

@@ -289,6 +289,9 @@ func (g *modelGroup) holder(key string, exclusive bool, own command.TxnID) bool 
 		if t == own || r.state != command.TxnYes {
 			continue
 		}
+		if _, exists := g.items[key]; !exists && g.faults.has(lockOnlyFoundKeys) && r.prepare.HasRanges() && !writes(r.prepare) {
+			continue
+		}
 		if x, held := locksOf(r.prepare)[key]; held && (x || exclusive && !r.sReleased) {
 			return true
 		}

@@ -27,9 +27,10 @@ type Outcome struct {
 type Failure struct {
 	In      Section
 	Index   uint32
-	Key     []byte            // of the item; if Lock is set, the name of the client lock
+	Key     []byte            // of the item; if Lock is set, the name of the client lock; if Range is set, the prefix
 	Lock    bool              // the condition was about a client lock
-	Version command.Version   // found: of the key, 0 if absent; of a client lock, its fencing token, 0 if free
+	Range   bool              // the condition or operation was about a range
+	Version command.Version   // found: of the key, 0 if absent; of a client lock, its fencing token, 0 if free; see Count
 	Op      command.OpFailure // 0 for a condition
 }
 
@@ -189,13 +190,13 @@ func (f *Failure) name(r *Request) {
 	case InIf:
 		if int(f.Index) < len(r.If) {
 			c := &r.If[f.Index]
-			f.Key, f.Lock = c.Key, c.Test == command.TestFencingToken
+			f.Key, f.Lock, f.Range = c.Key, c.Test == command.TestFencingToken, c.Range != nil
 		}
 		return
 	case InElse:
 		ops = r.Else
 	}
 	if int(f.Index) < len(ops) {
-		f.Key = ops[f.Index].Key
+		f.Key, f.Range = ops[f.Index].Key, ops[f.Index].Range != nil
 	}
 }

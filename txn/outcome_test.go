@@ -26,12 +26,21 @@ func anyOutcome(t *rapid.T) *txn.Outcome {
 	for range rapid.IntRange(0, 4).Draw(t, "results") {
 		r := command.OpResult{
 			Index:   rapid.Uint32().Draw(t, "index"),
-			Kind:    command.OpKind(rapid.IntRange(1, 4).Draw(t, "kind")),
+			Kind:    command.OpKind(rapid.IntRange(1, int(command.OpDeleteRange)).Draw(t, "kind")),
 			Exists:  rapid.Bool().Draw(t, "exists"),
 			Version: command.Version(rapid.Uint64().Draw(t, "version")),
 		}
 		if v := rapid.SliceOfN(rapid.Byte(), 0, 20).Draw(t, "value"); len(v) > 0 {
 			r.Value = v
+		}
+		switch r.Kind {
+		case command.OpDeleteRange:
+			r.Deleted = rapid.Uint32().Draw(t, "deleted")
+		case command.OpList:
+			for i := range rapid.IntRange(0, 3).Draw(t, "items") {
+				value := rapid.SampledFrom([][]byte{nil, {}, []byte("v")}).Draw(t, "listed")
+				r.Items = append(r.Items, command.ListedItem{Key: []byte{byte(i)}, Value: value, Version: r.Version + 1})
+			}
 		}
 		o.Results = append(o.Results, r)
 	}
@@ -40,7 +49,7 @@ func anyOutcome(t *rapid.T) *txn.Outcome {
 			In:      txn.Section(rapid.IntRange(1, 3).Draw(t, "in")),
 			Index:   rapid.Uint32().Draw(t, "index"),
 			Version: command.Version(rapid.Uint64().Draw(t, "version")),
-			Op:      command.OpFailure(rapid.IntRange(0, 3).Draw(t, "op")),
+			Op:      command.OpFailure(rapid.IntRange(0, int(command.OpTooMany)).Draw(t, "op")),
 		})
 	}
 	return o
@@ -83,6 +92,11 @@ func FuzzDecodeOutcome(f *testing.F) {
 	f.Add(txn.AppendOutcome(nil, o))
 	o.Participants = []ring.PartitionID{1, 4}
 	o.Results = []command.OpResult{{Index: 1, Kind: command.OpGet, Exists: true, Value: []byte("v"), Version: 300}}
+	f.Add(txn.AppendOutcome(nil, o))
+	o.Results = []command.OpResult{
+		{Kind: command.OpList, Items: []command.ListedItem{{Key: []byte("{a}"), Value: []byte("v"), Version: 1}}},
+		{Index: 1, Kind: command.OpDeleteRange, Deleted: 1},
+	}
 	f.Add(txn.AppendOutcome(nil, o))
 	o.Decision, o.Results, o.Failed = command.DecideNothing, nil, []txn.Failure{{In: txn.InIf, Index: 2, Version: 18}}
 	f.Add(txn.AppendOutcome(nil, o))

@@ -27,8 +27,8 @@ const (
 // limit (command.MaxResponseBytes), because the outcome is written in one batch with the transaction's writes.
 const MaxResponseBytes = 2 << 20
 
-// AppendOutcome encodes o for the record of an idempotency key, without Replayed and without keys, which the repeated request
-// has again. If it is larger than MaxResponseBytes, it omits the results and sets Truncated.
+// AppendOutcome encodes o for the record of an idempotency key, without Replayed and without the keys that the repeated request
+// has again; it keeps listed keys. If it is larger than MaxResponseBytes, it omits the results and sets Truncated.
 func AppendOutcome(dst []byte, o *Outcome) []byte {
 	start := len(dst)
 	dst = appendOutcome(dst, o)
@@ -74,12 +74,12 @@ func appendOpResult(dst []byte, r *command.OpResult) []byte {
 	dst = append(dst, byte(r.Kind), flags)
 	dst = binary.AppendUvarint(dst, uint64(r.Index))
 	dst = binary.AppendUvarint(dst, uint64(r.Version))
-	return codec.AppendBytes(dst, r.Value)
+	return command.AppendRangeResult(codec.AppendBytes(dst, r.Value), r)
 }
 
 // DecodeOutcome decodes what AppendOutcome wrote. Other input gives ErrMalformed. Values alias b. Outcome.SetKeys adds the keys.
 func DecodeOutcome(b []byte) (*Outcome, error) {
-	d := codec.Decoder{Rest: b}
+	d := command.NewDecoder(b)
 	if d.Byte() != outcomeFormat {
 		d.Fail(errFormat)
 	}
@@ -107,19 +107,20 @@ func DecodeOutcome(b []byte) (*Outcome, error) {
 	return o, nil
 }
 
-func decodeOpResult(d *codec.Decoder) command.OpResult {
-	kind, flags := d.Enum(byte(command.OpStat)), d.Enum(resultExists)
+func decodeOpResult(d *command.Decoder) command.OpResult {
+	kind, flags := d.Enum(byte(command.OpDeleteRange)), d.Enum(resultExists)
 	r := command.OpResult{Kind: command.OpKind(kind), Exists: flags&resultExists != 0}
 	r.Index = uint32(d.UpTo(1<<32 - 1))
 	r.Version = command.Version(d.Uvarint())
 	if v := d.Bytes(); len(v) > 0 {
 		r.Value = v
 	}
+	d.RangeResult(&r)
 	return r
 }
 
-func decodeFailure(d *codec.Decoder) Failure {
-	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpAbsent))
+func decodeFailure(d *command.Decoder) Failure {
+	in, op := d.Enum(byte(InElse)), d.Enum(byte(command.OpTooMany))
 	if in == 0 {
 		d.Fail(errZero)
 	}

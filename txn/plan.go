@@ -21,9 +21,10 @@ type Request struct {
 	IdempotencyKey *command.IdempotencyKey // the idempotency key, or nil
 }
 
-// ReadOnly reports whether r has only conditions and gets, and no idempotency key. Such a transaction needs no log entry.
+// ReadOnly reports whether r has only conditions on keys and gets, and no idempotency key. Such a transaction needs no log
+// entry. One with a range always uses the log (T6).
 func (r *Request) ReadOnly() bool {
-	return r.IdempotencyKey == nil && onlyGets(r.Then) && onlyGets(r.Else)
+	return r.IdempotencyKey == nil && onlyGets(r.Then) && onlyGets(r.Else) && !r.HasRanges()
 }
 
 func onlyGets(ops []command.TxnOp) bool {
@@ -37,7 +38,7 @@ func onlyGets(ops []command.TxnOp) bool {
 
 // Level returns the lowest feature level whose builds can execute r.
 func (r *Request) Level() feature.Level {
-	p := command.Prepare{If: r.If, Then: r.Then, Else: r.Else}
+	p := r.items()
 	return p.Level()
 }
 
@@ -60,8 +61,12 @@ type Part struct {
 const partOverhead = 48
 
 // NewPlan splits r by group. The participants are all groups with a condition, an operation of either branch, or the
-// idempotency key. Without any it returns ErrEmpty.
+// idempotency key. Without any it returns ErrEmpty. For an invalid range it returns a *command.RangeError, and for too many
+// ErrTooLarge.
 func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
+	if err := r.checkRanges(); err != nil {
+		return nil, err
+	}
 	var space [16]ring.PartitionID // enough for most requests, so that they need no allocation
 	where := groupsOf(space[:0], rg, r)
 	if len(where) == 0 {
@@ -70,6 +75,7 @@ func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
 	plan := emptyPlan(rg, r, where)
 	for i := range r.If {
 		part := plan.item(where[i], r.If[i].Key, r.If[i].Value)
+		part.addBounds(r.If[i].Range)
 		c := r.If[i]
 		c.Index = uint32(i)
 		part.Prepare.If = append(part.Prepare.If, c)
@@ -77,11 +83,13 @@ func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
 	where = where[len(r.If):]
 	for i := range r.Then {
 		part := plan.item(where[i], r.Then[i].Key, r.Then[i].Value)
+		part.addBounds(r.Then[i].Range)
 		part.Prepare.Then = append(part.Prepare.Then, numbered(r.Then, i))
 	}
 	where = where[len(r.Then):]
 	for i := range r.Else {
 		part := plan.item(where[i], r.Else[i].Key, r.Else[i].Value)
+		part.addBounds(r.Else[i].Range)
 		part.Prepare.Else = append(part.Prepare.Else, numbered(r.Else, i))
 	}
 	if r.IdempotencyKey != nil {

@@ -115,6 +115,9 @@ func outcomeString(o *txn.Outcome) string {
 	fmt.Fprintf(&b, "%s %s attempts=%d", o.ID, decisionString(o.Decision), o.Attempts)
 	for _, r := range o.Results {
 		fmt.Fprintf(&b, " %d:%s@%d", r.Index, r.Key, r.Version)
+		for _, it := range r.Items {
+			fmt.Fprintf(&b, ",%s@%d", it.Key, it.Version)
+		}
 	}
 	for _, f := range o.Failed {
 		fmt.Fprintf(&b, " failed(%s/%d %s@%d", [...]string{"", "if", "then", "else"}[f.In], f.Index, f.Key, f.Version)

@@ -26,8 +26,8 @@ type coordination struct {
 	answer    *txn.Response // nil means that the request must run again as a new transaction
 }
 
-// Transact runs a transaction. Errors are *txn.Error around an error of package txn. If ctx ends, a transaction that has started
-// continues, and the error is ErrUnknownOutcome.
+// Transact runs a transaction. Errors are *txn.Error around an error of package txn, or a *command.RangeError. If ctx ends, a
+// transaction that has started continues, and the error is ErrUnknownOutcome.
 func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
 	arrived := s.sched.Now()
 	timeout := r.Timeout
@@ -55,7 +55,15 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 			return o, err
 		}
 	}
-	switch claim, gets := budget.Of(ctx), countGets(r.Then)+countGets(r.Else); {
+	if groups := plan.ListingParts(); groups > 0 {
+		return s.runLists(ctx, plan, groups, deadline, arrived)
+	}
+	return s.run(ctx, plan, countGets(r.Then)+countGets(r.Else), deadline, arrived, 0)
+}
+
+// run runs a transaction with votes, after it has made sure of the memory for the results of so many gets.
+func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline, arrived time.Time, restarts int) (*txn.Outcome, error) {
+	switch claim := budget.Of(ctx); {
 	case claim == nil || gets == 0:
 	case s.trust(claim, gets):
 		defer s.unmeasured.Add(-gets)
@@ -64,7 +72,7 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 			return o, err
 		}
 	}
-	for restarts := 0; ; restarts++ {
+	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
 			return o, err
 		}

@@ -65,10 +65,14 @@ func (s *Service) reserveResults(ctx context.Context, plan *txn.Plan, deadline t
 	return nil, refusal // the protocol reports other errors better
 }
 
-// measure reads the values of all gets, and drops them. It takes twice their memory: a vote is copied on its way.
+// measure reads the values of all gets, and drops them. It takes twice their memory, and twice the limit of the lists: a vote is
+// copied on its way.
 func (s *Service) measure(ctx context.Context, plan *txn.Plan) error {
 	return s.eachPart(ctx, plan, func(ctx context.Context, i int) error {
 		part := &plan.Parts[i]
+		if err := budget.Of(ctx).Take(2 * int64(part.Prepare.ListBytes)); err != nil {
+			return err
+		}
 		var keys [][]byte
 		for _, op := range slices.Concat(part.Prepare.Then, part.Prepare.Else) {
 			if op.Kind == command.OpGet {
