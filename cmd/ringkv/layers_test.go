@@ -11,12 +11,13 @@ type layer struct {
 // import between our packages changes the architecture: add it here, and explain it in the commit message.
 var layers = []layer{
 	{pkg: "internal/codec"},
-	{pkg: "internal/feature"},  // numbers only
-	{pkg: "internal/freeport"}, // for tests and local clusters
-	{pkg: "internal/testlog"},  // for tests
-	{pkg: "internal/tier"},     // all tests may import it
-	{pkg: "internal/register"}, // for tests
-	{pkg: "internal/browser"},  // for tests
+	{pkg: "internal/feature"},   // numbers only
+	{pkg: "internal/freeport"},  // for tests and local clusters
+	{pkg: "internal/testlog"},   // for tests
+	{pkg: "internal/tier"},      // all tests may import it
+	{pkg: "internal/register"},  // for tests
+	{pkg: "internal/sortedmap"}, // for tests
+	{pkg: "internal/browser"},   // for tests
 	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
 	{pkg: "internal/secret", deps: []string{"internal/routine", "internal/textfile"}, tests: []string{"internal/testlog"}},
