@@ -100,6 +100,8 @@ const (
 
 	MaxTxnItems            = 1024    // conditions and operations, both branches together
 	MaxTxnBytes            = 8 << 20 // decoded keys and values
+	MaxTxnRanges           = 16      // in the conditions and both branches
+	MaxRangeKeys           = 1000    // that one range of a transaction counts, lists or deletes
 	DefaultTxnTimeout      = 5 * time.Second
 	MinTxnTimeout          = time.Millisecond
 	MaxTxnTimeout          = time.Minute

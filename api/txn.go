@@ -56,8 +56,9 @@ var txnMembers = [...]string{"if", "then", "else", "protocol", "timeout"}
 
 // DecodeTxn decodes the body of POST /v1/txn strictly. It rejects unknown and repeated members, members that do not
 // apply, wrong types, invalid UTF-8, lone surrogates, and text after the end. Values may have up to maxValueBytes; 0
-// means DefaultMaxValueBytes. The result is within all limits of the API. Its protocol and timeout are set, and its
-// durations are rounded up to milliseconds. It may share memory with body.
+// means DefaultMaxValueBytes. The result is within all limits of the API, but only nodes check the tags, order and
+// number of ranges. Its protocol and timeout are set, and its durations are rounded up to milliseconds. It may share
+// memory with body.
 //
 // Errors: *InvalidError and *LimitError with a JSON pointer such as "/then/3/by".
 func DecodeTxn(body []byte, maxValueBytes int64) (*Txn, error) {

@@ -33,15 +33,25 @@ const (
 
 // TxnOpResult is the result of an operation. In JSON it has key or key_b64. A get or an add also has value or
 // value_b64, and version; a put or a touch has version; a delete, and a get of an absent key, have "exists":false.
+// The result of an operation on a range has only items or deleted.
 type TxnOpResult struct {
 	Key     []byte
 	Exists  bool    // the key exists after the operation
 	Value   []byte  // get, add: not nil if the key exists; put, touch: nil
 	Version Version // 0 if the key does not exist
+
+	Items   []Item // list: not nil; each has its key and version, and its value unless only keys were requested
+	Deleted *int   // delete of a range: the number of keys
 }
 
 // AppendJSON appends the result as a JSON object.
 func (r *TxnOpResult) AppendJSON(dst []byte) []byte {
+	switch {
+	case r.Items != nil:
+		return append(appendArray(append(dst, `{"items":`...), r.Items, (*Item).AppendJSON), '}')
+	case r.Deleted != nil:
+		return append(strconv.AppendInt(append(dst, `{"deleted":`...), int64(*r.Deleted), 10), '}')
+	}
 	dst = appendText(append(dst, '{'), "key", r.Key)
 	if !r.Exists {
 		return append(dst, `,"exists":false}`...)
@@ -59,10 +69,15 @@ func (r TxnOpResult) MarshalJSON() ([]byte, error) { return r.AppendJSON(nil), n
 // wireOpResult is the JSON form of TxnOpResult.
 type wireOpResult struct {
 	wireItem
-	Exists *bool `json:"exists"`
+	Exists  *bool  `json:"exists"`
+	Items   []Item `json:"items"`
+	Deleted *int   `json:"deleted"`
 }
 
 func (w *wireOpResult) result(t *texts) TxnOpResult {
+	if w.Items != nil || w.Deleted != nil {
+		return TxnOpResult{Items: w.Items, Deleted: w.Deleted}
+	}
 	return TxnOpResult{
 		Key: t.decode("key", w.Key, w.KeyB64), Value: t.decode("value", w.Value, w.ValueB64),
 		Exists: w.Exists == nil || *w.Exists, Version: w.Version,
@@ -115,15 +130,18 @@ func (r *TxnResult) AppendJSON(dst []byte) []byte {
 }
 
 // TxnFailure is a reason why a transaction had no effect: a false condition or a failed operation. In JSON it has in
-// and index; then key or key_b64 and version, or lock or lock_b64 and token; and code for an operation.
+// and index; then key or key_b64 and version, or lock or lock_b64 and token, or prefix or prefix_b64 and, for a
+// condition, count; and code for an operation.
 type TxnFailure struct {
 	In      TxnSection
 	Index   int            // in that section, from 0
-	Key     []byte         // nil for a lock
+	Key     []byte         // nil for a lock or a range
 	Version Version        // that the key has, 0 if it is absent; of an operation: as the operation found it
 	Lock    []byte         // name of the lock; nil for a key
 	Token   FencingToken   // with which the lock is held, 0 if it is free
 	Code    TxnFailureCode // for an operation; "" for a condition
+	Prefix  []byte         // of the range; nil for a key or a lock
+	Count   int            // keys in the range of a condition; counting stops at its max plus 1
 }
 
 // TxnFailureCode is the reason why an operation failed.
@@ -135,6 +153,7 @@ const (
 	FailedOverflow   TxnFailureCode = "overflow"     // the sum exceeds 64 bits
 	FailedNotANumber TxnFailureCode = "not_a_number" // the value is not a 64-bit decimal number
 	FailedAbsent     TxnFailureCode = "absent"       // the key to touch does not exist
+	FailedTooMany    TxnFailureCode = "too_many"     // the range of a delete without a limit has more than 1,000 keys
 )
 
 // AppendJSON appends the failure as a JSON object.
@@ -146,8 +165,16 @@ func (f *TxnFailure) AppendJSON(dst []byte) []byte {
 		dst = strconv.AppendUint(append(dst, `,"token":`...), uint64(f.Token), 10)
 		return append(dst, '}')
 	}
-	dst = appendText(append(dst, ','), "key", f.Key)
-	dst = strconv.AppendUint(append(dst, `,"version":`...), uint64(f.Version), 10)
+	switch {
+	case f.Prefix == nil:
+		dst = appendText(append(dst, ','), "key", f.Key)
+		dst = strconv.AppendUint(append(dst, `,"version":`...), uint64(f.Version), 10)
+	case f.Code == "":
+		dst = appendText(append(dst, ','), "prefix", f.Prefix)
+		dst = strconv.AppendInt(append(dst, `,"count":`...), int64(f.Count), 10)
+	default:
+		dst = appendText(append(dst, ','), "prefix", f.Prefix)
+	}
 	if f.Code != "" {
 		dst = appendString(append(dst, `,"code":`...), string(f.Code))
 	}
@@ -169,10 +196,15 @@ func (f *TxnFailure) UnmarshalJSON(b []byte) error {
 		LockB64 *string        `json:"lock_b64"`
 		Token   FencingToken   `json:"token"`
 		Code    TxnFailureCode `json:"code"`
+
+		Prefix    *string `json:"prefix"`
+		PrefixB64 *string `json:"prefix_b64"`
+		Count     int     `json:"count"`
 	}
 	t := texts{json.Unmarshal(b, &w)}
 	key, lock := t.decode("key", w.Key, w.KeyB64), t.decode("lock", w.Lock, w.LockB64)
 	*f = TxnFailure{In: w.In, Index: w.Index, Key: key, Version: w.Version, Lock: lock, Token: w.Token, Code: w.Code}
+	f.Prefix, f.Count = t.decode("prefix", w.Prefix, w.PrefixB64), w.Count
 	return t.err
 }
 
@@ -184,6 +216,12 @@ func (f *TxnFailure) String() string {
 		return fmt.Sprintf("%s: lock %s is free", position, shorten(f.Lock))
 	case f.Lock != nil:
 		return fmt.Sprintf("%s: lock %s is held with token %d", position, shorten(f.Lock), f.Token)
+	case f.Code == FailedTooMany:
+		return fmt.Sprintf("%s: the range with prefix %s has more than %d keys; delete it in parts, with a limit",
+			position, shorten(f.Prefix), MaxRangeKeys)
+	case f.Prefix != nil:
+		return fmt.Sprintf("%s: the condition on the range with prefix %s does not hold; the count stopped at %d",
+			position, shorten(f.Prefix), f.Count)
 	case f.Code == FailedBound:
 		return fmt.Sprintf("%s: the sum in key %s would violate its bound", position, shorten(f.Key))
 	case f.Code == FailedOverflow:

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
@@ -16,20 +18,25 @@ const (
 	TestAbsent                     // the key does not exist
 	TestValue                      // the key has exactly TxnCondition.Value
 	TestToken                      // the lock named TxnCondition.Key is held with TxnCondition.Token
+	TestCount                      // the number of keys in TxnCondition.Range is within its Min and Max
 )
 
-// TxnCondition is a condition of a transaction. In JSON it has key or key_b64 (lock or lock_b64 for TestToken), and a
-// member for the test.
+// TxnCondition is a condition of a transaction. In JSON it has key or key_b64 (lock or lock_b64 for TestToken, a range
+// for TestCount), and a member for the test.
 type TxnCondition struct {
 	Test    TxnTest
-	Key     []byte       // the lock's name for TestToken
+	Key     []byte       // the lock's name for TestToken, the prefix for TestCount
 	Version Version      // TestVersion: 0 means that the key does not exist
 	Value   []byte       // TestValue
 	Token   FencingToken // TestToken
+	Range   *TxnRange    // TestCount
 }
 
 // AppendJSON appends the condition as a JSON object. If Test is invalid, the object has no test, and nodes reject it.
 func (c *TxnCondition) AppendJSON(dst []byte) []byte {
+	if c.Test == TestCount && c.Range != nil {
+		return append(c.Range.appendCount(append(dst, '{'), c.Key), '}')
+	}
 	name := "key"
 	if c.Test == TestToken {
 		name = "lock"
@@ -53,7 +60,10 @@ func (c *TxnCondition) AppendJSON(dst []byte) []byte {
 // MarshalJSON implements json.Marshaler.
 func (c TxnCondition) MarshalJSON() ([]byte, error) { return c.AppendJSON(nil), nil }
 
-var conditionMembers = [...]string{"key", "key_b64", "lock", "lock_b64", "version", "exists", "value", "value_b64", "token"}
+var conditionMembers = [...]string{
+	"key", "key_b64", "lock", "lock_b64", "version", "exists", "value", "value_b64", "token",
+	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "count",
+}
 
 func (d *decoder) condition() (c TxnCondition, err error) {
 	seen, err := d.Object(conditionMembers[:], func(name string) (err error) {
@@ -75,13 +85,30 @@ func (d *decoder) condition() (c TxnCondition, err error) {
 		case "token":
 			c.Test = TestToken
 			c.Token, err = integer[FencingToken](d, 1, int64(MaxVersion))
+		default:
+			c.Test = TestCount
+			err = d.rangeMember(name, &c.Key, &c.Range)
 		}
 		return err
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return c, err
+	case c.Range != nil:
+		return c, d.checkCount(seen)
 	}
 	return c, d.checkCondition(seen)
+}
+
+// checkCount checks that a condition on a range has its count and no other test.
+func (d *decoder) checkCount(seen strictjson.Members) error {
+	if err := cmp.Or(d.checkBounds(seen), d.require(seen, "count")); err != nil {
+		return err
+	}
+	if foreign := seen.First(func(name string) bool { return name != "count" && !slices.Contains(boundMembers[:], name) }); foreign != "" {
+		return d.ErrorAt("does not apply to a range", foreign)
+	}
+	return nil
 }
 
 // checkCondition checks that a condition has one key or lock and one test that applies to it.

@@ -172,7 +172,7 @@ func TestDecodeTxnRefuses(t *testing.T) {
 		{"exponent", `{"if":[{"key":"a","version":1e3}],"then":[]}`, "/if/0/version", "must be an integer"},
 
 		{"no op", `{"then":[{"key":"a"}]}`, "/then/0/op", "is missing"},
-		{"unknown op", `{"then":[{"op":"increment","key":"a"}]}`, "/then/0/op", "must be get, put, delete, add or touch"},
+		{"unknown op", `{"then":[{"op":"increment","key":"a"}]}`, "/then/0/op", "must be get, put, delete, add, touch or list"},
 		{"op in capitals", `{"then":[{"op":"GET","key":"a"}]}`, "/then/0/op", "must be"},
 		{"no key", `{"then":[{"op":"get"}]}`, "/then/0", "must have one of key and key_b64"},
 		{"empty key", `{"then":[{"op":"get","key":""}]}`, "/then/0/key", "must be 1 to 1024 bytes long"},
@@ -317,6 +317,7 @@ type laxTxn struct {
 		Version          uint64
 		Exists           *bool
 		Token            uint64
+		laxRange
 	}
 	Then, Else []laxOp
 	Protocol   string
@@ -336,6 +337,29 @@ type laxOp struct {
 	ContentType    *string `json:"content_type"`
 	ContentTypeB64 []byte  `json:"content_type_b64"`
 	JSON           json.RawMessage
+	laxRange
+}
+
+type laxRange struct {
+	Prefix, Start, End *string
+	PrefixB64          []byte `json:"prefix_b64"`
+	StartB64           []byte `json:"start_b64"`
+	EndB64             []byte `json:"end_b64"`
+	Count              struct {
+		Min int
+		Max *int
+	}
+	Limit    int
+	KeysOnly bool `json:"keys_only"`
+}
+
+// subject returns the prefix if r is the same range, and else key.
+func (lax *laxRange) subject(key []byte, r *api.TxnRange) []byte {
+	if r != nil && bytes.Equal(either(lax.Start, lax.StartB64), r.Start) && bytes.Equal(either(lax.End, lax.EndB64), r.End) &&
+		lax.Count.Min == r.Min && reflect.DeepEqual(lax.Count.Max, r.Max) && lax.Limit == r.Limit && lax.KeysOnly == r.KeysOnly {
+		return either(lax.Prefix, lax.PrefixB64)
+	}
+	return key
 }
 
 // value returns the value and its media type.
@@ -362,7 +386,7 @@ func (lax *laxTxn) agrees(t *api.Txn) error {
 	}
 	for i, c := range t.If {
 		l := lax.If[i]
-		key, exists := either(l.Key, l.KeyB64), l.Exists != nil && *l.Exists
+		key, exists := l.subject(either(l.Key, l.KeyB64), c.Range), l.Exists != nil && *l.Exists
 		if c.Test == api.TestToken {
 			key = either(l.Lock, l.LockB64)
 		}
@@ -385,7 +409,8 @@ func agree(lax []laxOp, ops []api.TxnOp) error {
 		l := lax[i]
 		ttl, _ := time.ParseDuration(l.TTL)
 		value, contentType := l.value()
-		same := l.Op == string(o.Kind) && bytes.Equal(either(l.Key, l.KeyB64), o.Key) && bytes.Equal(value, o.Value) && contentType == o.ContentType &&
+		same := l.Op == string(o.Kind) && bytes.Equal(l.subject(either(l.Key, l.KeyB64), o.Range), o.Key) &&
+			bytes.Equal(value, o.Value) && contentType == o.ContentType &&
 			l.KeepTTL == o.KeepTTL && l.By == o.By && reflect.DeepEqual(l.Min, o.Min) && reflect.DeepEqual(l.Max, o.Max)
 		if !same || o.TTL < ttl || o.TTL >= ttl+time.Millisecond {
 			return fmt.Errorf("operation %d differs: %+v, %+v", i, lax[i], o)
@@ -397,7 +422,7 @@ func agree(lax []laxOp, ops []api.TxnOp) error {
 // FuzzDecodeTxn shows that every accepted text means the same for encoding/json, and after encoding and decoding it again.
 func FuzzDecodeTxn(f *testing.F) {
 	for _, seed := range []string{
-		contractJSON, `{"then":[]}`, `{"if":[{"key_b64":"/w==","value_b64":"AA=="},{"lock":"l","token":1}],"then":[{"op":"put","key":"\ud83d\ude00","value":"","keepttl":true}]}`,
+		contractJSON, rangesJSON, `{"then":[]}`, `{"if":[{"key_b64":"/w==","value_b64":"AA=="},{"lock":"l","token":1}],"then":[{"op":"put","key":"\ud83d\ude00","value":"","keepttl":true}]}`,
 		`{"then":[{"op":"add","key":"k","by":-9223372036854775808,"min":-0,"max":9223372036854775807}],"else":[],"timeout":"1.5ms","protocol":"3pc"}`,
 		`{"then":[{"op":"put","key":"k","json":{"a" : [null, 1.5e3]}},{"op":"put","key":"k","value":"","content_type":"a/b"},{"op":"touch","key":"k","ttl":"1s"}]}`,
 		`{"then":[{"op":"get","key":"\ud800"}]}`, `{"Then":[]}`, `{"then":[{"op":"put","key":"k","value":"v","ttl":"87600h"}],"then":[]}`,

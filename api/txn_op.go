@@ -18,9 +18,10 @@ type TxnOpKind string
 const (
 	OpGet    TxnOpKind = "get"
 	OpPut    TxnOpKind = "put"
-	OpDelete TxnOpKind = "delete"
-	OpAdd    TxnOpKind = "add"   // to a 64-bit decimal number; an absent key counts as 0; keeps the TTL
-	OpTouch  TxnOpKind = "touch" // give an existing key another TTL, and change nothing else; fails if the key is absent
+	OpDelete TxnOpKind = "delete" // a key, or the keys of a range
+	OpAdd    TxnOpKind = "add"    // to a 64-bit decimal number; an absent key counts as 0; keeps the TTL
+	OpTouch  TxnOpKind = "touch"  // give an existing key another TTL, and change nothing else; fails if the key is absent
+	OpList   TxnOpKind = "list"   // the first keys of a range
 )
 
 // opSyntax is the JSON form of one kind of operation.
@@ -28,26 +29,31 @@ type opSyntax struct {
 	kind     TxnOpKind
 	members  []string // that apply to it, beside op and the key
 	required string   // one of them; "" for none
+
+	rangeMembers []string // that apply to it with a range, beside op and the bounds; nil if it takes no range
+	needsRange   bool
 }
 
 var opSyntaxes = [...]opSyntax{
 	{kind: OpGet},
 	{kind: OpPut, members: []string{"value", "value_b64", "json", "ttl", "keepttl", "content_type", "content_type_b64"}},
-	{kind: OpDelete},
+	{kind: OpDelete, rangeMembers: []string{"limit"}},
 	{kind: OpAdd, members: []string{"by", "min", "max", "ttl"}, required: "by"},
 	{kind: OpTouch, members: []string{"ttl"}},
+	{kind: OpList, rangeMembers: []string{"limit", "keys_only"}, needsRange: true},
 }
 
 // opMembers are the members of all kinds.
 var opMembers = [...]string{
 	"op", "key", "key_b64", "value", "value_b64", "ttl", "keepttl", "by", "min", "max", "content_type", "content_type_b64", "json",
+	"prefix", "prefix_b64", "start", "start_b64", "end", "end_b64", "limit", "keys_only",
 }
 
 // TxnOp is an operation of a branch. It sees the effects of the operations before it. Encoding ignores fields that do
 // not apply to Kind.
 type TxnOp struct {
 	Kind    TxnOpKind
-	Key     []byte
+	Key     []byte        // with Range: the prefix
 	Value   []byte        // put
 	TTL     time.Duration // put, touch; add: of a key that was absent: 1 ms to 87600 h, rounded up to milliseconds; 0 means no expiry
 	KeepTTL bool          // put: keep the key's current TTL; TTL must be 0
@@ -56,11 +62,16 @@ type TxnOp struct {
 	Max     *int64        // add: upper bound of the sum; nil for none
 
 	ContentType string // put: media type of the value, up to 256 bytes; "" means TypeOctetStream
+
+	Range *TxnRange // list; delete: nil for a single key
 }
 
 // AppendJSON appends the operation as a JSON object.
 func (o *TxnOp) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"op":`...), string(o.Kind))
+	if o.Range != nil && (o.Kind == OpList || o.Kind == OpDelete) {
+		return append(o.Range.appendOp(append(dst, ','), o.Kind, o.Key), '}')
+	}
 	dst = appendText(append(dst, ','), "key", o.Key)
 	switch o.Kind {
 	case OpPut:
@@ -123,6 +134,8 @@ func (d *decoder) op() (op TxnOp, err error) {
 			op.Min, err = d.bound()
 		case "max":
 			op.Max, err = d.bound()
+		default:
+			err = d.rangeMember(name, &op.Key, &op.Range)
 		}
 		return err
 	})
@@ -130,6 +143,9 @@ func (d *decoder) op() (op TxnOp, err error) {
 		return op, cmp.Or(err, d.require(seen, "op"))
 	}
 	op.Kind = syntax.kind
+	if syntax.needsRange || syntax.rangeMembers != nil && op.Range != nil {
+		return op, d.checkRangeOp(syntax, seen)
+	}
 	return op, d.checkOp(&op, syntax, seen)
 }
 
@@ -155,7 +171,7 @@ func (d *decoder) bound() (*int64, error) {
 
 // checkOp checks that an operation has all required members and none that does not apply to it.
 func (d *decoder) checkOp(op *TxnOp, syntax *opSyntax, seen strictjson.Members) error {
-	if err := d.exactlyOne(seen, "key", "key_b64"); err != nil {
+	if err := d.exactlyOne(seen, "key", "key_b64"); err != nil && op.Range == nil {
 		return err
 	}
 	foreign := seen.First(func(name string) bool {
@@ -175,4 +191,18 @@ func (d *decoder) checkOp(op *TxnOp, syntax *opSyntax, seen strictjson.Members) 
 		return d.exclude(seen, "keepttl", "ttl")
 	}
 	return err
+}
+
+// checkRangeOp is checkOp for an operation on a range.
+func (d *decoder) checkRangeOp(syntax *opSyntax, seen strictjson.Members) error {
+	if err := d.checkBounds(seen); err != nil {
+		return err
+	}
+	foreign := seen.First(func(name string) bool {
+		return name != "op" && !slices.Contains(boundMembers[:], name) && !slices.Contains(syntax.rangeMembers, name)
+	})
+	if foreign != "" {
+		return d.ErrorAt(fmt.Sprintf("does not apply to op %q", syntax.kind), foreign)
+	}
+	return nil
 }

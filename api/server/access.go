@@ -106,30 +106,36 @@ func may(sender *api.Token, right, key string) error {
 	if sender == nil || sender.Admin {
 		return nil
 	}
-	prefixes := sender.Read
-	if right == "write" {
-		prefixes = sender.Write
-	}
-	if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
+	if slices.ContainsFunc(prefixesOf(sender, right), func(p string) bool { return strings.HasPrefix(key, p) }) {
 		return nil
 	}
 	return fmt.Errorf("%w for %q", missingRight(sender, right), key)
 }
 
+func prefixesOf(sender *api.Token, right string) []string {
+	if right == "write" {
+		return sender.Write
+	}
+	return sender.Read
+}
+
 // mayReadRange returns an api.ErrForbidden unless all keys in [low, high) begin with one prefix that the sender of r may read. high nil
 // means no upper bound.
 func mayReadRange(r *http.Request, low, high []byte) error {
-	sender := senderOf(r)
+	return mayRange(senderOf(r), "read", low, high)
+}
+
+func mayRange(sender *api.Token, right string, low, high []byte) error {
 	if sender == nil || sender.Admin {
 		return nil
 	}
-	for _, p := range sender.Read {
+	for _, p := range prefixesOf(sender, right) {
 		end := prefixEnd(p)
 		if string(low) >= p && (end == nil || high != nil && string(high) <= string(end)) {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w for all keys of the range", missingRight(sender, "read"))
+	return fmt.Errorf("%w for all keys of the range", missingRight(sender, right))
 }
 
 // principal separates the idempotency keys of different tokens. It is "" for the operator and without access control.

@@ -57,14 +57,24 @@ func detachItems(items []Item, keysOnly bool) (_ []Item, d detached) {
 func detachResults(results []api.TxnOpResult) (d detached) {
 	size := 0
 	for i := range results {
-		size += len(results[i].Value)
+		eachValue(&results[i], func(value *[]byte) { size += len(*value) })
 	}
-	for i := range results {
-		if size > attachedBytes && results[i].Value != nil {
-			d.detach(&results[i].Value)
-		}
+	for i := 0; size > attachedBytes && i < len(results); i++ {
+		eachValue(&results[i], d.detach)
 	}
 	return d
+}
+
+// eachValue visits the values in the JSON of a result, in their order.
+func eachValue(r *api.TxnOpResult, visit func(value *[]byte)) {
+	if r.Value != nil {
+		visit(&r.Value)
+	}
+	for i := range r.Items {
+		if r.Items[i].Value != nil {
+			visit(&r.Items[i].Value)
+		}
+	}
 }
 
 // memory returns the bytes that text and the values take until they are sent.

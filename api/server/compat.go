@@ -30,6 +30,9 @@ func upgradePending(what string) error {
 
 // newestPart names the part of a transaction that older builds do not know. The members of put and add came with feature.RicherTxns.
 func newestPart(r *txn.Request) string {
+	if r.HasRanges() {
+		return "a range in a transaction" // feature.Ranges
+	}
 	for _, op := range slices.Concat(r.Then, r.Else) {
 		switch {
 		case operationOf(op.Kind).level > 0:

@@ -269,7 +269,12 @@ paths:
 
         The body is decoded strictly. Unknown, repeated or wrongly cased members, trailing data, lone surrogates and wrong
         types return 400, and `where` is a JSON pointer to the error. Limits: 1,024 conditions and operations in both
-        branches together, 8 MiB of decoded keys and values, and a body of about 50 MiB.
+        branches together, 16 ranges among them, 8 MiB of decoded keys and values, and a body of about 50 MiB.
+
+        The condition `count` and the operations `list` and `delete` take a range: a `prefix` with a complete `{tag}`,
+        optionally narrowed by `start` and `end`. A range cannot follow an operation of its branch that writes in it.
+        `count` and `list` need the right `read` for the whole range, and `delete` also `write`. Until the upgrade of a
+        cluster is finished, a range returns 409 `upgrade_pending`.
 
         A transaction continues if its client disconnects. To learn the outcome, send an `Idempotency-Key`, and then the same
         request again; or request `status_url`, if the error contains one.
@@ -2492,7 +2497,7 @@ components:
             pre-commit round, so that locks are not kept while a partition is unavailable.
         timeout: {type: string, default: 5s, description: "Go duration, 1ms to 60s, for all attempts. A response with an unknown outcome may arrive 2 s later.", example: 2s}
     TxnCondition:
-      description: Tests one property of a key, or the token of a lock.
+      description: Tests one property of a key, the token of a lock, or the number of keys in a range.
       type: object
       additionalProperties: false
       oneOf:
@@ -2500,6 +2505,8 @@ components:
         - required: [key_b64]
         - required: [lock, token]
         - required: [lock_b64, token]
+        - required: [prefix, count]
+        - required: [prefix_b64, count]
       properties:
         key: {type: string}
         key_b64: {type: string, contentEncoding: base64}
@@ -2510,6 +2517,20 @@ components:
         lock: {type: string, description: The lock with this name is held with token.}
         lock_b64: {type: string, contentEncoding: base64}
         token: {type: integer, minimum: 1, maximum: 9007199254740991}
+        prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
+        prefix_b64: {type: string, contentEncoding: base64}
+        start: {type: string, description: "First key of the range, inclusive."}
+        start_b64: {type: string, contentEncoding: base64}
+        end: {type: string, description: "End of the range, exclusive."}
+        end_b64: {type: string, contentEncoding: base64}
+        count:
+          description: The range has from min to max keys.
+          type: object
+          additionalProperties: false
+          minProperties: 1
+          properties:
+            min: {type: integer, minimum: 0, maximum: 1000}
+            max: {type: integer, minimum: 0, maximum: 1000}
     TxnOp:
       type: object
       required: [op]
@@ -2517,8 +2538,10 @@ components:
       oneOf:
         - required: [key]
         - required: [key_b64]
+        - required: [prefix]
+        - required: [prefix_b64]
       properties:
-        op: {type: string, enum: [get, put, delete, add, touch]}
+        op: {type: string, enum: [get, put, delete, add, touch, list]}
         key: {type: string}
         key_b64: {type: string, contentEncoding: base64}
         value: {type: string, description: "put: required, or value_b64 or json."}
@@ -2535,8 +2558,18 @@ components:
         by: {type: integer, format: int64, description: "add: required. The value is a 64-bit decimal number; an absent key counts as 0. The TTL stays."}
         min: {type: integer, format: int64, description: "add: lower bound of the sum."}
         max: {type: integer, format: int64, description: "add: upper bound of the sum."}
+        prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
+        prefix_b64: {type: string, contentEncoding: base64}
+        start: {type: string, description: "First key of the range, inclusive."}
+        start_b64: {type: string, contentEncoding: base64}
+        end: {type: string, description: "End of the range, exclusive."}
+        end_b64: {type: string, contentEncoding: base64}
+        limit: {type: integer, minimum: 1, maximum: 1000, description: "list, delete: the first so many keys of the range. Without it, list returns 100 and delete removes all."}
+        keys_only: {type: boolean, description: "list: omit values."}
       description: |
         `touch` gives a key another TTL and keeps the rest. It fails the transaction if the key is absent.
+        `list` needs a range, and `delete` takes a key or a range. Without `limit`, a range of more than 1,000 keys fails
+        the transaction with `too_many`.
     TxnResult:
       type: object
       required: [txn, committed, branch, results, protocol, partitions, attempts]
@@ -2562,12 +2595,19 @@ components:
     TxnOpResult:
       description: |
         A get or an add returns the key, its value and its version; a put or a touch returns the key and its version. A delete, and a
-        get of an absent key, return the key and `"exists":false`.
+        get of an absent key, return the key and `"exists":false`. A list returns `items`, and a delete of a range `deleted`.
       type: object
       oneOf:
         - required: [key]
         - required: [key_b64]
+        - required: [items]
+        - required: [deleted]
       properties:
+        items:
+          type: array
+          description: In byte order. Each has its key, its version and, without `keys_only`, its value.
+          items: {$ref: "#/components/schemas/Item"}
+        deleted: {type: integer, minimum: 0, description: Number of deleted keys.}
         key: {type: string}
         key_b64: {type: string, contentEncoding: base64}
         value: {type: string}
@@ -2691,6 +2731,8 @@ components:
         - required: [key_b64, version]
         - required: [lock, token]
         - required: [lock_b64, token]
+        - required: [prefix]
+        - required: [prefix_b64]
       properties:
         in: {type: string, enum: [if, then, else]}
         index: {type: integer, minimum: 0, description: Index in that section.}
@@ -2700,4 +2742,7 @@ components:
         lock: {type: string}
         lock_b64: {type: string, contentEncoding: base64}
         token: {type: integer, minimum: 0, description: "Token that holds the lock, 0 if it is free."}
-        code: {type: string, enum: [bound, overflow, not_a_number, absent], description: Only for an operation.}
+        prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
+        count: {type: integer, minimum: 0, description: "Keys in the range of a condition. Counting stops at max + 1."}
+        code: {type: string, enum: [bound, overflow, not_a_number, absent, too_many], description: Only for an operation.}

@@ -82,7 +82,7 @@ func (h *txnHandler) transact(c echo.Context) error {
 		if errors.Is(err, txn.ErrUpgradePending) {
 			err = upgradePending(newestPart(req))
 		}
-		err = txnError(err, req.ReadOnly())
+		err = txnError(err, changesNothing(req))
 		if req.IdempotencyKey != nil {
 			err = repeatable(err)
 		}
@@ -148,6 +148,9 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 		return nil, err
 	}
 	req := txnRequest(wire)
+	if err := checkRanges(req); err != nil {
+		return nil, err
+	}
 	if err := mayTransact(r, req); err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 type operation struct {
 	name     api.TxnOpKind
 	kind     command.OpKind
-	reads    bool          // its result has the key's value, so it needs the right to read
+	reads    bool          // its result tells what is stored, so it needs the right to read
 	readOnly bool          // it needs no right to write
 	level    feature.Level // from which on members understand it
 }
@@ -26,17 +26,19 @@ var operations = [...]operation{
 	{name: api.OpDelete, kind: command.OpDelete},
 	{name: api.OpAdd, kind: command.OpAdd, reads: true},
 	{name: api.OpTouch, kind: command.OpTouch, level: feature.RicherTxns},
+	{name: api.OpList, kind: command.OpList, reads: true, readOnly: true, level: feature.Ranges},
+	{name: api.OpDelete, kind: command.OpDeleteRange, reads: true, level: feature.Ranges},
 }
 
 // The other constants that differ between JSON and commands.
 var (
 	tests = map[api.TxnTest]command.Test{
 		api.TestVersion: command.TestVersion, api.TestExists: command.TestExists, api.TestAbsent: command.TestAbsent,
-		api.TestValue: command.TestValue, api.TestToken: command.TestFencingToken,
+		api.TestValue: command.TestValue, api.TestToken: command.TestFencingToken, api.TestCount: command.TestCount,
 	}
 	failureCodes = map[command.OpFailure]api.TxnFailureCode{
 		command.OpOutOfBounds: api.FailedBound, command.OpOverflow: api.FailedOverflow, command.OpNotNumber: api.FailedNotANumber,
-		command.OpAbsent: api.FailedAbsent,
+		command.OpAbsent: api.FailedAbsent, command.OpTooMany: api.FailedTooMany,
 	}
 	coreProtocols = map[api.TxnProtocol]command.Protocol{api.Protocol2PC: command.TwoPhase, api.Protocol3PC: command.ThreePhase}
 	wireProtocols = map[command.Protocol]api.TxnProtocol{
@@ -69,13 +71,15 @@ func txnRequest(t *api.Txn) *txn.Request {
 // coreCondition converts a condition. The decoder sets only the field of its test.
 func coreCondition(c *api.TxnCondition) command.TxnCondition {
 	want := cmp.Or(command.Version(c.Version), command.Version(c.Token))
-	return command.TxnCondition{Test: tests[c.Test], Key: c.Key, Value: c.Value, Want: want}
+	return command.TxnCondition{Test: tests[c.Test], Key: c.Key, Value: c.Value, Want: want, Range: countRange(c.Range)}
 }
 
 // coreOp converts an operation. It panics if the decoder accepts one that has no row in operations.
 func coreOp(o *api.TxnOp) command.TxnOp {
-	kind := operations[slices.IndexFunc(operations[:], func(known operation) bool { return known.name == o.Kind })].kind
+	row := func(known operation) bool { return known.name == o.Kind && known.kind.OnRange() == (o.Range != nil) }
+	kind := operations[slices.IndexFunc(operations[:], row)].kind
 	op := command.TxnOp{Kind: kind, Key: o.Key, Value: o.Value, TTL: wholeTTL(o.TTL), KeepTTL: o.KeepTTL, By: o.By, Min: o.Min, Max: o.Max}
+	op.Range = opRange(o)
 	if o.ContentType != "" {
 		op.ContentType = []byte(o.ContentType)
 	}
@@ -89,7 +93,7 @@ func mayTransact(r *http.Request, t *txn.Request) error {
 		return nil
 	}
 	for i := range t.If {
-		if err := may(sender, "read", string(t.If[i].Key)); err != nil {
+		if err := mayUse(sender, "read", t.If[i].Key, t.If[i].Range); err != nil {
 			return err
 		}
 	}
@@ -97,10 +101,10 @@ func mayTransact(r *http.Request, t *txn.Request) error {
 		var err error
 		kind := operationOf(op.Kind)
 		if kind.reads {
-			err = may(sender, "read", string(op.Key))
+			err = mayUse(sender, "read", op.Key, op.Range)
 		}
 		if err == nil && !kind.readOnly {
-			err = may(sender, "write", string(op.Key))
+			err = mayUse(sender, "write", op.Key, op.Range)
 		}
 		if err != nil {
 			return err
@@ -109,8 +113,20 @@ func mayTransact(r *http.Request, t *txn.Request) error {
 	return nil
 }
 
+// changesNothing reports whether a transaction only reads. Unlike txn.Request.ReadOnly, it holds with ranges too, which use the log.
+func changesNothing(t *txn.Request) bool {
+	writes := func(op command.TxnOp) bool { return !operationOf(op.Kind).readOnly }
+	return t.IdempotencyKey == nil && !slices.ContainsFunc(t.Then, writes) && !slices.ContainsFunc(t.Else, writes)
+}
+
 // opResult converts the result of an operation.
 func opResult(o *command.OpResult) api.TxnOpResult {
+	switch o.Kind {
+	case command.OpList:
+		return api.TxnOpResult{Items: convert(o.Items, listedItem)}
+	case command.OpDeleteRange:
+		return api.TxnOpResult{Deleted: new(int(o.Deleted))}
+	}
 	r := api.TxnOpResult{Key: o.Key, Exists: o.Exists && o.Kind != command.OpDelete, Version: api.Version(o.Version)}
 	if r.Exists && operationOf(o.Kind).reads {
 		r.Value = orEmpty(o.Value)
@@ -143,9 +159,12 @@ func failedError(out *txn.Outcome, read bool) error {
 
 func txnFailure(f *txn.Failure) api.TxnFailure {
 	w := api.TxnFailure{In: cmp.Or(sections[f.In], api.SectionIf), Index: int(f.Index), Code: failureCodes[f.Op]}
-	if f.Lock {
+	switch {
+	case f.Lock:
 		w.Lock, w.Token = f.Key, api.FencingToken(f.Version)
-	} else {
+	case f.Range:
+		w.Prefix, w.Count = f.Key, f.Count()
+	default:
 		w.Key, w.Version = f.Key, api.Version(f.Version)
 	}
 	return w

@@ -1,0 +1,121 @@
+package server_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const oneList = `{"then":[{"op":"list","prefix":"{a}/"}]}`
+
+func TestRangeRequest(t *testing.T) {
+	txns := &fakeTxns{}
+	do(t, txnServer(t, txns), post(`{"if":[{"prefix":"{a}","start":"s","end":"t","count":{"max":0}},{"prefix":"{a}","count":{"min":2}}],`+
+		`"then":[{"op":"list","prefix":"{a}"},{"op":"list","prefix":"{a}","limit":3,"keys_only":true}],`+
+		`"else":[{"op":"delete","prefix":"{a}","end":"t"},{"op":"delete","prefix":"{b}","limit":4}]}`))
+	a, got := []byte("{a}"), txns.last()
+	want := &txn.Request{
+		If: []command.TxnCondition{
+			{Test: command.TestCount, Key: a, Range: &command.Range{Start: []byte("s"), End: []byte("t")}},
+			{Test: command.TestCount, Key: a, Range: &command.Range{Min: 2, Max: command.NoMax}},
+		},
+		Then: []command.TxnOp{
+			{Kind: command.OpList, Key: a, Range: &command.Range{Limit: 100}},
+			{Kind: command.OpList, Key: a, Range: &command.Range{Limit: 3, KeysOnly: true}},
+		},
+		Else: []command.TxnOp{
+			{Kind: command.OpDeleteRange, Key: a, Range: &command.Range{End: []byte("t")}},
+			{Kind: command.OpDeleteRange, Key: []byte("{b}"), Range: &command.Range{Limit: 4}},
+		},
+		HasElse: true, Protocol: command.Auto, Timeout: api.DefaultTxnTimeout,
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func TestRangeRefusals(t *testing.T) {
+	lists := func(n int) string { return `{"then":[` + strings.Repeat(`,{"op":"list","prefix":"{a}"}`, n)[1:] + `]}` }
+	for _, c := range []struct {
+		body          string
+		err           error // of the Transactor
+		status        int
+		where, detail string
+	}{
+		{`{"then":[{"op":"list","prefix":"jobs/"}]}`, nil, 400, "/then/0/prefix", "complete {tag}"},
+		{`{"if":[{"prefix":"{a","count":{"max":0}}],"then":[]}`, nil, 400, "/if/0/prefix", "complete {tag}"},
+		{`{"then":[{"op":"delete","prefix":""}]}`, nil, 400, "/then/0/prefix", "complete {tag}"},
+		{`{"then":[{"op":"put","key":"{a}1","value":""},{"op":"list","prefix":"{a}"}]}`, nil, 400, "/then/1/prefix", "writes in this range"},
+		{lists(17), nil, 413, "transaction", "17 ranges"},
+		{`{"then":[{"op":"list","prefix":"{a}","end":"` + strings.Repeat("k", 1026) + `"}]}`, nil, 413, "/then/0/end", "1025"},
+		{lists(16), txn.ErrUpgradePending, 409, "", "a range in a transaction is possible once"},
+		{oneList, txn.ErrUnknownOutcome, 503, "", "did not respond"}, // it changes nothing
+		{`{"then":[{"op":"delete","prefix":"{a}"}]}`, txn.ErrUnknownOutcome, 504, "", "not known"},
+	} {
+		txns := answering(nil, &txn.Error{Err: c.err})
+		p := problem(t, "POST", do(t, txnServer(t, txns), post(c.body)))
+		if p.Status != c.status || p.Where != c.where || !strings.Contains(p.Detail, c.detail) || (txns.count() == 0) != (c.err == nil) {
+			t.Errorf("%.100s: %+v", c.body, p)
+		}
+	}
+}
+
+func TestRangeRights(t *testing.T) {
+	token := api.Token{ID: "1", Name: "app", Read: []string{"{r}/", "{rw}/", "{part}/a"}, Write: []string{"{w}/", "{rw}/", "{part}/a"}}
+	s := newServer(t, server.Config{Authenticate: func(string) bool { return false }}, newFakeStore(), server.WithTransactor(&fakeTxns{}),
+		server.WithTokens(&memoryTokens{byKey: map[[32]byte]api.Token{sha256.Sum256([]byte("app")): token}}))
+	for _, c := range []struct {
+		bounds       string
+		read, delete bool
+	}{
+		{`"prefix":"{r}/"`, true, false},
+		{`"prefix":"{w}/"`, false, false},
+		{`"prefix":"{rw}/x"`, true, true},
+		{`"prefix":"{rw}"`, false, false},
+		{`"prefix":"{rw}/","start":"~"`, true, true},
+		{`"prefix":"{part}/","start":"{part}/a","end":"{part}/b"`, true, true},
+		{`"prefix":"{part}/","start":"{part}/a","end":"{part}/b\u0000"`, false, false},
+		{`"prefix":"{part}/","start":"{part}/a"`, false, false},
+		{`"prefix":"{part}/","end":"{part}/b"`, false, false},
+	} {
+		for body, allowed := range map[string]bool{
+			`{"if":[{` + c.bounds + `,"count":{"max":0}}],"then":[]}`:                                  c.read,
+			`{"then":[{"op":"list",` + c.bounds + `,"limit":1}]}`:                                      c.read,
+			`{"then":[{"op":"get","key":"{r}/"}],"else":[{"op":"delete",` + c.bounds + `,"limit":1}]}`: c.delete,
+		} {
+			if w := do(t, s, post(body, "Authorization: Bearer app")); w.Code != map[bool]int{true: 200, false: 403}[allowed] {
+				t.Errorf("%s: %d %s", body, w.Code, w.Body)
+			}
+		}
+	}
+}
+
+// TestLargeListedValues shows that values which are encoded while they are sent arrive in their places.
+func TestLargeListedValues(t *testing.T) {
+	text, binary := bytes.Repeat([]byte("a\n"), 100_000), bytes.Repeat([]byte{0xff}, 100_000)
+	out := &txn.Outcome{ID: "t1", Decision: command.DecideThen, Results: []command.OpResult{
+		{Kind: command.OpList, Items: []command.ListedItem{{Key: []byte("a"), Value: []byte{}}, {Key: []byte("b"), Value: binary}}},
+		{Kind: command.OpList, Items: []command.ListedItem{{Key: []byte("c")}}},
+		{Kind: command.OpGet, Key: []byte("d"), Exists: true, Value: text},
+		{Kind: command.OpList},
+	}}
+	w := do(t, txnServer(t, answering(out, nil)), post(oneList))
+	got, err := api.DecodeTxnResult(w.Body.Bytes())
+	want := []api.TxnOpResult{
+		{Items: []api.Item{{Key: []byte("a"), Value: []byte{}}, {Key: []byte("b"), Value: binary}}},
+		{Items: []api.Item{{Key: []byte("c")}}},
+		{Key: []byte("d"), Exists: true, Value: text},
+		{Items: []api.Item{}},
+	}
+	if w.Code != http.StatusOK || err != nil || !reflect.DeepEqual(got.Results, want) {
+		t.Errorf("%d, %v: %.300s", w.Code, err, w.Body)
+	}
+}
