@@ -99,7 +99,8 @@ func (s keySpace) txn(t *Txn) *Txn {
 	full.key = s.idempotencyKey(t.key)
 	full.req.If, full.req.Then, full.req.Else = slices.Clone(full.req.If), s.ops(full.req.Then), s.ops(full.req.Else)
 	for i := range full.req.If {
-		full.req.If[i].Key = []byte(s.bound(string(full.req.If[i].Key))) // an empty key stays so, and is refused
+		c := &full.req.If[i]
+		c.Key, c.Range = s.subject(c.Key, c.Range)
 	}
 	return &full
 }
@@ -107,9 +108,22 @@ func (s keySpace) txn(t *Txn) *Txn {
 func (s keySpace) ops(ops []api.TxnOp) []api.TxnOp {
 	ops = slices.Clone(ops)
 	for i := range ops {
-		ops[i].Key = []byte(s.bound(string(ops[i].Key)))
+		ops[i].Key, ops[i].Range = s.subject(ops[i].Key, ops[i].Range)
 	}
 	return ops
+}
+
+// subject returns the key of a condition or operation with its full name, or, if r is not nil, its prefix and range.
+func (s keySpace) subject(key []byte, r *api.TxnRange) ([]byte, *api.TxnRange) {
+	if r == nil {
+		return []byte(s.bound(string(key))), nil // an empty key stays so, and is refused
+	}
+	full := *r
+	full.Start, full.End = []byte(s.bound(string(r.Start))), []byte(s.bound(string(r.End)))
+	if len(key) == 0 && len(r.Start) == 0 {
+		full.Start = []byte(s.full("\x00")) // the key that is the prefix alone lies outside
+	}
+	return []byte(s.full(string(key))), &full
 }
 
 // shortenProblem replaces the full names in an error that a node has answered with.
@@ -118,9 +132,12 @@ func (s keySpace) shortenProblem(p *api.Problem) {
 		return
 	}
 	for i := range p.Failed {
-		if f := &p.Failed[i]; f.Lock != nil {
+		switch f := &p.Failed[i]; {
+		case f.Lock != nil:
 			f.Lock = []byte(s.short(f.Lock))
-		} else {
+		case f.Prefix != nil:
+			f.Prefix = []byte(s.short(f.Prefix))
+		default:
 			f.Key = []byte(s.short(f.Key))
 		}
 	}

@@ -127,7 +127,7 @@ func (t *Txn) timeout(ctx context.Context) time.Duration {
 
 // readOnly reports whether t cannot change anything. It is then retried like a read.
 func (t *Txn) readOnly() bool {
-	writes := func(op api.TxnOp) bool { return op.Kind != api.OpGet }
+	writes := func(op api.TxnOp) bool { return op.Kind != api.OpGet && op.Kind != api.OpList }
 	return t.raw == nil && t.key == "" && !t.exactlyOnce &&
 		!slices.ContainsFunc(t.req.Then, writes) && !slices.ContainsFunc(t.req.Else, writes)
 }
@@ -143,10 +143,23 @@ func resultFrom(op string, resp *response, space keySpace) (*TxnResult, error) {
 		Replayed: resp.replayed == "true", Truncated: w.ResultsTruncated, Results: make([]OpResult, len(w.Results)),
 	}
 	for i := range w.Results {
-		op := &w.Results[i]
-		r.Results[i] = OpResult{Key: space.short(op.Key), Exists: op.Exists, Value: op.Value, Version: op.Version}
+		r.Results[i] = opResultFrom(&w.Results[i], space)
 	}
 	return r, nil
+}
+
+func opResultFrom(w *api.TxnOpResult, space keySpace) OpResult {
+	switch {
+	case w.Deleted != nil:
+		return OpResult{Deleted: *w.Deleted}
+	case w.Items != nil:
+		items := make([]Item, len(w.Items))
+		for i := range w.Items {
+			items[i] = Item{Key: space.short(w.Items[i].Key), Value: w.Items[i].Value, Version: w.Items[i].Version}
+		}
+		return OpResult{Items: items}
+	}
+	return OpResult{Key: space.short(w.Key), Exists: w.Exists, Value: w.Value, Version: w.Version}
 }
 
 // committedResult is the result of t if only its id and its commit are known.

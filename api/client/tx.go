@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -12,8 +13,8 @@ import (
 
 // Txn runs fn as one transaction. fn reads through tx. Its writes are buffered until it returns nil, and then
 // committed by one request, on condition that nothing that fn has read was changed; this includes keys that were
-// absent. If something has changed, the request has no effect, and fn runs again after a short random pause, until
-// ctx ends. So fn must be safe to repeat, with all its side effects.
+// absent, and keys that appear in a listed range. If something has changed, the request has no effect, and fn runs
+// again after a short random pause, until ctx ends. So fn must be safe to repeat, with all its side effects.
 //
 // A committed transaction is strictly serializable. Before the commit, reads of one run may come from different
 // moments, so fn may see a combination of values that never existed. fn can call tx.Check to exclude this. If fn
@@ -55,7 +56,7 @@ func (tx *Tx) checkConflict(err error) {
 	case len(refused.Failed) > 0 && refused.Failed[0].In == api.SectionIf:
 		tx.stale = true
 		for _, f := range refused.Failed {
-			tx.conflictKeys = append(tx.conflictKeys, tx.client.space.full(string(f.Key)))
+			tx.conflictKeys = append(tx.conflictKeys, tx.client.space.full(cmp.Or(string(f.Key), string(f.Prefix))))
 		}
 	}
 }
@@ -69,8 +70,9 @@ type Tx struct {
 
 	mu           sync.Mutex // guards readSet, readOrder and readRequests during concurrent Gets
 	readSet      map[string]readEntry
-	readOrder    []string // keys of readSet in the order of their reads
+	readOrder    []string // keys of readSet in the order of their reads, without those that List has added
 	readRequests int      // number of requests that have read keys
+	lists        []listRead
 
 	stale        bool                  // something in readSet has changed: run again
 	conflictKeys []string              // the full names of the changed keys, if known
@@ -89,6 +91,8 @@ type writeEntry struct {
 	value []byte // nil if deleted
 	added bool   // the last write was an Add: the value is unknown before the commit
 }
+
+func (w writeEntry) deleted() bool { return w.value == nil && !w.added }
 
 // errAdded is returned when a key is read after an Add to it.
 var errAdded = errors.New("cannot read a key after Add in the same transaction: its value is known only after the commit")
@@ -160,12 +164,16 @@ func (tx *Tx) recordRead(key string, s readEntry) readEntry {
 	if first, again := tx.readSet[key]; again {
 		return first
 	}
+	tx.readOrder = append(tx.readOrder, key)
+	tx.remember(key, s)
+	return s
+}
+
+func (tx *Tx) remember(key string, s readEntry) {
 	if tx.readSet == nil {
 		tx.readSet = make(map[string]readEntry)
 	}
-	tx.readOrder = append(tx.readOrder, key)
 	tx.readSet[key] = s
-	return s
 }
 
 // Put stores value under key when the transaction commits. Without TTL or KeepTTL the key does not expire. Do not
@@ -199,7 +207,7 @@ func (tx *Tx) write(op api.TxnOp, o writeEntry) {
 // Check verifies that everything read so far existed at one moment. If not, it returns an error, and the
 // transaction's function runs again, whatever it returns. Errors: *Error.
 func (tx *Tx) Check(ctx context.Context) error {
-	if tx.readRequests <= 1 { // a single request reads a snapshot
+	if tx.readRequests <= 1 && len(tx.lists) == 0 { // a single request reads a snapshot, unless it is a listing
 		return nil
 	}
 	_, err := tx.client.transact(ctx, opTxn, tx.addReadConditions(NewTxn()))
@@ -211,6 +219,9 @@ func (tx *Tx) Check(ctx context.Context) error {
 func (tx *Tx) addReadConditions(t *Txn) *Txn {
 	for _, key := range tx.readOrder {
 		t.IfVersion(key, tx.readSet[key].version)
+	}
+	for i := range tx.lists {
+		tx.lists[i].addConditions(t)
 	}
 	return t
 }

@@ -21,7 +21,7 @@ type Txn struct {
 	raw         []byte // request body from TxnFromJSON; replaces req
 	key         string // idempotency key; "" for none
 	exactlyOnce bool   // generate an idempotency key for each Transact
-	err         error  // of PutJSON
+	err         error  // of PutJSON, or of the limit of a range
 }
 
 // NewTxn returns an empty transaction.
@@ -111,7 +111,7 @@ func (t *Txn) then(op api.TxnOp) *Txn {
 }
 
 // Else adds an else branch. It runs if a condition does not hold, and Transact then succeeds; the branch may be
-// empty. ElseGet, ElsePut, ElseTouch, ElseDelete and ElseAdd call it implicitly.
+// empty. ElseGet and the other methods of that branch call it implicitly.
 func (t *Txn) Else() *Txn {
 	if t.req.Else == nil {
 		t.req.Else = []api.TxnOp{}
@@ -224,12 +224,15 @@ func (t *Txn) routingKey() string {
 	}
 }
 
-// OpResult is the result of one operation.
+// OpResult is the result of one operation. That of an operation on a range has only Items or Deleted.
 type OpResult struct {
 	Key     string
 	Exists  bool        // false after a delete, and after a get of an absent key
 	Value   []byte      // after a get or an add; otherwise nil
 	Version api.Version // the key's version after the operation; 0 if it does not exist
+
+	Items   []Item // after a list: not nil; each has Key and Version, and Value unless only keys were listed
+	Deleted int    // after a delete of a range: the number of keys
 }
 
 // Int returns the number that a get or an add returned; 0 for an absent key. It fails if the value is not a decimal
