@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-build.sh COMMIT [FLAG...]
 #
-# Builds COMMIT and this checkout, and runs "ringkv bench put get --local" with each of them in turn, ROUNDS times (default 3). It
-# prints the CPU time of the nodes for one operation in each run. The flags go to ringkv bench, for example --keys 1000000.
+# Builds COMMIT and this checkout, and runs "ringkv bench --local" with each of them in turn, ROUNDS times (default 3). For each of
+# WORKLOADS (default "put get") it prints the CPU time of the nodes for one operation in every run, and the ratio of the medians.
+# The flags go to ringkv bench, for example --keys 1000000.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,6 +13,7 @@ if [ $# -eq 0 ] || [[ $1 == -* ]]; then
 fi
 commit=$1
 shift
+read -ra workloads <<<"${WORKLOADS:-put get}"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -20,14 +22,19 @@ git archive "$commit" | tar -x -C "$work/source"
 go -C "$work/source" build -trimpath -o "$work/other" ./cmd/ringkv
 go build -trimpath -o "$work/this" ./cmd/ringkv
 
-printf '%-10s %-8s %10s %12s\n' build workload 'per second' "nodes' CPU"
 for ((round = 0; round < ${ROUNDS:-3}; round++)); do
 	for build in other this; do
-		name=$([ $build = other ] && echo "$commit" || echo checkout)
-		"$work/$build" bench put get --local --idle 0s --json "$@" 2>"$work/log" >"$work/result" || { cat "$work/log" >&2 && exit 1; }
-		tr ',{' '\n' <"$work/result" | awk -F '[": ]+' -v name="$name" '
+		"$work/$build" bench "${workloads[@]}" --local --idle 0s --json "$@" 2>"$work/log" >"$work/result" || { cat "$work/log" >&2 && exit 1; }
+		tr ',{' '\n' <"$work/result" | awk -F '[": ]+' -v prefix="$work/$build." '
 			$2 == "workload" { workload = $3 }
-			$2 == "operations_per_second" { rate = $3 }
-			$2 == "server_cpu_us_per_operation" { printf "%-10s %-8s %10d %9.1f µs\n", name, workload, rate, $3 }'
+			$2 == "server_cpu_us_per_operation" { printf "%.1f\n", $3 >>(prefix workload) }'
 	done
+done
+
+runs() { sort -n "$work/$1" | xargs; }
+median() { sort -n "$work/$1" | awk '{ run[NR] = $1 } END { print (run[int((NR + 1) / 2)] + run[int(NR / 2) + 1]) / 2 }'; }
+printf '%-10s %-32s %-32s %s\n' workload "$commit, us" 'checkout, us' ratio
+for workload in "${workloads[@]}"; do
+	printf '%-10s %-32s %-32s %.2f\n' "$workload" "$(runs "other.$workload")" "$(runs "this.$workload")" \
+		"$(awk "BEGIN { print $(median "this.$workload") / $(median "other.$workload") }")"
 done
