@@ -43,9 +43,16 @@ sees the effects of those before it:
 
 After --put, --ttl 30s or --keep-ttl sets the expiry of its key.
 
+A RANGE is PREFIX[,start=KEY][,end=KEY], where end is exclusive. The prefix must
+contain a complete {tag}. A range cannot follow a write in it:
+
+  --if-count RANGE[,min=N][,max=N]     the range has so many keys, 0 to 1,000
+  --list RANGE[,limit=N][,keys-only]   its first keys, by default 100
+  --delete-range RANGE[,limit=N]       its first keys, or all up to 1,000
+
 If a condition fails, nothing is written and the exit code is 4. If there are
-operations with --else-get, --else-put, --else-delete or --else-add, they run
-instead, and the exit code is 0.
+operations with --else-get, --else-put and the like, they run instead, and the
+exit code is 0.
 
 There are no other comparisons. To require a minimum, give an add a bound: --add
 acct/1=-100,min=0 fails the transaction if acct/1 is less than 100. A key that
@@ -70,6 +77,7 @@ func (a *app) txnCommand() *cobra.Command {
 			"ringkv txn --add acct/1=-100,min=0 --add acct/2=100",
 			"ringkv txn --if '!tx/9' --add acct/1=-100,min=0 --add acct/2=100 --put tx/9=paid --ttl 24h --get acct/2",
 			"ringkv txn --if sku/7@17 --put sku/7=red --else-get sku/7 --json",
+			"ringkv txn --list '{jobs}/,limit=1' --delete-range '{jobs}/,limit=1'",
 			"ringkv txn transfer.json --idempotency-key 'rent of May'",
 			`echo '{"then":[{"op":"get","key":"a"},{"op":"get","key":"b"}]}' | ringkv txn`,
 			"ringkv txn status ID"),

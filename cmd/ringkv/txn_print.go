@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-// printTxn prints r as text: a summary, and a line for each operation.
+// printTxn prints r as text: a summary, and a line for each operation and each listed key.
 func (a *app) printTxn(r *client.TxnResult) error {
 	if r.Lost {
 		return a.printf("committed %s (the response with the results was lost)\n", r.ID)
@@ -34,10 +34,18 @@ func counted(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// resultLine returns the key, the value if there is one, and the version, separated by tabs.
+// resultLine returns the key, the value if there is one, and the version, separated by tabs. A list has a line for each key too.
 func resultLine(r *client.OpResult) string {
 	line := appendPlain([]byte("  "), r.Key)
 	switch {
+	case r.Items != nil:
+		lines := []string{"  listed " + counted(len(r.Items), "key")}
+		for _, it := range r.Items {
+			lines = append(lines, "  "+resultLine(&client.OpResult{Key: it.Key, Exists: true, Value: it.Value, Version: it.Version}))
+		}
+		return strings.Join(lines, "\n")
+	case r.Key == "":
+		return "  deleted " + counted(r.Deleted, "key")
 	case !r.Exists:
 		return string(line) + "\t\tabsent"
 	case r.Value == nil:
@@ -60,16 +68,29 @@ func (a *app) printTxnJSON(r *client.TxnResult) error {
 		Txn: r.ID, Committed: true, Branch: r.Branch, Protocol: r.Protocol, Partitions: r.Partitions, Attempts: r.Attempts,
 		ResultsTruncated: r.Truncated,
 	}
-	for _, op := range r.Results {
-		v.Results = append(v.Results, api.TxnOpResult{
-			Key: []byte(op.Key), Exists: op.Exists, Value: op.Value, Version: op.Version,
-		})
+	for i := range r.Results {
+		v.Results = append(v.Results, wireResult(&r.Results[i]))
 	}
 	text := v.AppendJSON(nil)
 	if r.Replayed {
 		text = append(text[:len(text)-1], `,"replayed":true}`...)
 	}
 	return a.printf("%s\n", text)
+}
+
+// wireResult converts the result of an operation back to that of the HTTP API. Only results of ranges have no key.
+func wireResult(r *client.OpResult) api.TxnOpResult {
+	switch {
+	case r.Items != nil:
+		items := make([]api.Item, len(r.Items))
+		for i, it := range r.Items {
+			items[i] = api.Item{Key: []byte(it.Key), Value: it.Value, Version: it.Version}
+		}
+		return api.TxnOpResult{Items: items}
+	case r.Key == "":
+		return api.TxnOpResult{Deleted: &r.Deleted}
+	}
+	return api.TxnOpResult{Key: []byte(r.Key), Exists: r.Exists, Value: r.Value, Version: r.Version}
 }
 
 func (a *app) txnStatusCommand() *cobra.Command {

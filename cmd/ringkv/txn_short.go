@@ -42,16 +42,22 @@ func (s *shortTxn) flags(cmd *cobra.Command) {
 	}
 	step("if", "CONDITION", "require KEY=VALUE, KEY@VERSION, KEY! (exists) or !KEY (does not exist); repeatable", s.condition)
 	step("if-lock", "NAME@TOKEN", "require that the lock is held with this fencing token", s.lock)
+	step("if-count", "RANGE[,min=N][,max=N]", "require that a range has so many keys", s.count)
 	step("get", "KEY", "read a key", s.onKey((*client.Txn).Get))
 	step("touch", "KEY[=DURATION]", "give an existing key another TTL, or none", s.touch((*client.Txn).Touch))
 	step("delete", "KEY", "delete a key, whether or not it exists", s.onKey((*client.Txn).Delete))
 	step("put", "KEY=VALUE", "store a value", s.put((*client.Txn).Put))
 	step("add", "KEY=BY[,min=N][,max=N]", "add BY to a number; fail if the sum is out of bounds. With ttl=DURATION too, a new key expires", s.sum((*client.Txn).Add))
+	step("list", "RANGE[,limit=N][,keys-only]", "read the first keys of a range, by default 100", s.list((*client.Txn).List, (*client.Txn).ListKeys))
+	step("delete-range", "RANGE[,limit=N]", "delete the first keys of a range, or all", s.deleteRange((*client.Txn).DeleteRange, (*client.Txn).DeleteFirst))
 	step("else-get", "KEY", "read KEY if a condition fails", s.onKey((*client.Txn).ElseGet))
 	step("else-touch", "KEY[=DURATION]", "give an existing key another TTL if a condition fails", s.touch((*client.Txn).ElseTouch))
 	step("else-delete", "KEY", "delete KEY if a condition fails", s.onKey((*client.Txn).ElseDelete))
 	step("else-put", "KEY=VALUE", "store a value if a condition fails", s.put((*client.Txn).ElsePut))
 	step("else-add", "KEY=BY[,min=N][,max=N]", "add BY to a number if a condition fails", s.sum((*client.Txn).ElseAdd))
+	step("else-list", "RANGE[,limit=N][,keys-only]", "read a range if a condition fails", s.list((*client.Txn).ElseList, (*client.Txn).ElseListKeys))
+	step("else-delete-range", "RANGE[,limit=N]", "delete a range if a condition fails",
+		s.deleteRange((*client.Txn).ElseDeleteRange, (*client.Txn).ElseDeleteFirst))
 	step("ttl", "DURATION", "TTL of the key of the preceding put, 1ms to 87600h", s.ttl)
 	step("keep-ttl", "", "keep the TTL of the key of the preceding put", s.keepTTL)
 	cmd.Flags().Lookup("keep-ttl").NoOptDefVal = "true"
