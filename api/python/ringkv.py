@@ -182,9 +182,10 @@ class Failure:
 
     section: str  # "if", "then" or "else"
     index: int  # of the condition or operation in its section
-    key: str
+    key: str  # of a range: its prefix
     version: int  # the key's current version, 0 if it is absent
-    code: str  # of an operation: "bound", "overflow", "not_a_number" or "absent"
+    code: str  # of an operation: "bound", "overflow", "not_a_number", "absent" or "too_many"
+    count: int = 0  # of if_count: the keys in the range; counting stops at max + 1
 
 
 @dataclass(frozen=True)
@@ -192,12 +193,15 @@ class TxnResult:
     """The result of a committed transaction: result[0] is the key as the first operation left or found it.
 
     For an absent or deleted key, result[0] raises a KeyError and result.get(0) returns None. After a touch, the value is b"".
+    The results of ranges are in listed and deleted.
     """
 
     succeeded: bool  # all conditions held; otherwise, the operations after otherwise() took place
     replayed: bool  # an earlier request with the same idempotency key did it; the keys may have changed since
     items: Sequence[Optional[Item]]
     truncated: bool  # items is empty, because a replayed result of more than 2 MiB is not stored: read the keys again
+    _listed: Mapping[int, Sequence[Item]] = field(default_factory=dict, hash=False)  # by the index of the operation
+    _deleted: Mapping[int, int] = field(default_factory=dict, hash=False)
 
     def __getitem__(self, index: int) -> Item:
         item = self.get(index)
@@ -210,6 +214,16 @@ class TxnResult:
         if self.truncated:
             raise LookupError("the transaction is committed, but its results were too large to be stored: read the keys again")
         return self.items[index]
+
+    def listed(self, index: int) -> Sequence[Item]:
+        """The keys that this operation, a list, has found."""
+        self.get(index)  # raises if there is no such result
+        return self._listed[index % len(self.items)]
+
+    def deleted(self, index: int) -> int:
+        """The number of keys that this operation, a delete_range, has removed."""
+        self.get(index)
+        return self._deleted[index % len(self.items)]
 
 
 @dataclass(frozen=True)
@@ -276,6 +290,18 @@ def _short(prefix: bytes, fields: Mapping[str, Any], name: str = "key") -> str:
     """The key in an answer as a client with this prefix names it; "" if it has no name there."""
     full = _from_json(fields, name) or b""
     return _text(full[len(prefix) :]) if full.startswith(prefix) else ""
+
+
+def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
+    """The members of a JSON request that name a range of a client whose prefix is own."""
+    raw = {name: _bytes(data, name) for name, data in (("prefix", prefix), ("start", start), ("end", end))}
+    if own and not raw["prefix"] and not raw["start"]:
+        raw["start"] = b"\0"  # the key that is the client's prefix alone lies outside
+    fields: Dict[str, str] = {}
+    for name, key in raw.items():
+        if key or name == "prefix":
+            fields.update(_json_field(name, own + key, name))
+    return fields
 
 
 def _path(base: str, prefix: bytes, key: Data) -> str:
@@ -691,18 +717,20 @@ class Client:
 @dataclass(frozen=True)
 class _Op:
     kind: str
-    key: bytes
+    key: Optional[bytes]  # None for a range, which is in fields
     value: Optional[bytes]  # of a put
     fields: Dict[str, Any]  # the rest of its JSON
 
     def json(self, prefix: bytes) -> Dict[str, Any]:
+        if self.key is None:
+            return {"op": self.kind, **self.fields}
         value = {} if self.value is None else _json_field("value", self.value, "value")
         return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
 
     def item(self, result: Mapping[str, Any]) -> Optional[Item]:
         """The key after this operation."""
         value = self.value if self.kind == "put" else _from_json(result, "value")
-        return None if "version" not in result else Item(_text(self.key), value or b"", result["version"])
+        return None if self.key is None or "version" not in result else Item(_text(self.key), value or b"", result["version"])
 
 
 class _Operations:
@@ -729,6 +757,18 @@ class _Operations:
     def if_value(self: Ops, key: Data, value: Data) -> Ops:
         """Requires that the key has this value."""
         return self._require("key", key, **_json_field("value", value, "value"))
+
+    def if_count(
+        self: Ops, prefix: Data, *, start: Data = "", end: Data = "", min: Optional[int] = None, max: Optional[int] = None,
+    ) -> Ops:
+        """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
+
+        A range is the keys with a prefix, from start (inclusive) to end (exclusive). The prefix, or that of the client, must
+        contain a complete {tag}. A transaction may have 16 ranges.
+        """
+        count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
+        self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
+        return self
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
@@ -783,7 +823,10 @@ class _Operations:
         return self
 
     def _do(self: Ops, kind: str, key: Data, value: Optional[bytes], fields: Dict[str, Any]) -> Ops:
-        (self._then if self._else is None else self._else).append(_Op(kind, _bytes(key, "key"), value, fields))
+        return self._append(_Op(kind, _bytes(key, "key"), value, fields))
+
+    def _append(self: Ops, op: _Op) -> Ops:
+        (self._then if self._else is None else self._else).append(op)
         return self
 
     def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds]) -> TxnResult:
@@ -792,7 +835,7 @@ class _Operations:
         if self._else is not None:
             body["else"] = [o.json(prefix) for o in self._else]
         headers = {"Content-Type": "application/json"}
-        write = idempotency_key is not None or any(o.kind != "get" for o in self._then + (self._else or []))
+        write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
         if idempotency_key is None and write and self._client._exactly_once:
             idempotency_key = uuid.uuid4().hex
         if idempotency_key is not None:
@@ -807,7 +850,12 @@ class _Operations:
         succeeded = result["branch"] == "then"
         ops = self._then if succeeded else self._else or []
         items = [o.item(r) for o, r in zip(ops, result["results"])]
-        return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")))
+        listed = {
+            i: [Item(_short(prefix, found), _from_json(found, "value") or b"", found["version"]) for found in r["items"]]
+            for i, r in enumerate(result["results"]) if "items" in r
+        }
+        deleted = {i: r["deleted"] for i, r in enumerate(result["results"]) if "deleted" in r}
+        return TxnResult(succeeded, answer.replayed, items, bool(result.get("results_truncated")), listed, deleted)
 
 
 def _checked(idempotency_key: str) -> str:
@@ -825,6 +873,16 @@ class Txn(_Operations):
     def get(self, key: Data) -> Txn:
         """Reads a key, after the operations before this one."""
         return self._do("get", key, None, {})
+
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100, keys_only: bool = False) -> Txn:
+        """Reads the first keys of a range (see if_count), up to 1,000. It cannot follow an operation that writes in the range."""
+        bounds = _bounds(self._client._prefix, prefix, start, end)
+        return self._append(_Op("list", None, None, {**bounds, "limit": limit, "keys_only": keys_only}))
+
+    def delete_range(self, prefix: Data, *, start: Data = "", end: Data = "", limit: Optional[int] = None) -> Txn:
+        """Deletes the first keys of a range, as list finds them, or all. Without limit, more than 1,000 fail the transaction."""
+        bounds = _bounds(self._client._prefix, prefix, start, end)
+        return self._append(_Op("delete", None, None, bounds if limit is None else {**bounds, "limit": limit}))
 
     def otherwise(self) -> Txn:
         """The operations that follow take place if a condition does not hold. commit then succeeds in both cases."""
@@ -847,6 +905,7 @@ class Tx(_Operations):
         super().__init__(client)
         self._deadline = deadline
         self._read: Dict[bytes, Optional[Item]] = {}
+        self._listed = Txn(client)  # has the conditions that list adds
 
     def get(self, key: Data) -> Optional[Item]:
         """Returns a key as this transaction has left it (with version 0) or read it, or as it is now; None if it is absent."""
@@ -859,6 +918,37 @@ class Tx(_Operations):
         if raw not in self._read:
             self._read[raw] = self._client.get(raw, timeout=self._left())
         return self._read[raw]
+
+    def list(self, prefix: Data, *, start: Data = "", end: Data = "", limit: int = 100) -> List[Item]:
+        """Returns the first keys of a range (see if_count), up to 1,000, with the writes of this transaction (with version 0).
+
+        The transaction runs again if a key in the range changes, disappears or appears before the commit. If limit keys are
+        returned, keys after the last one do not matter. Each key takes one of the commit's 1,024 conditions and operations.
+        """
+        head, low, high = _bytes(prefix, "prefix"), _bytes(start, "start"), _bytes(end, "end")
+        if not re.match(rb"[^{]*\{[^}]+\}", self._client._prefix + head):
+            raise InvalidRequestError(f"{_quoted('list', prefix)}: the prefix of a range must contain a complete {{tag}}")
+        if not 1 <= limit <= 1000:
+            raise InvalidRequestError(f"{_quoted('list', prefix)}: the limit of a range must be from 1 to 1,000")
+        written = {  # the last write of each key
+            op.key: op for op in self._then
+            if op.key and op.kind != "touch" and op.key.startswith(head) and low <= op.key and (not high or op.key < high)
+        }
+        deleted = {key for key, op in written.items() if op.kind == "delete"}
+        page = self._client.list(head, start=low, end=high, limit=limit + len(deleted), timeout=self._left())
+        stored = {_bytes(item.key, "key"): item for item in page}
+        keys = sorted({*stored, *written} - deleted)[:limit]
+        if len(keys) == limit:
+            high = keys[-1] + b"\0"
+            stored = {key: item for key, item in stored.items() if key < high}
+        items = [self.get(key) if key in written else stored[key] for key in keys]
+        for key, item in stored.items():
+            first = self._read.setdefault(key, item)
+            if first is None or first.version != item.version:
+                self._listed.if_version(key, item.version)  # beside the condition of the first read, so the commit fails
+        # Versions are never reused, so they show that each key is unchanged, and the count then shows that there is no other.
+        self._listed.if_count(head, start=low, end=high, min=len(stored), max=len(stored))
+        return [item for item in items if item]
 
     def _left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.0)
@@ -876,18 +966,19 @@ class Tx(_Operations):
 
     def _commit(self) -> None:
         """Commits the writes if nothing has changed that was read; otherwise it raises _Stale."""
-        if not self._then and not self._if and len(self._read) <= 1:
+        if not self._then and not self._if and not self._listed._if and len(self._read) <= 1:
             return
-        own, self._if = self._if, []
+        own, self._if = self._if, self._listed._if[:]
         for key, item in self._read.items():
             self.if_version(key, item.version if item else 0)
+        reads = len(self._if)
         self._if += own
         try:
             self._run("transaction", None, self._left())
         except ConflictError as e:
             raise _Stale(str(e)) from None
         except ConditionFailedError as e:
-            if e.failed and e.failed[0].section == "if" and e.failed[0].index < len(self._read):
+            if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
                 raise _Stale(str(e)) from None
             raise
 
@@ -1463,7 +1554,10 @@ class _Call:
         error.code, error.replayed = code, answer.replayed
         if isinstance(error, ConditionFailedError):
             error.failed = [
-                Failure(f["in"], f["index"], _short(self._prefix, f), f.get("version", 0), f.get("code", ""))
+                Failure(
+                    f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
+                    f.get("code", ""), f.get("count", 0),
+                )
                 for f in failed
             ]
         return error
@@ -1478,6 +1572,9 @@ class _Call:
         place, lock, key = f"/{first['in']}/{first['index']}", _short(self._prefix, first, "lock"), _short(self._prefix, first)
         if lock:
             return f"{place}: {_quoted('lock', lock)} is not held with this token{more}"
+        if _from_json(first, "prefix") is not None:
+            subject = _quoted("the range with prefix", _short(self._prefix, first, "prefix"))
+            return f"{place}: {subject} has {'too many keys to delete' if first.get('code') else 'another number of keys'}{more}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
 
