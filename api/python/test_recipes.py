@@ -52,7 +52,7 @@ class TestRecipes(unittest.TestCase):
 
     def test_survive_kills(self) -> None:
         """All at the same time, because some wait for the locks of killed programs to end."""
-        in_threads(self.restart_node, self.queue, self.sessions, self.ratelimit, self.seats, self.leader, self.outbox)
+        in_threads(self.restart_node, self.queue, self.sessions, self.ratelimit, self.seats, self.rooms, self.leader, self.outbox)
 
     def start(self, path: str, *args: str) -> Program:
         return Program(self, path, *args)
@@ -125,6 +125,17 @@ class TestRecipes(unittest.TestCase):
         left = {name: int(amount) for name, amount in self.values("money/").items()}
         self.assertEqual(left, {name: amount - 10 * sold.count("sold to " + name) for name, amount in money.items()})
         self.assertEqual(self.kv.add("till", 0), 10 * len(sold))
+
+    def rooms(self) -> None:
+        def book(*wishes: str) -> List[bool]:
+            """Books all at once."""
+            guests = [self.start("rooms/rooms.py", "7", *wish.replace(" ", " 2027-03-01T").split()) for wish in wishes]
+            for guest in guests:
+                guest.wait()
+            return ["is booked" in guest.lines()[0] for guest in guests]
+
+        self.assertEqual(book("Ada 9:00 11:00", "Bob 10:30 12:00", "Cy 10:40 10:50", "Di 13:00 14:00").count(True), 2)
+        self.assertEqual(book("Di 13:00 14:00", "Ed 12:00 13:00", "Flo 14:00 15:00", "Gus 13:30 13:40"), [True, True, True, False])
 
     def leader(self) -> None:
         first = self.start("leader/leader.py")

@@ -324,6 +324,7 @@ var layers = []layer{
 	{pkg: "recipes/outbox", deps: []string{"api/client"}},
 	{pkg: "recipes/queue", deps: []string{"api/client"}},
 	{pkg: "recipes/ratelimit", deps: []string{"api/client"}},
+	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
 	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,7 +52,7 @@ func TestRecipes(t *testing.T) {
 
 	var all sync.WaitGroup
 	defer all.Wait()
-	for _, try := range []func(){r.queue, r.sessions, r.rateLimit, r.seats, r.leader, r.outbox} {
+	for _, try := range []func(){r.queue, r.sessions, r.rateLimit, r.seats, r.rooms, r.leader, r.outbox} {
 		all.Go(try)
 	}
 	for i := range 3 {
@@ -251,6 +252,29 @@ func (r *recipes) seats() {
 	}
 	if r.number("till") != int64(10*sold) || sold < 10 { // a customer without money may free a seat that the others have passed
 		r.t.Errorf("%d in the till for %q", r.number("till"), taken)
+	}
+}
+
+func (r *recipes) rooms() {
+	book := func(name, start, end string) bool {
+		return strings.Contains(r.finish("rooms", "7", name, "2027-03-01T"+start, "2027-03-01T"+end).out.String(), "is booked for "+name)
+	}
+	var guests sync.WaitGroup
+	var won atomic.Int32
+	for name, times := range map[string][2]string{"Ada": {"9:00", "11:00"}, "Bob": {"10:30", "12:00"}, "Cy": {"10:40", "10:50"}} {
+		guests.Go(func() {
+			if book(name, times[0], times[1]) {
+				won.Add(1)
+			}
+		})
+	}
+	guests.Wait()
+	got := []bool{
+		book("Di", "13:00", "14:00"), book("Di", "13:00", "14:00"), book("Ed", "13:00", "14:00"),
+		book("Ed", "12:00", "13:00"), book("Flo", "14:00", "15:00"), book("Gus", "08:00", "16:00"),
+	}
+	if won.Load() != 1 || !slices.Equal(got, []bool{true, true, false, true, true, false}) {
+		r.t.Errorf("%d overlapping bookings have won, then %v: %q", won.Load(), got, r.values("rooms/"))
 	}
 }
 
