@@ -57,13 +57,8 @@ const maxStale = 1024
 // Scan returns the items of a range in the order of their keys; they own their memory. next is the key to continue from, nil if
 // the range is complete. It is the next Start, or End with Reverse. After many expired keys Scan may stop with few items or none.
 func Scan(r engine.View, id ring.PartitionID, o ScanOptions) (items []Item, next []byte, err error) {
-	start := layout.AppendItemKey(nil, id, o.Start)
-	_, end := layout.BucketRange(id, layout.BucketItem)
-	if o.End != nil {
-		end = layout.AppendItemKey(nil, id, o.End)
-	}
 	s := scan{liveReader: liveReader{r: r, id: id}, o: &o}
-	if err := s.run(r, start, end); err != nil {
+	if err := s.run(r, id, s.visit); err != nil {
 		return nil, nil, err
 	}
 	if o.Reverse {
@@ -77,31 +72,38 @@ type scan struct {
 	liveReader
 	o     *ScanOptions
 	items []Item
+	count int // of the items that were found
 	size  int // of keys and values
 	stale int
 	next  []byte
 	seek  []byte // the key behind a folder, if the engine's scan has stopped to skip that
 }
 
-// run scans a range of the engine's keys, and begins again behind each folder.
-func (s *scan) run(v engine.View, start, end []byte) (err error) {
-	if n, ok := v.(engine.Narrower); ok && s.o.Folders.Delimiter != "" {
-		v = n.Narrow(start, end)
-		defer v.Close()
+// itemRange returns the engine keys of a range of items. A nil end means no bound.
+func itemRange(id ring.PartitionID, start, end []byte) engine.KeyRange {
+	if end == nil {
+		return engine.KeyRange{Start: layout.AppendItemKey(nil, id, start), End: layout.AppendPrefix(nil, id, layout.BucketItem+1)}
 	}
+	return engine.KeyRange{Start: layout.AppendItemKey(nil, id, start), End: layout.AppendItemKey(nil, id, end)}
+}
+
+// run scans the range in a partition or in the key index, and begins again behind each folder.
+func (s *scan) run(v engine.View, id ring.PartitionID, visit func(k, value []byte) (bool, error)) (err error) {
+	r := itemRange(id, s.o.Start, s.o.End)
+	start, end := r.Start, r.End
 	for {
 		if s.seek = nil; s.o.Reverse {
-			err = v.ScanReverse(start, end, s.visit)
+			err = v.ScanReverse(start, end, visit)
 		} else {
-			err = v.Scan(start, end, false, s.visit)
+			err = v.Scan(start, end, false, visit)
 		}
 		if err != nil || s.seek == nil {
 			return err
 		}
 		if s.o.Reverse {
-			end = layout.AppendItemKey(nil, s.id, s.seek)
+			end = layout.AppendItemKey(nil, id, s.seek)
 		} else {
-			start = layout.AppendItemKey(nil, s.id, s.seek)
+			start = layout.AppendItemKey(nil, id, s.seek)
 		}
 		if bytes.Compare(start, end) >= 0 {
 			return nil
@@ -110,15 +112,24 @@ func (s *scan) run(v engine.View, start, end []byte) (err error) {
 }
 
 func (s *scan) full() bool {
-	return s.o.Limit > 0 && len(s.items) >= s.o.Limit || s.o.MaxBytes > 0 && s.size >= s.o.MaxBytes || s.stale >= maxStale
+	return s.o.Limit > 0 && s.count >= s.o.Limit || s.o.MaxBytes > 0 && s.size >= s.o.MaxBytes || s.stale >= maxStale
+}
+
+// stopAt notes the first key that the scan does not read.
+func (s *scan) stopAt(key []byte) {
+	if s.next = slices.Clone(key); s.o.Reverse {
+		s.next = append(s.next, 0) // the first key after it
+	}
+}
+
+func (s *scan) add(it Item) {
+	s.items, s.count, s.size = append(s.items, it), s.count+1, s.size+len(it.Key)+len(it.Value)
 }
 
 func (s *scan) visit(k, value []byte) (bool, error) {
 	key := k[layout.PrefixBytes:]
 	if s.full() {
-		if s.next = slices.Clone(key); s.o.Reverse {
-			s.next = append(s.next, 0) // the first key after it
-		}
+		s.stopAt(key)
 		return false, nil
 	}
 	rec, err := layout.DecodeItem(value)
@@ -138,8 +149,7 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	if omit {
 		it.Omitted = int(rec.Length)
 	}
-	s.items = append(s.items, it)
-	s.size += len(it.Key) + len(it.Value)
+	s.add(it)
 	return true, err
 }
 
@@ -149,7 +159,8 @@ func (s *scan) visitFolder(folder, key []byte, rec *layout.Item) (bool, error) {
 		return true, nil
 	}
 	it, err := newItem(rec, s.r, s.id, key, true)
-	s.items, s.size, s.seek = append(s.items, it), s.size+len(key), PastFolder(folder, s.o.Reverse)
+	s.add(it)
+	s.seek = PastFolder(folder, s.o.Reverse)
 	return false, err
 }
 

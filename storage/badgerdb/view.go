@@ -55,7 +55,38 @@ func (v *view) acquire() (*levels, error) {
 
 // Scan implements engine.Reader.
 func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return v.scan(engine.KeyRange{Start: start, End: end}, false, func(it iterator, r engine.KeyRange) (bool, error) {
+	return v.scanForward(engine.KeyRange{Start: start, End: end}, keysOnly, skipDeletions(fn))
+}
+
+// ScanReverse implements engine.View.
+func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
+	return v.scanReverse(engine.KeyRange{Start: start, End: end}, false, skipDeletions(fn))
+}
+
+// ScanWithDeletions implements engine.DeletionScanner.
+func (v *view) ScanWithDeletions(r engine.KeyRange, reverse, keysOnly bool, fn visitFunc) error {
+	if reverse {
+		return v.scanReverse(r, keysOnly, fn)
+	}
+	return v.scanForward(r, keysOnly, fn)
+}
+
+var _ engine.DeletionScanner = (*view)(nil)
+
+// visitFunc is called for the keys of a scan, also for deleted ones.
+type visitFunc = func(key, value []byte, deleted bool) (more bool, err error)
+
+func skipDeletions(fn func(key, value []byte) (bool, error)) visitFunc {
+	return func(key, value []byte, deleted bool) (bool, error) {
+		if deleted {
+			return true, nil
+		}
+		return fn(key, value)
+	}
+}
+
+func (v *view) scanForward(r engine.KeyRange, keysOnly bool, fn visitFunc) error {
+	return v.scan(r, false, func(it iterator, r engine.KeyRange) (bool, error) {
 		var last []byte // the key whose visible version was found
 		for it.Seek(y.KeyWithTs(r.Start, math.MaxUint64)); it.Valid(); it.Next() {
 			key := y.ParseKey(it.Key())
@@ -74,9 +105,8 @@ func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte)
 	})
 }
 
-// ScanReverse implements engine.View.
-func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
-	return v.scan(engine.KeyRange{Start: start, End: end}, true, func(it iterator, r engine.KeyRange) (bool, error) {
+func (v *view) scanReverse(r engine.KeyRange, keysOnly bool, fn visitFunc) error {
+	return v.scan(r, true, func(it iterator, r engine.KeyRange) (bool, error) {
 		if r.End == nil {
 			it.Rewind()
 		} else {
@@ -96,7 +126,7 @@ func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, 
 			if *it.err != nil { // a newer version may be in the damaged block
 				break
 			}
-			if more, err := visit(key, visible, false, fn); err != nil || !more {
+			if more, err := visit(key, visible, keysOnly, fn); err != nil || !more {
 				return false, err
 			}
 		}
@@ -125,19 +155,19 @@ func (v *view) scan(r engine.KeyRange, reverse bool, walk func(it iterator, r en
 	return lost
 }
 
-// visit passes a version to fn, unless it is a deletion or belongs to a key of the engine itself.
-func visit(key []byte, version y.ValueStruct, keysOnly bool, fn func(key, value []byte) (bool, error)) (more bool, err error) {
-	switch {
-	case version.Meta&metaDelete != 0, len(key) < engine.MinKeyBytes, len(key) > engine.MaxKeyBytes:
+// visit passes a version to fn, unless it belongs to a key of the engine itself.
+func visit(key []byte, version y.ValueStruct, keysOnly bool, fn visitFunc) (more bool, err error) {
+	switch deleted := version.Meta&metaDelete != 0; {
+	case len(key) < engine.MinKeyBytes, len(key) > engine.MaxKeyBytes:
 		return true, nil
-	case keysOnly:
-		return fn(key, nil)
+	case deleted, keysOnly:
+		return fn(key, nil, deleted)
 	}
 	value, err := verifyChecksum(key, version.Value)
 	if err != nil {
 		return false, err
 	}
-	return fn(key, value)
+	return fn(key, value, false)
 }
 
 // Close implements engine.View.

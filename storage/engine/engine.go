@@ -47,11 +47,11 @@ type View interface {
 	Close()
 }
 
-// Narrower is a View that can prepare for many scans within one range.
-type Narrower interface {
+// DeletionScanner is a View whose scans step over deleted keys until merges have removed them.
+type DeletionScanner interface {
 	View
-	// Narrow returns a view of the same state, whose scans must stay in [start, end). It is open until it is closed itself.
-	Narrow(start, end []byte) View
+	// ScanWithDeletions is Scan or ScanReverse that also calls fn for those keys, without a value.
+	ScanWithDeletions(r KeyRange, reverse, keysOnly bool, fn func(key, value []byte, deleted bool) (bool, error)) error
 }
 
 // Batch is one atomic write. Its reads see its own writes. End it with exactly one Commit or Discard; a Discard after that does

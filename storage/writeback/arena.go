@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"encoding/binary"
+	"iter"
 )
 
 // arena is the memory of a memtable's entries. Entries are never moved or changed, and all are freed together.
@@ -87,6 +88,30 @@ func (a *arena) add(next ref, t tag, at keyNumber, key []byte, v version) ref {
 	c := a.chunks[n]
 	a.chunks[n] = appendEntry(c, next, t, at, key, v)
 	return ref(n<<offsetBits | len(c))
+}
+
+// place is a position between two entries of an arena.
+type place struct{ chunk, offset int }
+
+// end returns the place after the last entry.
+func (a *arena) end() place {
+	if n := len(a.chunks) - 1; n >= 0 {
+		return place{n, len(a.chunks[n])}
+	}
+	return place{0, chunkHead}
+}
+
+// since returns the entries that were added after a place.
+func (a *arena) since(p place) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		for ; p.chunk < len(a.chunks); p = (place{p.chunk + 1, chunkHead}) {
+			for rest := entry(a.chunks[p.chunk][p.offset:]); len(rest) > 0; rest = rest[rest.end():] {
+				if !yield(rest) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // reserve makes sure that the last chunk has room. The first chunks are small, since most batches are.

@@ -53,7 +53,8 @@ func (b *batch) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte
 		return engine.ErrClosed
 	}
 	b.shared = true
-	return b.scan(b.writes.collect(nil, start, end, newest), start, end, keysOnly, fn)
+	own := sortByKey(b.writes.collect(nil, start, end, newest))
+	return b.scan(own, scanRequest{KeyRange: engine.KeyRange{Start: start, End: end}, keysOnly: keysOnly}, fn)
 }
 
 // Set implements engine.Batch.

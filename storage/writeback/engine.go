@@ -26,7 +26,8 @@ type Engine struct {
 	inner         engine.Engine
 	maxFlushBytes int // limit of a memtable, in bytes as Batch.Size counts them; a single larger commit is allowed
 	seed          maphash.Seed
-	onFlush       func() // see NewStepped; nil: each flush has its own goroutine
+	scanOnly      engine.KeyRange // see ScanOnly
+	onFlush       func()          // see NewStepped; nil: each flush has its own goroutine
 
 	// Used only by the writer, but for batchOpen.
 	batchOpen  atomic.Bool
@@ -48,8 +49,8 @@ var _ engine.Engine = (*Engine)(nil)
 // New returns an Engine in front of inner. The caller must not write, sync or close inner any more.
 func New(inner engine.Engine) *Engine {
 	e := &Engine{
-		inner: inner, maxFlushBytes: inner.MaxBatchBytes(), seed: maphash.MakeSeed(), batchTable: newMemTable(0),
-		cache: newCache(), filter: newFilter(),
+		inner: inner, maxFlushBytes: min(inner.MaxBatchBytes(), maxMemTableBytes), seed: maphash.MakeSeed(), batchTable: newMemTable(0),
+		cache: newCache(), filter: newFilter(), scanOnly: engine.KeyRange{End: []byte{}},
 	}
 	e.current = readState{engine: e, mutable: newMemTable(0), innerView: newInnerView(inner, e.cache.generation)}
 	return e
@@ -63,6 +64,10 @@ func NewStepped(inner engine.Engine, memTableBytes int, onFlush func()) *Engine 
 	e.maxFlushBytes, e.onFlush = min(e.maxFlushBytes, memTableBytes), onFlush
 	return e
 }
+
+// ScanOnly names a range whose keys are scanned and hardly ever read by Get. They then take no room in the cache and the filter. Call it
+// before all other methods.
+func (e *Engine) ScanOnly(r engine.KeyRange) { e.scanOnly = r }
 
 // View implements engine.Engine.
 func (e *Engine) View() engine.View { return e.view(false) }
@@ -82,7 +87,9 @@ func (e *Engine) view(uncached bool) *view {
 // acquireState returns the current state. The caller must release its inner view. It must hold mu.
 func (e *Engine) acquireState() readState {
 	e.current.innerView.refs.Add(1)
-	return e.current
+	s := e.current
+	s.arenaEnd = s.mutable.arena.end()
+	return s
 }
 
 // Batch implements engine.Engine. It panics if another batch is open.
@@ -107,6 +114,9 @@ const (
 	flushMemory = 16 << 20
 	maxMemory   = 64 << 20
 )
+
+// maxMemTableBytes is the limit of Engine.maxFlushBytes. It is about 9.6 MiB.
+const maxMemTableBytes = 10_000_000
 
 // commit adds the writes of a batch to the mutable memtable, and starts a flush if that is large.
 func (e *Engine) commit(writes *memTable) error {
@@ -134,6 +144,9 @@ func (e *Engine) addToMutable(writes *memTable) {
 		t, key, v := w.tag(), w.key(), w.version()
 		v.commit = e.current.commit
 		e.current.mutable.put(t, key, v, e.newestView.Load(), v.deleted && e.knownAbsent(t, key))
+		if !v.deleted && len(e.current.gaps) > 0 {
+			e.current.gaps = e.current.gaps.split(key)
+		}
 		return nil
 	})
 }
@@ -151,6 +164,9 @@ func (e *Engine) knownAbsent(t tag, key []byte) bool {
 // getCached returns the version of a key in a generation of the inner engine, or false if neither cache nor filter knows it. The
 // caller must hold mu.
 func (e *Engine) getCached(t tag, key []byte, generation uint64) (version, bool) {
+	if e.scanOnly.Contains(key) {
+		return version{}, false
+	}
 	if e.filter.absent(t, generation) {
 		return version{deleted: true}, true
 	}
@@ -206,6 +222,9 @@ func (e *Engine) Exclusive(fn func() error) error {
 	e.filter.reset()
 	e.mu.Unlock()
 	e.endWrite(err)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.current.gaps, e.current.mutable = nil, newMemTable(0) // it was empty; readers of the old one add no gaps
 	return err
 }
 

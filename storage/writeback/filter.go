@@ -118,6 +118,10 @@ func (e *Engine) scanTags(from []byte, limit int) (tags []tag, next []byte, err 
 	defer v.Close()
 	next, more := slices.Clone(from), false
 	err = v.Scan(from, nil, true, func(key, _ []byte) (bool, error) {
+		if e.scanOnly.Contains(key) {
+			next, more = slices.Clone(e.scanOnly.End), e.scanOnly.End != nil
+			return false, nil
+		}
 		next = append(next[:0], key...)
 		if more = len(tags) == limit; !more {
 			tags = append(tags, e.tag(key))

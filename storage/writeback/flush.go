@@ -33,6 +33,7 @@ func (e *Engine) startFlush(sync bool) {
 	e.mu.Lock()
 	e.current.immutable, e.current.mutable = e.current.mutable, newMemTable(len(e.current.mutable.keys))
 	f.table = e.current.immutable
+	e.current.gaps = e.current.gaps.recent(e.cache.generation)
 	e.mu.Unlock()
 	e.flush = f
 	if e.onFlush != nil {
@@ -110,8 +111,8 @@ func (e *Engine) updateCache(m *memTable) {
 		runtime.Gosched() // lets waiting readers have the lock
 	}
 	_ = m.each(func(c entry) error {
-		if c.deleted() && c.created() {
-			return nil // it was not written
+		if c.deleted() && c.created() || e.scanOnly.Contains(c.key()) {
+			return nil // it was not written, or is not cached
 		}
 		if entries = append(entries, c); len(entries) == updatedAtOnce {
 			update()

@@ -49,6 +49,7 @@ type keyNumber uint32
 type prefixKeys struct {
 	prefix keyPrefix
 	keys   []keyNumber
+	order  *keyOrder // nil while there are few
 }
 
 // version is the result of one commit for a key.
@@ -139,12 +140,25 @@ func (m *memTable) addToPrefix(p keyPrefix, n keyNumber) {
 		m.prefixes[p] = at
 		if at < cap(m.lists) {
 			m.lists = m.lists[:at+1] // reuse its memory
-			m.lists[at] = prefixKeys{p, m.lists[at].keys[:0]}
+			m.lists[at] = prefixKeys{prefix: p, keys: m.lists[at].keys[:0]}
 		} else {
 			m.lists = append(m.lists, prefixKeys{prefix: p})
 		}
 	}
-	m.lists[at].keys = append(m.lists[at].keys, n)
+	list := &m.lists[at]
+	if list.keys = append(list.keys, n); len(list.keys) == orderedFrom {
+		list.order = new(keyOrder)
+	}
+}
+
+// onlyList returns the keys of the prefix that a range lies in. It returns the zero value if there are none, or the range has several
+// prefixes. Later writes only append to the keys, so they can be read without a lock.
+func (m *memTable) onlyList(r engine.KeyRange) prefixKeys {
+	p := prefixOf(r.Start)
+	if at, known := m.prefixes[p]; known && r.End != nil && p == lastPrefix(r.End) {
+		return m.lists[at]
+	}
+	return prefixKeys{}
 }
 
 // cost is the size of a write as engine.Batch.Size counts it.

@@ -1,9 +1,7 @@
 package writeback
 
 import (
-	"bytes"
 	"errors"
-	"sort"
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/storage/engine"
@@ -36,7 +34,9 @@ type readState struct {
 	mutable   *memTable
 	immutable *memTable // nil if no flush is running
 	innerView *innerView
-	uncached  bool // do not use the cache
+	gaps      gaps
+	arenaEnd  place // of mutable; later commits come after it
+	uncached  bool  // use neither cache nor gaps
 }
 
 func (s *readState) get(t tag, key []byte) ([]byte, error) {
@@ -94,7 +94,7 @@ func (s *readState) getFromInner(t tag, key []byte, head bool) (version, error) 
 	if head {
 		v = v.head()
 	}
-	if s.uncached || len(key) > engine.MaxKeyBytes || len(v.value) > maxCached {
+	if s.uncached || len(key) > engine.MaxKeyBytes || len(v.value) > maxCached || s.engine.scanOnly.Contains(key) {
 		return v, nil
 	}
 	e := s.engine
@@ -106,125 +106,10 @@ func (s *readState) getFromInner(t tag, key []byte, head bool) (version, error) 
 	return v, nil
 }
 
-// scan implements engine.Reader.Scan. entries are a batch's own writes in the range. The memtables have few entries in one
-// range, so scan collects all of them first.
-func (s *readState) scan(entries []entry, start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return s.scanWith(s.collect(entries, start, end), start, end, keysOnly, fn)
-}
-
-// scanWith merges sorted entries with those of the inner engine.
-func (s *readState) scanWith(entries []entry, start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	merged := mergedScan{entries: entries, keysOnly: keysOnly, fn: fn}
-	if err := s.innerView.Scan(start, end, keysOnly, merged.visitInner); err != nil || merged.ended {
-		return err
-	}
-	return merged.rest()
-}
-
-func (s *readState) collect(entries []entry, start, end []byte) []entry {
-	s.engine.mu.RLock()
-	entries = s.mutable.collect(entries, start, end, s.commit)
-	entries = s.immutable.collect(entries, start, end, s.commit)
-	s.engine.mu.RUnlock()
-	return sortByKey(entries)
-}
-
-// mergedScan merges entries from memory and from the inner engine by key. If both have a key, memory has the newer version.
-type mergedScan struct {
-	entries  []entry // ascending; those that are still to come
-	reverse  bool
-	keysOnly bool
-	fn       func(key, value []byte) (bool, error)
-	ended    bool
-}
-
-// visitInner is called for each key of the inner engine.
-func (s *mergedScan) visitInner(key, value []byte) (bool, error) {
-	for len(s.entries) > 0 {
-		order := bytes.Compare(s.first().key(), key)
-		if order == 0 {
-			return s.next()
-		}
-		if order < 0 == s.reverse {
-			break
-		}
-		if more, err := s.next(); err != nil || !more {
-			return false, err
-		}
-	}
-	return s.emit(key, value)
-}
-
-// first returns the entry that comes next in the scan's order.
-func (s *mergedScan) first() entry {
-	if s.reverse {
-		return s.entries[len(s.entries)-1]
-	}
-	return s.entries[0]
-}
-
-func (s *mergedScan) next() (bool, error) {
-	e := s.first()
-	if s.reverse {
-		s.entries = s.entries[:len(s.entries)-1]
-	} else {
-		s.entries = s.entries[1:]
-	}
-	switch {
-	case e.deleted():
-		return true, nil
-	case s.keysOnly:
-		return s.emit(e.key(), nil)
-	}
-	return s.emit(e.key(), e.value())
-}
-
-func (s *mergedScan) emit(key, value []byte) (bool, error) {
-	more, err := s.fn(key, value)
-	s.ended = !more || err != nil
-	return more, err
-}
-
-func (s *mergedScan) rest() error {
-	for len(s.entries) > 0 && !s.ended {
-		if _, err := s.next(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // view implements engine.View.
 type view struct {
 	readState
 	closed atomic.Bool
-
-	narrowed bool
-	inMemory []entry // if narrowed: the sorted entries of the memtables in its range
-}
-
-// Narrow implements engine.Narrower. It collects and sorts the entries of the memtables once, instead of for each scan.
-func (v *view) Narrow(start, end []byte) engine.View {
-	if v.closed.Load() {
-		return v
-	}
-	v.innerView.refs.Add(1)
-	return &view{readState: v.readState, narrowed: true, inMemory: v.entries(start, end)}
-}
-
-// entries returns the sorted entries of the memtables in a range. The caller must not change them.
-func (v *view) entries(start, end []byte) []entry {
-	if !v.narrowed {
-		return v.collect(nil, start, end)
-	}
-	at := func(entries []entry, key []byte) int {
-		return sort.Search(len(entries), func(i int) bool { return bytes.Compare(entries[i].key(), key) >= 0 })
-	}
-	entries := v.inMemory[at(v.inMemory, start):]
-	if end != nil {
-		entries = entries[:at(entries, end)]
-	}
-	return entries
 }
 
 // Get implements engine.Reader.
@@ -243,7 +128,7 @@ func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte)
 	if v.closed.Load() {
 		return engine.ErrClosed
 	}
-	return v.scanWith(v.entries(start, end), start, end, keysOnly, fn)
+	return v.scan(nil, scanRequest{KeyRange: engine.KeyRange{Start: start, End: end}, keysOnly: keysOnly}, fn)
 }
 
 // ScanReverse implements engine.View.
@@ -251,11 +136,7 @@ func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, 
 	if v.closed.Load() {
 		return engine.ErrClosed
 	}
-	merged := mergedScan{entries: v.entries(start, end), reverse: true, fn: fn}
-	if err := v.innerView.ScanReverse(start, end, merged.visitInner); err != nil || merged.ended {
-		return err
-	}
-	return merged.rest()
+	return v.scan(nil, scanRequest{KeyRange: engine.KeyRange{Start: start, End: end}, reverse: true}, fn)
 }
 
 // Close implements engine.View.
