@@ -76,7 +76,7 @@ func (b *Batch) Apply(p *Partition, index, term uint64, data []byte) (command.Re
 	res, err := b.add(batchEntry{p: p, index: index, term: term, data: data})
 	if err == nil && b.room() < 0 {
 		if err = engine.ErrTooLarge; alone {
-			err = p.Flush(&b.journal) // which usually needs far less than FlushCost
+			err = p.flushState(&b.journal) // which usually needs far less than FlushCost
 		}
 	}
 	switch {
@@ -189,7 +189,12 @@ func (b *Batch) Commit() error {
 		return nil
 	}
 	for _, p := range b.parts {
-		if err := p.Flush(b.journal.Batch); err != nil {
+		if err := p.flushState(b.journal.Batch); err != nil {
+			return err
+		}
+	}
+	for _, p := range b.parts { // the key index takes the room that the engine has beyond maxBatchBytes
+		if err := p.flushIndex(b.journal.Batch, b.engine.MaxBatchBytes()); err != nil {
 			return err
 		}
 	}
@@ -215,6 +220,7 @@ func (p *Partition) reload(r engine.Reader, c *checkpoint) error {
 	}
 	p.meta, p.recorder, p.expirations, p.alarms = c.meta, c.recorder, c.expirations, c.alarms
 	p.txns, p.deferred, p.unlocked, p.dirty, p.err = txnIndex{}, nil, nil, false, nil
+	p.indexChanges.Reset()
 	if err := p.load(r); err != nil {
 		return fmt.Errorf("read partition %d again: %w", p.id, err)
 	}

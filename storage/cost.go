@@ -199,7 +199,7 @@ func (p *Partition) putCost(key, value int) int {
 	return layout.ItemHeadMax + value + writes*layout.WriteCost(key)
 }
 
-// FlushCost is an upper bound of what one Partition.Flush adds to Batch.Size.
+// FlushCost is an upper bound of what one Partition.Flush adds to Batch.Size, without the key index.
 const FlushCost = layout.MaxConfBytes + command.MaxKeyBytes + 256 + engine.WriteOverhead + maxDirty*incarnationCost
 
 // cost is an upper bound of what committing either branch adds to a batch, for a record with a body of this length. It does not

@@ -39,6 +39,9 @@ func (p *Partition) replace(b engine.Batch, key []byte, old, rec *layout.Item) e
 
 	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
 	p.buf.value = layout.AppendItem(p.buf.value[:0], rec)
+	if !old.Exists() {
+		p.indexChanges.Created(p.buf.key)
+	}
 	return b.Set(p.buf.key, p.buf.value)
 }
 
@@ -127,6 +130,7 @@ func (p *Partition) deleteItem(b engine.Batch, key []byte, rec *layout.Item) err
 		p.meta.Longest = 0
 	}
 	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
+	p.indexChanges.Removed(p.buf.key)
 	return b.Delete(p.buf.key)
 }
 

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/ringkv/ringkv/ring"
@@ -44,7 +45,8 @@ type Partition struct {
 	ring     *ring.Ring // the one that the last prepare was checked against
 	recorder change.Recorder
 
-	checkpoint checkpoint // set while a Batch has entries of the partition
+	indexChanges layout.IndexChanges // since the last Flush
+	checkpoint   checkpoint          // set while a Batch has entries of the partition
 
 	// Reused memory.
 	buf         scratch
@@ -202,8 +204,23 @@ func (p *Partition) SetConf(index, term uint64, conf []byte) error {
 	return nil
 }
 
-// Flush writes changed bookkeeping to b. Call it once for each partition and batch, before Commit.
+// Flush writes changed bookkeeping and the changes of the node's key index to b. Call it once for each partition and batch, before Commit.
 func (p *Partition) Flush(b engine.Batch) error {
+	if err := p.flushState(b); err != nil {
+		return err
+	}
+	return p.flushIndex(b, math.MaxInt)
+}
+
+func (p *Partition) flushIndex(b engine.Batch, limit int) error {
+	if err := p.indexChanges.Flush(b, limit); err != nil {
+		p.err = fmt.Errorf("index the keys of partition %d: %w", p.id, err)
+	}
+	return p.err
+}
+
+// flushState is the part of Flush that all replicas do alike.
+func (p *Partition) flushState(b engine.Batch) error {
 	if p.err != nil {
 		return p.err
 	}

@@ -18,14 +18,14 @@ type Findings struct {
 	Keys       uint64
 	Entries    int     // in the raft log
 	Node       []error // damage with which the node does not start, or must not vote: it has to be replaced
-	Replicas   []error // damage that a running node finds, and repairs from the other nodes
+	Replicas   []error // damage that a running node finds, and repairs from the other nodes or, in the key index, by itself
 }
 
 // Damaged reports whether anything is damaged.
 func (f *Findings) Damaged() bool { return len(f.Node)+len(f.Replicas) > 0 }
 
 // Check verifies what Open has not verified yet: that all records decode, that the contents of each partition agree with its
-// bookkeeping, and that the raft log continues each partition. It changes the node's state machines.
+// bookkeeping and the key index, and that the raft log continues each partition. It changes the node's state machines.
 func Check(ctx context.Context, n *Node) (*Findings, error) {
 	f := &Findings{}
 	for _, err := range []error{n.IdentityDamage, n.LogDamage} {
@@ -35,6 +35,9 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 	}
 	if n.tableDamage != nil {
 		f.Replicas = append(f.Replicas, n.tableDamage)
+	}
+	if err := f.checkIndex(ctx, n); err != nil {
+		return f, err
 	}
 	ids, err := n.partitions()
 	if err != nil {
@@ -55,6 +58,23 @@ func (f *Findings) note(list *[]error, err error) error {
 	}
 	*list = append(*list, err)
 	return nil
+}
+
+// checkIndex compares the key index with the items. It leaves items that cannot be read to checkPartition.
+func (f *Findings) checkIndex(ctx context.Context, n *Node) (err error) {
+	view := n.Engine.View()
+	defer view.Close()
+	var from []byte
+	for more := true; more && ctx.Err() == nil; more = from != nil {
+		from, err = storage.VerifyIndex(view, from)
+	}
+	switch {
+	case errors.Is(err, storage.ErrBadIndex):
+		f.Replicas = append(f.Replicas, err)
+	case err != nil && !errors.Is(err, engine.ErrCorrupt):
+		return err
+	}
+	return context.Cause(ctx)
 }
 
 func (f *Findings) checkPartition(ctx context.Context, n *Node, p ring.PartitionID) error {

@@ -1,9 +1,10 @@
 // Package scrub finds damaged replicas on the disk of a node, and has them restored from other nodes.
 //
 // Every read verifies what it uses, and reports damage here. Besides, a pass reads all tables from the disk and verifies all
-// partitions, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys that it has
-// lost. Every replica with such keys is marked, and restored from the leader of its group. If there is no healthy copy, the replica is
-// kept, the log says what to do, and Stats.Damaged stays above 0. The raft log is not scrubbed: it is checked at every start and read.
+// partitions and the key index, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys
+// that it has lost. Every replica with such keys is marked, and restored from the leader of its group. If there is no healthy copy, the
+// replica is kept, the log says what to do, and Stats.Damaged stays above 0. A damaged index is built again from the node's own items.
+// The raft log is not scrubbed: it is checked at every start and read.
 package scrub
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Compact and Replicas are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Compact, RebuildIndex and Replicas are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	DataDir  string        // named in log messages
@@ -34,6 +35,8 @@ type Config struct {
 	Restore func(ctx context.Context, p ring.PartitionID) error
 	// Compact has the engine rewrite all tables after a repair. Tables that are a Salvager do not need it.
 	Compact func()
+	// RebuildIndex has the key index discarded and built again. It must not block. Without it the index is not checked.
+	RebuildIndex func()
 
 	Logger *slog.Logger
 }
@@ -222,6 +225,7 @@ func (s *Scrubber) pass(ctx context.Context, limit *rateLimiter) {
 		s.update(func() { s.tables = err != nil })
 	}
 	s.findDamaged(ctx, limit, s.Report)
+	s.checkIndex(ctx, limit)
 	if ctx.Err() == nil {
 		s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
 	}
@@ -282,4 +286,19 @@ func (s *Scrubber) verify(p ring.PartitionID, limit *rateLimiter) error {
 		return err
 	}
 	return storage.Verify(limitedReader{v, limit}, p)
+}
+
+// checkIndex compares the key index with the items. It gives up at items that cannot be read: their replica is repaired first.
+func (s *Scrubber) checkIndex(ctx context.Context, limit *rateLimiter) {
+	var from []byte
+	for more := s.cfg.RebuildIndex != nil; more && ctx.Err() == nil; more = from != nil {
+		var err error
+		v := s.cfg.Engine.UncachedView()
+		from, err = storage.VerifyIndex(limitedReader{v, limit}, from)
+		v.Close()
+		if errors.Is(err, storage.ErrBadIndex) {
+			s.cfg.Logger.Error("the key index is damaged; building it again", "err", err)
+			s.cfg.RebuildIndex()
+		}
+	}
 }

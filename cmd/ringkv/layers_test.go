@@ -47,7 +47,7 @@ var layers = []layer{
 			"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 			"storage/change", "storage/lease",
 		},
-		tests: []string{"storage/snapshot", "storage/memdb", "storage/badgerdb"},
+		tests: []string{"storage/snapshot", "storage/memdb", "storage/badgerdb", "storage/writeback"},
 	},
 	{pkg: "storage/enginetest", deps: []string{"storage/engine"}},
 	{pkg: "storage/memdb", deps: []string{"storage/engine"}, tests: []string{"storage/enginetest"}},
@@ -66,7 +66,7 @@ var layers = []layer{
 	{
 		pkg:   "storage/writeback",
 		deps:  []string{"storage/engine"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/memdb", "storage/badgerdb"},
+		tests: []string{"ring", "storage/command", "storage/layout", "storage", "storage/enginetest", "storage/memdb", "storage/badgerdb"},
 	},
 	{
 		pkg:   "storage/changelog",

@@ -28,4 +28,5 @@ const (
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 	LeaderBalance     Level = 6 // leaders leave sick and busy nodes
 	Ranges            Level = 7 // count, list and delete over ranges in transactions
+	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
 )

@@ -21,8 +21,9 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// maxBatchBytes holds 8 MiB of values with their keys. Leaders of the first release accept log entries that need so much.
-const maxBatchBytes = 64<<20*15/100 - 4096
+// maxBatchBytes holds 8 MiB of values with their keys. Leaders of the first release accept log entries that need so much. It holds
+// as much again for the key index.
+const maxBatchBytes = 2 * (64<<20*15/100 - 4096)
 
 // lockName is the file that Open locks.
 const lockName = "IN-USE"

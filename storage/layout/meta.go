@@ -98,9 +98,12 @@ func ReadMeta(r engine.Reader, id ring.PartitionID) (Meta, error) {
 func Partitions(r engine.Reader) ([]ring.PartitionID, error) {
 	var ids []ring.PartitionID
 	for next, more := ring.PartitionID(0), true; more; {
-		more = false
-		start := AppendPrefix(nil, next, BucketMeta)[:2]
-		err := r.Scan(start, nil, true, func(k, _ []byte) (bool, error) {
+		start, end := AppendPrefix(nil, next, BucketMeta)[:2], AppendPrefix(nil, IndexPartition, BucketMeta)[:2]
+		if next >= IndexPartition { // the key index is no partition, and its damage must not fail the search
+			start, end = AppendPrefix(nil, ring.MetaPartition, BucketMeta), nil
+		}
+		next, more = IndexPartition, end != nil
+		err := r.Scan(start, end, true, func(k, _ []byte) (bool, error) {
 			if len(k) < PrefixBytes {
 				return false, engine.Corruptf("engine key of %d bytes", len(k))
 			}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/ringkv/ringkv/ring"
@@ -11,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// stepBytes limits what one Step writes, so that it does not delay the worker that calls it.
+// stepBytes limits what one Step writes, so that it does not delay the worker that calls it. The key index adds at most as much.
 const stepBytes = 128 << 10
 
 // installState is the state of an Installer or Dropper. The diagram is in storage/DESIGN.md.
@@ -52,7 +53,7 @@ func NewInstaller(e engine.Engine, id ring.PartitionID, src io.Reader, file stri
 	if err != nil {
 		return nil, fmt.Errorf("install partition %d: %w", id, err)
 	}
-	if s.id != id {
+	if s.id != id || id == layout.IndexPartition {
 		return nil, fmt.Errorf("install partition %d: %w", id, engine.Corruptf("snapshot of partition %d", s.id))
 	}
 	return &Installer{engine: e, id: id, src: s, file: file, clearer: newClearer(id)}, nil
@@ -88,19 +89,21 @@ func (in *Installer) advance(b engine.Batch) (installState, error) {
 }
 
 func (in *Installer) write(b engine.Batch) (installState, error) {
+	var index layout.IndexChanges
 	for b.Size() < stepBytes {
 		c, more, err := in.src.next()
 		if err != nil {
 			return stateFailed, err
 		}
 		if !more {
-			return stateDone, in.finish(b)
+			return stateDone, errors.Join(in.finish(b), index.Flush(b, math.MaxInt))
 		}
 		if err := b.Set(c.key, c.value); err != nil {
 			return stateFailed, err
 		}
+		index.Created(c.key)
 	}
-	return stateWrite, nil
+	return stateWrite, index.Flush(b, math.MaxInt)
 }
 
 func (in *Installer) finish(b engine.Batch) error {
@@ -191,10 +194,15 @@ func (c *clearer) clear(b engine.Batch) (cleared bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	var index layout.IndexChanges
 	for _, k := range keys {
 		if err := b.Delete(k); err != nil {
 			return false, err
 		}
+		index.Removed(k)
+	}
+	if err := index.Flush(b, math.MaxInt); err != nil {
+		return false, err
 	}
 	if size < stepBytes {
 		return true, nil

@@ -1,0 +1,118 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// A step of BuildIndex writes about indexStepBytes, as Batch.Size counts them: 200 short keys. A seek counts as indexSeekBytes.
+const (
+	indexStepBytes = 32 << 10
+	indexSeekBytes = 1 << 10
+)
+
+// IndexComplete reports whether r has a complete key index.
+func IndexComplete(r engine.Reader) bool {
+	state, err := layout.ReadIndexState(r)
+	return err == nil && state.Phase == layout.IndexComplete
+}
+
+// CreateIndex gives an empty engine a complete key index. The cluster must be at feature.KeyIndex, as for the next two functions.
+// Each of them commits one batch, so no other may be open.
+func CreateIndex(e engine.Engine) error { return setIndexPhase(e, layout.IndexComplete) }
+
+// DiscardIndex makes the key index incomplete. BuildIndex then starts again, and first deletes all entries.
+func DiscardIndex(e engine.Engine) error { return setIndexPhase(e, layout.IndexClearing) }
+
+func setIndexPhase(e engine.Engine, phase layout.IndexPhase) error {
+	b := e.Batch()
+	defer b.Discard()
+	err := layout.SetIndexState(b, layout.IndexState{Phase: phase})
+	if err == nil {
+		err = b.Commit()
+	}
+	if err != nil {
+		return fmt.Errorf("set the key index to %v: %w", phase, err)
+	}
+	return nil
+}
+
+// BuildIndex takes one short step towards a complete key index, and reports whether it is complete. The engine has all of its progress,
+// so any writes and crashes may come between two steps. After ErrCorrupt nothing has changed: repeat the step when the damage is repaired.
+func BuildIndex(e engine.Engine) (complete bool, err error) {
+	b := e.Batch()
+	defer b.Discard()
+	state, err := layout.ReadIndexState(b)
+	switch {
+	case errors.Is(err, engine.ErrCorrupt):
+		state, err = layout.IndexState{}, nil
+	case err != nil:
+	case state.Phase == layout.IndexClearing:
+		state, err = clearIndex(b, state.Next)
+	case state.Phase == layout.IndexFilling:
+		state, err = fillIndex(b, state.Next)
+	default:
+		return true, nil
+	}
+	if err == nil {
+		err = layout.SetIndexState(b, state)
+	}
+	if err == nil {
+		err = b.Commit()
+	}
+	if err != nil {
+		return false, fmt.Errorf("build the key index: %w", err)
+	}
+	return state.Phase == layout.IndexComplete, nil
+}
+
+// clearIndex deletes some entries from an engine key on, and returns the next state.
+func clearIndex(b engine.Batch, from []byte) (layout.IndexState, error) {
+	entries := layout.IndexEntries()
+	if len(from) > 0 {
+		entries.Start = from
+	}
+	next := layout.IndexState{Phase: layout.IndexFilling}
+	err := b.Scan(entries.Start, entries.End, true, func(k, _ []byte) (bool, error) {
+		if b.Size() >= indexStepBytes {
+			next = layout.IndexState{Phase: layout.IndexClearing, Next: slices.Clone(k)}
+			return false, nil
+		}
+		return true, b.Delete(k)
+	})
+	return next, err
+}
+
+// fillIndex writes the entries of some items from an engine key on, and returns the next state. It includes the items of partitions
+// that are being installed or dropped: whatever deletes an item deletes its entry.
+func fillIndex(b engine.Batch, from []byte) (layout.IndexState, error) {
+	if len(from) == 0 {
+		from = layout.AppendPrefix(nil, 0, layout.BucketItem)
+	}
+	end := layout.PartitionRange(layout.IndexPartition).Start
+	var entry []byte
+	for seeks := 0; b.Size()+seeks*indexSeekBytes < indexStepBytes; seeks++ {
+		var next []byte
+		err := b.Scan(from, end, true, func(k, _ []byte) (bool, error) {
+			if len(k) < layout.PrefixBytes {
+				return false, engine.Corruptf("engine key of %d bytes", len(k))
+			}
+			if at := layout.NextItems(k); !bytes.Equal(at, k) || b.Size() >= indexStepBytes {
+				next = slices.Clone(at)
+				return false, nil
+			}
+			entry = layout.AppendIndexKey(entry[:0], k)
+			return true, b.Set(entry, layout.IndexValue(k))
+		})
+		if err != nil || next == nil {
+			return layout.IndexState{Phase: layout.IndexComplete}, err
+		}
+		from = next
+	}
+	return layout.IndexState{Phase: layout.IndexFilling, Next: from}, nil
+}

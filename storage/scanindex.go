@@ -1,0 +1,97 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// ErrNoIndex is returned when a view has no complete key index, or a scan of it meets damage. The caller then scans each partition,
+// which also tells whether a replica is damaged, and which.
+var ErrNoIndex = errors.New("storage: no usable key index")
+
+// defaultMaxEntries takes a millisecond or two to skip.
+const defaultMaxEntries = 16 << 10
+
+// IndexScanOptions are the options of ScanIndex.
+type IndexScanOptions struct {
+	ScanOptions
+	// Partitions selects the partitions whose keys are returned. It is called for each entry.
+	Partitions func(ring.PartitionID) bool
+	// MaxEntries ends the scan after so many entries, selected or not. 0 means 16,384.
+	MaxEntries int
+}
+
+// IndexedItem is an item with its partition.
+type IndexedItem struct {
+	Item
+	Partition ring.PartitionID
+}
+
+// ScanIndex is Scan over several partitions at once. Its cost depends on the keys in the range, not on the number of partitions. It may
+// stop with few items or none. The metadata partition is not indexed.
+//
+// A partition that is being installed or dropped shows some of its keys. The caller must rule that out, as Progress describes.
+func ScanIndex(v engine.View, o IndexScanOptions) (items []IndexedItem, next []byte, err error) {
+	if !IndexComplete(v) {
+		return nil, nil, ErrNoIndex
+	}
+	s := indexScan{scan: scan{liveReader: liveReader{r: v}, o: &o.ScanOptions}, selected: o.Partitions}
+	s.left = cmp.Or(o.MaxEntries, defaultMaxEntries)
+	if err = s.run(v, layout.IndexPartition, s.visitEntry); errors.Is(err, engine.ErrCorrupt) {
+		err = fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if o.Reverse {
+		slices.Reverse(s.found)
+	}
+	return slices.Clip(s.found), s.next, nil
+}
+
+// indexScan is a running ScanIndex. It passes the items of the entries to a scan, and sets the scan's partition for each.
+type indexScan struct {
+	scan
+	selected   func(ring.PartitionID) bool
+	left       int // entries
+	found      []IndexedItem
+	thresholds map[ring.PartitionID]*layout.ExpiryThreshold // those that were read
+	itemKey    []byte                                       // reused
+}
+
+func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
+	key := k[layout.PrefixBytes:]
+	if s.left <= 0 || s.full() {
+		s.stopAt(key)
+		return false, nil
+	}
+	s.left--
+	id, err := layout.DecodeIndexEntry(value)
+	if err != nil || !s.selected(id) {
+		return true, err
+	}
+	s.itemKey = layout.AppendItemKey(s.itemKey[:0], id, key)
+	record, err := s.r.Get(s.itemKey)
+	if err != nil {
+		return false, layout.Missing(err, id, key)
+	}
+	known := s.thresholds[id]
+	s.id, s.threshold = id, known
+	more, err := s.visit(s.itemKey, record)
+	if s.threshold != known {
+		if s.thresholds == nil {
+			s.thresholds = make(map[ring.PartitionID]*layout.ExpiryThreshold)
+		}
+		s.thresholds[id] = s.threshold
+	}
+	if len(s.items) > 0 {
+		s.found, s.items = append(s.found, IndexedItem{s.items[0], id}), s.items[:0]
+	}
+	return more, err
+}
