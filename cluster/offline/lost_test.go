@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -142,5 +143,28 @@ func TestMarkedReplicaHasLostKeys(t *testing.T) {
 	text := report.Text([]*offline.Node{n}, time.Now())
 	if len(got) != len(want) || !strings.Contains(text, "SOME KEYS of partition 1") || !strings.Contains(text, `had its keys from "k`) {
 		t.Errorf("%d keys, want %d:\n%s", len(got), len(want), text)
+	}
+}
+
+func TestDamagedIndexIsReportedAndLosesNoKey(t *testing.T) {
+	w, keys, _ := crowded(t)
+	for _, damaged := range []bool{false, true} {
+		n := w.stopped(0)
+		for !must(storage.BuildIndex(n.Engine)) {
+		}
+		salvaged(t, n) // applies the log, which must maintain the index
+		if damaged {
+			b := n.Engine.Batch()
+			if err := errors.Join(b.Delete(layout.AppendItemKey(nil, layout.IndexPartition, []byte(keys[50]))), b.Commit()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f := must(offline.Check(t.Context(), n))
+		if len(f.Node) != 0 || f.Damaged() != damaged || damaged && !errors.Is(f.Replicas[0], storage.ErrBadIndex) {
+			t.Errorf("damaged %t: %+v", damaged, f)
+		}
+		if report, got := salvaged(t, n); len(got) != len(keys) || len(report.Damaged) != 0 {
+			t.Errorf("damaged %t: %d of %d keys, %+v", damaged, len(got), len(keys), report.Damaged)
+		}
 	}
 }
