@@ -50,6 +50,7 @@ func (n *Node) openDisk() (err error) {
 		return inUse(err, dir)
 	}
 	n.engine = writeback.New(n.tables)
+	n.engine.ScanOnly(layout.IndexEntries())
 	if err := n.openLog(id); err != nil {
 		return inUse(err, dir)
 	}

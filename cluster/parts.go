@@ -70,6 +70,7 @@ func (n *Node) buildUpkeep() {
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger,
+		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) },
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)

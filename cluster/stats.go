@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // Stats is a node's state for operators.
@@ -139,7 +140,11 @@ func (n *Node) Stats(ctx context.Context) Stats {
 // Metrics returns all metrics of the node but those of Local and WatchStats. Append a new one here if Stats does not need it.
 func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	st := n.Stats(ctx)
-	return st.Metrics()
+	v := n.engine.View()
+	defer v.Close()
+	index, err := layout.ReadIndexState(v)
+	return append(st.Metrics(), metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
+		"1 if the node's index of keys is complete. Otherwise listings read each partition."))
 }
 
 // workerStats returns nil until the worker has answered once.

@@ -111,7 +111,7 @@ func (w *world) unsettled() error {
 	if err := errors.Join(w.txnsUnsettled(s), w.locksUnsettled(), w.checks.unsettled()); err != nil {
 		return err
 	}
-	return w.leftovers(s)
+	return errors.Join(w.leftovers(s), w.indexesUnsettled())
 }
 
 func (w *world) allGroups() []ring.PartitionID {

@@ -103,6 +103,9 @@ func (n *node) start() {
 		return
 	}
 	n.checkVotes()
+	if n.checkIndex(); n.pid%rebuildEvery == 0 {
+		n.enqueue((*worker.Worker).RebuildIndex)
+	}
 	n.sched = newScheduler(n)
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)

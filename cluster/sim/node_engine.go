@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
 	"github.com/ringkv/ringkv/storage/writeback"
 )
@@ -32,6 +33,7 @@ func (n *node) openEngine() error {
 	}
 	if !n.w.cfg.NoMemtables {
 		n.memtables.engine = writeback.NewStepped(n.engine, n.w.memtableBytes, n.flushStarted)
+		n.memtables.engine.ScanOnly(layout.IndexEntries())
 		n.engine = n.memtables.engine
 	}
 	if bugs.Engine != nil {

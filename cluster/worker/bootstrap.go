@@ -41,6 +41,11 @@ func Bootstrap(log *raftlog.Log, engine engine.Engine, s *meta.State, node ring.
 	if err := log.Raise(level); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
+	if level >= feature.KeyIndex {
+		if err := storage.CreateIndex(engine); err != nil {
+			return fmt.Errorf("bootstrap: %w", err)
+		}
+	}
 	var lb raftlog.Batch
 	values := []metaValue{{meta.Key, state}, {meta.UpgradeKey, upgrade}}
 	if err := bootstrapReplica(&lb, engine, ring.MetaPartition, node, s.MetaTarget(), values); err != nil {

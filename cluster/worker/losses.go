@@ -23,19 +23,27 @@ type Losses interface {
 
 var errLost = fmt.Errorf("%w: a damaged table has lost keys of the partition", engine.ErrCorrupt)
 
-// MarkLosses marks every replica of which the engine has lost keys, and forgets the losses of other partitions.
+// MarkLosses marks every replica of which the engine has lost keys, and forgets the losses of other partitions. If the key index
+// has lost entries, it is built again.
 func (w *Worker) MarkLosses() {
 	if w.cfg.Losses == nil || len(w.cfg.Losses.Lost()) == 0 {
 		return
 	}
 	unused := engine.KeyRange{Start: []byte{}} // by any replica that this node has ever had
-	for _, p := range w.cfg.Log.Groups() {
+	stored := append(w.cfg.Log.Groups(), layout.IndexPartition)
+	slices.Sort(stored)
+	for _, p := range stored {
 		keys := layout.PartitionRange(p)
 		unused.End = keys.Start
 		w.replicas.forgetUnused(unused)
 		unused = engine.KeyRange{Start: keys.End}
 		switch g := w.replicas.groups[p]; {
 		case !w.replicas.hasLoss(p), w.replicas.deleting(p):
+		case p == layout.IndexPartition:
+			w.cfg.Logger.Warn("a damaged table may have had a part of the key index; building it again")
+			if w.RebuildIndex(); w.err == nil { // first, or the index would count as complete without its lost entries
+				w.replicas.forgetUnused(keys)
+			}
 		case g == nil:
 			w.replicas.startDeletion(p) // the deletions of its keys may be lost
 		case !g.installing():
@@ -88,6 +96,11 @@ func (s *replicaSet) mustRestart(x *wipe, p ring.PartitionID, stepErr error) (bo
 	marked := x.steps == 1 && stepErr == nil
 	if x.steps = 0; !marked {
 		return true, s.cfg.Losses.Salvage()
+	}
+	if start, end := layout.BucketRange(p, layout.BucketItem); p != ring.MetaPartition && s.lost(engine.KeyRange{Start: start, End: end}) {
+		if err := s.discardIndex(); err != nil { // nothing would delete the entries of the lost items
+			return false, err
+		}
 	}
 	if err := s.syncEngine(); err != nil {
 		return false, err

@@ -30,6 +30,9 @@ func (w *Worker) stepMaintenance() error {
 	if err := w.replicas.stepDeletions(); err != nil {
 		return err
 	}
+	if err := w.indexer.step(); err != nil {
+		return err
+	}
 	g, err := w.replicas.stepInstalls()
 	if g != nil {
 		err = w.resume(g)

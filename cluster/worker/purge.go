@@ -49,8 +49,11 @@ func (p *purger) rate() float64 {
 
 // purgeFast reports whether purges may run as fast as possible.
 func (j *janitor) purgeFast(usage DiskUsage) bool {
-	return j.ticks-j.purger.lastRequest >= quietTicks || usage > Normal
+	return j.idle() || usage > Normal
 }
+
+// idle reports whether no client has sent a request for some time.
+func (j *janitor) idle() bool { return j.ticks-j.purger.lastRequest >= quietTicks }
 
 // noteRequest notes a client's request, here or at another leader, so that purges leave time for clients.
 func (j *janitor) noteRequest() { j.purger.lastRequest = j.ticks }

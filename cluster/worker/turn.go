@@ -11,6 +11,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.delayEnd, w.groupCommit.until = w.now, w.now // a tick ends all delays, even if the caller's clock stands still
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
+	w.indexer.tick(w.janitor.idle(), w.diskUsage)
 	for _, g := range w.replicas.sorted {
 		if g.install == nil {
 			w.elections.tickReplica(g)
@@ -89,5 +90,5 @@ func (w *Worker) Busy() bool {
 	if w.diskUsage == Full {
 		return false
 	}
-	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0
+	return w.janitor.busy(w.diskUsage) || len(w.replicas.deletions) > 0 || w.Installing() > 0 || w.indexer.steps > 0
 }

@@ -31,6 +31,7 @@ type Worker struct {
 	leaders   leaderShared
 	elections elections
 	janitor   janitor
+	indexer   indexer
 	backup    backupRestore
 
 	// A pass takes the Readys of several groups through one write of the log and one engine batch.
@@ -50,6 +51,7 @@ func Open(cfg Config, now time.Duration) (*Worker, error) {
 	w.elections = elections{moment: &w.moment, placement: &w.placement, logger: cfg.Logger,
 		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
 	w.janitor.moment = &w.moment
+	w.indexer = indexer{moment: &w.moment, disk: &w.disk}
 	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)
