@@ -17,7 +17,7 @@ func expired(t *testing.T, keys int) *testNode {
 	m.settle()
 	for i := range keys {
 		m.putTTLIn(0, fmt.Sprint(i), time.Second)
-		m.putTTLIn(1, fmt.Sprint(i), time.Second)
+		m.putTTLIn(1, fmt.Sprint(keys+i), time.Second)
 	}
 	m.passTimeWithRequests(2*time.Second, nil)
 	for p := range ring.PartitionID(2) {
