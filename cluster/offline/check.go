@@ -36,8 +36,9 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 	if n.tableDamage != nil {
 		f.Replicas = append(f.Replicas, n.tableDamage)
 	}
-	if err := f.checkIndex(ctx, n); err != nil {
-		return f, err
+	badIndex := checkIndex(ctx, n) // before an interrupted installation is repeated
+	if badIndex != nil && !errors.Is(badIndex, storage.ErrBadIndex) {
+		return f, badIndex
 	}
 	ids, err := n.partitions()
 	if err != nil {
@@ -47,6 +48,9 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 		if err := f.checkPartition(ctx, n, p); err != nil {
 			return f, err
 		}
+	}
+	if badIndex != nil && len(f.Replicas) == 0 { // otherwise it is probably a consequence
+		f.Replicas = append(f.Replicas, badIndex)
 	}
 	return f, nil
 }
@@ -61,17 +65,14 @@ func (f *Findings) note(list *[]error, err error) error {
 }
 
 // checkIndex compares the key index with the items. It leaves items that cannot be read to checkPartition.
-func (f *Findings) checkIndex(ctx context.Context, n *Node) (err error) {
+func checkIndex(ctx context.Context, n *Node) (err error) {
 	view := n.Engine.View()
 	defer view.Close()
 	var from []byte
 	for more := true; more && ctx.Err() == nil; more = from != nil {
 		from, err = storage.VerifyIndex(view, from)
 	}
-	switch {
-	case errors.Is(err, storage.ErrBadIndex):
-		f.Replicas = append(f.Replicas, err)
-	case err != nil && !errors.Is(err, engine.ErrCorrupt):
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
 	return context.Cause(ctx)

@@ -123,6 +123,9 @@ func finishUpgrade(t *testing.T, f *fleet, old string) {
 	if _, err := c.Put(t.Context(), "after", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
+	for _, p := range f.nodes {
+		f.eventually("the node has built its key index", func() bool { return metricLine(p.metrics(), "ringkv_key_index_complete") == "1" })
+	}
 	last := f.nodes[2]
 	if err := last.stop(); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+)
+
+// flipInIndex flips a bit in the entry of the key index that has a text. Its first copy in the only table is in the item's key.
+func flipInIndex(t *testing.T, dir string, text []byte) {
+	t.Helper()
+	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range tables {
+		b, err := os.ReadFile(path)
+		if err != nil || bytes.Count(b, text) < 2 {
+			continue
+		}
+		at := bytes.Index(b, text) + len(text)
+		at += bytes.Index(b[at:], text)
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteAt([]byte{b[at] ^ 4}, int64(at))
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	t.Fatal("no table has the entry")
+}
+
+// A single node has no other replica to repair anything from.
+func TestDamagedKeyIndexIsRebuilt(t *testing.T) {
+	t.Parallel()
+	const keys = 40
+	c := newTestCluster(t, 1)
+	suffix := func(i int) string { return strings.Repeat(fmt.Sprintf("<%02d>", i), 200) }
+	for i := range keys {
+		c.must("put", c.put(0, fmt.Sprintf("%02d/%s", i, suffix(i))))
+	}
+	complete := func() bool {
+		v := c.nodes[0].engine.View()
+		defer v.Close()
+		items, _, err := storage.ScanIndex(v, storage.IndexScanOptions{Partitions: func(ring.PartitionID) bool { return true }})
+		if err == nil && len(items) != keys || err != nil && !errors.Is(err, storage.ErrNoIndex) {
+			t.Fatalf("the index gives %d of %d keys, %v", len(items), keys, err)
+		}
+		return err == nil
+	}
+	damage := func() { flipInIndex(t, datadir.Engine(c.nodes[0].cfg.DataDir), []byte(suffix(keys/2))) }
+	for _, running := range []bool{true, false} {
+		c.flush(0)
+		c.must("compact", c.nodes[0].tables.Compact())
+		if !complete() {
+			t.Fatal("the index is incomplete")
+		}
+		if !running {
+			c.restartAfter(0, damage)
+		} else if damage(); complete() {
+			t.Fatal("the scan has not met the damage")
+		}
+		n := c.nodes[0]
+		c.wait("the index", complete)
+		n.scrubber.Pass(t.Context())
+		if st := n.scrubber.Stats(); st.Damaged > 0 || st.Restored > 0 || len(n.tables.Lost()) > 0 || !complete() {
+			t.Fatalf("running %t: %+v, lost %v", running, st, n.tables.Lost())
+		}
+	}
+}
