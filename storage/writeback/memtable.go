@@ -31,12 +31,21 @@ func prefixOf(key []byte) keyPrefix {
 	return keyPrefix(b[0])<<16 | keyPrefix(b[1])<<8 | keyPrefix(b[2])
 }
 
+// firstKey returns the first key that may have the prefix.
+func (p keyPrefix) firstKey() []byte {
+	key := []byte{byte(p >> 16), byte(p >> 8), byte(p)}
+	if byte(p) == 0 {
+		return key[:engine.MinKeyBytes]
+	}
+	return key
+}
+
 // lastPrefix returns the last prefix that may have keys before end.
 func lastPrefix(end []byte) keyPrefix {
 	switch {
 	case end == nil:
 		return 1<<(8*prefixBytes) - 1
-	case len(end) == prefixBytes && end[prefixBytes-1] != 0:
+	case len(end) == prefixBytes && end[prefixBytes-1] != 0, len(end) < prefixBytes && prefixOf(end) > 0:
 		return prefixOf(end) - 1 // a scan of one whole prefix
 	}
 	return prefixOf(end)
@@ -151,14 +160,34 @@ func (m *memTable) addToPrefix(p keyPrefix, n keyNumber) {
 	}
 }
 
-// onlyList returns the keys of the prefix that a range lies in. It returns the zero value if there are none, or the range has several
-// prefixes. Later writes only append to the keys, so they can be read without a lock.
-func (m *memTable) onlyList(r engine.KeyRange) prefixKeys {
-	p := prefixOf(r.Start)
-	if at, known := m.prefixes[p]; known && r.End != nil && p == lastPrefix(r.End) {
-		return m.lists[at]
+// firstList returns the keys of the first prefix of a range in the direction of a scan, the zero value if it has none. Later writes only
+// append to the keys, so they can be read without a lock. If the range has more prefixes, border is the first key of the higher of the
+// first two.
+func (m *memTable) firstList(r engine.KeyRange, reverse bool) (list prefixKeys, border []byte) {
+	from, to := prefixOf(r.Start), lastPrefix(r.End)
+	if from == to {
+		if at, known := m.prefixes[from]; known {
+			list = m.lists[at]
+		}
+		return list, nil
 	}
-	return prefixKeys{}
+	var first, second *prefixKeys
+	for i := range m.lists {
+		switch l := &m.lists[i]; {
+		case l.prefix < from || l.prefix > to:
+		case first == nil || l.prefix < first.prefix != reverse:
+			first, second = l, first
+		case second == nil || l.prefix < second.prefix != reverse:
+			second = l
+		}
+	}
+	if first != nil {
+		list = *first
+	}
+	if second != nil {
+		border = max(first.prefix, second.prefix).firstKey()
+	}
+	return list, border
 }
 
 // cost is the size of a write as engine.Batch.Size counts it.
@@ -174,19 +203,9 @@ func (m *memTable) each(fn func(e entry) error) error {
 	return nil
 }
 
-// collect appends the newest entries, up to a commit number, of the keys in [start, end). They are not sorted. m may be nil.
+// collect appends the newest entries, up to a commit number, of the keys in [start, end). They are not sorted.
 func (m *memTable) collect(entries []entry, start, end []byte, number uint64) []entry {
-	if m == nil {
-		return entries
-	}
 	from, to := prefixOf(start), lastPrefix(end)
-	if from == to {
-		at, known := m.prefixes[from]
-		if !known {
-			return entries
-		}
-		return m.collectKeys(entries, m.lists[at].keys, start, end, number)
-	}
 	for i := range m.lists {
 		if p := m.lists[i].prefix; p >= from && p <= to {
 			entries = m.collectKeys(entries, m.lists[i].keys, start, end, number)

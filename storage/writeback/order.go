@@ -52,6 +52,10 @@ func (o *keyOrder) first(dst []entry, r engine.KeyRange, reverse bool, n int) []
 		from, step = r.End, -1
 	}
 	run, at := o.position(from)
+	if reverse && from == nil {
+		run = len(o.runs) - 1
+		at = len(o.runs[run])
+	}
 	if reverse {
 		at--
 	}
@@ -76,14 +80,14 @@ func (o *keyOrder) first(dst []entry, r engine.KeyRange, reverse bool, n int) []
 func (s *readState) window(r engine.KeyRange, reverse bool, n int) (entries []entry, rest engine.KeyRange, more bool) {
 	part := r
 	for _, m := range [...]*memTable{s.mutable, s.immutable} {
-		var last []byte
-		if entries, last = s.appendFirst(entries, m, part, reverse, n); last == nil {
+		var border []byte
+		if entries, border = s.appendFirst(entries, m, part, reverse, n); border == nil {
 			continue
 		}
 		if more = true; reverse {
-			part.Start, rest = last, engine.KeyRange{Start: r.Start, End: last}
+			part.Start, rest = border, engine.KeyRange{Start: r.Start, End: border}
 		} else {
-			part.End, rest = last, engine.KeyRange{Start: last, End: r.End}
+			part.End, rest = border, engine.KeyRange{Start: border, End: r.End}
 		}
 	}
 	if more {
@@ -92,24 +96,24 @@ func (s *readState) window(r engine.KeyRange, reverse bool, n int) (entries []en
 	return sortByKey(entries), rest, more
 }
 
-// appendFirst appends the entries that s sees of the first n keys of a range in m, which may be nil. last is the n-th key. It is nil
-// if all entries of the range were appended.
-func (s *readState) appendFirst(entries []entry, m *memTable, r engine.KeyRange, reverse bool, n int) (_ []entry, last []byte) {
+// appendFirst appends the entries that s sees of a leading part of a range in m, which may be nil: of one prefix, and of about n keys at
+// most. That part ends at border, which is nil if it is the whole range.
+func (s *readState) appendFirst(entries []entry, m *memTable, r engine.KeyRange, reverse bool, n int) (_ []entry, border []byte) {
 	if m == nil {
 		return entries, nil
 	}
 	mu := &s.engine.mu
 	mu.RLock()
-	list := m.onlyList(r)
+	list, border := m.firstList(r, reverse)
 	if list.order == nil {
 		defer mu.RUnlock()
-		return m.collect(entries, r.Start, r.End, s.commit), nil
+		return m.collectKeys(entries, list.keys, r.Start, r.End, s.commit), border
 	}
 	mu.RUnlock()
 
 	keys := s.firstKeys(m, list, r, reverse, n)
 	if len(keys) == n {
-		last = keys[n-1].key()
+		border = keys[n-1].key()
 	}
 	if reverse {
 		slices.Reverse(keys) // sortByKey is fastest for ascending keys
@@ -122,7 +126,7 @@ func (s *readState) appendFirst(entries []entry, m *memTable, r engine.KeyRange,
 			entries = append(entries, m.arena.at(at))
 		}
 	}
-	return entries, last
+	return entries, border
 }
 
 // firstKeys brings the order of a list up to date, and returns its first n keys in a range. The writer does not wait for the sorting.

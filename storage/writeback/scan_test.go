@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -284,5 +285,57 @@ func TestScanOnlyKeysStayOutOfCacheAndFilter(t *testing.T) {
 	}
 	if e.filter.complete == 0 || e.filter.keys != 1 || e.cache.index.used != 0 {
 		t.Fatalf("the filter is complete since %d and has %d keys, the cache %d", e.filter.complete, e.filter.keys, e.cache.index.used)
+	}
+}
+
+// The keys are short and have bytes at the edges, so that many of them lie at the borders of prefixes.
+func TestScansOverSeveralPrefixes(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	draw := func(least, most int) []byte {
+		key := make([]byte, least+rng.IntN(most-least+1))
+		for i := range key {
+			key[i] = []byte{0, 0, 0, 1, 0xff}[rng.IntN(5)]
+		}
+		return key
+	}
+	e, want := NewStepped(memdb.New(), 1<<20, func() {}), memdb.New()
+	defer func() { must(t, e.Close()) }()
+	for step := range 600 {
+		got, model := e.Batch(), want.Batch()
+		for range 10 {
+			if key := draw(engine.MinKeyBytes, 9); rng.IntN(3) == 0 {
+				must(t, errors.Join(got.Delete(key), model.Delete(key)))
+			} else {
+				must(t, errors.Join(got.Set(key, key), model.Set(key, key)))
+			}
+		}
+		must(t, errors.Join(got.Commit(), model.Commit()))
+		if step%150 == 149 {
+			must(t, e.waitFlush())
+			e.startFlush(false)
+		}
+		in, reverse, limit := engine.KeyRange{Start: draw(0, 4), End: draw(0, 4)}, rng.IntN(2) == 0, 1+rng.IntN(1000)
+		if rng.IntN(3) == 0 {
+			in.End = nil
+		}
+		v := e.View()
+		keys, err := firstJobs(v, in, reverse, limit)
+		v.Close()
+		if wanted, _ := firstJobs(want.View(), in, reverse, limit); err != nil || !slices.Equal(keys, wanted) {
+			t.Fatalf("scan of %x, reverse %t: %d keys, %v; want %d", in, reverse, len(keys), err, len(wanted))
+		}
+	}
+}
+
+// The build of the key index scans from a key to the end of all partitions, beside any number of writes.
+func TestShortScanOfAWideRangeTakesFewEntries(t *testing.T) {
+	e := New(memdb.New())
+	defer func() { must(t, e.Close()) }()
+	commitChange(t, e, 0, 1000, true)
+	put(t, e, "other", "v")
+	v := e.view(false)
+	defer v.Close()
+	if entries, _, more := v.window(engine.KeyRange{}, false, minWindow); len(entries) > minWindow || !more {
+		t.Fatalf("the first window has %d entries", len(entries))
 	}
 }
