@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--only SYSTEM] [--cache DIR]
+# Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
+#                                [--profiles DIR] [--cache DIR]
 #
 # Compares ringkv to etcd on this machine (Linux) and prints tables in Markdown. One load generator, scripts/tools/compare,
 # measures both: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
 #
+#   goals        the loads for which ringkv has a goal, each with the wanted ratio
 #   operations   put, get and transaction; put with a million keys (default)
 #   sizes        puts and a mix with 100,000, 1 million and 10 million keys
 #   nodes        3, 5, 7 and 9 nodes, with 64 clients and with 64 for every three nodes
@@ -16,6 +18,10 @@
 # 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv. docs/performance.md explains
 # the columns.
 #
+# --rows selects rows of goals, from put,get,read16,write16,event,large,partitions,many. All but many take about 5 minutes
+# together. many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile of each ringkv
+# node for each measurement in DIR, named by the second in which the measurement began.
+#
 # The first time it builds etcd, through the Go module proxy, and keeps the binary in DIR (default: ringkv-compare in
 # $XDG_CACHE_HOME or ~/.cache). Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.
 set -euo pipefail
@@ -25,13 +31,14 @@ export LC_ALL=C
 unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
-readonly all_tables='operations sizes nodes values connections watchers'
+readonly all_tables='goals operations sizes nodes values connections watchers'
 
 rounds=2
 seconds=5
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ringkv-compare
 keys=100000,1000000,10000000
 only=''
+options=() # further flags of the load generator
 tables=()
 work=''  # the temporary directory
 child='' # the command that runs
@@ -48,7 +55,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --cache | --only) [ $# -ge 2 ] || die "$1 wants a value" ;;
+		--rounds | --seconds | --keys | --rows | --profiles | --cache | --only) [ $# -ge 2 ] || die "$1 wants a value" ;;
 		-*) die "unknown flag $1; see --help" ;;
 		*)
 			[[ " $all_tables " == *" $1 "* ]] || die "unknown table $1: want one of $all_tables"
@@ -62,6 +69,8 @@ parse_flags() {
 		--seconds) seconds=$2 ;;
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
+		--rows) options+=(-rows "$2") ;;
+		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;
 		esac
 		shift 2
@@ -138,4 +147,4 @@ fi
 await go -C scripts/tools/compare build -o "$work/compare" .
 say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, data on $(df -PT "$work" | awk 'NR == 2 { print $2 }')"
 mkdir "$work/data"
-await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${systems[@]}" "${tables[@]}"
+await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${options[@]}" "${systems[@]}" "${tables[@]}"

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -12,9 +13,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
 )
 
@@ -38,8 +41,9 @@ type node struct {
 
 // cluster is a running cluster of one system.
 type cluster struct {
-	system system
-	nodes  []*node
+	system   system
+	nodes    []*node
+	profiles string // directory for CPU profiles; "": none
 }
 
 // startCluster starts n nodes of a system with data below dir, and waits until they serve.
@@ -105,6 +109,37 @@ func (c *cluster) cpu() (total time.Duration, err error) {
 		total += u.CPU
 	}
 	return total, err
+}
+
+// profile has each node profile its CPU for d, if profiles are wanted. The function that it returns waits for the files.
+func (c *cluster) profile(ctx context.Context, d time.Duration) (wait func()) {
+	var wg sync.WaitGroup
+	if c.profiles == "" {
+		return wg.Wait
+	}
+	second := time.Since(began).Seconds()
+	for _, n := range c.nodes {
+		wg.Go(func() {
+			url := fmt.Sprintf("http://%s%s?%s=%.0f", n.addr, api.PathProfile, api.QuerySeconds, d.Seconds())
+			if err := download(ctx, url, filepath.Join(c.profiles, fmt.Sprintf("%04.0fs-%s.pprof", second, n.name))); err != nil {
+				say("no profile:", err.Error())
+			}
+		})
+	}
+	return wg.Wait
+}
+
+func download(ctx context.Context, url, file string) error {
+	resp, err := request(ctx, url)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, body, 0o600)
 }
 
 // disk returns the most disk space that a node takes, in bytes: with its logs, and for its storage engine alone.

@@ -56,6 +56,8 @@ func (etcd) open(addrs []string) (store, error) {
 	return etcdStore{c}, err
 }
 
+func (e etcd) openOwn(addrs []string) (store, error) { return e.open(addrs) }
+
 type etcdStore struct{ client *clientv3.Client }
 
 func (s etcdStore) close() { _ = s.client.Close() }
@@ -67,6 +69,15 @@ func (s etcdStore) put(ctx context.Context, key string, value []byte) error {
 
 func (s etcdStore) get(ctx context.Context, key string) error {
 	_, err := s.revision(ctx, key)
+	return err
+}
+
+func (s etcdStore) getAll(ctx context.Context, keys []string) error {
+	gets := make([]clientv3.Op, len(keys))
+	for i, key := range keys {
+		gets[i] = clientv3.OpGet(key)
+	}
+	_, err := s.client.Txn(ctx).Then(gets...).Commit()
 	return err
 }
 

@@ -200,6 +200,7 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 	}
 	client, now := process.OwnCPU(), time.Now()
 	began.Store(&now)
+	defer c.profile(ctx, l.duration)()
 	r := &result{valueBytes: l.valueBytes}
 	for time.Since(now) < l.duration {
 		if !sleep(ctx, min(time.Second, l.duration-time.Since(now))) {
@@ -224,11 +225,11 @@ type result struct {
 	restart              time.Duration // of a node; only if the table has it
 	valueBytes           int
 
-	ops, failed   int
-	err           error // the first failure
-	p50, p99, max time.Duration
-	slowestSecond int           // operations that ended in it
-	worstSecond   time.Duration // highest p99 of a second
+	ops, failed        int
+	err                error // the first failure
+	p50, p90, p99, max time.Duration
+	slowestSecond      int           // operations that ended in it
+	worstSecond        time.Duration // highest p99 of a second
 }
 
 var errNoSuccess = errors.New("no operation succeeded")
@@ -253,7 +254,7 @@ func (r *result) gather(workers []*worker) error {
 		return errors.Join(errNoSuccess, r.err)
 	}
 	r.ops, r.slowestSecond = len(all), len(all)
-	r.p50, r.p99, r.max = quantile(all, 0.5), quantile(all, 0.99), quantile(all, 1)
+	r.p50, r.p90, r.p99, r.max = quantile(all, 0.5), quantile(all, 0.9), quantile(all, 0.99), quantile(all, 1)
 	for _, s := range seconds {
 		r.slowestSecond = min(r.slowestSecond, len(s))
 		r.worstSecond = max(r.worstSecond, quantile(s, 0.99))

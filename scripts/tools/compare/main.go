@@ -22,6 +22,8 @@ type config struct {
 	rounds   int
 	duration time.Duration // of a measurement; some take a multiple
 	sizes    []int         // numbers of keys for the table of sizes
+	rows     []string      // of the table of goals
+	profiles string        // directory for CPU profiles; "": none
 }
 
 // warmup is the load's time before each measurement.
@@ -46,6 +48,9 @@ func run(ctx context.Context) error {
 	flag.IntVar(&cfg.rounds, "rounds", 2, "rounds in which each system is measured; the tables have the medians")
 	cfg.sizes = []int{100_000, 1_000_000, 10_000_000}
 	flag.Func("keys", "numbers of keys for the table of sizes, separated by commas", cfg.setSizes)
+	cfg.rows = strings.Split(goalRows, ",")
+	flag.Func("rows", "rows of the table of goals, separated by commas", cfg.setRows)
+	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
 	flag.Parse()
 	cfg.duration = time.Duration(*seconds) * time.Second
 	if *etcdPath != "" {
@@ -80,6 +85,7 @@ func (cfg *config) setSizes(list string) error {
 // measure makes the table called name.
 func (cfg *config) measure(ctx context.Context, name string) error {
 	make, found := map[string]func(context.Context, *config) (*table, error){
+		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
 	}[name]
 	if !found {
@@ -99,6 +105,9 @@ func (cfg *config) eachRound(ctx context.Context, n int, fn func(ctx context.Con
 			c, err := startCluster(ctx, s, n, cfg.dir)
 			if err != nil {
 				return err
+			}
+			if s.name() == "ringkv" {
+				c.profiles = cfg.profiles
 			}
 			if err := errors.Join(fn(ctx, c), c.stop()); err != nil {
 				return fmt.Errorf("%s: %w", s.name(), err)

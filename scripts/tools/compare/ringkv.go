@@ -49,6 +49,20 @@ func (r ringkv) layout(ctx context.Context, n int, dir string) ([]*node, error) 
 	return nodes, nil
 }
 
+// ringkvWith is ringkv with another number of partitions.
+type ringkvWith struct {
+	ringkv
+	partitions int
+}
+
+func (r ringkvWith) layout(ctx context.Context, n int, dir string) ([]*node, error) {
+	nodes, err := r.ringkv.layout(ctx, n, dir)
+	for _, n := range nodes {
+		n.command = append(n.command, "--partitions", strconv.Itoa(r.partitions))
+	}
+	return nodes, err
+}
+
 func (ringkv) settle(ctx context.Context, addrs []string) error {
 	return localcluster.AwaitPlacement(ctx, client.Config{Nodes: addrs})
 }
@@ -57,6 +71,36 @@ func (ringkv) settle(ctx context.Context, addrs []string) error {
 func (ringkv) open(addrs []string) (store, error) {
 	hash, err := ring.New(partitions)
 	return &httpStore{addrs: addrs, transport: &http.Transport{MaxIdleConnsPerHost: 1 << 16, DisableCompression: true}, ring: hash}, err
+}
+
+func (r ringkv) openOwn(addrs []string) (store, error) {
+	plain, err := r.open(addrs)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.New(client.Config{Nodes: addrs})
+	return sdkStore{plain, c}, err
+}
+
+// sdkStore sends puts and gets through the Go SDK.
+type sdkStore struct {
+	store
+	client *client.Client
+}
+
+func (s sdkStore) close() {
+	s.store.close()
+	_ = s.client.Close()
+}
+
+func (s sdkStore) put(ctx context.Context, key string, value []byte) error {
+	_, err := s.client.Put(ctx, key, value)
+	return err
+}
+
+func (s sdkStore) get(ctx context.Context, key string) error {
+	_, err := s.client.Get(ctx, key)
+	return err
 }
 
 type httpStore struct {
@@ -106,6 +150,24 @@ func (s *httpStore) get(ctx context.Context, key string) error {
 	return err
 }
 
+func (s *httpStore) getAll(ctx context.Context, keys []string) error {
+	gets := make([]api.TxnOp, len(keys))
+	for i, key := range keys {
+		gets[i] = api.TxnOp{Kind: api.OpGet, Key: []byte(key)}
+	}
+	return s.transact(ctx, &api.Txn{Then: gets})
+}
+
+// transfer moves 1 from one counter to another.
+func (s *httpStore) transfer(ctx context.Context, from, to string) error {
+	return s.transact(ctx, &api.Txn{Then: []api.TxnOp{{Kind: api.OpAdd, Key: []byte(from), By: -1}, {Kind: api.OpAdd, Key: []byte(to), By: 1}}})
+}
+
+func (s *httpStore) transact(ctx context.Context, txn *api.Txn) error {
+	_, err := s.exchange(ctx, http.MethodPost, "/v1/txn", txn.AppendJSON(nil))
+	return err
+}
+
 func (s *httpStore) swap(ctx context.Context, one, other string, value []byte) error {
 	for {
 		first, err := s.exchange(ctx, http.MethodGet, "/v1/kv/"+one, nil)
@@ -122,7 +184,7 @@ func (s *httpStore) swap(ctx context.Context, one, other string, value []byte) e
 			},
 			Then: []api.TxnOp{{Kind: api.OpPut, Key: []byte(one), Value: value}, {Kind: api.OpPut, Key: []byte(other), Value: value}},
 		}
-		_, err = s.exchange(ctx, http.MethodPost, "/v1/txn", txn.AppendJSON(nil))
+		err = s.transact(ctx, &txn)
 		if refused := (*statusError)(nil); !errors.As(err, &refused) || refused.status != http.StatusPreconditionFailed {
 			return err
 		}
@@ -144,8 +206,7 @@ func (s *httpStore) putAll(ctx context.Context, keys []string, value func() []by
 	for _, key := range keys {
 		txn.Then = append(txn.Then, api.TxnOp{Kind: api.OpPut, Key: []byte(key), Value: value()})
 	}
-	_, err := s.exchange(ctx, http.MethodPost, "/v1/txn", txn.AppendJSON(nil))
-	return err
+	return s.transact(ctx, &txn)
 }
 
 // watch reads the server-sent events of a watch.

@@ -11,6 +11,8 @@ type system interface {
 	settle(ctx context.Context, addrs []string) error
 	// open returns a store whose requests go to the nodes at addrs in turn.
 	open(addrs []string) (store, error)
+	// openOwn returns a store whose puts and gets are those of the system's own Go client.
+	openOwn(addrs []string) (store, error)
 }
 
 // store sends requests to a cluster. It is safe for concurrent use.
@@ -18,6 +20,8 @@ type store interface {
 	put(ctx context.Context, key string, value []byte) error
 	// get is a linearizable read. The key must exist.
 	get(ctx context.Context, key string) error
+	// getAll reads keys as of one moment, in one transaction.
+	getAll(ctx context.Context, keys []string) error
 	// swap reads two keys and writes both in one transaction if they are unchanged. It retries until that succeeds.
 	swap(ctx context.Context, one, other string, value []byte) error
 	// group splits keys into batches that putAll writes cheaply.

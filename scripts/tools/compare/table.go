@@ -13,6 +13,7 @@ type table struct {
 	about   string // heading of the first column
 	columns []column
 	rows    []*row // in the order of their first results
+	goals   []goal // if set, they are printed instead of the rows
 }
 
 // row is one load on one system.
@@ -47,6 +48,9 @@ func (t *table) add(what string, s system, r *result) {
 
 // print prints the medians, with the systems below each other.
 func (t *table) print(w io.Writer) error {
+	if t.goals != nil {
+		return t.printGoals(w)
+	}
 	slices.SortStableFunc(t.rows, func(a, b *row) int { return t.first(a.what) - t.first(b.what) })
 	titles := []string{t.about, ""}
 	for _, c := range t.columns {
@@ -87,6 +91,8 @@ var (
 	nodesCPU      = column{"nodes' CPU", func(r *result) float64 { return r.perOperation(r.serverCPU) }, "%.0f µs"}
 	clientCPU     = column{"client's CPU", func(r *result) float64 { return r.perOperation(r.clientCPU) }, "%.0f µs"}
 	p50           = column{"p50", func(r *result) float64 { return ms(r.p50) }, "%.1f ms"}
+	shareOfCore   = column{"of a core", func(r *result) float64 { return 100 * r.serverCPU.Seconds() / r.elapsed.Seconds() }, "%.1f %% of a core"}
+	p90           = column{"p90", func(r *result) float64 { return ms(r.p90) }, "%.1f ms"}
 	p99           = column{"p99", func(r *result) float64 { return ms(r.p99) }, "%.1f ms"}
 	longest       = column{"longest", func(r *result) float64 { return ms(r.max) }, "%.0f ms"}
 	slowestSecond = column{"slowest second", func(r *result) float64 { return float64(r.slowestSecond) }, "%.0f"}

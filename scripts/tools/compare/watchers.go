@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -18,7 +19,7 @@ func watchers(ctx context.Context, cfg *config) (*table, error) {
 	t := &table{about: "10 puts a second", columns: []column{perSecond, nodesCPU, p50, p99, longest, memory}}
 	for _, n := range []int{20, 200, 2000} {
 		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
-			r, err := watch(ctx, c, n, cfg.duration)
+			r, _, err := watch(ctx, c, n, watchRate, cfg.duration)
 			if err == nil {
 				t.add(fmt.Sprintf("%d watchers", n), c.system, r)
 			}
@@ -31,8 +32,8 @@ func watchers(ctx context.Context, cfg *config) (*table, error) {
 	return t, nil
 }
 
-// watch runs n watchers, each with a connection to one node.
-func watch(ctx context.Context, c *cluster, n int, duration time.Duration) (*result, error) {
+// watch runs n watchers, each with a connection to one node, beside rate puts a second. It measures the events and the puts.
+func watch(ctx context.Context, c *cluster, n, rate int, duration time.Duration) (events, puts *result, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
@@ -45,7 +46,7 @@ func watch(ctx context.Context, c *cluster, n int, duration time.Duration) (*res
 	for i := range workers {
 		s, err := c.system.open(c.addrs()[i%len(c.nodes) : i%len(c.nodes)+1])
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		defer s.close()
 		w := &worker{store: s}
@@ -58,18 +59,20 @@ func watch(ctx context.Context, c *cluster, n int, duration time.Duration) (*res
 		})
 	}
 	if err := waitFor(ctx, &ready); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	say(fmt.Sprintf("%d watchers are ready", n))
-	wg.Go(func() { putRegularly(ctx, cancel, workers[0].store) })
+	writer := &worker{store: workers[0].store}
+	wg.Go(func() { writer.putRegularly(ctx, cancel, rate, &began) })
 	l := load{warmup: warmup, duration: duration}
-	r, err := l.measure(ctx, c, &began)
+	events, err = l.measure(ctx, c, &began)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	cancel(nil)
 	wg.Wait()
-	return r, r.gather(workers)
+	puts = new(*events)
+	return events, puts, errors.Join(events.gather(workers), puts.gather([]*worker{writer}))
 }
 
 // waitFor waits for wg or the end of ctx.
@@ -88,8 +91,8 @@ func waitFor(ctx context.Context, wg *sync.WaitGroup) error {
 }
 
 // putRegularly writes keys whose values are the present time.
-func putRegularly(ctx context.Context, cancel context.CancelCauseFunc, s store) {
-	ticker := time.NewTicker(time.Second / watchRate)
+func (w *worker) putRegularly(ctx context.Context, cancel context.CancelCauseFunc, rate int, began *atomic.Pointer[time.Time]) {
+	ticker := time.NewTicker(time.Second / time.Duration(rate))
 	defer ticker.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -98,10 +101,11 @@ func putRegularly(ctx context.Context, cancel context.CancelCauseFunc, s store) 
 		case <-ticker.C:
 		}
 		now := strconv.AppendInt(nil, time.Now().UnixMicro(), 10)
-		if err := s.put(ctx, keyName(i), now); err != nil && ctx.Err() == nil {
-			cancel(err)
+		if err := w.store.put(ctx, keyName(i), now); err != nil {
+			cancel(err) // without effect if ctx has ended
 			return
 		}
+		w.seen(now, began.Load())
 	}
 }
 
