@@ -9,6 +9,7 @@ import (
 )
 
 // ErrUnconfirmed ends a read at a follower if the leader did not confirm it. The read must be sent to the leader.
+// It also ends a ReadAll that must be repeated for each group.
 var ErrUnconfirmed = errors.New("the leader did not confirm a read at a follower")
 
 // followedGroup is a group that another node leads.

@@ -15,6 +15,7 @@ type ledGroup struct {
 	unconfirmed []read       // reads that wait for acknowledgements, in order
 	confirmed   []read       // reads that wait for the engine, in order
 	acks        []ack
+	lagPosition int // in Tracker.lagging, from 1; 0 if it is not there
 }
 
 type read struct {

@@ -41,6 +41,7 @@ func (t *Tracker) SendRequests() {
 			t.targets = append(t.targets, p)
 		}
 	}
+	t.selectWitnesses()
 	for _, g := range t.unconfirmed {
 		t.selectVoters(g, g.Voters)
 		t.selectVoters(g, g.Outgoing)
@@ -92,6 +93,7 @@ const (
 
 // AskLast names the nodes that are asked only if the others do not suffice or do not answer in time.
 func (t *Tracker) AskLast(nodes []ring.NodeID) {
+	t.cover = nil
 	for _, p := range t.allPeers {
 		p.askLast = false
 	}
@@ -156,12 +158,16 @@ func (t *Tracker) HandleResponse(from ring.NodeID, resp *Response) {
 			t.complete(g)
 		}
 	}
+	t.completeJoint()
 }
 
 // checkClaims processes the response to the last request of a node.
 func (t *Tracker) checkClaims(p *peer, resp *Response) {
 	if p.awaiting {
 		p.timeout = min(max(minTimeout, 2*p.elapsed), maxTimeout)
+	}
+	if len(p.claims) > 0 || p.slow { // it may cover more groups now
+		t.cover = nil
 	}
 	p.awaiting, p.slow, p.unreachable = false, false, false
 	for i, c := range p.claims {
@@ -181,6 +187,7 @@ func (t *Tracker) RequestFailed(to ring.NodeID, number uint64) {
 	if p := t.peers[to]; p != nil && p.number == number {
 		p.awaiting, p.slow, p.unreachable = false, true, true
 		t.failReads(p)
+		t.completeJoint()
 	}
 }
 
@@ -192,6 +199,7 @@ func (t *Tracker) Tick() {
 		if p.awaiting && p.elapsed >= min(p.timeout, slowAfter) {
 			p.slow = true
 			t.failReads(p)
+			t.completeJoint()
 		}
 		if p.awaiting && p.elapsed >= p.timeout {
 			p.awaiting, p.timeout = false, min(2*p.timeout, maxTimeout)

@@ -70,6 +70,10 @@ type Tracker struct {
 	allPeers    []*peer // the same peers, in the order of their creation
 	targets     []*peer // reused memory of SendRequests
 	effects     Effects
+
+	joint   []jointRead
+	cover   *cover      // nil after a change of leaderships, voters or claims
+	lagging []*ledGroup // see noteLag
 }
 
 // NewTracker returns a Tracker of a node that leads no group.
@@ -100,13 +104,14 @@ func (t *Tracker) Update(s *ReplicaState) {
 	}
 	t.unfollow(s.Group)
 	if g == nil {
-		g = &ledGroup{}
+		g, t.cover = &ledGroup{}, nil
 		t.groups[s.Group] = g
 	}
 	if !slices.Equal(g.Voters, s.Voters) || !slices.Equal(g.Outgoing, s.Outgoing) {
-		g.otherVoters = otherVoters(s)
+		g.otherVoters, t.cover = otherVoters(s), nil
 	}
 	g.ReplicaState = *s
+	t.noteLag(g, !s.Serving || s.Applied < s.Commit)
 	t.complete(g)
 }
 
@@ -126,6 +131,8 @@ func (t *Tracker) dropReads(g *ledGroup) {
 		}
 	}
 	delete(t.groups, g.Group)
+	t.noteLag(g, false)
+	t.cover = nil
 	if len(g.unconfirmed) > 0 {
 		t.removeUnconfirmed(g)
 	}
@@ -162,6 +169,9 @@ func (t *Tracker) Pending() int { return t.pending }
 
 // Cancel removes reads for whose tags gone returns true. They get no result.
 func (t *Tracker) Cancel(gone func(Tag) bool) {
+	t.pending -= len(t.joint)
+	t.joint = slices.DeleteFunc(t.joint, func(q jointRead) bool { return gone(q.tag) })
+	t.pending += len(t.joint)
 	for _, p := range t.allPeers {
 		before := len(p.waiting) + len(p.asked)
 		drop := func(q followerRead) bool { return gone(q.tag) }
@@ -185,6 +195,7 @@ func (t *Tracker) Cancel(gone func(Tag) bool) {
 
 // Close fails all reads.
 func (t *Tracker) Close() {
+	t.dropJoint()
 	for _, p := range slices.Sorted(maps.Keys(t.groups)) {
 		t.dropReads(t.groups[p])
 	}
