@@ -47,13 +47,15 @@ type Executor struct {
 	load    load
 	samples sampler
 
+	separateReaders chan struct{} // see maxSeparateReaders
+
 	started  atomic.Bool
 	requests sync.Pool // of *request
 }
 
 // New returns an Executor that refuses requests with ErrNotMember until Start.
 func New(c Config) *Executor {
-	e := &Executor{loop: newLoop(c.Tick, c.StartTime)}
+	e := &Executor{loop: newLoop(c.Tick, c.StartTime), separateReaders: make(chan struct{}, maxSeparateReaders)}
 	e.loop.queueBytes = cmp.Or(c.QueueBytes, defaultQueueBytes)
 	e.reads = newReads(c.Router, e.loop)
 	e.samples.now = e.loop.now

@@ -29,8 +29,9 @@ type reads struct {
 	mu       sync.Mutex // guards what follows
 	index    *readindex.Tracker
 	replicas map[ring.PartitionID]replicaState
-	asking   bool // a goroutine is about to send the questions of all new reads
-	ticking  bool // run ticks
+	led      *ledSet // nil after a leadership has begun or ended
+	asking   bool    // a goroutine is about to send the questions of all new reads
+	ticking  bool    // run ticks
 	closed   bool
 
 	termsMu sync.Mutex // guards terms
@@ -42,6 +43,7 @@ type replicaState struct {
 	clock    worker.Clock // only of a leader
 	locks    *locktable.Filter
 	progress *storage.Progress
+	term     uint64
 	leading  bool
 	damaged  bool
 	refusal  error // why it answers no linearizable read
@@ -76,7 +78,10 @@ func (r *reads) ReplicasChanged(changed []worker.ReplicaState) {
 	r.change(func() {
 		for i := range changed {
 			s := &changed[i]
-			r.replicas[s.Group] = replicaState{s.Clock, s.Locks, s.Progress, s.Leading, s.Damaged, s.Refusal}
+			old, now := r.replicas[s.Group], replicaState{s.Clock, s.Locks, s.Progress, s.Term, s.Leading, s.Damaged, s.Refusal}
+			if r.replicas[s.Group] = now; old.led(s.Group) != now.led(s.Group) {
+				r.led = nil
+			}
 			r.index.Update(&s.ReplicaState)
 		}
 	})
@@ -90,6 +95,7 @@ func (r *reads) ReplicaRemoved(p ring.PartitionID) {
 	r.change(func() {
 		r.index.Remove(p)
 		delete(r.replicas, p)
+		r.led = nil
 	})
 }
 
@@ -113,7 +119,7 @@ func (r *reads) take() readindex.Effects {
 		if r.closed {
 			q.Op.Err = router.ErrClosed
 		}
-		if q.replica = r.replicas[q.Op.Group]; q.Op.Err == nil {
+		if q.replica = r.replicas[q.Op.Group]; q.Op.Err == nil && !q.joint {
 			q.Op.Err = q.replica.refusal // a halted replica publishes no locks
 		}
 	}
@@ -216,30 +222,50 @@ func (e *Executor) Damaged(p ring.PartitionID) bool {
 }
 
 // begin confirms the leadership for q, a read, and then ends it or submits it to the worker. After an error q is not executed.
-func (r *reads) begin(q *request) error {
+func (r *reads) begin(q *request) error { return r.start(func() error { return r.read(q) }) }
+
+// read adds q to the index. The caller must hold mu.
+func (r *reads) read(q *request) error {
 	p := q.Op.Group
 	if p != ring.MetaPartition { // which the nodes read periodically
 		r.used.Store(true)
 	}
-	r.mu.Lock()
 	switch refusal := r.replicas[p].refusal; {
 	case refusal != nil && (q.follower || r.replicas[p].leading):
-		r.mu.Unlock()
 		return refusal
-	case r.closed:
-		r.mu.Unlock()
-		return router.ErrClosed
-	case r.index.Pending() >= maxWaitingOps:
-		r.mu.Unlock()
-		return router.ErrOverloaded
 	case q.follower && !r.beginAsFollower(p, q):
 		r.startTicking() // a leader that was silent is asked again after some ticks
-		r.mu.Unlock()
 		return readindex.ErrUnconfirmed
 	case !q.follower && !r.index.Read(p, q):
+		return r.refusal(p)
+	}
+	return nil
+}
+
+// refusal returns the error of a read of p, which this node does not lead or cannot read. The caller must hold mu.
+func (r *reads) refusal(p ring.PartitionID) error {
+	if s := r.replicas[p]; s.leading && s.refusal != nil {
+		return s.refusal
+	}
+	// If the router names this node, the worker is about to publish that it leads. The caller then tries again.
+	return &replica.NotLeaderError{Partition: p, Leader: replica.MakeID(r.router.Leader(p), 0)}
+}
+
+// start calls add with mu held, and sends the questions for the reads that it has added to the index. After an error it has added none.
+func (r *reads) start(add func() error) error {
+	r.mu.Lock()
+	var err error
+	switch {
+	case r.closed:
+		err = router.ErrClosed
+	case r.index.Pending() >= maxWaitingOps:
+		err = router.ErrOverloaded
+	default:
+		err = add()
+	}
+	if err != nil {
 		r.mu.Unlock()
-		// If the router names this node, the worker is about to publish that it leads. The caller then tries again.
-		return &replica.NotLeaderError{Partition: p, Leader: replica.MakeID(r.router.Leader(p), 0)}
+		return err
 	}
 	r.startTicking()
 	ask := !r.asking

@@ -23,6 +23,7 @@ type request struct {
 
 	confirmOnly bool // a read that ends once the leadership is confirmed, without the worker
 	follower    bool // a read of a group that another node leads
+	joint       bool // a read of all groups that this node leads
 
 	// The following is valid once the leadership is confirmed.
 
@@ -68,7 +69,7 @@ func (e *Executor) newRequest(p ring.PartitionID, kind worker.Kind) *request {
 
 func (e *Executor) release(r *request) {
 	r.Op = worker.Op{Done: r.Op.Done}
-	r.done, r.key[0], r.confirmOnly, r.follower = nil, nil, false, false
+	r.done, r.key[0], r.confirmOnly, r.follower, r.joint = nil, nil, false, false, false
 	r.replica, r.index, r.clock = replicaState{}, 0, 0
 	r.stage.Store(pending)
 	e.requests.Put(r)
@@ -76,19 +77,26 @@ func (e *Executor) release(r *request) {
 
 // run executes a request, waits, and releases it. After a success it calls take, the only place where the caller may touch r again.
 func (e *Executor) run(ctx context.Context, r *request, take func()) error {
-	err := e.begin(ctx, r)
+	if err := e.begin(ctx, r); err != nil {
+		e.release(r)
+		return err
+	}
+	return e.await(ctx, r, take)
+}
+
+// await is run for a request that has begun.
+func (e *Executor) await(ctx context.Context, r *request, take func()) error {
+	select {
+	case <-r.ended:
+	case <-ctx.Done():
+		if r.stage.CompareAndSwap(pending, abandoned) {
+			return context.Cause(ctx) // it is still in use, so it is not reused
+		}
+		<-r.ended
+	}
+	err := r.Op.Err
 	if err == nil {
-		select {
-		case <-r.ended:
-		case <-ctx.Done():
-			if r.stage.CompareAndSwap(pending, abandoned) {
-				return context.Cause(ctx) // it is still in use, so it is not reused
-			}
-			<-r.ended
-		}
-		if err = r.Op.Err; err == nil {
-			take()
-		}
+		take()
 	}
 	e.release(r)
 	return err

@@ -97,7 +97,7 @@ func (r *Router) Learn(p ring.PartitionID, node ring.NodeID, term uint64) {
 		if old != nil && (term < old.term || term == old.term && node == old.node) {
 			return
 		}
-		if e.CompareAndSwap(old, &leadership{node, term}) {
+		if r.setLeader(e, old, &leadership{node, term}) {
 			return
 		}
 	}
@@ -116,10 +116,16 @@ func (r *Router) Invalidate(p ring.PartitionID, wrong, better ring.NodeID) {
 	old := e.Load()
 	switch {
 	case old == nil:
-		e.CompareAndSwap(nil, &leadership{node: better})
+		r.setLeader(e, nil, &leadership{node: better})
 	case old.node == 0, old.node == wrong && wrong != r.self():
-		e.CompareAndSwap(old, &leadership{better, old.term})
+		r.setLeader(e, old, &leadership{better, old.term})
 	}
+}
+
+// setLeader replaces an entry if it is still old.
+func (r *Router) setLeader(e *atomic.Pointer[leadership], old, now *leadership) bool {
+	defer r.leaderChanges.Add(1)
+	return e.CompareAndSwap(old, now)
 }
 
 // ReplicaNodes are the nodes that p is placed on, the preferred leader first.

@@ -51,7 +51,11 @@ const (
 
 	NumberProbe Number = 28 // unused partition → report of package balancer, JSON; since level 6
 
-	maxNumber = NumberProbe
+	NumberAppliedIndexes Number = 29 // unused partition, partitions → an index of each, 0 if the node does not lead it; since level 7
+	NumberSnapshot       Number = 30 // a step of reading a range as of one moment → its result; since level 7
+	NumberSnapshotNotice Number = 31 // unused partition, begin or end of a pause, or end of a view → nothing; since level 7
+
+	maxNumber = NumberSnapshotNotice
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -37,6 +37,9 @@ type Router struct {
 	leaders atomic.Pointer[[]atomic.Pointer[leadership]] // by partition, the metadata group last
 	changed chan struct{}                                // holds a token when this node's leaderships must be announced
 
+	leaderChanges atomic.Uint64 // raised after each change of leaders
+	shares        atomic.Pointer[allShares]
+
 	reach       reach
 	hasMajority func(ring.PartitionID) bool // see SetMajority; nil: every partition has one
 	handlers    [maxNumber + 1]Handler

@@ -16,6 +16,7 @@ import (
 // either nobody knew of a vote about the key, or the outcome was readable.
 type Filter struct {
 	counters [filterCounters]atomic.Int32 // locks for each hash of a key
+	held     atomic.Int32                 // the sum of the counters
 	acquired atomic.Uint64                // locks ever acquired; raised after the counter
 }
 
@@ -28,6 +29,9 @@ func counterOf(key []byte) uint8 {
 
 // MayContain reports whether a transaction may hold the exclusive lock on a key.
 func (s *Filter) MayContain(key []byte) bool { return s.counters[counterOf(key)].Load() > 0 }
+
+// Empty reports whether no transaction holds a key or a range exclusively.
+func (s *Filter) Empty() bool { return s.held.Load() == 0 }
 
 // Check starts a read of several keys at one moment. free is false if a transaction may hold the exclusive lock on one of them.
 // Otherwise open a view of the engine, and then call UnchangedSince: if it returns true, none of the keys was locked when the
@@ -55,6 +59,7 @@ type filterWriter struct {
 func (s *filterWriter) acquire(space command.LockSpace, name []byte) {
 	if space == command.ItemSpace {
 		s.filter.counters[counterOf(name)].Add(1)
+		s.filter.held.Add(1)
 		s.filter.acquired.Add(1)
 	}
 }
@@ -69,6 +74,7 @@ func (s *filterWriter) acquireAll() {
 	for i := range s.filter.counters {
 		s.filter.counters[i].Add(1)
 	}
+	s.filter.held.Add(filterCounters)
 	s.filter.acquired.Add(1)
 }
 
@@ -81,6 +87,9 @@ func (s *filterWriter) releaseAll() {
 func (s *filterWriter) flush() {
 	for _, m := range s.released {
 		s.filter.counters[m].Add(-1)
+	}
+	if len(s.released) > 0 {
+		s.filter.held.Add(-int32(len(s.released)))
 	}
 	s.released = s.released[:0]
 }
