@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/history"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -32,9 +33,12 @@ func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.Partiti
 	return n.store.Write(ctx, w)
 }
 
-// List reads one page. Every partition is read as of a moment of its own between the call and the return. Errors: ErrUnavailable,
-// ErrOverloaded.
+// List reads one page. Every partition is read as of a moment of its own between the call and the return; with Snapshot all as of the
+// same. Errors: ErrUnavailable, ErrOverloaded; with Snapshot ErrNoMoment and ErrUpgradePending.
 func (n *Node) List(ctx context.Context, l List) (Page, error) { return n.lister.List(ctx, l) }
+
+// Pauses are the ranges whose writes this node delays for snapshots, for the transactions of this module.
+func (n *Node) Pauses() *rangeread.Pauses { return n.store.Pauses() }
 
 // Backup writes a backup of the keys with a prefix, of everything if that is empty, as of one moment between the call and the first
 // byte. start is called before that byte. Errors before it: ErrUnavailable, ErrOverloaded, ErrNotMember.

@@ -30,6 +30,8 @@ var (
 	ErrLockLost = keys.ErrLockLost
 	// ErrUpgradePending is returned for a request that members of an older build do not understand. Nothing was done.
 	ErrUpgradePending = keys.ErrUpgradePending
+	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
+	ErrNoMoment = keys.ErrNoMoment
 	// ErrSuperseded is returned when another request with the same idempotency key waits for a client's lock.
 	ErrSuperseded = worker.ErrSuperseded
 	// ErrDiskFull is returned for writes that need space while the leader's disk has too little. Nothing was done.

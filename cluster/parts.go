@@ -42,7 +42,7 @@ func (n *Node) buildParts() (err error) {
 	n.buildUpkeep()
 	n.buildMonitor()
 	data := keys.Config{
-		Router: n.router, Executor: n.executor, Engine: n.engine,
+		Router: n.router, Executor: n.executor, Engine: n.engine, Changes: n.changes, Level: n.peers.ClusterLevel, Context: n.ctx, Go: n.tasks.Go,
 		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
 	n.store = keys.NewStore(data)

@@ -17,6 +17,8 @@ type (
 	List = keys.List
 	// Page is the result of a List.
 	Page = keys.Page
+	// SnapshotStream keeps the moment of a listing from its first page to its last.
+	SnapshotStream = keys.SnapshotStream
 	// LockRequest asks for a client lock.
 	LockRequest = keys.LockRequest
 	// Lock is a client lock that is held.

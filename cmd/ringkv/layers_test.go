@@ -163,9 +163,11 @@ var layers = []layer{
 		},
 		tests: []string{"internal/feature", "storage/memdb", "storage/raftlog/memfs", "cluster/worker"},
 	},
+	{pkg: "cluster/internal/rangeread", deps: []string{"internal/sched", "ring", "storage/change"}},
 	{
 		pkg: "cluster/internal/keys",
 		deps: []string{
+			"internal/sched", "cluster/internal/rangeread",
 			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout",
 			"storage/change", "storage/lease", "storage", "storage/changelog", "cluster/transport", "cluster/replica", "cluster/meta",
 			"cluster/watch", "cluster/worker", "cluster/diskspace", "cluster/router", "cluster/executor",
@@ -241,7 +243,7 @@ var layers = []layer{
 			"cluster/diskspace", "cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
 			"cluster/internal/keys", "cluster/internal/backups", "cluster/history", "cluster/selfcheck", "cluster/health",
 			"cluster/monitor", "cluster/internal/balancer", "cluster/internal/local", "cluster/internal/membership",
-			"cluster/internal/upkeep",
+			"cluster/internal/upkeep", "cluster/internal/rangeread",
 		},
 		tests: []string{
 			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",

@@ -55,6 +55,7 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 			return o, err
 		}
 	}
+	s.awaitPauses(ctx, r, deadline)
 	if groups := plan.ListingParts(); groups > 0 {
 		return s.runLists(ctx, plan, groups, deadline, arrived)
 	}

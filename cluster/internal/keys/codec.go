@@ -108,25 +108,66 @@ const (
 	scanReverse // since level 2
 	scanSizes
 	scanFolders  // since level 6
+	scanEntries  // since level 7
 	allScanFlags = 1<<iota - 1
 )
 
-// append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, the
-// number of partitions, and each as a u16.
+// append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, with
+// scanEntries these, the number of partitions, and each as a u16.
 func (r *scanRequest) append(dst []byte) []byte {
 	flag := func(bit byte, set bool) byte { return bit * codec.BoolByte(set) }
 	dst = append(dst, 0, 0, flag(scanKeysOnly, r.KeysOnly)|flag(scanHasEnd, r.End != nil)|flag(scanOmit, r.omit)|
-		flag(scanReverse, r.Reverse)|flag(scanSizes, r.sizes)|flag(scanFolders, r.Delimiter != ""))
+		flag(scanReverse, r.Reverse)|flag(scanSizes, r.sizes)|flag(scanFolders, r.Delimiter != "")|flag(scanEntries, r.entries > 0))
 	dst = codec.AppendUvarints(dst, uint64(r.Limit), uint64(r.MaxBytes))
 	dst = codec.AppendBytes(codec.AppendBytes(dst, r.Start), r.End)
 	if r.Delimiter != "" {
 		dst = binary.AppendUvarint(codec.AppendBytes(dst, []byte(r.Delimiter)), uint64(r.PrefixBytes))
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(r.partitions)))
-	for _, p := range r.partitions {
+	if r.entries > 0 {
+		dst = binary.AppendUvarint(dst, uint64(r.entries))
+	}
+	return appendPartitions(dst, r.partitions)
+}
+
+// appendPartitions encodes their number, and each as a u16.
+func appendPartitions(dst []byte, partitions []ring.PartitionID) []byte {
+	dst = binary.AppendUvarint(slices.Grow(dst, 3+2*len(partitions)), uint64(len(partitions)))
+	for _, p := range partitions {
 		dst = router.AppendPartition(dst, p)
 	}
 	return dst
+}
+
+func nextPartitions(d *codec.Decoder) []ring.PartitionID {
+	b := d.Next(2 * int(d.UpTo(math.MaxUint16)))
+	if len(b) == 0 {
+		return nil
+	}
+	partitions := make([]ring.PartitionID, len(b)/2)
+	for i := range partitions {
+		partitions[i] = ring.PartitionID(binary.BigEndian.Uint16(b[2*i:]))
+	}
+	return partitions
+}
+
+func encodePartitions(p ring.PartitionID, partitions []ring.PartitionID) []byte {
+	return appendPartitions(router.AppendPartition(nil, p), partitions)
+}
+
+func decodePartitions(b []byte) ([]ring.PartitionID, error) {
+	d := codec.NewDecoder(b)
+	return decoded(&d, nextPartitions(&d))
+}
+
+// encodeIndexes encodes indexes to the end.
+func encodeIndexes(indexes []uint64) []byte { return codec.AppendUvarints(nil, indexes...) }
+
+func decodeIndexes(b []byte) (indexes []uint64, err error) {
+	d := codec.NewDecoder(b)
+	for len(d.Rest) > 0 {
+		indexes = append(indexes, d.Uvarint())
+	}
+	return decoded(&d, indexes)
 }
 
 func decodeScanRequest(b []byte) (req scanRequest, err error) {
@@ -143,9 +184,10 @@ func decodeScanRequest(b []byte) (req scanRequest, err error) {
 	if flags&scanFolders != 0 {
 		req.Delimiter, req.PrefixBytes = string(d.NonEmpty()), int(d.UpTo(command.MaxKeyBytes))
 	}
-	for n := d.UpTo(math.MaxUint16); n > 0 && d.Err == nil; n-- {
-		req.partitions = append(req.partitions, ring.PartitionID(d.Byte())<<8|ring.PartitionID(d.Byte()))
+	if flags&scanEntries != 0 {
+		req.entries = int(d.UpTo(maxEntries))
 	}
+	req.partitions = nextPartitions(&d)
 	return decoded(&d, req)
 }
 
@@ -153,6 +195,7 @@ func decodeScanRequest(b []byte) (req scanRequest, err error) {
 // If the request has omit, each item is followed by the length of its value if that is omitted, else 0. If it has sizes, the length of
 // the value follows.
 func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
+	dst = slices.Grow(dst, 16+len(r.Next)+r.carriedBytes())
 	if dst = append(dst, codec.BoolByte(r.Next != nil)); r.Next != nil {
 		dst = codec.AppendBytes(dst, r.Next)
 	}
@@ -170,6 +213,15 @@ func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
 		}
 	}
 	return dst
+}
+
+// carriedBytes is about the length of the encoded items.
+func (r *scanResponse) carriedBytes() (n int) {
+	const numbers = 16
+	for i := range r.Items {
+		n += len(r.Items[i].Key) + len(r.Items[i].ContentType) + len(r.Items[i].Value) + numbers
+	}
+	return n
 }
 
 func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err error) {

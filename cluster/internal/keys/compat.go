@@ -20,13 +20,13 @@ import (
 // What older builds need: as nodes that answer, and as writers of stored records.
 
 // knows reports whether a node's build understands a feature level.
-func (r *Lister) knows(node ring.NodeID, level feature.Level) bool {
-	return node == r.cfg.Router.Self() || r.cfg.Router.Level(node) >= level
+func (c *Config) knows(node ring.NodeID, level feature.Level) bool {
+	return node == c.Router.Self() || c.Router.Level(node) >= level
 }
 
 // sendScan sends a scan to another node. Builds from level 1 on may or may not know sizes, so it asks again without them if need be.
 func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest) ([]byte, error) {
-	req.sizes = req.KeysOnly && r.knows(to, feature.SmallListings)
+	req.sizes = req.KeysOnly && r.cfg.knows(to, feature.SmallListings)
 	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {
 		req.sizes = false
@@ -118,13 +118,6 @@ func (l *List) valuesOf(items []Item, maxBytes int) List {
 		first, last = last, first
 	}
 	return List{Start: first, End: append(slices.Clone(last), 0), Limit: len(items), MaxBytes: maxBytes, Reverse: l.Reverse}
-}
-
-func itemBytes(items []Item) (size int) {
-	for i := range items {
-		size += len(items[i].Key) + len(items[i].Value) + items[i].Omitted
-	}
-	return size
 }
 
 // replicaMeta describes this node's replica of the metadata group.

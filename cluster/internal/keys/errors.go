@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -13,6 +14,8 @@ var (
 	ErrLockLost = errors.New("lock is not held under this token")
 	// ErrUpgradePending is returned for a request that members of an older build do not understand. Nothing was done.
 	ErrUpgradePending = errors.New("a member runs an older build")
+	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
+	ErrNoMoment = rangeread.ErrNoMoment
 )
 
 // LockHeldError is returned when a client lock was held by others for as long as the request could wait. Nothing was done.

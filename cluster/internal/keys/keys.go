@@ -12,9 +12,13 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -26,6 +30,11 @@ type Config struct {
 	Router   *router.Router
 	Executor Executor
 	Engine   executor.Engine
+	Changes  rangeread.ChangeLog
+	Level    func() feature.Level // of the cluster
+
+	Context context.Context //nolint:containedctx // ends when the node stops
+	Go      func(func())    // runs a goroutine that the node waits for before it closes the engine
 
 	Admit      func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
 	AdmitWrite func(p ring.PartitionID, cmd []byte) error // Admit for writes outside of transactions and locks
@@ -39,7 +48,10 @@ type Executor interface {
 	ApplyAsync(p ring.PartitionID, cmd []byte, within time.Duration, done func(command.Result, error)) error
 	ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []byte, waiter command.WaiterID) (command.Result, error)
 	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
-	ConfirmRangeRead(ctx context.Context, p ring.PartitionID, start, end []byte) (executor.LockedRange, error)
+	ConfirmAll(ctx context.Context, partitions []ring.PartitionID) (executor.Leaderships, error)
+	Leading(partitions []ring.PartitionID) executor.Leaderships
+	Locks(ctx context.Context, l *executor.Leaderships, start, end []byte) ([]executor.LockedPartition, error)
+	Clock(p ring.PartitionID) (command.Millis, bool)
 	View(ctx context.Context, p ring.PartitionID, keys, locks [][]byte) (engine.View, error)
 	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
 	ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error)
@@ -51,4 +63,16 @@ type Executor interface {
 func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method[Req, Resp], p ring.PartitionID, req Req) (Resp, error) {
 	resp, err := router.Call(ctx, r, m, p, router.Options{Repeatable: true}, req)
 	return resp, router.ReadError(err)
+}
+
+// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned.
+func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
+	if n == 1 {
+		return fn(ctx, 0)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for i := range n {
+		g.Go(func() error { return fn(ctx, i) })
+	}
+	return g.Wait()
 }

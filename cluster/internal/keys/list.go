@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -24,6 +22,15 @@ type List struct {
 	KeysOnly bool
 	Reverse  bool // in descending order, from End on
 	Short    bool // the page may have fewer items than Limit if that saves work, since the next one follows anyway
+
+	// Prefix, if it is set, begins all keys of the range. If it has a complete hash tag, only that partition is asked.
+	Prefix []byte
+	// Continued marks the later pages of a listing that reads many keys. They cost less for each key, and more for each partition.
+	Continued bool
+	// Snapshot reads the page as of one moment. It needs feature.Ranges, and excludes a Delimiter.
+	Snapshot bool
+	// Stream, beside Snapshot, gives all pages the moment of the first one. Their ranges must lie within the first one's.
+	Stream *SnapshotStream
 
 	// With a Delimiter, the page has one key of each folder, without its value: see storage.Folders. Next may be in the folder of the
 	// last item.
@@ -42,56 +49,46 @@ type Page struct {
 // Large values are read only if a page needs them: reading one per partition would cost a listing of a single key many megabytes. A
 // page is a GET of each of its items, so keys that a transaction holds exclusively are read again one by one.
 type Lister struct {
-	cfg   Config
-	store *Store
+	cfg          Config
+	store        *Store
+	views        openViews
+	snapshotStep router.Method[snapshotRequest, snapshotResponse]
 }
 
 // NewLister returns the Lister of a node.
 func NewLister(store *Store) *Lister {
-	r := &Lister{cfg: store.cfg, store: store}
+	r := &Lister{cfg: store.cfg, store: store, views: openViews{cfg: &store.cfg, views: make(map[uint64]*openView)}}
 	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
+	r.snapshotStep = router.Register(r.cfg.Router, router.NumberSnapshot,
+		encodeSnapshotRequest, decodeSnapshotRequest, encodeSnapshotResponse, decodeSnapshotResponse, r.snapshotLocal)
+	r.cfg.Router.HandleAsync(router.NumberSnapshotNotice, r.handleNotice)
 	return r
 }
 
 // List reads one page.
 func (r *Lister) List(ctx context.Context, l List) (Page, error) {
-	s := r.cfg.Router.State()
-	if s == nil {
+	if r.cfg.Router.State() == nil {
 		return Page{}, router.ErrNotMember
 	}
-	open := make([]ring.PartitionID, s.Partitions)
-	for i := range open {
-		open[i] = ring.PartitionID(i)
+	var partitions []ring.PartitionID
+	if ring.HasTag(l.Prefix) { // all keys of the range have that tag (L1)
+		partitions = []ring.PartitionID{r.cfg.Router.Ring().Partition(l.Prefix)}
 	}
-	return r.listIn(ctx, open, l)
+	if l.Snapshot {
+		return r.snapshot(ctx, partitions, l)
+	}
+	return r.listIn(ctx, partitions, l)
 }
 
-// listIn reads one page of the keys in some partitions.
-func (r *Lister) listIn(ctx context.Context, open []ring.PartitionID, l List) (Page, error) {
-	var parts []Page
-	var damage router.DamageRetries
-	pause := router.MinPause
-	for len(open) > 0 {
-		got, rest, err := r.scanLeaders(ctx, open, l)
-		if damage.Retry(err) {
-			got, rest, err = nil, open, nil
-		}
-		if err != nil {
-			return Page{}, router.ReadError(err)
-		}
-		parts = append(parts, got...)
-		if open = rest; len(open) == 0 {
-			break
-		}
-		if !routine.Sleep(ctx, pause) {
-			return Page{}, router.ReadError(router.ErrNoLeader)
-		}
-		pause = min(2*pause, router.MaxPause)
+// listIn reads one page of the keys in some partitions; nil stands for all.
+func (r *Lister) listIn(ctx context.Context, partitions []ring.PartitionID, l List) (Page, error) {
+	page, err := r.scanAll(ctx, partitions, l, l.entries())
+	if err == nil && page.Next != nil && len(page.Items) < l.Limit && !l.Short && l.Delimiter == "" && l.entries() > 0 && partitions == nil {
+		err = r.fill(ctx, &page, l)
 	}
-	page := merge(parts, l)
-	err := page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
-		return r.store.getFrom(ctx, it.Partition, it.Key, false)
-	})
+	if err == nil {
+		err = r.getOmitted(ctx, &page)
+	}
 	if err != nil {
 		return Page{}, router.ReadError(err)
 	}
@@ -99,40 +96,78 @@ func (r *Lister) listIn(ctx context.Context, open []ring.PartitionID, l List) (P
 	return page, nil
 }
 
-// scanLeaders asks every leader once for its partitions among open. rest are those that must be asked for again.
-func (r *Lister) scanLeaders(ctx context.Context, open []ring.PartitionID, l List) (parts []Page, rest []ring.PartitionID, err error) {
-	byNode := make(map[ring.NodeID][]ring.PartitionID)
-	for i, p := range open {
-		to := r.cfg.Router.Pick(p, false, i)
-		byNode[to] = append(byNode[to], p)
+// fill continues a page of all partitions that may be short because an index had entries that are no items: of keys that have expired,
+// or that a follower has yet to delete.
+func (r *Lister) fill(ctx context.Context, page *Page, l List) error {
+	rest := l.from(page.Next)
+	rest.Limit, rest.MaxBytes = l.Limit-len(page.Items), l.MaxBytes-itemBytes(page.Items)
+	if rest.MaxBytes <= 0 || r.cfg.Level() < feature.KeyIndex {
+		return nil
 	}
-	var mu sync.Mutex // guards parts and rest
-	g, ctx := errgroup.WithContext(ctx)
-	for to, ps := range byNode {
-		l := l
-		if share := l.Limit * len(ps) / len(open); l.Short {
-			l.Limit = min(l.Limit, share+minPartItems) // more would only be cut off
+	more, err := r.scanAll(ctx, nil, rest, maxEntries)
+	page.Items, page.Next = append(page.Items, more.Items...), more.Next
+	return err
+}
+
+// scanAll asks the leaders until each partition has answered, and merges their pages.
+func (r *Lister) scanAll(ctx context.Context, open []ring.PartitionID, l List, entries int) (Page, error) {
+	var parts []Page
+	var damage router.DamageRetries
+	for attempt, pause := 0, router.MinPause; ; attempt, pause = attempt+1, min(2*pause, router.MaxPause) {
+		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), l, entries)
+		switch {
+		case damage.Retry(err):
+		case err != nil:
+			return Page{}, err
+		case len(rest) == 0:
+			return merge(append(parts, got...), l), nil
+		default:
+			parts, open = append(parts, got...), rest
 		}
-		g.Go(func() error {
-			scan := func(l List) (Page, []ring.PartitionID, error) {
-				return r.scanNode(ctx, to, scanRequest{List: l, partitions: ps, omit: len(byNode) > 1 && r.knows(to, feature.SmallListings)})
-			}
-			if l.Delimiter != "" && !r.knows(to, feature.FoldedListings) {
-				scan = folderWalk{scan, ps}.run
-			}
-			got, left, err := scan(l)
-			mu.Lock()
-			defer mu.Unlock()
-			rest = append(rest, left...)
-			if err == nil {
-				parts = append(parts, got)
-			}
-			return err
-		})
+		if !routine.Sleep(ctx, pause) {
+			return Page{}, router.ErrNoLeader
+		}
 	}
-	err = g.Wait()
+}
+
+// scanLeaders asks each node once for its share (L2). rest are the partitions that must be asked for again.
+func (r *Lister) scanLeaders(ctx context.Context, shares []router.Share, l List, entries int) (parts []Page, rest []ring.PartitionID, err error) {
+	total := 0
+	for _, s := range shares {
+		total += len(s.Partitions)
+	}
+	var mu sync.Mutex // guards rest
+	parts = make([]Page, len(shares))
+	err = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
+		to, ps := shares[i].Node, shares[i].Partitions
+		scan := func(l List) (Page, []ring.PartitionID, error) {
+			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && r.cfg.knows(to, feature.SmallListings)}
+			if len(ps) > 1 && r.cfg.knows(to, feature.KeyIndex) {
+				req.entries = entries
+			}
+			return r.scanNode(ctx, to, req)
+		}
+		if l.Delimiter != "" && !r.cfg.knows(to, feature.FoldedListings) {
+			scan = folderWalk{scan, ps}.run
+		}
+		got, left, err := scan(l.share(len(ps), total))
+		mu.Lock()
+		defer mu.Unlock()
+		rest = append(rest, left...)
+		parts[i] = got
+		return err
+	})
 	slices.Sort(rest)
 	return parts, rest, err
+}
+
+// share returns what to ask of a node that leads some of all partitions.
+func (l *List) share(some, all int) List {
+	share := *l
+	if l.Short {
+		share.Limit = min(l.Limit, l.Limit*some/all+minPartItems) // more would only be cut off
+	}
+	return share
 }
 
 // scanNode asks one node for its partitions. It returns those that must be asked for again.
@@ -141,26 +176,38 @@ func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) 
 	if to == 0 {
 		return Page{}, ps, nil
 	}
-	if req.Reverse && !r.knows(to, feature.ReversedListings) {
+	if req.Reverse && !r.cfg.knows(to, feature.ReversedListings) {
 		return Page{}, nil, ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
-	if (req.omit || req.Delimiter != "") && errors.Is(err, router.ErrMalformed) {
+	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {
 		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
-	if err != nil {
-		if r.cfg.Router.ShouldRetry(ps[0], to, router.Options{Repeatable: true}, err) {
-			for _, p := range ps {
-				r.cfg.Router.Invalidate(p, to, 0)
-			}
-			return Page{}, ps, nil
+	again := r.notLed(to, ps, &resp, err)
+	switch {
+	case err == nil:
+		return resp.Page, again, nil
+	case len(again) > 0:
+		return Page{}, again, nil
+	}
+	return Page{}, nil, err
+}
+
+// notLed returns the partitions for which another attempt may succeed after a node's response or error, and tells the router.
+func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResponse, err error) []ring.PartitionID {
+	if err == nil {
+		for i, p := range resp.notLed {
+			r.cfg.Router.Invalidate(p, to, resp.leaders[i])
 		}
-		return Page{}, nil, err
+		return resp.notLed
 	}
-	for i, p := range resp.notLed {
-		r.cfg.Router.Invalidate(p, to, resp.leaders[i])
+	if !r.cfg.Router.ShouldRetry(asked[0], to, router.Options{Repeatable: true}, err) {
+		return nil
 	}
-	return resp.Page, resp.notLed, nil
+	for _, p := range asked {
+		r.cfg.Router.Invalidate(p, to, 0)
+	}
+	return asked
 }
 
 func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
@@ -183,7 +230,11 @@ func search(items []Item, key []byte) (i int, found bool) {
 // List.Reverse not before it; all if Next is nil. The page ends at the first Next in the order of the listing, since that part lacks
 // the keys behind it.
 func merge(parts []Page, l List) Page {
-	var page Page
+	count := 0
+	for _, p := range parts {
+		count += len(p.Items)
+	}
+	page := Page{Items: slices.Grow([]Item(nil), count)}
 	for _, p := range parts {
 		page.Items = append(page.Items, p.Items...)
 		if p.Next != nil && (page.Next == nil || bytes.Compare(p.Next, page.Next) < 0 != l.Reverse) {

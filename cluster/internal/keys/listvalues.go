@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -32,6 +33,22 @@ func (l *List) memory() int {
 	return l.Limit * each
 }
 
+// reserve takes the memory for another node's request: for the items and their encoding. This node's own has it already, and no claim
+// in ctx.
+func (l *List) reserve(ctx context.Context) error {
+	return budget.Of(ctx).Wait(ctx, 2*int64(l.memory()))
+}
+
+// bytes is what an item counts for List.MaxBytes.
+func (it *Item) bytes() int { return len(it.Key) + len(it.Value) + it.Omitted }
+
+func itemBytes(items []Item) (size int) {
+	for i := range items {
+		size += items[i].bytes()
+	}
+	return size
+}
+
 // readOmitted reads up to limit bytes of the values that a scan of v has omitted, from the first item on.
 func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 	for i := range items {
@@ -50,6 +67,16 @@ func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 		it.Value, it.Omitted = full.Value, 0
 	}
 	return nil
+}
+
+// getOmitted replaces the items whose values other nodes have omitted by what a GET finds now.
+func (r *Lister) getOmitted(ctx context.Context, page *Page) error {
+	if !slices.ContainsFunc(page.Items, func(it Item) bool { return it.Omitted > 0 }) {
+		return nil
+	}
+	return page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
+		return r.store.getFrom(ctx, it.Partition, it.Key, false)
+	})
 }
 
 // getAgain replaces the items that are outdated by what get finds now, with so many calls at a time. It removes those that are absent.
@@ -76,7 +103,7 @@ func (p *Page) cut(l *List) {
 	size := 0
 	for i := range p.Items {
 		it := &p.Items[i]
-		size += len(it.Key) + len(it.Value) + it.Omitted
+		size += it.bytes()
 		if (i+1 >= l.Limit || size >= l.MaxBytes) && i+1 < len(p.Items) {
 			if p.Next = slices.Clone(it.Key); !l.Reverse {
 				p.Next = append(p.Next, 0)

@@ -6,17 +6,14 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // scanRequest asks a node for a page of some partitions.
@@ -28,6 +25,8 @@ type scanRequest struct {
 	omit bool
 	// sizes asks for the lengths of the values that KeysOnly leaves out. Builds that do not know it refuse the request.
 	sizes bool
+	// entries is how many entries of its index the node may read; 0 if it must scan each partition. Builds below level 7 refuse it.
+	entries int
 }
 
 // scanResponse is a node's page, and the partitions that it does not lead with the nodes to ask instead (0: unknown).
@@ -41,13 +40,15 @@ type scanResponse struct {
 const minPartBytes = 64 << 10
 
 // scanLocal reads those of the requested partitions that this node leads.
-func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, error) {
-	confirmed, resp, err := r.confirmAll(ctx, req)
-	if err != nil {
-		return scanResponse{}, err
+func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanResponse, err error) {
+	led, locked, err := r.cfg.confirmRange(ctx, req.partitions, req.Start, req.End)
+	if err == nil {
+		err = resp.skipAll(append(led.Refused, r.awaitRanges(ctx, locked)...))
 	}
-	// Another node's request takes memory for the items and their encoding. This node's own has it already, and no claim in ctx.
-	if err := budget.Of(ctx).Wait(ctx, 2*int64(req.memory())); err != nil {
+	if err == nil {
+		err = req.reserve(ctx)
+	}
+	if err != nil {
 		return scanResponse{}, err
 	}
 	v := r.cfg.Engine.View()
@@ -55,16 +56,65 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (scanResponse, 
 	if r.cfg.Executor.ClientsWait() && !slices.Contains(req.partitions, ring.MetaPartition) {
 		return scanResponse{}, worker.ErrRestoring
 	}
-	parts, err := r.scanConfirmed(ctx, v, confirmed, &resp, req.List)
+	if req.entries > 0 && !led.Intact() { // the scan of each partition finds out which one is gone
+		req.entries = 0
+	}
+	err = r.scanView(ctx, v, locked, req, &resp)
+	return resp, err
+}
+
+// confirmRange confirms the leaderships of partitions, and returns what transactions hold exclusively of a range in them.
+func (c *Config) confirmRange(
+	ctx context.Context, partitions []ring.PartitionID, start, end []byte,
+) (led executor.Leaderships, locked []executor.LockedPartition, err error) {
+	if led, err = c.Executor.ConfirmAll(ctx, partitions); err == nil {
+		locked, err = c.Executor.Locks(ctx, &led, start, end)
+	}
+	return led, locked, err
+}
+
+// awaitRanges waits for the transactions that hold ranges: their keys may be deleted already. It ends at the first error of a partition.
+func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartition) (refused []executor.Refusal) {
+	for _, l := range locked {
+		for _, key := range l.Ranges {
+			if _, err := r.cfg.Executor.ConfirmKeyRead(ctx, l.Partition, key); err != nil {
+				refused = append(refused, executor.Refusal{Partition: l.Partition, Err: err})
+				break
+			}
+		}
+	}
+	return refused
+}
+
+// scanView sets the page of resp, from the requested partitions that resp does not name as not led. If req has entries, the caller has
+// made sure that v has their replicas.
+func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
+	if len(resp.notLed) > 0 {
+		req.partitions = slices.DeleteFunc(slices.Clone(req.partitions), func(p ring.PartitionID) bool { return slices.Contains(resp.notLed, p) })
+	}
+	parts, err := make([]Page, 1), storage.ErrNoIndex
+	if req.entries > 0 && len(req.partitions) > 1 {
+		parts[0], err = r.scanIndex(ctx, v, locked, &req)
+	}
+	if _, lost := leaderOf(err); lost || errors.Is(err, storage.ErrNoIndex) {
+		confirmed := make([]confirmedRead, len(req.partitions))
+		for i, p := range req.partitions {
+			confirmed[i].p = p
+			if at := slices.IndexFunc(locked, func(l executor.LockedPartition) bool { return l.Partition == p }); at >= 0 {
+				confirmed[i].locked = locked[at].Keys
+			}
+		}
+		parts, err = r.scanConfirmed(ctx, v, confirmed, resp, req.List)
+	}
 	if err != nil {
-		return scanResponse{}, err
+		return err
 	}
 	resp.Page = merge(parts, req.List)
 	limit := math.MaxInt
 	if req.omit {
 		limit = scanValueBytes
 	}
-	return resp, r.readOmitted(v, resp.Items, limit)
+	return r.readOmitted(v, resp.Items, limit)
 }
 
 // run is what was read so far of a partition.
@@ -170,27 +220,56 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 	if _, err := executor.ReplicaMeta(v, c.p); err != nil {
 		return Page{}, err
 	}
-	for {
-		found, next, err := storage.Scan(v, c.p, storage.ScanOptions{
-			Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
-			Folders: l.folders(), Unsure: c.Locked,
-		})
+	scan := func(l List) (Page, error) {
+		found, next, err := storage.Scan(v, c.p, l.scanOptions(c.locked))
 		if err != nil {
 			r.cfg.Corrupt(c.p, err)
-			return Page{}, err
 		}
-		p := Page{Next: next}
-		for _, it := range found {
-			p.Items = append(p.Items, newItem(it, c.p, c.Clock))
+		page := Page{Items: make([]Item, len(found)), Next: next}
+		for i := range found {
+			page.Items[i] = r.newItem(v, &found[i], c.p)
 		}
-		if len(c.Locked) == 0 {
-			return p, nil
-		}
-		err = r.reread(ctx, c, &p, l)
-		if err != nil || next == nil || len(p.Items) > 0 || len(found) == 0 { // the last: it found only expired keys
+		return page, err
+	}
+	return r.scanAndReread(ctx, l, scan, c.locked, func([]byte) ring.PartitionID { return c.p })
+}
+
+func (l *List) scanOptions(locked [][]byte) storage.ScanOptions {
+	return storage.ScanOptions{
+		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
+		Folders: l.folders(), Unsure: locked,
+	}
+}
+
+// newItem looks up a clock only for an item that expires. If the leadership has just ended, it takes the clock in v, as a stale read does.
+func (r *Lister) newItem(v engine.View, it *storage.Item, p ring.PartitionID) Item {
+	if it.ExpiresAt == 0 {
+		return newItem(*it, p, 0)
+	}
+	clock, ok := r.cfg.Executor.Clock(p)
+	if !ok {
+		m, _ := layout.ReadMeta(v, p) // after an error the TTL is too long, but the item is right
+		clock = m.Clock
+	}
+	return newItem(*it, p, clock)
+}
+
+// scanAndReread scans until it has an item that is still there once the ascending locked keys are read again. owner returns the partition
+// of such a key.
+func (r *Lister) scanAndReread(
+	ctx context.Context, l List, scan func(List) (Page, error), locked [][]byte, owner func(key []byte) ring.PartitionID,
+) (Page, error) {
+	for {
+		p, err := scan(l)
+		if err != nil || len(locked) == 0 {
 			return p, err
 		}
-		l = l.from(next)
+		found := len(p.Items)
+		err = r.reread(ctx, locked, owner, &p, l)
+		if err != nil || p.Next == nil || len(p.Items) > 0 || found == 0 { // the last: it found only expired keys
+			return p, err
+		}
+		l = l.from(p.Next)
 	}
 }
 
@@ -198,11 +277,11 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 const maxRereads = 16
 
 // reread reads those keys of a part again that a transaction held exclusively, since the scan may have found outdated values.
-func (r *Lister) reread(ctx context.Context, c confirmedRead, p *Page, l List) error {
+func (r *Lister) reread(ctx context.Context, all [][]byte, owner func(key []byte) ring.PartitionID, p *Page, l List) error {
 	if p.Next != nil && l.includes(p.Next) { // the keys behind it belong to the next page
 		l = l.until(p.Next)
 	}
-	keys := slices.DeleteFunc(slices.Clone(c.lockedIn(&l)), func(k []byte) bool { return l.inKnownFolder(p.Items, k) })
+	keys := slices.DeleteFunc(slices.Clone(l.within(all)), func(k []byte) bool { return l.inKnownFolder(p.Items, k) })
 	for _, k := range keys {
 		if i, found := search(p.Items, k); !found { // the transaction may create it
 			p.Items = slices.Insert(p.Items, i, Item{Item: storage.Item{Key: k}})
@@ -213,7 +292,7 @@ func (r *Lister) reread(ctx context.Context, c confirmedRead, p *Page, l List) e
 		return found
 	}
 	return p.getAgain(ctx, maxRereads, locked, func(ctx context.Context, it *Item) (Item, error) {
-		item, err := r.store.getLocal(ctx, c.p, getRequest{key: it.Key})
+		item, err := r.store.getLocal(ctx, owner(it.Key), getRequest{key: it.Key})
 		if item.Key = it.Key; l.KeysOnly || l.folders().Of(it.Key) != nil {
 			item.Size, item.Value = len(item.Value), nil
 		}
@@ -223,59 +302,45 @@ func (r *Lister) reread(ctx context.Context, c confirmedRead, p *Page, l List) e
 
 // confirmedRead is a partition that this node was confirmed to lead.
 type confirmedRead struct {
-	p ring.PartitionID
-	executor.LockedRange
+	p      ring.PartitionID
+	locked [][]byte // keys that transactions held exclusively then, ascending
 }
 
-// lockedIn returns the locked keys in the range of l, in their order.
-func (c *confirmedRead) lockedIn(l *List) [][]byte {
-	from, _ := slices.BinarySearchFunc(c.Locked, l.Start, bytes.Compare)
-	to := len(c.Locked)
+// within returns those of the ascending keys that are in the range of l.
+func (l *List) within(keys [][]byte) [][]byte {
+	from, _ := slices.BinarySearchFunc(keys, l.Start, bytes.Compare)
+	to := len(keys)
 	if l.End != nil {
-		to, _ = slices.BinarySearchFunc(c.Locked, l.End, bytes.Compare)
+		to, _ = slices.BinarySearchFunc(keys, l.End, bytes.Compare)
 	}
-	return c.Locked[min(from, to):to]
+	return keys[min(from, to):to]
 }
 
-// confirmAll confirms the leadership of each partition that this node leads. The others go into the response.
-func (r *Lister) confirmAll(ctx context.Context, req scanRequest) ([]confirmedRead, scanResponse, error) {
-	var mu sync.Mutex // guards confirmed and resp
-	var confirmed []confirmedRead
-	var resp scanResponse
-	g, ctx := errgroup.WithContext(ctx)
-	for _, p := range req.partitions {
-		g.Go(func() error {
-			locked, err := r.cfg.Executor.ConfirmRangeRead(ctx, p, req.Start, req.End)
-			for i := 0; err == nil && i < len(locked.Ranges); i++ { // their keys may be deleted already
-				locked.Clock, err = r.cfg.Executor.ConfirmKeyRead(ctx, p, locked.Ranges[i])
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				confirmed = append(confirmed, confirmedRead{p, locked})
-			} else if !resp.skip(p, err) {
-				return err
-			}
-			return nil
-		})
+// leaderOf reports whether an error says that this node does not lead a partition, and which node does; 0 if that is not known.
+func leaderOf(err error) (leader ring.NodeID, lost bool) {
+	if e, ok := errors.AsType[*replica.NotLeaderError](err); ok {
+		return e.Leader.Node(), true
 	}
-	err := g.Wait()
-	slices.SortFunc(confirmed, func(a, b confirmedRead) int { return int(a.p) - int(b.p) })
-	return confirmed, resp, err
+	return 0, errors.Is(err, replica.ErrDropped)
 }
 
 // skip notes a partition that could not be read because this node does not lead it. It returns false for other errors and for none.
 func (r *scanResponse) skip(p ring.PartitionID, err error) bool {
-	var notLeader *replica.NotLeaderError
-	switch {
-	case errors.As(err, &notLeader):
-		r.notLed, r.leaders = append(r.notLed, p), append(r.leaders, notLeader.Leader.Node())
-	case errors.Is(err, replica.ErrDropped):
-		r.notLed, r.leaders = append(r.notLed, p), append(r.leaders, 0)
-	default:
-		return false
+	leader, lost := leaderOf(err)
+	if lost {
+		r.notLed, r.leaders = append(r.notLed, p), append(r.leaders, leader)
 	}
-	return true
+	return lost
+}
+
+// skipAll calls skip for each partition, and returns the first error that this leaves.
+func (r *scanResponse) skipAll(refused []executor.Refusal) error {
+	for _, f := range refused {
+		if !r.skip(f.Partition, f.Err) {
+			return f.Err
+		}
+	}
+	return nil
 }
 
 // handleScan answers another node's scan.

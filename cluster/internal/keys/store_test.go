@@ -36,9 +36,13 @@ func (c confirming) ConfirmKeyRead(context.Context, ring.PartitionID, []byte) (c
 	return 1, nil
 }
 
-func (c confirming) ConfirmRangeRead(context.Context, ring.PartitionID, []byte, []byte) (executor.LockedRange, error) {
+func (c confirming) ConfirmAll(context.Context, []ring.PartitionID) (executor.Leaderships, error) {
 	c.before()
-	return executor.LockedRange{Clock: 1}, nil
+	return executor.Leaderships{}, nil
+}
+
+func (confirming) Locks(context.Context, *executor.Leaderships, []byte, []byte) ([]executor.LockedPartition, error) {
+	return nil, nil
 }
 
 // confirmedStore is the store of a node that leads the test partition, with testKeys keys. Each of its reads is confirmed, and

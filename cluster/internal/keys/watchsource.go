@@ -8,9 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -29,8 +26,9 @@ type WatchSource struct {
 	clusterID func() string
 	stop      <-chan struct{}
 
-	appliedIndex router.Method[struct{}, uint64]
-	history      router.Method[watch.Query, []watch.Answer]
+	appliedIndex   router.Method[struct{}, uint64]
+	appliedIndexes router.Method[[]ring.PartitionID, []uint64]
+	history        router.Method[watch.Query, []watch.Answer]
 }
 
 // NewWatchSource returns the WatchSource of a node. stop is closed when the node stops.
@@ -38,6 +36,8 @@ func NewWatchSource(cfg Config, changes *changelog.Log, clusterID func() string,
 	s := &WatchSource{cfg: cfg, changes: changes, clusterID: clusterID, stop: stop}
 	s.appliedIndex = router.Register(cfg.Router, router.NumberAppliedIndex,
 		router.EncodeNothing, router.DecodeNothing, encodeIndex, decodeFixed[uint64], s.appliedIndexLocal)
+	s.appliedIndexes = router.Register(cfg.Router, router.NumberAppliedIndexes,
+		encodePartitions, decodePartitions, encodeIndexes, decodeIndexes, s.appliedIndexesLocal)
 	s.history = router.Register(cfg.Router, router.NumberHistory,
 		encodeHistoryQuery, decodeHistoryQuery, encodeHistoryAnswers, decodeHistoryAnswers, s.historyLocal)
 	return s
@@ -52,51 +52,6 @@ func (s *WatchSource) Partitions() int {
 		return state.Partitions
 	}
 	return 0
-}
-
-// AppliedIndexes implements watch.Cluster.
-func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
-	indexes := make([]uint64, s.Partitions())
-	g, ctx := errgroup.WithContext(ctx)
-	for i := range indexes {
-		g.Go(func() (err error) {
-			indexes[i], err = s.AppliedIndex(ctx, ring.PartitionID(i))
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, router.ReadError(err)
-	}
-	return indexes, nil
-}
-
-// maxCommitWait limits how long a watch waits for transactions that may have committed. They take longer only if another partition
-// has just lost its leader. Then their changes reach the watcher, although they may have been acknowledged before.
-const maxCommitWait = 2 * time.Second
-
-// AppliedIndex asks the leader of p for an index at or above everything acknowledged before the call.
-func (s *WatchSource) AppliedIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
-	return router.Call(ctx, s.cfg.Router, &s.appliedIndex, p, router.Options{Repeatable: true}, struct{}{})
-}
-
-func (s *WatchSource) appliedIndexLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (uint64, error) {
-	open, err := s.cfg.Executor.ConfirmRangeRead(ctx, p, nil, nil)
-	if err != nil {
-		return 0, err
-	}
-	// A transaction is acknowledged once it has committed in one partition; the others follow.
-	wait, cancel := context.WithTimeout(ctx, maxCommitWait)
-	defer cancel()
-	for _, key := range slices.Concat(open.Locked, open.Ranges) {
-		if _, err := s.cfg.Executor.ConfirmKeyRead(wait, p, key); err != nil {
-			break
-		}
-	}
-	index := s.changes.Through(p)
-	if index == 0 { // the replica was removed meanwhile
-		return 0, &replica.NotLeaderError{Partition: p}
-	}
-	return index, nil
 }
 
 // Sources implements watch.Cluster: this node if it can, then the leader, then the other replicas.

@@ -17,8 +17,12 @@ type withLocks struct {
 	awaited []string
 }
 
-func (*withLocks) ConfirmRangeRead(context.Context, ring.PartitionID, []byte, []byte) (executor.LockedRange, error) {
-	return executor.LockedRange{Locked: [][]byte{[]byte("key")}, Ranges: [][]byte{[]byte("{range}")}}, nil
+func (*withLocks) ConfirmAll(context.Context, []ring.PartitionID) (executor.Leaderships, error) {
+	return executor.Leaderships{}, nil
+}
+
+func (*withLocks) Locks(context.Context, *executor.Leaderships, []byte, []byte) ([]executor.LockedPartition, error) {
+	return []executor.LockedPartition{{Partition: testPartition, Keys: [][]byte{[]byte("key")}, Ranges: [][]byte{[]byte("{range}")}}}, nil
 }
 
 func (e *withLocks) ConfirmKeyRead(_ context.Context, _ ring.PartitionID, key []byte) (command.Millis, error) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -25,6 +26,7 @@ func TestEncodingsStayTheSame(t *testing.T) {
 	page := scanResponse{notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{4}}
 	page.Items, page.Next = []Item{item}, []byte("n")
 	query := watch.Query{Wait: time.Second, MaxBytes: 9, Wants: []watch.Want{{Partition: 2, After: 300}}, Prefix: []byte("p")}
+	step := snapshotRequest{scanRequest{List: List{Limit: 1}}, stepVerify, 9, []rangeread.Mark{{Partition: 2, Index: 300}}}
 	for name, c := range map[string]struct {
 		got  []byte
 		want string
@@ -33,6 +35,11 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		"item":            {encodeItem(item), "ac02e80707016b01740176"},
 		"scan":            {scan.append(nil), "00003f02ac0201610162012f010200010102"},
 		"plain scan":      {(&scanRequest{List: List{Limit: 1}}).append(nil), "0000000100000000"},
+		"scan by index":   {(&scanRequest{List: List{Limit: 1}, entries: 17}).append(nil), "000040010000001100"},
+		"partitions":      {encodePartitions(0, []ring.PartitionID{1, 258}), "00000200010102"},
+		"snapshot step":   {encodeSnapshotRequest(1, step), "000101090102ac020000000100000000"},
+		"snapshot answer": {encodeSnapshotResponse(snapshotResponse{page, step.marks, true}), "010102ac0201016e010304ac02e80707016b017401760506"},
+		"pause":           {encodeNotice(notice{noticePause, 9, rangeread.Range{Start: []byte("a"), End: []byte("b")}}), "0000000901610162"},
 		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
 		"last page":       {new(scanResponse).append(nil, scan), "0000"},
 		"keys to read":    {encodeReadKeys(258, readKeysRequest{[][]byte{[]byte("k")}, [][]byte{[]byte("l")}}), "010201016b016c"},

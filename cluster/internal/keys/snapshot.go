@@ -1,0 +1,202 @@
+package keys
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// SnapshotStream keeps the moment of a listing from its first page to its last. The zero value is ready for the first page. It is not
+// safe for concurrent use.
+type SnapshotStream struct {
+	read   *snapshotRead // nil while no views are open
+	id     uint64
+	shares []rangeread.Share
+}
+
+// Close closes the views of all nodes.
+func (s *SnapshotStream) Close() {
+	for _, share := range s.shares {
+		s.read.Close(s.id, share.Node)
+	}
+	*s = SnapshotStream{}
+}
+
+// snapshot is List for a page with Snapshot.
+func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l List) (page Page, err error) {
+	switch {
+	case r.cfg.Level() < feature.Ranges:
+		return Page{}, ErrUpgradePending
+	case l.Delimiter != "":
+		return Page{}, errors.New("a snapshot has no folders")
+	}
+	s := &snapshotRead{lister: r, partitions: partitions, list: l}
+	reader, keys := rangeread.Reader{Scheduler: sched.System{}, Cluster: s}, rangeread.Range{Start: l.Start, End: l.End}
+	if stream := l.Stream; stream == nil {
+		var read rangeread.Page[Item]
+		read, err = rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
+		page = Page(read)
+	} else if err = stream.open(ctx, reader, s, keys); err == nil {
+		page, err = stream.page(ctx, l)
+	}
+	switch {
+	case err == nil:
+		return page, nil
+	case errors.Is(err, ErrNoMoment):
+		return Page{}, err
+	}
+	return Page{}, router.ReadError(err)
+}
+
+// open opens the views unless they are open.
+func (s *SnapshotStream) open(ctx context.Context, reader rangeread.Reader, read *snapshotRead, keys rangeread.Range) error {
+	if s.read != nil {
+		return nil
+	}
+	id, shares, err := reader.OpenViews(ctx, read, keys)
+	if err == nil {
+		*s = SnapshotStream{read, id, shares}
+	}
+	return err
+}
+
+// page reads the open views. Only they have the values of that moment, so no node omits any. Each sends its share of the bytes instead.
+func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
+	r, parts, total := s.read.lister, make([]Page, len(s.shares)), 0
+	for _, share := range s.shares {
+		total += len(share.Partitions)
+	}
+	err := forEach(ctx, len(s.shares), func(ctx context.Context, i int) error {
+		node, ps := s.shares[i].Node, s.shares[i].Partitions
+		req := snapshotRequest{step: stepPage, id: s.id, scanRequest: scanRequest{List: l.share(len(ps), total), partitions: ps, entries: l.entries()}}
+		req.MaxBytes = max(l.MaxBytes/len(s.shares), 1)
+		for {
+			resp, err := router.CallNode(ctx, r.cfg.Router, node, &r.snapshotStep, ps[0], req)
+			parts[i] = resp.Page
+			if err == nil || !r.cfg.Router.ShouldRetry(ps[0], node, router.Options{Repeatable: true}, err) || !routine.Sleep(ctx, router.MaxPause) {
+				return err
+			}
+		}
+	})
+	if err != nil {
+		return Page{}, err
+	}
+	return merge(parts, l), nil
+}
+
+// snapshotRead connects one request of package rangeread to the nodes: it implements Cluster, Items and Views.
+type snapshotRead struct {
+	lister     *Lister
+	partitions []ring.PartitionID // nil for all
+	list       List
+	nodes      int // that the present attempt asks
+
+	mu     sync.Mutex // guards damage
+	damage router.DamageRetries
+}
+
+func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
+	for _, share := range s.lister.cfg.Router.Shares(s.partitions, attempt) {
+		shares = append(shares, rangeread.Share(share))
+	}
+	s.nodes = len(shares)
+	return shares
+}
+
+// ask has a node execute a step. It returns ErrMoved if another attempt may succeed.
+func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequest) (snapshotResponse, error) {
+	r := s.lister
+	if to == 0 {
+		return snapshotResponse{}, fmt.Errorf("%w: %w", rangeread.ErrMoved, router.ErrNoLeader)
+	}
+	resp, err := router.CallNode(ctx, r.cfg.Router, to, &r.snapshotStep, req.partitions[0], req)
+	switch again := r.notLed(to, req.partitions, &resp.scanResponse, err); {
+	case len(again) > 0:
+		return resp, fmt.Errorf("%w: partition %d: %w", rangeread.ErrMoved, again[0], router.ErrNoLeader)
+	case s.retriesDamage(err):
+		return resp, fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
+	case resp.changed:
+		return resp, rangeread.ErrChanged
+	}
+	return resp, err
+}
+
+func (s *snapshotRead) retriesDamage(err error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.damage.Retry(err)
+}
+
+func (s *snapshotRead) Read(ctx context.Context, share rangeread.Share, q rangeread.Query) (rangeread.Page[Item], []rangeread.Mark, error) {
+	req := scanRequest{List: s.list, partitions: share.Partitions, omit: s.nodes > 1, entries: s.list.entries()}
+	if !bytes.Equal(q.Start, req.Start) || !bytes.Equal(q.End, req.End) { // the first round has left the page short
+		req.entries = maxEntries
+	}
+	req.Start, req.End, req.Limit, req.MaxBytes = q.Start, q.End, q.Limit, q.MaxBytes
+	resp, err := s.ask(ctx, share.Node, snapshotRequest{step: stepRead, scanRequest: req})
+	return rangeread.Page[Item](resp.Page), resp.marks, err
+}
+
+// Complete may find newer values. Their changes then fail the verification.
+func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, error) {
+	page := Page{Items: items}
+	err := s.lister.getOmitted(ctx, &page)
+	if errors.Is(err, worker.ErrLocked) {
+		err = rangeread.ErrChanged
+	}
+	return page.Items, err
+}
+
+func (*snapshotRead) Describe(it *Item) ([]byte, int) { return it.Key, it.bytes() }
+
+func (s *snapshotRead) Verify(ctx context.Context, node ring.NodeID, c rangeread.Check) error {
+	req := snapshotRequest{step: stepVerify, marks: c.Marks, scanRequest: scanRequest{List: List{Start: c.Start, End: c.End, Limit: 1}}}
+	for _, m := range c.Marks {
+		req.partitions = append(req.partitions, m.Partition)
+	}
+	_, err := s.ask(ctx, node, req)
+	return err
+}
+
+func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Share) ([]rangeread.Mark, error) {
+	resp, err := s.ask(ctx, share.Node, snapshotRequest{step: stepOpen, id: id, scanRequest: scanRequest{List: List{Limit: 1}, partitions: share.Partitions}})
+	return resp.marks, err
+}
+
+func (s *snapshotRead) Close(id uint64, node ring.NodeID) {
+	s.lister.notify(node, notice{kind: noticeClose, id: id})
+}
+
+func (s *snapshotRead) Pause(id uint64, r rangeread.Range) { s.notifyAll(notice{noticePause, id, r}) }
+func (s *snapshotRead) Resume(id uint64)                   { s.notifyAll(notice{kind: noticeResume, id: id}) }
+
+func (s *snapshotRead) notifyAll(n notice) {
+	for _, m := range s.lister.cfg.Router.State().Present() {
+		s.lister.notify(m.ID, n)
+	}
+}
+
+// noticeTimeout bounds the delivery of a notice. Pauses and views end by themselves if one is lost.
+const noticeTimeout = 5 * time.Second
+
+// notify sends a notice without waiting. Those to one node arrive in their order.
+func (r *Lister) notify(to ring.NodeID, n notice) {
+	switch to {
+	case 0:
+	case r.cfg.Router.Self():
+		r.noticeLocal(n)
+	default:
+		r.cfg.Router.SendAsync(to, router.NumberSnapshotNotice, time.Now().Add(noticeTimeout), encodeNotice(n), func([]byte, error) {})
+	}
+}

@@ -1,0 +1,166 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// snapshotStep is what the reader of a snapshot asks a leader for. The numbers travel between nodes.
+type snapshotStep uint8
+
+const (
+	stepRead   snapshotStep = iota // a page from a new view, with its marks
+	stepVerify                     // whether [Start, End) has changed since the marks
+	stepOpen                       // the marks of a new view, which stays open
+	stepPage                       // a page from that view
+)
+
+type snapshotRequest struct {
+	scanRequest
+	step  snapshotStep
+	id    uint64           // of an open view
+	marks []rangeread.Mark // one for each partition
+}
+
+type snapshotResponse struct {
+	scanResponse
+	marks   []rangeread.Mark
+	changed bool
+}
+
+// snapshotLocal executes a step on this node. If the response names partitions that it does not lead, the rest is meaningless.
+func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snapshotRequest) (resp snapshotResponse, err error) {
+	if req.step == stepVerify {
+		return r.verifyLocal(ctx, &req)
+	}
+	if req.step != stepOpen {
+		if err := req.reserve(ctx); err != nil {
+			return resp, err
+		}
+	}
+	if req.step == stepPage {
+		err = r.views.use(req.id, func(v engine.View) error { return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse) })
+		if err == nil && len(resp.notLed) > 0 { // openMarked has seen all replicas in this view
+			err = fmt.Errorf("the view of a snapshot lacks partition %d", resp.notLed[0])
+		}
+		return resp, err
+	}
+	v, err := r.openMarked(req.partitions, &resp)
+	switch {
+	case v == nil:
+		return resp, err
+	case req.step == stepOpen:
+		return resp, r.views.keep(req.id, v)
+	}
+	defer v.Close()
+	err = r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse)
+	return resp, err
+}
+
+// openMarked opens a view and sets the marks of resp (S1). It returns no view if this node does not lead all partitions.
+func (r *Lister) openMarked(partitions []ring.PartitionID, resp *snapshotResponse) (v engine.View, err error) {
+	led := r.cfg.Executor.Leading(partitions)
+	if len(led.Refused) > 0 {
+		return nil, resp.skipAll(led.Refused)
+	}
+	v, resp.marks = rangeread.Open(r.cfg.Changes, partitions, r.cfg.Engine.View)
+	switch {
+	case r.cfg.Executor.ClientsWait():
+		err = worker.ErrRestoring
+	case !led.Intact():
+		err = replica.ErrDropped
+	default:
+		return v, nil
+	}
+	v.Close()
+	return nil, err
+}
+
+// verifyLocal is S2.
+func (r *Lister) verifyLocal(ctx context.Context, req *snapshotRequest) (resp snapshotResponse, err error) {
+	leader := verifier{executor: r.cfg.Executor}
+	err = rangeread.Verify(ctx, &leader, r.cfg.Changes, rangeread.Check{Range: rangeread.Range{Start: req.Start, End: req.End}, Marks: req.marks})
+	switch {
+	case len(leader.led.Refused) > 0:
+		err = resp.skipAll(leader.led.Refused)
+	case errors.Is(err, rangeread.ErrChanged):
+		resp.changed, err = true, nil
+	case r.cfg.Executor.ClientsWait():
+		err = worker.ErrRestoring
+	}
+	return resp, err
+}
+
+// verifier implements rangeread.Leader.
+type verifier struct {
+	executor Executor
+	led      executor.Leaderships
+}
+
+func (v *verifier) Confirm(ctx context.Context, partitions []ring.PartitionID) (err error) {
+	v.led, err = v.executor.ConfirmAll(ctx, partitions)
+	return v.failure(err)
+}
+
+func (v *verifier) Locked(ctx context.Context, _ []ring.PartitionID, r rangeread.Range) (bool, error) {
+	locked, err := v.executor.Locks(ctx, &v.led, r.Start, r.End)
+	return len(locked) > 0, v.failure(err)
+}
+
+func (v *verifier) failure(err error) error {
+	if err == nil && len(v.led.Refused) > 0 {
+		return v.led.Refused[0].Err
+	}
+	return err
+}
+
+// noticeKind is what a notice asks for. The numbers travel between nodes.
+type noticeKind uint8
+
+const (
+	noticePause noticeKind = iota
+	noticeResume
+	noticeClose // a view
+)
+
+// notice is a request of a snapshot's reader whose answer it does not wait for.
+type notice struct {
+	kind noticeKind
+	id   uint64
+	keys rangeread.Range // to pause
+}
+
+// handleNotice runs on the reader of the stream, so a resume cannot overtake its pause.
+func (r *Lister) handleNotice(_ ring.PartitionID, body []byte, _ time.Duration, respond transport.Respond) {
+	n, err := decodeNotice(slices.Clone(body))
+	if err != nil {
+		respond(router.EncodeError(err))
+		return
+	}
+	r.noticeLocal(n)
+	respond(transport.StatusOK, nil)
+}
+
+// noticeLocal does not block.
+func (r *Lister) noticeLocal(n notice) {
+	switch n.kind {
+	case noticePause:
+		r.store.pauses.Begin(n.id, n.keys)
+	case noticeResume:
+		r.store.pauses.End(n.id)
+	case noticeClose:
+		r.views.close(n.id)
+	}
+}
