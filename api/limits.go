@@ -122,6 +122,8 @@ const (
 	Linearizable Consistency = "linearizable"
 	// Stale reads return the contents of any replica as it is. They may be out of date, and work without a majority.
 	Stale Consistency = "stale"
+	// Snapshot is for listings: a page, or a whole stream, shows all its keys as of one moment during the request.
+	Snapshot Consistency = "snapshot"
 )
 
 // PriorityBackground is the value of HeaderPriority for transactions that nobody waits for, such as those of an import. While a node

@@ -18,6 +18,7 @@ const (
 	cursorKeysOnly = 1 << iota
 	cursorReverse
 	cursorFolds // a delimiter follows the position
+	cursorSnapshot
 )
 
 // cursor is the position and the query of a listing. Its text is base64url without padding of
@@ -30,6 +31,7 @@ type cursor struct {
 	prefix, start, end string // as the client sent them; "" if absent
 	delimiter          string
 	keysOnly, reverse  bool
+	snapshot           bool
 	position           []byte // first key of the next page, or a lower string; with reverse: a string above the next page
 }
 
@@ -43,6 +45,9 @@ func (c *cursor) encode() string {
 	}
 	if c.reverse {
 		b[1] |= cursorReverse
+	}
+	if c.snapshot {
+		b[1] |= cursorSnapshot
 	}
 	parts := []string{c.prefix, c.start, c.end, string(c.position)}
 	if c.delimiter != "" {
@@ -64,7 +69,7 @@ func decodeCursor(text string) (*cursor, error) {
 	b, _ := base64.RawURLEncoding.DecodeString(text)
 	d := codec.NewDecoder(b)
 	_, flags := d.Byte(), d.Byte()
-	c := &cursor{keysOnly: flags&cursorKeysOnly != 0, reverse: flags&cursorReverse != 0}
+	c := &cursor{keysOnly: flags&cursorKeysOnly != 0, reverse: flags&cursorReverse != 0, snapshot: flags&cursorSnapshot != 0}
 	c.prefix, c.start, c.end, c.position = string(d.Bytes()), string(d.Bytes()), string(d.Bytes()), d.Bytes()
 	if flags&cursorFolds != 0 {
 		c.delimiter = string(d.Bytes())
@@ -76,6 +81,13 @@ func decodeCursor(text string) (*cursor, error) {
 }
 
 var errBadCursor = invalidParam(api.QueryCursor, "is not a valid cursor")
+
+func (c *cursor) consistency() api.Consistency {
+	if c.snapshot {
+		return api.Snapshot
+	}
+	return api.Linearizable
+}
 
 // bounds returns the range of keys [low, high) that is left to list; high is nil if there is no upper bound.
 func (c *cursor) bounds() (low, high []byte) {

@@ -65,6 +65,7 @@ var nodeSentinels = [...]struct {
 	{watch.ErrBadCursor, errBadWatchCursor, true},
 	{watch.ErrTooOld, fmt.Errorf("%w: the changes since then are no longer stored; start a new watch, then list the keys", api.ErrCursorTooOld), true},
 	{watch.ErrLagged, api.ErrUnavailable, false}, // the watch fell behind the stored changes before it started
+	{cluster.ErrNoMoment, api.ErrConflict, false},
 	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
 	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
 	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},

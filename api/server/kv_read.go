@@ -33,7 +33,7 @@ func (h *keyHandler) get(c echo.Context) error {
 	r := c.Request()
 	key, keyErr := permittedKey(r, keyPrefix, 0, mayRead)
 	q := parseQuery(r.URL.RawQuery, getParams)
-	consistency, timeout := q.consistency(), q.timeout(h.cfg.RequestTimeout)
+	consistency, timeout := q.consistency(api.Stale), q.timeout(h.cfg.RequestTimeout)
 	cond, condErr := parseReadCondition(r.Header)
 	if err := cmp.Or(keyErr, q.err, condErr); err != nil {
 		return err

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
@@ -22,6 +24,9 @@ type listing struct {
 	timeout time.Duration // of the whole request; 0 for the default, which applies to each page
 	until   time.Time     // when timeout is over
 	memory  budget.Claim  // for the current page
+
+	continued bool                    // the stream has sent a page
+	moment    *cluster.SnapshotStream // of a stream with snapshot
 }
 
 // listHandler answers listings.
@@ -30,6 +35,8 @@ type listHandler struct {
 	store  Store
 	bodies *bodies
 	access *access
+
+	snapshotStreams atomic.Int32 // that are being served
 }
 
 // list answers GET /v1/kv.
@@ -75,10 +82,16 @@ func parseListing(rawQuery string, stream bool) (*listing, error) {
 		q.invalid(api.QueryDelimiter, "is for pages only, not for a stream")
 	}
 	l.prefix, l.start, l.end, l.delimiter = q.key(api.QueryPrefix), q.key(api.QueryStart), q.key(api.QueryEnd), q.key(api.QueryDelimiter)
-	if q.err != nil {
+	if l.snapshot = q.consistency(api.Snapshot) == api.Snapshot; q.err != nil {
 		return nil, q.err
 	}
-	return l, l.resume(&q)
+	if err := l.resume(&q); err != nil {
+		return nil, err
+	}
+	if l.snapshot && l.delimiter != "" {
+		return nil, invalidParam(api.QueryDelimiter, "cannot be combined with consistency=snapshot")
+	}
+	return l, nil
 }
 
 // resume takes position and query from the cursor in q, if there is one. Other parameters must not contradict it.
@@ -93,7 +106,7 @@ func (l *listing) resume(q *query) error {
 	}
 	for _, kept := range [...]struct{ name, value string }{
 		{api.QueryPrefix, c.prefix}, {api.QueryStart, c.start}, {api.QueryEnd, c.end}, {api.QueryKeysOnly, strconv.FormatBool(c.keysOnly)},
-		{api.QueryDelimiter, c.delimiter}, {api.QueryReverse, strconv.FormatBool(c.reverse)},
+		{api.QueryDelimiter, c.delimiter}, {api.QueryReverse, strconv.FormatBool(c.reverse)}, {api.QueryConsistency, string(c.consistency())},
 	} {
 		if given := q.get(kept.name); given != "" && given != kept.value {
 			return invalidParam(kept.name, "must have the same value as in the request that returned the cursor")
@@ -121,7 +134,7 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	}
 	res, err := h.store.List(ctx, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
-		Delimiter: l.delimiter, PrefixBytes: len(l.prefix),
+		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.moment,
 	})
 	if err != nil {
 		return ListResult{}, err

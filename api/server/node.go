@@ -74,6 +74,9 @@ func (n node) write(ctx context.Context, w cluster.Write) (WriteResult, error) {
 
 func (n node) List(ctx context.Context, q ListQuery) (ListResult, error) {
 	page, err := n.Node.List(ctx, q)
+	if err != nil && q.Snapshot {
+		return ListResult{}, nodeErrorOf(needsSnapshot, err)
+	}
 	return ListResult{Items: convert(page.Items, nodeItem), Next: page.Next}, nodeError(err)
 }
 

@@ -192,8 +192,9 @@ paths:
       summary: List keys
       description: |
         Returns the keys of all partitions in byte order. A page contains every write that was acknowledged before its
-        request. Not even one page is a snapshot: it may show half of a transaction. A page ends early at about 4 MiB. It
-        may have few items, or none, and still have a `next_cursor`.
+        request. Without `consistency=snapshot` even one page may show half of a transaction, and it may have few items, or
+        none, and still have a `next_cursor`. A page ends early at about 4 MiB. A `prefix` with a complete `{tag}` asks only
+        one partition.
 
         With `Accept: application/x-ndjson`, all matches are streamed, one item per line, up to `limit` if it is given. The
         last line is `{"end":true,"count":N}`. A stream without it is incomplete.
@@ -234,6 +235,13 @@ paths:
           in: query
           description: Return the keys in descending order, beginning below `end`.
           schema: {type: boolean, default: false}
+        - name: consistency
+          in: query
+          description: >-
+            `snapshot` returns a page, or a whole stream, as of one moment during the request. The page has a `next_cursor` only if
+            it has reached `limit` or about 4 MiB. Each page has its own moment. Writes in the range may be delayed by 200 ms. A
+            stream that stalls for 60 s is cut. Not with `delimiter`.
+          schema: {type: string, enum: [linearizable, snapshot], default: linearizable}
         - $ref: "#/components/parameters/Timeout"
       responses:
         "200":
@@ -254,7 +262,37 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "409":
+          description: >-
+            `conflict`: writes and transactions left a snapshot no moment within `timeout`; repeat the request. `upgrade_pending`:
+            `reverse` or a snapshot needs a higher feature level.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#conflict
+                title: Conflict with other writers
+                status: 409
+                detail: "conflict: writes and transactions left no moment at which the range could be read"
+                code: conflict
+                retryable: true
         "413": {$ref: "#/components/responses/TooLarge"}
+        "429":
+          description: The node serves 16 streams with `consistency=snapshot` already.
+          headers:
+            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#too_many_requests
+                title: Too many requests
+                status: 429
+                detail: limit of 16 streams with consistency=snapshot on this node reached
+                code: too_many_requests
+                retryable: true
+                limit: 16
+                unit: streams with consistency=snapshot on this node
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 

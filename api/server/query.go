@@ -14,7 +14,7 @@ import (
 )
 
 // maxParams is the highest number of parameters of a route.
-const maxParams = 9
+const maxParams = 10
 
 // paramNames are the parameters of a route. The lists are variables, because a literal at the call would allocate for
 // each request.
@@ -27,7 +27,7 @@ var (
 	deleteParams = paramNames{api.QueryTimeout}
 	listParams   = paramNames{
 		api.QueryPrefix, api.QueryStart, api.QueryEnd, api.QueryLimit, api.QueryCursor, api.QueryKeysOnly, api.QueryTimeout,
-		api.QueryReverse, api.QueryDelimiter,
+		api.QueryReverse, api.QueryDelimiter, api.QueryConsistency,
 	}
 	locateParams = paramNames{api.QueryKey}
 	statsParams  = paramNames{api.QueryMinutes}
@@ -143,10 +143,11 @@ func (q *query) timeout(fallback time.Duration) time.Duration {
 	return cmp.Or(q.duration(api.QueryTimeout, api.MinTimeout, api.MaxTimeout, rule), fallback)
 }
 
-func (q *query) consistency() api.Consistency {
+// consistency returns the parameter consistency. other is what the route allows beside the default.
+func (q *query) consistency(other api.Consistency) api.Consistency {
 	c := cmp.Or(api.Consistency(q.get(api.QueryConsistency)), api.Linearizable)
-	if c != api.Linearizable && c != api.Stale {
-		q.invalid(api.QueryConsistency, "must be linearizable or stale")
+	if c != api.Linearizable && c != other {
+		q.invalid(api.QueryConsistency, "must be linearizable or "+string(other))
 	}
 	return c
 }

@@ -10,12 +10,25 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 )
+
+// maxSnapshotStreams limits the streams that keep views open: the engines of all nodes cannot reclaim what those show. Config.WriteTimeout
+// ends one whose client stalls.
+const maxSnapshotStreams = 16
 
 // stream sends a listing page by page: one item per line, and an end line. It sends nothing before the first page is
 // complete, so that errors until then are problem documents. After a later error it closes the connection; the client
 // notices that the end line is missing.
 func (h *listHandler) stream(c echo.Context, l *listing) error {
+	if l.snapshot {
+		defer h.snapshotStreams.Add(-1)
+		if h.snapshotStreams.Add(1) > maxSnapshotStreams {
+			return &api.QuotaError{What: "streams with consistency=snapshot on this node", Limit: maxSnapshotStreams}
+		}
+		l.moment = new(cluster.SnapshotStream)
+		defer l.moment.Close()
+	}
 	_, long := h.access.beginLong(c) // a page has its own time limit
 	return long.end(h.streamPages(c, l, long))
 }
@@ -38,7 +51,7 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 		if err != nil {
 			return err
 		}
-		count += len(res.Items)
+		count, l.continued = count+len(res.Items), true
 		last := l.position == nil || l.remaining(count) == 0
 		items, values := detachItems(res.Items, l.keysOnly)
 		*buf = appendLines((*buf)[:0], items, l.keysOnly)
