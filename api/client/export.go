@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -19,28 +18,50 @@ type ExportOptions struct {
 	Prefix string // only keys with this prefix
 	// Progress, if set, is called with the number of keys written so far. It must not block.
 	Progress func(keys int)
+	// Snapshot writes all keys as of one moment, as ListOptions.Snapshot does.
+	Snapshot bool
 }
 
 // Export writes all selected keys to w, with values, content types and TTLs: one JSON object a line, in byte order of the keys, as GET
 // /v1/kv streams them; api.DecodeExport reads a line. The last line has the number of keys, and proves that the export is whole. Export
 // returns that number.
 //
-// If a node fails, Export goes on at another one. Like List it is not one snapshot. Errors: those of w; *Error.
+// If a node fails, Export goes on at another one. With Snapshot it does so only before the first key, and otherwise fails. Errors: those
+// of w; *Error.
 func (c *Client) Export(ctx context.Context, w io.Writer, opts ExportOptions) (int, error) {
-	e := &export{c: c, w: w, opts: opts}
-	route := c.route(&call{op: "export"})
+	e := &export{c: c, op: "export", w: w, list: ListOptions{Prefix: c.space.full(opts.Prefix), Snapshot: opts.Snapshot}, progress: opts.Progress}
+	if err := e.run(ctx); err != nil {
+		return e.count, err
+	}
+	_, err := fmt.Fprintf(w, "{\"end\":true,\"count\":%d}\n", e.count)
+	return e.count, err
+}
+
+// export is a running Export, or the stream of a List.
+type export struct {
+	c        *Client
+	op       string
+	w        io.Writer
+	list     ListOptions // with the keys as the cluster names them
+	progress func(keys int)
+
+	count    int
+	last     []byte // the last line that was written
+	writeErr error
+}
+
+// run writes all lines but the one at the end.
+func (e *export) run(ctx context.Context) error {
+	c := e.c
+	route := c.route(&call{op: e.op})
 	for failures := 0; ; {
 		node, before := route.next(), e.count
 		retry, err := e.readFrom(ctx, node)
-		switch {
-		case err == nil:
-			_, err = fmt.Fprintf(w, "{\"end\":true,\"count\":%d}\n", e.count)
-			return e.count, err
-		case e.writeErr != nil:
-			return e.count, e.writeErr
+		if err == nil || e.writeErr != nil {
+			return e.writeErr
 		}
 		if e.count > before {
-			failures = 0
+			failures, retry = 0, retry && !e.list.Snapshot // another stream would have another moment
 		}
 		failures++
 		if ctx.Err() != nil {
@@ -48,19 +69,8 @@ func (c *Client) Export(ctx context.Context, w io.Writer, opts ExportOptions) (i
 		} else if retry && failures < c.cfg.MaxAttempts && c.pause(ctx, failures, attemptResult{}, route.hasUntried()) {
 			continue
 		}
-		return e.count, &Error{Op: "export", Key: e.opts.Prefix, Node: node.addr, Attempts: failures, Err: err}
+		return &Error{Op: e.op, Key: c.space.short([]byte(e.list.Prefix)), Node: node.addr, Attempts: failures, Err: err}
 	}
-}
-
-// export is a running Export.
-type export struct {
-	c    *Client
-	w    io.Writer
-	opts ExportOptions
-
-	count    int
-	last     []byte // the last line that was written
-	writeErr error
 }
 
 // readFrom writes the keys behind the last one, as a node streams them. retry says that another attempt may help.
@@ -86,11 +96,8 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 
 // target returns the request for the keys behind the last one.
 func (e *export) target() (string, error) {
-	query := url.Values{}
-	if prefix := e.c.space.full(e.opts.Prefix); prefix != "" {
-		query.Set(api.QueryPrefix, prefix)
-	}
-	if e.c.space != "" && e.opts.Prefix == "" {
+	query := e.list.query()
+	if e.c.space != "" && e.list.Prefix == string(e.c.space) && e.list.Start == "" {
 		query.Set(api.QueryStart, e.c.space.full("\x00")) // behind the key that is the prefix alone
 	}
 	if e.last != nil {
@@ -156,8 +163,8 @@ func (e *export) write(lines []byte) (int, error) {
 	n := bytes.Count(lines, []byte{'\n'})
 	e.count += n
 	e.last = append(e.last[:0], lastLine(lines)...)
-	if e.opts.Progress != nil {
-		e.opts.Progress(e.count)
+	if e.progress != nil {
+		e.progress(e.count)
 	}
 	return n, nil
 }

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"iter"
 	"net/url"
@@ -26,13 +28,17 @@ type ListOptions struct {
 	// Delimiter folds keys, as directories do with "/": all keys that contain it behind Prefix and are equal up to it become one Item with
 	// Folded set. Limit and PageSize count that as one. A cluster that is being upgraded may refuse it.
 	Delimiter string
+
+	// Snapshot returns all items as of one moment, whatever their number. It excludes Delimiter, ignores PageSize, and may delay writes in
+	// the range by 200 ms. A node cuts a long listing whose caller takes no items for a minute. A cluster that is being upgraded may refuse it.
+	Snapshot bool
 }
 
 // errFolded is returned for an item that stands for several keys where a key is needed.
 var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys that begin so: list them without Delimiter"}
 
 // List returns the selected items of all partitions, in byte order of their keys, or in reverse. It reads page by page. Each page
-// contains every write acknowledged before its request, but not even one page is a snapshot: it may show half of a transaction.
+// contains every write acknowledged before its request, but without Snapshot even one page may show half of a transaction.
 // An error is the last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last
 // key. Errors: *Error.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
@@ -43,6 +49,10 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 			page, err := fetch[api.ListPage](ctx, c, getCall("list", full.target(left, cursor)))
 			if err != nil {
 				yield(Item{}, err)
+				return
+			}
+			if opts.Snapshot && page.NextCursor != "" && (left <= 0 || len(page.Items) < left) { // the next page would have another moment
+				c.listStream(ctx, &full, yield)
 				return
 			}
 			items, err := listed(&page, opts.Reverse, c.space)
@@ -99,17 +109,26 @@ func listed(page *api.ListPage, reverse bool, space keySpace) ([]Item, error) {
 // target returns the request for the page at cursor. left is the number of items still wanted, 0 or less for all.
 func (o *ListOptions) target(left int, cursor string) string {
 	size := o.PageSize
-	if size == 0 {
+	switch {
+	case o.Snapshot:
+		size = api.MaxListLimit
+	case size == 0:
 		size = 500
 	}
 	if left > 0 {
 		size = min(size, left)
 	}
-	query := url.Values{api.QueryLimit: {strconv.Itoa(size)}}
-	if cursor != "" {
-		query.Set(api.QueryCursor, cursor)
-		return api.PathKV + "?" + query.Encode()
+	query := url.Values{api.QueryCursor: {cursor}}
+	if cursor == "" {
+		query = o.query()
 	}
+	query.Set(api.QueryLimit, strconv.Itoa(size))
+	return api.PathKV + "?" + query.Encode()
+}
+
+// query returns the parameters of a listing, without a limit.
+func (o *ListOptions) query() url.Values {
+	query := url.Values{}
 	for name, value := range map[string]string{
 		api.QueryPrefix: o.Prefix, api.QueryStart: o.Start, api.QueryEnd: o.End, api.QueryDelimiter: o.Delimiter,
 	} {
@@ -123,5 +142,38 @@ func (o *ListOptions) target(left int, cursor string) string {
 	if o.KeysOnly {
 		query.Set(api.QueryKeysOnly, "true")
 	}
-	return api.PathKV + "?" + query.Encode()
+	if o.Snapshot {
+		query.Set(api.QueryConsistency, string(api.Snapshot))
+	}
+	return query
+}
+
+// errEnough ends a stream whose caller wants no more items.
+var errEnough = errors.New("no more items are wanted")
+
+// listStream is List by one stream. full has the keys as the cluster names them.
+func (c *Client) listStream(ctx context.Context, full *ListOptions, yield func(Item, error) bool) {
+	e := &export{c: c, op: "list", list: *full, w: &itemWriter{yield, full.Limit}}
+	if err := e.run(ctx); err != nil && !errors.Is(err, errEnough) {
+		yield(Item{}, err)
+	}
+}
+
+// itemWriter yields the items of whole lines. left is the number still wanted, 0 or less for all.
+type itemWriter struct {
+	yield func(Item, error) bool
+	left  int
+}
+
+func (w *itemWriter) Write(lines []byte) (int, error) {
+	for line := range bytes.Lines(lines) {
+		var it api.Item
+		if err := it.UnmarshalJSON(line); err != nil {
+			return 0, &Error{Op: "list", Err: malformed(err)}
+		}
+		if w.left--; !w.yield(Item{Key: string(it.Key), Value: bytes.Clone(it.Value), Version: it.Version, TTL: it.TTL}, nil) || w.left == 0 {
+			return 0, errEnough
+		}
+	}
+	return len(lines), nil
 }

@@ -465,21 +465,29 @@ class Client:
 
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
-        It asks for them page by page; timeout is for each. Not even one page is a snapshot: it may show half of a transaction.
+        It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
+        as of one moment: it reads the whole range into memory unless one page has them, and may delay writes to it by 200 ms.
         """
         bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
         query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
         switches = {"keys_only": b"true" if keys_only else b"", "reverse": b"true" if reverse else b""}
         params = {name: value for name, value in {**query, **switches}.items() if value}
+        size = 500
+        if snapshot:
+            size, params["consistency"] = 1000, b"snapshot"
         while limit is None or limit > 0:
-            params["limit"] = b"%d" % (500 if limit is None else min(limit, 500))
+            params["limit"] = b"%d" % (size if limit is None else min(limit, size))
             target = "/v1/kv?" + urllib.parse.urlencode(params)
             page = self._send(_Request(_quoted("list", prefix), "GET", target), timeout).json()
+            if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
+                page = {"items": self._stream_items(_quoted("list", prefix), params, timeout)}
             for fields in page["items"]:
+                if limit == 0:
+                    return
                 key, ttl = _short(self._prefix, fields), fields.get("ttl_ms")
                 if key:
                     yield Item(key, _from_json(fields, "value") or b"", fields["version"], None if ttl is None else ttl / 1000)
@@ -487,6 +495,15 @@ class Client:
             if not page.get("next_cursor"):
                 return
             params = {"cursor": page["next_cursor"].encode()}
+
+    def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
+        """Returns all items of a listing, by one request."""
+        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in params.items() if name != "limit"})
+        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}), timeout)
+        lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
+        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
+            raise UnavailableError(f"{op}: the stream was cut")
+        return lines
 
     # Transactions
 

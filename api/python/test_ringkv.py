@@ -109,6 +109,8 @@ class TestKeys(NodesTest):
         self.assertEqual([item.key for item in self.kv.list(self.at, keys_only=True)], keys)
         self.assertEqual([item.key for item in self.kv.list(self.at, limit=700)], keys[:700])
         self.assertEqual([item.key for item in self.kv.list(self.at, limit=700, reverse=True)], keys[:-701:-1])
+        for limit in (None, 5, 1050):
+            self.assertEqual([item.key for item in self.kv.list(self.at, limit=limit, snapshot=True)], keys[:limit])
         middle = self.kv.list(self.at, start=keys[3], end=keys[5])
         self.assertEqual([(item.key, item.value) for item in middle], [(keys[3], b"x"), (keys[4], b"x")])
 

@@ -13,7 +13,8 @@ import (
 )
 
 func (a *app) exportCommand() *cobra.Command {
-	return a.streamCommand(&cobra.Command{
+	var opts client.ExportOptions
+	cmd := a.streamCommand(&cobra.Command{
 		Use:   "export [PREFIX]",
 		Short: "Write keys and values as JSON lines",
 		Long: `Write all keys with a prefix, or all keys, to standard output in byte order: one
@@ -23,23 +24,28 @@ that is not UTF-8 is written in base64, as key_b64 or value_b64.
 The last line has the number of keys. Without it the file is incomplete, and
 "ringkv import" refuses it.
 
-The export is not one snapshot: keys that are written meanwhile may have their
-old or their new value.`,
+Keys that are written meanwhile may have their old or their new value. With
+--snapshot all keys are exported as of one moment. That may delay writes to them
+by 200 ms, and fails if a node fails or the output stalls for a minute.`,
 		Example: examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.export(ctx, c, strings.Join(args, ""))
+			opts.Prefix = strings.Join(args, "")
+			return a.export(ctx, c, opts)
 		}),
 	})
+	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "export all keys as of one moment")
+	return cmd
 }
 
-func (a *app) export(ctx context.Context, c *client.Client, prefix string) error {
+func (a *app) export(ctx context.Context, c *client.Client, opts client.ExportOptions) error {
 	p := a.newKeyProgress("exported")
 	if output.IsTerminal(a.stdout) {
 		p.show = nil // it would stand in front of the keys
 	}
 	defer p.end()
-	n, err := c.Export(ctx, a.stdout, client.ExportOptions{Prefix: prefix, Progress: func(keys int) { p.set(int64(keys), 0) }})
+	opts.Progress = func(keys int) { p.set(int64(keys), 0) }
+	n, err := c.Export(ctx, a.stdout, opts)
 	if failed := (*client.Error)(nil); err != nil && !errors.As(err, &failed) {
 		return fmt.Errorf("standard output after %d keys: %w", n, err)
 	}

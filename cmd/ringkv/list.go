@@ -33,7 +33,9 @@ With --values, the value follows after a tab, quoted in the same way. With
 --json, each line is a JSON object.
 
 The list includes all writes that were acknowledged before the command started,
-and possibly some of the later ones. It may show half of a transaction.`,
+and possibly some of the later ones. It may show half of a transaction. With
+--snapshot it shows all keys as of one moment, and may delay writes to them by
+200 ms.`,
 		Example: examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list --start b --end d --json"),
 		Args: usageArgs(cobra.MaximumNArgs(1)),
@@ -52,6 +54,7 @@ and possibly some of the later ones. It may show half of a transaction.`,
 	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key")
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
+	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one moment")
 	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and versions")
 	return cmd
