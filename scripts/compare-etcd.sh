@@ -12,11 +12,12 @@
 #   values       64 KiB and 1 MiB
 #   connections  up to 5,000 clients with a connection each
 #   watchers     up to 2,000 watchers of one prefix
+#   listings     0, 10 and 100 of 50,000 keys, within a tag and over 64 and 1,024 partitions; takes about two minutes
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
-# sizes and the put with a million keys take four times as long). --keys replaces the numbers of keys of the table sizes: --keys
-# 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv. docs/performance.md explains
-# the columns.
+# sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
+# keys of the table sizes: --keys 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
+# docs/performance.md explains the columns.
 #
 # --rows selects rows of goals, from put,get,read16,write16,event,large,partitions,many. All but many take about 5 minutes
 # together. many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile of each ringkv
@@ -31,7 +32,7 @@ export LC_ALL=C
 unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
-readonly all_tables='goals operations sizes nodes values connections watchers'
+readonly all_tables='goals operations sizes nodes values connections watchers listings'
 
 rounds=2
 seconds=5

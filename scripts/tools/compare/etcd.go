@@ -81,6 +81,14 @@ func (s etcdStore) getAll(ctx context.Context, keys []string) error {
 	return err
 }
 
+func (s etcdStore) list(ctx context.Context, prefix string) (int, error) {
+	resp, err := s.client.Get(ctx, prefix, clientv3.WithPrefix())
+	if err != nil {
+		return 0, err
+	}
+	return len(resp.Kvs), nil
+}
+
 // revision reads a key and returns the revision of its last change.
 func (s etcdStore) revision(ctx context.Context, key string) (int64, error) {
 	resp, err := s.client.Get(ctx, key)

@@ -18,6 +18,7 @@ import (
 type load struct {
 	clients    int
 	keys       int
+	name       func(i int) string // of the keys that fill writes; default keyName
 	valueBytes int
 	warmup     time.Duration
 	duration   time.Duration // measured after the warm-up
@@ -110,10 +111,14 @@ func (l *load) fill(ctx context.Context, s store, first int) error {
 			}
 		})
 	}
+	name := l.name
+	if name == nil {
+		name = keyName
+	}
 	for ; first < l.keys && ctx.Err() == nil; first += chunk {
 		var keys []string
 		for i := first; i < min(l.keys, first+chunk); i++ {
-			keys = append(keys, keyName(i))
+			keys = append(keys, name(i))
 		}
 		for _, batch := range s.group(keys) {
 			if len(batch) > 0 {

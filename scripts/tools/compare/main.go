@@ -87,6 +87,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 	make, found := map[string]func(context.Context, *config) (*table, error){
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
+		"listings": listings,
 	}[name]
 	if !found {
 		return errors.New("no such table")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -166,6 +167,16 @@ func (s *httpStore) transfer(ctx context.Context, from, to string) error {
 func (s *httpStore) transact(ctx context.Context, txn *api.Txn) error {
 	_, err := s.exchange(ctx, http.MethodPost, "/v1/txn", txn.AppendJSON(nil))
 	return err
+}
+
+func (s *httpStore) list(ctx context.Context, prefix string) (int, error) {
+	resp, err := s.send(ctx, http.MethodGet, "/v1/kv?prefix="+url.QueryEscape(prefix), nil)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	page, err := io.ReadAll(resp.Body)
+	return bytes.Count(page, []byte(`{"key":`)), err
 }
 
 func (s *httpStore) swap(ctx context.Context, one, other string, value []byte) error {

@@ -22,6 +22,8 @@ type store interface {
 	get(ctx context.Context, key string) error
 	// getAll reads keys as of one moment, in one transaction.
 	getAll(ctx context.Context, keys []string) error
+	// list is a linearizable read of the keys with a prefix, at most 100, with their values. It returns their number.
+	list(ctx context.Context, prefix string) (int, error)
 	// swap reads two keys and writes both in one transaction if they are unchanged. It retries until that succeeds.
 	swap(ctx context.Context, one, other string, value []byte) error
 	// group splits keys into batches that putAll writes cheaply.
