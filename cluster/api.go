@@ -105,10 +105,15 @@ func (n *Node) ReadLock(ctx context.Context, name []byte) (Lock, error) {
 //
 // Errors: watch.ErrBadCursor, watch.ErrTooOld, *watch.LimitError; ErrUnavailable, ErrNotMember, ErrClosed.
 func (n *Node) Watch(ctx context.Context, prefix []byte, cursor string) (*watch.Watcher, error) {
+	return n.OpenWatch(ctx, watch.Request{Prefix: prefix, Cursor: cursor})
+}
+
+// OpenWatch is Watch for a prefix or a single key.
+func (n *Node) OpenWatch(ctx context.Context, r watch.Request) (*watch.Watcher, error) {
 	if n.router.State() == nil {
 		return nil, ErrNotMember
 	}
-	w, err := n.hub.Watch(ctx, prefix, cursor)
+	w, err := n.hub.Open(ctx, r)
 	if errors.Is(err, watch.ErrClosed) {
 		err = ErrClosed
 	}

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -18,8 +17,8 @@ import (
 type catchUp struct {
 	hub    *Hub
 	once   sync.Once // releases the slot
-	target []uint64  // by partition: where this round ends
-	next   int       // partition to read
+	target []uint64  // by partition of the scope: where this round ends
+	next   int       // index into target of the partition to read
 	events int       // of this round
 	rounds int
 	last   bool // this is the last round
@@ -74,7 +73,7 @@ func (w *Watcher) nextRound() error {
 		w.feed.register(w)
 		c.last = true
 	}
-	c.target, c.next, c.events = slices.Clone(w.feed.through), 0, 0
+	c.target, c.next, c.events = slices.Clone(w.of(w.feed.through)), 0, 0
 	c.rounds++
 	return nil
 }
@@ -84,10 +83,10 @@ func (w *Watcher) nextRound() error {
 func (w *Watcher) checkKept(ctx context.Context) error {
 	var wants []Want
 	searches := make(map[ring.PartitionID]*search)
-	for p, index := range w.pos.through {
-		if index < w.catch.target[p] {
-			wants = append(wants, Want{ring.PartitionID(p), index})
-			searches[ring.PartitionID(p)] = &search{hub: w.hub, partition: ring.PartitionID(p)}
+	for i, index := range w.pos.through {
+		if p := w.first + ring.PartitionID(i); index < w.catch.target[i] {
+			wants = append(wants, Want{p, index})
+			searches[p] = &search{hub: w.hub, partition: p}
 		}
 	}
 	for attempt := 0; len(wants) > 0; attempt++ {
@@ -183,7 +182,7 @@ func (w *Watcher) readNext(ctx context.Context) error {
 		c.next++
 	}
 	if c.next < len(c.target) {
-		return w.readPartition(ctx, ring.PartitionID(c.next))
+		return w.readPartition(ctx, w.first+ring.PartitionID(c.next))
 	}
 	if c.last {
 		c.releaseSlot()
@@ -198,7 +197,7 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	if err := w.closeErr(); err != nil {
 		return err
 	}
-	after, target := w.pos.through[p], w.catch.target[p]
+	after, target := w.pos.at(p), w.catch.target[p-w.first]
 	memory := budget.Claim{Pool: w.hub.cfg.Memory}
 	defer memory.Release()
 	a, err := w.hub.readOne(ctx, w, Want{p, after}, &memory)
@@ -207,7 +206,7 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	}
 	for i := range a.Changes {
 		c := &a.Changes[i]
-		if c.Index <= target && bytes.HasPrefix(c.Key, w.prefix) && !w.pos.covers(p, c) {
+		if c.Index <= target && w.matches(c.Key) && !w.pos.covers(p, c) {
 			e := w.hub.newEvent(p, c)
 			e.hold()
 			w.batch = append(w.batch, e)
@@ -215,7 +214,7 @@ func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	}
 	w.catch.events += len(w.batch)
 	w.batchEnd = make([]uint64, len(w.pos.through))
-	w.batchEnd[p] = min(a.Through, target)
+	w.batchEnd[p-w.first] = min(a.Through, target)
 	if len(w.batch) == 0 {
 		w.finishBatch()
 	}

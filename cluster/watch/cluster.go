@@ -14,7 +14,8 @@ type Cluster interface {
 	ID() string
 	// Partitions returns the number of partitions, 0 if it is not known yet.
 	Partitions() int
-	// AppliedIndexes returns a committed index of every partition. All writes acknowledged before the call are at or below it.
+	// AppliedIndexes returns a committed index of every partition. All writes that were acknowledged or read before the call are at or
+	// below it.
 	AppliedIndexes(ctx context.Context) ([]uint64, error)
 	// Sources returns the nodes that may have the change log of a partition, the preferred one first.
 	Sources(p ring.PartitionID) []ring.NodeID

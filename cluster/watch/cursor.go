@@ -18,16 +18,28 @@ import (
 //
 // Cluster and prefix are hashes. Integers are big-endian or shortest-form uvarints, so every position has exactly one cursor. The
 // checksum detects accidents only; a forged cursor gives no access that a valid one does not.
-const cursorFormat = 1
+//
+// The cursor of a watch that reads one partition has only that one, under the number 0. The key or prefix says which it is.
+const (
+	formatOfPrefix = 1
+	formatOfKey    = 2
+)
 
 // maxCursorBytes is the maximum length of a cursor: a cluster has at most 4,096 partitions.
 const maxCursorBytes = (4096*binary.MaxVarintLen64 + 64) * 4 / 3
 
-// cursorCodec encodes and decodes the cursors of one cluster and prefix.
-type cursorCodec struct{ cluster, prefix uint32 }
+// cursorCodec encodes and decodes the cursors of one cluster, and one prefix or key.
+type cursorCodec struct {
+	format          byte
+	cluster, prefix uint32
+}
 
-func newCursorCodec(clusterID string, prefix []byte) cursorCodec {
-	return cursorCodec{cluster: hash([]byte(clusterID)), prefix: hash(prefix)}
+func newCursorCodec(clusterID string, prefix []byte, exact bool) cursorCodec {
+	c := cursorCodec{format: formatOfPrefix, cluster: hash([]byte(clusterID)), prefix: hash(prefix)}
+	if exact {
+		c.format = formatOfKey
+	}
+	return c
 }
 
 func hash(b []byte) uint32 {
@@ -39,7 +51,7 @@ func hash(b []byte) uint32 {
 
 func (c cursorCodec) encode(p *position) string {
 	b := make([]byte, 0, 24+5*len(p.through))
-	b = append(b, cursorFormat)
+	b = append(b, c.format)
 	b = binary.BigEndian.AppendUint32(b, c.cluster)
 	b = binary.BigEndian.AppendUint32(b, c.prefix)
 	b = binary.AppendUvarint(b, uint64(len(p.through)))
@@ -47,7 +59,7 @@ func (c cursorCodec) encode(p *position) string {
 		b = binary.AppendUvarint(b, index)
 	}
 	for _, entry := range p.partial {
-		b = binary.AppendUvarint(b, uint64(entry.partition))
+		b = binary.AppendUvarint(b, uint64(entry.partition-p.first))
 		b = binary.AppendUvarint(b, uint64(entry.passed))
 	}
 	b = binary.BigEndian.AppendUint32(b, codec.Checksum(b))
@@ -55,12 +67,15 @@ func (c cursorCodec) encode(p *position) string {
 }
 
 // decode returns ErrTooOld for a cursor of another cluster, which this one may have replaced, and ErrBadCursor for everything else that
-// encode does not return for this cluster and prefix.
-func (c cursorCodec) decode(text string, partitions int) (position, error) {
+// encode does not return for this cluster and prefix. With single it also accepts a cursor of one partition.
+func (c cursorCodec) decode(text string, partitions int, single bool) (position, error) {
 	if c.foreign(text) {
 		return position{}, ErrTooOld
 	}
 	p, ok := c.parse(text, partitions)
+	if !ok && single {
+		p, ok = c.parse(text, 1)
+	}
 	if !ok || c.encode(&p) != text { // not the canonical encoding
 		return position{}, ErrBadCursor
 	}
@@ -68,7 +83,7 @@ func (c cursorCodec) decode(text string, partitions int) (position, error) {
 }
 
 // unwrap returns the bytes before the checksum, nil if text is no cursor.
-func unwrap(text string) []byte {
+func (c cursorCodec) unwrap(text string) []byte {
 	if len(text) > maxCursorBytes {
 		return nil
 	}
@@ -77,7 +92,7 @@ func unwrap(text string) []byte {
 		return nil
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
-	if codec.Checksum(body) != sum || body[0] != cursorFormat {
+	if codec.Checksum(body) != sum || body[0] != c.format {
 		return nil
 	}
 	return body
@@ -85,12 +100,12 @@ func unwrap(text string) []byte {
 
 // foreign reports whether text is a cursor of another cluster for this prefix.
 func (c cursorCodec) foreign(text string) bool {
-	body := unwrap(text)
+	body := c.unwrap(text)
 	return body != nil && binary.BigEndian.Uint32(body[1:]) != c.cluster && binary.BigEndian.Uint32(body[5:]) == c.prefix
 }
 
 func (c cursorCodec) parse(text string, partitions int) (position, bool) {
-	body := unwrap(text)
+	body := c.unwrap(text)
 	if body == nil || binary.BigEndian.Uint32(body[1:]) != c.cluster || binary.BigEndian.Uint32(body[5:]) != c.prefix {
 		return position{}, false
 	}

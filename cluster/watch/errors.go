@@ -6,7 +6,7 @@ import (
 )
 
 var (
-	// ErrBadCursor is returned for a cursor that is invalid or for another prefix.
+	// ErrBadCursor is returned for a cursor that is invalid, or for another key or prefix.
 	ErrBadCursor = errors.New("not a cursor of this cluster for this prefix")
 	// ErrTooOld is returned if changes after the cursor are no longer kept, and for a cursor of another cluster or from before a backup
 	// was restored. The client must start a new watch and read all keys again.

@@ -8,8 +8,8 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// feed reads the change logs of all partitions and queues each change for the watchers of its key. It runs while there are
-// watchers, and for IdleTimeout after that. The hub's mutex guards all fields.
+// feed reads change logs and queues each change for the watchers of its key. It reads a partition while that has watchers, and for
+// IdleTimeout after that. The hub's mutex guards all fields.
 type feed struct {
 	hub    *Hub
 	ctx    context.Context
@@ -23,12 +23,14 @@ type feed struct {
 	watchers      map[*Watcher]struct{}
 	byPrefix      map[string][]*Watcher // registered watchers
 	prefixLengths map[int]int           // number of prefixes in byPrefix, by length
+	wide          int                   // watchers of all partitions
 	idleSince     time.Time             // when the last watcher closed
 }
 
-func newFeed(h *Hub, through []uint64) *feed {
+func newFeed(h *Hub) *feed {
+	partitions := h.cluster.Partitions()
 	f := &feed{
-		hub: h, through: through, sources: make([]source, len(through)), pollers: make(map[ring.NodeID]*poller),
+		hub: h, through: make([]uint64, partitions), sources: make([]source, partitions), pollers: make(map[ring.NodeID]*poller),
 		watchers: make(map[*Watcher]struct{}), byPrefix: make(map[string][]*Watcher),
 		prefixLengths: make(map[int]int), idleSince: time.Now(),
 	}
@@ -52,13 +54,36 @@ func (f *feed) close(err error) {
 	f.cancel()
 }
 
-func (f *feed) add(w *Watcher) {
+// reads reports whether the feed reads all partitions of a scope.
+func (f *feed) reads(s *scope) bool {
+	return !slices.ContainsFunc(f.sources[s.first:][:s.count], func(s source) bool { return !s.read })
+}
+
+// add adds a watcher. The feed starts to read those of its partitions that it does not read yet, after the given indexes.
+func (f *feed) add(w *Watcher, indexes []uint64) {
 	w.feed = f
 	f.watchers[w] = struct{}{}
+	f.count(w, 1)
+	for i, index := range indexes {
+		p := w.first + ring.PartitionID(i)
+		if s := &f.sources[p]; !s.read {
+			s.read, s.watchedAt, f.through[p] = true, time.Now(), index
+			f.chooseSource(p, s)
+		}
+	}
+}
+
+func (f *feed) count(w *Watcher, n int) {
+	if w.narrow {
+		f.sources[w.first].narrow += n
+	} else {
+		f.wide += n
+	}
 }
 
 func (f *feed) remove(w *Watcher) {
 	delete(f.watchers, w)
+	f.count(w, -1)
 	if w.registered {
 		f.unregister(w)
 	}
@@ -70,7 +95,7 @@ func (f *feed) remove(w *Watcher) {
 // register delivers all changes after f.through to w. The watcher must get earlier changes by itself.
 func (f *feed) register(w *Watcher) {
 	w.registered = true
-	if w.pos.aheadOf(f.through) {
+	if w.pos.aheadOf(w.of(f.through)) {
 		ahead := w.pos.clone()
 		w.ahead = &ahead
 	}
@@ -110,6 +135,9 @@ func (f *feed) deliver(after uint64, a *Answer) {
 				continue
 			}
 			for _, w := range f.byPrefix[string(key[:length])] {
+				if w.exact && length < len(key) {
+					continue
+				}
 				if e == nil {
 					e = f.hub.newEvent(a.Partition, &a.Changes[i])
 				}

@@ -1,6 +1,6 @@
-// Package watch provides change feeds. A node's Hub reads the change log of every partition once for all watchers, from this node or
-// another one. Each Watcher is a bounded queue of the changes under a key prefix. Its cursor can be resumed on any node, and nodes store
-// nothing for it. The package does no I/O; it reads change logs through Cluster.
+// Package watch provides change feeds. A node's Hub reads the change log of every watched partition once for all watchers, from this node
+// or another one. Each Watcher is a bounded queue of the changes of a key, or under a prefix. Its cursor can be resumed on any node, and
+// nodes store nothing for it. The package does no I/O; it reads change logs through Cluster. See DESIGN.md.
 //
 //   - No change after a cursor is skipped or repeated. A new watch starts after all changes acknowledged before the request.
 //   - The versions of a key ascend. There is no order between partitions.
@@ -23,6 +23,9 @@ import (
 // Config configures a Hub. Zero fields get their defaults.
 type Config struct {
 	Cluster Cluster // required
+	// NarrowTags reports whether all nodes accept a cursor of one partition for a prefix with a complete tag. Until then the watcher of
+	// such a prefix reads all partitions, so that it can resume at any node. Default: they do.
+	NarrowTags func() bool
 
 	MaxWatchers int           // default 10,000
 	MaxCatchUps int           // watchers that read change logs from their cursor at the same time; default 64
@@ -55,6 +58,9 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Poll, 2*time.Second)
 	setDefault(&c.Retry, 100*time.Millisecond)
 	setDefault(&c.IdleTimeout, 5*time.Second)
+	if c.NarrowTags == nil {
+		c.NarrowTags = func() bool { return true }
+	}
 	if c.Memory == nil {
 		c.Memory = budget.NewPool(c.TotalQueueBytes)
 	}
@@ -89,7 +95,8 @@ type Hub struct {
 	mu       sync.Mutex // guards the fields below and the feed's
 	closed   bool
 	watchers int
-	feed     *feed // nil without watchers
+	feed     *feed                 // nil without watchers
+	filling  map[*Watcher]struct{} // those in Fill
 
 	cutOffSince time.Time // zero if the node was not cut off at the last check
 }
@@ -97,7 +104,7 @@ type Hub struct {
 // New returns a Hub. It reads nothing until the first call of Watch.
 func New(cfg Config) *Hub {
 	cfg = cfg.withDefaults()
-	h := &Hub{cfg: cfg, cluster: cfg.Cluster, slots: make(chan struct{}, cfg.MaxCatchUps)}
+	h := &Hub{cfg: cfg, cluster: cfg.Cluster, slots: make(chan struct{}, cfg.MaxCatchUps), filling: make(map[*Watcher]struct{})}
 	h.outages.since = make(map[outage]time.Time)
 	h.ctx, h.cancel = context.WithCancelCause(context.Background())
 	return h
@@ -147,29 +154,29 @@ func (h *Hub) Stats() Stats {
 	}
 }
 
-// Watch starts watching the keys with a prefix, which may be empty. It starts after the given cursor, or now if the cursor is
-// empty. The caller must close the Watcher. ctx applies to this call only.
-//
-// Errors: ErrBadCursor, ErrTooOld, *LimitError, ErrClosed, and errors of Cluster.AppliedIndexes if a partition is unavailable
-// or the node is cut off.
+// Watch is Open for the keys with a prefix.
 func (h *Hub) Watch(ctx context.Context, prefix []byte, cursor string) (*Watcher, error) {
-	w := &Watcher{hub: h, prefix: slices.Clone(prefix), cursors: newCursorCodec(h.cluster.ID(), prefix), wake: make(chan struct{}, 1)}
-	if cursor != "" {
-		pos, err := w.cursors.decode(cursor, h.cluster.Partitions())
-		if err != nil {
-			return nil, err
-		}
-		w.pos = pos
+	return h.Open(ctx, Request{Prefix: prefix, Cursor: cursor})
+}
+
+// Open starts a watcher, which the caller must close. ctx applies to this call only.
+//
+// Errors: ErrBadCursor, ErrTooOld, *LimitError, ErrClosed, and errors of Cluster.AppliedIndexes if a watched partition is unavailable
+// or the node is cut off.
+func (h *Hub) Open(ctx context.Context, r Request) (*Watcher, error) {
+	w, err := h.newWatcher(r)
+	if err != nil {
+		return nil, err
 	}
 	if err := h.admit(); err != nil {
 		return nil, err
 	}
 	w.counted = true
-	if err := h.start(ctx, w, cursor != ""); err != nil {
+	if err := h.start(ctx, w, r.Cursor != ""); err != nil {
 		w.Close()
 		return nil, err
 	}
-	if cursor != "" {
+	if r.Cursor != "" {
 		h.resumed.Add(1)
 	}
 	return w, nil
@@ -207,19 +214,19 @@ func (h *Hub) start(ctx context.Context, w *Watcher, resume bool) error {
 
 // startNow starts w after all changes acknowledged before the call.
 func (h *Hub) startNow(ctx context.Context, w *Watcher) error {
-	indexes, err := h.indexes.read(ctx, h)
+	indexes, err := h.now(ctx, &w.scope)
 	if err != nil {
 		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f, err := h.openFeed(indexes)
+	f, err := h.openFeed()
 	if err != nil {
 		return err
 	}
-	w.pos = position{through: slices.Clone(indexes)}
-	w.pos.advance(f.through)
-	f.add(w)
+	f.add(w, indexes)
+	w.pos = position{first: w.first, through: slices.Clone(indexes)}
+	w.pos.advance(w.of(f.through))
 	f.register(w)
 	return nil
 }
@@ -228,9 +235,9 @@ func (h *Hub) startNow(ctx context.Context, w *Watcher) error {
 func (h *Hub) join(ctx context.Context, w *Watcher) error {
 	for {
 		var indexes []uint64
-		if !h.hasLiveFeed() {
+		if !h.hasLiveFeed(w) {
 			var err error
-			if indexes, err = h.indexes.read(ctx, h); err != nil {
+			if indexes, err = h.now(ctx, &w.scope); err != nil {
 				return err
 			}
 		}
@@ -240,35 +247,35 @@ func (h *Hub) join(ctx context.Context, w *Watcher) error {
 	}
 }
 
-// hasLiveFeed reports whether a watcher may join the feed without asking the leaders.
-func (h *Hub) hasLiveFeed() bool {
+// hasLiveFeed reports whether w may join the feed without asking the leaders.
+func (h *Hub) hasLiveFeed(w *Watcher) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.feed != nil && h.cutOffSince.IsZero()
+	return h.feed != nil && h.feed.reads(&w.scope) && h.cutOffSince.IsZero()
 }
 
-// joinAt returns false if the feed has ended since hasLiveFeed: the caller must then read the indexes to start a new one.
+// joinAt returns false if the feed has stopped reading a partition of w since hasLiveFeed: the caller must then read the indexes.
 func (h *Hub) joinAt(indexes []uint64, w *Watcher) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.feed == nil && indexes == nil {
+	if indexes == nil && (h.feed == nil || !h.feed.reads(&w.scope)) {
 		return false, nil
 	}
-	f, err := h.openFeed(indexes)
+	f, err := h.openFeed()
 	if err != nil {
 		return false, err
 	}
-	f.add(w)
+	f.add(w, indexes)
 	return true, nil
 }
 
-// openFeed returns the feed. If there is none, it starts one after the given indexes. The caller holds mu.
-func (h *Hub) openFeed(indexes []uint64) (*feed, error) {
+// openFeed returns the feed. If there is none, it starts one. The caller holds mu.
+func (h *Hub) openFeed() (*feed, error) {
 	if h.closed {
 		return nil, ErrClosed
 	}
 	if h.feed == nil {
-		h.feed = newFeed(h, slices.Clone(indexes))
+		h.feed = newFeed(h)
 	}
 	return h.feed, nil
 }
@@ -276,12 +283,12 @@ func (h *Hub) openFeed(indexes []uint64) (*feed, error) {
 // checkFuture returns ErrTooOld if the cursor is ahead of all committed entries: the cluster was restored from older data.
 func (h *Hub) checkFuture(ctx context.Context, w *Watcher) error {
 	h.mu.Lock()
-	ahead := w.pos.aheadOf(w.feed.through)
+	ahead := w.pos.aheadOf(w.of(w.feed.through))
 	h.mu.Unlock()
 	if !ahead {
 		return nil
 	}
-	indexes, err := h.indexes.read(ctx, h)
+	indexes, err := h.now(ctx, &w.scope)
 	if err == nil && w.pos.aheadOf(indexes) {
 		err = ErrTooOld
 	}

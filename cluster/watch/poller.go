@@ -105,4 +105,7 @@ func (po *poller) handle(wants []Want, answers []Answer, err error) {
 			f.sourceCompacted(a.Partition, po.node)
 		}
 	}
+	for w := range f.hub.filling {
+		w.signal()
+	}
 }

@@ -10,8 +10,9 @@ import (
 // position is how far a watcher has read: all changes up to a raft index in each partition, and in some partitions the first
 // changes of the entry after that.
 type position struct {
-	through []uint64       // by partition
-	partial []partialEntry // ordered by partition, at most one for each
+	first   ring.PartitionID // of through
+	through []uint64         // by partition, from first on; so are the slices that the methods take
+	partial []partialEntry   // ordered by partition, at most one for each
 }
 
 // partialEntry says that the first passed changes of the entry at through+1 were read.
@@ -24,15 +25,36 @@ type partialEntry struct {
 }
 
 func (p *position) clone() position {
-	return position{through: slices.Clone(p.through), partial: slices.Clone(p.partial)}
+	return position{first: p.first, through: slices.Clone(p.through), partial: slices.Clone(p.partial)}
+}
+
+// at returns the index up to which all changes of a partition were read.
+func (p *position) at(partition ring.PartitionID) uint64 { return p.through[partition-p.first] }
+
+// narrow makes a decoded position that of one partition. It may have had all partitions, or that one alone.
+func (p *position) narrow(partition ring.PartitionID) {
+	if p.first = partition; len(p.through) > 1 {
+		p.through = []uint64{p.through[partition]}
+		p.partial = slices.DeleteFunc(p.partial, func(entry partialEntry) bool { return entry.partition != partition })
+	}
+	for i := range p.partial {
+		p.partial[i].partition = partition
+	}
+}
+
+// interrupt says that the remaining changes of the current entry may not follow at once.
+func (p *position) interrupt() {
+	for i := range p.partial {
+		p.partial[i].current = false
+	}
 }
 
 // pass moves the position after an event. All changes of an entry are returned together, so an event of another entry ends the
 // current one.
 func (p *position) pass(e *Event) {
 	for _, entry := range p.partial {
-		if entry.current && (entry.partition != e.Partition || p.through[entry.partition]+1 != e.Index) {
-			p.advanceOne(entry.partition, p.through[entry.partition]+1)
+		if entry.current && (entry.partition != e.Partition || p.at(entry.partition)+1 != e.Index) {
+			p.advanceOne(entry.partition, p.at(entry.partition)+1)
 			break
 		}
 	}
@@ -62,15 +84,15 @@ func (p *position) find(partition ring.PartitionID) (int, bool) {
 // advance moves the position to at least the given index in each partition.
 func (p *position) advance(through []uint64) {
 	for i, index := range through {
-		p.advanceOne(ring.PartitionID(i), index)
+		p.advanceOne(p.first+ring.PartitionID(i), index)
 	}
 }
 
 func (p *position) advanceOne(partition ring.PartitionID, index uint64) {
-	if index <= p.through[partition] {
+	if index <= p.at(partition) {
 		return
 	}
-	p.through[partition] = index
+	p.through[partition-p.first] = index
 	if i, found := p.find(partition); found {
 		p.partial = slices.Delete(p.partial, i, i+1)
 	}
@@ -79,9 +101,9 @@ func (p *position) advanceOne(partition ring.PartitionID, index uint64) {
 // covers reports whether a change is at or before the position.
 func (p *position) covers(partition ring.PartitionID, c *change.Change) bool {
 	switch {
-	case c.Index <= p.through[partition]:
+	case c.Index <= p.at(partition):
 		return true
-	case c.Index > p.through[partition]+1:
+	case c.Index > p.at(partition)+1:
 		return false
 	}
 	i, found := p.find(partition)
@@ -96,6 +118,16 @@ func (p *position) aheadOf(through []uint64) bool {
 		}
 	}
 	return slices.ContainsFunc(p.partial, func(entry partialEntry) bool {
-		return p.through[entry.partition]+1 > through[entry.partition]
+		return p.at(entry.partition)+1 > through[entry.partition-p.first]
 	})
+}
+
+// reached reports whether the position is at or after the given index in every partition.
+func (p *position) reached(through []uint64) bool {
+	for i, index := range through {
+		if p.through[i] < index {
+			return false
+		}
+	}
+	return true
 }

@@ -9,6 +9,10 @@ import (
 
 // source is the node from which the feed reads the change log of a partition.
 type source struct {
+	read      bool      // the feed reads the partition; otherwise it has no node, and its index in feed.through means nothing
+	narrow    int       // watchers of this partition alone
+	watchedAt time.Time // when it was last seen to have a watcher
+
 	node      ring.NodeID // 0: none
 	attempt   int         // index into Cluster.Sources of the node to choose next, modulo their number
 	retryAt   time.Time   // earliest time to choose a node
@@ -58,7 +62,13 @@ func (f *feed) chooseSources(review bool) (closed bool) {
 	}
 	now := time.Now()
 	for p := range f.sources {
-		if s := &f.sources[p]; review || s.node == 0 && !now.Before(s.retryAt) {
+		s := &f.sources[p]
+		if f.wide > 0 || s.narrow > 0 {
+			s.watchedAt = now
+		} else if s.read && now.Sub(s.watchedAt) > f.hub.cfg.IdleTimeout {
+			*s = source{}
+		}
+		if s.read && (review || s.node == 0 && !now.Before(s.retryAt)) {
 			f.chooseSource(ring.PartitionID(p), s)
 		}
 	}

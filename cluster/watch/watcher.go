@@ -4,21 +4,23 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// Watcher returns the changes under a prefix. One goroutine may use it at a time. Close may be called from any goroutine after the
+// Watcher returns the changes of a key, or under a prefix. One goroutine may use it at a time. Close may be called from any goroutine after the
 // last other call has returned.
 type Watcher struct {
-	hub     *Hub
-	prefix  []byte
+	hub *Hub
+	scope
 	cursors cursorCodec
+	filling atomic.Bool // Fill is running
 
 	// Used by the reader only.
 	pos      position
 	last     *Event   // which Next has returned, and the reader may still be sending
 	batch    []*Event // to be returned by Next
-	batchEnd []uint64 // by partition: the index reached after batch; nil if the events of batch say it all
+	batchEnd []uint64 // by partition of the scope: the index reached after batch; nil if the events of batch say it all
 	catch    *catchUp // nil once all further changes come through queue
 	timer    *time.Timer
 
@@ -87,7 +89,7 @@ func (w *Watcher) closeWith(err error) {
 // fail drops all queued events. The cursor stays after the last event that Next returned. The caller holds mu.
 func (w *Watcher) fail(err error) {
 	w.err = err
-	if err == ErrLagged { //nolint:errorlint // never wrapped here
+	if err == ErrLagged && !w.filling.Load() { //nolint:errorlint // never wrapped here; Fill resumes by itself
 		w.hub.lagged.Add(1)
 	}
 	release(w.queue...)
@@ -105,7 +107,13 @@ func (w *Watcher) closeErr() error {
 //
 // Errors: ErrLagged, ErrClosed, and ctx's. The watch can be resumed from Cursor after each of them.
 func (w *Watcher) Next(ctx context.Context, wait time.Duration) (*Event, error) {
+	return w.next(ctx, wait, nil)
+}
+
+// next is Next. It does not wait while enough holds, which may be nil.
+func (w *Watcher) next(ctx context.Context, wait time.Duration, enough func() bool) (*Event, error) {
 	w.releaseLast()
+	var deadline time.Time // wake-ups without an event do not prolong the wait
 	for {
 		if len(w.batch) > 0 {
 			return w.pop(), nil
@@ -122,10 +130,13 @@ func (w *Watcher) Next(ctx context.Context, wait time.Duration) (*Event, error) 
 		if len(w.batch) > 0 {
 			continue
 		}
-		if wait <= 0 {
+		if wait <= 0 || enough != nil && enough() {
 			return nil, nil
 		}
-		if woken, err := w.awaitQueue(ctx, wait); !woken || err != nil {
+		if deadline.IsZero() {
+			deadline = time.Now().Add(wait)
+		}
+		if woken, err := w.awaitQueue(ctx, time.Until(deadline)); !woken || err != nil {
 			return nil, err
 		}
 	}
@@ -176,7 +187,7 @@ func (w *Watcher) takeQueue() error {
 func (w *Watcher) feedPosition() []uint64 {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	return slices.Clone(w.feed.through)
+	return slices.Clone(w.of(w.feed.through))
 }
 
 // awaitQueue waits for a signal. It returns false after wait.
@@ -202,20 +213,27 @@ func (w *Watcher) Cursor() string { return w.cursors.encode(&w.pos) }
 
 // Close releases the watcher's resources.
 func (w *Watcher) Close() {
+	w.leaveFeed()
 	w.hub.mu.Lock()
-	if w.feed != nil {
-		w.feed.remove(w)
-		w.feed = nil
-	}
+	defer w.hub.mu.Unlock()
 	if w.counted {
 		w.counted = false
 		w.hub.watchers--
+	}
+}
+
+// leaveFeed closes the watcher, and drops the events that Next has not returned.
+func (w *Watcher) leaveFeed() {
+	w.hub.mu.Lock()
+	if w.feed != nil {
+		w.feed.remove(w)
+		w.feed, w.registered, w.ahead = nil, false, nil
 	}
 	w.hub.mu.Unlock()
 	w.closeWith(ErrClosed)
 	w.releaseLast()
 	release(w.batch...)
-	w.batch = nil
+	w.batch, w.batchEnd = nil, nil
 	if w.catch != nil {
 		w.catch.releaseSlot()
 		w.catch = nil

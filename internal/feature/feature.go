@@ -27,6 +27,7 @@ const (
 	LargeTouches      Level = 6 // the value of a touched key counts once for the size of a transaction, not twice
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 	LeaderBalance     Level = 6 // leaders leave sick and busy nodes
+	NarrowWatches     Level = 7 // cursors of one partition for a prefix with a tag
 	Ranges            Level = 7 // count, list and delete over ranges in transactions
 	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
 )

@@ -46,6 +46,12 @@ func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	return indexes, nil
 }
 
+// PartitionIndex is AppliedIndexes for a watch of one partition.
+func (s *WatchSource) PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
+	index, err := s.AppliedIndex(ctx, p)
+	return index, router.ReadError(err)
+}
+
 // AppliedIndex asks the leader of p for an index at or above everything acknowledged before the call.
 func (s *WatchSource) AppliedIndex(ctx context.Context, p ring.PartitionID) (uint64, error) {
 	return router.Call(ctx, s.cfg.Router, &s.appliedIndex, p, router.Options{Repeatable: true}, struct{}{})
