@@ -81,6 +81,7 @@ const (
 	QueryTimeout     = "timeout"   // of any request for keys
 	QueryReverse     = "reverse"   // of a listing: in descending order
 	QueryDelimiter   = "delimiter" // of a listing: what follows it in a key is folded
+	QueryInitial     = "initial"   // of a watch: begin with the current state
 	QueryMinutes     = "minutes"   // of the figures
 	QuerySeconds     = "seconds"   // of a CPU profile
 	QueryInto        = "into"      // of a restore: replaces the prefix

@@ -7,7 +7,8 @@ import (
 
 // Event names of a watch, with the type of their data.
 const (
-	EventReady  = "ready"  // WatchPosition: the first event; all changes that commit later follow
+	EventReset  = "reset"  // an empty object, with QueryInitial only: empty your copy; the state follows as changes without ids
+	EventReady  = "ready"  // WatchPosition: the first event, or the end of the state; all changes after this cursor follow
 	EventPut    = "put"    // WatchChange
 	EventDelete = "delete" // WatchChange
 	EventExpire = "expire" // WatchChange: the key's TTL has ended

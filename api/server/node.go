@@ -192,6 +192,14 @@ func (n node) Watch(ctx context.Context, prefix []byte, cursor string) (Watch, e
 	return watcher, nil
 }
 
+func (n node) OpenWatch(ctx context.Context, r watch.Request) (FillingWatch, error) {
+	watcher, err := n.Node.OpenWatch(ctx, r)
+	if err != nil {
+		return nil, nodeError(err)
+	}
+	return watcher, nil
+}
+
 func (n node) TxnID(e *watch.Event) string { return n.idKeys().Format(e.Txn, e.Primary) }
 
 func (n node) idKeys() txn.IDKeys { return txn.IDKeys{Cluster: n.ClusterID(), Private: n.TxnKey()} }

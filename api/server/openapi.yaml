@@ -678,7 +678,7 @@ paths:
     get:
       operationId: watch
       tags: [watch]
-      summary: Watch the keys with a prefix
+      summary: Watch a key, or the keys with a prefix
       description: |
         Returns a stream of server-sent events. The first event is `ready` with a cursor: the stream contains every change
         committed after it. `put`, `delete` and `expire` follow, one event for each changed key. The versions of one key
@@ -691,16 +691,30 @@ paths:
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
         also ends when the node stops, or is cut off from the cluster for 5 s. Continue at another node then.
+
+        With `initial=true` the state comes before `ready`. First comes `reset` with an empty `id`: the client empties its copy.
+        Then come `put`, `delete` and `expire` without ids, to be applied in their order. A key may repeat, also with an older
+        version, and `reset` may come again. At `ready` the copy is exactly the state at that cursor.
       parameters:
         - name: prefix
           in: query
           description: Up to 1,024 bytes. The default is all keys.
           schema: {type: string}
           example: acct/
+        - name: key
+          in: query
+          description: In place of `prefix`, exactly one key of 1 to 1,024 bytes. Only its partition must be available.
+          schema: {type: string}
+        - name: initial
+          in: query
+          description: >-
+            Begin with the current state. With `Last-Event-ID` the state comes only if that cursor is too old, in place of a 410.
+            Not with `cursor`.
+          schema: {type: boolean, default: false}
         - name: cursor
           in: query
           description: >-
-            A cursor from a watch of the same prefix. Without it and without `Last-Event-ID`, the watch starts with the next change.
+            A cursor from a watch of the same prefix or key. Without it and without `Last-Event-ID`, the watch starts with the next change.
             A reloaded page needs it, because it cannot send the header.
           schema: {type: string}
         - name: Last-Event-ID
@@ -711,6 +725,7 @@ paths:
         "200":
           description: |
             The data of `ready` and `lagged` is a WatchPosition. The data of `put`, `delete` and `expire` is a WatchChange.
+            The data of `reset` is an empty object.
           headers:
             Cache-Control: {schema: {const: no-store}}
           content:

@@ -31,7 +31,7 @@ var (
 	}
 	locateParams = paramNames{api.QueryKey}
 	statsParams  = paramNames{api.QueryMinutes}
-	watchParams  = paramNames{api.QueryPrefix, api.QueryCursor}
+	watchParams  = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
 	backupParams = paramNames{api.QueryPrefix}
 	importParams = paramNames{api.QueryPrefix, api.QueryInto}
 	lockParams   = paramNames{api.QueryToken}
@@ -41,13 +41,13 @@ var (
 type query struct {
 	names  paramNames
 	values [maxParams]string
+	seen   [maxParams]bool
 	err    error // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
 }
 
 // parseQuery parses a form-encoded query with the given parameters. Unknown and repeated parameters and invalid escapes are errors.
 func parseQuery(raw string, names paramNames) query {
 	q := query{names: names}
-	var seen [maxParams]bool
 	for raw != "" && q.err == nil {
 		var pair string
 		if pair, raw, _ = strings.Cut(raw, "&"); pair == "" {
@@ -61,10 +61,10 @@ func parseQuery(raw string, names paramNames) query {
 			q.invalid(name, "is unknown; this path has no parameters")
 		case i < 0:
 			q.invalid(name, "is unknown; allowed are "+strings.Join(names, ", "))
-		case seen[i]:
+		case q.seen[i]:
 			q.invalid(name, "appears more than once")
 		default:
-			seen[i], q.values[i] = true, value
+			q.seen[i], q.values[i] = true, value
 		}
 	}
 	return q
@@ -89,6 +89,9 @@ func decodePair(pair string) (name, value string, err error) {
 
 // get returns the value of name, "" if absent. It panics if name was not passed to parseQuery.
 func (q *query) get(name string) string { return q.values[slices.Index(q.names, name)] }
+
+// has reports whether name is there, even if it is empty. It panics if name was not passed to parseQuery.
+func (q *query) has(name string) bool { return q.seen[slices.Index(q.names, name)] }
 
 // key returns a parameter that is not longer than a key. Its error is an *api.LimitError.
 func (q *query) key(name string) string {

@@ -34,7 +34,8 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 		deadlines: deadline.NewContextCache(s.ctx),
 	}
 	watches := &watchHandler{
-		cfg: s.cfg, watches: s.watches, bodies: s.bodies, access: s.access, conns: s.conns, panics: s.metrics.panics, ctx: s.ctx, waitCtx: s.waitCtx,
+		cfg: s.cfg, watches: s.watches, store: s.store, bodies: s.bodies, access: s.access, conns: s.conns,
+		panics: s.metrics.panics, ctx: s.ctx, waitCtx: s.waitCtx,
 	}
 	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
 	return []route{

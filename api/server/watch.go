@@ -36,6 +36,19 @@ type Watch interface {
 	Close()
 }
 
+// WatchOpener is what Watches also implement to serve single keys and initial states. Without it, such requests get 400.
+type WatchOpener interface {
+	// OpenWatch is Watches.Watch for a prefix or a single key.
+	OpenWatch(ctx context.Context, r watch.Request) (FillingWatch, error)
+}
+
+// FillingWatch is a Watch that can begin with the current state.
+type FillingWatch interface {
+	Watch
+	// Fill makes c the state of the watched keys at Cursor. The server calls it before Next, on a watch without a cursor.
+	Fill(ctx context.Context, c watch.Copy) error
+}
+
 // WithWatches enables watches. Without it, their route returns 503 not_ready.
 func WithWatches(w Watches) Option { return func(s *Server) { s.watches = w } }
 
@@ -43,6 +56,7 @@ func WithWatches(w Watches) Option { return func(s *Server) { s.watches = w } }
 type watchHandler struct {
 	cfg     *Config
 	watches Watches // may be nil
+	store   Store
 	bodies  *bodies
 	access  *access
 	conns   *conns.Limiter
@@ -63,7 +77,14 @@ const (
 
 // watch answers GET /v1/watch. The stream continues in its own goroutine after the handler has returned.
 func (h *watchHandler) watch(c echo.Context) error {
-	w, err := h.beginWatch(c.Request())
+	q, err := parseWatch(c.Request())
+	if err != nil {
+		return err
+	}
+	w, fill, err := h.beginWatch(c.Request(), &q)
+	if errors.Is(err, errBadWatchCursor) {
+		err = q.badCursor()
+	}
 	if err != nil {
 		return err
 	}
@@ -72,37 +93,87 @@ func (h *watchHandler) watch(c echo.Context) error {
 		w.Close()
 		return err
 	}
+	if fill != nil {
+		conn.state = &initialState{conn: conn, watch: fill, prefix: q.Prefix, exact: q.Exact}
+	}
 	go h.streamWatch(conn, h.access.credential(c.Request()))
 	return nil
 }
 
-func (h *watchHandler) beginWatch(r *http.Request) (Watch, error) {
+// watchQuery is a decoded request for a watch.
+type watchQuery struct {
+	watch.Request
+	initial  bool
+	inHeader bool // the cursor is
+}
+
+// parseWatch decodes a request and checks the rights of its sender. Errors: *api.InvalidError, *api.LimitError, api.ErrForbidden.
+func parseWatch(r *http.Request) (watchQuery, error) {
 	q := parseQuery(r.URL.RawQuery, watchParams)
-	prefix := q.key(api.QueryPrefix)
-	if err := cmp.Or(q.err, mayReadRange(r, []byte(prefix), prefixEnd(prefix))); err != nil {
-		return nil, err
+	prefix, key := q.key(api.QueryPrefix), q.key(api.QueryKey)
+	w := watchQuery{initial: q.flag(api.QueryInitial)}
+	w.Request = watch.Request{Prefix: []byte(prefix + key), Exact: q.has(api.QueryKey), Cursor: q.get(api.QueryCursor)}
+	switch {
+	case w.Exact && q.has(api.QueryPrefix):
+		q.invalid(api.QueryKey, "cannot be combined with prefix")
+	case w.Exact && key == "":
+		q.invalid(api.QueryKey, "is empty")
+	case w.initial && w.Cursor != "":
+		q.invalid(api.QueryCursor, "cannot be combined with initial; to resume, send the header Last-Event-ID")
+	}
+	allowed := mayReadRange(r, w.Prefix, prefixEnd(prefix))
+	if w.Exact {
+		allowed = mayRead(r, w.Prefix)
+	}
+	if err := cmp.Or(q.err, allowed); err != nil {
+		return w, err
 	}
 	ids := r.Header[api.HeaderLastEventID]
 	if len(ids) > 1 {
-		return nil, &api.InvalidError{Where: "header Last-Event-ID", Detail: "appears more than once"}
+		return w, &api.InvalidError{Where: "header Last-Event-ID", Detail: "appears more than once"}
 	}
-	cursor, where := q.get(api.QueryCursor), `query parameter "cursor"`
 	if len(ids) == 1 && ids[0] != "" { // newer than the query, which an EventSource repeats whenever it reconnects
-		cursor, where = ids[0], "header Last-Event-ID"
+		w.Cursor, w.inHeader = ids[0], true
 	}
-	if h.watches == nil {
-		return nil, errNoWatches
-	}
-	ctx, cancel := h.cfg.withTimeout(r)
-	defer cancel()
-	w, err := h.watches.Watch(ctx, []byte(prefix), cursor)
-	if errors.Is(err, errBadWatchCursor) {
-		err = &api.InvalidError{Where: where, Detail: "is " + watch.ErrBadCursor.Error()}
-	}
-	return w, err
+	return w, nil
 }
 
-// errBadWatchCursor is returned by Watches for a cursor that is malformed or of another prefix.
+func (q *watchQuery) badCursor() error {
+	err := &api.InvalidError{Where: `query parameter "cursor"`, Detail: errBadWatchCursor.Detail}
+	if q.inHeader {
+		err.Where = "header Last-Event-ID"
+	}
+	if q.Exact {
+		err.Detail = "is not a cursor of this cluster for this key"
+	}
+	return err
+}
+
+// beginWatch starts a watch. If the stream must begin with the state, it returns the watch as fill too.
+func (h *watchHandler) beginWatch(r *http.Request, q *watchQuery) (w Watch, fill FillingWatch, err error) {
+	ctx, cancel := h.cfg.withTimeout(r)
+	defer cancel()
+	opener, ok := h.watches.(WatchOpener)
+	switch {
+	case h.watches == nil:
+		return nil, nil, errNoWatches
+	case !q.initial && !q.Exact:
+		w, err = h.watches.Watch(ctx, q.Prefix, q.Cursor)
+		return w, nil, err
+	case !ok && q.Exact: // as older builds answer, so that clients fall back
+		return nil, nil, invalidParam(api.QueryKey, "is unknown; allowed are prefix, cursor")
+	case !ok:
+		return nil, nil, invalidParam(api.QueryInitial, "is unknown; allowed are prefix, cursor")
+	case q.Cursor != "" || !q.initial:
+		if w, err = opener.OpenWatch(ctx, q.Request); !q.initial || !errors.Is(err, api.ErrCursorTooOld) {
+			return w, nil, err
+		}
+	}
+	fill, err = opener.OpenWatch(ctx, watch.Request{Prefix: q.Prefix, Exact: q.Exact})
+	return fill, fill, err
+}
+
+// errBadWatchCursor is returned by Watches for a cursor that is malformed, or of another key or prefix.
 var errBadWatchCursor = &api.InvalidError{Where: "cursor", Detail: "is " + watch.ErrBadCursor.Error()}
 
 var errNoWatches = detailed{api.ErrNotReady, "this node does not support watches"}

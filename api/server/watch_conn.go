@@ -22,6 +22,7 @@ import (
 type watchConn struct {
 	h       *watchHandler
 	watch   Watch
+	state   *initialState // nil if the stream does not begin with the state, and once that is sent
 	conn    net.Conn
 	chunked bool   // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
 	origin  string // see originLines

@@ -36,6 +36,12 @@ func (l *watchConn) run(ctx context.Context) error {
 	if err := l.writeHeader(); err != nil {
 		return err
 	}
+	if l.state != nil {
+		if err := l.state.send(ctx); err != nil {
+			return err // the client has no cursor, so it begins again
+		}
+		l.state = nil
+	}
 	if err := l.position(api.EventReady); err != nil {
 		return err
 	}

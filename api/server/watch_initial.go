@@ -1,0 +1,174 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// initialState sends the state with which a watch begins (watch.Copy). None of its events has an id: a client that resumed there would
+// lack the keys that were not listed yet.
+type initialState struct {
+	conn   *watchConn
+	watch  FillingWatch
+	prefix []byte
+	exact  bool // prefix is a single key
+
+	next    []byte    // where the listing continues; nil before the first page
+	changes []byte    // the chunk with changes that are not sent yet
+	sentAt  time.Time // of the last chunk
+	evicted atomic.Bool
+}
+
+const (
+	// maxChangeDelay is how long changes are collected at most, so that the client does not take the stream for dead.
+	maxChangeDelay = time.Second
+	// overloadPause is the pause before a page is asked for again.
+	overloadPause = 100 * time.Millisecond
+)
+
+// send sends everything up to the event ready.
+func (s *initialState) send(ctx context.Context) error {
+	s.changes = beginChunk(nil)
+	if err := s.watch.Fill(ctx, s); err != nil {
+		return err
+	}
+	return s.flush("")
+}
+
+// flush sends the collected changes, and then text.
+func (s *initialState) flush(text string) error {
+	chunk := append(s.changes, text...) //nolint:gocritic // s.changes is begun anew below
+	if len(chunk) == chunkHead {
+		return nil // an empty chunk would end the response
+	}
+	err := s.conn.send(chunk, nil, nil)
+	s.changes, s.sentAt = beginChunk(chunk), time.Now()
+	return err
+}
+
+// Reset implements watch.Copy. The empty id makes a browser forget its cursor.
+func (s *initialState) Reset() error {
+	s.next = nil
+	return s.flush("event: " + api.EventReset + "\ndata: {}\nid:\n\n")
+}
+
+// Idle implements watch.Copy.
+func (s *initialState) Idle() error { return s.flush(": \n\n") }
+
+// Apply implements watch.Copy.
+func (s *initialState) Apply(e *watch.Event) error {
+	encoded := e.Encoded(s.conn.h.encodeChange)
+	if len(encoded) > sharedEvent {
+		err := s.conn.send(s.changes, encoded, []byte("\n"))
+		s.changes, s.sentAt = beginChunk(s.changes), time.Now()
+		return err
+	}
+	if s.changes = append(append(s.changes, encoded...), '\n'); len(s.changes) < watchChunk && time.Since(s.sentAt) < maxChangeDelay {
+		return nil
+	}
+	return s.flush("")
+}
+
+// ListNext implements watch.Copy. A page takes memory as that of a listing does, and a slow client loses it in the same way.
+func (s *initialState) ListNext(ctx context.Context) (more bool, err error) {
+	h := s.conn.h
+	memory := budget.Claim{Pool: h.bodies.memory.Clients}
+	defer memory.Release()
+	if err := s.flush(""); err != nil {
+		return false, err
+	}
+	page, err := s.readPage(ctx, &memory)
+	for since := time.Now(); errors.Is(err, api.ErrOverloaded) && time.Since(since) < h.cfg.WriteTimeout; {
+		memory.Release()
+		if err = s.Idle(); err == nil {
+			routine.Sleep(ctx, overloadPause)
+			page, err = s.readPage(ctx, &memory)
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	s.next = page.Next
+	return s.next != nil, s.sendItems(page.Items, &memory)
+}
+
+func (s *initialState) readPage(ctx context.Context, memory *budget.Claim) (ListResult, error) {
+	h := s.conn.h
+	if ctx.Err() != nil {
+		return ListResult{}, context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout)
+	defer cancel()
+	q := ListQuery{Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true}
+	if s.exact {
+		q.Limit = 1
+	} else if s.next != nil {
+		q.Start = s.next
+	}
+	if err := takeMemory(ctx, memory, h.bodies.pageMemory(q.Limit, false)); err != nil {
+		return ListResult{}, err
+	}
+	if s.exact {
+		item, err := h.store.Get(ctx, s.prefix, api.Linearizable)
+		if errors.Is(err, api.ErrNotFound) {
+			return ListResult{}, nil
+		}
+		item.Key = s.prefix
+		return ListResult{Items: []Item{item}}, err
+	}
+	page, err := h.store.List(ctx, q)
+	switch {
+	case err != nil || page.Next == nil:
+	case !advances(page.Next, q.Start, q.End, false):
+		err = errNoProgress
+	case q.End != nil && string(page.Next) >= string(q.End):
+		page.Next = nil
+	}
+	return page, err
+}
+
+// sendItems sends items as puts. It encodes large values piece by piece.
+func (s *initialState) sendItems(items []Item, memory *budget.Claim) error {
+	bodies := s.conn.h.bodies
+	text, buf := bodies.buffer(), bodies.buffer()
+	defer bodies.release(text)
+	defer bodies.release(buf)
+	items, values := detachItems(items, false)
+	*text = (*text)[:0]
+	for i := range items {
+		it := wireItem(&items[i], false)
+		put := api.WatchChange{Key: it.Key, Value: it.Value, Version: it.Version, TTL: it.TTL}
+		*text = append(put.AppendJSON(append(*text, "event: "+api.EventPut+"\ndata: "...)), "\n\n"...)
+	}
+	if memory.Set(values.memory(*text)); memory.Bytes() > budget.Small {
+		defer memory.Pool.EvictIfSlow(memory.Bytes(), s.evict)()
+	}
+	return values.write(s, *text, buf)
+}
+
+// evict ends the write that is under way, and all later ones.
+func (s *initialState) evict() {
+	s.evicted.Store(true)
+	_ = s.conn.conn.SetWriteDeadline(time.Now())
+}
+
+var errSlowState = errors.New("the client took the state too slowly while others waited for memory")
+
+// Write sends a piece of a page.
+func (s *initialState) Write(piece []byte) (int, error) {
+	if s.evicted.Load() {
+		return 0, errSlowState
+	}
+	if len(piece) == 0 {
+		return 0, nil
+	}
+	s.sentAt = time.Now()
+	return len(piece), s.conn.send(beginChunk(nil), piece, nil)
+}
