@@ -53,7 +53,8 @@
 // lock is lost, also if its process did not notice that.
 //
 // Watch returns the changes below a prefix, without gaps and repetitions. It continues at another node if its node
-// fails, and WatchFrom continues after a restart of the program. Mirror keeps a live copy of the keys below a prefix.
+// fails, and WatchFrom continues after a restart of the program. WatchInitial begins with the current state, and WatchKey
+// watches one key. Mirror keeps a live copy of the keys below a prefix.
 //
 // PutEphemeral writes a key that lives as long as the client. WithPrefix confines a client to a part of the keys.
 //

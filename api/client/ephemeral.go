@@ -221,7 +221,7 @@ func (e *Ephemeral) renewLoop(sent time.Time) {
 
 // watch ends e.life when somebody else deletes or overwrites the key. It returns after an error too; renewals find every loss, only later.
 func (e *Ephemeral) watch() {
-	w, err := e.c.Watch(e.life, e.key)
+	w, err := e.c.Watch(e.life, e.key, WatchKey())
 	if err != nil {
 		return
 	}
@@ -229,7 +229,7 @@ func (e *Ephemeral) watch() {
 	for _, err = e.ownVersion(e.life); err == nil; { // the key may have changed before the watch began
 		var change Event
 		switch change, err = w.Next(e.life); {
-		case err != nil, change.Key != e.key, change.Version <= e.lastVersion():
+		case err != nil, change.Version <= e.lastVersion():
 		case change.Kind != EventPut:
 			err = errKeyGone
 		case change.Value != nil && !bytes.Equal(change.Value, e.value):

@@ -19,7 +19,7 @@ import (
 // transaction with conditions decide what must be right, and use the copy to look things up.
 //
 // If nodes fail, the copy stays readable as it is, and continues at any node that reaches the cluster. If too many changes were
-// missed, the Mirror lists the keys anew in the background.
+// missed, the Mirror reads the keys anew in the background.
 type Mirror struct {
 	c      *Client
 	prefix string

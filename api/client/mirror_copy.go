@@ -16,9 +16,12 @@ import (
 func (m *Mirror) run(complete chan<- error) {
 	defer close(m.done)
 	for failures := 0; m.err == nil; {
-		next := newMirrorCopy()
-		err := m.follow(next, complete)
-		if failures++; m.copy.Load() == next {
+		before := m.copy.Load()
+		err := m.follow(complete)
+		if errors.Is(err, ErrUpgradePending) || errors.Is(err, errNoState) {
+			err = m.followByListing(complete)
+		}
+		if failures++; m.copy.Load() != before {
 			failures = 1
 		}
 		if m.copy.Load() == nil || !passing(err) {
@@ -46,54 +49,39 @@ func passing(err error) bool {
 	return true
 }
 
-// follow fills next by a listing and by all changes since it began, shows it to readers once the listing is complete, and
-// continues until an error. Both run at the same time, so that a long listing does not make the watch fall behind.
-func (m *Mirror) follow(next *mirrorCopy, complete chan<- error) error {
-	w, err := m.c.Watch(m.life, m.prefix)
+// follow keeps the copy until an error. It shows a new copy to readers whenever the watch has sent a complete state.
+func (m *Mirror) follow(complete chan<- error) error {
+	w, err := m.c.Watch(m.life, m.prefix, WatchInitial(), watchFlag(func(w *Watcher) { w.once = true }))
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	ctx, cancel := context.WithCancelCause(m.life)
-	defer cancel(nil)
-	var listing sync.WaitGroup
-	defer listing.Wait()
-	defer cancel(nil)
-	listing.Go(func() {
-		if err := m.list(ctx, next); err != nil {
-			cancel(err)
-			return
-		}
-		next.complete()
-		m.copy.Store(next)
-		m.notify()
-		select {
-		case complete <- nil:
-		default:
-		}
-	})
+	next := newMirrorCopy()
 	for {
-		e, err := w.Next(ctx)
-		if err == nil {
-			err = m.apply(ctx, next, &e)
-		}
-		if failed := (*Error)(nil); err != nil && errors.As(context.Cause(ctx), &failed) {
-			return failed // of the listing
-		}
-		if err != nil {
+		switch e, err := w.Next(m.life); {
+		case err != nil:
 			return err
+		case e.Kind == EventReset:
+			next = newMirrorCopy()
+		case e.Kind == EventReady:
+			m.show(next, complete)
+		default:
+			if err := m.apply(m.life, next, &e); err != nil {
+				return err
+			}
 		}
 	}
 }
 
-func (m *Mirror) list(ctx context.Context, next *mirrorCopy) error {
-	for item, err := range m.c.List(ctx, ListOptions{Prefix: m.prefix}) {
-		if err != nil {
-			return err
-		}
-		next.put(&item)
+// show gives readers a copy that is complete.
+func (m *Mirror) show(next *mirrorCopy, complete chan<- error) {
+	next.complete()
+	m.copy.Store(next)
+	m.notify()
+	select {
+	case complete <- nil:
+	default:
 	}
-	return nil
 }
 
 // apply applies a change. If a put comes without its value, it reads the key.

@@ -13,50 +13,25 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// EventKind is the kind of a change.
-type EventKind string
-
-// The kinds of events.
-const (
-	EventPut    EventKind = api.EventPut
-	EventDelete EventKind = api.EventDelete
-	EventExpire EventKind = api.EventExpire // the key's TTL has ended
-)
-
-// Event is a change of one key.
-type Event struct {
-	Kind    EventKind
-	Key     string
-	Value   []byte // of an EventPut; nil if it is large and was replaced since
-	Version api.Version
-	Txn     string // id of the transaction that made the change; "" if none
-	Cursor  string // continue after this event with WatchFrom
-
-	TTL time.Duration // of an EventPut, when it happened; 0 if the key does not expire, or while the cluster may have nodes of older builds
-}
-
-// WatchOption is an option of Watch.
-type WatchOption interface{ forWatch(w *Watcher) }
-
-type fromOption struct{ cursor string }
-
-// WatchFrom continues an earlier watch of the same prefix after the event with this cursor. Any node accepts it.
-func WatchFrom(cursor string) WatchOption { return fromOption{cursor} }
-
-func (o fromOption) forWatch(w *Watcher) { w.cursor = o.cursor }
-
 // Watcher receives the changes of keys with a prefix. If its node fails, stops or disconnects it as too slow, it
 // continues at another node without gaps or repetitions. One goroutine at a time may use it; Close is safe to call
 // from any.
 type Watcher struct {
 	c      *Client
 	prefix string
-	cursor string
+	cursor string // as nodes know it; "" while the state comes
 	route  route
+
+	exact    bool // prefix is a single key
+	byPrefix bool // of exact: nodes are asked for the prefix, see compat.go
+	initial  bool
+	once     bool // of initial: Next ends with errNoState instead of asking for the state again
+	ready    bool // of initial: Next has returned EventReady, and no EventReset since
 
 	failures int   // attempts in a row without an event
 	last     error // of the last of them
 	stream   *eventStream
+	unread   *message  // the first one of stream
 	node     *endpoint // the source of stream
 
 	lifetime context.Context // ended by Close, or by the client's
@@ -74,11 +49,17 @@ const (
 
 // Watch watches the keys with a prefix, which may be empty. The Watcher returns every change that commits after Watch
 // has returned; with WatchFrom, every change after the cursor. ctx applies to the call of Watch only. Close the
-// Watcher. Errors: *Error, with ErrCursorTooOld.
+// Watcher. See also WatchKey and WatchInitial. Errors: *Error, with ErrCursorTooOld.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) (*Watcher, error) {
 	w := &Watcher{c: c, prefix: prefix}
 	for _, o := range opts {
 		o.forWatch(w)
+	}
+	if w.exact {
+		if err := c.space.check(prefix); err != nil {
+			return nil, w.failed(nil, 0, err)
+		}
+		w.cursor, w.byPrefix = strings.CutPrefix(w.cursor, prefixCursorMark)
 	}
 	w.lifetime, w.cancel = context.WithCancelCause(c.lifetime)
 	if err := w.connect(ctx, c.cfg.MaxAttempts); err != nil {
@@ -92,8 +73,13 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 func (w *Watcher) Close() { w.cancel(ErrClosed) }
 
 // Cursor returns the current position: after the last event that Next returned, or later if only other keys have
-// changed since.
-func (w *Watcher) Cursor() string { return w.cursor }
+// changed since. It is "" from EventReset until EventReady.
+func (w *Watcher) Cursor() string {
+	if w.byPrefix && w.cursor != "" {
+		return prefixCursorMark + w.cursor
+	}
+	return w.cursor
+}
 
 // Next waits for the next event. It tries nodes until one responds or ctx ends. After an error of ctx it may be
 // called again. Errors: *Error, with ErrCursorTooOld if changes were missed for good, ErrClosed, or the error of ctx.
@@ -106,12 +92,17 @@ func (w *Watcher) Next(ctx context.Context) (Event, error) {
 		}
 		e, err := w.receive(ctx)
 		if err == nil {
-			w.failures = 0
+			if w.cursor != "" { // a part of the state is no progress
+				w.failures = 0
+			}
 			return e, nil
 		}
 		w.closeStream()
 		if why := w.stopped(ctx); why != nil {
 			return Event{}, w.failed(nil, 0, why)
+		}
+		if w.once && w.cursor == "" {
+			return Event{}, w.failed(w.node, 1, errNoState)
 		}
 		if !errors.Is(err, errLagged) { // otherwise many events are waiting: reconnect at once
 			w.node.markFailed()
@@ -124,11 +115,14 @@ func (w *Watcher) Next(ctx context.Context) (Event, error) {
 // errLagged is returned if the node has closed the stream because it was read too slowly.
 var errLagged = errors.New("the watcher fell behind")
 
+// errNoState is returned with Watcher.once if the stream has broken before the state was complete.
+var errNoState = errors.New("the stream broke before the state was complete")
+
 // receive reads the next event and advances the cursor.
 func (w *Watcher) receive(ctx context.Context) (Event, error) {
 	defer context.AfterFunc(ctx, w.stream.abort)()
 	for {
-		m, err := w.stream.next()
+		m, err := w.nextMessage()
 		if err != nil {
 			return Event{}, err
 		}
@@ -140,18 +134,39 @@ func (w *Watcher) receive(ctx context.Context) (Event, error) {
 			if e, err := w.event(&m); err != nil || e.Key != "" {
 				return e, err
 			}
+		case EventReset:
+			w.cursor, w.ready = "", false
+			return Event{Kind: EventReset}, nil
+		case EventReady:
+			if w.initial && !w.ready {
+				w.ready = true
+				return Event{Kind: EventReady, Cursor: w.Cursor()}, nil
+			}
 		case api.EventLagged:
 			return Event{}, errLagged
 		}
 	}
 }
 
+func (w *Watcher) nextMessage() (message, error) {
+	if m := w.unread; m != nil {
+		w.unread = nil
+		return *m, nil
+	}
+	return w.stream.next()
+}
+
+// event decodes a change. Its key is "" if it is not for the caller.
 func (w *Watcher) event(m *message) (Event, error) {
 	var c api.WatchChange
 	if err := c.UnmarshalJSON(m.data); err != nil {
 		return Event{}, malformed(err)
 	}
-	return Event{Kind: EventKind(m.event), Key: w.c.space.short(c.Key), Value: c.Value, Version: c.Version, Txn: c.Txn, Cursor: w.cursor, TTL: c.TTL}, nil
+	key := w.c.space.short(c.Key)
+	if w.exact && key != w.prefix {
+		return Event{}, nil
+	}
+	return Event{Kind: EventKind(m.event), Key: key, Value: c.Value, Version: c.Version, Txn: c.Txn, Cursor: w.Cursor(), TTL: c.TTL}, nil
 }
 
 // connect opens a stream after the cursor at any node. attempts is the maximum number of tries; 0 for no limit.
@@ -167,7 +182,10 @@ func (w *Watcher) connect(ctx context.Context, attempts int) error {
 			return w.failed(nil, n-1, withCause(w.last, w.c.whyStopped(ctx)))
 		}
 		e := w.route.next()
-		retry, err := w.open(ctx, e)
+		retry, err := w.open(ctx, e, w.initial)
+		if refusesWatchOption(err) {
+			retry, err = w.openAtOlderBuild(ctx, e)
+		}
 		if err == nil {
 			e.markAlive()
 			return nil
@@ -182,11 +200,11 @@ func (w *Watcher) connect(ctx context.Context, attempts int) error {
 }
 
 // open opens a stream at e. retry says that another attempt may help.
-func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error) {
+func (w *Watcher) open(ctx context.Context, e *endpoint, initial bool) (retry bool, err error) {
 	var s *eventStream
 	token := w.c.auth.token()
 	if err = w.c.ensureAlive(ctx, e); err == nil {
-		s, err = w.request(ctx, e, token)
+		s, err = w.request(ctx, e, token, initial)
 	}
 	if err != nil {
 		if w.stopped(ctx) == nil {
@@ -196,7 +214,7 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 	}
 	if w.c.auth.replaced(token, s.resp.StatusCode) {
 		s.close()
-		return w.open(ctx, e)
+		return w.open(ctx, e, initial)
 	}
 	if s.resp.StatusCode != http.StatusOK {
 		defer s.close()
@@ -213,20 +231,33 @@ func (w *Watcher) open(ctx context.Context, e *endpoint) (retry bool, err error)
 	case err != nil:
 		s.close()
 		return true, unavailable(ctx, err)
+	case initial && m.event == api.EventReset:
 	case m.event != api.EventReady || m.id == "":
 		s.close()
 		return false, fmt.Errorf("%w: the first event of a watch is %q", errMalformed, m.event)
 	}
 	s.watchLiveness(w.c, missedHeartbeats*w.c.cfg.ReadTimeout)
-	w.cursor, w.stream, w.node = m.id, s, e
+	w.cursor, w.stream, w.unread, w.node = m.id, s, &m, e
 	return false, nil
 }
 
-func (w *Watcher) request(ctx context.Context, e *endpoint, token string) (*eventStream, error) {
+func (w *Watcher) query(initial bool) string {
+	name := api.QueryPrefix
+	if w.exact && !w.byPrefix {
+		name = api.QueryKey
+	}
+	query := name + "=" + url.QueryEscape(w.c.space.full(w.prefix))
+	if initial {
+		query += "&" + api.QueryInitial + "=true"
+	}
+	return query
+}
+
+func (w *Watcher) request(ctx context.Context, e *endpoint, token string, initial bool) (*eventStream, error) {
 	life, abort := context.WithCancel(w.lifetime)
 	stop := context.AfterFunc(ctx, abort)
 	defer stop()
-	target := e.scheme + "://" + e.addr + api.PathWatch + "?" + api.QueryPrefix + "=" + url.QueryEscape(w.c.space.full(w.prefix))
+	target := e.scheme + "://" + e.addr + api.PathWatch + "?" + w.query(initial)
 	req, err := http.NewRequestWithContext(life, http.MethodGet, target, nil)
 	if err != nil {
 		abort()

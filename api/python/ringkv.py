@@ -61,6 +61,7 @@ _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
 _LEARN = 60.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
+_BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
@@ -230,12 +231,12 @@ class TxnResult:
 class Event:
     """A change that a watch reports."""
 
-    kind: str  # "put", "delete" or "expire"
+    kind: str  # "put", "delete" or "expire"; with initial also "reset" and "ready", which have no key
     key: str
     value: Optional[bytes]  # of a put; None if it is large and was replaced since
     version: int
     txn: str  # the same for all changes of one transaction; "" if there was none
-    cursor: str  # continues a watch after this event
+    cursor: str  # continues a watch after this event; "" from "reset" until "ready"
     ttl: Optional[float] = None  # seconds, of a put whose key expires
 
 
@@ -572,13 +573,30 @@ class Client:
         """
         return Lock(self, name, ttl, wait, owner)
 
-    def watch(self, prefix: Data = "", *, cursor: Optional[str] = None, timeout: Optional[Seconds] = None) -> Watch:
-        """Watches the keys with a prefix: iterate over the result.
+    def watch(
+        self,
+        prefix: Data = "",
+        *,
+        key: Optional[Data] = None,
+        initial: bool = False,
+        cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
+    ) -> Watch:
+        """Watches the keys with a prefix, or exactly one key: iterate over the result.
 
         It has every change that is committed after this call has returned, or after the event with this cursor. timeout
         is only for the start.
+
+        With initial it begins with the current state: an event "reset", the keys as changes without cursors, and "ready".
+        Apply them in their order; a key may repeat, also with an older version. The state comes again if its stream breaks,
+        and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
+        builds cannot send the state: they count as unavailable.
         """
-        return Watch(self, prefix, cursor, timeout)
+        if key is None:
+            return Watch(self, prefix, cursor, timeout, initial=initial)
+        if prefix or not key:
+            raise InvalidRequestError("watch: pass either a prefix, or a key that is not empty")
+        return Watch(self, key, cursor, timeout, exact=True, initial=initial)
 
     # Requests
 
@@ -1307,7 +1325,7 @@ class Ephemeral:
         while not self.done.wait(pause):
             pause = max(self._ttl / 2, 1.0)
             try:
-                with self._client.watch(self.key) as self._watch:
+                with self._client.watch(key=self.key) as self._watch:
                     if not self.done.is_set() and self._taken(self._watch):
                         self._end("it has expired, or somebody else has deleted or written it")
             except Error:
@@ -1318,7 +1336,7 @@ class Ephemeral:
         if not self._own_version(None):  # it may have changed before the watch began
             return True
         for change in changes:
-            if change.key == self.key and change.version > self._version:  # mostly a renewal whose answer has not arrived yet
+            if change.version > self._version:  # mostly a renewal whose answer has not arrived yet
                 if change.kind != "put" or not self._own_version(None):
                     return True
         return False
@@ -1328,7 +1346,7 @@ class Ephemeral:
 
 
 class Watch:
-    """The changes of the keys with a prefix: iterate over it, or call poll. One thread at a time may use it.
+    """The changes of a key, or of the keys with a prefix: iterate over it, or call poll. One thread at a time may use it.
 
     If its node fails, it continues at another one, without gaps or repetitions. To continue after a restart of the program,
     store the cursor of an event together with its effect. A CursorTooOldError says that changes were missed for good.
@@ -1336,11 +1354,23 @@ class Watch:
 
     cursor: str  # the position after the last event; it also advances while only other keys change
 
-    def __init__(self, client: Client, prefix: Data, cursor: Optional[str], timeout: Optional[Seconds]) -> None:
+    def __init__(
+        self,
+        client: Client,
+        prefix: Data,
+        cursor: Optional[str],
+        timeout: Optional[Seconds],
+        *,
+        exact: bool = False,
+        initial: bool = False,
+    ) -> None:
         self.cursor = cursor or ""
         self._client = client
         self._op = _quoted("watch", prefix)
-        self._target = "/v1/watch?" + urllib.parse.urlencode({"prefix": client._prefix + _bytes(prefix, "prefix")})
+        self._name = _bytes(prefix, "key" if exact else "prefix")
+        self._exact, self._initial = exact, initial
+        self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
+        self._ready = False  # poll has returned "ready", and no "reset" since
         self._closed = False
         self._failures = 0  # streams that broke since the last event
         self._stream: Optional[_Stream] = None
@@ -1389,16 +1419,40 @@ class Watch:
                 return None
             event = self._event(block)
             if event:
-                self._failures = 0
+                self._failures = 0 if self.cursor else self._failures  # a part of the state is no progress
                 return event
         return None
 
     def _connect(self, timeout: Optional[Seconds]) -> None:
-        headers = {"Accept": "text/event-stream", **({"Last-Event-ID": self.cursor} if self.cursor else {})}
-        answer = self._client._send(_Request(self._op, "GET", self._target, None, headers, exchange=_open_stream), timeout)
+        last = self.cursor[len(self._mark) :]
+        headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
+        request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
+        try:
+            answer = self._client._send(request, timeout)
+        except CursorTooOldError:
+            if not self._initial or not last:
+                raise
+            self.cursor = ""  # it was asked for without the state, because of an older build
+            return self._connect(timeout)
         self._stream = answer.stream
         if self._closed:  # meanwhile
             self.close()
+
+    def _target(self, initial: bool) -> str:
+        name = "key" if self._exact and not self._mark else "prefix"
+        return "/v1/watch?" + urllib.parse.urlencode({name: self._client._prefix + self._name}) + ("&initial=true" if initial else "")
+
+    def _open(self, connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float) -> _Answer:
+        """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
+        place of the key if it has no cursor yet, and without initial if it has one."""
+        answer = _open_stream(connection, node, request, headers, deadline)
+        if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
+            return answer
+        if self._exact and not self._initial and not self.cursor:
+            self._mark = _BY_PREFIX
+        request.target = self._target(self._initial and not self.cursor)
+        detail = "this node's build can neither watch a single key nor send the state"
+        return _Answer(503, answer.headers, json.dumps({"code": "upgrade_pending", "detail": detail}).encode())
 
     def _disconnect(self) -> None:
         if self._stream:
@@ -1406,16 +1460,20 @@ class Watch:
         self._stream = None
 
     def _event(self, block: Dict[str, str]) -> Optional[Event]:
-        """Takes one block of the stream. Returns None if it is no change."""
-        self.cursor = block.get("id", self.cursor)
+        """Takes one block of the stream. Returns None if it is nothing for the caller."""
+        if "id" in block:
+            self.cursor = block["id"] and self._mark + block["id"]
         kind = block.get("event", "")
+        if kind == "reset" or kind == "ready" and self._initial and not self._ready:
+            self._ready = kind == "ready"
+            return Event(kind, "", None, 0, "", self.cursor)
         if kind == "lagged":  # this program was too slow; the rest is waiting at any node
             self._disconnect()
         if kind not in ("put", "delete", "expire"):
             return None
         data = json.loads(block["data"])
         key = _short(self._client._prefix, data)
-        if not key:
+        if not key or self._exact and key != _text(self._name):
             return None
         ttl = data["ttl_ms"] / 1000 if "ttl_ms" in data else None
         return Event(kind, key, _from_json(data, "value"), data["version"], data.get("txn", ""), self.cursor, ttl)

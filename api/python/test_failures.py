@@ -71,6 +71,11 @@ def problem(status: int, code: str, outcome: str, retryable: bool = False, **fie
     return say(status, {"code": code, "detail": code, "outcome": outcome, "retryable": retryable, **fields}, Retry_After="0")
 
 
+def unknown(parameter: str) -> Answer:
+    """Refuses a query parameter, as older builds do."""
+    return problem(400, "invalid_request", "", where=f'query parameter "{parameter}"')
+
+
 def cut(handler: Handler) -> None:
     """Breaks the connection in the middle of an answer."""
     handler.send_response(200)
@@ -202,6 +207,37 @@ class TestFailures(unittest.TestCase):
             threading.Timer(0.01, watch.close).start()
             self.assertEqual(list(watch), [])
         self.assertEqual([r[2].get("Last-Event-ID") for r in second.requests], ["c2", "c3"])
+
+    def test_watch_of_a_key_at_an_older_build(self) -> None:
+        other = ["event: put", 'data: {"key":"k2","version":1}', "id: c1", ""]
+        old = Fake(self, unknown("key"), events(*READY, *other, *put_event(2), then=freeze))
+        with self.client(old).watch(key="k") as watch:
+            event = next(watch)
+        self.assertEqual((event.key, event.version), ("k", 2))
+        self.client(old).watch(key="k", cursor=event.cursor).close()
+        asked = [(r[1].partition("?")[2], r[2].get("Last-Event-ID")) for r in old.requests]
+        self.assertEqual(asked, [("key=k", None), ("prefix=k", None), ("prefix=k", "c2")])
+
+    def test_watch_with_the_state_at_an_older_build(self) -> None:
+        with self.assertRaises(ringkv.UnavailableError) as caught:
+            self.client(Fake(self, unknown("initial"))).watch("k", initial=True, timeout=0.2)
+        self.assertEqual(caught.exception.code, "upgrade_pending")
+        reset, put = ["event: reset", "data: {}", "id:", ""], ["event: put", 'data: {"key":"k","value":"","version":1}', ""]
+        server = Fake(
+            self,
+            events(*reset, *put),  # breaks before the state is complete
+            events(*reset, *put, *READY),
+            unknown("initial"),
+            events(*READY, *put_event(2)),
+            unknown("initial"),
+            problem(410, "cursor_too_old", ""),
+            events(*reset, *READY, then=freeze),
+        )
+        with self.client(server).watch("k", initial=True) as watch:
+            got = [next(watch).kind for _ in range(8)]
+        self.assertEqual(got, ["reset", "put", "reset", "put", "ready", "put", "reset", "ready"])
+        asked = [("initial" in r[1], "Last-Event-ID" in r[2]) for r in server.requests]
+        self.assertEqual(asked, [(True, False)] * 2 + [(True, True), (False, True)] * 2 + [(True, False)])
 
     def test_watch_leaves_a_node_that_is_cut_off(self) -> None:
         cut_off = Fake(self, events(*READY, ": ", "id: c1", ""), problem(503, "unavailable", "", retryable=True))

@@ -81,6 +81,19 @@ class TestKeys(NodesTest):
             self.kv.update(key, lambda old: "2")
             self.assertEqual(getattr(self.kv.get(key), "content_type"), kind)
 
+    def test_watch_of_a_key_with_its_state(self) -> None:
+        key = self.at + "k"
+        self.kv.put(key, "1")
+        with self.kv.watch(key=key, initial=True) as watch:
+            state = [next(watch) for _ in range(3)]
+            self.kv.put(key + "2", "other")
+            self.kv.put(key, "2")
+            self.assertEqual(next(watch).value, b"2")
+        got = [(e.kind, e.value, bool(e.cursor)) for e in state]
+        self.assertEqual(got, [("reset", None, False), ("put", b"1", False), ("ready", None, True)])
+        self.assertRaises(ringkv.InvalidRequestError, self.kv.watch, key, cursor=state[2].cursor)
+        self.assertRaises(ringkv.InvalidRequestError, self.kv.watch, key="")
+
     def test_expiry_and_content_type(self) -> None:
         key = self.at + "a"
         self.kv.put(key, "{}", ttl=3600, content_type="application/json")

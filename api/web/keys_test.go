@@ -21,6 +21,7 @@ type mockKeys struct {
 	mu       sync.Mutex
 	items    map[string]mockItem
 	version  int
+	older    bool          // watches refuse a key, as those of older builds do
 	events   []string      // of the watch, complete with their ids
 	changed  chan struct{} // closed at the next event
 	cutAfter int           // ends every stream after so many events; 0: never
@@ -187,8 +188,20 @@ func (k *mockKeys) watch(w http.ResponseWriter, r *http.Request) {
 	if id, err := strconv.Atoi(r.Header.Get(api.HeaderLastEventID)); err == nil {
 		at = id
 	}
+	key, older := r.URL.Query().Get(api.QueryKey), k.older
 	k.mu.Unlock()
+	if key != "" && older {
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"code":"invalid_request","where":"query parameter \"key\""}`)
+		return
+	}
 	w.Header().Set("Content-Type", api.TypeEventStream)
+	if r.URL.Query().Get(api.QueryInitial) == "true" {
+		_, _ = io.WriteString(w, "event: reset\ndata: {}\nid:\n\n")
+		for _, version := range []int{2, 1, 2} {
+			fmt.Fprintf(w, "event: put\ndata: {\"key\":%q,\"value\":\"v%d\",\"version\":%d}\n\n", key, version, version)
+		}
+	}
 	fmt.Fprintf(w, "event: ready\ndata: {\"cursor\":\"%d\"}\nid: %d\n\n", at, at)
 	for sent := 0; ; sent++ {
 		_ = http.NewResponseController(w).Flush()

@@ -35,6 +35,7 @@ func TestUse(t *testing.T) {
 		{"a new sentence refreshes the nodes", "ok", "now", newSentence},
 		{"rights", "guest", "keys", rightsOfGuest},
 		{"a watch goes on after interruptions", "ok", "watch?prefix=order/", interruptedWatch},
+		{"a watch of a key begins with its value", "ok", "watch?key=order/1", watchOfKey},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m, url := start(t, c.scene)
@@ -219,4 +220,25 @@ func interruptedWatch(t *testing.T, m *mock, tab *browser.Tab) {
 		t.Errorf("shown %q, want each change once, the newest first", rows)
 	}
 	tab.UntilText("nothing missed")
+}
+
+func watchOfKey(t *testing.T, m *mock, tab *browser.Tab) {
+	change := func(key string, want ...string) {
+		m.keys.emit("put", object{"key": key + "0", "value": "other", "version": 3})
+		m.keys.emit("put", object{"key": key, "value": "v4", "version": 4})
+		tab.UntilText("v4")
+		rows := browser.Eval[[]string](tab, `[...document.querySelectorAll(".events tbody tr")].map(
+			tr => tr.querySelector(".what").textContent + " " + tr.querySelector(".version").textContent)`)
+		if !slices.Equal(rows, want) {
+			t.Errorf("%s: shown %q, want %q", key, rows, want)
+		}
+	}
+	tab.UntilText("v2")
+	change("order/1", "put 4", "now 2")
+	m.keys.mu.Lock()
+	m.keys.older = true
+	m.keys.mu.Unlock()
+	browser.Eval[string](tab, `location.hash = "#watch?key=order/2"`)
+	tab.UntilText("Connected. No change of order/2 yet")
+	change("order/2", "put 4")
 }

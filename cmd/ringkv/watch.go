@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,17 +24,27 @@ three columns, separated by tabs: the kind of change (put, delete or expire),
 the new version, and the key. A key that is not printable text is quoted as in
 Go.
 
+With --key, the argument is one key, not a prefix.
+
+With --initial, the current keys come first, between a line "reset" and a line
+"ready". Apply these lines in their order: a key may repeat. At "ready" you have
+the exact state. It comes again, from "reset" on, if changes were missed.
+
 With --values, the value of a put follows after a tab, quoted in the same way.
 With --json, each line is a JSON object. Its cursor marks the position after
 that change: to continue there later, at any node, pass it to --cursor.
 
 If a node fails, the watch continues at another one. No change is missing or
 printed twice. While no node can serve it, the command waits and prints nothing.`,
-		Example: examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Example: examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
+			"ringkv watch config --key --initial --values"),
+		Args: usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.limit < 0 {
 				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
+			}
+			if o.key && len(args) == 0 {
+				return usageError(cmd, errors.New("--key needs the key as an argument"))
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
@@ -41,7 +52,9 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 		},
 	})
 	cmd.Flags().StringVar(&o.cursor, "cursor", "", "continue after this cursor, which an earlier watch of the same prefix printed")
-	cmd.Flags().IntVar(&o.limit, "limit", 0, "stop after this many changes; 0: no limit")
+	cmd.Flags().IntVar(&o.limit, "limit", 0, "stop after this many changes, not counting the keys of --initial; 0: no limit")
+	cmd.Flags().BoolVar(&o.key, "key", false, "watch exactly one key: the argument is not a prefix")
+	cmd.Flags().BoolVar(&o.initial, "initial", false, "print the current keys first; with --cursor, only if that is too old")
 	cmd.Flags().BoolVar(&o.values, "values", false, "also print the values")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and cursors")
 	return cmd
@@ -49,9 +62,11 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 
 // watchFlags are the flags of watch.
 type watchFlags struct {
-	cursor string
-	limit  int
-	values bool
+	cursor  string
+	limit   int
+	values  bool
+	key     bool
+	initial bool
 }
 
 // watch prints changes until ctx ends. startCtx limits only the time until the watch has started.
@@ -60,12 +75,18 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 	if o.cursor != "" {
 		opts = append(opts, client.WatchFrom(o.cursor))
 	}
+	if o.key {
+		opts = append(opts, client.WatchKey())
+	}
+	if o.initial {
+		opts = append(opts, client.WatchInitial())
+	}
 	w, err := c.Watch(startCtx, prefix, opts...)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	for n := 0; o.limit == 0 || n < o.limit; n++ {
+	for n := 0; o.limit == 0 || n < o.limit; {
 		e, err := w.Next(ctx)
 		switch {
 		case err != nil && interrupted(ctx, err):
@@ -76,6 +97,9 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 		if err := a.printEvent(&e, o.values); err != nil {
 			return err
 		}
+		if e.Key != "" && e.Cursor != "" {
+			n++
+		}
 	}
 	return nil
 }
@@ -83,9 +107,12 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 // printEvent prints an event immediately.
 func (a *app) printEvent(e *client.Event, values bool) error {
 	var line []byte
-	if a.asJSON {
+	switch {
+	case a.asJSON:
 		line = appendWatchJSON(nil, e)
-	} else {
+	case e.Key == "": // reset, ready
+		line = []byte(e.Kind)
+	default:
 		line = append(append(line, e.Kind...), '\t')
 		line = strconv.AppendUint(line, uint64(e.Version), 10)
 		line = appendPlain(append(line, '\t'), e.Key)
@@ -97,11 +124,18 @@ func (a *app) printEvent(e *client.Event, values bool) error {
 	return err
 }
 
-// appendWatchJSON appends an event as a JSON object with its kind, the fields of an api.WatchChange, and its cursor.
+// appendWatchJSON appends an event as a JSON object: its kind, the fields of an api.WatchChange if it is a change, and its cursor if it
+// has one.
 func appendWatchJSON(dst []byte, e *client.Event) []byte {
-	change := api.WatchChange{Key: []byte(e.Key), Value: e.Value, Version: e.Version, Txn: e.Txn}
-	cursor, _ := json.Marshal(e.Cursor) // cannot fail for a string
-	dst = append(append(append(dst, `{"event":"`...), e.Kind...), `",`...)
-	dst = append(dst, change.AppendJSON(nil)[1:]...)
-	return append(append(append(dst[:len(dst)-1], `,"cursor":`...), cursor...), '}')
+	dst = append(append(append(dst, `{"event":"`...), e.Kind...), '"')
+	if e.Key != "" {
+		change := api.WatchChange{Key: []byte(e.Key), Value: e.Value, Version: e.Version, Txn: e.Txn}
+		fields := change.AppendJSON(nil)
+		dst = append(append(dst, ','), fields[1:len(fields)-1]...)
+	}
+	if e.Cursor != "" {
+		cursor, _ := json.Marshal(e.Cursor) // cannot fail for a string
+		dst = append(append(dst, `,"cursor":`...), cursor...)
+	}
+	return append(dst, '}')
 }

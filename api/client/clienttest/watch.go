@@ -37,16 +37,21 @@ func (s *store) publishChanges() {
 }
 
 // Watch implements server.Watches.
-func (s *store) Watch(_ context.Context, prefix []byte, cursor string) (server.Watch, error) {
+func (s *store) Watch(ctx context.Context, prefix []byte, cursor string) (server.Watch, error) {
+	return s.OpenWatch(ctx, watch.Request{Prefix: prefix, Cursor: cursor})
+}
+
+// OpenWatch implements server.WatchOpener.
+func (s *store) OpenWatch(_ context.Context, r watch.Request) (server.FillingWatch, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := &watcher{store: s, prefix: prefix, at: len(s.events)}
-	if cursor == "" {
+	w := &watcher{store: s, prefix: r.Prefix, exact: r.Exact, at: len(s.events)}
+	if r.Cursor == "" {
 		return w, nil
 	}
-	w.at, _ = strconv.Atoi(strings.TrimPrefix(cursor, "w")) // after an error, Cursor differs
+	w.at, _ = strconv.Atoi(strings.TrimPrefix(r.Cursor, "w")) // after an error, Cursor differs
 	switch {
-	case w.Cursor() != cursor || w.at < 0 || w.at > len(s.events):
+	case w.Cursor() != r.Cursor || w.at < 0 || w.at > len(s.events):
 		return nil, &api.InvalidError{Where: "header Last-Event-ID", Detail: "is " + watch.ErrBadCursor.Error()}
 	case w.at < s.oldest:
 		return nil, api.ErrCursorTooOld
@@ -60,10 +65,11 @@ func (*store) TxnID(e *watch.Event) string { return publicID(e.Txn) }
 // WatchStats implements server.Watches.
 func (*store) WatchStats() watch.Stats { return watch.Stats{} }
 
-// watcher implements server.Watch.
+// watcher implements server.FillingWatch.
 type watcher struct {
 	store  *store
 	prefix []byte
+	exact  bool
 	at     int // index into store.events
 }
 
@@ -88,13 +94,29 @@ func (w *watcher) Next(ctx context.Context, wait time.Duration) (*watch.Event, e
 	}
 }
 
+// Fill lists the keys, and then applies all changes since the watch began.
+func (w *watcher) Fill(ctx context.Context, c watch.Copy) error {
+	err := c.Reset()
+	for more := true; more && err == nil; {
+		more, err = c.ListNext(ctx)
+	}
+	for err == nil {
+		e, _ := w.poll()
+		if e == nil {
+			break
+		}
+		err = c.Apply(e)
+	}
+	return err
+}
+
 // poll returns the next event, or else a channel that is closed at the next change.
 func (w *watcher) poll() (*watch.Event, <-chan struct{}) {
 	s := w.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.events[w.at:] {
-		if w.at++; bytes.HasPrefix(e.Key, w.prefix) {
+		if w.at++; bytes.HasPrefix(e.Key, w.prefix) && (!w.exact || len(e.Key) == len(w.prefix)) {
 			return e, nil
 		}
 	}

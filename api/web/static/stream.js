@@ -1,27 +1,42 @@
 // A watch that goes on after interruptions, from where it was.
 import { Problem, send } from './client.js';
 
+const CHANGES = ['put', 'delete', 'expire'];
 const PAUSE = 1000; // ms before another attempt
 const SILENCE = 25_000; // ms without a byte after which a stream is given up; a node sends a comment every 10 s
 
 // watchKeys reads the changes under a prefix until signal aborts. It calls on.event(name, data), on.state("open" | "waiting" | "denied",
 // problem) and on.gap() when changes were missed. fetch is used because an EventSource does not tell why it failed.
-export async function watchKeys(prefix, on, signal) {
+//
+// With exact, the prefix is one key, and its value comes first, as an event "now". A node of an older build refuses that. Then the
+// prefix is watched, and the caller must skip other keys.
+export async function watchKeys(prefix, exact, on, signal) {
   let cursor = '';
   while (!signal.aborted) {
     try {
-      const path = `/v1/watch?${new URLSearchParams({ prefix })}`;
+      const path = `/v1/watch?${new URLSearchParams(exact ? { key: prefix, initial: true } : { prefix })}`;
       const response = await send('GET', path, { headers: cursor ? { 'Last-Event-ID': cursor } : {}, signal, timeout: 0 });
       on.state('open');
+      let current = null; // the key's last put before "ready"
       await readEvents(response.body, (name, data, id) => {
+        if (name === 'reset') {
+          if (cursor) on.gap();
+          cursor = '';
+          current = null;
+        }
         if (id) cursor = id;
-        if (name && name !== 'ready' && name !== 'lagged') on.event(name, JSON.parse(data));
+        if (name === 'ready' && current) on.event('now', current);
+        if (!CHANGES.includes(name)) return;
+        if (id) on.event(name, JSON.parse(data));
+        else current = name === 'put' ? JSON.parse(data) : null;
       }, signal);
     } catch (err) {
       if (signal.aborted) return;
-      if (err.status === 410) { // the changes since then are no longer stored
+      const older = exact && err.status === 400 && err.body.where === 'query parameter "key"';
+      if (older || err.status === 410) { // the cursor is that of the key, or the changes since then are no longer stored
+        if (cursor) on.gap();
         cursor = '';
-        on.gap();
+        exact &&= !older;
         continue;
       }
       if (err.status === 403 || err.status === 400) return on.state('denied', err);

@@ -55,5 +55,5 @@ function dump(value) {
 function actions(item) {
   if (!mayWrite(item.key)) return h('p', { class: 'muted quiet' }, `This token lacks the right to write ${showKey(item.key)}.`);
   return h('div', { class: 'row' }, h('button', { class: 'btn main', disabled: item.text == null, title: item.text == null ? 'Only text can be changed here' : null, onclick: () => changeValue(item) }, 'Change…'),
-    h('a', { class: 'btn', href: link('watch', { prefix: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…'));
+    h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…'));
 }
