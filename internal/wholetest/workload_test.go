@@ -43,6 +43,7 @@ type workload struct {
 	w       *world
 	parts   []part
 	watcher *watcher
+	copies  *copies
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -77,6 +78,7 @@ func (w *world) startWorkload() *workload {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	l.cancel = cancel
 	l.watcher = startWatcher(w.t.Context(), regs, first)
+	l.copies = startCopies(w.t.Context(), w.trace, w.shape, first)
 	for id := 1; id <= workers; id++ {
 		c := w.newWorker(id)
 		l.running.Go(func() { l.work(ctx, c) })
@@ -109,6 +111,7 @@ func (l *workload) work(ctx context.Context, c *worker) {
 func (l *workload) stop() {
 	l.cancel()
 	l.running.Wait()
+	l.copies.endWrites()
 }
 
 // readEverything reads all data once more. That must succeed if the cluster is whole.
@@ -129,6 +132,10 @@ func (l *workload) readEverything(whole bool) {
 		if err := w.await(l.watcher.caughtUp); err != nil {
 			w.fail("%v after the last write: %v", bound, err)
 		}
+		admin := w.filter((*node).running)[0].admin
+		if err := w.await(func() error { return l.copies.caughtUp(w.within(20*time.Second), admin) }); err != nil {
+			w.fail("%v after the last write: %v", bound, err)
+		}
 	}
 }
 
@@ -141,6 +148,7 @@ func (l *workload) sawSnapshot(values map[string][]byte, began, end time.Duratio
 func (l *workload) check() {
 	l.watcher.stop()
 	l.watcher.check()
+	l.copies.check()
 	for _, p := range l.parts {
 		l.w.beats.Add(1)
 		p.check()
