@@ -106,11 +106,13 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Claim) (List
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout)
 	defer cancel()
-	q := ListQuery{Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true}
+	q := ListQuery{
+		Prefix: s.prefix, Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true,
+	}
 	if s.exact {
 		q.Limit = 1
 	} else if s.next != nil {
-		q.Start = s.next
+		q.Start, q.Continued = s.next, true
 	}
 	if err := takeMemory(ctx, memory, h.bodies.pageMemory(q.Limit, false)); err != nil {
 		return ListResult{}, err
