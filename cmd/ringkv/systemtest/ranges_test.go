@@ -24,11 +24,11 @@ type rangeLoad struct {
 	c    *client.Client
 	stop atomic.Bool
 
-	hours, jobs atomic.Int64 // progress
+	hours, jobs, pages, payments atomic.Int64 // progress
 }
 
-// TestRanges kills each node in turn. Meanwhile exactly one of the concurrent bookings of an hour must win, and a queue must give each
-// job once.
+// TestRanges kills each node in turn. Meanwhile exactly one of the concurrent bookings of an hour must win, a queue must give each job
+// once, and each snapshot page of a bank must have the right sum.
 func TestRanges(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -37,6 +37,7 @@ func TestRanges(t *testing.T) {
 
 func testRanges(t *testing.T) {
 	f := newFleet(t, 3)
+	f.extra = []string{"--partitions", "16"}
 	for i := range f.nodes {
 		f.start(i)
 		f.ready(i)
@@ -47,10 +48,11 @@ func testRanges(t *testing.T) {
 	defer func() {
 		l.stop.Store(true)
 		all.Wait()
-		t.Logf("%d hours booked, %d jobs taken", l.hours.Load(), l.jobs.Load())
+		t.Logf("%d hours booked, %d jobs taken; %d snapshots beside %d payments", l.hours.Load(), l.jobs.Load(), l.pages.Load(), l.payments.Load())
 	}()
 	all.Go(l.bookRooms)
 	all.Go(l.runQueue)
+	all.Go(l.runBank)
 	l.awaitProgress(f)
 	for n := range *rangeKills {
 		i := n % len(f.nodes)
@@ -58,19 +60,19 @@ func testRanges(t *testing.T) {
 		l.awaitProgress(f)
 		f.start(i)
 		f.ready(i)
-		l.awaitProgress(f)
 	}
+	l.awaitProgress(f)
 }
 
 // awaitProgress waits until each kind of client has done some more.
 func (l *rangeLoad) awaitProgress(f *fleet) {
-	hours, jobs := l.hours.Load(), l.jobs.Load()
+	hours, jobs, pages, payments := l.hours.Load(), l.jobs.Load(), l.pages.Load(), l.payments.Load()
 	f.eventually("all clients make progress", func() bool {
-		return l.t.Failed() || l.hours.Load() > hours+5 && l.jobs.Load() > jobs+50
+		return l.t.Failed() || l.hours.Load() > hours+3 && l.jobs.Load() > jobs+20 && l.pages.Load() > pages+3 && l.payments.Load() > payments+10
 	})
 }
 
-// untilDecided repeats a call with ExactlyOnce while it fails without effect. It returns nil or a false condition; other errors fail
+// untilDecided repeats a read, or a write with ExactlyOnce, while it fails without effect. It returns nil or a false condition; other errors fail
 // the test.
 func (l *rangeLoad) untilDecided(call func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
@@ -175,7 +177,7 @@ func (l *rangeLoad) runQueue() {
 	}
 	added.Store(true)
 	workers.Wait()
-	if slices.Sort(taken); !slices.Equal(taken, want) {
+	if slices.Sort(taken); !slices.Equal(taken, want) && !l.t.Failed() { // after a failure the workers leave jobs behind
 		l.t.Errorf("of %d jobs, %d were taken, %d different ones", len(want), len(taken), len(slices.Compact(taken)))
 	}
 }
