@@ -3,6 +3,7 @@ package bench
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -82,7 +83,7 @@ func newRatio(now, baseline *OpResult) *Ratio {
 func readStorage(ctx context.Context, cfg *Config) (StorageSample, error) {
 	var s StorageSample
 	for _, n := range cfg.Nodes {
-		if err := addMetrics(ctx, n, map[string]*int64{
+		if err := addMetrics(ctx, cfg, n, map[string]*int64{
 			"ringkv_partition_keys": &s.Keys, "ringkv_partition_unpurged_keys": &s.Unpurged, "ringkv_expired_keys_total": &s.Expired,
 			"ringkv_engine_disk_bytes": &s.EngineDisk, "ringkv_raftlog_disk_bytes": &s.LogDisk,
 			"go_memstats_heap_alloc_bytes": &s.Heap,
@@ -98,20 +99,30 @@ func readStorage(ctx context.Context, cfg *Config) (StorageSample, error) {
 }
 
 // addMetrics adds the metrics of a node to the sums with their names. It ignores labels.
-func addMetrics(ctx context.Context, node string, sums map[string]*int64) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+strings.TrimPrefix(node, "http://")+api.PathMetrics, nil)
+func addMetrics(ctx context.Context, cfg *Config, node string, sums map[string]*int64) error {
+	scheme := "http://"
+	if cfg.TLS != nil {
+		scheme = "https://"
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+strings.Trim(strings.TrimPrefix(node, scheme), "/")+api.PathMetrics, nil)
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	if cfg.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+cfg.Token)
+	}
+	resp, err := (&http.Transport{TLSClientConfig: cfg.TLS, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("status %d", resp.StatusCode)
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return sumSamples(resp.Body, sums)
+	case http.StatusForbidden:
+		return errors.New("the workload expire needs an access token with the right monitor")
 	}
-	return sumSamples(resp.Body, sums)
+	return fmt.Errorf("status %d", resp.StatusCode)
 }
 
 // sumSamples parses the text format of Prometheus.

@@ -1,6 +1,11 @@
 package bench
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +26,26 @@ ringkv_partition_keys_more 9
 	}
 	if err := sumSamples(strings.NewReader("absent many\n"), map[string]*int64{"absent": &none}); err == nil {
 		t.Error("took a word for a number")
+	}
+}
+
+// This test shows that the metrics of a secured cluster are read with the credentials of the load.
+func TestStorageOfSecuredNodes(t *testing.T) {
+	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer monitor" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		_, _ = io.WriteString(w, "ringkv_partition_keys 3\n")
+	}))
+	defer node.Close()
+	cfg := &Config{Nodes: []string{node.Listener.Addr().String(), node.URL}, TLS: &tls.Config{RootCAs: x509.NewCertPool()}, Token: "monitor"}
+	cfg.TLS.RootCAs.AddCert(node.Certificate())
+	if s, err := readStorage(t.Context(), cfg); err != nil || s.Keys != 6 {
+		t.Errorf("%d keys, want 6; %v", s.Keys, err)
+	}
+	cfg.Token = "writer"
+	if _, err := readStorage(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "the right monitor") {
+		t.Errorf("with a token that may only use keys: %v", err)
 	}
 }
 
