@@ -7,6 +7,10 @@ import (
 
 // admit takes a write to a group that this node leads.
 func (l *leader) admit(op *Op) {
+	if len(op.Data) == 0 { // from a malformed message; only raft's own entries are empty, and replica.Propose relies on that
+		op.finish(replica.ErrDropped)
+		return
+	}
 	if command.LevelOf(op.Data) > l.g.level() {
 		op.finish(replica.ErrDropped) // the client retries, and the level may rise meanwhile
 		return
