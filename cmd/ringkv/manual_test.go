@@ -76,6 +76,42 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
+// TestSourcePathsExist checks the source files and packages that Markdown files name in backquotes. A path may omit its first directories.
+func TestSourcePathsExist(t *testing.T) {
+	var pages []string
+	known := map[string]bool{"cmd/ringkv/NAME.go": true} // a placeholder in docs/contributing.md
+	err := fs.WalkDir(repository(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && slices.Contains([]string{".git", "dist"}, entry.Name()) {
+			return fs.SkipDir
+		}
+		if path.Ext(name) == ".md" && !strings.Contains(name, "testdata/") {
+			pages = append(pages, name)
+		}
+		for more := true; more; _, name, more = strings.Cut(name, "/") {
+			known[name] = true
+		}
+		return nil
+	})
+	source := regexp.MustCompile(`^([\w./-]+\.(go|js|py|sh)|(api|cluster|cmd|deploy|docs|internal|recipes|ring|scripts|storage|txn)/[\w./-]*)$`)
+	paths := 0
+	for _, page := range pages {
+		for _, name := range submatches("`([^`]+)`", prose(readPage(t, page))) {
+			if !source.MatchString(name) {
+				continue
+			}
+			if paths++; !known[path.Clean(name)] {
+				t.Errorf("%s names %s, which does not exist", page, name)
+			}
+		}
+	}
+	if err != nil || paths == 0 {
+		t.Fatalf("found %d paths: %v", paths, err)
+	}
+}
+
 // checkLink checks a link in the file from, which is relative to dir.
 func checkLink(t *testing.T, from, dir, link string) {
 	t.Helper()
