@@ -164,6 +164,8 @@ func TestExamples(t *testing.T) {
 				case mediaType == api.TypeProblem:
 					checkProblemExample(t, where, status, example)
 					checked++
+				case mediaType == api.TypeJSON && types[name] == nil:
+					t.Errorf("%s: add the Go type of this answer to the table of this test", where)
 				case mediaType == api.TypeJSON:
 					decodeExample(t, where, example, types[name]())
 					checked++
