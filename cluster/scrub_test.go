@@ -43,7 +43,7 @@ func (c *testCluster) whole(i int) {
 func TestScrubRestores(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.ScrubInterval = 500 * time.Millisecond })
+	c := newTestCluster(t, 3) // the test starts each pass: a short ScrubInterval would let the comparison of replicas repair them first
 	keys := c.keys()
 	for _, k := range keys {
 		c.must("put", c.put(0, k))
@@ -59,6 +59,7 @@ func TestScrubRestores(t *testing.T) {
 		for i, n := range c.nodes {
 			if n.ID() == id {
 				c.lose(i, 1, keys[1])
+				n.scrubber.Pass(t.Context())
 				c.whole(i)
 				c.wait("the count of restored replicas", func() bool { return n.scrubber.Stats().Restored > 0 })
 				c.wait("the key", func() bool { return c.get(i, keys[1], true) == nil })
@@ -66,6 +67,7 @@ func TestScrubRestores(t *testing.T) {
 		}
 	}
 	c.lose(2, ring.MetaPartition, "cluster")
+	c.nodes[2].scrubber.Pass(t.Context())
 	c.whole(2)
 	cancel()
 	if n := <-wrote; n == 0 {
