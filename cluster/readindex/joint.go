@@ -11,6 +11,13 @@ import (
 // maxUncovered is how many groups a cover may leave out. With more, a joint read saves too little.
 const maxUncovered = 16
 
+// maxSlowTicks is how long joint reads wait for a node after it has become slow. On a busy machine that happens all the time, and a read
+// of each group would add to the load.
+const maxSlowTicks = 8
+
+// stalled reports whether joint reads must do without a node.
+func (p *peer) stalled() bool { return p.slowTicks >= maxSlowTicks }
+
 // cover is a set of nodes that have confirmed the claims of nearly all groups that this node leads. While their TermVersions are
 // unchanged, one response of each confirms all these groups, with no work for each group.
 type cover struct {
@@ -24,8 +31,8 @@ type witness struct {
 	version TermVersion
 }
 
-// failed reports whether the node has not answered in time, or has another TermVersion now.
-func (w witness) failed() bool { return w.peer.slow || w.peer.version != w.version }
+// failed reports whether the node has stalled, or has another TermVersion now.
+func (w witness) failed() bool { return w.peer.stalled() || w.peer.version != w.version }
 
 // jointRead is a read of all groups of a cover.
 type jointRead struct {
@@ -95,10 +102,10 @@ func (t *Tracker) addWitnesses(c *cover, g *ledGroup, voters []uint64) bool {
 	for _, id := range g.otherVoters {
 		p := t.peer(id.Node())
 		switch w := (witness{p, p.version}); {
-		case p.slow || !slices.Contains(voters, uint64(id)) || !g.isCurrent(id, p):
+		case p.stalled() || !slices.Contains(voters, uint64(id)) || !g.isCurrent(id, p):
 		case slices.Contains(c.witnesses, w):
 			need--
-		case p.askLast:
+		case p.askLast || p.slow:
 			reserves = append(reserves, w)
 		default:
 			others = append(others, w)

@@ -62,6 +62,15 @@ func TestReadAllNeedsLaterResponsesOfAMajority(t *testing.T) {
 	s.wantJoint("second", 1, nil)
 }
 
+func TestReadAllWaitsForASlowWitness(t *testing.T) {
+	s := covered(t, 1, 2, 3)
+	s.readAll()
+	late := s.wantAsked("the witness", 3)
+	s.tick(4)
+	s.respond(late...)
+	s.wantJoint("late", 1, nil)
+}
+
 func TestReadAllOfASoleVoter(t *testing.T) {
 	s := lead(t, manyGroups, self)
 	s.readAll()
@@ -76,7 +85,7 @@ func TestReadAllFailsWithItsWitness(t *testing.T) {
 			s.follow(7, term, 3)
 		},
 		"unreachable": func(s *fixture, q readindex.OutgoingRequest) { s.fail(q) },
-		"silent":      func(s *fixture, _ readindex.OutgoingRequest) { s.tick(2) },
+		"silent":      func(s *fixture, _ readindex.OutgoingRequest) { s.tick(10) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := covered(t, 1, 2, 3)

@@ -17,6 +17,7 @@ type peer struct {
 
 	askLast      bool        // see AskLast
 	slow         bool        // the last request was not answered in time: other nodes are preferred
+	slowTicks    int         // since it became slow
 	unreachable  bool        // the last request could not be sent: not asked again before the next tick
 	lastResponse uint64      // number of its latest response
 	version      TermVersion // in its latest response
@@ -166,10 +167,10 @@ func (t *Tracker) checkClaims(p *peer, resp *Response) {
 	if p.awaiting {
 		p.timeout = min(max(minTimeout, 2*p.elapsed), maxTimeout)
 	}
-	if len(p.claims) > 0 || p.slow { // it may cover more groups now
+	if len(p.claims) > 0 || p.stalled() { // it may cover more groups now
 		t.cover = nil
 	}
-	p.awaiting, p.slow, p.unreachable = false, false, false
+	p.awaiting, p.slow, p.slowTicks, p.unreachable = false, false, 0, false
 	for i, c := range p.claims {
 		g := t.groups[c.Group]
 		if g == nil || g.Term != c.Term {
@@ -185,7 +186,7 @@ func (t *Tracker) checkClaims(p *peer, resp *Response) {
 // RequestFailed reports that a request will have no response. The node is not asked again before the next tick.
 func (t *Tracker) RequestFailed(to ring.NodeID, number uint64) {
 	if p := t.peers[to]; p != nil && p.number == number {
-		p.awaiting, p.slow, p.unreachable = false, true, true
+		p.awaiting, p.slow, p.slowTicks, p.unreachable = false, true, maxSlowTicks, true
 		t.failReads(p)
 		t.completeJoint()
 	}
@@ -199,12 +200,15 @@ func (t *Tracker) Tick() {
 		if p.awaiting && p.elapsed >= min(p.timeout, slowAfter) {
 			p.slow = true
 			t.failReads(p)
-			t.completeJoint()
+		}
+		if p.slow {
+			p.slowTicks++
 		}
 		if p.awaiting && p.elapsed >= p.timeout {
 			p.awaiting, p.timeout = false, min(2*p.timeout, maxTimeout)
 		}
 	}
+	t.completeJoint()
 	for _, g := range t.unconfirmed {
 		for i := range g.acks {
 			g.acks[i].denied = false
