@@ -19,7 +19,8 @@ type allShares struct {
 }
 
 // Shares divides partitions among the nodes that Pick returns at an attempt. nil stands for all partitions of the ring; that costs
-// nothing for each partition while the leaders are known and stay. The caller must not change the result.
+// nothing for each partition while the leaders are known and stay. This node's own share comes first. The caller must not change the
+// result.
 func (r *Router) Shares(partitions []ring.PartitionID, attempt int) []Share {
 	if partitions != nil {
 		return r.divide(partitions, attempt)
@@ -52,6 +53,9 @@ func (r *Router) divide(partitions []ring.PartitionID, attempt int) (shares []Sh
 			at, shares = len(shares), append(shares, Share{Node: to})
 		}
 		shares[at].Partitions = append(shares[at].Partitions, p)
+	}
+	if own := slices.IndexFunc(shares, func(s Share) bool { return s.Node == r.self() }); own > 0 {
+		shares[0], shares[own] = shares[own], shares[0]
 	}
 	return shares
 }

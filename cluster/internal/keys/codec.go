@@ -242,6 +242,9 @@ func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err erro
 		} else if req.KeysOnly {
 			it.Size = -1
 		}
+		if resp.Items == nil { // the others are likely to be as long
+			resp.Items = make([]Item, 0, min(req.Limit, 2+len(d.Rest)/(it.bytes()+1)))
+		}
 		resp.Items = append(resp.Items, it)
 	}
 	return decoded(&d, resp)

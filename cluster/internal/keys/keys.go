@@ -10,9 +10,8 @@ package keys
 
 import (
 	"context"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
@@ -65,14 +64,31 @@ func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method
 	return resp, router.ReadError(err)
 }
 
-// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned.
+// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned. The
+// first call runs on the caller's goroutine, whose stack has grown already: of router.Shares, that is this node's own.
 func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	if n == 1 {
 		return fn(ctx, 0)
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for i := range n {
-		g.Go(func() error { return fn(ctx, i) })
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var others sync.WaitGroup
+	var first struct {
+		sync.Once
+		err error
 	}
-	return g.Wait()
+	call := func(i int) {
+		if err := fn(ctx, i); err != nil {
+			first.Do(func() { first.err = err })
+			cancel()
+		}
+	}
+	for i := 1; i < n; i++ {
+		others.Go(func() { call(i) })
+	}
+	if n > 0 {
+		call(0)
+	}
+	others.Wait()
+	return first.err
 }

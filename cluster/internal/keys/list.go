@@ -228,15 +228,19 @@ func search(items []Item, key []byte) (i int, found bool) {
 
 // merge joins parts: what nodes or partitions have found. A part has all its keys in the range that are before its Next, or with
 // List.Reverse not before it; all if Next is nil. The page ends at the first Next in the order of the listing, since that part lacks
-// the keys behind it.
+// the keys behind it. The parts must not be used afterwards.
 func merge(parts []Page, l List) Page {
 	count := 0
 	for _, p := range parts {
 		count += len(p.Items)
 	}
-	page := Page{Items: slices.Grow([]Item(nil), count)}
+	var page Page
 	for _, p := range parts {
-		page.Items = append(page.Items, p.Items...)
+		if len(p.Items) == count {
+			page.Items = p.Items
+		} else {
+			page.Items = append(slices.Grow(page.Items, count-len(page.Items)), p.Items...)
+		}
 		if p.Next != nil && (page.Next == nil || bytes.Compare(p.Next, page.Next) < 0 != l.Reverse) {
 			page.Next = p.Next
 		}
