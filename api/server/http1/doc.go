@@ -11,7 +11,8 @@
 //   - The header has arrived at once and has at most 4 KiB and 32 fields.
 //   - The body has a declared length, fits into 8 KiB with the header, and arrives within 100 ms. No other request follows
 //     it yet.
-//   - It has no fields that need special handling, such as Transfer-Encoding, Expect, Upgrade or Connection: close.
+//   - It has no fields that need special handling, such as Transfer-Encoding, Expect, Upgrade or Connection: close. It does not
+//     accept NDJSON.
 //
 // With TLS the same holds. If a client negotiates HTTP/2, or its handshake fails, its connection goes to net/http at once. On
 // platforms without MSG_PEEK, net/http serves all connections.

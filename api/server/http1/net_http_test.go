@@ -36,6 +36,7 @@ var requests = []struct {
 	{"absolute form", "GET http://y/simple HTTP/1.1\r\nHost: x\r\n\r\n", false},
 	{"another method", "PATCH /simple HTTP/1.1\r\nHost: x\r\n\r\n", false},
 	{"pragma", "GET /simple HTTP/1.1\r\nHost: x\r\nPragma: no-cache\r\n\r\n", false},
+	{"stream", "GET /simple HTTP/1.1\r\nHost: x\r\nAccept: text/html\r\nAccept: application/X-NDJSON\r\n\r\n", false},
 	{"expect", "PUT /simple HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\nx", false},
 	{"upgrade", "GET /simple HTTP/1.1\r\nHost: x\r\nUpgrade: h2c\r\n\r\n", false},
 	{"chunks", "PUT /simple HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", false},

@@ -157,7 +157,7 @@ func (h *head) add(name string, value []string) bool {
 			return false
 		}
 	}
-	if needsNetHTTP(name) {
+	if needsNetHTTP(name) || name == "Accept" && acceptsStream(value[0]) {
 		return false
 	}
 	if h.fields[name] == nil {
@@ -172,6 +172,9 @@ func (h *head) add(name string, value []string) bool {
 func needsNetHTTP(name string) bool {
 	return name == "Transfer-Encoding" || name == "Trailer" || name == "Expect" || name == "Upgrade" || name == "Pragma"
 }
+
+// acceptsStream reports whether an Accept field may ask for lines of JSON, which a handler flushes.
+func acceptsStream(value string) bool { return strings.Contains(strings.ToLower(value), "ndjson") }
 
 // isToken reports whether s is a valid field name (RFC 9110, 5.6.2).
 func isToken(s string) bool { return isWord(s, "-!#$%&'*+.^_`|~") }

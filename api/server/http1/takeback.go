@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 )
 
 // A connection returns from net/http with the takeBackAfter-th simple request in a row. Otherwise it could be handed over and taken back
@@ -76,7 +77,7 @@ func (s *Server) isSimple(r *http.Request) bool {
 			return false
 		}
 	}
-	return simpleMethod([]byte(r.Method)) != "" && s.simple(r.Method, r.RequestURI)
+	return simpleMethod([]byte(r.Method)) != "" && s.simple(r.Method, r.RequestURI) && !slices.ContainsFunc(r.Header["Accept"], acceptsStream)
 }
 
 // readBody reads the body of r and replaces it by one with the same bytes and the same error. It reports whether the body is complete.
