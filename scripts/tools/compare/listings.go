@@ -42,6 +42,9 @@ type manyListed struct{ ringkvWith }
 
 func (manyListed) name() string { return "ringkv, 1,024 partitions" }
 
+// open lets batches have keys of one of its partitions.
+func (r manyListed) open(addrs []string) (store, error) { return openHTTP(addrs, r.partitions) }
+
 // listings shows what a listing costs: by the keys that it finds, and by the partitions that may have them.
 func listings(ctx context.Context, cfg *config) (*table, error) {
 	t := &table{about: "64 clients, 50,000 keys, 256-byte values", columns: []column{nodesCPU, perSecond, p50, p99}}
@@ -51,7 +54,9 @@ func listings(ctx context.Context, cfg *config) (*table, error) {
 			all.systems = append(slices.Clone(cfg.systems), manyListed{ringkvWith{r, manyPartitions}})
 		}
 	}
-	l := load{clients: clients, keys: listedKeys, name: listedKey, valueBytes: valueBytes, warmup: warmup / 2, duration: cfg.duration * 2 / 5}
+	l := load{
+		clients: clients, keys: listedKeys, name: listedKey, valueBytes: valueBytes, warmup: warmup / 2, duration: cfg.duration * 2 / 5, noMemory: true,
+	}
 	return t, all.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
 		s, err := l.filled(ctx, c)
 		if err != nil {

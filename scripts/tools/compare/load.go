@@ -23,6 +23,7 @@ type load struct {
 	warmup     time.Duration
 	duration   time.Duration // measured after the warm-up
 	step       step
+	noMemory   bool // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
 }
 
 // step is the operation that all clients repeat.
@@ -210,6 +211,9 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 	for time.Since(now) < l.duration {
 		if !sleep(ctx, min(time.Second, l.duration-time.Since(now))) {
 			return nil, context.Cause(ctx)
+		}
+		if l.noMemory {
+			continue
 		}
 		if err := r.sampleMemory(ctx, c); err != nil {
 			return nil, err

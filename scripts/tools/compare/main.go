@@ -107,7 +107,7 @@ func (cfg *config) eachRound(ctx context.Context, n int, fn func(ctx context.Con
 			if err != nil {
 				return err
 			}
-			if s.name() == "ringkv" {
+			if strings.HasPrefix(s.name(), "ringkv") {
 				c.profiles = cfg.profiles
 			}
 			if err := errors.Join(fn(ctx, c), c.stop()); err != nil {

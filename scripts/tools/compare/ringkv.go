@@ -69,7 +69,9 @@ func (ringkv) settle(ctx context.Context, addrs []string) error {
 }
 
 // open returns a store that uses Go's HTTP client and knows nothing about partitions and their leaders.
-func (ringkv) open(addrs []string) (store, error) {
+func (ringkv) open(addrs []string) (store, error) { return openHTTP(addrs, partitions) }
+
+func openHTTP(addrs []string, partitions int) (store, error) {
 	hash, err := ring.New(partitions)
 	return &httpStore{addrs: addrs, transport: &http.Transport{MaxIdleConnsPerHost: 1 << 16, DisableCompression: true}, ring: hash}, err
 }
@@ -204,7 +206,7 @@ func (s *httpStore) swap(ctx context.Context, one, other string, value []byte) e
 
 // group lets each batch have keys of one partition only.
 func (s *httpStore) group(keys []string) [][]string {
-	batches := make([][]string, partitions)
+	batches := make([][]string, s.ring.Partitions())
 	for _, key := range keys {
 		p := s.ring.Partition([]byte(key))
 		batches[p] = append(batches[p], key)
