@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -107,5 +108,36 @@ func TestWatchGoesOnAtNodeWithFullDisk(t *testing.T) {
 	c.must("put", c.put(0, "k"))
 	if e, err := w.Next(t.Context(), 20*time.Second); e == nil || string(e.Key) != "k" {
 		t.Fatalf("got %v, %v; want the put", e, err)
+	}
+}
+
+// With one replica, a node that is down takes its partitions with it.
+func TestWatchNeedsOnlyItsPartition(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newListedCluster(t, 3, 1)
+	at := c.nodes[0]
+	c.wait("tags have cursors of one partition", func() bool { return at.Level() >= feature.NarrowWatches })
+	var key string
+	for i := 0; key == ""; i++ {
+		tag := fmt.Sprintf("{%d}/", i)
+		if p, err := at.Partition([]byte(tag)); err == nil && at.router.Leader(p) == c.nodes[1].ID() {
+			key = tag
+		}
+	}
+	c.must("stop", c.nodes[2].Close())
+	for _, exact := range []bool{false, true} {
+		w, err := at.OpenWatch(t.Context(), watch.Request{Prefix: []byte(key), Exact: exact})
+		c.must("watch", err)
+		c.must("put", c.put(0, key))
+		if e, err := w.Next(t.Context(), time.Minute); e == nil || string(e.Key) != key {
+			t.Errorf("exact %v: got %v, %v", exact, e, err)
+		}
+		w.Close()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := at.Watch(ctx, nil, ""); err == nil {
+		t.Error("all partitions are available")
 	}
 }
