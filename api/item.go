@@ -169,8 +169,9 @@ func (d *decoder) exported(name string, it *Item, end *StreamEnd) (err error) {
 	case "version":
 		it.Version, err = integer[Version](d, 0, math.MaxInt64)
 	case "ttl_ms":
-		it.TTL, err = integer[time.Duration](d, 1, MaxTTL.Milliseconds())
-		it.TTL *= time.Millisecond
+		var ms int64
+		ms, err = integer[int64](d, 1, MaxTTL.Milliseconds())
+		it.TTL = time.Duration(ms) * time.Millisecond
 	case "ttl":
 		it.TTL, err = d.ttl()
 	case "content_type", "content_type_b64":

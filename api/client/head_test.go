@@ -202,5 +202,5 @@ func received(t *testing.T, sent io.Reader) string {
 	for _, name := range []string{"User-Agent", "Accept-Encoding", "Content-Length"} {
 		r.Header.Del(name)
 	}
-	return fmt.Sprint(r.Method, r.RequestURI, r.Host, r.Header, string(body), err, rest)
+	return fmt.Sprint(r.Method, r.RequestURI, r.Host, r.Header, string(body), err, string(rest))
 }

@@ -15,8 +15,6 @@ import (
 )
 
 // Constant values of headers, which are allocated once. They must not be modified.
-//
-//nolint:gochecknoglobals // constants in all but name
 var (
 	valueNoSniff    = []string{"nosniff"}
 	valueSandbox    = []string{"sandbox"}

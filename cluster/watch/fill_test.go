@@ -131,10 +131,11 @@ func TestFill(t *testing.T) {
 			}
 		}},
 		{name: "a value is lost and no change follows", resets: 2, after: func(f *fake, page int) {
-			if page == 3 {
+			switch page {
+			case 3:
 				overflow(f)
 				loseValue(f)
-			} else if page == 4 {
+			case 4:
 				f.commit(0, "a")
 			}
 		}},

@@ -25,6 +25,13 @@ func main() {
 	if len(os.Args) != 5 {
 		log.Fatal("usage: rooms ROOM NAME START END")
 	}
+	sortable := func(text string) string {
+		t, err := time.Parse(layout, text)
+		if err != nil {
+			log.Fatal(err)
+		}
+		return t.Format(layout)
+	}
 	room, name, start, end := os.Args[1], os.Args[2], sortable(os.Args[3]), sortable(os.Args[4])
 	if end <= start {
 		log.Fatal("a booking must end after it starts")
@@ -46,14 +53,6 @@ func main() {
 	default:
 		fmt.Println("room", room, "is taken")
 	}
-}
-
-func sortable(text string) string {
-	t, err := time.Parse(layout, text)
-	if err != nil {
-		log.Fatal(err)
-	}
-	return t.Format(layout)
 }
 
 // book reports whether name has the room from start to end now, perhaps since before a restart.
