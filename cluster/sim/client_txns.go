@@ -253,12 +253,13 @@ func (d *clientTxn) send() {
 	}
 	d.read, d.readIndex = l.begin(c.id, looks)
 	l.requests = append(l.requests, d)
-	d.pendingAnswers = 1
+	copies := 1
 	if d.req.IdempotencyKey != nil {
-		d.pendingAnswers = 2 + c.w.rng.IntN(2)
+		copies = 2 + c.w.rng.IntN(2)
 	}
-	d.sendTo(c.w.randomNode())
-	for range d.pendingAnswers - 1 {
+	d.pendingAnswers = copies
+	d.sendTo(c.w.randomNode()) // is answered at once if no node runs
+	for range copies - 1 {
 		c.w.after(c.w.randomDuration(0, 400*time.Millisecond), func() { d.sendTo(c.w.randomNode()) })
 	}
 }
