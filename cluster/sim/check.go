@@ -105,13 +105,11 @@ func (w *world) checkAll() {
 		return
 	}
 	w.stats.Epoch = int(w.latestState().Epoch)
-	if err := w.compareReplicas(); err != nil {
-		w.violate("%w", err)
-		return
-	}
-	if err := w.checkTxns(); err != nil {
-		w.violate("%w", err)
-		return
+	for _, check := range []func() error{w.ranges.readStored, w.compareReplicas, w.checkTxns} {
+		if err := check(); err != nil {
+			w.violate("%w", err)
+			return
+		}
 	}
 	for _, n := range w.runningNodes() {
 		w.stats.Expired += int(n.worker.Expired())

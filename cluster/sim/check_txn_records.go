@@ -84,6 +84,9 @@ func (x *txnRecords) answered(f *txnRecord, a *txn.Response) {
 	switch {
 	case a.Outcome != nil && a.Outcome.Replayed: // the answer of an earlier transaction
 		x.w.stats.Replays++
+		if f.plan.Request.HasRanges() {
+			x.w.stats.RangeReplays++
+		}
 		f.setResult(x.w, resultAborted)
 	case a.Outcome != nil:
 		f.setResult(x.w, resultOf(a.Outcome.Decision))

@@ -33,6 +33,9 @@ func (w *world) checkTxns() error {
 	if err := v.checkLocks(); err != nil {
 		return err
 	}
+	if err := v.checkDatasets(); err != nil {
+		return err
+	}
 	return v.checkHistory()
 }
 

@@ -29,6 +29,7 @@ type simBackup struct {
 	asked  int // shares whose views are not open yet
 	views  map[ring.PartitionID]*backupView
 	read   *serial.Handle
+	ranges datasetBackup
 	placed bool // the item existed before the attempt
 }
 
@@ -68,7 +69,7 @@ func (w *world) backup(then func()) {
 	w.backups++
 	b := &simBackup{w: w, id: w.backups, gateway: gateway, pid: gateway.pid, then: then, views: make(map[ring.PartitionID]*backupView)}
 	b.cut = backup.NewCut(w.cfg.Partitions)
-	b.placed = w.workload.itemExists
+	b.placed, b.ranges = w.workload.itemExists, w.ranges.beginBackup()
 	var reads []serial.Op
 	for i := range listKeys {
 		reads = append(reads, serial.Read(serial.Key(listKey(i))))
@@ -308,6 +309,7 @@ func (b *simBackup) finish(settled map[ring.PartitionID][]backup.Settled) {
 		others = append(others, command.OpResult{Kind: command.OpGet, Key: []byte(strings.Clone(key)), Value: item.Value, Exists: found})
 	}
 	w.workload.checkSnapshot(others, b.placed)
+	b.ranges.finish(readers)
 	w.stats.Backups++
 	b.end()
 	b.read.Commit(lists...)

@@ -189,9 +189,14 @@ func sameOutcome(a, b *txn.Outcome) bool {
 	return a.Decision == b.Decision && a.ID == b.ID &&
 		slices.EqualFunc(a.Results, b.Results, func(x, y command.OpResult) bool {
 			return x.Index == y.Index && x.Kind == y.Kind && x.Exists == y.Exists && x.Version == y.Version &&
-				string(x.Value) == string(y.Value) && string(x.Key) == string(y.Key)
+				string(x.Value) == string(y.Value) && string(x.Key) == string(y.Key) && x.Deleted == y.Deleted &&
+				slices.EqualFunc(x.Items, y.Items, sameItem)
 		}) &&
 		slices.EqualFunc(a.Failed, b.Failed, func(x, y txn.Failure) bool {
 			return x.In == y.In && x.Index == y.Index && x.Version == y.Version && x.Op == y.Op
 		})
+}
+
+func sameItem(a, b command.ListedItem) bool {
+	return string(a.Key) == string(b.Key) && string(a.Value) == string(b.Value) && a.Version == b.Version
 }

@@ -24,6 +24,7 @@ type Config struct {
 	TxnClients     int              // clients that run transactions; default 8. Negative: none, and no transaction service runs
 	Protocol       command.Protocol // of all transactions; default a mix of all protocols
 	LockClients    int              // clients that take locks and write the guarded keys; default none. They require TxnClients
+	Ranges         bool             // most clients use ranges, and Clients and TxnClients default to 1. It requires TxnClients
 	TTLs           bool             // some puts of plain clients have a TTL
 	FaultTime      time.Duration    // virtual time with faults; default 12 s
 	SettleTime     time.Duration    // virtual time within which the cluster must settle after the faults; default 120 s
@@ -78,6 +79,8 @@ type Bugs struct {
 	// SkipLockCondition writes guarded keys without the condition that the lock is held. NoAcquireRetry never repeats an acquire.
 	// DropWaiters makes new leaders forget the queues of locks.
 	SkipLockCondition, NoAcquireRetry, DropWaiters bool
+	// PausePrepares lets the pauses of snapshots delay prepares at their leaders, not transactions before they begin.
+	PausePrepares bool
 	// RetryUnknownWrites repeats writes of unknown outcome, as a careless client might.
 	RetryUnknownWrites bool
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/sortedmap"
 )
 
 // crashNodes crashes up to n random nodes at the same time.
@@ -38,16 +39,20 @@ func (w *world) pauseNode() {
 	if n == nil {
 		return
 	}
-	w.stats.Pauses++
-	w.traceEvent("pause", uint64(n.index), 0)
-	n.paused = true
-	n.pauses++
+	n.pause()
 	pid := n.pid
 	w.after(w.randomDuration(100*time.Millisecond, 4*time.Second), func() {
 		if n.pid == pid {
 			n.resume()
 		}
 	})
+}
+
+func (n *node) pause() {
+	n.w.stats.Pauses++
+	n.w.traceEvent("pause", uint64(n.index), 0)
+	n.paused = true
+	n.pauses++
 }
 
 // starve gives the worker only a few turns a second for d, as on an overloaded machine. Each turn then has messages that are far
@@ -94,4 +99,27 @@ func (s *txnService) crashDuringSends() {
 			n.restartLater()
 		}
 	})
+}
+
+// pauseLeaderOfRange pauses the leader of a tag until the next one has changed a key. Then it gets a request for a snapshot, while it
+// still believes to lead. This takes seconds without another fault, so it happens once, in a cluster that has settled.
+func (w *world) pauseLeaderOfRange() {
+	d, c := w.ranges.newDataset(), w.newRangeClient(rangeClients)
+	tag, p := d.tags[0], d.partitionOf(d.tags[0])
+	n, _ := w.leaderOf(p)
+	n.pause()
+	w.runUntil(w.now + 3*electionTicks*tick)
+	if next, _ := w.leaderOf(p); next != nil && next != n {
+		c.sendWrite(d, next, d.someKeyOf(tag), func() {})
+		w.runUntil(w.now + settleStep)
+	}
+	if n.worker == nil {
+		return
+	}
+	n.leaders[p], n.busyUntil = n.id, w.now+2*tick // it has not read its messages yet
+	n.resume()
+	c.readSnapshot(d, n, sortedmap.List(sortedmap.Prefix(tag), 0), func(*snapshotRead) {})
+	if err := w.awaitSettled(); err != nil {
+		w.violate("not settled after a pause: %w", err)
+	}
 }

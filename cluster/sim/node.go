@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/raftlog"
@@ -51,8 +53,10 @@ type node struct {
 	unanswered  int // requests that the worker has not answered
 	leaders     map[ring.PartitionID]ring.NodeID
 	txns        *txnService // nil if Config.TxnClients is negative
-	inTurn      bool        // the worker is running a turn
-	unsynced    []Point     // points of commands proposed since the last sync of the log
+	changes     *changeLog
+	rangePauses *rangeread.Pauses
+	inTurn      bool    // the worker is running a turn
+	unsynced    []Point // points of commands proposed since the last sync of the log
 	readService
 }
 
@@ -97,6 +101,7 @@ func (n *node) start() {
 	n.tickPeriod = tick*9/10 + n.w.randomDuration(0, tick/5)
 	n.nextTick = n.w.now + n.w.randomDuration(0, n.tickPeriod)
 	n.readService = newReadService(n)
+	n.changes = &changeLog{w: n.w, batches: make(map[ring.PartitionID][]change.Batch)}
 	n.w.traceEvent("start", uint64(n.index), uint64(n.pid))
 	if err := n.open(); err != nil {
 		n.w.violate("node %s cannot start: %w", n.name, err)
@@ -107,6 +112,7 @@ func (n *node) start() {
 		n.enqueue((*worker.Worker).RebuildIndex)
 	}
 	n.sched = newScheduler(n)
+	n.rangePauses = rangeread.NewPauses(n.sched)
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)
 	}
@@ -151,10 +157,14 @@ func (n *node) open() (err error) {
 	if err := n.openLog(); err != nil {
 		return err
 	}
+	var changes worker.ChangeLog
+	if w.cfg.Ranges {
+		changes = n.changes
+	}
 	wk, err := worker.Open(worker.Config{
 		Node: n.id, Log: n.log, Engine: interleaving(n.engine, n), Outbox: &outbox{n: n, pid: n.pid}, States: stateListener{n},
 		OpenSnapshot: n.disk.openSnapshot, OnLead: n.onLead, OnInDoubt: n.onInDoubt, OnCheck: n.onCheck, Logger: w.logger(n),
-		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks,
+		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, Changes: changes,
 		KeepEntries: keepEntries * w.style.logScale(), LogBytes: logBytes * int64(w.style.logScale()),
 		BatchDelay: n.delay(batchDelay), GroupCommitDelay: n.delay(groupCommitDelay),
 	}, n.clock())

@@ -22,6 +22,7 @@ type readService struct {
 	terms       *readindex.TermTable
 	lockFilters map[ring.PartitionID]*locktable.Filter
 	progress    map[ring.PartitionID]*storage.Progress
+	led         map[ring.PartitionID]leadership
 	ticking     bool              // readIndex receives ticks
 	planned     []*concurrentTask // tasks that have not run yet
 	suspended   []func()          // tasks that became due while the process was paused
@@ -37,6 +38,7 @@ func newReadService(n *node) readService {
 	return readService{
 		readIndex: readindex.NewTracker(), terms: readindex.NewTermTable(uint64(n.index)<<32 | uint64(n.pid)),
 		lockFilters: make(map[ring.PartitionID]*locktable.Filter), progress: make(map[ring.PartitionID]*storage.Progress),
+		led: make(map[ring.PartitionID]leadership),
 	}
 }
 
@@ -111,6 +113,9 @@ func (b stateListener) ReplicasChanged(changed []worker.ReplicaState) {
 		s := &changed[i]
 		n.terms.Set(s.Group, s.Replica, s.Term)
 		n.lockFilters[s.Group], n.progress[s.Group] = s.Locks, s.Progress
+		if delete(n.led, s.Group); s.Leading && s.Refusal == nil {
+			n.led[s.Group] = leadership{s.Term, s.Locks, s.Progress}
+		}
 		n.readIndex.Update(&s.ReplicaState)
 	}
 	n.processReadIndex()
@@ -118,6 +123,7 @@ func (b stateListener) ReplicasChanged(changed []worker.ReplicaState) {
 
 // ReplicaRemoved implements worker.StateListener.
 func (b stateListener) ReplicaRemoved(p ring.PartitionID) {
+	delete(b.n.led, p)
 	b.n.terms.Remove(p)
 	b.n.readIndex.Remove(p)
 	b.n.processReadIndex()
@@ -209,7 +215,7 @@ type pendingRead struct {
 	serial int
 	op     *worker.Op
 
-	confirmed func(term uint64, err error) // of a backup, which has no request
+	confirmed func(term uint64, err error) // of a backup or a snapshot, which have no request
 }
 
 // startRead handles an attempt to read on the target node.

@@ -35,10 +35,14 @@ const (
 
 func newTxnService(n *node) *txnService {
 	s := &txnService{scheduler: n.sched}
-	s.service = service.New(service.Config{
+	cfg := service.Config{
 		Groups: txnGroups{s}, Identify: s.identify, Scheduler: s.scheduler, Observer: txnObserver{s}, Logger: n.w.logger(n),
 		MaxRecoveries: n.w.maxRecoveries,
-	})
+	}
+	if !n.w.cfg.Bugs.PausePrepares {
+		cfg.Pauses = n.rangePauses
+	}
+	s.service = service.New(cfg)
 	return s
 }
 

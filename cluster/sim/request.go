@@ -156,7 +156,12 @@ func (r *request) sendAttempt(to *node, serial int) {
 	if d, ok := r.w.net.transmit(r.gateway, to); ok {
 		switch r.kind {
 		case writeKey, txnCommand:
-			r.w.after(d, func() { to.enqueue(func(wk *worker.Worker) { to.submit(wk, r, serial, to.op(r)) }) })
+			submit := func() { to.enqueue(func(wk *worker.Worker) { to.submit(wk, r, serial, to.op(r)) }) }
+			r.w.after(d, func() {
+				if !to.pausesPrepare(r, submit) {
+					submit()
+				}
+			})
 		default:
 			r.w.after(d, func() { to.runConcurrently(0, func() { to.startRead(r, serial) }) })
 		}

@@ -57,6 +57,10 @@ func (w *world) simulate() {
 	if w.violation == nil {
 		w.endFaults()
 	}
+	if w.violation == nil && w.cfg.Ranges {
+		w.pauseLeaderOfRange()
+		w.ranges.checkProgress()
+	}
 	if w.violation == nil {
 		w.checkAll()
 	}
@@ -75,6 +79,9 @@ func (w *world) startAllClients() {
 	w.startTxnClients()
 	w.startLockClients()
 	w.startBackups()
+	if w.cfg.Ranges {
+		w.startRangeClients(func() bool { return w.clientsStopped })
+	}
 }
 
 func (w *world) logger(n *node) *slog.Logger {

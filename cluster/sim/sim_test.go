@@ -20,6 +20,7 @@ func TestMain(m *testing.M) {
 	flag.Int("replicas", 0, "replicas of each group; 0: from the seed")
 	flag.Int("txns", 0, "clients that run transactions; 0: the default, -1: none")
 	flag.Int("locks", 6, "clients that take locks; they require -txns")
+	flag.Bool("ranges", false, "most clients use ranges, and none takes locks; without it, that holds for every third new seed")
 	flag.Bool("direct", false, "nodes have no memtables, as in the oldest regression seeds")
 	flag.Bool("backups", true, "take backups beside the transactions")
 	flag.Bool("ttls", true, "let plain clients put keys with a TTL")
@@ -44,11 +45,21 @@ func option[T any](t *testing.T, name string) T {
 // configOf returns the configuration that the flags ask for.
 func configOf(t *testing.T, seed uint64) sim.Config {
 	t.Helper()
-	return sim.Config{
+	cfg := sim.Config{
 		Seed: seed, Replicas: option[int](t, "replicas"), TxnClients: option[int](t, "txns"), LockClients: option[int](t, "locks"),
 		NoMemtables: option[bool](t, "direct"), TTLs: option[bool](t, "ttls"), NoBackups: !option[bool](t, "backups"),
 		ChangeReplicas: option[bool](t, "change-replicas") && seed%2 == 1,
 	}
+	if option[bool](t, "ranges") {
+		return withRanges(cfg)
+	}
+	return cfg
+}
+
+// withRanges replaces most clients by those that use ranges, so that a run takes no longer.
+func withRanges(cfg sim.Config) sim.Config {
+	cfg.Ranges, cfg.LockClients = true, 0
+	return cfg
 }
 
 // TestSim runs the regression seeds, and in the long tier new ones. A failure prints the command that repeats the run.
@@ -71,8 +82,9 @@ func TestSim(t *testing.T) {
 		rep := sim.Run(cfg)
 		if rep.Err != nil {
 			t.Errorf("run %d; repeat with: go test ./cluster/sim -run TestSim "+
-				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t\n%v",
-				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, cfg.ChangeReplicas, rep.Err)
+				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t -ranges=%t\n%v",
+				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, cfg.ChangeReplicas,
+				cfg.Ranges, rep.Err)
 		}
 		sum = sum.Add(rep.Stats)
 		runs++
@@ -86,11 +98,18 @@ func TestSim(t *testing.T) {
 	first, more := rand.Uint64()>>16, budget(t)
 	t.Logf("new seeds from %d on", first)
 	for i := uint64(0); more(int(i)) || i < maxExtraRuns && missingFaults(sum) != nil && option[int](t, "seeds") == 0; i++ {
-		run(configOf(t, first+i))
+		if cfg := configOf(t, first+i); cfg.Seed%3 == 0 {
+			run(withRanges(cfg))
+		} else {
+			run(cfg)
+		}
 	}
 	t.Logf("%d runs: %+v", runs, sum)
 	if sum.KeysUndecided*100 > sum.KeysChecked {
 		t.Errorf("the histories of %d keys were too hard to check, those of %d were not", sum.KeysUndecided, sum.KeysChecked)
+	}
+	if sum.DatasetsUndecided*50 > sum.DatasetsChecked {
+		t.Errorf("the histories of %d datasets were too hard to check, those of %d were not", sum.DatasetsUndecided, sum.DatasetsChecked)
 	}
 	for _, what := range missingFaults(sum) {
 		t.Errorf("no run had %s", what)
@@ -161,6 +180,9 @@ func missingFaults(s sim.Stats) (kinds []string) {
 		{"transactions left out of a backup", s.BackupsLeftOut},
 		{"abandoned locks", s.Abandoned}, {"paused lock holders", s.ClientPauses}, {"guarded writes", s.GuardedWrites},
 		{"stale tokens refused", s.LocksLost + s.GuardedRefused}, {"compared replicas", s.ReplicaChecks},
+		{"transactions with ranges over several groups", s.RangeTxnsAcross}, {"replayed answers with ranges", s.RangeReplays},
+		{"listed keys", s.RangeKeysListed}, {"deleted ranges", s.RangeKeysDeleted}, {"false counts", s.CountsFailed},
+		{"snapshots of ranges", s.RangeSnapshots}, {"paused ranges", s.RangePauses}, {"scans of the index", s.IndexScans},
 	} {
 		if c.n == 0 {
 			kinds = append(kinds, c.what)
@@ -194,7 +216,7 @@ func TestRestore(t *testing.T) {
 func TestSameSeedSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= tier.Pick[uint64](1, 2); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			cfg := sim.Config{Seed: seed, LockClients: 6}
+			cfg := sim.Config{Seed: seed, LockClients: 6, Ranges: seed == 1}
 			a, b := sim.Run(cfg), sim.Run(cfg)
 			if a.Trace != b.Trace || a.Stats != b.Stats {
 				t.Fatalf("two runs of seed %d differ:\n%+v\n%+v", seed, a, b)

@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringkv/ringkv/txn"
+)
 
 // Stats counts what happened in a run. Tests use it to check that all kinds of faults occurred.
 type Stats struct {
@@ -53,6 +57,59 @@ type Stats struct {
 
 	TxnStats
 	LockStats
+	RangeStats
+}
+
+// RangeStats counts what happened with ranges.
+type RangeStats struct {
+	RangeTxns            int // answered transactions with a range
+	RangeTxnsAcross      int // of these, over several groups
+	RangeReplays         int // stored answers of such transactions
+	RangeKeysListed      int
+	RangeKeysDeleted     int
+	CountsFailed         int // false conditions on ranges
+	RangeSnapshots       int // pages and streams
+	RangeSnapshotsFailed int
+	RangePauses          int
+	IndexScans           int
+	DatasetsChecked      int           // histories that are strictly serializable
+	DatasetsUndecided    int           // histories for which the search was given up
+	LongestCalmTxn       time.Duration // see checkProgress
+}
+
+func (s *RangeStats) countRanges(r *txn.Request, o *txn.Outcome) {
+	if !r.HasRanges() {
+		return
+	}
+	s.RangeTxns++
+	if len(o.Participants) > 1 {
+		s.RangeTxnsAcross++
+	}
+	for i := range o.Results {
+		s.RangeKeysListed += len(o.Results[i].Items)
+		s.RangeKeysDeleted += int(o.Results[i].Deleted)
+	}
+	for _, f := range o.Failed {
+		if f.Range {
+			s.CountsFailed++
+		}
+	}
+}
+
+func (s *RangeStats) add(o *RangeStats) {
+	s.RangeTxns += o.RangeTxns
+	s.RangeTxnsAcross += o.RangeTxnsAcross
+	s.RangeReplays += o.RangeReplays
+	s.RangeKeysListed += o.RangeKeysListed
+	s.RangeKeysDeleted += o.RangeKeysDeleted
+	s.CountsFailed += o.CountsFailed
+	s.RangeSnapshots += o.RangeSnapshots
+	s.RangeSnapshotsFailed += o.RangeSnapshotsFailed
+	s.RangePauses += o.RangePauses
+	s.IndexScans += o.IndexScans
+	s.DatasetsChecked += o.DatasetsChecked
+	s.DatasetsUndecided += o.DatasetsUndecided
+	s.LongestCalmTxn = max(s.LongestCalmTxn, o.LongestCalmTxn)
 }
 
 // LockStats counts what happened with locks.
@@ -183,5 +240,6 @@ func (s Stats) Add(o Stats) Stats {
 	s.Virtual += o.Virtual
 	s.TxnStats.add(&o.TxnStats)
 	s.LockStats.add(&o.LockStats)
+	s.RangeStats.add(&o.RangeStats)
 	return s
 }

@@ -261,7 +261,7 @@ var layers = []layer{
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
 			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
-			"internal/register",
+			"internal/register", "internal/sortedmap", "cluster/internal/rangeread", "storage/change",
 		},
 	},
 
