@@ -1,8 +1,10 @@
 package worker
 
 import (
+	"bytes"
 	"slices"
 
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -16,12 +18,20 @@ func (g *group) verifyRanges(r engine.Reader, data []byte) error {
 		lost = losses.Lost()
 	}
 	for _, lock := range command.RangeLocksOf(data) {
-		for _, bucket := range [...]layout.Bucket{layout.BucketItem, layout.BucketItemChunk} {
-			key := func(k []byte) []byte { return append(layout.AppendPrefix(nil, g.id, bucket), k...) }
-			if slices.ContainsFunc(lost, engine.KeyRange{Start: key(lock.Start), End: key(lock.End)}.Overlaps) {
-				return errLost
-			}
+		items := engine.KeyRange{Start: layout.AppendItemKey(nil, g.id, lock.Start), End: layout.AppendItemKey(nil, g.id, lock.End)}
+		if slices.ContainsFunc(lost, items.Overlaps) || slices.ContainsFunc(lost, chunksOf(g.id, lock.Span).Overlaps) {
+			return errLost
 		}
 	}
 	return g.part.VerifyRanges(r, data)
+}
+
+// chunksOf returns a range with the chunks of all keys in a span. A chunk has its key and then a number that begins with a zero byte. So
+// it can come after an End that continues that key with a zero byte.
+func chunksOf(id ring.PartitionID, s command.Span) engine.KeyRange {
+	if before, _, found := bytes.Cut(s.End, []byte{0}); found {
+		s.End = append(slices.Clip(before), 1)
+	}
+	key := func(k []byte) []byte { return append(layout.AppendPrefix(nil, id, layout.BucketItemChunk), k...) }
+	return engine.KeyRange{Start: key(s.Start), End: key(s.End)}
 }

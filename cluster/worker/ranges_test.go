@@ -15,9 +15,13 @@ func tag() string { return "{" + keyIn(0, "tag") + "}" }
 
 // onTag returns the prepare of c with one operation on the first keys of the tag.
 func (c txnPart) onTag(kind command.OpKind, limit uint32) *worker.Op {
+	return c.onRange(kind, &command.Range{Limit: limit})
+}
+
+func (c txnPart) onRange(kind command.OpKind, r *command.Range) *worker.Op {
 	p := &command.Prepare{
 		Protocol: command.Auto, Participants: []ring.PartitionID{0}, Partitions: 2, StartTS: c.age, Ordered: c.attempt > 1,
-		Then: []command.TxnOp{{Kind: kind, Key: []byte(tag()), Range: &command.Range{Limit: limit}}},
+		Then: []command.TxnOp{{Kind: kind, Key: []byte(tag()), Range: r}},
 	}
 	return c.command(command.KindPrepare, func(t *command.Txn) { t.Prepare = p })
 }
@@ -93,4 +97,17 @@ func TestRangeOverLostKeysIsRefused(t *testing.T) {
 	losses.lost = []engine.KeyRange{{Start: layout.AppendItemKey(nil, 0, []byte(tag()+"2")), End: layout.AppendItemKey(nil, 0, []byte(tag()+"3"))}}
 	m.ask(txnPart{seq: 1}.onTag(command.OpDeleteRange, 1)).want(t, engine.ErrCorrupt)
 	m.askAndSettle(put(0, tag()+"1", "still writable"))
+}
+
+// The chunks of a key come after a bound that is the key and a zero byte.
+func TestRangeOverLostChunksOfItsLastKeyIsRefused(t *testing.T) {
+	m, losses := newTestNode(t), &knownLosses{}
+	m.losses = losses
+	m.bootstrap()
+	m.open()
+	m.settle()
+	m.askAndSettle(put(0, tag()+"1", "v"))
+	last := []byte(tag() + "2")
+	losses.lost = []engine.KeyRange{{Start: layout.ItemChunkKey(0, last, 0), End: layout.ItemChunkKey(0, last, 1)}}
+	m.ask(txnPart{seq: 1}.onRange(command.OpList, &command.Range{End: append(last, 0), Limit: 1})).want(t, engine.ErrCorrupt)
 }
