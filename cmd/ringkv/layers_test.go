@@ -317,7 +317,7 @@ var layers = []layer{
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
-			"api", "api/client", "api/server", "storage/command", "internal/register",
+			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap",
 		},
 	},
 	{pkg: "recipes/discovery", deps: []string{"api/client"}},

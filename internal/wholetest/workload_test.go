@@ -68,6 +68,7 @@ func (w *world) startWorkload() *workload {
 	regs := newRegisters(w.trace, w.shape.largestValue)
 	l := &workload{w: w, parts: []part{
 		regs, newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace}, newReceipts(w.trace, w.shape),
+		newRanges(w.trace, w.shape),
 	}}
 	first := w.newWorker(workers + 1)
 	for _, p := range l.parts {
@@ -81,13 +82,17 @@ func (w *world) startWorkload() *workload {
 	l.copies = startCopies(w.t.Context(), w.trace, w.shape, first)
 	for id := 1; id <= workers; id++ {
 		c := w.newWorker(id)
-		l.running.Go(func() { l.work(ctx, c) })
+		l.running.Go(func() { l.work(ctx, c, 0, 0, 0, 0, 1, 1, 1, 2, 2, 3, 4, 5) })
+		// Ranges have a goroutine of their own, so that a request which waits for one does not keep the client from the other parts.
+		second := &worker{c.Client, id, rand.New(rand.NewPCG(w.shape.seed, uint64(2000+id)))}
+		l.running.Go(func() { l.work(ctx, second, 6) })
 	}
 	return l
 }
 
-// work sends requests until ctx ends. All workers are busy in the same short bursts, so that few requests still meet each other.
-func (l *workload) work(ctx context.Context, c *worker) {
+// work sends requests of the parts with these numbers until ctx ends. All workers are busy in the same short bursts, so that few requests
+// still meet each other.
+func (l *workload) work(ctx context.Context, c *worker, parts ...int) {
 	s := l.w.shape
 	for {
 		pause := between(c.rng, 0, 2*s.pause)
@@ -99,7 +104,7 @@ func (l *workload) work(ctx context.Context, c *worker) {
 			return
 		case <-time.After(pause):
 		}
-		p := l.parts[pick(c.rng, 0, 0, 0, 0, 1, 1, 1, 2, 2, 3, 4, 5)]
+		p := l.parts[pick(c.rng, parts...)]
 		limit := pick(c.rng, between(c.rng, 0, 8*s.latency+2*s.fsync), time.Second, 3*time.Second, 3*time.Second, 3*time.Second, 20*time.Second)
 		step, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		p.step(step, c)
