@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -166,5 +167,13 @@ func TestReadFindsNoKeyOfAReplicaThatIsReplaced(t *testing.T) {
 	it, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("k1")})
 	if notLeader := new(replica.NotLeaderError); !errors.As(err, &notLeader) {
 		t.Errorf("%d bytes, %v", len(it.Value), err)
+	}
+}
+
+// Older builds know no step of a snapshot, and would not pause.
+func TestSnapshotNeedsItsLevel(t *testing.T) {
+	r := &Lister{cfg: Config{Level: func() feature.Level { return feature.Ranges - 1 }}}
+	if _, err := r.snapshot(t.Context(), nil, List{Limit: 1, Snapshot: true}); !errors.Is(err, ErrUpgradePending) {
+		t.Error(err)
 	}
 }
