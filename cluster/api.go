@@ -33,6 +33,13 @@ func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.Partiti
 	return n.store.Write(ctx, w)
 }
 
+// Batch executes independent gets, puts and deletes, each as Get or Write would, and returns when all have ended. It calls ended on the
+// caller's goroutine with the indexes of those whose results are set; last is true in the final call. The claim of ctx takes the
+// memory for values, and ended may give it back.
+func (n *Node) Batch(ctx context.Context, b Batch, ended func(indexes []int, last bool)) {
+	n.batches.Run(ctx, b, ended)
+}
+
 // List reads one page. Every partition is read as of a moment of its own between the call and the return; with Snapshot all as of the
 // same. Errors: ErrUnavailable, ErrOverloaded; with Snapshot ErrNoMoment and ErrUpgradePending.
 func (n *Node) List(ctx context.Context, l List) (Page, error) { return n.lister.List(ctx, l) }

@@ -32,6 +32,10 @@ var (
 	ErrUpgradePending = keys.ErrUpgradePending
 	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
 	ErrNoMoment = keys.ErrNoMoment
+	// ErrBatchFull is returned for a get in a batch whose other gets have used up Batch.TotalBytes.
+	ErrBatchFull = keys.ErrBatchFull
+	// ErrDeferred is returned for an operation in a prompt batch that would have to wait. Nothing was done.
+	ErrDeferred = keys.ErrDeferred
 	// ErrSuperseded is returned when another request with the same idempotency key waits for a client's lock.
 	ErrSuperseded = worker.ErrSuperseded
 	// ErrDiskFull is returned for writes that need space while the leader's disk has too little. Nothing was done.

@@ -91,6 +91,7 @@ type Node struct {
 	controller   *membership.Controller
 
 	lister      *keys.Lister
+	batches     *keys.Batches
 	txns        *keys.Txns
 	locks       *keys.Locks
 	watches     *keys.WatchSource

@@ -50,6 +50,7 @@ func (n *Node) buildParts() (err error) {
 	n.buildMembership()
 	n.lister = keys.NewLister(n.store)
 	n.tokens = keys.NewTokens(n.lister)
+	n.batches = keys.NewBatches(n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.locks = keys.NewLocks(data, n.incarnation.Wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())

@@ -13,6 +13,10 @@ type (
 	Item = keys.Item
 	// Write is a put or a delete.
 	Write = keys.Write
+	// Batch is a number of independent requests for single keys.
+	Batch = keys.Batch
+	// BatchOp is a request in a Batch, with its result.
+	BatchOp = keys.BatchOp
 	// List asks for one page of the keys in [Start, End), in byte order over all partitions.
 	List = keys.List
 	// Page is the result of a List.

@@ -19,7 +19,8 @@ type request struct {
 	done  func(command.Result, error) // of ApplyAsync
 	ended chan struct{}               // cap 1
 	stage atomic.Uint32
-	key   [1][]byte // backs Op.Keys of a read of one key
+	key   [1][]byte  // backs Op.Keys of a read of one key
+	group *GroupRead // of ConfirmReads
 
 	confirmOnly bool // a read that ends once the leadership is confirmed, without the worker
 	follower    bool // a read of a group that another node leads
@@ -49,6 +50,8 @@ func newRequest() any {
 func (r *request) end() {
 	r.e.loop.release(&r.Op)
 	switch {
+	case r.group != nil:
+		r.endGroup()
 	case r.done != nil:
 		done, res, err := r.done, r.Op.Result, r.Op.Err
 		r.e.release(r) // the worker does not use the op any more

@@ -55,7 +55,10 @@ const (
 	NumberSnapshot       Number = 30 // a step of reading a range as of one moment → its result; since level 7
 	NumberSnapshotNotice Number = 31 // unused partition, begin or end of a pause, or end of a view → nothing; since level 7
 
-	maxNumber = NumberSnapshotNotice
+	NumberBatch     Number = 32 // unused partition, gets and writes → the results that are known, and a ticket for the others; since level 7
+	NumberBatchRest Number = 33 // unused partition, ticket → as NumberBatch
+
+	maxNumber = NumberBatchRest
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -28,6 +28,7 @@ const (
 	ReplicaChanges    Level = 6 // the number of replicas changes while the cluster serves
 	LeaderBalance     Level = 6 // leaders leave sick and busy nodes
 	NarrowWatches     Level = 7 // cursors of one partition for a prefix with a tag
+	Batches           Level = 7 // many gets and writes in one call between nodes
 	Ranges            Level = 7 // count, list and delete over ranges in transactions
 	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
 )

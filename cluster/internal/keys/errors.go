@@ -16,6 +16,10 @@ var (
 	ErrUpgradePending = errors.New("a member runs an older build")
 	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
 	ErrNoMoment = rangeread.ErrNoMoment
+	// ErrBatchFull is returned for a get in a batch whose other gets have used up Batch.TotalBytes.
+	ErrBatchFull = errors.New("the values of the batch exceed its limit")
+	// ErrDeferred is returned for an operation in a prompt batch that would have to wait. Nothing was done.
+	ErrDeferred = errors.New("the operation must be sent alone")
 )
 
 // LockHeldError is returned when a client lock was held by others for as long as the request could wait. Nothing was done.

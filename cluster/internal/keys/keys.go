@@ -55,6 +55,8 @@ type Executor interface {
 	FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (engine.View, command.Millis, bool)
 	ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error)
 	Damaged(p ring.PartitionID) bool
+	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
+	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	ClientsWait() bool
 }
 

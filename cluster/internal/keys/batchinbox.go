@@ -1,0 +1,88 @@
+package keys
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// linger is how long a result waits for others of the same source. They usually come within microseconds of each other, and to report
+// each by itself would cost a system call for each.
+const linger = time.Millisecond
+
+// source is where an event of a batch comes from.
+type source uint8
+
+const (
+	fromWorker    source = iota // op, result, err
+	fromReadIndex               // group
+	fromPeer                    // message, answer, err
+	fromSingle                  // op, single
+	sources
+)
+
+// event is the end of something that a batch has begun. source says which fields are set.
+type event struct {
+	source  source
+	op      int
+	result  command.Result
+	group   *executor.GroupRead
+	message *message
+	answer  []byte
+	single  *single
+	err     error
+}
+
+// inbox has the events of a batch. It wakes the batch when a source has delivered all that is expected of it, or linger after the
+// first event. It is safe for concurrent use.
+type inbox struct {
+	wake chan struct{} // cap 1
+
+	mu       sync.Mutex // guards what follows
+	events   []event
+	expected [sources]int
+	timer    *time.Timer
+}
+
+// expect must be called before n events of a source can be posted.
+func (in *inbox) expect(s source, n int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.expected[s] += n
+}
+
+// post adds an event. It does not block.
+func (in *inbox) post(e event) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.events == nil {
+		in.events = make([]event, 0, in.expected[e.source])
+	}
+	in.events = append(in.events, e)
+	switch in.expected[e.source]--; {
+	case in.expected[e.source] == 0:
+		in.signal()
+	case len(in.events) == 1:
+		in.timer = time.AfterFunc(linger, in.signal)
+	}
+}
+
+func (in *inbox) signal() {
+	select {
+	case in.wake <- struct{}{}:
+	default:
+	}
+}
+
+// take removes all events.
+func (in *inbox) take() (events []event) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.timer != nil {
+		in.timer.Stop()
+	}
+	events, in.events, in.timer = in.events, nil, nil
+	return events
+}

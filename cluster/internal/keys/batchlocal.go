@@ -1,0 +1,130 @@
+package keys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// The operations of a batch on this node's replicas.
+
+// addCommand adds a write to those for the worker, if there is disk space for it.
+func (b *batch) addCommand(i int, cmd []byte) {
+	p := b.Ops[i].Item.Partition
+	if err := b.store.cfg.AdmitWrite(p, cmd); err != nil {
+		b.failed(i, b.store.cfg.Router.Self(), err)
+		return
+	}
+	if b.commands == nil {
+		b.commands = make([]executor.Command, 0, len(b.Ops)-i)
+	}
+	b.commands = append(b.commands, executor.Command{Partition: p, Data: cmd, Tag: i})
+}
+
+func (b *batch) applyCommands() {
+	if len(b.commands) == 0 {
+		return
+	}
+	b.inbox.expect(fromWorker, len(b.commands))
+	b.store.cfg.Executor.ApplyAll(b.commands, b.lockWait, func(i int, res command.Result, err error) {
+		b.inbox.post(event{source: fromWorker, op: i, result: res, err: err})
+	})
+	b.commands = nil
+}
+
+// confirmGets begins one confirmation for each partition with gets.
+func (b *batch) confirmGets() {
+	if len(b.gets) == 0 {
+		return
+	}
+	partition := func(i int) ring.PartitionID { return b.Ops[i].Item.Partition }
+	slices.SortStableFunc(b.gets, func(i, j int) int { return cmp.Compare(partition(i), partition(j)) })
+	groups := make([]executor.GroupRead, 0, min(len(b.gets), 64))
+	for rest := b.gets; len(rest) > 0; {
+		p, n := partition(rest[0]), 1
+		for n < len(rest) && partition(rest[n]) == p {
+			n++
+		}
+		groups = append(groups, executor.GroupRead{Partition: p, Follower: !b.forwarded && b.store.cfg.Router.Follows(p), Tags: rest[:n]})
+		rest = rest[n:]
+	}
+	b.gets = nil
+	b.inbox.expect(fromReadIndex, len(groups))
+	b.store.cfg.Executor.ConfirmReads(groups, func(g *executor.GroupRead) { b.inbox.post(event{source: fromReadIndex, group: g}) })
+}
+
+// read reads the keys of groups whose confirmation has ended, in the order that executor.GroupRead demands.
+func (b *batch) read(ctx context.Context, groups []*executor.GroupRead) {
+	if len(groups) == 0 {
+		return
+	}
+	for _, g := range groups {
+		g.Tags = slices.DeleteFunc(g.Tags, func(i int) bool {
+			if g.Err == nil && g.Unlocked(b.Ops[i].Key) {
+				return false
+			}
+			b.readFailed(i, g, cmp.Or(g.Err, worker.ErrLocked))
+			return true
+		})
+	}
+	v := b.store.cfg.Engine.View()
+	defer v.Close()
+	restoring, claim := b.store.cfg.Executor.ClientsWait(), budget.Of(ctx)
+	admit := func(size int64) error { return b.admit(claim, size) }
+	for _, g := range groups {
+		if len(g.Tags) == 0 {
+			continue
+		}
+		clock, groupErr := g.Shows(v)
+		if restoring {
+			groupErr = worker.ErrRestoring
+		}
+		for _, i := range g.Tags {
+			it, err := storage.Item{}, groupErr
+			if err == nil {
+				it, err = storage.GetIf(v, g.Partition, b.Ops[i].Key, admit)
+			}
+			if err != nil {
+				b.store.cfg.Corrupt(g.Partition, err)
+				b.readFailed(i, g, err)
+				continue
+			}
+			b.Ops[i].Item = newItem(it, g.Partition, clock)
+			b.end(i, nil)
+		}
+	}
+}
+
+// readFailed takes the error of a get on this node's replica.
+func (b *batch) readFailed(i int, g *executor.GroupRead, err error) {
+	switch {
+	case errors.Is(err, budget.ErrExhausted), errors.Is(err, budget.ErrTooLarge): // a single get waits for memory
+		b.leave(i)
+	case g.Follower && !errors.Is(err, engine.ErrNotFound) && !errors.Is(err, engine.ErrTooLarge):
+		b.forward(i)
+	default:
+		b.failed(i, b.store.cfg.Router.Self(), err)
+	}
+}
+
+// admit takes the memory for a value, and counts it for the limits. Errors: engine.ErrTooLarge, and those of Claim.Take.
+func (b *batch) admit(claim *budget.Claim, size int64) error {
+	if size > min(b.ValueBytes, b.TotalBytes) {
+		return engine.ErrTooLarge
+	}
+	if err := claim.Take(size); err != nil {
+		claim.Reuse(claim.Bytes() - size) // the other operations go on
+		return err
+	}
+	b.TotalBytes -= size
+	return nil
+}
