@@ -5,7 +5,8 @@ import "time"
 // Paths of version 1. For a single key, append a slash and the key as AppendKeyPath encodes it to PathKV.
 const (
 	PathKV         = "/v1/kv"
-	PathTxn        = "/v1/txn"   // for the status, a slash and the transaction's id follow
+	PathTxn        = "/v1/txn" // for the status, a slash and the transaction's id follow
+	PathBatch      = "/v1/batch"
 	PathLocks      = "/v1/locks" // a slash and the lock's name follow, encoded like a key
 	PathWatch      = "/v1/watch"
 	PathCluster    = "/v1/cluster"
@@ -59,7 +60,8 @@ const (
 const (
 	TypeOctetStream = "application/octet-stream" // of values stored without a Content-Type
 	TypeJSON        = "application/json"
-	TypeNDJSON      = "application/x-ndjson" // a streamed listing
+	TypeNDJSON      = "application/x-ndjson"         // a streamed listing or batch
+	TypeBatch       = "application/vnd.ringkv.batch" // the binary form of a batch and of its results
 	TypeProblem     = "application/problem+json"
 	TypeYAML        = "application/yaml"
 	TypeEventStream = "text/event-stream" // a watch
@@ -107,6 +109,9 @@ const (
 	MinTxnTimeout          = time.Millisecond
 	MaxTxnTimeout          = time.Minute
 	MaxIdempotencyKeyBytes = 256
+
+	MaxBatchOps   = MaxTxnItems
+	MaxBatchBytes = MaxTxnBytes // decoded keys and values of a batch; also the values that its gets return
 
 	DefaultLockTTL    = 30 * time.Second
 	MinLockTTL        = 100 * time.Millisecond

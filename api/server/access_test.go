@@ -74,7 +74,8 @@ func TestEveryRouteNeedsARight(t *testing.T) {
 		"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self", "GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui",
 	}
 	bodies := map[string]string{
-		"POST /v1/txn": `{"then":[{"op":"get","key":"a"}]}`, "POST /v1/locks/{name}": `{"owner":"a"}`, "PUT /v1/locks/{name}": `{"ttl":"1s"}`,
+		"POST /v1/batch": `{"ops":[{"op":"get","key":"a"}]}`,
+		"POST /v1/txn":   `{"then":[{"op":"get","key":"a"}]}`, "POST /v1/locks/{name}": `{"owner":"a"}`, "PUT /v1/locks/{name}": `{"ttl":"1s"}`,
 	}
 	weak := sha256.Sum256([]byte("weak"))
 	s := newServer(t, server.Config{Authenticate: func(string) bool { return false }}, newFakeStore(), server.WithTransactor(&fakeTxns{}),
@@ -86,7 +87,8 @@ func TestEveryRouteNeedsARight(t *testing.T) {
 			target += "?token=1"
 		}
 		w := do(t, s, call{method: method, target: target, body: bodies[name], header: []string{"Authorization: Bearer weak"}})
-		if refused := w.Code == http.StatusForbidden; refused == slices.Contains(open, strings.Replace(name, "HEAD", "GET", 1)) {
+		refused := w.Code == http.StatusForbidden || path == api.PathBatch && strings.HasPrefix(w.Body.String(), `{"results":[{"status":403,`)
+		if refused == slices.Contains(open, strings.Replace(name, "HEAD", "GET", 1)) {
 			t.Errorf("%s: status %d %s", name, w.Code, w.Body)
 		}
 	})

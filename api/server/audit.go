@@ -60,9 +60,9 @@ func isRefusal(status int) bool {
 	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusTooManyRequests
 }
 
-// audit adds a finished request to the audit log.
-func (s *Server) audit(c echo.Context, m *routeMetrics) {
-	r, status := c.Request(), c.Response().Status
+// audit adds a finished request, or an operation of a batch, to the audit log.
+func (s *Server) audit(c echo.Context, m *routeMetrics, status int) {
+	r := c.Request()
 	if s.auditLog.out == nil || !isAudited(m, status) {
 		return
 	}

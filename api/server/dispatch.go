@@ -110,8 +110,9 @@ func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
 		reason = s.failPanic(c, reason)
 	}
 	s.metrics.inFlight.Dec()
-	m.observe(s.countedStatus(c, m), time.Since(started))
-	s.audit(c, m)
+	status := c.Response().Status
+	m.observe(s.countedStatus(c, m, status), time.Since(started))
+	s.audit(c, m, status)
 	if reason != nil {
 		panic(reason)
 	}

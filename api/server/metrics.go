@@ -91,7 +91,7 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
 	load := m.route(method, r.path)
 	load.admin = isWrite(method) && r.right == rightAdmin
-	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch {
+	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && r.path != api.PathBatch { // a batch counts its operations
 		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}
 	return load

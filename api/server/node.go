@@ -64,10 +64,12 @@ func (n node) Delete(ctx context.Context, d Delete) (WriteResult, error) {
 	return n.write(ctx, cluster.Write{Delete: true, Key: d.Key, Cond: d.Cond})
 }
 
+var errRejected = fmt.Errorf("%w: the state machine rejected the command", api.ErrInternal)
+
 func (n node) write(ctx context.Context, w cluster.Write) (WriteResult, error) {
 	res, p, err := n.Write(ctx, w)
 	if err == nil && res.Status == command.StatusInvalid {
-		return WriteResult{}, fmt.Errorf("%w: the state machine rejected the command", api.ErrInternal)
+		return WriteResult{}, errRejected
 	}
 	return WriteResult{Version: res.Version, Created: res.Status == command.StatusCreated, Partition: p}, nodeError(err)
 }

@@ -296,6 +296,62 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /v1/batch:
+    post:
+      operationId: runBatch
+      tags: [keys]
+      summary: Get, put and delete many keys
+      description: |
+        Carries up to 1,024 requests for single keys, with 8 MiB of decoded keys and values. They are independent: each is
+        linearizable by itself, needs its own rights, has its own result, and has no order with the others. Gets beyond 8 MiB of
+        values have the status 413.
+
+        The body is decoded as strictly as that of a transaction. After any status but 200 and 500 nothing has happened. An
+        `Idempotency-Key` is refused with 400: use a transaction.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Batch"}
+            example:
+              ops:
+                - {op: get, key: a}
+                - {op: put, key: b, value: "1", ttl: 1m, if_version: 17}
+                - {op: delete, key: c}
+              timeout: 2s
+          application/vnd.ringkv.batch:
+            schema: {type: string, format: binary, description: "The binary form, which docs/http-api.md specifies."}
+      responses:
+        "200":
+          description: |
+            The results, as `Accept` selects. In JSON they have the order of `ops`. With `application/x-ndjson` each is a line
+            with its `index`, sent when it is known, and the last line is `{"end":true,"count":N}`. The outcome of a write
+            without a line is unknown.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BatchResults"}
+              example:
+                results:
+                  - {status: 200, key: a, version: 4, value: hello, content_type: text/plain}
+                  - {status: 412, key: b, code: condition_failed, detail: the key has version 18, retryable: false, outcome: aborted, version: 18}
+                  - {status: 204, key: c, version: 9, existed: true}
+            application/x-ndjson:
+              schema: {type: string}
+              example: |
+                {"index":1,"status":201,"key":"b","version":18}
+                {"index":0,"status":404,"key":"a","code":"not_found","detail":"key not found","retryable":false}
+                {"end":true,"count":2}
+            application/vnd.ringkv.batch:
+              schema: {type: string, format: binary}
+              example: "\0\0\0\0"
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+
   /v1/txn:
     post:
       operationId: runTxn
@@ -2524,6 +2580,65 @@ components:
       required: [status]
       properties:
         status: {type: string, enum: [alive, ready]}
+    Batch:
+      type: object
+      required: [ops]
+      additionalProperties: false
+      properties:
+        ops: {type: array, maxItems: 1024, items: {$ref: "#/components/schemas/BatchOp"}}
+        timeout: {type: string, description: "Time limit of each operation: a Go duration, 1ms to 60s. The default is that of single requests."}
+    BatchOp:
+      type: object
+      required: [op]
+      additionalProperties: false
+      oneOf:
+        - required: [key]
+        - required: [key_b64]
+      properties:
+        op: {type: string, enum: [get, put, delete]}
+        key: {type: string}
+        key_b64: {type: string, contentEncoding: base64}
+        if_version:
+          type: integer
+          minimum: 0
+          description: "put, delete: the version that the key must have, 0 if it must be absent. It needs the right to read."
+        value: {type: string, description: "put: required, or value_b64 or json. This and the following are as in a transaction."}
+        value_b64: {type: string, contentEncoding: base64}
+        json: {description: "put: any JSON value in place of value."}
+        content_type: {type: string, minLength: 1, maxLength: 540}
+        content_type_b64: {type: string, contentEncoding: base64}
+        ttl: {type: string}
+        keepttl: {type: boolean}
+    BatchResults:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/BatchResult"}}
+    BatchResult:
+      description: The result of an operation. One that has failed has a `code`, and the members of a problem that apply.
+      type: object
+      required: [status]
+      oneOf:
+        - required: [key]
+        - required: [key_b64]
+      properties:
+        index: {type: integer, minimum: 0, description: Of the operation; only in a stream.}
+        status: {type: integer, description: The status that the single request would have got.}
+        key: {type: string}
+        key_b64: {type: string, contentEncoding: base64}
+        version: {type: integer, minimum: 0, description: "Of the key or of its deletion, also after 412. 0 if the key did not exist."}
+        value: {type: string, description: get}
+        value_b64: {type: string, contentEncoding: base64}
+        content_type: {type: string, description: get}
+        content_type_b64: {type: string, contentEncoding: base64}
+        content_encoding: {type: string, description: "get, if one is stored"}
+        ttl_ms: {type: integer, minimum: 1, description: "get, if the key expires"}
+        existed: {type: boolean, description: delete}
+        code: {type: string}
+        detail: {type: string}
+        retryable: {type: boolean}
+        outcome: {type: string, enum: [committed, aborted, unknown], description: Only of a put or a delete.}
+        limit: {type: integer}
     Txn:
       type: object
       required: [then]

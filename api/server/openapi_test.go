@@ -126,6 +126,7 @@ func TestCursorExample(t *testing.T) {
 func TestExamples(t *testing.T) {
 	doc := document(t)
 	types := map[string]func() any{
+		"POST /v1/batch":                    func() any { return new(struct{ Results []object }) }, // scripts/openapi checks the members
 		"GET /v1/kv":                        func() any { return new(api.ListPage) },
 		"GET /v1/cluster":                   func() any { return new(api.Cluster) },
 		"GET /v1/cluster/moves":             func() any { return new(api.Moves) },

@@ -30,8 +30,7 @@ func clientLeft(ctx context.Context, r *http.Request) bool {
 
 // countedStatus returns the status under which metrics and health count a request. A request that ends because its client has left is no
 // failure of the node, unless a partition has no majority: impatient clients must not hide that. Transactions do not end with their client.
-func (s *Server) countedStatus(c echo.Context, m *routeMetrics) int {
-	status := c.Response().Status
+func (s *Server) countedStatus(c echo.Context, m *routeMetrics, status int) int {
 	switch {
 	case status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
 	case m.route == api.PathTxn, !clientLeft(s.ctx, c.Request()):

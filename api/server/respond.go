@@ -81,6 +81,11 @@ func (s *Server) fail(c echo.Context, err error) {
 		panic(http.ErrAbortHandler)
 	}
 	write := isWrite(r.Method) && !errors.Is(err, api.ErrMethod)
+	writeProblem(c, s.problem(r, err, write))
+}
+
+// problem returns the problem document for an error of r, and logs errors of the node itself.
+func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 	p := api.NewProblem(mapContextError(err, write), write)
 	var again *repeatableError
 	p.Retryable = p.Retryable || p.Code == api.CodeUnknownOutcome && errors.As(err, &again)
@@ -89,7 +94,7 @@ func (s *Server) fail(c echo.Context, err error) {
 		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
 			slog.String("code", string(p.Code)), slog.String("error", redact(err.Error())))
 	}
-	writeProblem(c, p)
+	return p
 }
 
 // failPanic responds to a request whose handler panicked with reason. It returns the value to panic with again if the

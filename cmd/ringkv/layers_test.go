@@ -270,7 +270,8 @@ var layers = []layer{
 	{pkg: "api/internal/mediatype"},
 	{pkg: "api/internal/strictjson"},
 	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
-	{pkg: "api/client", deps: []string{"internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"api/client/clienttest"}},
+	{pkg: "api/internal/batchwire", deps: []string{"internal/codec", "api/internal/mediatype", "api"}},
+	{pkg: "api/client", deps: []string{"api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/memnet", "api/client/clienttest"}},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
@@ -278,7 +279,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
-			"api/server/internal/conns",
+			"api/server/internal/conns", "api/internal/batchwire",
 			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
 			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",

@@ -49,6 +49,11 @@ var exchanges = []exchange{
 	{operation: "POST /v1/txn", body: `{"then":[{"op":"add","key":"b","by":1}]}`, status: 412},
 	{operation: "POST /v1/txn", body: `{"then":[{"op":"jump"}]}`, status: 400},
 	{operation: "DELETE /v1/kv/{key}", target: "/v1/kv/b", status: 204},
+	{operation: "POST /v1/batch", status: 200, body: `{"ops":[{"op":"get","key":"a/1"},{"op":"get","key_b64":"/w=="},{"op":"get","key":"absent"},` +
+		`{"op":"put","key":"d","json":1,"ttl":"1h"},{"op":"put","key":"a/1","value":"","if_version":0},{"op":"delete","key":"c"}]}`},
+	{operation: "POST /v1/batch", body: `{"ops":[{"op":"get","key":"d"}]}`, header: "Accept: application/x-ndjson", status: 200},
+	{operation: "POST /v1/batch", body: `{"ops":[{"op":"add","key":"d"}]}`, status: 400},
+	{operation: "POST /v1/batch", body: `{"ops":[{"op":"get","key":"` + strings.Repeat("k", 2000) + `"}]}`, status: 413},
 
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"me","ttl":"1h"}`, status: 201},
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"you"}`, status: 423},

@@ -1,0 +1,200 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
+	"github.com/ringkv/ringkv/api/internal/mediatype"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+const (
+	// maxBinaryBatch is the size limit for a batch of api.TypeBatch, in bytes. batchOpMemory also exceeds the rest of an operation.
+	maxBinaryBatch = api.MaxBatchBytes + api.MaxBatchOps*batchOpMemory
+	// batchOpMemory is what an operation and its result need beside key and value, in bytes.
+	batchOpMemory = 1 << 10
+
+	// A prompt batch defers the gets of larger values, and those beyond so many bytes. They would delay the others.
+	promptValueBytes = 32 << 10
+	promptTotalBytes = 512 << 10
+)
+
+// batchHandler answers requests for batches.
+type batchHandler struct {
+	s *Server
+	// run is as cluster.Node.Batch.
+	run func(ctx context.Context, b cluster.Batch, ended func(indexes []int, last bool))
+
+	route               *routeMetrics // for the audit log
+	gets, puts, deletes *routeMetrics // each operation counts as the single request that it stands for
+	operations          prometheus.Counter
+}
+
+func (s *Server) newBatchHandler(f promauto.Factory) *batchHandler {
+	single := func(method string) *routeMetrics {
+		return s.metrics.loadOf(method, &route{path: keyPath, right: rightKeys}, s.monitor)
+	}
+	h := &batchHandler{
+		s: s, run: singleRequests{s.store}.batch, route: s.metrics.route(http.MethodPost, api.PathBatch),
+		gets: single(http.MethodGet), puts: single(http.MethodPut), deletes: single(http.MethodDelete),
+		operations: f.NewCounter(prometheus.CounterOpts{
+			Name: "ringkv_batch_operations_total", Help: "Gets, puts and deletes that came in batches. They also count as single requests.",
+		}),
+	}
+	if n, ok := s.store.(node); ok { // not a Store that wraps one: its methods must see every operation
+		h.run = n.Batch
+	}
+	return h
+}
+
+// batch answers POST /v1/batch.
+func (h *batchHandler) batch(c echo.Context) error {
+	started, r := time.Now(), c.Request()
+	ctx := budget.NewContext(r.Context(), h.s.bodies.memory.Clients) // it gets its deadline below
+	defer ctx.Claim.Release()
+	req, prompt, err := h.readBatch(c, &ctx.Claim)
+	if err != nil {
+		return err
+	}
+	b := cluster.Batch{Ops: make([]cluster.BatchOp, len(req.Ops)), ValueBytes: api.MaxBatchBytes, TotalBytes: api.MaxBatchBytes, Prompt: prompt}
+	if prompt {
+		b.ValueBytes, b.TotalBytes = promptValueBytes, promptTotalBytes
+	}
+	sender := senderOf(r)
+	for i := range req.Ops {
+		convertBatchOp(&b.Ops[i], &req.Ops[i], sender)
+	}
+	timeout := cmp.Or(req.Timeout, h.s.cfg.RequestTimeout)
+	h.s.cfg.allowTimeout(c, timeout)
+	limited, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	ctx.Context = limited
+	answer := h.s.bodies.newBatchAnswer(c, &ctx.Claim, len(b.Ops))
+	defer answer.release()
+	h.run(ctx, b, func(indexes []int, last bool) {
+		took := time.Since(started)
+		for _, i := range indexes {
+			answer.add(h.result(c, i, &b.Ops[i], took))
+			b.Ops[i].Item = cluster.Item{}
+		}
+		if answer.send(last) != nil {
+			cancel()
+		}
+	})
+	return nil
+}
+
+// readBatch reads and validates a batch, for which claim gets the memory. It takes any body for JSON that is not of api.TypeBatch,
+// because curl -d sends the media type of a form.
+func (h *batchHandler) readBatch(c echo.Context, claim *budget.Claim) (req *api.Batch, prompt bool, err error) {
+	r := c.Request()
+	if err := noQuery(r); err != nil {
+		return nil, false, err
+	}
+	if r.Header[api.HeaderIdempotencyKey] != nil {
+		return nil, false, &api.InvalidError{Where: "header " + api.HeaderIdempotencyKey, Detail: "does not apply to a batch: use a transaction"}
+	}
+	mediaType, _ := parseRange(r.Header.Get(api.HeaderContentType))
+	kind := bodyKind{"body", maxTxnBody, txnMemory}
+	if mediaType == api.TypeBatch {
+		kind = bodyKind{"body", maxBinaryBatch, putMemory}
+	}
+	body, err := h.s.bodies.readBody(c, kind, claim, make([]byte, 0, bodyHint(r, kind.memory)))
+	switch {
+	case err != nil:
+	case mediaType == api.TypeBatch:
+		req, prompt, err = batchwire.Decode(body, h.s.cfg.MaxValueBytes)
+	default:
+		req, err = api.DecodeBatch(body, h.s.cfg.MaxValueBytes)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	// Only the binary form of the results can say that an operation is deferred.
+	return req, prompt && acceptsBinaryBatch(r.Header), takeMemory(r.Context(), claim, int64(len(req.Ops))*batchOpMemory)
+}
+
+// convertBatchOp sets dst to op. It gets an error if sender lacks a right, as with mayRead and mayChange.
+func convertBatchOp(dst *cluster.BatchOp, op *api.BatchOp, sender *api.Token) {
+	dst.Get = op.Kind == api.OpGet
+	dst.Write = cluster.Write{Delete: op.Kind == api.OpDelete, Key: op.Key, Value: op.Value, TTL: op.TTL, KeepTTL: op.KeepTTL}
+	if op.ContentType != api.TypeOctetStream { // "" means the same, and takes no space
+		dst.ContentType = op.ContentType
+	}
+	switch {
+	case op.IfVersion == nil:
+	case *op.IfVersion == 0:
+		dst.Cond.IfNoneMatchAny = true
+	default:
+		dst.Cond.IfMatch = []command.Version{command.Version(*op.IfVersion)}
+	}
+	if sender == nil {
+		return
+	}
+	if !dst.Get {
+		dst.Err = may(sender, "write", string(op.Key))
+	}
+	if dst.Err == nil && (dst.Get || op.IfVersion != nil) {
+		dst.Err = may(sender, "read", string(op.Key))
+	}
+}
+
+// result converts the result of an operation, and adds it to metrics and audit log.
+func (h *batchHandler) result(c echo.Context, index int, op *cluster.BatchOp, took time.Duration) api.BatchResult {
+	r, m := api.BatchResult{Index: index, Status: http.StatusOK, Kind: api.OpPut, Key: op.Key}, h.puts
+	switch {
+	case op.Get:
+		r.Kind, m = api.OpGet, h.gets
+	case op.Delete:
+		r.Kind, r.Status, m = api.OpDelete, http.StatusNoContent, h.deletes
+	case op.Status == command.StatusCreated:
+		r.Status = http.StatusCreated
+	}
+	switch err := batchOpError(op); {
+	case err == nil:
+		r.Version, r.Partition, r.Value, r.TTL = api.Version(op.Item.Version), op.Item.Partition, op.Item.Value, op.Item.TTL
+		if op.Get {
+			mediaType, coding := mediatype.Split(op.Item.ContentType)
+			r.ContentType, r.ContentEncoding = cmp.Or(mediaType, api.TypeOctetStream), coding
+		}
+	case errors.Is(err, cluster.ErrDeferred): // it counts when it is sent again
+		r.Status = batchwire.Deferred
+		return r
+	default:
+		r.Problem = h.s.problem(c.Request(), err, !op.Get)
+		r.Status, r.Problem.Detail = r.Problem.Status, redact(r.Problem.Detail)
+	}
+	h.operations.Inc()
+	m.observe(h.s.countedStatus(c, m, r.Status), took)
+	if isRefusal(r.Status) {
+		c.Set(auditCode, string(r.Problem.Code))
+		h.s.audit(c, h.route, r.Status)
+	}
+	return r
+}
+
+// batchOpError returns the error of an operation as one of package api, or cluster.ErrDeferred.
+func batchOpError(op *cluster.BatchOp) error {
+	switch {
+	case op.Err == nil && !op.Get && op.Status == command.StatusInvalid:
+		return errRejected
+	case op.Err == nil, errors.Is(op.Err, cluster.ErrDeferred):
+		return op.Err
+	case errors.Is(op.Err, cluster.ErrBatchFull):
+		return &api.LimitError{What: "what the batch reads", Limit: api.MaxBatchBytes}
+	case errors.Is(op.Err, budget.ErrExhausted):
+		return errNoMemory
+	}
+	return nodeError(op.Err)
+}
