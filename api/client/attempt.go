@@ -124,6 +124,11 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 		cl.req.token = c.auth.token()
 	}
 	resp, sent, err := c.exchange(ctx, cl, e, otherNodes)
+	return c.judge(ctx, cl, e, resp, sent, err)
+}
+
+// judge returns the result of an attempt from that of its exchange.
+func (c *Client) judge(ctx context.Context, cl *call, e *endpoint, resp *response, sent bool, err error) attemptResult {
 	if err == nil {
 		e.markAlive()
 		if e.clusterID() == "" {
@@ -186,7 +191,7 @@ func (c *Client) exchange(ctx context.Context, cl *call, e *endpoint, otherNodes
 		defer cancel(nil)
 		defer c.watchLiveness(ctx, e, silence, func() { cancel(errUnresponsive) })()
 	}
-	resp, sent, err = c.trans.roundTrip(ctx, e, &cl.req, deadline)
+	resp, sent, err = c.roundTrip(ctx, cl, e, deadline)
 	if err != nil && errors.Is(context.Cause(ctx), errUnresponsive) {
 		err = errUnresponsive
 	}

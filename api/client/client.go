@@ -26,6 +26,7 @@ type shared struct {
 	cfg        Config
 	auth       *credential
 	trans      transport
+	batches    transport                // for batches
 	streaming  *httpTransport           // for watches and other streams
 	topo       atomic.Pointer[topology] // never nil
 	rotation   atomic.Uint32            // spreads calls over nodes that are equally good
@@ -66,9 +67,10 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	c.streaming = newHTTPTransport(cfg, auth, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
-	c.trans = c.streaming
+	c.trans, c.batches = c.streaming, c.streaming
 	if cfg.HTTPClient == nil {
-		c.trans = newLeanTransport(cfg, auth)
+		// A node serves a connection faster as long as it has no batch on it.
+		c.trans, c.batches = newLeanTransport(cfg, auth, readBuffer), newLeanTransport(cfg, auth, batchReadBuffer)
 	}
 	c.topo.Store(&topology{seeds: seeds, nodes: seeds})
 	c.lifetime, c.cancel = context.WithCancelCause(context.Background())
@@ -103,6 +105,7 @@ func (c *Client) Close() error {
 	c.cancel(ErrClosed)
 	c.tasks.Wait()
 	c.trans.closeIdle()
+	c.batches.closeIdle()
 	return nil
 }
 
@@ -145,6 +148,7 @@ type call struct {
 	keepsToken  bool          // an attempt with an idempotency key is in doubt; under another access token the key would be a new one
 	conditional bool          // a second copy fails on its condition; the caller sends it if the node becomes unresponsive
 	parting     bool          // it is sent although the client is being closed
+	merges      bool          // its next attempt may share a request with other calls
 	minTimeout  time.Duration // an attempt may last at least this long
 	req         request
 }

@@ -76,7 +76,7 @@ func TestManyCallsTakeANewToken(t *testing.T) {
 		clienttest.WriteProblem(w, r, []error{api.ErrUnauthorized, api.ErrTooManyRequests}[n%2])
 		return true
 	})
-	c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}, MaxAttempts: 1})
+	c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}, MaxAttempts: 1, NoMerge: true}) // a request for each call
 	var running sync.WaitGroup
 	for range calls {
 		running.Go(func() {

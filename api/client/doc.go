@@ -22,6 +22,11 @@
 //
 // A call ends when its context does. Close returns after the last goroutine of the Client has ended.
 //
+// # Concurrent calls
+//
+// Concurrent calls of Get, Put and Delete to one node share requests, unless Config.NoMerge is set. Each keeps its own context, error and
+// retries. A shared request ends right after its last call. GetMany and PutMany send the keys of one caller together.
+//
 // # Retries
 //
 //	result of an attempt                     read                     write

@@ -29,6 +29,9 @@ type endpoint struct {
 	respondedAt atomic.Int64 // time of the last response; 0 if none came since the last failure
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
+
+	batchesAt     atomic.Int64 // time from which batches are sent again, after one was not understood
+	reads, writes callQueue    // apart, because reads would wait for the disk with writes
 }
 
 func newEndpoint(scheme, addr string) *endpoint {

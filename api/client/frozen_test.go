@@ -42,6 +42,14 @@ var steps = map[string]step{
 		_, err := c.Put(ctx, "new", nil)
 		return err
 	}},
+	"GetMany": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.GetMany(ctx, []string{"k", "k"})
+		return err
+	}},
+	"PutMany": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.PutMany(ctx, []client.KeyValue{{Key: "new"}, {Key: "new"}})
+		return err
+	}},
 	"Delete": {unsafe: true, call: func(ctx context.Context, c *client.Client) error { return c.Delete(ctx, "k") }},
 	"PutJSON": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.PutJSON(ctx, "new", 1)

@@ -134,7 +134,7 @@ func FuzzLeanResponse(f *testing.F) {
 			t.Skip("beyond the limits of the lean transport")
 		}
 		c, _ := scriptedConn(answer, 1+int(piece))
-		got, reusable, err := c.read(http.MethodGet)
+		got, reusable, err := c.read(&request{method: http.MethodGet})
 		want, closes, wantErr := readByNetHTTP(answer)
 		if (err == nil) != (wantErr == nil) || err == nil && (!reflect.DeepEqual(got, want) || reusable && closes) {
 			t.Fatalf("%q\nis %+v, reusable %v, %v\nnet/http: %+v, closes %v, %v", answer, got, reusable, err, want, closes, wantErr)

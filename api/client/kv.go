@@ -44,7 +44,9 @@ func (it Item) JSON(v any) error { return json.Unmarshal(it.Value, v) }
 
 // Get returns the current value and version of key. Errors: *Error; ErrNotFound.
 func (c *Client) Get(ctx context.Context, key string, opts ...GetOption) (Item, error) {
-	return c.get(ctx, c.readCall("get", key, opts))
+	cl := c.readCall("get", key, opts)
+	cl.merges = !cl.stale
+	return c.get(ctx, cl)
 }
 
 // get sends a readCall.
@@ -53,6 +55,11 @@ func (c *Client) get(ctx context.Context, cl *call) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
+	return cl.item(resp)
+}
+
+// item reads the successful response to a readCall.
+func (cl *call) item(resp *response) (Item, error) {
 	item, err := itemFrom(cl.key, resp)
 	if err != nil {
 		return Item{}, &Error{Op: cl.op, Key: cl.key, Err: err}
@@ -112,7 +119,9 @@ func itemFrom(key string, resp *response) (Item, error) {
 // Put stores value under key. Without options it replaces any value, and the key does not expire. Errors: *Error;
 // ErrConditionFailed; ErrUnknownOutcome if the value may have been stored, or may be later.
 func (c *Client) Put(ctx context.Context, key string, value []byte, opts ...PutOption) (PutResult, error) {
-	return c.put(ctx, c.putCall(key, value, opts...))
+	cl := c.putCall(key, value, opts...)
+	cl.merges = len(value) <= maxMergedValue
+	return c.put(ctx, cl)
 }
 
 func (c *Client) putCall(key string, value []byte, opts ...PutOption) *call {
@@ -129,6 +138,11 @@ func (c *Client) put(ctx context.Context, cl *call) (PutResult, error) {
 	if err != nil {
 		return PutResult{}, err
 	}
+	return cl.putResult(resp)
+}
+
+// putResult reads the successful response to a putCall.
+func (cl *call) putResult(resp *response) (PutResult, error) {
 	version, err := versionFrom(resp)
 	if err != nil { // stored, but the response has no version
 		return PutResult{}, &Error{Op: cl.op, Key: cl.key, Outcome: api.Committed, Err: err}
@@ -169,7 +183,9 @@ func (c *Client) Delete(ctx context.Context, key string, opts ...DeleteOption) e
 	for _, o := range opts {
 		o.forDelete(&w)
 	}
-	resp, err := c.write(ctx, c.writeCall("delete", http.MethodDelete, key, nil, &w))
+	cl := c.writeCall("delete", http.MethodDelete, key, nil, &w)
+	cl.merges = true
+	resp, err := c.write(ctx, cl)
 	if err == nil && w.absent != nil {
 		*w.absent = resp.existed == "false"
 	}

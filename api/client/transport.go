@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,6 +38,9 @@ type request struct {
 	// partingWait is how long the response is awaited after the end of the context, 0 for not at all. The node sees at
 	// once that the client is leaving, if the transport can show that.
 	partingWait time.Duration
+
+	// consume, if set, reads the body of a response with status 200 as it arrives. The response then has no body.
+	consume func(resp *response, body io.Reader) error
 }
 
 // transport sends one request to one node. It is safe for concurrent use.
@@ -62,4 +66,17 @@ func readBody(resp *http.Response) ([]byte, error) {
 		err = fmt.Errorf("%w: body of more than %d bytes", errMalformed, maxBodyBytes)
 	}
 	return body, err
+}
+
+// consumeBody passes body to consume, which must read all of it.
+func consumeBody(resp *response, body io.Reader, consume func(*response, io.Reader) error) error {
+	if err := consume(resp, body); err != nil {
+		return fmt.Errorf("body: %w", err)
+	}
+	if n, err := io.ReadFull(body, make([]byte, 1)); n > 0 {
+		return fmt.Errorf("%w: bytes after the end of the body", errMalformed)
+	} else if !errors.Is(err, io.EOF) {
+		return fmt.Errorf("body: %w", err)
+	}
+	return nil
 }

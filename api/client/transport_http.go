@@ -35,6 +35,11 @@ func (t *httpTransport) roundTrip(
 	if err != nil {
 		return nil, sent, err
 	}
+	if req.consume != nil && hresp.StatusCode == http.StatusOK {
+		defer func() { _ = hresp.Body.Close() }()
+		resp := responseFrom(hresp)
+		return resp, true, consumeBody(resp, hresp.Body, req.consume)
+	}
 	resp, err := readResponse(hresp)
 	return resp, true, err
 }

@@ -30,6 +30,8 @@ const (
 	inlineBody = 32 << 10
 	// maxInterim is how many 1xx responses may precede the final one.
 	maxInterim = 4
+	// The sizes of the buffer for responses in bytes, of connections for single requests and for batches.
+	readBuffer, batchReadBuffer = 4 << 10, 32 << 10
 )
 
 // leanTransport is an HTTP/1.1 client. The caller's goroutine writes the request and reads the response
@@ -47,6 +49,7 @@ type leanTransport struct {
 	dialer  net.Dialer
 	tls     *tls.Config // nil: no TLS
 	auth    *credential // for the requests that verify a learned address
+	buffer  int         // bytes, for the responses on each connection
 
 	mu     sync.Mutex                // guards what follows
 	idle   map[*endpoint][]*leanConn // the most recently used at the end
@@ -54,8 +57,10 @@ type leanTransport struct {
 	closed bool
 }
 
-func newLeanTransport(cfg Config, auth *credential) *leanTransport {
-	t := &leanTransport{network: cfg.Network, auth: auth, dialer: net.Dialer{Timeout: cfg.DialTimeout}, idle: make(map[*endpoint][]*leanConn)}
+func newLeanTransport(cfg Config, auth *credential, buffer int) *leanTransport {
+	t := &leanTransport{
+		network: cfg.Network, auth: auth, dialer: net.Dialer{Timeout: cfg.DialTimeout}, buffer: buffer, idle: make(map[*endpoint][]*leanConn),
+	}
 	if cfg.TLS != nil {
 		t.tls = cfg.TLS.Clone()
 		t.tls.DynamicRecordSizingDisabled = true // otherwise the first requests are split, and each part costs a system call
@@ -154,7 +159,7 @@ func (t *leanTransport) dial(ctx context.Context, e *endpoint, cluster string, d
 	if cluster != "" {
 		c.lines = api.HeaderCluster + ": " + cluster + "\r\n"
 	}
-	c.br = bufio.NewReader(&c.limited)
+	c.br = bufio.NewReaderSize(&c.limited, t.buffer)
 	return c, c.SetDeadline(deadline)
 }
 
@@ -253,7 +258,7 @@ func (c *leanConn) exchange(e *endpoint, req *request) (resp *response, sent, re
 		return nil, false, false, werr
 	}
 	// After a failed write, read all the same: a node may reject a request and close before it has read the whole body.
-	resp, reusable, err = c.read(req.method)
+	resp, reusable, err = c.read(req)
 	if err != nil && werr != nil {
 		err = werr
 	}
@@ -302,24 +307,28 @@ func appendRequestHead(dst []byte, e *endpoint, lines string, req *request) []by
 	return append(dst, "\r\n"...)
 }
 
-// read reads the response to a request with this method.
-func (c *leanConn) read(method string) (resp *response, reusable bool, err error) {
+// read reads the response to req.
+func (c *leanConn) read(req *request) (resp *response, reusable bool, err error) {
 	c.limited.N = maxHeaderBytes
 	if _, err := c.br.Peek(1); err != nil {
 		return nil, false, headError(err)
 	}
 	buffered, _ := c.br.Peek(c.br.Buffered())
 	if h, ok := parseHead(buffered); ok && h.length <= maxBodyBytes {
-		return c.readPlain(h)
+		return c.readPlain(h, req)
 	}
-	return c.readAny(method)
+	return c.readAny(req)
 }
 
 // readPlain reads the response whose head h is still in the buffer.
-func (c *leanConn) readPlain(h head) (*response, bool, error) {
+func (c *leanConn) readPlain(h head, req *request) (*response, bool, error) {
 	_, _ = c.br.Discard(h.bytes) // buffered
 	c.limited.N = int64(h.length)
 	resp := h.resp
+	if req.consume != nil && resp.status == http.StatusOK {
+		err := consumeBody(&resp, io.LimitReader(c.br, int64(h.length)), req.consume)
+		return &resp, err == nil && !h.closes && c.br.Buffered() == 0, err
+	}
 	resp.body = make([]byte, h.length)
 	if _, err := io.ReadFull(c.br, resp.body); err != nil {
 		return nil, false, fmt.Errorf("body: %w", unexpectedEOF(err))
@@ -328,13 +337,17 @@ func (c *leanConn) readPlain(h head) (*response, bool, error) {
 }
 
 // readAny reads any response with net/http.
-func (c *leanConn) readAny(method string) (*response, bool, error) {
-	hresp, err := c.readHead(method)
+func (c *leanConn) readAny(req *request) (*response, bool, error) {
+	hresp, err := c.readHead(req.method)
 	if err != nil {
 		return nil, false, err
 	}
 	c.limited.N = maxBodyBytes + maxHeaderBytes
 	resp := responseFrom(hresp)
+	if req.consume != nil && resp.status == http.StatusOK { // the body is not closed, since that would wait for its end
+		err := consumeBody(resp, hresp.Body, req.consume)
+		return resp, err == nil && !hresp.Close && c.br.Buffered() == 0, err
+	}
 	resp.body, err = readBody(hresp)
 	_ = hresp.Body.Close()
 	if err != nil {

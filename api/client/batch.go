@@ -1,0 +1,178 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
+	"github.com/ringkv/ringkv/api/internal/mediatype"
+)
+
+// A batch carries one attempt each of several calls. Every call gets what its own request would have got, so outcomes, errors and
+// retries are judged in one place. A batch itself is never repeated.
+
+// batchPause is how long no batch is sent to a node that has not understood one. The node may be upgraded meanwhile.
+const batchPause = time.Minute
+
+// takesBatches reports whether batches are sent to e.
+func (e *endpoint) takesBatches() bool {
+	at := e.batchesAt.Load()
+	return at == 0 || at <= e.now()
+}
+
+// batchOp returns the operation that stands for the request of cl, a get, put or delete. It returns false if the request has an option
+// that batches lack, or one that a node would refuse: that would fail the whole batch.
+func (cl *call) batchOp() (op api.BatchOp, ok bool) {
+	op = api.BatchOp{Kind: api.OpGet, Key: []byte(cl.routingKey), Value: cl.req.body}
+	switch cl.req.method {
+	case http.MethodPut:
+		op.Kind = api.OpPut
+	case http.MethodDelete:
+		op.Kind = api.OpDelete
+	}
+	for name, values := range cl.req.header {
+		if !setHeader(&op, name, values[0]) {
+			return op, false
+		}
+	}
+	_, query, found := strings.Cut(cl.req.target, "?")
+	return op, !found || setQuery(&op, query)
+}
+
+func setHeader(op *api.BatchOp, name, value string) bool {
+	switch {
+	case name == api.HeaderContentType:
+		op.ContentType = value
+		return mediatype.IsValid(value) && len(value) <= api.MaxContentTypeBytes
+	case op.IfVersion != nil:
+		return false
+	case name == api.HeaderIfNoneMatch:
+		op.IfVersion = new(api.Version(0))
+		return value == "*"
+	case name == api.HeaderIfMatch:
+		version, ok := api.ParseETag(value)
+		op.IfVersion = &version
+		return ok && version > 0 && version <= api.MaxVersion
+	}
+	return false
+}
+
+func setQuery(op *api.BatchOp, query string) bool {
+	if query == api.QueryKeepTTL+"=true" {
+		op.KeepTTL = true
+		return true
+	}
+	text, ok := strings.CutPrefix(query, api.QueryTTL+"=")
+	text, err := url.QueryUnescape(text)
+	if ok && err == nil {
+		op.TTL, err = time.ParseDuration(text)
+	}
+	return ok && err == nil && op.TTL >= api.MinTTL && op.TTL <= api.MaxTTL
+}
+
+// answer is what a batch brings for one of its operations.
+type answer struct {
+	alone bool // the operation was not executed, and must be sent by itself
+
+	result  batchwire.Result // if its Status is not 0
+	cluster string           // that has sent result
+
+	// Otherwise these are as from transport.roundTrip.
+	resp *response
+	sent bool
+	err  error
+}
+
+// exchanged returns what transport.roundTrip would have returned for the operation's own request.
+func (a *answer) exchanged() (resp *response, sent bool, err error) {
+	r := &a.result
+	if r.Status == 0 {
+		return a.resp, a.sent, a.err
+	}
+	resp = &response{
+		status: r.Status, body: r.Body, cluster: a.cluster, etag: r.Version.ETag(), existed: strconv.FormatBool(r.Version != 0),
+		contentType: cmp.Or(r.ContentType, api.TypeOctetStream), contentEncoding: r.ContentEncoding, partition: strconv.Itoa(int(r.Partition)),
+	}
+	if r.TTL > 0 {
+		resp.ttlMs = strconv.FormatInt(r.TTL.Milliseconds(), 10)
+	}
+	if r.Status == http.StatusServiceUnavailable {
+		resp.retryAfter = "1" // as nodes say
+	}
+	return resp, true, nil
+}
+
+// batchRequest is an encoded batch.
+type batchRequest struct {
+	body     []byte
+	count    int // of operations
+	token    string
+	deadline time.Time
+}
+
+// sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
+func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, deliver func(index int, a answer)) {
+	answered := make([]bool, b.count)
+	req := request{
+		method: http.MethodPost, target: api.PathBatch, token: b.token, body: b.body,
+		header: http.Header{api.HeaderContentType: {api.TypeBatch}, api.HeaderAccept: {api.TypeBatch}},
+	}
+	req.consume = func(resp *response, body io.Reader) error {
+		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != api.TypeBatch {
+			e.pauseBatches()
+			return fmt.Errorf("%w: the results of a batch have the media type %.64q", errMalformed, resp.contentType)
+		}
+		return batchwire.ReadResults(body, func(r batchwire.Result) error {
+			if r.Index >= b.count || answered[r.Index] {
+				return fmt.Errorf("%w: a batch has a surplus result", errMalformed)
+			}
+			answered[r.Index] = true
+			deliver(r.Index, answer{alone: r.Status == batchwire.Deferred, result: r, cluster: resp.cluster})
+			return nil
+		})
+	}
+	resp, sent, err := c.batches.roundTrip(ctx, e, &req, b.deadline)
+	rest := answer{sent: sent, err: err}
+	if err == nil {
+		rest = e.withoutResult(resp)
+	}
+	for i, done := range answered {
+		if !done {
+			deliver(i, rest)
+		}
+	}
+}
+
+func (e *endpoint) pauseBatches() { e.batchesAt.Store(e.now() + int64(batchPause)) }
+
+// withoutResult returns the answer for an operation that has no result in a complete response. If the batch was refused as a whole,
+// the operation goes alone, and gets an error of its own or none. Released nodes refuse with 404 or 405, and proxies with any status.
+func (e *endpoint) withoutResult(resp *response) answer {
+	if resp.status < http.StatusMultipleChoices {
+		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
+	}
+	p := new(api.Problem)
+	if json.Unmarshal(resp.body, p) != nil || p.Code == "" {
+		p = nil
+	}
+	switch resp.status {
+	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
+		e.pauseBatches()
+		return answer{alone: true}
+	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooManyRequests:
+	default:
+		if p == nil && resp.status < http.StatusInternalServerError {
+			e.pauseBatches()
+		}
+	}
+	return answer{alone: writeOutcome(resp.status, p) == api.Aborted, resp: resp, sent: true}
+}
