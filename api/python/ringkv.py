@@ -36,7 +36,7 @@ import urllib.parse
 import uuid
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Callable, Dict, Iterator, List, Mapping, Optional, Sequence, Set, Type, TypeVar, Union
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Type, TypeVar, Union
 
 __all__ = [
     "AccessDeniedError", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Ephemeral", "Error", "Event",
@@ -62,6 +62,7 @@ _LEARN = 60.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
+_BATCH_OPS, _BATCH_BYTES = 1024, 1 << 20  # a batch ends with so many operations, or bytes of JSON
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
@@ -69,11 +70,12 @@ _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
 class Error(Exception):
-    """Base of all errors here. Unless it is an OutcomeUnknownError, the call has changed nothing."""
+    """Base of all errors here. Unless it is an OutcomeUnknownError, or has results, the call has changed nothing."""
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
     node = ""  # host:port of the node that answered last
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
+    results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
 
 
 class UnavailableError(Error):
@@ -275,6 +277,14 @@ def _seconds(duration: Seconds) -> float:
     return duration.total_seconds() if isinstance(duration, timedelta) else float(duration)
 
 
+def _time_left(op: str, deadline: float) -> float:
+    """The seconds until the deadline of a call with several requests. Raises an UnavailableError if there are none."""
+    left = deadline - time.monotonic()
+    if left <= 0:
+        raise UnavailableError(f"{op}: the time was over before all keys were sent")
+    return left
+
+
 def _go_duration(duration: Seconds) -> str:
     return f"{round(_seconds(duration) * 1000)}ms"
 
@@ -411,6 +421,81 @@ class Client:
         """Returns whether the key exists. Its value is not transferred."""
         answer = self._read("exists", key, stale, {"If-None-Match": "*"}, timeout)  # the errors of a HEAD would have no text
         return answer.status != 404 and answer.version() > 0
+
+    def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
+        """Returns what get would for each key, in their order, with few requests. Each key is read at a moment of its own."""
+        ops = [_Op("get", _bytes(key, "key"), None, {}) for key in keys]
+        deadline = time.monotonic() + self._limit(timeout)
+        items: List[Optional[Item]] = []
+        for op, result in zip(ops, self._batches("get_many", ops, deadline)):
+            if isinstance(result, Error):
+                raise result
+            if result.get("status") == 200:
+                ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
+                value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
+                items.append(Item(_text(op.key), value, result["version"], ttl / 1000 if ttl else None, content_type, coding))
+            else:
+                absent = result.get("code") == "not_found"
+                items.append(None if absent else self.get(op.key, timeout=_time_left("get_many", deadline)))
+        return items
+
+    def put_many(
+        self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
+        content_type: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> List[Written]:
+        """Stores a value for each key with few requests, and returns the results in their order.
+
+        The puts are independent: some may fail while others succeed. Then one of their errors is raised, an OutcomeUnknownError
+        if there is one, and its results have the Written or the Error of each. A put whose answer is lost is not repeated.
+        """
+        txn = self.txn()
+        for key, value in values.items():
+            txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        deadline = time.monotonic() + self._limit(timeout)
+        results: List[Union[Written, Error]] = []
+        for op, result in zip(txn._then, self._batches("put_many", txn._then, deadline)):
+            if isinstance(result, Error):
+                results.append(result)
+            elif "code" not in result and "version" in result:
+                results.append(Written(result["version"], False))
+            elif result and result.get("outcome") != "aborted":
+                results.append(OutcomeUnknownError(f"{_quoted('put', op.key)}: it may have happened, or may still happen"))
+            else:
+                try:
+                    left = _time_left("put_many", deadline)
+                    results.append(self.put(op.key, op.value or b"", ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left))
+                except Error as e:
+                    results.append(e)
+        errors = [r for r in results if isinstance(r, Error)]
+        if errors:
+            worst = next((e for e in errors if isinstance(e, OutcomeUnknownError)), errors[0])
+            worst.results = results
+            raise worst
+        return [r for r in results if isinstance(r, Written)]
+
+    def _batches(self, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
+        """Sends ops in batches, and yields the result of each: {} if it was not executed, and must be sent alone."""
+        texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
+        write, begin = any(op.kind != "get" for op in ops), 0
+        while begin < len(texts):
+            end, size = begin, 0
+            while end < min(len(texts), begin + _BATCH_OPS) and size < _BATCH_BYTES:
+                end, size = end + 1, size + len(texts[end])
+            body, count, begin = b'{"ops":[' + b",".join(texts[begin:end]) + b"]}", end - begin, end
+            request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, not write)
+            try:
+                answer = self._send(request, _time_left(name, deadline))
+            except (InvalidRequestError, AccessDeniedError):  # such as the 404 of a node without batches, or one bad key
+                yield from [{}] * count
+            except Error as e:
+                yield from [e] * count
+            else:
+                try:
+                    results = json.loads(answer.body)["results"]
+                except (ValueError, KeyError, TypeError):
+                    results = []
+                lost = OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)
+                yield from results if len(results) == count else [lost] * count
 
     def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
         target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")

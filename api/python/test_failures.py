@@ -114,6 +114,33 @@ READY = ["event: ready", 'data: {"cursor":"c0"}', "id: c0", ""]
 COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]})
 
 
+class TestMany(unittest.TestCase):
+    def client(self, *answers: Answer) -> Tuple[ringkv.Client, Fake]:
+        node = Fake(self, *answers)
+        kv = ringkv.Client(node.address, timeout=PATIENCE)
+        self.addCleanup(kv.close)
+        return kv, node
+
+    def test_node_without_batches(self) -> None:
+        kv, node = self.client(problem(404, "no_route", "aborted"), say(200, 7, ETag='"3"'), problem(404, "not_found", ""))
+        self.assertEqual([item and item.number for item in kv.get_many(["a", "b"])], [7, None])
+        self.assertEqual([r[1] for r in node.requests], ["/v1/batch", "/v1/kv/a", "/v1/kv/b"])
+
+    def test_lost_answer_is_not_repeated(self) -> None:
+        kv, node = self.client(cut)
+        with self.assertRaises(ringkv.OutcomeUnknownError) as caught:
+            kv.put_many({"a": "1", "b": "2"})
+        self.assertEqual((len(caught.exception.results), len(node.requests)), (2, 1))
+
+    def test_only_aborted_puts_are_repeated(self) -> None:
+        results = [{"status": 503, "code": "unavailable", "outcome": "aborted"}, {"status": 504, "code": "unknown_outcome", "outcome": "unknown"}]
+        kv, node = self.client(say(200, {"results": results}), say(200, {"branch": "then", "results": [{"key": "a", "version": 5}]}))
+        with self.assertRaises(ringkv.OutcomeUnknownError) as caught:
+            kv.put_many({"a": "1", "b": "2"})
+        self.assertEqual(caught.exception.results[0], ringkv.Written(5, False))
+        self.assertEqual([r[1] for r in node.requests], ["/v1/batch", "/v1/txn"])
+
+
 class TestFailures(unittest.TestCase):
     def client(self, *servers: Fake, timeout: float = 60) -> ringkv.Client:
         client = ringkv.Client(*(s.address for s in servers), timeout=timeout)

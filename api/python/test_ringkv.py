@@ -46,6 +46,18 @@ class TestKeys(NodesTest):
         with mock.patch.object(ringkv._Answer, "problem", side_effect=AssertionError("the value is parsed")):
             self.assertEqual(getattr(self.kv.get(self.at), "value"), b"[" * 5000)
 
+    def test_many(self) -> None:
+        values = {f"{i}": bytes([i % 256]) for i in range(1100)}
+        kv = self.kv.with_prefix(self.at)
+        written = kv.put_many(values, ttl=3600, content_type="text/x")
+        *items, absent = kv.get_many([*values, "absent"])
+        self.assertIsNone(absent)
+        got = [(i.key, i.value, i.version, i.content_type, bool(i.ttl)) for i in items if i]
+        self.assertEqual(got, [(k, v, w.version, "text/x", True) for (k, v), w in zip(values.items(), written)])
+        with self.assertRaises(ringkv.InvalidRequestError) as caught:
+            kv.put_many({"k" * 2000: "", "good": ""})
+        self.assertEqual([type(r) for r in caught.exception.results], [ringkv.InvalidRequestError, ringkv.Written])
+
     def test_exists(self) -> None:
         self.kv.put(self.at + "empty", "")
         self.assertEqual([self.kv.exists(self.at + "empty"), self.kv.exists(self.at)], [True, False])
