@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,16 +18,27 @@ import (
 func (a *app) getCommand() *cobra.Command {
 	var stale bool
 	cmd := a.clientCommand(&cobra.Command{
-		Use:   "get KEY",
-		Short: "Print the value of a key",
+		Use:   "get KEY…",
+		Short: "Print the values of keys",
 		Long: `Print the value of a key without changes. On a terminal, a newline is added, and
 control characters are escaped.
 
-Exit code 3 if the key does not exist.`,
-		Example: examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
+With several keys, print a line for each that exists, as list --values does.
+Each key is read at a moment of its own; "ringkv txn --get" reads several at one
+moment.
+
+Exit code 3 if a key does not exist.`,
+		Example: examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
+		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.get(ctx, c, args[0], stale)
+			var opts []client.GetOption
+			if stale {
+				opts = append(opts, client.Stale())
+			}
+			if len(args) > 1 {
+				return a.getMany(ctx, c, args, opts)
+			}
+			return a.get(ctx, c, args[0], opts)
 		}),
 	})
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from any replica; the value may be outdated")
@@ -33,11 +46,7 @@ Exit code 3 if the key does not exist.`,
 	return cmd
 }
 
-func (a *app) get(ctx context.Context, c *client.Client, key string, stale bool) error {
-	var opts []client.GetOption
-	if stale {
-		opts = append(opts, client.Stale())
-	}
+func (a *app) get(ctx context.Context, c *client.Client, key string, opts []client.GetOption) error {
 	item, err := c.Get(ctx, key, opts...)
 	if err != nil {
 		return err
@@ -52,6 +61,26 @@ func (a *app) get(ctx context.Context, c *client.Client, key string, stale bool)
 		_, err = io.WriteString(a.stdout, "\n")
 	}
 	return err
+}
+
+// getMany prints the keys that it can read. Its error is that of the first other one, unless a later error is worse than an absent key.
+func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts []client.GetOption) error {
+	results, failure := c.GetMany(ctx, keys, opts...)
+	out := bufio.NewWriter(a.stdout)
+	for _, r := range results {
+		var line []byte
+		switch {
+		case r.Err != nil:
+			failure = cmp.Or(failure, r.Err)
+			continue
+		case a.asJSON:
+			line = detail(r.Item)
+		default:
+			line = appendPlain(append(appendPlain(nil, r.Key), '\t'), string(r.Value))
+		}
+		_, _ = out.Write(append(line, '\n')) // Flush returns the error
+	}
+	return cmp.Or(out.Flush(), failure)
 }
 
 // detail returns the output of get --json: an item as in a listing, with the metadata that listings do not contain.

@@ -39,6 +39,7 @@ type Config struct {
 	Expiring   int                // keys that expire while the workload expire is measured
 	TxnOptions []client.TxnOption // of all transactions
 	AnyNode    bool               // spread requests over Nodes, instead of sending them to the leaders
+	Merge      bool               // concurrent calls share requests, as by default in the SDK
 	NetHTTP    bool               // use net/http instead of the client's own transport
 
 	PIDs        []int         // server processes whose CPU time and memory are measured
@@ -184,7 +185,7 @@ func (l *load) openClients() error {
 		}
 	}
 	for _, c := range configs {
-		c.TLS, c.Token, c.TokenFile = l.cfg.TLS, l.cfg.Token, l.cfg.TokenFile
+		c.TLS, c.Token, c.TokenFile, c.NoMerge = l.cfg.TLS, l.cfg.Token, l.cfg.TokenFile, !l.cfg.Merge
 		if l.cfg.NetHTTP { // with one idle connection for each worker
 			c.HTTPClient, c.TLS = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: l.cfg.Clients, TLSClientConfig: l.cfg.TLS}}, nil
 		}
