@@ -45,6 +45,13 @@ var fixedRuns = []struct {
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 }
 
+// Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
+const (
+	countBatched = "operations that nodes got in batches"
+	countMany    = "operations of GetMany and PutMany"
+	leastMerged  = 20
+)
+
 // countsPrefix begins the line in which a run reports its counts.
 const countsPrefix = "counts: "
 
@@ -65,7 +72,14 @@ func TestWholeNodes(t *testing.T) {
 			runs = runs[:1]
 		}
 		for _, r := range runs {
-			t.Run(r.name, func(t *testing.T) { runInChild(t, r.seed, r.only, counts{}) })
+			t.Run(r.name, func(t *testing.T) {
+				total := counts{}
+				passed := runInChild(t, r.seed, r.only, total)
+				merged := total[countBatched] - total[countMany]
+				if t.Logf("at least %d calls were merged", merged); passed && merged < leastMerged {
+					t.Errorf("at least %d calls were merged, want %d", merged, leastMerged)
+				}
+			})
 		}
 	}
 }

@@ -5,8 +5,12 @@ package wholetest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -30,13 +34,14 @@ type process struct {
 	disk   *disk
 	node   atomic.Pointer[cluster.Node] // nil until it has started
 	killed atomic.Bool
+	trace  *trace
 	stop   context.CancelFunc // as SIGTERM
 	ended  chan struct{}
 	err    error // why it ended; valid once ended is closed
 }
 
 func (w *world) startProcess(n *node) *process {
-	p := &process{host: w.net.Host(n.ip), disk: n.disk, ended: make(chan struct{})}
+	p := &process{host: w.net.Host(n.ip), disk: n.disk, trace: w.trace, ended: make(chan struct{})}
 	var abandoned io.Closer
 	log := w.logger(n.name, &p.killed)
 	cfg := cluster.Config{
@@ -86,7 +91,7 @@ func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg serve
 	}
 	p.node.Store(n)
 	txns := service.ForNode(n, hooks, cfg.Logger)
-	err = serveHTTP(ctx, ln, n, txns, serverCfg)
+	err = p.serveHTTP(ctx, ln, n, txns, serverCfg)
 	txns.Close()
 	return errors.Join(err, n.Close())
 }
@@ -102,7 +107,26 @@ func (w *world) checkMemory(name string, p *process) {
 	}
 }
 
-func serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *service.Service, cfg server.Config) error {
+// scraper is the credential with which a process reads its own metrics.
+const scraper = "scraper"
+
+// countBatches adds the operations that s has got in batches to the counts of the run.
+func (p *process) countBatches(s *server.Server) {
+	r, w := httptest.NewRequest(http.MethodGet, "https://localhost/metrics", nil), httptest.NewRecorder()
+	r.Header.Set("Authorization", "Bearer "+scraper)
+	s.ServeHTTP(w, r)
+	var n int
+	_, rest, _ := strings.Cut(w.Body.String(), "\nringkv_batch_operations_total ")
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		p.trace.fail("the metrics have no count of batches: status %d: %v", w.Code, err)
+	}
+	p.trace.add(countBatched, n)
+}
+
+func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *service.Service, cfg server.Config) error {
+	if isOperator := cfg.Authenticate; isOperator != nil {
+		cfg.Authenticate = func(credential string) bool { return credential == scraper || isOperator(credential) }
+	}
 	s, err := server.New(cfg, server.ForNode(n),
 		server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)), server.WithTokens(server.TokensOf(n)),
 		server.WithMonitor(server.MonitorOf(n)), server.WithBackups(server.BackupsOf(n)))
@@ -118,6 +142,7 @@ func serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *serv
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 	defer cancel()
 	_ = s.Shutdown(grace) // an error says that requests were cut off, which their clients see
+	p.countBatches(s)
 	return errors.Join(n.Err(), <-served)
 }
 

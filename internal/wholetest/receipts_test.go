@@ -48,22 +48,34 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 	r.last += volley
 	r.lock.Unlock()
 	var puts sync.WaitGroup
+	var many []client.KeyValue
+	spread, inBatch := pick(c.rng, 0, r.spread, r.spread), c.rng.IntN(3) == 0 && c.direct() // the client merges puts that begin together
 	for i := first; i < min(first+volley, maxReceipts); i++ {
-		key, delay, opts := fmt.Sprint(receiptPrefix, i), between(c.rng, 0, r.spread), []client.PutOption{client.IfAbsent()}
-		if c.rng.IntN(3) == 0 {
+		key, delay, opts := fmt.Sprint(receiptPrefix, i), between(c.rng, 0, spread), []client.PutOption{client.IfAbsent()}
+		if inBatch {
+			many = append(many, client.KeyValue{Key: key, Options: opts})
+			continue
+		}
+		if spread > 0 && c.rng.IntN(3) == 0 {
 			opts = append(opts, client.IdempotencyKey(key))
 		}
 		puts.Go(func() {
 			time.Sleep(delay)
-			r.put(ctx, c, key, opts)
+			began := r.now()
+			_, err := c.Put(ctx, key, nil, opts...)
+			r.record(c, key, began, err)
 		})
+	}
+	began := r.now()
+	results, _ := c.PutMany(ctx, many)
+	r.add(countMany, len(many))
+	for i, res := range results {
+		r.record(c, many[i].Key, began, res.Err)
 	}
 	puts.Wait()
 }
 
-func (r *receipts) put(ctx context.Context, c *worker, key string, opts []client.PutOption) {
-	began := r.now()
-	_, err := c.Put(ctx, key, nil, opts...)
+func (r *receipts) record(c *worker, key string, began time.Duration, err error) {
 	line := r.request(c, "put of a new key", began, err, "%s", key)
 	if errors.Is(err, client.ErrConditionFailed) {
 		r.fail("the only put of %s has met its own effect: %v", key, err)

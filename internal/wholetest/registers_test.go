@@ -93,7 +93,37 @@ func (r *registers) next(c *worker) (key string, id uint64) {
 	return *slot, r.lastID
 }
 
+// step mostly sends one request. Sometimes it sends several together, which the client merges, or reads several keys in a batch.
 func (r *registers) step(ctx context.Context, c *worker) {
+	switch n := c.rng.IntN(10); {
+	case n == 0:
+		var calls sync.WaitGroup
+		for range 8 {
+			caller := &worker{c.Client, c.id, rand.New(rand.NewPCG(c.rng.Uint64(), 0))}
+			calls.Go(func() { r.call(ctx, caller) })
+		}
+		calls.Wait()
+	case n == 1 && c.direct():
+		r.getMany(ctx, c)
+	default:
+		r.call(ctx, c)
+	}
+}
+
+func (r *registers) getMany(ctx context.Context, c *worker) {
+	keys := make([]string, liveRegisters)
+	for i := range keys {
+		keys[i], _ = r.next(c)
+	}
+	began := r.now()
+	results, _ := c.GetMany(ctx, keys)
+	r.add(countMany, len(keys))
+	for i, res := range results {
+		_ = r.recordGet(c, &registerOp{kind: "get", key: keys[i], began: began}, res.Item, res.Err)
+	}
+}
+
+func (r *registers) call(ctx context.Context, c *worker) {
 	key, id := r.next(c)
 	switch c.rng.IntN(10) {
 	case 0, 1, 2:
@@ -121,13 +151,18 @@ func (r *registers) step(ctx context.Context, c *worker) {
 func (r *registers) get(ctx context.Context, c *worker, key, kind string, opts ...client.GetOption) (*registerOp, error) {
 	op := &registerOp{kind: kind, key: key, began: r.now()}
 	item, err := c.Get(ctx, key, opts...)
+	return op, r.recordGet(c, op, item, err)
+}
+
+// recordGet returns err, unless that says that the key is absent.
+func (r *registers) recordGet(c *worker, op *registerOp, item client.Item, err error) error {
 	if errors.Is(err, client.ErrNotFound) {
 		err = nil
 	} else if err == nil {
-		op.value, op.version = r.read(key, item.Value), item.Version
+		op.value, op.version = r.read(op.key, item.Value), item.Version
 	}
 	r.record(c, op, err)
-	return op, err
+	return err
 }
 
 func (r *registers) read(key string, value []byte) uint64 {

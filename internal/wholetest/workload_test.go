@@ -60,9 +60,14 @@ func (w *world) newWorker(id int) *worker {
 	for i := w.shape.nodes; id > workers && i < maxNodes; i++ {
 		cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
 	}
-	cfg.Direct = id%2 == 0 && id <= workers // these ask nodes that do not lead
-	return &worker{w.newClient(w.net.Host(clientIP(id)), cfg), id, rng}
+	c := &worker{id: id, rng: rng}
+	cfg.Direct = c.direct()
+	c.Client = w.newClient(w.net.Host(clientIP(id)), cfg)
+	return c
 }
+
+// direct reports whether the client sends all requests to one node, also for partitions that it does not lead.
+func (c *worker) direct() bool { return c.id%2 == 0 && c.id <= workers }
 
 func (w *world) startWorkload() *workload {
 	regs := newRegisters(w.trace, w.shape.largestValue)
