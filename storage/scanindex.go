@@ -73,8 +73,11 @@ func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
 	}
 	s.left--
 	id, err := layout.DecodeIndexEntry(value)
-	if err != nil || !s.selected(id) {
-		return true, err
+	if err != nil {
+		return false, err
+	}
+	if !s.selected(id) {
+		return s.skip(key), nil
 	}
 	s.itemKey = layout.AppendItemKey(s.itemKey[:0], id, key)
 	record, err := s.r.Get(s.itemKey)
@@ -94,4 +97,15 @@ func (s *indexScan) visitEntry(k, value []byte) (bool, error) {
 		s.found, s.items = append(s.found, IndexedItem{s.items[0], id}), s.items[:0]
 	}
 	return more, err
+}
+
+// skip passes a key of a partition that is not selected, and reports whether the engine's scan goes on. A folder with a complete tag has
+// all its keys in that partition, so the scan begins again behind it. Otherwise a few such folders would use up MaxEntries.
+func (s *indexScan) skip(key []byte) bool {
+	folder := s.o.Folders.Of(key)
+	if !ring.HasTag(folder) {
+		return true
+	}
+	s.seek = PastFolder(folder, s.o.Reverse)
+	return false
 }
