@@ -178,8 +178,40 @@ func TestNoMoment(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*rangeread.MaxPause)
 		defer cancel()
 		_, err := rangeread.ReadPage(ctx, rangeread.Reader{Scheduler: sched.System{}, Cluster: w}, w, rangeread.Query{Limit: 1, MaxBytes: 9})
-		if !errors.Is(err, rangeread.ErrNoMoment) || w.count("pause") != 3 || w.count("confirm") == 0 || w.steps[len(w.steps)-1] != "resume" {
+		if !errors.Is(err, rangeread.ErrNoMoment) || w.count("pause") != 2 || w.count("confirm") == 0 || w.steps[len(w.steps)-1] != "resume" {
 			t.Errorf("%v after %v", err, w.steps)
+		}
+	})
+}
+
+// pausingWorld is a world whose pauses delay a writer.
+type pausingWorld struct {
+	*world
+	pauses *rangeread.Pauses
+}
+
+func (w pausingWorld) Pause(id uint64, r rangeread.Range) { w.pauses.Begin(id, r) }
+func (w pausingWorld) Resume(id uint64)                   { w.pauses.End(id) }
+
+// No pause ends a transaction in doubt, for example one that waits for a node that is down.
+func TestReaderWithoutMomentLeavesWritersHalfOfTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 20 * rangeread.MaxPause
+		w := pausingWorld{newWorld("a"), rangeread.NewPauses(sched.System{})}
+		w.locked = []string{"a"}
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		go func() {
+			_, _ = rangeread.ReadPage(ctx, rangeread.Reader{Scheduler: sched.System{}, Cluster: w}, w, rangeread.Query{Limit: 1, MaxBytes: 9})
+		}()
+		var delayed time.Duration
+		for sched.Sleep(ctx, sched.System{}, time.Millisecond) {
+			began := time.Now()
+			w.pauses.Wait(ctx, time.Time{}, func(_, _ []byte) bool { return true })
+			delayed += time.Since(began)
+		}
+		if delayed < timeout/4 || delayed > timeout/2 {
+			t.Errorf("a writer was delayed for %v of %v", delayed, timeout)
 		}
 	})
 }

@@ -29,6 +29,9 @@ type Reader struct {
 const (
 	// failuresBeforePause lets a single write that meets a reader delay no other writer.
 	failuresBeforePause = 2
+	// pauseInterval is the least time from one pause of a reader to its next. No pause ends a transaction in doubt, so without a break the
+	// reader would delay every write of the range until its timeout.
+	pauseInterval = 2 * MaxPause
 	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
 	minWait = time.Millisecond
 	maxWait = 32 * time.Millisecond
@@ -37,10 +40,10 @@ const (
 // repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and pauses the range if that takes too many (S3).
 func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Share) error) error {
 	var (
-		pause    uint64 // the last one; 0 if there was none
-		pauseEnd time.Time
-		failures int
-		last     error
+		pause     uint64 // the last one; 0 if there was none
+		nextPause time.Time
+		failures  int
+		last      error
 	)
 	defer func() {
 		if pause != 0 {
@@ -53,8 +56,8 @@ func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Sh
 			return last
 		case errors.Is(err, ErrChanged):
 			last = ErrNoMoment
-			if failures++; failures >= failuresBeforePause && !r.Scheduler.Now().Before(pauseEnd) {
-				pause, pauseEnd, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(MaxPause), minWait
+			if failures++; failures >= failuresBeforePause && !r.Scheduler.Now().Before(nextPause) {
+				pause, nextPause, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(pauseInterval), minWait
 				r.Cluster.Pause(pause, keys)
 			}
 		case errors.Is(err, ErrMoved):
