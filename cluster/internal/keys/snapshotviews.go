@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,8 +28,11 @@ var errNoView = errors.New("a node has closed its view of the snapshot: it resta
 type openViews struct {
 	cfg *Config
 
-	mu    sync.Mutex // guards views
+	mu    sync.Mutex // guards what follows
 	views map[uint64]*openView
+	// closedEarly has the last IDs for which close found no view, at most maxViews. If a reader gives up while a node opens its view, the
+	// notice may arrive first.
+	closedEarly []uint64
 }
 
 type openView struct {
@@ -46,6 +50,8 @@ func (o *openViews) keep(id uint64, view engine.View) (err error) {
 	switch {
 	case o.cfg.Context.Err() != nil:
 		err = router.ErrClosed
+	case slices.Contains(o.closedEarly, id):
+		err = errNoView
 	case len(o.views) >= maxViews || o.views[id] != nil:
 		err = fmt.Errorf("%w: a node has too many open snapshots", router.ErrOverloaded)
 	default:
@@ -82,15 +88,11 @@ func (v *openView) idle() time.Duration {
 	return time.Since(v.used)
 }
 
-func (o *openViews) find(id uint64) *openView {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.views[id]
-}
-
 // use calls read with an open view.
 func (o *openViews) use(id uint64, read func(engine.View) error) error {
-	v := o.find(id)
+	o.mu.Lock()
+	v := o.views[id]
+	o.mu.Unlock()
 	if v == nil {
 		return errNoView
 	}
@@ -103,9 +105,16 @@ func (o *openViews) use(id uint64, read func(engine.View) error) error {
 	return read(v.view)
 }
 
-// close has a view closed soon, if there is one.
+// close has a view closed soon. If there is none yet, keep will refuse it.
 func (o *openViews) close(id uint64) {
-	if v := o.find(id); v != nil {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if v := o.views[id]; v != nil {
 		v.cancel()
+		return
 	}
+	if len(o.closedEarly) == maxViews {
+		o.closedEarly = o.closedEarly[1:]
+	}
+	o.closedEarly = append(o.closedEarly, id)
 }
