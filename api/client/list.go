@@ -51,13 +51,13 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 				yield(Item{}, err)
 				return
 			}
-			if opts.Snapshot && page.NextCursor != "" && (left <= 0 || len(page.Items) < left) { // the next page would have another moment
-				c.listStream(ctx, &full, yield)
-				return
-			}
 			items, err := listed(&page, opts.Reverse, c.space)
 			if err != nil {
 				yield(Item{}, err)
+				return
+			}
+			if opts.Snapshot && page.NextCursor != "" && (left <= 0 || len(items) < left) { // the next page would have another moment
+				c.listStream(ctx, &full, yield)
 				return
 			}
 			for _, item := range items {

@@ -51,6 +51,29 @@ func TestSnapshotIsOnePageOrOneStream(t *testing.T) {
 	}
 }
 
+// The page is full, but the client leaves out the key that is its prefix alone.
+func TestSnapshotOfPrefixedClientHasOneMoment(t *testing.T) {
+	c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), Direct: true})
+	put := func(value string) {
+		txn := client.NewTxn().Put("p/", nil).Put("p/a", []byte(value)).Put("p/b", []byte(value))
+		if _, err := c.Transact(t.Context(), txn); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put("1")
+	values := ""
+	for it, err := range c.WithPrefix("p/").List(t.Context(), client.ListOptions{Snapshot: true, Limit: 2}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		values += string(it.Value)
+		put("2")
+	}
+	if values != "11" {
+		t.Errorf("the values are %q", values)
+	}
+}
+
 func TestSnapshotDoesNotGoOnAtAnotherNode(t *testing.T) {
 	cluster := newCluster(t, 2)
 	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
