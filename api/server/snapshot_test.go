@@ -56,6 +56,28 @@ func TestPagesOfAStreamShareTheirMoment(t *testing.T) {
 	}
 }
 
+// overloadedStore refuses every second page.
+type overloadedStore struct {
+	*fakeStore
+	calls int
+}
+
+func (s *overloadedStore) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+	if s.calls++; s.calls%2 == 0 {
+		return server.ListResult{}, api.ErrOverloaded
+	}
+	return s.fakeStore.List(ctx, q)
+}
+
+// A client cannot continue a snapshot that was cut.
+func TestSnapshotStreamWaitsForAnOverloadedNode(t *testing.T) {
+	store := &overloadedStore{fakeStore: newFakeStore()}
+	store.pageSize = 3
+	s := newServer(t, server.Config{}, store)
+	listStore(t, s)
+	checkStream(t, s, "/v1/kv?prefix=a/&consistency=snapshot", []string{"a/1", "a/2", "a/3", "a/4", "a/5"})
+}
+
 func TestSnapshotStreamsAreLimited(t *testing.T) {
 	begun, finish := make(chan struct{}, 17), make(chan struct{})
 	s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q server.ListQuery) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // maxSnapshotStreams limits the streams that keep views open: the engines of all nodes cannot reclaim what those show. Config.WriteTimeout
@@ -45,7 +46,8 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 			}
 		}
 		res, err := h.page(r, l, l.remaining(count))
-		for since := time.Now(); count > 0 && errors.Is(err, errNoMemory) && l.mayWait(r, since, h.cfg.WriteTimeout); {
+		for since := time.Now(); count > 0 && l.mayRepeat(err) && l.mayWait(r, since, h.cfg.WriteTimeout); {
+			routine.Sleep(r.Context(), overloadPause)
 			res, err = h.page(r, l, l.remaining(count))
 		}
 		if err != nil {
@@ -68,7 +70,13 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 	}
 }
 
-// mayWait reports whether a stream that has begun goes on waiting for memory. It cannot be refused any more, only broken off.
+// mayRepeat reports whether a stream asks for a page again after an error. A client cannot continue a snapshot, so that also waits for
+// other nodes that are overloaded.
+func (l *listing) mayRepeat(err error) bool {
+	return errors.Is(err, errNoMemory) || l.snapshot && errors.Is(err, api.ErrOverloaded)
+}
+
+// mayWait reports whether a stream that has begun goes on waiting. It cannot be refused any more, only broken off.
 func (l *listing) mayWait(r *http.Request, since time.Time, limit time.Duration) bool {
 	return r.Context().Err() == nil && time.Since(since) < limit && (l.until.IsZero() || time.Now().Before(l.until))
 }
