@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -141,6 +142,9 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 		})
 	}
 	resp, sent, err := c.batches.roundTrip(ctx, e, &req, b.deadline)
+	if !slices.Contains(answered, false) {
+		return
+	}
 	rest := answer{sent: sent, err: err}
 	if err == nil {
 		rest = e.withoutResult(resp)
@@ -157,7 +161,10 @@ func (e *endpoint) pauseBatches() { e.batchesAt.Store(e.now() + int64(batchPause
 // withoutResult returns the answer for an operation that has no result in a complete response. If the batch was refused as a whole,
 // the operation goes alone, and gets an error of its own or none. Released nodes refuse with 404 or 405, and proxies with any status.
 func (e *endpoint) withoutResult(resp *response) answer {
-	if resp.status < http.StatusMultipleChoices {
+	if resp.status < http.StatusBadRequest { // a call must not take it for its success
+		if resp.status != http.StatusOK {
+			e.pauseBatches()
+		}
 		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
 	}
 	p := new(api.Problem)

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
 )
 
 // confined returns a client, and one with the prefix "app/". The keys a, b/1 and b/2 lie inside, and others all around them.
@@ -158,6 +159,10 @@ func TestNoMethodEscapesThePrefix(t *testing.T) {
 			r.Body = io.NopCloser(bytes.NewReader(body))
 			target, _ := url.QueryUnescape(r.RequestURI)
 			if r.URL.Path == api.PathTxn && bytes.Count(body, []byte(`"key":"`)) == bytes.Count(body, []byte(`"key":"app/`)) {
+				return false
+			}
+			if b, _, err := batchwire.Decode(body, 1<<20); r.URL.Path == api.PathBatch && err == nil &&
+				!slices.ContainsFunc(b.Ops, func(op api.BatchOp) bool { return !bytes.HasPrefix(op.Key, []byte("app/")) }) {
 				return false
 			}
 			if !strings.Contains(target, "app/") && !slices.Contains([]string{api.PathCluster, api.PathRing, api.PathTxn + "/none"}, target) {

@@ -251,6 +251,7 @@ func TestBrokenAnswerToSharedRequest(t *testing.T) {
 	}{
 		"lost":               {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, unknown},
 		"502 of a proxy":     {func(w http.ResponseWriter) { w.WriteHeader(http.StatusBadGateway) }, unknown},
+		"304 of a proxy":     {func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotModified) }, unknown},
 		"cut":                {func(w http.ResponseWriter) { stream(w, done(0)); time.Sleep(time.Second); panic(http.ErrAbortHandler) }, nil},
 		"without its end":    {func(w http.ResponseWriter) { stream(w, done(0)) }, nil},
 		"ends early":         {func(w http.ResponseWriter) { stream(w, done(0)); _, _ = w.Write(batchwire.AppendEnd(nil)) }, nil},
@@ -262,6 +263,7 @@ func TestBrokenAnswerToSharedRequest(t *testing.T) {
 				r.intercept(func(w http.ResponseWriter, _ *http.Request, _ []api.BatchOp) { c.answer(w) })
 				r.want(r.together(r.put(t.Context(), "a"), r.put(t.Context(), "b")), c.first, unknown)
 				r.saw("batch a b")
+				time.Sleep(time.Minute) // after some answers the client pauses its batches
 				r.want(r.together(r.get("a"), r.get("b"))[1:], client.ErrNotFound)
 				if c.first == nil {
 					r.saw("batch a b", "GET b")

@@ -133,7 +133,7 @@ class TestMany(unittest.TestCase):
         self.assertEqual((len(caught.exception.results), len(node.requests)), (2, 1))
 
     def test_only_aborted_puts_are_repeated(self) -> None:
-        results = [{"status": 503, "code": "unavailable", "outcome": "aborted"}, {"status": 504, "code": "unknown_outcome", "outcome": "unknown"}]
+        results = [{"status": 503, "code": "unavailable", "outcome": "aborted"}, {"status": 500, "code": "internal", "outcome": "unknown"}]
         kv, node = self.client(say(200, {"results": results}), say(200, {"branch": "then", "results": [{"key": "a", "version": 5}]}))
         with self.assertRaises(ringkv.OutcomeUnknownError) as caught:
             kv.put_many({"a": "1", "b": "2"})
