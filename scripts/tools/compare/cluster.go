@@ -41,9 +41,10 @@ type node struct {
 
 // cluster is a running cluster of one system.
 type cluster struct {
-	system   system
-	nodes    []*node
-	profiles string // directory for CPU profiles; "": none
+	system    system
+	nodes     []*node
+	unscraped bool   // nobody asks the nodes for their memory, which costs CPU for each partition
+	profiles  string // directory for CPU profiles; "": none
 }
 
 // startCluster starts n nodes of a system with data below dir, and waits until they serve.

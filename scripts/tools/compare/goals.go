@@ -176,6 +176,7 @@ func (cfg *config) transfers(ctx context.Context, t *table) error {
 		}
 	}
 	return both.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
+		c.unscraped = true
 		n := partitions
 		if r, ok := c.system.(ringkvWith); ok {
 			n = r.partitions

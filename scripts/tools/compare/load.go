@@ -283,6 +283,9 @@ func quantile(took []uint32, q float64) time.Duration {
 
 // sampleMemory raises the highest memory and heap of a node to what they are now.
 func (r *result) sampleMemory(ctx context.Context, c *cluster) error {
+	if c.unscraped {
+		return nil
+	}
 	for _, n := range c.nodes {
 		heap, err := n.heap(ctx)
 		if err != nil {
