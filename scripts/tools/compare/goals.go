@@ -181,7 +181,7 @@ func (cfg *config) transfers(ctx context.Context, t *table) error {
 		if r, ok := c.system.(ringkvWith); ok {
 			n = r.partitions
 		}
-		r, err := (&load{warmup: 3 * warmup, duration: cfg.duration}).idle(ctx, c)
+		r, err := (&load{warmup: 12 * warmup, duration: 2 * cfg.duration}).idle(ctx, c) // after the merges that follow the start
 		if err != nil {
 			return err
 		}
