@@ -130,7 +130,7 @@ func (n *Node) serve() error {
 		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
-		BatchDelay: batchDelay, GroupCommitDelay: groupCommitDelay,
+		BatchDelay: batchDelay, WatchedUntil: n.watches.WatchedUntil, GroupCommitDelay: groupCommitDelay,
 	}, n.executor.Now())
 	if err != nil {
 		return err

@@ -57,6 +57,7 @@
 //     snapshot. Both contain only committed entries. Term and vote never go back, and entries are dropped only if the log lacks the
 //     snapshot's last entry, so that none of them after it can be committed. A restored replica gets a new RawNode, as after a restart.
 //   - Answers to the leader carry the replica's Condition in a field that raft ignores. It only guides transfers and reconfigurations.
+//   - The worker marks the MsgAppResp of a replica with watchers in a field that raft ignores (markIfWatched). It only ends a delay.
 //   - A halted replica tells raft that it has applied entries which it skips (Skip). raft uses that index to allow campaigns and
 //     changes of members, and has got every configuration up to it. The state machine's own index limits the compaction of the log.
 //   - A halted replica that has lost its configuration starts raft without members, and Skip passes no changes on (openHalted). It

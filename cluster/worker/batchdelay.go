@@ -17,7 +17,7 @@ import (
 //   - Messages that only carry a higher commit index. Messages with entries include it, so most of these messages become
 //     unnecessary. Without the delay they are half of all messages between nodes.
 //
-// Followers, and with them stale reads and watchers, may therefore be behind by Config.BatchDelay.
+// Followers without watchers (watched.go), and with them stale reads, may therefore be behind by Config.BatchDelay.
 type delayed struct {
 	listed        bool              // the group is in host.delayedGroups
 	commitUpdates []*raftpb.Message // at most one for each member

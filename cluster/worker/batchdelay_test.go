@@ -215,3 +215,24 @@ func TestCommitOfConfigurationIsNotDelayed(t *testing.T) {
 		t.Fatal("the commit of a configuration is delayed")
 	}
 }
+
+// A member that marks its answer gets the commit index at once, until it answers without the mark.
+func TestCommitUpdatesToWatchedMembersAreNotDelayed(t *testing.T) {
+	m := delayingLeader(t)
+	for i, c := range []struct {
+		mark []byte
+		want int
+	}{{[]byte{1}, 1}, {[]byte{1}, 1}, {nil, 0}} {
+		index := uint64(22 + i)
+		m.ask(put(0, keyIn(0, "x"), "value"))
+		m.settle()
+		m.worker.Deliver(0, &raftpb.Message{
+			Type: raftpb.MsgAppResp.Enum(), To: new(uint64(follower)), From: new(uint64(other)), Term: new(uint64(5)), Index: &index,
+			Context: c.mark,
+		})
+		m.settle()
+		if bare, _ := m.commitUpdates(index); bare != c.want {
+			t.Errorf("answer %d with the mark %v: %d commit updates at once, want %d", i, c.mark, bare, c.want)
+		}
+	}
+}

@@ -100,6 +100,9 @@ type Config struct {
 	// BatchDelay is the maximum delay of work that no client awaits: commits of decided transactions, and messages that only
 	// carry a commit index. 0 disables the delay.
 	BatchDelay time.Duration
+	// WatchedUntil returns until when watchers wait for the changes of this node's replica of p, on the clock of Turn. For so long its
+	// leader does not delay the commit index. It is called for each answer to entries. Optional.
+	WatchedUntil func(p ring.PartitionID) time.Duration
 	// GroupCommitDelay is how long an fsync of the log may wait for further prepares of the same transaction. 0 disables the
 	// delay.
 	GroupCommitDelay time.Duration

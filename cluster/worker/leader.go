@@ -23,6 +23,7 @@ type leader struct {
 	inDoubt   inDoubtTxns
 	proposed  maintenanceProposals
 	retained  retainedIndexes
+	watched   []uint64 // members that get each commit index at once
 }
 
 // leaderShared is what the leaders on a node have in common.

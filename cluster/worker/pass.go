@@ -97,12 +97,13 @@ func (r *groupReady) sendAll(msgs []*raftpb.Message) {
 			panic(g.broken("the vote for %v in term %d is not in the log", replica.ID(m.GetTo()), m.GetTerm()))
 		case m.GetType() == raftpb.MsgSnap:
 			g.sendSnapshot(m)
-		case g.isCommitUpdate(m) && !r.changesMembers():
+		case g.isCommitUpdate(m) && !r.changesMembers() && !g.isWatched(m.GetTo()):
 			g.delayUpdate(m)
 		default:
 			if m.GetType() == raftpb.MsgApp {
 				g.delayed.removeUpdate(m.GetTo())
 			}
+			g.markIfWatched(m)
 			g.send(m)
 		}
 	}

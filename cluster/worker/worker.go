@@ -108,6 +108,9 @@ func (w *Worker) Submit(op *Op) {
 // Deliver accepts a raft message from another node.
 func (w *Worker) Deliver(p ring.PartitionID, m *raftpb.Message) {
 	if g := w.receiver(p, m); g != nil && g.install == nil && !w.diskUsage.rejectsEntries(p, m) { // otherwise raft sends it again
+		if g.lead != nil {
+			g.lead.noteWatched(m)
+		}
 		w.step(g, m)
 	}
 }

@@ -58,6 +58,7 @@ type Executor interface {
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	ClientsWait() bool
+	Now() time.Duration
 }
 
 // read executes a request without an effect on the leader of p.

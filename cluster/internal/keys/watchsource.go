@@ -25,6 +25,7 @@ type WatchSource struct {
 	changes   *changelog.Log
 	clusterID func() string
 	stop      <-chan struct{}
+	watched   watchedTimes
 
 	appliedIndex   router.Method[struct{}, uint64]
 	appliedIndexes router.Method[[]ring.PartitionID, []uint64]
@@ -137,6 +138,7 @@ func (s *WatchSource) Read(ctx context.Context, node ring.NodeID, q watch.Query)
 
 // historyLocal answers from this node's change log. It waits for changes for up to q.Wait.
 func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q watch.Query) ([]watch.Answer, error) {
+	s.watched.note(&q, s.Partitions(), s.cfg.Executor.Now())
 	listener := s.changes.Listen()
 	defer listener.Close()
 	timer := time.NewTimer(q.Wait)
