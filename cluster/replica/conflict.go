@@ -173,8 +173,10 @@ func (r *Replica) stepFromLeader(m *raftpb.Message) error {
 	}
 	if from == r.matched {
 		_ = r.raw.Step(m)
+		r.beginRest(from.term)
 		return nil
 	}
+	r.endRest()
 	// raft raises the commit index only after it has compared the logs. A heartbeat has one only after the leader has accepted a response.
 	before := r.raw.BasicStatus().GetCommit()
 	_ = r.raw.Step(m)

@@ -32,6 +32,8 @@
 //   - The worker delays a MsgApp without entries, and drops it if a newer one follows (delayUpdate). The transport lets messages
 //     without log data overtake the others. raft tolerates delay and reordering.
 //   - A replica gets no ticks while it installs a snapshot of raft. That only delays its campaign.
+//   - A follower that hears its leader withholds ticks until the election timeout is near, or anything else happens (rest). Then raft
+//     gets all of them, so it acts at the same tick.
 //   - A follower on a sick node gets every third tick (tickReplica). That delays its campaign, and its vote against a silent leader.
 //   - Step returns an error for a heartbeat that commits beyond the log (rolledBack), where raft would panic. The node stops.
 //   - Heartbeats and responses carry an entry that names a committed entry of their sender (namePositions). raft ignores entries in
@@ -140,6 +142,9 @@ type Replica struct {
 	condition  Condition
 	conditions map[ID]Condition // of other members, as they last reported; healthy ones are absent
 
+	electionTicks int
+	rest          rest
+
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
 	handingOver   int // ticks for which the last transfer may still take effect
@@ -148,7 +153,7 @@ type Replica struct {
 // New starts a replica from its log and its state machine.
 func New(c Config) (*Replica, error) {
 	r := &Replica{
-		group: c.Group, id: c.ID,
+		group: c.Group, id: c.ID, electionTicks: cmp.Or(c.ElectionTicks, 15),
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
 		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position), conditions: make(map[ID]Condition),
 	}
@@ -183,7 +188,7 @@ func (r *Replica) raftConfig(c Config) *raft.Config {
 	inflight := cmp.Or(c.InflightBytes, defaultInflightBytes)
 	return &raft.Config{
 		ID:                        uint64(c.ID),
-		ElectionTick:              cmp.Or(c.ElectionTicks, 15),
+		ElectionTick:              r.electionTicks,
 		HeartbeatTick:             cmp.Or(c.HeartbeatTicks, 5),
 		Storage:                   r.view,
 		Applied:                   c.Applied,
@@ -238,7 +243,7 @@ func (r *Replica) Conf() *raftpb.ConfState { return r.conf }
 
 // Tick advances the replica's clock by one tick.
 func (r *Replica) Tick() {
-	r.raw.Tick()
+	r.tickRaft()
 	r.stepDelay = max(0, r.stepDelay-1)
 	r.transferDelay = max(0, r.transferDelay-1)
 	r.handingOver = max(0, r.handingOver-1)
@@ -261,6 +266,7 @@ func (r *Replica) Step(m *raftpb.Message) error {
 			return nil
 		}
 	}
+	r.endRest()
 	r.noteCondition(m)
 	// raft returns an error for messages that it ignores, such as an answer from a removed replica.
 	_ = r.raw.Step(m)
@@ -282,10 +288,16 @@ func (r *Replica) rolledBack(m *raftpb.Message) error {
 
 // Campaign starts an election at once, also if one is under way. The replica forgets its leader. It is meant for a sole voter,
 // and for the loss of the leader's node.
-func (r *Replica) Campaign() { _ = r.raw.Campaign() }
+func (r *Replica) Campaign() {
+	r.endRest()
+	_ = r.raw.Campaign()
+}
 
 // ForgetLeader makes the replica vote for another leader at once, after the loss of the leader's node.
-func (r *Replica) ForgetLeader() { _ = r.raw.ForgetLeader() }
+func (r *Replica) ForgetLeader() {
+	r.endRest()
+	_ = r.raw.ForgetLeader()
+}
 
 // Unreachable reports that messages to a member were lost.
 func (r *Replica) Unreachable(to ID) { r.raw.ReportUnreachable(uint64(to)) }

@@ -18,7 +18,9 @@ func (w *Worker) Tick(now time.Duration) {
 			w.elections.oustSickLeader(g)
 			w.elections.tickLeaderLost(g)
 			w.maintain(g)
-			g.schedule()
+			if !g.rep.Resting() {
+				g.schedule()
+			}
 		}
 	}
 }

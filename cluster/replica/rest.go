@@ -1,0 +1,36 @@
+package replica
+
+// rest saves the ticks of a follower that hears its leader. Until the election timeout a tick only raises raft's count of ticks since
+// the leader's last message, and the next one resets that. With a thousand groups these ticks are a third of an idle node's CPU time.
+type rest struct {
+	limit int // ticks that may be withheld; 0: the replica does not rest
+	owed  int // ticks that raft has not got
+}
+
+// Resting reports whether the last Tick was withheld from raft, so that it cannot have caused a Ready.
+func (r *Replica) Resting() bool { return r.rest.owed > 0 }
+
+// beginRest is called when raft has got a message of its matched leader.
+func (r *Replica) beginRest(term uint64) {
+	if term == r.term {
+		r.rest = rest{limit: r.electionTicks - 1}
+	}
+}
+
+// tickRaft passes a tick to raft, unless the replica rests.
+func (r *Replica) tickRaft() {
+	if r.rest.owed < r.rest.limit && !r.Leading() {
+		r.rest.owed++
+		return
+	}
+	r.endRest()
+	r.raw.Tick()
+}
+
+// endRest gives raft the ticks that were withheld. It comes before each call that may read or reset raft's count.
+func (r *Replica) endRest() {
+	for range r.rest.owed {
+		r.raw.Tick()
+	}
+	r.rest = rest{}
+}
