@@ -45,6 +45,11 @@ var errNoLeader = errors.New("no leader")
 
 func newGroups(t *testing.T) *groups {
 	t.Helper()
+	return newGroupsOf(t, partitions)
+}
+
+func newGroupsOf(t *testing.T, partitions int) *groups {
+	t.Helper()
 	rg, err := ring.New(partitions)
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,8 @@
 package service
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/sched"
@@ -17,12 +17,17 @@ type sentWatermark struct {
 	applied    uint64 // the watermark that the group has applied
 	commands   int    // sent since the last one with a watermark
 	recent     bool   // the group applied a watermark since the last tick
+	asked      int    // the tick at which it last got a watermark without a command
 }
 
 // watermarkEvery is how many commands are sent to a group for one that carries the watermark. Each new watermark is a write on
 // every replica: sent with every command, they were a quarter of all writes of transactions. With 16, a watermark frees about 8
 // records, which is what a group removes with one entry.
 const watermarkEvery = 16
+
+// maxLoneWatermarks is how many groups get a watermark without a command at one tick; they take turns. Each is a log entry. With many
+// partitions most groups get too few commands to carry one, and these entries would grow with their number.
+const maxLoneWatermarks = 64
 
 // watermarkFor returns the watermark that a command about t carries to a group (R9). 0 means none: t was not started by this
 // process, or the group got a watermark recently.
@@ -86,12 +91,12 @@ func (s *Service) watermarkApplied(t command.TxnID, p ring.PartitionID, watermar
 
 // sendWatermarks sends the watermark to groups that get no commands, so that they can remove their last records.
 func (s *Service) sendWatermarks(ctx context.Context) {
-	for sched.Sleep(ctx, s.sched, watermarkInterval) {
-		s.sendDueWatermarks()
+	for tick := 1; sched.Sleep(ctx, s.sched, watermarkInterval); tick++ {
+		s.sendDueWatermarks(tick)
 	}
 }
 
-func (s *Service) sendDueWatermarks() {
+func (s *Service) sendDueWatermarks(tick int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tracker == nil || s.ctx.Err() != nil {
@@ -99,12 +104,19 @@ func (s *Service) sendDueWatermarks() {
 	}
 	watermark := s.tracker.Watermark()
 	t := command.TxnID{Node: s.identity.Node, Incarnation: s.identity.Incarnation}
-	for _, p := range slices.Sorted(maps.Keys(s.sent)) {
-		w := s.sent[p]
+	var due []ring.PartitionID
+	for p, w := range s.sent {
 		if !w.recent && w.applied < watermark && w.applied <= w.highestSeq {
-			s.spawnLocked(func(ctx context.Context) { s.sendWatermark(ctx, p, t, watermark) })
+			due = append(due, p)
 		}
 		w.recent = false
+	}
+	slices.SortFunc(due, func(a, b ring.PartitionID) int {
+		return cmp.Or(cmp.Compare(s.sent[a].asked, s.sent[b].asked), cmp.Compare(a, b))
+	})
+	for _, p := range due[:min(len(due), maxLoneWatermarks)] {
+		s.sent[p].asked = tick
+		s.spawnLocked(func(ctx context.Context) { s.sendWatermark(ctx, p, t, watermark) })
 	}
 }
 
