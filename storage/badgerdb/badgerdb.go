@@ -121,7 +121,7 @@ func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
 func (e *Engine) checkCommit(want uint64) error {
 	v := e.view()
 	defer v.Close()
-	b, err := v.get([]byte(commitKey))
+	b, err := v.get(nil, []byte(commitKey))
 	if errors.Is(err, engine.ErrNotFound) && want == 0 {
 		return nil
 	}

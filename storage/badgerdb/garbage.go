@@ -123,7 +123,7 @@ func (s *step) superseded(key []byte, commit, oldestView uint64) bool {
 	if commit >= oldestView || string(key) == commitKey {
 		return false
 	}
-	newer, err := s.levels.getBetween(nil, key, commit, oldestView)
+	newer, err := s.levels.getBetween(nil, nil, key, commit, oldestView)
 	return err == nil && newer.Version > commit
 }
 

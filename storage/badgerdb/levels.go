@@ -84,19 +84,15 @@ func (l *levels) lastCommit() (last uint64) {
 	return last
 }
 
-// get returns the newest version of key up to a commit, with a copy of its value. Its Version is 0 if there is none.
-func (l *levels) get(key []byte, commit uint64) (y.ValueStruct, error) {
-	return l.getOutside(nil, key, commit)
-}
-
-// getOutside is get without some tables. It does not rely on newer versions being on lower levels: Badger's compactions within level 0
-// can mix old and new ones.
+// getOutside returns the newest version of key up to a commit, with a copy of its value, without some tables. Its Version is 0 if there
+// is none. It does not rely on newer versions being on lower levels: Badger's compactions within level 0 can mix old and new ones.
 func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (y.ValueStruct, error) {
-	return l.getBetween(without, key, 0, commit)
+	return l.getBetween(nil, without, key, 0, commit)
 }
 
-// getBetween is getOutside for the versions after a commit. If there is none, the result has that commit as its Version.
-func (l *levels) getBetween(without []*tableFile, key []byte, after, commit uint64) (newest y.ValueStruct, err error) {
+// getBetween is getOutside for the versions after a commit. If there is none, the result has that commit as its Version. The copy
+// is in room if it fits.
+func (l *levels) getBetween(room []byte, without []*tableFile, key []byte, after, commit uint64) (newest y.ValueStruct, err error) {
 	newest.Version = after
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
 	var (
@@ -116,7 +112,7 @@ func (l *levels) getBetween(without []*tableFile, key []byte, after, commit uint
 		case failed != nil:
 			err, unread = failed, max(unread, t.maxVersion)
 		case found && y.ParseTs(c.key) > newest.Version:
-			newest = y.ValueStruct{Meta: c.value.Meta, Value: bytes.Clone(c.value.Value), Version: y.ParseTs(c.key)}
+			newest = y.ValueStruct{Meta: c.value.Meta, Value: append(room[:0], c.value.Value...), Version: y.ParseTs(c.key)}
 		}
 	}
 	for i := range l.tables[0] {

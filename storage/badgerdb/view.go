@@ -20,20 +20,23 @@ type view struct {
 }
 
 // Get implements engine.Reader.
-func (v *view) Get(key []byte) ([]byte, error) {
+func (v *view) Get(key []byte) ([]byte, error) { return v.GetInto(nil, key) }
+
+// GetInto implements engine.IntoReader.
+func (v *view) GetInto(room, key []byte) ([]byte, error) {
 	if len(key) < engine.MinKeyBytes {
 		return nil, engine.ErrBadKey
 	}
-	return v.get(key)
+	return v.get(room, key)
 }
 
-func (v *view) get(key []byte) ([]byte, error) {
+func (v *view) get(room, key []byte) ([]byte, error) {
 	l, err := v.acquire()
 	if err != nil {
 		return nil, err
 	}
 	defer l.release()
-	found, err := l.get(key, v.commit)
+	found, err := l.getBetween(room, nil, key, 0, v.commit)
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,25 @@ type HeadReader interface {
 	GetHead(key []byte) (head []byte, omitted int, err error)
 }
 
+// IntoReader is a Reader that may save an allocation and a copy if the caller has memory for the value.
+type IntoReader interface {
+	Reader
+	// GetInto is Get, but the value may be at the start of room, if the capacity of that exceeds its length by IntoSlack. It may overwrite
+	// all of that capacity, also if it fails.
+	GetInto(room, key []byte) ([]byte, error)
+}
+
+// IntoSlack is what IntoReader.GetInto needs beyond the value.
+const IntoSlack = 8
+
+// GetInto calls that method of r if it has one, and otherwise Get.
+func GetInto(r Reader, room, key []byte) ([]byte, error) {
+	if into, ok := r.(IntoReader); ok {
+		return into.GetInto(room, key)
+	}
+	return r.Get(key)
+}
+
 // View is a snapshot of an Engine for reading. Goroutines may share it. Close it after the last read.
 type View interface {
 	Reader

@@ -35,16 +35,16 @@ func ReadChunks(from engine.Reader, key func(chunk uint32) []byte, length uint64
 	if length > engine.MaxApplyBytes {
 		return nil, engine.Corruptf("%d bytes in chunks", length)
 	}
-	v := make([]byte, 0, length)
+	v := make([]byte, 0, length+engine.IntoSlack)
 	for chunk := uint32(0); uint64(len(v)) < length; chunk++ {
-		part, err := from.Get(key(chunk))
+		part, err := engine.GetInto(from, v[len(v):], key(chunk))
 		if err != nil {
 			return nil, Missing(err, partitionOf(key(chunk)), key(chunk)[PrefixBytes:])
 		}
 		if len(part) == 0 {
 			break
 		}
-		v = append(v, part...)
+		v = append(v, part...) // copies nothing if the part is there already
 	}
 	if uint64(len(v)) != length {
 		k := key(0)

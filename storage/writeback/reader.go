@@ -39,11 +39,13 @@ type readState struct {
 	uncached  bool  // use neither cache nor gaps
 }
 
-func (s *readState) get(t tag, key []byte) ([]byte, error) {
+func (s *readState) get(t tag, key []byte) ([]byte, error) { return s.getInto(nil, t, key) }
+
+func (s *readState) getInto(room []byte, t tag, key []byte) ([]byte, error) {
 	v, ok := s.getFromMemory(t, key)
 	if !ok || v.omitted > 0 {
 		var err error
-		if v, err = s.getFromInner(t, key, false); err != nil {
+		if v, err = s.getFromInner(room, t, key, false); err != nil {
 			return nil, err
 		}
 	}
@@ -58,7 +60,7 @@ func (s *readState) getHead(t tag, key []byte) ([]byte, int, error) {
 	v, ok := s.getFromMemory(t, key)
 	if !ok {
 		var err error
-		if v, err = s.getFromInner(t, key, true); err != nil {
+		if v, err = s.getFromInner(nil, t, key, true); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -85,8 +87,8 @@ func (s *readState) getFromMemory(t tag, key []byte) (version, bool) {
 }
 
 // getFromInner reads from the inner engine and adds the result to the cache: the whole value or its head.
-func (s *readState) getFromInner(t tag, key []byte, head bool) (version, error) {
-	value, err := s.innerView.Get(key)
+func (s *readState) getFromInner(room []byte, t tag, key []byte, head bool) (version, error) {
+	value, err := engine.GetInto(s.innerView.View, room, key)
 	v := version{value: value, deleted: errors.Is(err, engine.ErrNotFound)}
 	if err != nil && !v.deleted {
 		return v, err
@@ -113,14 +115,17 @@ type view struct {
 }
 
 // Get implements engine.Reader.
-func (v *view) Get(key []byte) ([]byte, error) {
+func (v *view) Get(key []byte) ([]byte, error) { return v.GetInto(nil, key) }
+
+// GetInto implements engine.IntoReader.
+func (v *view) GetInto(room, key []byte) ([]byte, error) {
 	if v.closed.Load() {
 		return nil, engine.ErrClosed
 	}
 	if len(key) < engine.MinKeyBytes {
 		return nil, engine.ErrBadKey
 	}
-	return v.get(v.engine.tag(key), key)
+	return v.getInto(room, v.engine.tag(key), key)
 }
 
 // Scan implements engine.Reader.
