@@ -40,6 +40,13 @@ func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ..
 	return v, clock, true
 }
 
+// LeaderLate reports whether FollowerView may fail for p only because its leader has lately been slow to confirm reads.
+func (e *Executor) LeaderLate(p ring.PartitionID) bool {
+	e.reads.mu.Lock()
+	defer e.reads.mu.Unlock()
+	return e.reads.index.Late(p)
+}
+
 // beginAsFollower starts a read if the leader's build can confirm it. The caller must hold mu.
 func (r *reads) beginAsFollower(p ring.PartitionID, q *request) bool {
 	s, leader := r.replicas[p], r.index.Leader(p)

@@ -58,6 +58,17 @@ func (t *Tracker) ReadAsFollower(p ring.PartitionID, tag Tag) bool {
 	return true
 }
 
+// Late reports whether reads at this node's follower may fail only because the leader answers slowly: it can be asked, but has lately
+// missed a timeout.
+func (t *Tracker) Late(p ring.PartitionID) bool {
+	g := t.followed[p]
+	if g == nil {
+		return false
+	}
+	to := t.peers[g.Leader.Node()]
+	return to != nil && to.lateFor > 0 && !to.unreachable && isMajority(&g.ReplicaState, g.Leader)
+}
+
 // Confirm answers a follower's claim: that its replica knows no later term than the one in which this node may lead the group.
 // If so, both replicas are a majority, and no other leader existed when the follower sent the claim.
 func (t *Tracker) Confirm(c *Claim) LeaderState {

@@ -144,6 +144,21 @@ func TestFollowerForwardsWhileTheLeaderIsSilent(t *testing.T) {
 	}
 }
 
+func TestLeaderIsLateForAWhileAfterATimeout(t *testing.T) {
+	s := newFixture(t)
+	s.update(following(1, 1, 1, 2, 3))
+	s.readHere(1, "asked")
+	asked := s.wantAsked("a read", 1)[0]
+	before := s.reads.Late(1)
+	s.tick(2)
+	s.respondAsLeader(asked)
+	after := s.reads.Late(1)
+	s.tick(50)
+	if before || !after || s.reads.Late(1) {
+		t.Errorf("late before the timeout: %t, after it: %t, much later: %t", before, after, s.reads.Late(1))
+	}
+}
+
 // respondAsLeader confirms all reads of a request.
 func (s *fixture) respondAsLeader(a readindex.OutgoingRequest) {
 	resp := s.check(a)

@@ -18,6 +18,7 @@ type peer struct {
 	askLast      bool        // see AskLast
 	slow         bool        // the last request was not answered in time: other nodes are preferred
 	slowTicks    int         // since it became slow
+	lateFor      int         // ticks for which it still counts as late, see Late
 	unreachable  bool        // the last request could not be sent: not asked again before the next tick
 	lastResponse uint64      // number of its latest response
 	version      TermVersion // in its latest response
@@ -32,6 +33,7 @@ const (
 	minTimeout = 2
 	slowAfter  = 16
 	maxTimeout = 256
+	lateTicks  = 50
 )
 
 // SendRequests adds the requests that unconfirmed reads need to the effects. Each node has at most one request in flight, so
@@ -196,9 +198,9 @@ func (t *Tracker) RequestFailed(to ring.NodeID, number uint64) {
 func (t *Tracker) Tick() {
 	for _, p := range t.allPeers {
 		p.unreachable = false
-		p.elapsed++
+		p.elapsed, p.lateFor = p.elapsed+1, max(p.lateFor-1, 0)
 		if p.awaiting && p.elapsed >= min(p.timeout, slowAfter) {
-			p.slow = true
+			p.slow, p.lateFor = true, lateTicks
 			t.failReads(p)
 		}
 		if p.slow {

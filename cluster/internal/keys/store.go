@@ -103,6 +103,9 @@ func (s *Store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, sta
 		if item, ok, err := s.GetAsFollower(ctx, p, key); ok {
 			return item, err
 		}
+		if item, ok, err := s.getLargeAsFollower(ctx, p, key); ok {
+			return item, err
+		}
 	}
 	o := router.Options{Repeatable: true, Stale: stale}
 	item, err := router.Read(ctx, s.cfg.Router, &s.get, p, o, getRequest{key, stale}, func(it Item) error {
