@@ -155,6 +155,12 @@ func (n *Node) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][
 	return n.txns.ReadKeys(ctx, p, keys, locks)
 }
 
+// ReadParts is one attempt of ReadKeys in many partitions, which share confirmations and messages. Each has a moment of its own. The set
+// of a part that it could not read at once is nil. It fails only for lack of memory.
+func (n *Node) ReadParts(ctx context.Context, parts []PartKeys) ([]*command.ReadSet, error) {
+	return n.txns.ReadParts(ctx, parts)
+}
+
 // TxnState returns what partition p knows of a transaction, as of a moment between the call and the return. Errors: ErrUnavailable,
 // ErrOverloaded.
 func (n *Node) TxnState(ctx context.Context, p ring.PartitionID, t command.TxnID) (command.TxnStatus, error) {

@@ -21,6 +21,8 @@ type (
 	List = keys.List
 	// Page is the result of a List.
 	Page = keys.Page
+	// PartKeys are keys of one partition.
+	PartKeys = keys.PartKeys
 	// SnapshotStream keeps the moment of a listing from its first page to its last.
 	SnapshotStream = keys.SnapshotStream
 	// LockRequest asks for a client lock.

@@ -70,6 +70,9 @@ func (e *Executor) Start(w *worker.Worker, engine Engine) {
 	e.started.Store(true)
 }
 
+// Started reports whether Start was called.
+func (e *Executor) Started() bool { return e.started.Load() }
+
 // Run executes requests until ctx ends or the worker fails.
 func (e *Executor) Run(ctx context.Context) error { return e.loop.run(ctx) }
 

@@ -58,7 +58,9 @@ const (
 	NumberBatch     Number = 32 // unused partition, gets and writes → the results that are known, and a ticket for the others; since level 7
 	NumberBatchRest Number = 33 // unused partition, ticket → as NumberBatch
 
-	maxNumber = NumberBatchRest
+	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
+
+	maxNumber = NumberReadParts
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -68,7 +68,7 @@ func (s *Service) reserveResults(ctx context.Context, plan *txn.Plan, deadline t
 // measure reads the values of all gets, and drops them. It takes twice their memory, and twice the limit of the lists: a vote is
 // copied on its way.
 func (s *Service) measure(ctx context.Context, plan *txn.Plan) error {
-	return s.eachPart(ctx, plan, func(ctx context.Context, i int) error {
+	return s.eachPart(ctx, len(plan.Parts), func(ctx context.Context, i int) error {
 		part := &plan.Parts[i]
 		if err := budget.Of(ctx).Take(2 * int64(part.Prepare.ListBytes)); err != nil {
 			return err

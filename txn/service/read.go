@@ -67,7 +67,8 @@ func memoryError(err error) error {
 func (s *Service) readRounds(ctx context.Context, plan *txn.Plan) (*txn.Outcome, error) {
 	claim := budget.Of(ctx)
 	before := claim.Bytes()
-	first, err := s.readAll(ctx, plan, len(plan.Parts) > 1)
+	names := namesOf(plan)
+	first, err := s.readAll(ctx, names, len(plan.Parts) > 1)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +77,7 @@ func (s *Service) readRounds(ctx context.Context, plan *txn.Plan) (*txn.Outcome,
 			return s.readOutcome(plan, first, round)
 		}
 		claim.Reuse(before + valueBytes(first...))
-		second, err := s.readAll(ctx, plan, false)
+		second, err := s.readAll(ctx, names, false)
 		if err != nil {
 			return nil, err
 		}
@@ -90,12 +91,61 @@ func (s *Service) readRounds(ctx context.Context, plan *txn.Plan) (*txn.Outcome,
 	}
 }
 
-// eachPart calls read with the index of each part, parallelReads at a time. The first error ends the others, and is returned.
-func (s *Service) eachPart(ctx context.Context, plan *txn.Plan, read func(ctx context.Context, i int) error) error {
+// readNames are what a transaction reads, by part.
+type readNames struct {
+	keys  []cluster.PartKeys
+	locks [][][]byte // nil if no part has any
+}
+
+func namesOf(plan *txn.Plan) *readNames {
+	names := &readNames{keys: make([]cluster.PartKeys, len(plan.Parts))}
+	for i := range plan.Parts {
+		keys, locks := plan.Parts[i].Prepare.Keys()
+		names.keys[i] = cluster.PartKeys{Partition: plan.Parts[i].Partition, Keys: keys}
+		if len(locks) > 0 {
+			if names.locks == nil {
+				names.locks = make([][][]byte, len(plan.Parts))
+			}
+			names.locks[i] = locks
+		}
+	}
+	return names
+}
+
+// partsReader is Groups that can read many partitions for less than each alone, as cluster.Node.ReadParts does.
+type partsReader interface {
+	ReadParts(ctx context.Context, parts []cluster.PartKeys) ([]*command.ReadSet, error)
+}
+
+var _ partsReader = nodeGroups{}
+
+// readTogether reads into sets what needs no request of its own. It returns the indexes of the other parts.
+func (s *Service) readTogether(ctx context.Context, names *readNames, sets []command.ReadSet, twice bool) (rest []int, err error) {
+	var found []*command.ReadSet
+	if r, ok := s.cfg.Groups.(partsReader); ok && len(sets) > 1 && names.locks == nil {
+		if found, err = r.ReadParts(ctx, names.keys); err != nil {
+			return nil, err
+		}
+	}
+	for i := range sets {
+		if found != nil && found[i] != nil {
+			sets[i] = *found[i]
+		} else {
+			rest = append(rest, i)
+		}
+	}
+	if twice {
+		err = budget.Of(ctx).Take(valueBytes(sets...))
+	}
+	return rest, err
+}
+
+// eachPart calls read with each index below parts, parallelReads at a time. The first error ends the others, and is returned.
+func (s *Service) eachPart(ctx context.Context, parts int, read func(ctx context.Context, i int) error) error {
 	var next atomic.Int64
 	next.Store(parallelReads - 1)
-	return sched.Parallel(ctx, s.sched, min(len(plan.Parts), parallelReads), func(ctx context.Context, i int) error {
-		for ; i < len(plan.Parts); i = int(next.Add(1)) {
+	return sched.Parallel(ctx, s.sched, min(parts, parallelReads), func(ctx context.Context, i int) error {
+		for ; i < parts; i = int(next.Add(1)) {
 			if err := read(ctx, i); err != nil {
 				return err
 			}
@@ -104,19 +154,24 @@ func (s *Service) eachPart(ctx context.Context, plan *txn.Plan, read func(ctx co
 	})
 }
 
-// readAll reads the plan's keys in all groups. With twice it takes the memory for the next round too, so that a transaction without room
+// readAll reads the names in all groups. With twice it takes the memory for the next round too, so that a transaction without room
 // for both ends early.
-func (s *Service) readAll(ctx context.Context, plan *txn.Plan, twice bool) ([]command.ReadSet, error) {
-	sets := make([]command.ReadSet, len(plan.Parts))
-	err := s.eachPart(ctx, plan, func(ctx context.Context, i int) (err error) {
-		part := &plan.Parts[i]
-		keys, locks := part.Prepare.Keys()
-		sets[i], err = s.cfg.Groups.ReadKeys(ctx, part.Partition, keys, locks)
-		if err == nil && twice {
-			err = budget.Of(ctx).Take(valueBytes(sets[i]))
-		}
-		return err
-	})
+func (s *Service) readAll(ctx context.Context, names *readNames, twice bool) ([]command.ReadSet, error) {
+	sets := make([]command.ReadSet, len(names.keys))
+	rest, err := s.readTogether(ctx, names, sets, twice)
+	if err == nil && len(rest) > 0 {
+		err = s.eachPart(ctx, len(rest), func(ctx context.Context, n int) (err error) {
+			i, locks := rest[n], [][]byte(nil)
+			if names.locks != nil {
+				locks = names.locks[i]
+			}
+			sets[i], err = s.cfg.Groups.ReadKeys(ctx, names.keys[i].Partition, names.keys[i].Keys, locks)
+			if err == nil && twice {
+				err = budget.Of(ctx).Take(valueBytes(sets[i]))
+			}
+			return err
+		})
+	}
 	if err != nil {
 		switch {
 		case errors.Is(err, engine.ErrTooLarge):

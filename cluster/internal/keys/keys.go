@@ -58,6 +58,8 @@ type Executor interface {
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	ClientsWait() bool
+	Started() bool
+	ViewAll(ctx context.Context, reads []executor.KeysRead, begun func()) engine.View
 	LeaderLate(p ring.PartitionID) bool
 	Now() time.Duration
 }

@@ -25,6 +25,7 @@ type Txns struct {
 
 	transact     router.Method[[]byte, command.Result]
 	readKeys     router.Method[readKeysRequest, command.ReadSet]
+	readParts    router.Method[[]PartKeys, []*command.ReadSet]
 	txnState     router.Method[command.TxnID, command.TxnStatus]
 	storedAnswer router.Method[*command.IdempotencyKey, []byte]
 	keyRecord    router.Method[*command.IdempotencyKey, command.KeyRecord]
@@ -36,6 +37,7 @@ func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body 
 	t.transact = router.RegisterCommand(r, router.NumberTransact, t.transactLocal)
 	t.readKeys = router.Register(r, router.NumberReadKeys,
 		encodeReadKeys, decodeReadKeys, byValue(command.AppendReadSet), command.DecodeReadSet, t.readKeysLocal)
+	t.readParts = router.Register(r, router.NumberReadParts, encodeParts, decodeParts, encodeSets, decodeSets, t.readPartsLocal)
 	t.txnState = router.Register(r, router.NumberTxnState,
 		encodeFixed, decodeFixed[command.TxnID], byValue(command.AppendTxnStatus), command.DecodeTxnStatus, atLeader(cfg.Executor, storage.ReadTxn))
 	t.storedAnswer = router.Register(r, router.NumberStoredAnswer,
@@ -141,13 +143,7 @@ func (t *Txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][
 			return set, err
 		}
 	}
-	admit := func(set command.ReadSet) error {
-		size := 0
-		for i := range set.Items {
-			size += len(set.Items[i].Value)
-		}
-		return budget.Of(ctx).Take(int64(size))
-	}
+	admit := func(set command.ReadSet) error { return budget.Of(ctx).Take(int64(setBytes(&set))) }
 	set, err := router.Read(ctx, t.cfg.Router, &t.readKeys, p, router.Options{Repeatable: true}, readKeysRequest{keys, locks}, admit)
 	return set, router.ReadError(err)
 }
