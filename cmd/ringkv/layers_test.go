@@ -172,7 +172,7 @@ var layers = []layer{
 			"storage/change", "storage/lease", "storage", "storage/changelog", "cluster/transport", "cluster/replica", "cluster/meta",
 			"cluster/watch", "cluster/worker", "cluster/diskspace", "cluster/router", "cluster/executor",
 		},
-		tests: []string{"storage/snapshot", "storage/badgerdb", "storage/writeback"},
+		tests: []string{"storage/memdb", "storage/snapshot", "storage/badgerdb", "storage/writeback"},
 	},
 	{
 		pkg: "cluster/internal/backups",
