@@ -424,19 +424,21 @@ class Client:
 
     def get_many(self, keys: Iterable[Data], *, timeout: Optional[Seconds] = None) -> List[Optional[Item]]:
         """Returns what get would for each key, in their order, with few requests. Each key is read at a moment of its own."""
-        ops = [_Op("get", _bytes(key, "key"), None, {}) for key in keys]
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys is a single key: pass a list")
+        names = [_bytes(key, "key") for key in keys]
         deadline = time.monotonic() + self._limit(timeout)
         items: List[Optional[Item]] = []
-        for op, result in zip(ops, self._batches("get_many", ops, deadline)):
+        for key, result in zip(names, self._batches("get_many", [_Op("get", name, None, {}) for name in names], deadline)):
             if isinstance(result, Error):
                 raise result
             if result.get("status") == 200:
                 ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
                 value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
-                items.append(Item(_text(op.key), value, result["version"], ttl / 1000 if ttl else None, content_type, coding))
+                items.append(Item(_text(key), value, result["version"], ttl / 1000 if ttl else None, content_type, coding))
             else:
                 absent = result.get("code") == "not_found"
-                items.append(None if absent else self.get(op.key, timeout=_time_left("get_many", deadline)))
+                items.append(None if absent else self.get(key, timeout=_time_left("get_many", deadline)))
         return items
 
     def put_many(
@@ -453,17 +455,17 @@ class Client:
             txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
         deadline = time.monotonic() + self._limit(timeout)
         results: List[Union[Written, Error]] = []
-        for op, result in zip(txn._then, self._batches("put_many", txn._then, deadline)):
+        for (key, value), result in zip(values.items(), self._batches("put_many", txn._then, deadline)):
             if isinstance(result, Error):
                 results.append(result)
             elif "code" not in result and "version" in result:
                 results.append(Written(result["version"], False))
             elif result and result.get("outcome") != "aborted":
-                results.append(OutcomeUnknownError(f"{_quoted('put', op.key)}: it may have happened, or may still happen"))
+                results.append(OutcomeUnknownError(f"{_quoted('put', key)}: it may have happened, or may still happen"))
             else:
                 try:
                     left = _time_left("put_many", deadline)
-                    results.append(self.put(op.key, op.value or b"", ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left))
+                    results.append(self.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left))
                 except Error as e:
                     results.append(e)
         errors = [r for r in results if isinstance(r, Error)]
@@ -486,7 +488,8 @@ class Client:
             try:
                 answer = self._send(request, _time_left(name, deadline))
             except (InvalidRequestError, AccessDeniedError):  # such as the 404 of a node without batches, or one bad key
-                yield from [{}] * count
+                unsent: Mapping[str, Any] = {}
+                yield from [unsent] * count
             except Error as e:
                 yield from [e] * count
             else:
