@@ -87,7 +87,8 @@ func (l *snapshotLeader) scan(v engine.View, partitions []ring.PartitionID, q ra
 	}
 	if useIndex && len(partitions) > 1 {
 		selected := func(p ring.PartitionID) bool { return slices.Contains(partitions, p) }
-		items, next, err := storage.ScanIndex(v, storage.IndexScanOptions{ScanOptions: o, Partitions: selected, MaxEntries: 4 + l.n.w.rng.IntN(40)})
+		entries := 4 + l.n.w.rng.IntN(40)
+		items, next, err := storage.ScanIndex(v, storage.IndexScanOptions{ScanOptions: o, Partitions: selected, MaxEntries: entries})
 		if !errors.Is(err, storage.ErrNoIndex) {
 			l.n.w.stats.IndexScans++
 			for i := range items {

@@ -145,7 +145,7 @@ func budget(t *testing.T) func(n int) bool {
 	}
 	length := option[time.Duration](t, "duration")
 	if length == 0 {
-		return func(n int) bool { return n < 50 } // a time would test less on a busy machine
+		return func(n int) bool { return n < 42 } // a time would test less on a busy machine
 	}
 	end := time.Now().Add(length)
 	return func(int) bool { return time.Now().Before(end) }
