@@ -125,11 +125,16 @@ func (d *dataset) put(key string) sortedmap.Op {
 	d.l.values++
 	op := sortedmap.Put(key, strconv.Itoa(d.l.values))
 	if w.chance(d.ttls) {
-		op.TTL = w.randomDuration(minTTL, maxRangeTTL).Truncate(time.Millisecond)
-		op.Value += expiringSuffix
-		d.expiring[key] = true
+		return d.withTTL(op, maxRangeTTL)
 	}
 	return op
+}
+
+func (d *dataset) withTTL(put sortedmap.Op, most time.Duration) sortedmap.Op {
+	put.TTL = d.l.w.randomDuration(minTTL, most).Truncate(time.Millisecond)
+	put.Value += expiringSuffix
+	d.expiring[put.Span.Start] = true
+	return put
 }
 
 func (d *dataset) someCondition() sortedmap.Condition {

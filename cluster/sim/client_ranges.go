@@ -28,6 +28,7 @@ func rangeActions() []rangeAction {
 	return []rangeAction{
 		(*rangeClient).randomTxn, (*rangeClient).fillOther, (*rangeClient).pop, (*rangeClient).cross, (*rangeClient).readKeys,
 		(*rangeClient).putBoth, (*rangeClient).deleteThenGet, (*rangeClient).getSomeKey, (*rangeClient).writeKey, (*rangeClient).snapshot,
+		(*rangeClient).countExpiring,
 	}
 }
 
@@ -127,6 +128,27 @@ func (c *rangeClient) deleteThenGet(d *dataset, then func()) {
 			c.getKey(d, one+strconv.Itoa(i), done)
 		}
 	})
+}
+
+// countExpiring puts a key, and counts it in one transaction after the other. If it has a TTL, that ends while one of them is prepared.
+func (c *rangeClient) countExpiring(d *dataset, then func()) {
+	one, other := d.someTags()
+	key := d.someKeyOf(one)
+	put, left := d.put(key), 4
+	if c.w.cfg.TTLs {
+		put = d.withTTL(sortedmap.Put(key, put.Value), 100*time.Millisecond)
+	}
+	var count func()
+	count = func() {
+		if left--; left < 0 {
+			then()
+			return
+		}
+		in := sortedmap.Do(d.put(d.someKeyOf(other)))
+		in.If = []sortedmap.Condition{sortedmap.Count(sortedmap.Prefix(key), 1, 1)}
+		c.transact(d, in, count)
+	}
+	c.transact(d, sortedmap.Do(put), count)
 }
 
 // readKeys reads all keys by their names, which takes no locks.
