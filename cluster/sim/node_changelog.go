@@ -50,7 +50,8 @@ func (l *changeLog) Publish() {
 		if through := l.Through(b.Partition); b.From != through {
 			l.w.violate("partition %d: the change log ends at %d, and gets the changes after %d", b.Partition, through, b.From)
 		}
-		kept := append(l.batches[b.Partition], b)
+		kept := l.batches[b.Partition]
+		kept = append(kept, b)
 		l.batches[b.Partition] = kept[max(0, len(kept)-keptBatches):]
 	}
 }
