@@ -41,4 +41,5 @@ go -C scripts/tools/compare test .
 go -C scripts/tools test ./testreport
 
 # Programs that use the Go packages of released builds still compile.
+go -C scripts/tools/apidiff test .
 go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released"

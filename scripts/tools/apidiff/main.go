@@ -88,6 +88,7 @@ func incompatible(old, today *types.Package) (changes []string) {
 	if today == nil {
 		return []string{"is gone"}
 	}
+	defer followAliases(old, today)()
 	for _, change := range apidiff.Changes(old, today).Changes {
 		if !change.Compatible {
 			changes = append(changes, change.Message)
