@@ -22,7 +22,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -55,8 +54,7 @@ func (n *Node) buildParts() (err error) {
 	n.locks = keys.NewLocks(data, n.incarnation.Wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
 	n.hub = watch.New(watch.Config{
-		Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger,
-		NarrowTags: func() bool { return n.Level() >= feature.NarrowWatches },
+		Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger, Features: n,
 	})
 	n.backupViews = backups.NewViews(n.backupConfig())
 	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews.Ask)

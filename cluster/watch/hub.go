@@ -17,15 +17,16 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 )
 
 // Config configures a Hub. Zero fields get their defaults.
 type Config struct {
 	Cluster Cluster // required
-	// NarrowTags reports whether all nodes accept a cursor of one partition for a prefix with a complete tag. Until then the watcher of
-	// such a prefix reads all partitions, so that it can resume at any node. Default: they do.
-	NarrowTags func() bool
+	// Features is for nodes of this module: it reports the cluster's feature level. Below feature.NarrowWatches the watcher of a prefix
+	// with a complete tag reads all partitions, because other nodes may refuse a cursor of one. Default: the newest level.
+	Features interface{ Level() feature.Level }
 
 	MaxWatchers int           // default 10,000
 	MaxCatchUps int           // watchers that read change logs from their cursor at the same time; default 64
@@ -58,9 +59,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Poll, 2*time.Second)
 	setDefault(&c.Retry, 100*time.Millisecond)
 	setDefault(&c.IdleTimeout, 5*time.Second)
-	if c.NarrowTags == nil {
-		c.NarrowTags = func() bool { return true }
-	}
 	if c.Memory == nil {
 		c.Memory = budget.NewPool(c.TotalQueueBytes)
 	}

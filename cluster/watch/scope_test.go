@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -123,7 +124,7 @@ func TestWatchOfOnePartition(t *testing.T) {
 func TestCursorsOfTagDuringUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(4, 1)
-		below, above := f.hub(t, 1, watch.Config{NarrowTags: func() bool { return false }}), f.hub(t, 1, watch.Config{})
+		below, above := f.hub(t, 1, watch.Config{Features: atLevel(feature.NarrowWatches - 1)}), f.hub(t, 1, watch.Config{})
 		defer below.Close()
 		defer above.Close()
 		f.commit(0, "other")
@@ -142,3 +143,7 @@ func TestCursorsOfTagDuringUpgrade(t *testing.T) {
 		wantEvents(t, drain(t, w), "1.1.2")
 	})
 }
+
+type atLevel feature.Level
+
+func (l atLevel) Level() feature.Level { return feature.Level(l) }

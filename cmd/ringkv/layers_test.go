@@ -88,7 +88,7 @@ var layers = []layer{
 	},
 	{pkg: "cluster/bootstrap", deps: []string{"internal/feature", "cluster/meta"}},
 	{pkg: "cluster/readindex", deps: []string{"ring", "cluster/replica"}},
-	{pkg: "cluster/watch", deps: []string{"internal/metric", "internal/budget", "internal/codec", "ring", "storage/change", "storage/command"}},
+	{pkg: "cluster/watch", deps: []string{"internal/feature", "internal/metric", "internal/budget", "internal/codec", "ring", "storage/change", "storage/command"}},
 	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
 	{pkg: "cluster/hotkeys"},
 	{pkg: "cluster/internal/leaders", deps: []string{"ring"}},
