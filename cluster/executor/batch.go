@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/readindex"
@@ -18,6 +19,8 @@ type GroupRead struct {
 	Follower  bool  // another node leads the group
 	Tags      []int // one for each key, for the caller
 	Err       error // set before done is called
+	// Abandoned is set by the caller when it no longer waits. Then the confirmation may be dropped, without a call of done.
+	Abandoned *atomic.Bool
 
 	e       *Executor
 	done    func(*GroupRead)

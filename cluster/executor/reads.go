@@ -327,7 +327,7 @@ func (r *reads) run(ctx context.Context) {
 
 func isAbandoned(t readindex.Tag) bool {
 	q, _ := t.(*request)
-	return q.stage.Load() == abandoned
+	return q.stage.Load() == abandoned || q.group != nil && q.group.Abandoned.Load()
 }
 
 // close ends all reads with ErrClosed, and refuses new ones.

@@ -2,6 +2,8 @@ package executor
 
 import (
 	"errors"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,7 +54,11 @@ func TestAbandonedReadsAreForgotten(t *testing.T) {
 	}
 	stand(readindex.ReplicaState{Group: serving, Serving: true})
 	stand(readindex.ReplicaState{Group: silent})
-	for range maxWaitingOps {
+	var gone atomic.Bool
+	groups := slices.Repeat([]GroupRead{{Partition: silent, Tags: []int{0}, Abandoned: &gone}}, maxWaitingOps/2)
+	e.ConfirmReads(groups, func(g *GroupRead) { t.Errorf("a group has ended: %v", g.Err) })
+	gone.Store(true)
+	for range maxWaitingOps / 2 {
 		q := e.newRequest(silent, worker.Read)
 		q.confirmOnly = true
 		if err := e.reads.begin(q); err != nil {
@@ -64,7 +70,7 @@ func TestAbandonedReadsAreForgotten(t *testing.T) {
 		t.Fatalf("a read too many: %v", err)
 	}
 	e.reads.change(func() { e.reads.index.Cancel(isAbandoned) })
-	if _, err := e.ConfirmRead(t.Context(), serving); err != nil {
-		t.Errorf("after they were forgotten: %v", err)
+	if _, err := e.ConfirmRead(t.Context(), serving); err != nil || e.reads.index.Pending() > 0 {
+		t.Errorf("after they were forgotten: %v, and %d are pending", err, e.reads.index.Pending())
 	}
 }

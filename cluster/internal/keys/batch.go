@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -81,14 +82,15 @@ func NewBatches(store *Store) *Batches {
 	return bs
 }
 
-// batch is a running Batch. One goroutine at a time owns it. Others use only inbox.
+// batch is a running Batch. One goroutine at a time owns it. Others use only inbox and reserve.
 type batch struct {
 	Batch
 	store     *Store
 	forwarded bool // another node has routed the operations, and judges their errors
 	lockWait  time.Duration
-	inbox     inbox
-	open      int // operations that have not ended
+	inbox     *inbox       // callbacks keep only this, since they may outlast the batch and its claim on memory
+	open      int          // operations that have not ended
+	room      atomic.Int64 // what is left of TotalBytes
 
 	commands []executor.Command // to be handed to the worker
 	gets     []int              // to be confirmed
@@ -99,7 +101,8 @@ type batch struct {
 
 func (bs *Batches) newBatch(req Batch) *batch {
 	b := &batch{Batch: req, store: bs.store, open: len(req.Ops), ended: make([]int, 0, len(req.Ops))}
-	b.inbox.wake = make(chan struct{}, 1)
+	b.inbox = &inbox{wake: make(chan struct{}, 1)}
+	b.room.Store(req.TotalBytes)
 	return b
 }
 
@@ -201,6 +204,7 @@ func (b *batch) await(ctx context.Context) {
 
 // giveUp ends the operations that wait for the result of their attempt. It reports whether there were any.
 func (b *batch) giveUp(ctx context.Context) bool {
+	b.inbox.abandoned.Store(true)
 	before := b.open
 	for i := range b.Ops {
 		switch op := &b.Ops[i]; {
@@ -312,15 +316,16 @@ func (b *batch) startAlone(ctx context.Context) {
 		}
 		b.inbox.expect(fromSingle, 1)
 		go func() { // Run waits for it
-			s.run(b.store)
+			s.run(b)
 			b.inbox.post(event{source: fromSingle, op: i, single: s})
 		}()
 	}
 	b.leaving = nil
 }
 
-func (s *single) run(store *Store) {
-	ctx := &s.memory
+// run executes the operation. It drops a value beyond the limits at once: b may be waiting for that memory, or for its client.
+func (s *single) run(b *batch) {
+	ctx, store := &s.memory, b.store
 	if !s.Get {
 		var res command.Result
 		res, _, s.Err = store.Write(ctx, s.Write)
@@ -332,19 +337,30 @@ func (s *single) run(store *Store) {
 		s.Item, err = store.Get(ctx, s.Key, false)
 		return err
 	})
+	if !b.reserve(int64(len(s.Item.Value))) {
+		s.Item, s.Err = Item{}, ErrBatchFull
+		ctx.Claim.Release()
+	}
+}
+
+// reserve counts a value for the limits. It returns false, and counts nothing, if the value exceeds them.
+func (b *batch) reserve(size int64) bool {
+	for {
+		room := b.room.Load()
+		if size > min(b.ValueBytes, room) {
+			return false
+		}
+		if b.room.CompareAndSwap(room, room-size) {
+			return true
+		}
+	}
 }
 
 // endAlone takes the result of an operation that has left. The memory of its value passes to the batch.
 func (b *batch) endAlone(ctx context.Context, i int, s *single) {
 	defer s.memory.Claim.Release()
-	size, claim := int64(len(s.Item.Value)), budget.Of(ctx)
-	claim.Set(claim.Bytes() - aloneBytes)
-	if size > min(b.ValueBytes, b.TotalBytes) {
-		b.end(i, ErrBatchFull)
-		return
-	}
-	b.TotalBytes -= size
-	claim.Set(claim.Bytes() + size)
+	claim := budget.Of(ctx)
+	claim.Set(claim.Bytes() - aloneBytes + int64(len(s.Item.Value)))
 	b.Ops[i].Item, b.Ops[i].Status = s.Item, s.Status
 	b.end(i, s.Err)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
@@ -54,6 +55,32 @@ func TestForwardedWriteIsRepeatedOnlyWithoutEffect(t *testing.T) {
 		if b.open != 0 || !errors.Is(b.Ops[0].Err, c.want) || !errors.Is(b.Ops[1].Err, ErrDeferred) {
 			t.Errorf("%s: put %v, want %v; get %v", name, b.Ops[0].Err, c.want, b.Ops[1].Err)
 		}
+	}
+}
+
+// silent confirms no read. It passes them to its function.
+type silent struct {
+	Executor
+	asked func([]executor.GroupRead)
+}
+
+func (s silent) ConfirmReads(reads []executor.GroupRead, _ func(*executor.GroupRead)) { s.asked(reads) }
+
+// The confirmations of a batch that has given up must not fill the node's queue of reads.
+func TestBatchAbandonsItsConfirmations(t *testing.T) {
+	bs, b, m := sentBatch()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var read *executor.GroupRead
+	bs.store.cfg.Executor = silent{asked: func(reads []executor.GroupRead) {
+		if read = &reads[0]; read.Abandoned.Load() {
+			t.Error("abandoned from the start")
+		}
+		cancel()
+	}}
+	m.ops = []int{1}
+	if _, err := bs.serve(ctx, 2, 0, b.encodeMessage(m)[2:]); err != nil || !read.Abandoned.Load() {
+		t.Errorf("not abandoned; %v", err)
 	}
 }
 

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -38,7 +39,8 @@ type event struct {
 // inbox has the events of a batch. It wakes the batch when a source has delivered all that is expected of it, or linger after the
 // first event. It is safe for concurrent use.
 type inbox struct {
-	wake chan struct{} // cap 1
+	wake      chan struct{} // cap 1
+	abandoned atomic.Bool   // the batch waits for no confirmation any more
 
 	mu       sync.Mutex // guards what follows
 	events   []event
@@ -68,6 +70,14 @@ func (in *inbox) post(e event) {
 		in.timer = time.AfterFunc(linger, in.signal)
 	}
 }
+
+// applied posts the result of a write.
+func (in *inbox) applied(op int, res command.Result, err error) {
+	in.post(event{source: fromWorker, op: op, result: res, err: err})
+}
+
+// confirmed posts the end of a confirmation.
+func (in *inbox) confirmed(g *executor.GroupRead) { in.post(event{source: fromReadIndex, group: g}) }
 
 func (in *inbox) signal() {
 	select {

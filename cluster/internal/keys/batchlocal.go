@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -35,9 +34,7 @@ func (b *batch) applyCommands() {
 		return
 	}
 	b.inbox.expect(fromWorker, len(b.commands))
-	b.store.cfg.Executor.ApplyAll(b.commands, b.lockWait, func(i int, res command.Result, err error) {
-		b.inbox.post(event{source: fromWorker, op: i, result: res, err: err})
-	})
+	b.store.cfg.Executor.ApplyAll(b.commands, b.lockWait, b.inbox.applied)
 	b.commands = nil
 }
 
@@ -54,12 +51,14 @@ func (b *batch) confirmGets() {
 		for n < len(rest) && partition(rest[n]) == p {
 			n++
 		}
-		groups = append(groups, executor.GroupRead{Partition: p, Follower: !b.forwarded && b.store.cfg.Router.Follows(p), Tags: rest[:n]})
+		groups = append(groups, executor.GroupRead{
+			Partition: p, Follower: !b.forwarded && b.store.cfg.Router.Follows(p), Tags: rest[:n], Abandoned: &b.inbox.abandoned,
+		})
 		rest = rest[n:]
 	}
 	b.gets = nil
 	b.inbox.expect(fromReadIndex, len(groups))
-	b.store.cfg.Executor.ConfirmReads(groups, func(g *executor.GroupRead) { b.inbox.post(event{source: fromReadIndex, group: g}) })
+	b.store.cfg.Executor.ConfirmReads(groups, b.inbox.confirmed)
 }
 
 // read reads the keys of groups whose confirmation has ended, in the order that executor.GroupRead demands.
@@ -118,13 +117,13 @@ func (b *batch) readFailed(i int, g *executor.GroupRead, err error) {
 
 // admit takes the memory for a value, and counts it for the limits. Errors: engine.ErrTooLarge, and those of Claim.Take.
 func (b *batch) admit(claim *budget.Claim, size int64) error {
-	if size > min(b.ValueBytes, b.TotalBytes) {
+	if !b.reserve(size) {
 		return engine.ErrTooLarge
 	}
 	if err := claim.Take(size); err != nil {
 		claim.Reuse(claim.Bytes() - size) // the other operations go on
+		b.room.Add(size)
 		return err
 	}
-	b.TotalBytes -= size
 	return nil
 }

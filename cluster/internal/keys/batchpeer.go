@@ -41,9 +41,10 @@ func (b *batch) send(ctx context.Context, m *message) {
 
 func (b *batch) call(ctx context.Context, m *message, method router.Number, body []byte) {
 	until, _ := ctx.Deadline()
-	b.inbox.expect(fromPeer, 1)
+	in := b.inbox
+	in.expect(fromPeer, 1)
 	b.store.cfg.Router.SendAsync(m.to, method, until, body, func(answer []byte, err error) {
-		b.inbox.post(event{source: fromPeer, message: m, answer: answer, err: err})
+		in.post(event{source: fromPeer, message: m, answer: answer, err: err})
 	})
 }
 
@@ -175,7 +176,11 @@ func (bs *Batches) park(ticket uint64, b *batch) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	bs.parked[ticket] = b
-	time.AfterFunc(ticketLife, func() { bs.unpark(ticket) })
+	time.AfterFunc(ticketLife, func() {
+		if left := bs.unpark(ticket); left != nil {
+			left.inbox.abandoned.Store(true)
+		}
+	})
 }
 
 // unpark removes the batch of a ticket, and returns it; nil if there is none.
@@ -195,7 +200,7 @@ func (b *batch) encodeMessage(m *message) []byte {
 		size += len(b.Ops[i].Key) + len(b.Ops[i].Value) + len(b.Ops[i].ContentType) + 48
 	}
 	dst := codec.AppendUvarints(router.AppendPartition(make([]byte, 0, size), 0),
-		uint64(b.lockWait/time.Millisecond), uint64(b.ValueBytes), uint64(b.TotalBytes), uint64(len(m.ops)))
+		uint64(b.lockWait/time.Millisecond), uint64(b.ValueBytes), uint64(b.room.Load()), uint64(len(m.ops)))
 	for _, i := range m.ops {
 		op := &b.Ops[i]
 		dst = append(binary.AppendUvarint(dst, uint64(op.Item.Partition)), codec.BoolByte(op.Get))
