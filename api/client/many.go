@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// manyBytes is the size of keys and values at which a batch of GetMany or PutMany ends.
+	// manyBytes limits the body of a batch of GetMany or PutMany. nginx refuses longer ones by default.
 	manyBytes = 1 << 20
 	// manySingles is how many of their operations are sent alone at a time.
 	manySingles = 32
@@ -121,7 +121,7 @@ func (m *many) byNode() map[*endpoint][]int {
 	nodes := make(map[*endpoint][]int)
 	for i, cl := range m.calls {
 		var ok bool
-		if m.ops[i], ok = cl.batchOp(); !ok || len(cl.req.body) >= manyBytes || m.c.check(cl) != nil {
+		if m.ops[i], ok = cl.batchOp(); !ok || len(cl.req.body) >= manyBytes/2 || m.c.check(cl) != nil {
 			m.alone = append(m.alone, i)
 			continue
 		}
@@ -146,8 +146,12 @@ func (m *many) sendNext(ctx context.Context, e *endpoint, indexes []int) int {
 		return len(indexes)
 	}
 	b := batchRequest{body: batchwire.AppendHeader(nil, false, 0), token: m.c.auth.token()}
-	for ; b.count < min(len(indexes), api.MaxBatchOps) && len(b.body) < manyBytes; b.count++ {
-		b.body = batchwire.AppendOp(b.body, &m.ops[indexes[b.count]])
+	for ; b.count < min(len(indexes), api.MaxBatchOps); b.count++ {
+		longer := batchwire.AppendOp(b.body, &m.ops[indexes[b.count]])
+		if len(longer) > manyBytes && b.count > 0 {
+			break
+		}
+		b.body = longer
 	}
 	timeout, _ := m.c.attemptTimeouts(ctx, first, true)
 	b.deadline = time.Now().Add(timeout)

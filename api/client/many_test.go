@@ -3,7 +3,9 @@ package client_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,6 +69,23 @@ func TestEachOfManyHasItsOwnError(t *testing.T) {
 		r.want(putMany(client.KeyValue{Key: "a"}, client.KeyValue{Key: "b"}, client.KeyValue{Key: "c"}), client.ErrUnknownOutcome, nil, nil)
 		r.saw("batch a b c", "PUT c")
 	})
+}
+
+// nginx refuses bodies of more than 1 MiB by default.
+func TestPutManyPassesTheUsualLimitOfProxies(t *testing.T) {
+	node := newCluster(t, 1).Nodes[0]
+	node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.ContentLength > 1<<20 {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+		}
+		return r.ContentLength > 1<<20
+	})
+	c := newClient(t, client.Config{Nodes: []string{node.Addr()}, Direct: true})
+	_, err := c.PutMany(t.Context(), slices.Repeat([]client.KeyValue{{Key: "k", Value: make([]byte, 100<<10)}}, 20))
+	if got := len(node.Requests()); err != nil || got != 2 {
+		t.Errorf("%d requests, want 2; %v", got, err)
+	}
 }
 
 func TestGetManyBeyondTheValuesOfABatch(t *testing.T) {

@@ -62,7 +62,7 @@ _LEARN = 60.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
-_BATCH_OPS, _BATCH_BYTES = 1024, 1 << 20  # a batch ends with so many operations, or bytes of JSON
+_BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
@@ -480,8 +480,8 @@ class Client:
         texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
         write, begin = any(op.kind != "get" for op in ops), 0
         while begin < len(texts):
-            end, size = begin, 0
-            while end < min(len(texts), begin + _BATCH_OPS) and size < _BATCH_BYTES:
+            end, size = begin + 1, len(texts[begin])
+            while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
                 end, size = end + 1, size + len(texts[end])
             body, count, begin = b'{"ops":[' + b",".join(texts[begin:end]) + b"]}", end - begin, end
             request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, not write)
@@ -886,8 +886,8 @@ class _Operations:
     ) -> Ops:
         """Requires that a range has at least min keys, at most max, or both; each is 0 to 1,000.
 
-        A range is the keys with a prefix, from start (inclusive) to end (exclusive). The prefix, or that of the client, must
-        contain a complete {tag}. A transaction may have 16 ranges.
+        A range is the keys with a prefix, from start (inclusive) to end (exclusive). Both are whole keys, which begin with the
+        prefix. The prefix, or that of the client, must contain a complete {tag}. A transaction may have 16 ranges.
         """
         count = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
         self._if.append({**_bounds(self._client._prefix, prefix, start, end), "count": count})
