@@ -106,7 +106,7 @@ func (d *decoder) batchOpKind() (TxnOpKind, error) {
 			return kind, nil
 		}
 	}
-	return "", d.ErrorAt("must be get, put or delete")
+	return "", d.ErrorAt("must be get, put or delete; the other operations need a transaction")
 }
 
 // checkBatchOp checks that a put has one value, and that no operation has a member that does not apply to it.

@@ -65,7 +65,7 @@ func (tx *Tx) List(ctx context.Context, r Range, limit int) ([]Item, error) {
 // checkRange rejects what a node would reject only at the commit.
 func (tx *Tx) checkRange(r Range, limit int) error {
 	if !ring.HasTag([]byte(tx.client.space.full(r.Prefix))) {
-		return &api.InvalidError{Where: "the prefix of a range", Detail: "must contain a complete {tag}, which keeps its keys in one partition"}
+		return &api.InvalidError{Where: "the prefix of a range", Detail: "must contain a complete {tag}, as {jobs}/ does, which keeps its keys in one partition"}
 	}
 	return checkRangeLimit(limit)
 }

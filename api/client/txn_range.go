@@ -11,8 +11,8 @@ import (
 // in it unnoticed. A range cannot follow an operation of the same branch that writes in it.
 type Range struct {
 	Prefix string // must contain a complete {tag}, unless the client's own prefix does; so one partition has all its keys
-	Start  string // first key, inclusive; "" for no bound
-	End    string // exclusive; "" for no bound
+	Start  string // a whole key, with Prefix; inclusive; "" for no bound
+	End    string // a whole key too; exclusive; "" for no bound
 }
 
 // NoMax is the upper bound of an IfCount that has none.

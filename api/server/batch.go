@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -192,7 +193,7 @@ func batchOpError(op *cluster.BatchOp) error {
 	case op.Err == nil, errors.Is(op.Err, cluster.ErrDeferred):
 		return op.Err
 	case errors.Is(op.Err, cluster.ErrBatchFull):
-		return &api.LimitError{What: "what the batch reads", Limit: api.MaxBatchBytes}
+		return fmt.Errorf("%w: ask for this key in another request", &api.LimitError{What: "what the batch reads", Limit: api.MaxBatchBytes})
 	case errors.Is(op.Err, budget.ErrExhausted):
 		return errNoMemory
 	}

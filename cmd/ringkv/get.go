@@ -5,8 +5,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,15 +66,18 @@ func (a *app) get(ctx context.Context, c *client.Client, key string, opts []clie
 	return err
 }
 
-// getMany prints the keys that it can read. Its error is that of the first other one, unless a later error is worse than an absent key.
+// getMany prints the keys that it can read. Its error is the first one that is worse than an absent key, or else names all absent keys.
 func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts []client.GetOption) error {
 	results, failure := c.GetMany(ctx, keys, opts...)
 	out := bufio.NewWriter(a.stdout)
-	for _, r := range results {
+	var absent []string
+	for i, r := range results {
 		var line []byte
 		switch {
+		case errors.Is(r.Err, client.ErrNotFound):
+			absent = append(absent, strconv.Quote(keys[i]))
+			continue
 		case r.Err != nil:
-			failure = cmp.Or(failure, r.Err)
 			continue
 		case a.asJSON:
 			line = detail(r.Item)
@@ -79,6 +85,9 @@ func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts
 			line = appendPlain(append(appendPlain(nil, r.Key), '\t'), string(r.Value))
 		}
 		_, _ = out.Write(append(line, '\n')) // Flush returns the error
+	}
+	if failure == nil && absent != nil {
+		failure = fmt.Errorf("get %s: %w", strings.Join(absent, ", "), client.ErrNotFound)
 	}
 	return cmp.Or(out.Flush(), failure)
 }

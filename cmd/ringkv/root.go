@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -62,7 +63,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(err)) })
 	root.AddGroup(
 		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
 		&cobra.Group{ID: "keys", Title: "Read and write keys:"},
@@ -133,6 +134,14 @@ func withSuggestions(cmd *cobra.Command, unknown string, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; did you mean %s?", err, strings.Join(meant, " or "))
+}
+
+// flagError explains the error for a value of a switch, as in --key=config. It returns other errors unchanged.
+func flagError(err error) error {
+	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && bad.GetFlag().Value.Type() == "bool" {
+		return fmt.Errorf("--%s takes no value, or true or false. If %q is an argument, put a space before it", bad.GetFlag().Name, bad.GetValue())
+	}
+	return err
 }
 
 // usageError returns err with the exit code for wrong usage and a reference to the help.

@@ -44,7 +44,8 @@ sees the effects of those before it:
 After --put, --ttl 30s or --keep-ttl sets the expiry of its key.
 
 A RANGE is PREFIX[,start=KEY][,end=KEY], where end is exclusive. The prefix must
-contain a complete {tag}. A range cannot follow a write in it:
+contain a complete {tag}, and both keys must begin with it. A range cannot
+follow a write in it:
 
   --if-count RANGE[,min=N][,max=N]     the range has so many keys, 0 to 1,000
   --list RANGE[,limit=N][,keys-only]   its first keys, by default 100

@@ -216,7 +216,7 @@ func (op *TxnOp) rangeProblem(earlier []TxnOp) (field, reason string) {
 	}
 	// A range is read from the stored keys, so it would not see the write.
 	if span := r.Span(op.Key); slices.ContainsFunc(earlier, func(e TxnOp) bool { return e.writesIn(span) }) {
-		return "prefix", "an earlier operation of the branch writes in this range"
+		return "prefix", "an earlier operation of the branch writes in this range; put the range before it"
 	}
 	return "", ""
 }
@@ -224,7 +224,7 @@ func (op *TxnOp) rangeProblem(earlier []TxnOp) (field, reason string) {
 func (r *Range) boundsProblem(prefix []byte) (field, reason string) {
 	switch {
 	case !ring.HasTag(prefix):
-		return "prefix", "the prefix must contain a complete {tag}, which keeps its keys in one partition"
+		return "prefix", "the prefix must contain a complete {tag}, as {jobs}/ does, which keeps its keys in one partition"
 	case len(prefix) > MaxKeyBytes:
 		return "prefix", "the prefix is longer than a key"
 	case len(r.Start) > MaxBoundBytes:
