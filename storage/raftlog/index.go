@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
 
@@ -53,8 +52,8 @@ func (g *group) checkpoint() checkpoint {
 
 // index locates the entries of all groups, and counts the live entries of each segment.
 type index struct {
-	groups  map[GroupID]*group
-	last    *group // the group used last: most operations come in runs of one group
+	groups  []*group // in order of creation
+	slots   []*group // the same by slotOf, or nil. raft looks up its group several times for each message.
 	usage   map[uint32]*segmentUsage
 	entries int
 	bytes   int64
@@ -67,19 +66,18 @@ type segmentUsage struct {
 }
 
 func newIndex() *index {
-	return &index{groups: make(map[GroupID]*group), usage: make(map[uint32]*segmentUsage)}
+	return &index{usage: make(map[uint32]*segmentUsage)}
 }
+
+// slotOf returns the position of a group in index.slots. The metadata group has the highest ID, which wraps to 0, so the slice stays short.
+func slotOf(id GroupID) int { return int(id + 1) }
 
 // find returns a group, or nil if there is none.
 func (x *index) find(id GroupID) *group {
-	if x.last != nil && x.last.id == id {
-		return x.last
+	if at := slotOf(id); at < len(x.slots) {
+		return x.slots[at]
 	}
-	g := x.groups[id]
-	if g != nil {
-		x.last = g
-	}
-	return g
+	return nil
 }
 
 // group returns a group, which it creates if needed.
@@ -87,14 +85,17 @@ func (x *index) group(id GroupID) *group {
 	g := x.find(id)
 	if g == nil {
 		g = &group{id: id}
-		x.groups[id], x.last = g, g
+		for len(x.slots) <= slotOf(id) {
+			x.slots = append(x.slots, nil)
+		}
+		x.groups, x.slots[slotOf(id)] = append(x.groups, g), g
 	}
 	return g
 }
 
 // sorted returns all known groups by ID.
 func (x *index) sorted() []*group {
-	list := slices.SortedFunc(maps.Values(x.groups), func(a, b *group) int { return cmp.Compare(a.id, b.id) })
+	list := slices.SortedFunc(slices.Values(x.groups), func(a, b *group) int { return cmp.Compare(a.id, b.id) })
 	return slices.DeleteFunc(list, func(g *group) bool { return !g.known() })
 }
 

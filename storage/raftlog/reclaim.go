@@ -179,6 +179,6 @@ func (l *Log) collectLive(s *segment, rec []byte, ops []op) error {
 
 // isLive reports whether the entry of o is in the log, and at this location.
 func (x *index) isLive(o *op, at location) bool {
-	g := x.groups[o.group]
+	g := x.find(o.group)
 	return g != nil && o.index > g.compactedIndex && o.index <= g.last() && *g.at(o.index) == at
 }
