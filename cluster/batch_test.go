@@ -122,7 +122,7 @@ func checkPausedKeyInBatch(t *testing.T, n *cluster.Node) {
 		b := batchOf("p", "v")
 		b.Prompt = true
 		if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, cluster.ErrDeferred) || ops[1].Err != nil {
-			return fmt.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err) //nolint:errorlint // either may be nil
+			return fmt.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err)
 		}
 		return nil
 	})

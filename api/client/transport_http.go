@@ -31,7 +31,7 @@ func (t *httpTransport) roundTrip(
 	if err != nil {
 		return nil, false, err
 	}
-	hresp, sent, err := t.doOwn(e, hreq, e.sinceResponse() >= aliveFor) //nolint:bodyclose // readResponse closes it
+	hresp, sent, err := t.doOwn(e, hreq, e.sinceResponse() >= aliveFor)
 	if err != nil {
 		return nil, sent, err
 	}

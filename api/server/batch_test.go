@@ -163,7 +163,7 @@ func TestBatchRightsAuditAndMetrics(t *testing.T) {
 	var log testlog.Log
 	s := newServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }},
 		server.ForNode(startNode(t, cluster.Config{Partitions: 4})), server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))
-	t.Cleanup(func() { _ = s.Shutdown(context.Background()) }) //nolint:usetesting // t.Context has ended by then
+	t.Cleanup(func() { _ = s.Shutdown(context.Background()) }) // t.Context has ended by then
 	operator := []string{"Authorization: Bearer right"}
 	var shop api.Token
 	w := do(t, s, call{method: "POST", target: api.PathTokens, header: operator, body: `{"name":"shop","read":["r"],"write":["w"]}`})
