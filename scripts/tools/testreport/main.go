@@ -1,7 +1,8 @@
 // Command testreport turns the events of "go test -json" into text. It reads them from standard input.
 //
 // By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
-// the result of several runs together: the slowest tests, the tests that no run executed with their reasons, and the counts.
+// the result of several runs together: the slowest tests, the failed ones with their last messages, those that no run executed with their
+// reasons, and the counts.
 package main
 
 import (

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -34,7 +35,8 @@ type running struct {
 // result is what became of a test in all runs.
 type result struct {
 	passed, failed bool
-	reason         string // of the last skip
+	reason         string   // of the last skip
+	messages       []string // of the last failure
 	took           time.Duration
 }
 
@@ -82,7 +84,7 @@ func (r *report) endTest(n name, e event, t *running) {
 			fmt.Fprintf(r.progress, "%7.1f s  %v\n", took.Seconds(), n)
 		}
 	case "fail":
-		res.failed = true
+		res.failed, res.messages = true, lastMessages(t.output)
 		fmt.Fprintf(r.progress, "%7.1f s  %v FAILED\n%s", took.Seconds(), n, strings.Join(t.output, ""))
 	case "skip":
 		res.reason = "no reason given"
@@ -91,6 +93,20 @@ func (r *report) endTest(n name, e event, t *running) {
 		}
 	}
 	r.results[n] = res
+}
+
+// messageStart matches the first line of a message of t.Error or t.Log, and that of a panic.
+var messageStart = regexp.MustCompile(`^( +\S+\.go:\d+: |panic: )`)
+
+// lastMessages returns the first lines of a test's last messages. So the end of a long output says why the test failed.
+func lastMessages(output []string) (messages []string) {
+	const count, runes = 10, 600
+	for _, line := range output {
+		if messageStart.MatchString(line) {
+			messages = append(messages, fmt.Sprintf("    %.*s\n", runes, strings.TrimSpace(line)))
+		}
+	}
+	return messages[max(0, len(messages)-count):]
 }
 
 // endPackage also fails the tests that have not ended, as after a timeout or a crash.
@@ -129,7 +145,7 @@ func (r *report) summarize(out io.Writer) {
 		switch res := r.results[n]; {
 		case res.failed:
 			failed++
-			fmt.Fprintf(out, "failed: %v\n", n)
+			fmt.Fprintf(out, "failed: %v\n%s", n, strings.Join(res.messages, ""))
 		case res.passed:
 			passed++
 		default:

@@ -18,6 +18,8 @@ const events = `{"Action":"run","Package":"a","Test":"TestSlow","Time":"2026-01-
 {"Action":"output","Package":"a","Output":"ok a 13s\n"}
 {"Action":"pass","Package":"a"}
 {"Action":"skip","Package":"a","Test":"TestSlow"}
+{"Action":"output","Package":"b","Test":"TestCrash","Output":"    b_test.go:7: got 1, want 2\n"}
+{"Action":"output","Package":"b","Test":"TestCrash","Output":"        a second line\n"}
 {"Action":"output","Package":"b","Test":"TestCrash","Output":"panic: boom\n"}
 {"Action":"output","Package":"b","Output":"FAIL b 1s\n"}
 {"Action":"fail","Package":"b"}
@@ -32,6 +34,8 @@ func TestReport(t *testing.T) {
 		false: `    3.0 s  a TestSlow
 ok a 13s
     0.0 s  b TestCrash FAILED
+    b_test.go:7: got 1, want 2
+        a second line
 panic: boom
 FAIL b 1s
 c.go:1: syntax error
@@ -44,6 +48,8 @@ FAIL b 1s
 FAIL c [build failed]
 skipped: a TestRoot: a_test.go:1: needs root
 failed: b TestCrash
+    b_test.go:7: got 1, want 2
+    panic: boom
 1 passed, 1 failed, 1 skipped
 `,
 	} {
