@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -57,6 +58,13 @@ func (s *Server) Serve(l net.Listener) error {
 		return err
 	}
 	return nil
+}
+
+// farewell returns the response that idle connections get when the server stops.
+func farewell() []byte {
+	body := mustJSON(api.NewProblem(detailed{api.ErrRequestTimeout, "the node is stopping and has not read the request: use another node"}, true))
+	return fmt.Appendf(nil, "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
+		api.TypeProblem, len(body), body)
 }
 
 // outageGrace is how long Shutdown waits for running requests while partitions have no majority. Requests for them would take until

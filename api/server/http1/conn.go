@@ -109,6 +109,9 @@ func (c *conn) serveRequests(least int) {
 		c.early = nil
 		more, err := io.ReadAtLeast(c.sock, c.buf[n:], least-n)
 		if err != nil || !c.startRequest() {
+			if c.dismissed() {
+				c.server.sendFarewell(c.sock)
+			}
 			return
 		}
 		r, n := c.request(c.dropNewlines(n + more))

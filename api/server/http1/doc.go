@@ -3,8 +3,8 @@
 // A Server accepts the connections of an http.Server. It serves a connection itself as long as all requests on it are simple.
 // With the first other request, it passes the connection to net/http, with all bytes that it has read. It takes the connection
 // back after some simple requests in a row, since clients keep connections in pools for hours. That saves a node about a tenth
-// of the CPU time of a put or get. The Server never sends error responses itself: net/http handles all malformed, unusual and
-// slow requests, so that clients see a single HTTP implementation. FuzzSameAsNetHTTP compares the responses of both.
+// of the CPU time of a put or get. The Server sends no error response but that of SetFarewell: net/http handles all malformed,
+// unusual and slow requests, so that clients see a single HTTP implementation. FuzzSameAsNetHTTP compares the responses of both.
 //
 // A request is simple if all of this holds:
 //   - Its method is GET, HEAD, PUT, POST or DELETE, and the function given to New accepts its path.

@@ -67,13 +67,15 @@ func withConn(connContext func(context.Context, net.Conn) context.Context) func(
 	}
 }
 
-// heard notes that the handler has got a request that net/http has read.
-func (i *idleConns) heard(r *http.Request) {
-	if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok {
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		delete(i.unheard, conn)
-	}
+// heard notes that the handler gets a request that net/http has read. It returns false if the connection was dismissed.
+func (i *idleConns) heard(r *http.Request) bool {
+	conn, _ := r.Context().Value(connKey{}).(net.Conn)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	delete(i.unheard, conn)
+	delete(i.netHTTP, conn) // net/http does not report a request that was in its buffer already
+	buffered := asBuffered(conn)
+	return buffered == nil || !buffered.dismissed
 }
 
 // CloseLongestIdle closes the connection that has been idle for the longest time, of those that match reports, to make

@@ -154,6 +154,10 @@ type bufferedConn struct {
 	socket
 	listener *listener
 	read     []byte
+	outer    net.Conn // what net/http has: this, or the secureBufferedConn around it
+
+	closing   sync.Once
+	dismissed bool // idleConns.mu guards it
 
 	// Used only by the goroutine in which net/http calls the handler.
 	simpleRequests int // in a row

@@ -8,7 +8,7 @@ import (
 
 // secureBufferedConn is a TLS connection that was handed over after its first request.
 type secureBufferedConn struct {
-	bufferedConn
+	*bufferedConn
 	secured *tls.Conn
 }
 
@@ -19,11 +19,12 @@ func (c *secureBufferedConn) ConnectionState() tls.ConnectionState {
 
 // buffered returns the connection to hand over after the bytes read were read from the socket.
 func (c *conn) buffered(read []byte) net.Conn {
-	conn := bufferedConn{socket: c.sock, listener: c.listener, takeBackAfter: c.nextTakeBackAfter(), read: append([]byte(nil), read...)}
+	conn := &bufferedConn{socket: c.sock, listener: c.listener, takeBackAfter: c.nextTakeBackAfter(), read: append([]byte(nil), read...)}
+	conn.outer = conn
 	if s, ok := c.sock.(*tls.Conn); ok {
-		return &secureBufferedConn{conn, s}
+		conn.outer = &secureBufferedConn{conn, s}
 	}
-	return &conn
+	return conn.outer
 }
 
 // wasHandedOver reports whether this package has served conn before net/http. A TLS connection is handed over as it is if the client

@@ -17,6 +17,7 @@ type Server struct {
 	http      *http.Server
 	simple    func(method, target string) bool
 	connState func(net.Conn, http.ConnState)
+	farewell  []byte    // see SetFarewell; may be nil
 	buffers   sync.Pool // of *[]byte, each of responseBufferSize; a connection uses one only during a response
 
 	draining atomic.Bool // each response closes its connection
@@ -56,7 +57,9 @@ func New(server *http.Server, simple func(method, target string) bool) *Server {
 func (s *Server) beforeNetHTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, own := w.(*responseWriter); !own {
-			s.idle.heard(r)
+			if !s.idle.heard(r) {
+				panic(http.ErrAbortHandler)
+			}
 			if s.takeBack(w, r) {
 				return
 			}
@@ -100,7 +103,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // accepted and closed.
 func (s *Server) closeIdle() {
 	for _, c := range s.all() {
-		c.closeIdle(c.state.Load())
+		c.dismiss()
 	}
 }
 

@@ -45,11 +45,16 @@ func (c *conn) endRequest() bool {
 
 // closeIdle closes the connection if it is waiting and its state is still the given one. It reports whether it did.
 func (c *conn) closeIdle(state uint64) bool {
-	if state&phaseMask != waiting || !c.state.CompareAndSwap(state, state-waiting+ended) {
+	if !c.endWaiting(state) {
 		return false
 	}
 	c.interrupt()
 	return true
+}
+
+// endWaiting changes from waiting to ended, if the state is still the given one. It reports whether it did.
+func (c *conn) endWaiting(state uint64) bool {
+	return state&phaseMask == waiting && c.state.CompareAndSwap(state, state-waiting+ended)
 }
 
 // setDeadlines sets the deadlines of a request that has been served since the given time. If a part of its body is

@@ -30,7 +30,7 @@ func asBuffered(conn net.Conn) *bufferedConn {
 	case *bufferedConn:
 		return conn
 	case *secureBufferedConn:
-		return &conn.bufferedConn
+		return conn.bufferedConn
 	}
 	return nil
 }

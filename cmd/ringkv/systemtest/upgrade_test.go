@@ -14,23 +14,24 @@ import (
 
 // TestUpgrade replaces each released build by today's build on one node at a time, goes back, and upgrades again,
 // while clients transfer money. It shows that every request gets a response, that no money is lost, and that all
-// replicas are the same. Only a node of the first release may stop without a response, and only for requests without
-// an idempotency key. After the feature level has risen, the released build must not start any more.
+// replicas are the same. Only a node of a released build may stop without a response, and only for requests without
+// an idempotency key: such a node closes an idle connection without a word, while a request may be on its way.
+// After the feature level has risen, the released build must not start any more.
 func TestUpgrade(t *testing.T) {
 	tier.Long(t)
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // with each other only
 			if strings.HasPrefix(commit, firstRelease) {
-				upgradeFrom(t, released(t), true)
+				upgradeFrom(t, released(t))
 				return
 			}
-			inWay(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit), false) }, secured, today)
+			inWay(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit)) }, secured, today)
 		})
 	}
 }
 
-func upgradeFrom(t *testing.T, old string, first bool) {
+func upgradeFrom(t *testing.T, old string) {
 	f := newFleet(t, 3)
 	f.use(old, 0, 1, 2)
 	f.start(0)
@@ -49,7 +50,7 @@ func upgradeFrom(t *testing.T, old string, first bool) {
 	wg.Go(func() { b.audit(ctx) })
 	for _, path := range []string{binary, old, binary} {
 		for i := range f.nodes {
-			b.releasedStops.Store(first && f.nodes[i].binary == old)
+			b.releasedStops.Store(f.nodes[i].binary == old)
 			f.replace(i, path)
 		}
 	}

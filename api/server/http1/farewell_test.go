@@ -1,0 +1,66 @@
+package http1_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/server/http1"
+)
+
+func startWithFarewell(t testing.TB, handler http.HandlerFunc, change func(*http.Server)) *node {
+	s, n := newNode(t, handler, change)
+	f := http1.New(s, func(_, target string) bool { return strings.HasPrefix(target, "/simple") })
+	f.SetFarewell([]byte("HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"))
+	n.shutdown = f.Shutdown
+	n.serve(t, s.TLSConfig, f.Serve, f.Close)
+	return n
+}
+
+// TestFarewell sends requests around the moment at which a stopping server closes their connections. It shows that each gets a response,
+// and that the response is the farewell if and only if no handler has got the request.
+func TestFarewell(t *testing.T) {
+	for name, start := range map[string]start{"plain": startWithFarewell, "TLS": secured(startWithFarewell)} {
+		t.Run(name, func(t *testing.T) {
+			var handled sync.Map
+			n := start(t, func(_ http.ResponseWriter, r *http.Request) { handled.Store(r.URL.RawQuery, true) }, nil)
+			statuses, stopping, stopped := make([]int, 60), make(chan struct{}), make(chan struct{})
+			var clients sync.WaitGroup
+			for i := range statuses {
+				conn, first, last := n.dial(t), []string{"simple", "other"}[i%2], []string{"simple", "other"}[i/2%2]
+				in := bufio.NewReader(conn)
+				send(t, conn, in, "GET", fmt.Sprintf("GET /%s HTTP/1.1\r\nHost: x\r\n\r\n", first))
+				clients.Go(func() {
+					<-stopping
+					if time.Sleep(245*time.Millisecond + rand.N(30*time.Millisecond)); i < 4 {
+						<-stopped // each kind of connection gets at least one farewell
+					}
+					_, _ = io.WriteString(conn, fmt.Sprintf("PUT /%s?%d HTTP/1.1\r\nHost: x\r\n\r\n", last, i)) // it may be closed
+					if resp, err := http.ReadResponse(in, nil); err == nil {
+						statuses[i] = resp.StatusCode
+						resp.Body.Close()
+					}
+				})
+			}
+			close(stopping)
+			if err := n.shutdown(t.Context()); err != nil {
+				t.Error(err)
+			}
+			n.conns.Wait()
+			close(stopped)
+			clients.Wait()
+			for i, status := range statuses {
+				_, was := handled.Load(fmt.Sprint(i))
+				if was && status != http.StatusOK || !was && status != http.StatusRequestTimeout {
+					t.Errorf("request %d: status %d, handled: %t", i, status, was)
+				}
+			}
+		})
+	}
+}
