@@ -130,7 +130,14 @@ func (c *conn) respond(r *http.Request) bool {
 	c.complete.Store(true)
 	c.response.begin(r.Method)
 	c.server.http.Handler.ServeHTTP(&c.response, r)
-	return c.response.finish() && c.endRequest()
+	if !c.response.finish() {
+		return false
+	}
+	if !c.endRequest() {
+		c.server.sendFarewell(c.sock) // the response began before the drain, so it has not said that the connection ends
+		return false
+	}
+	return true
 }
 
 // dropNewlines removes up to four bytes of line ends before a request, and returns the remaining length. Old clients

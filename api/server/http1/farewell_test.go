@@ -64,3 +64,29 @@ func TestFarewell(t *testing.T) {
 		})
 	}
 }
+
+// TestFarewellAfterALateResponse has a response begin before the server drains and end after it has stopped. Its head does not say that
+// the connection ends, so the client may send another request.
+func TestFarewellAfterALateResponse(t *testing.T) {
+	begun, stopped := make(chan struct{}), make(chan struct{})
+	n := startWithFarewell(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusOK)
+		close(begun)
+		<-stopped
+	}, nil)
+	go func() {
+		defer close(stopped)
+		<-begun
+		if err := n.shutdown(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}()
+	conn := n.dial(t)
+	in := bufio.NewReader(conn)
+	if resp, _ := send(t, conn, in, "GET", "GET /simple HTTP/1.1\r\nHost: x\r\n\r\n"); resp.StatusCode != http.StatusOK || resp.Close {
+		t.Fatalf("status %d, closes: %t", resp.StatusCode, resp.Close)
+	}
+	if rest := restOf(conn, in, "PUT /simple HTTP/1.1\r\nHost: x\r\n\r\n"); !strings.HasPrefix(rest, "HTTP/1.1 408 ") {
+		t.Errorf("the next request got %q", rest)
+	}
+}
