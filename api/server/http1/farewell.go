@@ -2,6 +2,7 @@ package http1
 
 import (
 	"net"
+	"sync"
 	"time"
 )
 
@@ -32,6 +33,21 @@ func (c *conn) dismiss() {
 // dismissed reports whether the server is stopping, and has ended the connection while it waited for a request.
 func (c *conn) dismissed() bool { return c.server.stopping.Load() && c.state.Load()&phaseMask == ended }
 
+// dismissIdleOfNetHTTP closes the idle connections that net/http serves, in parallel. Its Shutdown would close one after the other, and
+// wait for each farewell whatever its context says.
+func (s *Server) dismissIdleOfNetHTTP() {
+	var closing sync.WaitGroup
+	defer closing.Wait()
+	s.idle.mu.Lock()
+	defer s.idle.mu.Unlock()
+	for conn := range s.idle.netHTTP {
+		if r := asBuffered(conn); r != nil {
+			r.dismissed = true
+			closing.Go(func() { r.Close() })
+		}
+	}
+}
+
 // Close implements net.Conn. net/http calls it during Shutdown for idle connections, and for those whose request it drops.
 func (r *bufferedConn) Close() error {
 	r.closing.Do(func() {
@@ -48,6 +64,6 @@ func (i *idleConns) dismiss(r *bufferedConn) bool {
 	defer i.mu.Unlock()
 	_, idle := i.netHTTP[r.outer]
 	_, unheard := i.unheard[r.outer]
-	r.dismissed = idle || unheard
+	r.dismissed = r.dismissed || idle || unheard
 	return r.dismissed
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -88,5 +89,32 @@ func TestFarewellAfterALateResponse(t *testing.T) {
 	}
 	if rest := restOf(conn, in, "PUT /simple HTTP/1.1\r\nHost: x\r\n\r\n"); !strings.HasPrefix(rest, "HTTP/1.1 408 ") {
 		t.Errorf("the next request got %q", rest)
+	}
+}
+
+// TestFarewellsDoNotWaitForEachOther stops a server whose idle connections have no room for a farewell, because their clients do not read.
+func TestFarewellsDoNotWaitForEachOther(t *testing.T) {
+	const clients = 60 // one after the other, their farewells take 6 s
+	var full sync.WaitGroup
+	n := startWithFarewell(t, func(http.ResponseWriter, *http.Request) {}, func(s *http.Server) {
+		count := s.ConnState
+		s.ConnState = func(conn net.Conn, state http.ConnState) {
+			if count(conn, state); state == http.StateIdle {
+				_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+				_, _ = conn.Write(make([]byte, 1<<20)) // until the deadline
+				full.Done()
+			}
+		}
+	})
+	full.Add(clients)
+	for range clients {
+		if _, err := io.WriteString(n.dial(t), "GET /other HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	full.Wait()
+	began := time.Now()
+	if err := n.shutdown(t.Context()); err != nil || time.Since(began) > 4*time.Second {
+		t.Errorf("Shutdown took %v: %v", time.Since(began), err)
 	}
 }

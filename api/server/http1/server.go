@@ -95,6 +95,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.stopping.Store(true)
 	s.mu.Unlock()
+	s.dismissIdleOfNetHTTP()
 	return s.http.Shutdown(ctx)
 }
 
