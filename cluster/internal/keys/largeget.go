@@ -18,10 +18,16 @@ const (
 	largeGetTries = 20
 )
 
-// getLargeAsFollower repeats GetAsFollower while the leader is late, if this node's replica has a large value for the key.
+// getLargeAsFollower repeats GetAsFollower while the leader is late, if this node's replica has a large value for the key. It leaves
+// half of the time of ctx for forwarding the get.
 func (s *Store) getLargeAsFollower(ctx context.Context, p ring.PartitionID, key []byte) (item Item, ok bool, err error) {
 	if !s.cfg.Executor.LeaderLate(p) || !s.seemsLarge(p, key) {
 		return Item{}, false, nil
+	}
+	if deadline, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
 	}
 	for try := 0; try < largeGetTries && !ok && s.cfg.Executor.LeaderLate(p) && routine.Sleep(ctx, largeGetPause); try++ {
 		item, ok, err = s.GetAsFollower(ctx, p, key)
