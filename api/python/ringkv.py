@@ -1925,7 +1925,11 @@ def _exchange(
     limit = min(deadline, now + (_WRITE if request.write else silence) + request.wait)
     sock = connection.sock
     sock.settimeout(max(0.001, limit - now))
-    connection.request(request.method, request.target, request.body, headers)
+    broken = False
+    try:
+        connection.request(request.method, request.target, request.body, headers)
+    except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+        broken = True
     while True:
         left = limit - time.monotonic()
         sock.settimeout(max(0.001, min(silence, left)))
@@ -1939,7 +1943,7 @@ def _exchange(
     sock.settimeout(max(0.001, limit - time.monotonic()))
     response = connection.getresponse()
     answer = _Answer(response.status, response.headers, response.read())
-    if response.will_close:
+    if response.will_close or broken:
         connection.close()
     else:
         node.keep(connection)

@@ -3,6 +3,7 @@
 import http.server
 import json
 import pathlib
+import socket
 import tempfile
 import threading
 import time
@@ -224,6 +225,22 @@ class TestFailures(unittest.TestCase):
         with self.assertRaises(ringkv.OutcomeUnknownError):
             kv.put("a", "1")
         self.assertEqual([r[2].get("Idempotency-Key") for r in server.requests], [None, None])
+
+    def test_write_that_a_stopping_node_has_not_read_is_repeated(self) -> None:
+        stopping, other = Fake(self, COMMITTED), Fake(self, COMMITTED)
+        kv = ringkv.Client(stopping.address, other.address, exactly_once=False)
+        kv._nodes = kv._named = [kv._known[s.address] for s in (stopping, other)]
+        self.addCleanup(kv.close)
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            ours, theirs = socket.create_connection(listener.getsockname()), listener.accept()[0]
+        body = b'{"code": "request_timeout", "outcome": "aborted", "retryable": true}'
+        with theirs:
+            theirs.sendall(b"HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        connection = kv._nodes[0].new()
+        connection.sock, connection.used = ours, time.monotonic() + PATIENCE  # it needs no ping
+        with mock.patch.object(kv._nodes[0], "connect", return_value=connection):  # the node has closed it after the client's check
+            self.assertEqual(kv.put("a", "1").version, 7)
+        self.assertEqual(len(other.requests), 1)
 
     def test_watch_goes_on_after_the_last_event(self) -> None:
         first = Fake(self, events(*READY, *put_event(1), "id: c2", "", "event: put", 'data: {"key":'), problem(503, "not_ready", ""))
