@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -31,6 +32,14 @@ func (w *Worker) readState() error {
 	return err
 }
 
+// anyMoved reports whether a member has another gossip address than in the earlier state, which may be nil.
+func anyMoved(earlier, s *meta.State) bool {
+	return earlier != nil && slices.ContainsFunc(earlier.Nodes, func(was meta.Node) bool {
+		is, ok := s.Node(was.ID)
+		return ok && is.Gossip != was.Gossip
+	})
+}
+
 func (w *Worker) loadState() error {
 	v := w.cfg.Engine.View()
 	defer v.Close()
@@ -48,6 +57,11 @@ func (w *Worker) loadState() error {
 	if w.placement.state != nil && w.placement.state.Replicas != s.Replicas {
 		// The metadata group goes first: operators see only the partitions move, and rely on the new number once these have arrived.
 		w.replicas.groups[ring.MetaPartition].rep.SkipReconfigureDelay()
+	}
+	if anyMoved(w.placement.state, s) { // after a crash, the stored addresses may be this node's only way to the others
+		if err := w.Sync(); err != nil {
+			return err
+		}
 	}
 	w.placement.state = s
 	if w.cfg.OnState != nil {

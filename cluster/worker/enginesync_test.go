@@ -113,6 +113,30 @@ func TestConfigurationIsDurableBeforeItIsUsed(t *testing.T) {
 	}
 }
 
+// After a crash a node looks for the others at the addresses that its engine has.
+func TestNewAddressIsDurableWhenItIsReported(t *testing.T) {
+	m := newTestNode(t)
+	m.bootstrap()
+	m.open()
+	m.settle()
+	moved := *m.worker.State()
+	moved.Nodes = slices.Clone(moved.Nodes)
+	moved.Nodes[0].Gossip = "elsewhere"
+	value, err := moved.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := m.ask(put(ring.MetaPartition, meta.Key, string(value)))
+	m.settle()
+	a.want(t, nil)
+	want := m.meta(ring.MetaPartition).Applied
+	m.rng = rand.New(worstCase{})
+	m.powerCut()
+	if got := m.meta(ring.MetaPartition).Applied; got != want {
+		t.Errorf("the engine has entry %d after the power cut, want %d", got, want)
+	}
+}
+
 // Data of a deleted replica does not return in a new one.
 func TestDeletionIsDurableBeforeNewReplica(t *testing.T) {
 	m := followerWithData(t)

@@ -84,7 +84,9 @@ func (f *fleet) restartElsewhere(what string, changeAddresses func(), nodes ...i
 	if _, err := c.Put(f.t.Context(), "after", []byte(what)); err != nil {
 		f.t.Errorf("%s: put: %v", what, err)
 	}
-	f.awaitAddresses(c)
+	for _, p := range f.nodes {
+		f.awaitAddresses(p)
+	}
 }
 
 // TestCopyOfAHangingNode starts a copy of a node's data directory at a new address while the original hangs and
@@ -140,9 +142,14 @@ func testCopyOfAHangingNode(t *testing.T) {
 	}
 }
 
-// awaitAddresses waits until the cluster state contains the current addresses of all nodes.
-func (f *fleet) awaitAddresses(c *client.Client) {
+// awaitAddresses waits until a node has applied the current addresses of all nodes. It then knows them after a kill too.
+func (f *fleet) awaitAddresses(p *process) {
 	f.t.Helper()
+	c, err := p.connect(client.Config{Direct: true})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer c.Close()
 	deadline := time.Now().Add(patience)
 	for {
 		cl, err := c.Cluster(f.t.Context())
