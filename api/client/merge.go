@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"runtime"
@@ -21,8 +22,7 @@ import (
 
 const (
 	mergeFrom = 2
-	// A round holds the queue back for half of the time that requests usually take, within these limits. So batches grow when the
-	// node or the client is short of CPU time.
+	// The limits of callQueue.hold.
 	minReadHold, minWriteHold, maxHold = time.Millisecond, 2 * time.Millisecond, 20 * time.Millisecond
 
 	// maxMergedValue is the size in bytes of the largest value that is put in a shared request. Nodes defer gets of twice as much.
@@ -42,6 +42,7 @@ type callQueue struct {
 	open  int           // calls of the round without an answer; a round that never gets them all ends by its age
 	skip  int           // calls that go alone
 	usual time.Duration // moving average of the time that requests take
+	least time.Duration // the shortest such time; it rises slowly, in case the way to the node gets longer
 
 	queue   []*waiter
 	bytes   int         // of the queue's keys and values
@@ -111,7 +112,11 @@ type merger struct {
 }
 
 // heldUntil returns when the round is too old. The caller must hold mu.
-func (m merger) heldUntil() time.Time { return m.began.Add(max(m.minHold, m.usual/2)) }
+func (m merger) heldUntil() time.Time { return m.began.Add(min(max(m.minHold, m.hold()), maxHold)) }
+
+// hold returns how long a round holds the queue back. If requests take much longer than the fastest one, they wait for a processor or a
+// disk. A further request would only add to that, so the round may take its time. If the time goes into the network, waiting gains less.
+func (q *callQueue) hold() time.Duration { return max(q.usual/2, 3*(q.usual-q.least)) }
 
 // enter returns a waiter if cl has joined the queue. Otherwise cl goes alone, as a part of the round, or of none if that is 0.
 func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waiter) {
@@ -156,7 +161,9 @@ func (q *callQueue) beginRound(now time.Time, calls int) {
 func (q *callQueue) finish(round uint64, calls int, took time.Duration, large bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.usual += (min(took, 2*maxHold) - q.usual) / 16
+	took = min(took, 2*maxHold)
+	q.usual += (took - q.usual) / 16
+	q.least = min(took, cmp.Or(q.least, took)+(took-q.least)/1024)
 	if large {
 		q.skip = afterLargeValue
 	}
