@@ -10,8 +10,8 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// delayed is work of a group that no client awaits. It is sent with the next work of its group, or together with the delayed
-// work of all groups after Config.BatchDelay:
+// delayed is work of a group that no client awaits. It is sent with the next work of its group, or after Config.BatchDelay. It then
+// takes along that of the groups which have waited for half of that time; the others are likely to get work of their own:
 //
 //   - Commits of transactions whose clients have their answer (leader.commits). A request that comes for their locks ends the delay.
 //   - Messages that only carry a higher commit index. Messages with entries include it, so most of these messages become
@@ -20,6 +20,7 @@ import (
 // Followers without watchers (watched.go), and with them stale reads, may therefore be behind by Config.BatchDelay.
 type delayed struct {
 	listed        bool              // the group is in host.delayedGroups
+	since         time.Duration     // when its oldest work was delayed
 	commitUpdates []*raftpb.Message // at most one for each member
 }
 
@@ -82,8 +83,15 @@ func (g *group) sendUpdates() {
 	g.delayed.commitUpdates = reuse(g.delayed.commitUpdates)
 }
 
+func (g *group) hasDelayed() bool {
+	return len(g.delayed.commitUpdates) > 0 || g.lead != nil && len(g.lead.commits) > 0
+}
+
 // startDelay adds a group to delayedGroups.
 func (g *group) startDelay() {
+	if !g.hasDelayed() {
+		g.delayed.since = g.host.now
+	}
 	if g.delayed.listed {
 		return
 	}
@@ -107,16 +115,30 @@ func (w *Worker) Delayed() (until time.Duration, ok bool) {
 	return until, ok
 }
 
-// endDelay proposes all delayed commits if the delay is over. It returns their groups. Delayed messages are sent after the
-// pass, since its messages may replace them.
-func (h *host) endDelay() []*group {
+// expireDelays makes the next turn send all delayed work.
+func (h *host) expireDelays() {
+	h.delayEnd = h.now
+	for _, g := range h.delayedGroups {
+		g.delayed.since = h.now - h.cfg.BatchDelay
+	}
+}
+
+// endDelay proposes the delayed commits that are due. It returns their groups. Delayed messages are sent after the pass, since its
+// messages may replace them.
+func (h *host) endDelay() (late []*group) {
 	if len(h.delayedGroups) == 0 || h.now < h.delayEnd {
 		return nil
 	}
-	late := h.delayedGroups
-	h.delayedGroups = nil
+	h.delayEnd = h.now + h.cfg.BatchDelay
+	h.delayedGroups = slices.DeleteFunc(h.delayedGroups, func(g *group) bool {
+		if g.hasDelayed() && h.now-g.delayed.since < h.cfg.BatchDelay/2 {
+			h.delayEnd = min(h.delayEnd, g.delayed.since+h.cfg.BatchDelay)
+			return false
+		}
+		g.delayed.listed, late = false, append(late, g)
+		return true
+	})
 	for _, g := range late {
-		g.delayed.listed = false
 		if g.lead != nil {
 			g.lead.proposeDelayed()
 		}

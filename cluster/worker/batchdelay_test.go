@@ -194,6 +194,24 @@ func TestCommitUpdatesAreDelayed(t *testing.T) {
 	}
 }
 
+// When a delay ends, work that has hardly waited stays for its own time.
+func TestYoungWorkStaysDelayed(t *testing.T) {
+	m, old := nodeWithPreparedTxn(t)
+	young := txnPart{p: 1, seq: 6, age: 6, puts: []string{"x"}}
+	if m.vote(young) != command.ReplyYes {
+		t.Fatal("no vote")
+	}
+	first := m.askAndWait(old.commit())
+	m.waitFor(batchDelay - 1)
+	second := m.askAndWait(young.commit())
+	m.waitFor(1)
+	first.wantReply(t, command.ReplyAck, command.ReasonNone)
+	m.waitFor(batchDelay - 2)
+	second.wantPending(t)
+	m.waitFor(1)
+	second.wantReply(t, command.ReplyAck, command.ReasonNone)
+}
+
 // The commit of a new configuration is sent at once. Until the other members know of it, they would elect a leader by the old
 // one.
 func TestCommitOfConfigurationIsNotDelayed(t *testing.T) {

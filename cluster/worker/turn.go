@@ -8,7 +8,8 @@ func (w *Worker) Tick(now time.Duration) {
 	w.ticks++
 	w.leaders.hold.endIfLate(w.now)
 	w.backup.update(w.replicas.sorted)
-	w.delayEnd, w.groupCommit.until = w.now, w.now // a tick ends all delays, even if the caller's clock stands still
+	w.expireDelays() // a tick ends all delays, even if the caller's clock stands still
+	w.groupCommit.until = w.now
 	w.janitor.purger.backlog, w.janitor.purger.oldest = 0, 0
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
 	w.indexer.tick(w.janitor.idle(), w.diskUsage)
