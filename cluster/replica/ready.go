@@ -18,7 +18,7 @@ import (
 //  3. If MustSync is set, it writes Entries and State (if HasState) to the log, with an fsync.
 //  4. It sends AfterSync: votes and acknowledgements, which promise what step 3 made durable.
 //  5. It applies Committed in order, and calls Applied or ApplyConf for each entry. The applied index is in the same engine
-//     batch as the data.
+//     batch as the data. See CommittedAreStable for when this step may come earlier.
 //  6. It calls Advance.
 //
 // Messages, proposals and ticks may come in between. Their effects are in the next Ready, which must not be taken before
@@ -40,6 +40,12 @@ type Ready struct {
 
 	raw      raft.Ready
 	fromRaft bool // raw must be passed to Advance
+}
+
+// CommittedAreStable reports whether earlier Readys have made all of Committed durable. The owner may then apply them before step 3.
+func (rd *Ready) CommittedAreStable() bool {
+	n := len(rd.Committed)
+	return n == 0 || len(rd.Entries) == 0 || rd.Committed[n-1].GetIndex() < rd.Entries[0].GetIndex()
 }
 
 // HasReady reports whether Ready would return work.

@@ -11,10 +11,15 @@ import (
 )
 
 // apply applies the committed entries of the pass. It uses one engine batch, or several if they do not fit.
-func (w *Worker) apply() error {
+func (w *Worker) apply() (err error) {
+	defer func() {
+		if err != nil {
+			w.applier.fail()
+		}
+	}()
 	for i := range w.pass {
 		r := &w.pass[i]
-		// The engine is not synced, so the log must be able to repeat each entry. It can, since the pass has persisted its entries.
+		// The engine is not synced, so the log must be able to repeat each entry. It can, since this pass or an earlier one has persisted it.
 		if n := len(r.rd.Committed); n > 0 && r.rd.Committed[n-1].GetIndex() > w.cfg.Log.LastIndex(r.g.id) {
 			return r.g.broken("entry %d is to be applied before it is in the log", r.rd.Committed[n-1].GetIndex())
 		}

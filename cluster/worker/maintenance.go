@@ -62,5 +62,9 @@ func (w *Worker) resume(g *group) error {
 	r.sendAll(r.rd.BeforeSync)
 	r.sendAll(r.rd.AfterSync)
 	w.pass = append(w.pass[:0], r)
-	return w.endPass()
+	if err := w.apply(); err != nil {
+		return err
+	}
+	w.endPass()
+	return nil
 }

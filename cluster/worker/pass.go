@@ -48,6 +48,12 @@ func (w *Worker) gather() {
 
 // runPass processes the Readys in the order that replica.Ready demands. BeforeSync is already sent.
 func (w *Worker) runPass() error {
+	early := appliesEarly(w.pass)
+	if early {
+		if err := w.apply(); err != nil {
+			return err
+		}
+	}
 	if err := w.disk.persist(w.pass); err != nil {
 		return err
 	}
@@ -59,21 +65,35 @@ func (w *Worker) runPass() error {
 		r.sendAll(r.rd.AfterSync)
 	}
 	w.cfg.Outbox.Flush()
-	return w.endPass()
+	if !early {
+		if err := w.apply(); err != nil {
+			return err
+		}
+	}
+	w.endPass()
+	return nil
 }
 
-// endPass applies the committed entries of the pass, and tells the replicas that their Readys are done.
-func (w *Worker) endPass() error {
-	if err := w.apply(); err != nil {
-		w.applier.fail()
-		return err
+// appliesEarly reports whether the pass applies its committed entries before it persists its new ones. Then clients do not wait for an
+// fsync that is not theirs. All committed entries must be durable here already.
+func appliesEarly(pass []groupReady) (awaited bool) {
+	for i := range pass {
+		r := &pass[i]
+		if !r.rd.CommittedAreStable() || r.changesMembers() {
+			return false
+		}
+		awaited = awaited || r.g.lead != nil && len(r.rd.Committed) > 0
 	}
+	return awaited
+}
+
+// endPass tells the replicas that their Readys are done.
+func (w *Worker) endPass() {
 	for i := range w.pass {
 		w.pass[i].advance()
 	}
 	w.publish()
 	w.pass = reuse(w.pass)
-	return nil
 }
 
 // sendBeforeSync sends what need not wait for the fsync, so that the followers' fsyncs run in parallel with ours.

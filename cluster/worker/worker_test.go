@@ -152,6 +152,22 @@ func TestNoVoteLeavesWhenItsSyncFails(t *testing.T) {
 	}
 }
 
+// A committed write does not wait for the fsync of a later one that is in the same pass.
+func TestAnswerPrecedesTheSyncOfLaterEntries(t *testing.T) {
+	m := delayingLeader(t)
+	var lastAtAnswer uint64
+	w := put(0, keyIn(0, "x"), "22")
+	w.Done = func(*worker.Op) { lastAtAnswer = m.log.LastIndex(0) }
+	m.worker.Submit(w)
+	m.settle()
+	later := m.ask(put(0, keyIn(0, "x"), "23"))
+	m.follow(22)
+	later.wantPending(t)
+	if last := m.log.LastIndex(0); w.Err != nil || lastAtAnswer != 22 || last != 23 {
+		t.Errorf("answered with %v when the log ended at %d, want 22; now it ends at %d", w.Err, lastAtAnswer, last)
+	}
+}
+
 func granted(msgs []*raftpb.Message, to replica.ID) int {
 	n := 0
 	for _, m := range msgs {
