@@ -55,6 +55,8 @@ type Budget struct {
 	// TxnBytes limits the keys and values of unfinished transactions. They are apart from Clients, because they outlast their requests
 	// while a partition is down.
 	TxnBytes int
+	// CacheBytes is how far the engine's cache may grow for many keys.
+	CacheBytes int64
 	// Connections limits the connections of clients.
 	Connections int
 	// Backups limits the backups that this node sends at once, and Restores the restores and imports that it receives.
@@ -75,6 +77,7 @@ func New(bytes int64) *Budget {
 		QueueBytes:    int(min(rest/14, 64<<20)),
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
 		TxnBytes:      int(min(rest/10, 256<<20)),
+		CacheBytes:    rest / 10,
 		Connections:   int(min(bytes/connectionShare, 1<<30)),
 		Backups:       int(min(bytes/(128<<20), 1<<10)),
 		Restores:      int(min(bytes/(256<<20), 1<<10)),

@@ -2,13 +2,15 @@ package writeback
 
 import (
 	"bytes"
+	"math/bits"
 
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
-	cacheBytes   = 44 << 20        // limit of all entries
-	cacheEntries = 1 << 20 / 8 * 5 // limit of their number; the index then takes 8 MiB
+	cacheBytes   = 44 << 20        // limit of all entries, unless the cache may grow
+	cacheEntries = 1 << 20 / 8 * 5 // likewise of their number; the index then takes 8 MiB
+	maxGrown     = 2 << 30         // limit of a cache that grows; a ref has 31 bits
 	maxCached    = 4 << 10         // length of the longest value
 
 	blockBits    = 16
@@ -28,6 +30,9 @@ const (
 //
 // While the cache has room for the values of all keys, flushes add them. Otherwise a key that was only overwritten has an entry with the
 // head of its value, so that the cache has room for far more keys. The first read of the whole value completes the entry.
+//
+// Every write reads the head of the value that it replaces. So a cache that may grow does that as far as it needs for the heads of its
+// keys, and until it is at its limit, eviction keeps heads that were not read.
 type cache struct {
 	generation uint64 // newest generation
 	index      index
@@ -35,16 +40,41 @@ type cache struct {
 	current    int // the block to which entries are appended
 	maxBlocks  int
 	maxEntries int
+	growTo     int // blocks that it may have for heads; 0: it does not grow
+	headBytes  int // that the entries of present keys would take as heads
 }
 
 func newCache() cache {
 	return cache{index: newIndex(), current: -1, maxBlocks: cacheBytes / blockBytes, maxEntries: cacheEntries}
 }
 
+// allowGrowth lets the cache take up to so many bytes. The index gets at most a quarter of them.
+func (c *cache) allowGrowth(limit int64) {
+	limit = min(limit, maxGrown)
+	if blocks := int(limit / 4 * 3 / blockBytes); blocks > c.maxBlocks {
+		slots := 1 << (bits.Len64(uint64(limit/4/slotBytes)) - 1)
+		c.growTo, c.maxEntries = blocks, max(c.maxEntries, slots/8*5)
+	}
+}
+
+// mayGrow reports whether the ring gets another block.
+func (c *cache) mayGrow() bool {
+	n := len(c.blocks)
+	return n < c.maxBlocks || n < c.growTo && n*(blockBytes/3*2) < c.headBytes
+}
+
+// headSize returns what an entry counts for headBytes.
+func headSize(e entry) int {
+	if e.deleted() {
+		return 0
+	}
+	return e.keyEnd() + min(int(e.length()), engine.HeadBytes)
+}
+
 // reset drops all entries and starts a new generation.
 func (c *cache) reset() {
 	c.generation++
-	c.index, c.blocks, c.current = newIndex(), nil, -1
+	c.index, c.blocks, c.current, c.headBytes = newIndex(), nil, -1, 0
 }
 
 func (c *cache) at(r ref) entry {
@@ -131,17 +161,21 @@ func (c *cache) put(t tag, key []byte, v version) {
 	if c.index.slots[at].entry == 0 && c.index.used >= c.maxEntries {
 		return // the evicted block had no valid entries; the next put evicts the next block
 	}
+	if old := c.index.slots[at].entry; old != 0 {
+		c.headBytes -= headSize(c.at(old))
+	}
 	v.commit, v.created = c.generation, false
 	block := c.blocks[c.current]
 	c.blocks[c.current] = appendEntry(block, 0, t, keyNumber(v.omitted), key, v)
 	c.index.set(at, t, ref(c.current<<blockBits|len(block)))
+	c.headBytes += headSize(c.blocks[c.current][len(block):])
 }
 
 // nextBlock starts a new block. Once the ring is full, it evicts the oldest block; if there are too many entries, completely.
 func (c *cache) nextBlock(full bool) {
 	c.current++
 	block := make([]byte, chunkHead, blockBytes)
-	if c.current == len(c.blocks) && c.current < c.maxBlocks && !full {
+	if c.current == len(c.blocks) && c.mayGrow() && !full {
 		c.blocks = append(c.blocks, block)
 		return
 	}
@@ -156,7 +190,8 @@ func (c *cache) nextBlock(full bool) {
 }
 
 // keepReferenced appends to block the entries of old that were read since they were stored there, up to keep bytes. It drops
-// the others. The index may point to both blocks meanwhile without confusion: entries only move towards the front, so a copied
+// the others, except for heads while the cache may grow.
+// The index may point to both blocks meanwhile without confusion: entries only move towards the front, so a copied
 // entry never has the position of one that is still to be checked.
 func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 	for from := chunkHead; from < len(old); {
@@ -165,10 +200,12 @@ func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 		r := ref(c.current<<blockBits | from)
 		from += len(e)
 		at := c.index.findRef(e.tag(), r)
+		keepsHead := len(c.blocks) < c.growTo && headSize(e) == len(e)
 		switch {
 		case at < 0:
-		case c.index.slots[at].entry&referenced == 0 || len(block)+len(e) > keep:
+		case c.index.slots[at].entry&referenced == 0 && !keepsHead || len(block)+len(e) > keep:
 			c.index.remove(at)
+			c.headBytes -= headSize(e)
 		default:
 			c.index.slots[at].entry = ref(c.current<<blockBits | len(block))
 			block = append(block, e...)

@@ -87,6 +87,46 @@ func TestCacheHits(t *testing.T) {
 	read("second read of that", e.View, "kd", medium, 0)
 }
 
+// TestCacheGrowsForHeads shows that a cache grows for the heads of its keys, but neither for overwritten or deleted keys nor beyond its limit.
+func TestCacheGrowsForHeads(t *testing.T) {
+	const keys, headsInBlock = 20_000, blockBytes / (entryHead + 6 + engine.HeadBytes)
+	for name, c := range map[string]struct {
+		keys, rounds, limit  int
+		deletes              bool
+		maxBlocks, maxMissed int
+	}{
+		"new keys":         {keys: keys, rounds: 1, limit: 100, maxBlocks: 2 * keys / headsInBlock, maxMissed: keys / 10},
+		"overwritten keys": {keys: keys, rounds: 5, limit: 100, maxBlocks: 2 * keys / headsInBlock, maxMissed: keys / 3},
+		"few keys":         {keys: 100, rounds: 500, limit: 100, maxBlocks: 2},
+		"deleted keys":     {keys: keys, rounds: 1, limit: 100, deletes: true, maxBlocks: 2, maxMissed: keys},
+		"low limit":        {keys: keys, rounds: 1, limit: 5, maxBlocks: 5, maxMissed: keys},
+	} {
+		cache, random := newCache(), rand.New(rand.NewPCG(1, 2))
+		cache.maxBlocks, cache.growTo = 2, c.limit
+		key := func(i int) (tag, []byte) { return tag(uint32(i) * 2654435761), fmt.Appendf(nil, "%06d", i) }
+		for range c.rounds {
+			for _, i := range random.Perm(c.keys) {
+				tag, key := key(i)
+				if cache.update(appendEntry(nil, 0, tag, 0, key, version{value: make([]byte, 256)})); c.deletes {
+					cache.update(appendEntry(nil, 0, tag, 0, key, version{deleted: true}))
+				}
+			}
+		}
+		missed, headBytes := 0, 0
+		for i := range c.keys {
+			if r := cache.index.slots[cache.find(key(i))].entry; r == 0 {
+				missed++
+			} else {
+				headBytes += headSize(cache.at(r))
+			}
+		}
+		if len(cache.blocks) > c.maxBlocks || missed > c.maxMissed || headBytes != cache.headBytes {
+			t.Errorf("%s: %d blocks, want at most %d; %d keys are missing, want at most %d; it counts %d bytes of heads, and has %d",
+				name, len(cache.blocks), c.maxBlocks, missed, c.maxMissed, cache.headBytes, headBytes)
+		}
+	}
+}
+
 // batchView makes a view of a batch.
 type batchView struct{ engine.Batch }
 
@@ -264,6 +304,7 @@ func TestCacheProperty(t *testing.T) {
 				m := &cacheMachine{inner: memdb.New(), now: make(map[string]string)}
 				m.engine = NewStepped(m.inner, c.memTable, func() {})
 				m.engine.cache.maxBlocks, m.engine.cache.maxEntries = c.blocks, c.entries
+				m.engine.cache.growTo = rapid.SampledFrom([]int{0, 3}).Draw(t, "grows to")
 				m.engine.filter.maxKeys, m.engine.filter.step = c.filter.maxKeys, c.filter.step
 				t.Repeat(map[string]func(*rapid.T){
 					"commit": m.Commit, "commit again": m.Commit, "step": m.Step, "sync": m.Sync, "open": m.Open, "read": m.Read,

@@ -69,6 +69,10 @@ func NewStepped(inner engine.Engine, memTableBytes int, onFlush func()) *Engine 
 // before all other methods.
 func (e *Engine) ScanOnly(r engine.KeyRange) { e.scanOnly = r }
 
+// GrowCache lets the cache grow with the number of keys, from about 50 MiB up to so many bytes and at most 2 GiB. Call it before all
+// other methods.
+func (e *Engine) GrowCache(limit int64) { e.cache.allowGrowth(limit) }
+
 // View implements engine.Engine.
 func (e *Engine) View() engine.View { return e.view(false) }
 

@@ -21,8 +21,9 @@ type slot struct {
 }
 
 const (
-	minSlots = 1 << 6
-	minShift = tagBits - 6
+	slotBytes = 8
+	minSlots  = 1 << 6
+	minShift  = tagBits - 6
 )
 
 // newTable returns a table that has room for n tags before it grows.
