@@ -25,7 +25,7 @@ func (w *Worker) readState() error {
 		return nil
 	}
 	err := w.loadState()
-	if errors.Is(err, engine.ErrCorrupt) {
+	if errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, engine.ErrFailed) { // a failed sync is final, whatever its cause
 		g.foundDamage(err)
 		return nil
 	}

@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -113,20 +115,26 @@ func TestConfigurationIsDurableBeforeItIsUsed(t *testing.T) {
 	}
 }
 
+// changeAddress submits a cluster state in which the node has another gossip address.
+func (m *testNode) changeAddress() *answer {
+	m.t.Helper()
+	moved := *m.worker.State()
+	moved.Nodes = slices.Clone(moved.Nodes)
+	moved.Nodes[0].Gossip = "elsewhere"
+	value, err := moved.Encode()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return m.ask(put(ring.MetaPartition, meta.Key, string(value)))
+}
+
 // After a crash a node looks for the others at the addresses that its engine has.
 func TestNewAddressIsDurableWhenItIsReported(t *testing.T) {
 	m := newTestNode(t)
 	m.bootstrap()
 	m.open()
 	m.settle()
-	moved := *m.worker.State()
-	moved.Nodes = slices.Clone(moved.Nodes)
-	moved.Nodes[0].Gossip = "elsewhere"
-	value, err := moved.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := m.ask(put(ring.MetaPartition, meta.Key, string(value)))
+	a := m.changeAddress()
 	m.settle()
 	a.want(t, nil)
 	want := m.meta(ring.MetaPartition).Applied
@@ -134,6 +142,28 @@ func TestNewAddressIsDurableWhenItIsReported(t *testing.T) {
 	m.powerCut()
 	if got := m.meta(ring.MetaPartition).Applied; got != want {
 		t.Errorf("the engine has entry %d after the power cut, want %d", got, want)
+	}
+}
+
+// failingSync is an engine whose Sync returns err.
+type failingSync struct {
+	engine.Engine
+	err error
+}
+
+func (e *failingSync) Sync() error { return e.err }
+
+// A failed sync is final, also if its cause is damage. It is no damage of the metadata replica.
+func TestFailedSyncOfNewAddressIsFinal(t *testing.T) {
+	m, e := newTestNode(t), &failingSync{}
+	m.wrapEngine = func(inner engine.Engine) engine.Engine { e.Engine = inner; return e }
+	m.bootstrap()
+	m.open()
+	m.settle()
+	e.err = fmt.Errorf("%w: %w", engine.ErrFailed, engine.ErrCorrupt)
+	m.changeAddress()
+	if err := m.turn(); !errors.Is(err, engine.ErrFailed) || m.worker.Damaged(ring.MetaPartition) {
+		t.Errorf("the turn returned %v; the metadata replica is damaged: %t", err, m.worker.Damaged(ring.MetaPartition))
 	}
 }
 
