@@ -10,8 +10,7 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// delayed is work of a group that no client awaits. It is sent with the next work of its group, or after Config.BatchDelay. It then
-// takes along that of the groups which have waited for half of that time; the others are likely to get work of their own:
+// delayed is work of a group that no client awaits. It is sent with the next work of its group, or after at most Config.BatchDelay:
 //
 //   - Commits of transactions whose clients have their answer (leader.commits). A request that comes for their locks ends the delay.
 //   - Messages that only carry a higher commit index. Messages with entries include it, so most of these messages become
@@ -123,8 +122,9 @@ func (h *host) expireDelays() {
 	}
 }
 
-// endDelay proposes the delayed commits that are due. It returns their groups. Delayed messages are sent after the pass, since its
-// messages may replace them.
+// endDelay ends the delay of each group that has waited for at least half of Config.BatchDelay, once the oldest delay is over. The
+// other groups are likely to get work of their own. It proposes the delayed commits, and returns the groups. Their delayed messages are
+// sent after the pass, since its messages may replace them.
 func (h *host) endDelay() (late []*group) {
 	if len(h.delayedGroups) == 0 || h.now < h.delayEnd {
 		return nil
