@@ -31,8 +31,8 @@ const (
 // While the cache has room for the values of all keys, flushes add them. Otherwise a key that was only overwritten has an entry with the
 // head of its value, so that the cache has room for far more keys. The first read of the whole value completes the entry.
 //
-// Every write reads the head of the value that it replaces. So a cache that may grow does that as far as it needs for the heads of its
-// keys, and until it is at its limit, eviction keeps heads that were not read.
+// Every write reads the head of the value that it replaces. So a cache that may grow adds blocks while the heads of its keys would fill
+// more than two thirds of the ring. Until it reaches its limit, eviction also keeps heads that were not read.
 type cache struct {
 	generation uint64 // newest generation
 	index      index
@@ -191,6 +191,7 @@ func (c *cache) nextBlock(full bool) {
 
 // keepReferenced appends to block the entries of old that were read since they were stored there, up to keep bytes. It drops
 // the others, except for heads while the cache may grow.
+//
 // The index may point to both blocks meanwhile without confusion: entries only move towards the front, so a copied
 // entry never has the position of one that is still to be checked.
 func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
