@@ -116,7 +116,7 @@ func (m merger) heldUntil() time.Time { return m.began.Add(min(max(m.minHold, m.
 
 // hold returns how long a round holds the queue back. If requests take much longer than the fastest one, they wait for a processor or a
 // disk. A further request would only add to that, so the round may take its time. If the time goes into the network, waiting gains less.
-func (q *callQueue) hold() time.Duration { return max(q.usual/2, 3*(q.usual-q.least)) }
+func (q *callQueue) hold() time.Duration { return max(q.usual/2, 6*(q.usual-q.least)) }
 
 // enter returns a waiter if cl has joined the queue. Otherwise cl goes alone, as a part of the round, or of none if that is 0.
 func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waiter) {
@@ -163,7 +163,7 @@ func (q *callQueue) finish(round uint64, calls int, took time.Duration, large bo
 	defer q.mu.Unlock()
 	took = min(took, 2*maxHold)
 	q.usual += (took - q.usual) / 16
-	q.least = min(took, cmp.Or(q.least, took)+(took-q.least)/1024)
+	q.least = min(took, cmp.Or(q.least, took)+(took-q.least)/256)
 	if large {
 		q.skip = afterLargeValue
 	}
