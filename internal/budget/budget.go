@@ -77,7 +77,7 @@ func New(bytes int64) *Budget {
 		QueueBytes:    int(min(rest/14, 64<<20)),
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
 		TxnBytes:      int(min(rest/10, 256<<20)),
-		CacheBytes:    rest / 10,
+		CacheBytes:    max(bytes-1<<30, 0) / 10, // the other shares leave nothing of the first GiB
 		Connections:   int(min(bytes/connectionShare, 1<<30)),
 		Backups:       int(min(bytes/(128<<20), 1<<10)),
 		Restores:      int(min(bytes/(256<<20), 1<<10)),

@@ -190,8 +190,7 @@ func (c *cache) nextBlock(full bool) {
 }
 
 // keepReferenced appends to block the entries of old that were read since they were stored there, up to keep bytes. It drops
-// the others, except for heads while the cache may grow.
-//
+// the others, or keeps only their heads while the cache may grow.
 // The index may point to both blocks meanwhile without confusion: entries only move towards the front, so a copied
 // entry never has the position of one that is still to be checked.
 func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
@@ -201,15 +200,16 @@ func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 		r := ref(c.current<<blockBits | from)
 		from += len(e)
 		at := c.index.findRef(e.tag(), r)
-		keepsHead := len(c.blocks) < c.growTo && headSize(e) == len(e)
-		switch {
+		switch to := ref(c.current<<blockBits | len(block)); {
 		case at < 0:
-		case c.index.slots[at].entry&referenced == 0 && !keepsHead || len(block)+len(e) > keep:
+		case c.index.slots[at].entry&referenced != 0 && len(block)+len(e) <= keep:
+			c.index.slots[at].entry, block = to, append(block, e...)
+		case len(c.blocks) < c.growTo && !e.deleted() && len(block)+headSize(e) <= keep:
+			v := c.version(r).head()
+			c.index.slots[at].entry, block = to, appendEntry(block, 0, e.tag(), keyNumber(v.omitted), e.key(), v)
+		default:
 			c.index.remove(at)
 			c.headBytes -= headSize(e)
-		default:
-			c.index.slots[at].entry = ref(c.current<<blockBits | len(block))
-			block = append(block, e...)
 		}
 	}
 	return block
