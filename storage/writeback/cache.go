@@ -190,9 +190,8 @@ func (c *cache) nextBlock(full bool) {
 }
 
 // keepReferenced appends to block the entries of old that were read since they were stored there, up to keep bytes. It drops
-// the others, or keeps only their heads while the cache may grow.
-// The index may point to both blocks meanwhile without confusion: entries only move towards the front, so a copied
-// entry never has the position of one that is still to be checked.
+// the others, or keeps only their heads while the cache may grow. The index may point to both blocks meanwhile without confusion: entries
+// only move towards the front, so a copied entry never has the position of one that is still to be checked.
 func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 	for from := chunkHead; from < len(old); {
 		e := entry(old[from:])
