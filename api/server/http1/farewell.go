@@ -43,7 +43,7 @@ func (s *Server) dismissIdleOfNetHTTP() {
 	for conn := range s.idle.netHTTP {
 		if r := asBuffered(conn); r != nil {
 			r.dismissed = true
-			closing.Go(func() { r.Close() })
+			closing.Go(func() { _ = r.Close() })
 		}
 	}
 }
