@@ -26,7 +26,7 @@ func (s *Server) sendFarewell(conn net.Conn) {
 // dismiss ends a connection that waits for a request. Its goroutine sends the farewell.
 func (c *conn) dismiss() {
 	if c.endWaiting(c.state.Load()) {
-		_ = c.sock.SetReadDeadline(time.Unix(1, 0))
+		_ = c.sock.SetReadDeadline(time.Now())
 	}
 }
 
