@@ -61,10 +61,14 @@ func (s *Server) Serve(l net.Listener) error {
 }
 
 // farewell returns the response that idle connections get when the server stops.
-func farewell() []byte {
+func (s *Server) farewell() []byte {
+	cluster := ""
+	if id := s.clusterHeader(); id != nil {
+		cluster = api.HeaderCluster + ": " + id[0] + "\r\n"
+	}
 	body := mustJSON(api.NewProblem(detailed{api.ErrRequestTimeout, "the node is stopping and has not read the request: use another node"}, true))
-	return fmt.Appendf(nil, "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
-		api.TypeProblem, len(body), body)
+	return fmt.Appendf(nil, "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n%sContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
+		cluster, api.TypeProblem, len(body), body)
 }
 
 // outageGrace is how long Shutdown waits for running requests while partitions have no majority. Requests for them would take until
@@ -75,6 +79,7 @@ const outageGrace = time.Second
 // ctx ends first, it closes the connections of the other requests, cancels their contexts, and returns the cause of ctx. In any case it
 // waits until the goroutines of all connections have ended. A second call only waits.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.httpServer.SetFarewell(s.farewell()) // not earlier: a node learns its cluster while it serves
 	s.cancelWaits()
 	defer time.AfterFunc(outageGrace, func() {
 		if s.monitor != nil && s.monitor.Outage() != "" {

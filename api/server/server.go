@@ -78,6 +78,5 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	s.metrics = newMetrics(promauto.With(registry))
 	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))
 	s.httpServer = http1.New(s.newHTTPServer(), isSimple)
-	s.httpServer.SetFarewell(farewell())
 	return s, nil
 }

@@ -14,12 +14,12 @@ import (
 const farewellTimeout = 100 * time.Millisecond
 
 // SetFarewell sets the bytes that a stopping server sends before it closes an idle connection: a whole response with status 408
-// (RFC 9110, 15.5.9). No handler gets a request of that connection afterwards. Call it before Serve.
-func (s *Server) SetFarewell(response []byte) { s.farewell = response }
+// (RFC 9110, 15.5.9). No handler gets a request of that connection afterwards. Call it before Shutdown.
+func (s *Server) SetFarewell(response []byte) { s.farewell.Store(&response) }
 
 func (s *Server) sendFarewell(conn net.Conn) {
-	if s.farewell != nil && conn.SetWriteDeadline(time.Now().Add(farewellTimeout)) == nil {
-		_, _ = conn.Write(s.farewell) // the connection is closed in any case
+	if response := s.farewell.Load(); response != nil && *response != nil && conn.SetWriteDeadline(time.Now().Add(farewellTimeout)) == nil {
+		_, _ = conn.Write(*response) // the connection is closed in any case
 	}
 }
 

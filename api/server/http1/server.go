@@ -17,8 +17,8 @@ type Server struct {
 	http      *http.Server
 	simple    func(method, target string) bool
 	connState func(net.Conn, http.ConnState)
-	farewell  []byte    // see SetFarewell; may be nil
-	buffers   sync.Pool // of *[]byte, each of responseBufferSize; a connection uses one only during a response
+	farewell  atomic.Pointer[[]byte] // see SetFarewell
+	buffers   sync.Pool              // of *[]byte, each of responseBufferSize; a connection uses one only during a response
 
 	draining atomic.Bool // each response closes its connection
 	stopping atomic.Bool // changed only while mu is held
