@@ -69,10 +69,11 @@ A watchdog process ends the whole group before the lock is free:
 COMMAND can use the terminal. Ctrl-Z stops COMMAND and the renewals; continue it
 within half of the TTL, or it may be ended.
 
-Processes that leave the group (daemons, setsid, jobs of an interactive shell)
-are not ended, nor are those of other users. The group also survives if ringkv
-and its watchdog are both killed or stopped. On Windows only COMMAND itself is
-ended, and only while ringkv runs.
+timeout and interactive shells start process groups of their own. On Linux the
+watchdog ends these too. They survive on other systems, and if the watchdog is
+killed. Daemons (setsid) and processes of other users are never ended. COMMAND
+survives if ringkv and its watchdog are both killed or stopped. On Windows only
+COMMAND itself is ended, and only while ringkv runs.
 
 The exit code is that of COMMAND, 128 plus the signal that ended it, or 127 if
 it could not be started. It is 7 if the lock was not acquired within --wait, or

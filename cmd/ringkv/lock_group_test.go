@@ -40,6 +40,11 @@ read line; exit 9`
 
 func startLockedScript(t *testing.T, ttl time.Duration) *lockedScript {
 	t.Helper()
+	return startLocked(t, ttl, scriptWithChild)
+}
+
+func startLocked(t *testing.T, ttl time.Duration, script string) *lockedScript {
+	t.Helper()
 	s := &lockedScript{t: t, cluster: clienttest.New(1)}
 	t.Cleanup(s.cluster.Close)
 	fifo := filepath.Join(t.TempDir(), "running")
@@ -50,7 +55,7 @@ func startLockedScript(t *testing.T, ttl time.Duration) *lockedScript {
 	t.Cleanup(func() { _ = syscall.Close(s.pipe) })
 	s.cluster.Nodes[0].Intercept(s.intercept)
 
-	s.ringkv = exec.Command("ringkv", "lock", "m", "-n", s.cluster.Addrs()[0], "--ttl", ttl.String(), "--", "sh", "-c", scriptWithChild, "sh", fifo)
+	s.ringkv = exec.Command("ringkv", "lock", "m", "-n", s.cluster.Addrs()[0], "--ttl", ttl.String(), "--", "sh", "-c", script, "sh", fifo)
 	s.ringkv.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // without a terminal
 	in, stdin, err := os.Pipe()
 	s.must(err)

@@ -29,13 +29,42 @@ func (g group) signal(s syscall.Signal) {
 // ended reports whether the group has no processes, not even zombies.
 func (g group) ended() bool { return errors.Is(syscall.Kill(-int(g), 0), syscall.ESRCH) }
 
-// kill ends the group. It returns false if there are survivors.
-func (g group) kill() bool {
-	for end := time.Now().Add(killTimeout); !g.ended(); time.Sleep(pollInterval) {
+// family is the command's group and its strays. Only the watchdog finds the strays.
+type family struct{ group group }
+
+// signal sends s to all processes, and continues those that are stopped.
+func (f family) signal(s syscall.Signal) {
+	others := strays(f.group) // first, because a parent that ends during the search hides its children
+	f.group.signal(s)
+	for _, pid := range others {
+		_ = syscall.Kill(pid, s) // fails if the process has ended
+		_ = syscall.Kill(pid, syscall.SIGCONT)
+	}
+}
+
+// ended reports whether all processes have ended. It searches twice, because one search misses a process whose parent ends meanwhile.
+func (f family) ended() bool {
+	for range 2 {
+		if !f.group.ended() || len(strays(f.group)) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// processes are a group or a family.
+type processes interface {
+	signal(syscall.Signal)
+	ended() bool
+}
+
+// kill ends all of p. It returns false if there are survivors.
+func kill(p processes) bool {
+	for end := time.Now().Add(killTimeout); !p.ended(); time.Sleep(pollInterval) {
 		if time.Now().After(end) {
 			return false
 		}
-		g.signal(syscall.SIGKILL)
+		p.signal(syscall.SIGKILL)
 	}
 	return true
 }

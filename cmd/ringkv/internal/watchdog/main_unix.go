@@ -68,17 +68,18 @@ type watchdog struct {
 	result     Result
 }
 
-// watch returns when the group has ended.
+// watch returns when the group and its strays have ended.
 func (w *watchdog) watch(orders <-chan order) Result {
 	exit := make(chan unix.WaitStatus, 1)
 	go w.reap(exit)
-	for !w.exited || !w.group.ended() {
+	all := family{w.group}
+	for !w.exited || !all.ended() {
 		if w.term.left() <= 0 && !w.ending {
 			w.result.Lost = true
 			w.terminate()
 		}
 		if w.kill.left() <= 0 {
-			w.result.Survivors = !w.group.kill()
+			w.result.Survivors = !kill(all)
 			break
 		}
 		select {
@@ -117,11 +118,11 @@ func (w *watchdog) obey(o order) {
 	}
 }
 
-// terminate asks the group to end, and starts its grace.
+// terminate asks the group and its strays to end, and starts their grace.
 func (w *watchdog) terminate() {
 	if !w.ending {
 		w.ending, w.kill = true, min(w.kill, now()+instant(MaxGrace))
-		w.group.signal(syscall.SIGTERM)
+		family{w.group}.signal(syscall.SIGTERM)
 	}
 }
 

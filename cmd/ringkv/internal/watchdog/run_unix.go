@@ -168,5 +168,5 @@ func (r *runner) watchdogLost() (Result, error) {
 	if r.job.command == 0 {
 		return Result{}, errors.New("the lock's watchdog has ended before it started the command")
 	}
-	return Result{Signal: int(syscall.SIGKILL), Survivors: !r.job.command.kill()}, nil
+	return Result{Signal: int(syscall.SIGKILL), Survivors: !kill(r.job.command)}, nil
 }

@@ -7,8 +7,9 @@
 // a second process of the same program (Main) in a process group of its own. So it keeps the deadline when ringkv, or ringkv's whole
 // job, is stopped or killed. If the watchdog is killed, ringkv kills the command's group.
 //
-// Processes that leave the group are not ended, nor are those that the user may not signal. On systems without process groups there
-// is no watchdog: Run ends only the command itself, and only while ringkv runs.
+// On Linux the watchdog also ends strays: descendants of the command in other groups of the same session. Processes that leave the
+// session are not ended, nor are those that the user may not signal. On systems without process groups there is no watchdog: Run ends
+// only the command itself, and only while ringkv runs.
 package watchdog
 
 import "time"
