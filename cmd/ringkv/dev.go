@@ -43,6 +43,9 @@ others continue, and dev restarts the node. The data is in a temporary
 directory, which is deleted at the end, or in --dir, which is kept and can be
 used again.
 
+dev shows the warnings and errors of the nodes. --log-level info shows all that
+they do.
+
 With --secure, the cluster runs as on a network: with TLS and credentials, which
 follow from a new secret. dev prints commands that use them.`,
 		Example: examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
@@ -63,7 +66,7 @@ follow from a new secret. dev prints commands that use them.`,
 	cmd.Flags().IntVar(&f.peerPort, "peer-port", 7101, "peer port of the first node")
 	cmd.Flags().IntVar(&f.gossipPort, "gossip-port", 7201, "gossip port of the first node")
 	cmd.Flags().DurationVar(&f.readyWithin, "ready-within", time.Minute, "time limit for the nodes to become ready")
-	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "log level of the nodes: debug, info, warn or error")
+	cmd.Flags().StringVar(&f.logLevel, "log-level", "warn", "log level of the nodes: debug, info, warn or error")
 	return cmd
 }
 

@@ -80,8 +80,8 @@ func (c *Cluster) supervise(ctx context.Context, i int) {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		name := c.cfg.Nodes[i].Name
-		for {
-			err := c.run(ctx, i)
+		for again := false; ; again = true {
+			err := c.run(ctx, i, again)
 			if ctx.Err() != nil {
 				return
 			}
@@ -106,8 +106,8 @@ func (c *Cluster) supervise(ctx context.Context, i int) {
 	})
 }
 
-// run runs node i once, until it ends or ctx does.
-func (c *Cluster) run(ctx context.Context, i int) error {
+// run runs node i once, until it ends or ctx does. If it runs again, it prints the new process id.
+func (c *Cluster) run(ctx context.Context, i int, again bool) error {
 	node := &c.cfg.Nodes[i]
 	self, err := os.Executable()
 	if err != nil {
@@ -126,7 +126,9 @@ func (c *Cluster) run(ctx context.Context, i int) error {
 	}
 	c.setPID(i, cmd.Process.Pid)
 	defer c.setPID(i, 0)
-	c.cfg.Console.PrintLine(node.Name, fmt.Sprintf("node has pid %d", cmd.Process.Pid))
+	if again {
+		c.cfg.Console.PrintLine(node.Name, fmt.Sprintf("node has pid %d", cmd.Process.Pid))
+	}
 	return cmd.Wait()
 }
 
