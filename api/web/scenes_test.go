@@ -86,7 +86,7 @@ func (s *scene) checks(other map[string][2]string) []object {
 	leaders, replicas := fmt.Sprintf("%d of %d partitions", s.partitions, s.partitions), fmt.Sprintf("%d of %d", 3*s.partitions, 3*s.partitions)
 	var out []object
 	for _, c := range [][2]string{
-		{"leaders", leaders}, {"nodes", fmt.Sprintf("%d of %d answer", len(s.nodes)-len(s.down), len(s.nodes))}, {"replicas", replicas}, {"disk_space", "enough for 90 days"}, {"fsync", "slowest: n2, 2.3 ms"}, {"refused_writes", "none in the last hour"},
+		{"leaders", leaders}, {"nodes", fmt.Sprintf("%d of %d answer", len(s.nodes)-len(s.down), len(s.nodes))}, {"replicas", replicas}, {"disk_space", "least free: n1, 57 GB"}, {"fsync", "slowest: n2, 2.3 ms"}, {"refused_writes", "none in the last hour"},
 		{"replica_check", "all equal"}, {"certificates", "valid for 71 days"}, {"versions", "all 1.4.0"},
 	} {
 		state := "ok"

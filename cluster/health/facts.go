@@ -43,8 +43,12 @@ type Figures struct {
 	DiskFree    int64         // bytes
 	DiskReserve int64         // bytes that should stay free
 	DiskLevel   int           // 0: enough space; 1: it gives leaderships away; 2: it takes no puts; 3: only reads
-	DiskFullIn  time.Duration // until the reserve is reached, at the pace of the last hour; 0: not foreseeable
+	DiskFullIn  time.Duration // until the reserve is reached, at the pace of the last DiskTrend; 0: not foreseeable
 	DiskSince   time.Time     // since when DiskLevel is above 0, if that is known
+
+	DiskTrend  time.Duration // time that DiskFullIn is measured over, up to an hour; 0 if the node's build does not tell
+	DiskUsed   int64         // bytes by which the free space fell in that time
+	DataGrowth int64         // bytes by which the node's storage grew in that time
 
 	Fsync          time.Duration // 99th percentile of the last minute; 0 if there were too few
 	FsyncUsual     time.Duration // the same of the hour before; 0 if it is not known

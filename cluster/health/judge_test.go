@@ -199,7 +199,9 @@ func TestSentences(t *testing.T) {
 		},
 		{
 			name: "disk fills up", nodes: 3, state: health.Warning, code: "disk_space",
-			change:  func(f *health.Facts) { f.Nodes[1].Figures.DiskFullIn = 5 * time.Hour },
+			change: func(f *health.Facts) {
+				f.Nodes[1].Figures.DiskFullIn, f.Nodes[1].Figures.DiskTrend = 5*time.Hour, time.Hour
+			},
 			summary: "The disk of n2 will be full in about 5 hours.", effect: "That is at the pace of the last hour: 60 GB are free. Clients are not affected yet.",
 			steps: "Free space on the disk of n2, or enlarge it. The node notices that by itself.|Or start another node: it takes a share of the data.|",
 		},
@@ -324,7 +326,7 @@ func TestChecks(t *testing.T) {
 	for _, c := range health.Judge(cluster(3)).Checks {
 		got = append(got, c.Code+": "+c.Summary)
 	}
-	want := "leaders: 8 of 8 partitions\nnodes: 3 of 3 answer\nreplicas: 24 of 24\ndisk_space: enough for 90 days\nfsync: slowest: n1, 2.3 ms\n" +
+	want := "leaders: 8 of 8 partitions\nnodes: 3 of 3 answer\nreplicas: 24 of 24\ndisk_space: least free: n1, 60 GB\nfsync: slowest: n1, 2.3 ms\n" +
 		"refused_writes: none in the last hour\nversions: all 1.4.0"
 	if s := strings.Join(got, "\n"); s != want {
 		t.Errorf("%s\nwant\n%s", s, want)

@@ -7,10 +7,12 @@ import (
 )
 
 const (
-	// diskSoon is how early a disk that fills up is a problem.
+	// diskSoon is how early a disk that fills up is a problem, if its pace was measured for an hour.
 	diskSoon = 3 * 24 * time.Hour
-	// farOff is the longest forecast that a check names.
-	farOff = 90 * 24 * time.Hour
+	// trendReach is how many times its own length a shorter measurement looks ahead.
+	trendReach = 12
+	// shortestTrend is the least time over which a node measures that pace.
+	shortestTrend = 10 * time.Minute
 	// certificateSoon is how early the expiry of a certificate is a problem.
 	certificateSoon = 14 * 24 * time.Hour
 )
@@ -19,7 +21,7 @@ const (
 func checkDisks(f *Facts) (Check, []Problem) {
 	c := Check{Code: "disk_space", State: OK}
 	var problems []Problem
-	soonest := farOff
+	var fullest *Node
 	refusing := f.refusesPuts()
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
@@ -29,23 +31,47 @@ func checkDisks(f *Facts) (Check, []Problem) {
 			continue
 		case g.DiskLevel > 0:
 			problems = append(problems, diskLow(f, i, refusing))
-		case g.DiskFullIn > 0 && g.DiskFullIn < diskSoon:
-			problems = append(problems, Problem{
-				Code: "disk_space", State: Warning, Subject: n.Name,
-				Summary: fmt.Sprintf("The disk of %s will be full in about %s.", n.Name, about(g.DiskFullIn)),
-				Effect:  fmt.Sprintf("That is at the pace of the last hour: %s are free. Clients are not affected yet.", size(g.DiskFree)),
-				Steps:   moreSpace(n.Name),
-			})
+		case g.DiskFullIn > 0 && g.DiskFullIn < horizon(g.DiskTrend):
+			problems = append(problems, diskFillsUp(n))
 		}
-		if g.DiskFullIn > 0 {
-			soonest = min(soonest, g.DiskFullIn)
+		if fullest == nil || g.DiskFree < fullest.Figures.DiskFree {
+			fullest = n
 		}
-		c.Summary = "enough for " + about(soonest)
 	}
-	if len(problems) > 0 {
+	switch {
+	case len(problems) > 0:
 		c.Summary = "low on " + list(subjects(problems), "and")
+	case fullest != nil:
+		c.Summary = fmt.Sprintf("least free: %s, %s", fullest.Name, size(fullest.Figures.DiskFree))
 	}
 	return c, problems
+}
+
+// horizon is how far a pace that was measured over trend looks ahead. A few busy minutes say nothing about tomorrow.
+func horizon(trend time.Duration) time.Duration {
+	if trend >= time.Hour {
+		return diskSoon
+	}
+	return trendReach * max(trend, shortestTrend)
+}
+
+// diskFillsUp is the problem of a node whose free space falls steadily.
+func diskFillsUp(n *Node) Problem {
+	g := n.Figures
+	pace := "the pace of the last " + either(g.DiskTrend >= time.Hour, "hour", about(g.DiskTrend))
+	p := Problem{
+		Code: "disk_space", State: Warning, Subject: n.Name,
+		Summary: fmt.Sprintf("The disk of %s will be full in about %s.", n.Name, about(g.DiskFullIn)),
+		Effect: fmt.Sprintf("That is at %s: %s are free. Clients are not affected yet.",
+			either(g.DiskTrend > 0, pace, "the recent pace"), size(g.DiskFree)),
+		Steps: moreSpace(n.Name),
+	}
+	if grown := max(0, g.DataGrowth); grown < g.DiskUsed/4 {
+		p.Steps = slices.Insert(p.Steps, 0, Step{Text: fmt.Sprintf(
+			"Look for other files that grow on that disk. It lost %s in that time, but the data of %s grew by only %s.",
+			size(g.DiskUsed), n.Name, size(grown))})
+	}
+	return p
 }
 
 // diskLow is the problem of a node that restricts itself because its disk is nearly full.

@@ -15,6 +15,7 @@ const (
 	enoughFsyncs = 5                               // of a step, for a percentile
 	usualSteps   = 5 * 60 / 10                     // with fsyncs, until the usual percentile is known
 	trendSteps   = 2 * minute * 5                  // until a trend of the disk space is known
+	trendParts   = 4                               // of the samples; the free space must fall from each to the next
 )
 
 // nodeFigures are this node's figures at present.
@@ -29,6 +30,23 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	return &f
 }
 
+// measureData notes the size of the storage at the end of a step.
+func (m *Monitor) measureData() {
+	size := m.cfg.DataBytes()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.dataBytes = append(m.dataBytes[max(0, len(m.dataBytes)-history.Steps):], size)
+}
+
+// growth is by how much the sizes of consecutive steps rose in the last span.
+func growth(sizes []int64, span time.Duration) int64 {
+	if len(sizes) == 0 {
+		return 0
+	}
+	last := len(sizes) - 1
+	return sizes[last] - sizes[max(0, last-int(span/history.Step))]
+}
+
 // recorded are the figures that come from the recorder. They change with every step.
 func (m *Monitor) recorded(end time.Time) health.Figures {
 	m.mu.Lock()
@@ -39,6 +57,7 @@ func (m *Monitor) recorded(end time.Time) health.Figures {
 			return m.figures
 		}
 		m.figures, m.figured = summarize(samples, end, m.cfg.Disk.Reserve()), end
+		m.figures.DataGrowth = growth(m.dataBytes, m.figures.DiskTrend)
 	}
 	return m.figures
 }
@@ -48,7 +67,7 @@ func summarize(samples []*history.Sample, end time.Time, reserve int64) health.F
 	var f health.Figures
 	summarizeFsyncs(&f, samples, end)
 	summarizeRefusals(&f, samples, end)
-	f.DiskFullIn = fullIn(samples, reserve)
+	forecast(&f, samples, reserve)
 	for i := len(samples) - 1; i >= 0 && samples[i] != nil && samples[i].DiskFree < reserve; i-- {
 		f.DiskSince = startOf(i, samples, end)
 	}
@@ -115,20 +134,29 @@ func summarizeRefusals(f *health.Figures, samples []*history.Sample, end time.Ti
 	}
 }
 
-// fullIn is the time until the free space falls below the reserve, at the pace of these samples; 0 if it does not, or there are too few.
-// The storage takes and frees space in bursts, so the most that was free in one half is compared with the most of the other half.
-func fullIn(samples []*history.Sample, reserve int64) time.Duration {
+// forecast sets the time until the free space falls below the reserve, if it falls steadily and there are enough samples. The storage
+// takes and frees space in bursts, so each part of the samples counts with the most that was free in it. The pace is the slowest from one
+// part to the next, so that one large file is no trend.
+func forecast(f *health.Figures, samples []*history.Sample, reserve int64) {
 	first := slices.IndexFunc(samples, func(s *history.Sample) bool { return s != nil })
 	if samples = samples[first:]; len(samples) < trendSteps {
-		return 0
+		return
 	}
-	half := len(samples) / 2
-	before, after := mostFree(samples[:half]), mostFree(samples[half:])
-	used, left := before-after, mostFree(samples[len(samples)-len(samples)/6:])-reserve
-	if used <= before/1000 || left <= 0 { // it is the usual noise
-		return 0
+	part := len(samples) / trendParts
+	var free [trendParts]int64 // the newest first
+	for i := range free {
+		free[i] = mostFree(samples[len(samples)-(i+1)*part:][:part])
 	}
-	return time.Duration(float64(left) / float64(used) * float64(half) * float64(history.Step))
+	pace := free[1] - free[0]
+	for i := 2; i < trendParts; i++ {
+		pace = min(pace, free[i]-free[i-1])
+	}
+	left := mostFree(samples[len(samples)-minute:]) - reserve
+	if pace <= free[0]/2000 || left <= 0 { // it is the usual noise
+		return
+	}
+	f.DiskFullIn = time.Duration(float64(left) / float64(pace) * float64(part) * float64(history.Step))
+	f.DiskTrend, f.DiskUsed = time.Duration(len(samples))*history.Step, samples[0].DiskFree-samples[len(samples)-1].DiskFree
 }
 
 func mostFree(samples []*history.Sample) int64 {

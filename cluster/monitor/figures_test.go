@@ -86,11 +86,28 @@ func TestDiskForecast(t *testing.T) {
 		{"steady", func(int) int64 { return 60 * gib }, 0},
 		{"noise", func(i int) int64 { return 60*gib - int64(i%7)<<20 }, 0},
 		{"it gets more", func(i int) int64 { return 60*gib - int64(i)<<24 }, 0},
+		{"one large file", func(i int) int64 { return 40*gib + int64(min(1, i/100))*20*gib }, 0},
 		{"6 GiB an hour", func(i int) int64 { return 10*gib + int64(i)*gib/60 }, 100 * time.Minute},
 	} {
 		f := summarize(record(func(_ *history.Recorder, i int) int64 { return tt.free(i) }), noon, 0)
 		if off := f.DiskFullIn - tt.want; off.Abs() > tt.want/2 {
 			t.Errorf("%s: full in %v, want %v", tt.name, f.DiskFullIn, tt.want)
 		}
+	}
+}
+
+func TestForecastNamesItsSpan(t *testing.T) {
+	samples := record(func(_ *history.Recorder, i int) int64 { return 1e9 * int64(100+i) })
+	clear(samples[:history.Steps-20*minute]) // the node has run for 20 minutes
+	if f := summarize(samples, noon, 0); f.DiskTrend != 20*time.Minute || f.DiskUsed != 119e9 || f.DiskFullIn.Round(time.Second) != 1060*time.Second {
+		t.Errorf("%+v", f)
+	}
+	m, size := &Monitor{}, int64(0)
+	m.cfg.DataBytes = func() int64 { size += 1000; return size }
+	for range 2 * history.Steps {
+		m.measureData()
+	}
+	if short, long := growth(m.dataBytes, 20*time.Minute), growth(m.dataBytes, time.Hour); short != 120_000 || long != 360_000 {
+		t.Errorf("the data grew by %d bytes in 20 minutes, and by %d in an hour", short, long)
 	}
 }

@@ -78,6 +78,8 @@ type Monitor struct {
 	counted  []uint32             // requests of each partition, at the end of the last step
 	load     []float64            // requests a second of each partition, in the last step
 
+	dataBytes []int64 // size of the storage at the end of each step of the last hour, the oldest first
+
 	lastGroups []worker.GroupMembers // as the worker said last
 	local      *health.Facts         // what this node knows by itself
 	localAt    time.Time
@@ -94,6 +96,7 @@ func New(cfg Config) *Monitor {
 // Run ends a step of the recorder every 10 s, until the node stops.
 func (m *Monitor) Run() {
 	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(history.Step).Add(history.Step))) {
+		m.measureData()
 		m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
 		m.measureLoad()
 	}

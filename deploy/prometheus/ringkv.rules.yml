@@ -123,11 +123,13 @@ groups:
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-disk-fills-up
 
       # The seconds until only the reserve is left, at the pace of the last hour. Less than a thousandth of the space is noise.
+      # The alert looks three days ahead, but only two hours for a node without an hour of samples.
       - alert: RingkvDiskFillsUp
         expr: |
           (
             (ringkv_disk_free_bytes - ringkv_disk_reserve_bytes > 0)
-              / -(deriv(ringkv_disk_free_bytes[1h]) < 0) < 3 * 24 * 3600
+              / -(deriv(ringkv_disk_free_bytes[1h]) < 0)
+              < (3 * 24 * 3600 + 0 * ringkv_disk_free_bytes offset 1h or 2 * 3600 + 0 * ringkv_disk_free_bytes)
             and ringkv_disk_free_bytes < 0.999 * max_over_time(ringkv_disk_free_bytes[1h])
           ) * on (job, instance) group_left (member) ringkv_build_info
         for: 15m

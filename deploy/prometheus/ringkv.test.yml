@@ -119,6 +119,7 @@ tests:
       - {series: 'ringkv_disk_reserve_bytes{job="ringkv", instance="b"}', values: 500000000x200}
       - {series: 'ringkv_disk_free_bytes{job="ringkv", instance="b"}', values: 60500000000-20000000x200}
     alert_rule_test:
+      - {alertname: RingkvDiskFillsUp, eval_time: 45m, exp_alerts: []}
       - alertname: RingkvDiskFillsUp
         eval_time: 2h
         exp_alerts:
