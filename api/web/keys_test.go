@@ -161,6 +161,9 @@ func (k *mockKeys) one(w http.ResponseWriter, r *http.Request, key string) {
 		if err != nil {
 			panic(err)
 		}
+		if r.URL.Query().Get(api.QueryKeepTTL) != "true" {
+			it.ttl, _ = time.ParseDuration(r.URL.Query().Get(api.QueryTTL))
+		}
 		k.put(key, mockItem{value: string(body), kind: r.Header.Get("Content-Type"), ttl: it.ttl})
 	case http.MethodDelete:
 		delete(k.items, key)

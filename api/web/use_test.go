@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -24,6 +25,10 @@ func TestUse(t *testing.T) {
 		{"change a key that has changed", "ok", "keys?prefix=stock/&key=stock/low", changeConflict},
 		{"delete a key", "ok", "keys?prefix=stock/&key=stock/low", deleteKey},
 		{"create a key", "ok", "keys?prefix=stock/", createKey},
+		{"a change keeps line ends", "ok", "keys", keepsLineEnds},
+		{"set and remove a TTL", "ok", "keys?prefix=stock/", setTTL},
+		{"totals", "ok", "now", totals},
+		{"long keys keep their ends", "ok", "now", longKeys},
 		{"markup stays text", "ok", "keys", markupStaysText},
 		{"bytes that are no text", "ok", "keys?key=photo", noText},
 		{"remove a node", "ok", `ring?plan=[{"do":"remove","name":"n3"}]`, removeNode},
@@ -98,6 +103,82 @@ func createKey(t *testing.T, m *mock, tab *browser.Tab) {
 	fill(tab, "dialog[open] input", "stock/low")
 	tab.Click("Save")
 	tab.UntilText("This key exists.")
+}
+
+// save saves the open editor, and returns what the key has afterwards.
+func save(m *mock, tab *browser.Tab, key string) mockItem {
+	tab.Click("Save")
+	tab.Until("the dialog to close", `!document.querySelector("dialog")`)
+	tab.UntilText(fmt.Sprintf("Version %d", m.keys.get(key).version))
+	return m.keys.get(key)
+}
+
+func keepsLineEnds(t *testing.T, m *mock, tab *browser.Tab) {
+	for i, c := range []struct{ stored, typed, want string }{
+		{"[a]\r\nb=1\r\n", "[a]\nb=2\nc=3\n", "[a]\r\nb=2\r\nc=3\r\n"},
+		{"a\r\nb\nc\rd", "a\nB\nc\nd", "a\r\nB\nc\rd"},
+		{"a\r\nb\nc\r\n", "b\nc\n", "b\nc\r\n"},
+		{"a\nb", "a\nb\nc", "a\nb\nc"},
+	} {
+		key := fmt.Sprint("file", i)
+		m.keys.set(key, c.stored)
+		browser.Eval[string](tab, `location.hash = "#keys?key=`+key+`"`)
+		tab.UntilText(fmt.Sprintf("Version %d", m.keys.get(key).version))
+		tab.Click("Change…")
+		fill(tab, "dialog[open] textarea", c.typed)
+		if got := save(m, tab, key).value; got != c.want {
+			t.Errorf("%q, changed to %q, is stored as %q; want %q", c.stored, c.typed, got, c.want)
+		}
+	}
+}
+
+func setTTL(t *testing.T, m *mock, tab *browser.Tab) {
+	expires := func(choice string) {
+		tab.Until("the choice", fmt.Sprintf(`(() => { const e = document.querySelector("dialog[open] select");
+			if (!e) return false; e.value = %q; e.dispatchEvent(new Event("change")); return true; })()`, choice))
+	}
+	tab.Click("New key")
+	tab.Until("the focus on the key", `document.activeElement.closest("label")?.innerText.trim() === "Key"`)
+	tab.Do(chromedp.KeyEvent("x"))
+	expires("days")
+	tab.Click("Save")
+	tab.UntilText("Enter after how many days")
+	fill(tab, "dialog[open] [type=number]", "1.5")
+	if it := save(m, tab, "stock/x"); it.ttl != 36*time.Hour {
+		t.Errorf("stored %+v, want a TTL of 36 hours", it)
+	}
+	tab.Click("Change…")
+	expires("never")
+	if it := save(m, tab, "stock/x"); it.ttl != 0 {
+		t.Errorf("stored %+v, want no TTL", it)
+	}
+}
+
+func totals(_ *testing.T, m *mock, tab *browser.Tab) {
+	tab.UntilText("Keys 12,698,368") // 64 partitions with 198,412 keys each
+	tab.Until("the least free space", `/^57.GB\s+at least$/.test(document.querySelector('.sum [data-title="Disk free"]').innerText)`)
+	m.set(func(m *mock) {
+		m.scene = outage()
+		m.scene.hot = object{"partitions": []object{{"id": 0, "keys": 1000, "bytes": 2e9}, {"id": 1, "keys": 234, "bytes": 5e8}}}
+	})
+	tab.Until("totals that admit a gap", `/Keys\s+at least 1,234\s+Size of keys and values\s+at least 2.5.GB/.test(document.body.innerText)`)
+}
+
+func longKeys(t *testing.T, m *mock, tab *browser.Tab) {
+	m.set(func(m *mock) {
+		m.scene.hot = object{"partitions": m.scene.hot["partitions"], "keys": []object{
+			{"key": "demo/2ghy5rjqse/account/17", "conflicts_per_minute": 9}, {"key": strings.Repeat("long/", 100) + "18", "conflicts_per_minute": 8},
+		}}
+	})
+	browser.Eval[string](tab, `location.hash = "#hot"`)
+	tab.Do(chromedp.Reload())
+	tab.UntilText("count/17")
+	got := browser.Eval[[]string](tab, `[...document.querySelectorAll("a.long")].map(({ children: [front, end] }) =>
+		(front.scrollWidth > front.clientWidth ? "…" : front.innerText) +
+		(end.getBoundingClientRect().right <= end.closest("td").getBoundingClientRect().right ? end.innerText : ""))`)
+	if want := []string{"demo/2ghy5rjqse/account/17", "…/long/18"}; !slices.Equal(got, want) {
+		t.Errorf("shown %q, want %q", got, want)
+	}
 }
 
 func markupStaysText(t *testing.T, _ *mock, tab *browser.Tab) {

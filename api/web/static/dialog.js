@@ -1,4 +1,4 @@
-// One dialog at a time. It opens with the focus on Cancel, and Escape closes it.
+// One dialog at a time. It opens with the focus on the field with data-focus, or else on Cancel. Escape closes it.
 import { h } from './dom.js';
 import { redraw } from './route.js';
 
@@ -30,6 +30,8 @@ export function drawDialog() {
 function show(element) {
   setTimeout(() => { // the element is not in the document yet
     element.showModal();
-    element.querySelector('[data-cancel]')?.focus();
+    const first = element.querySelector('[data-focus]') || element.querySelector('[data-cancel]');
+    first?.focus();
+    if (first?.localName === 'input') first.setSelectionRange(first.value.length, first.value.length);
   }, 0);
 }

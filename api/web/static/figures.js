@@ -67,7 +67,7 @@ const total = (all, of) => all.reduce((sum, n) => sum + (n[of] || 0), 0);
 
 function sumRow(all, stats, mark) {
   const present = all.filter(n => n.alive);
-  const free = (stats?.nodes || []).filter(n => n.answers !== false).reduce((sum, n) => sum + (n.disk_free_bytes || 0), 0);
+  const free = (stats?.nodes || []).map(n => n.disk_free_bytes).filter(Boolean); // no sum: nodes may share a disk, and the fullest one matters
   return h('tr', { class: 'sum' }, h('th', { scope: 'row' }, all.length > MANY ? `${num(all.length)} nodes` : 'All nodes'),
     COLUMNS.map((c, i) => {
       const values = stats?.all?.[c.name] || [], value = last(values);
@@ -75,7 +75,7 @@ function sumRow(all, stats, mark) {
         h('b', { class: value == null ? 'none' : c.look(value, values) }, value == null ? '–' : c.show(value)),
         value != null && spark(values, { width: 96, height: 40, top: ceiling([values], 1.25), area: true, mark })));
     }),
-    h('td', { class: 'num', 'data-title': 'Disk free' }, free ? bytes(free) : '–'),
+    h('td', { class: 'num', 'data-title': 'Disk free' }, free.length ? bytes(Math.min(...free)) : '–', free.length > 1 && h('span', { class: 'least' }, 'at least')),
     h('td', { class: 'num more' }, num(total(present, 'leaders'))), h('td', { class: 'num more' }, num(total(present, 'replicas'))));
 }
 

@@ -47,7 +47,13 @@ const COUNTERS = 'If it is a counter, change it with the operation “add”, wi
 
 const keyText = k => showKey(keyOf(k.name == null && k.name_b64 == null ? k : { key: k.name, key_b64: k.name_b64 }));
 const waitText = t => t.waits_for || t.waits_for_b64 ? keyText({ key: t.waits_for, key_b64: t.waits_for_b64 }) : '';
-const long = (text, title = text) => h('span', { class: 'mono long', title }, text);
+const long = (text, title = text) => h('span', { class: 'mono long', title }, halves(text));
+
+// halves splits a text, so that its last characters stay visible in a narrow column.
+function halves(text) {
+  const chars = [...text], at = Math.max(0, chars.length - 8);
+  return [h('span', { class: 'front' }, chars.slice(0, at).join('')), h('span', {}, chars.slice(at).join(''))];
+}
 
 const table = (heads, rows, none) => rows.length ? h('div', { class: 'sideways' }, h('table', { class: 'tight' }, h('thead', {}, h('tr', {}, heads.map((t, i) => h('th', { scope: 'col', class: i && t !== 'Holder' && t !== 'Waits for' ? 'num' : null }, t)))), h('tbody', {}, rows))) : h('p', { class: 'muted' }, none);
 
@@ -55,11 +61,11 @@ const figure = (x, unit = '') => h('td', { class: `num ${x ? '' : 'muted'}` }, x
 
 // busyKeys lists keys that many requests want, or that transactions wait for.
 const busyKeys = keys => panel('Keys', table(['Key', 'Requests/s', 'Conflicts/min', 'Wait p99'], keys.map(k => h('tr', { key: keyText(k) },
-  h('td', {}, h('a', { class: 'mono long', href: link('keys', { key: keyOf(k) }), title: keyText(k) }, keyText(k))), figure(k.requests_per_second), figure(k.conflicts_per_minute), figure(k.wait_p99_ms, ' ms'))),
+  h('td', {}, h('a', { class: 'mono long', href: link('keys', { key: keyOf(k) }), title: keyText(k) }, halves(keyText(k)))), figure(k.requests_per_second), figure(k.conflicts_per_minute), figure(k.wait_p99_ms, ' ms'))),
 'None stands out.'), keys.some(k => k.conflicts_per_minute) && h('p', { class: 'muted' }, 'Conflicts: requests that met a transaction on the same key.'));
 
 const locks = list => panel('Locks', table(['Lock', 'Holder', 'Ends in', 'Waiting'], list.map(l => h('tr', { key: keyText(l) },
-  h('td', {}, long(keyText(l))), h('td', {}, h('span', { class: 'long', title: l.owner }, l.owner)), h('td', { class: 'num' }, span(l.ttl_ms / 1000)),
+  h('td', {}, long(keyText(l))), h('td', {}, h('span', { class: 'long', title: l.owner }, halves(l.owner || ''))), h('td', { class: 'num' }, span(l.ttl_ms / 1000)),
   h('td', { class: `num ${l.waiting ? '' : 'muted'}` }, l.waiting ? h('b', {}, num(l.waiting)) : '0'))), 'None is held.'));
 
 const transactions = list => panel('Transactions over 1 s', table(['Transaction', 'Waits for', 'Age'], list.map(t => h('tr', { key: t.id },

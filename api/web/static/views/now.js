@@ -11,13 +11,13 @@ import { change, link, route } from '../route.js';
 import { firstBold, sayState } from '../say.js';
 import { stepAction } from '../steps.js';
 import { loading } from '../states.js';
-import { num, plural } from '../text.js';
+import { bytes, num, plural } from '../text.js';
 import { TAU } from '../geometry.js';
 import { otherToken } from '../token.js';
 
 const MANY = 12; // nodes that get tiles in place of rows
 
-export const now = { title: 'Now', feeds: ['cluster', 'ring', 'moves', 'stats'], draw };
+export const now = { title: 'Now', feeds: ['cluster', 'ring', 'moves', 'stats', 'hot'], draw };
 
 function draw() {
   const cluster = feeds.cluster.data;
@@ -28,9 +28,17 @@ function draw() {
     sentence(health, nodes), others(problems.slice(1)),
     h('div', { class: 'now' },
       ringFigure(feeds.ring.data, nodes, feeds.moves.data, nodes.has(selected) ? selected : null),
-      h('section', { 'aria-label': 'Figures' }, figures({ nodes, stats: feeds.stats.data, problems, selected }),
+      h('section', { 'aria-label': 'Figures' }, totals(feeds.hot.data, feeds.ring.data), figures({ nodes, stats: feeds.stats.data, problems, selected }),
         missing(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []))),
   ];
+}
+
+// totals says how much the cluster stores. Leaders count the keys, so those of a partition without a leader are missing.
+function totals(hot, ring) {
+  if (!hot) return h('div', { key: 'totals' });
+  const sum = (list, of) => (list || []).reduce((n, x) => n + (x[of] || 0), 0);
+  const least = ring?.partitions?.some(p => !p.leader) ? 'at least ' : '', fact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
+  return h('div', { key: 'totals' }, h('dl', { class: 'across totals' }, fact('Keys', least + num(sum(hot.partitions, 'keys'))), fact('Size of keys and values', least + bytes(sum(hot.partitions, 'bytes')))));
 }
 
 // sentence says what health says. A node of an older build does not know it, and the page then only counts.
