@@ -17,13 +17,12 @@ COPY go.mod go.sum ./
 RUN go mod download
 
 COPY . .
-# The version is VERSION if that is given, else "dev" and the commit: of .git only the files that name it are copied.
+# The version is VERSION if that is given, else the next release and the commit: of .git only the files that name it are copied.
 ARG VERSION=
 # The build cache would only swell the layer. /out/data is empty: it gives the volume its owner, below.
 RUN mkdir -p /out/data /out/root && mkdir -m 1777 /out/root/tmp \
  && commit=$(sh scripts/commit.sh) \
- && version=${VERSION:-dev${commit:+-$commit}} \
- && CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=${version}" -o /out/ringkv ./cmd/ringkv \
+ && CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=${VERSION} -X main.revision=${commit}" -o /out/ringkv ./cmd/ringkv \
  && go clean -cache
 
 FROM scratch

@@ -268,7 +268,7 @@ docker build -q --target build -t "$stage" . >/dev/null
 compose build >"$work/build.log" 2>&1 || die "compose build: $(tail -20 "$work/build.log")"
 commit=$(sh scripts/commit.sh)
 version=$(docker run --rm "$RINGKV_IMAGE" version)
-[[ $version == *"$commit"* ]] || die "the image calls itself '$version', and is of commit $commit"
+[[ $version == *"${commit:0:12}"* ]] || die "the image calls itself '$version', and is of commit $commit"
 step "image: $(docker image inspect -f '{{.Size}}' "$RINGKV_IMAGE") bytes"
 if [ $# -gt 0 ]; then
 	id=$(docker create "$RINGKV_IMAGE")

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Usage: scripts/release.sh VERSION [PLATFORM|image...]
 #
-# Writes what people install from to dist/, for example for version 1.2.0: static binaries for Linux and macOS, Debian packages, the
-# container image (also tagged ringkv:1.2.0), and SHA256SUMS. The same commit and Go version give the same binaries and packages.
-#   scripts/release.sh 1.2.0
-#   scripts/release.sh 1.2.0 linux/arm64     # only that binary and its package
+# Writes what people install from to dist/, for example for version 0.4.0: static binaries for Linux and macOS, Debian packages, the
+# container image (also tagged ringkv:0.4.0), and SHA256SUMS. The same commit and Go version give the same binaries and packages.
+#   scripts/release.sh 0.4.0
+#   scripts/release.sh 0.4.0 linux/arm64     # only that binary and its package
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-usage="usage: scripts/release.sh VERSION [PLATFORM|image...], for example scripts/release.sh 1.2.0"
+usage="usage: scripts/release.sh VERSION [PLATFORM|image...], for example scripts/release.sh 0.4.0"
 version=${1:?$usage}
 shift
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$ ]] || { echo "version '$version': want 1.2.3 or 1.2.3-rc.1" >&2 && exit 2; }

@@ -3,14 +3,22 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// version is set with -ldflags for builds without version control, for example in a container.
+// nextRelease is the number of the release that this source will become. docs/upgrades.md lists the releases.
+const nextRelease = "0.4.0"
+
+// version is the number of a release. scripts/release.sh sets it with -ldflags.
 var version string
+
+// revision is the commit of a build without version control. The Dockerfile sets it with -ldflags.
+var revision string //nolint:gochecknoglobals // only the linker writes it
 
 // buildVersion describes how this program was built.
 type buildVersion struct {
@@ -39,14 +47,19 @@ func (a *app) versionCommand() *cobra.Command {
 	return cmd
 }
 
-// readVersion returns the information that the Go toolchain stored in the program.
+// readVersion describes this program.
 func readVersion() buildVersion {
-	v := buildVersion{Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return v
+		info = &debug.BuildInfo{}
 	}
-	v.Version = cmp.Or(version, info.Main.Version, v.Version)
+	return versionOf(info, version, revision)
+}
+
+// versionOf describes a build by what the toolchain and the linker have stored in it. A build that is no release is named after the next
+// release and its commit, such as 0.4.0-dev+45134f35c0de, so that health can tell two such builds apart.
+func versionOf(info *debug.BuildInfo, release, commit string) buildVersion {
+	v := buildVersion{Version: release, Revision: commit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -55,5 +68,16 @@ func readVersion() buildVersion {
 			v.Modified = s.Value == "true"
 		}
 	}
+	if pseudo := pseudoVersion.FindStringSubmatch(info.Main.Version); pseudo != nil { // "go install" of a commit without a tag
+		v.Revision = cmp.Or(v.Revision, pseudo[1])
+	} else if tag, ok := strings.CutPrefix(info.Main.Version, "v"); ok {
+		v.Version = cmp.Or(v.Version, tag)
+	}
+	if v.Version == "" {
+		v.Version = strings.TrimSuffix(fmt.Sprintf("%s-dev+%.12s", nextRelease, v.Revision), "+")
+	}
 	return v
 }
+
+// pseudoVersion matches the time and the commit in a module version that Go has made up.
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})`)
