@@ -321,6 +321,7 @@ var layers = []layer{
 			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap",
 		},
 	},
+	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
 	{pkg: "recipes/discovery", deps: []string{"api/client"}},
 	{pkg: "cmd/ringkv/internal/memorytest", tests: []string{"api"}},
 	{pkg: "recipes/leader", deps: []string{"api/client"}},

@@ -48,7 +48,6 @@ func TestRecipes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.readme()
 
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -134,35 +133,6 @@ func (r *recipes) number(key string) int64 {
 		r.t.Error(err)
 	}
 	return n
-}
-
-// readme runs the Go code in the README as it stands there, but for the address.
-func (r *recipes) readme() {
-	text, err := os.ReadFile("../../../README.md")
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	_, code, _ := strings.Cut(string(text), "```go\n")
-	code, _, _ = strings.Cut(code, "```")
-	code = strings.ReplaceAll(code, "127.0.0.1:8081", r.nodes[0].http)
-	file := filepath.Join(r.dir, "readme.go")
-	program := "package main\nimport (\"context\"; \"log\"; \"github.com/ringkv/ringkv/api/client\")\n" +
-		"func main() { if err := readme(context.Background()); err != nil { log.Fatal(err) } }\n" +
-		"func readme(ctx context.Context) error {\n" + code + "return err }\n"
-	if err := os.WriteFile(file, []byte(program), 0o600); err != nil {
-		r.t.Fatal(err)
-	}
-	cmd := exec.Command("go", "run", file)
-	cmd.Dir = "../../.."
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		r.t.Errorf("the code in the README: %v\n%s\n%s", err, out, program)
-	}
-	for key, want := range map[string]string{"acct/3": "100", "parcel/7": "Bremen"} {
-		if item, err := r.c.Get(r.t.Context(), key); err != nil || string(item.Value) != want {
-			r.t.Errorf("after the code in the README, %s is %q: %v", key, item.Value, err)
-		}
-	}
 }
 
 func (r *recipes) queue() {

@@ -1,0 +1,277 @@
+package systemtest
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+const (
+	checkout = "../../.."
+	tutorial = "docs/tutorial.md"
+)
+
+// TestManual runs the examples of all pages in sequence on one "ringkv dev". The tutorial comes last, because it kills a node.
+// docs/contributing.md says how to write an example.
+func TestManual(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	m := startManualCluster(t)
+	pages, err := filepath.Glob(checkout + "/docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, page := range pages {
+		pages[i] = strings.TrimPrefix(page, checkout+"/")
+	}
+	pages = slices.DeleteFunc(pages, func(page string) bool { return page == tutorial })
+	examples := 0
+	for _, page := range slices.Concat([]string{"README.md"}, pages, []string{tutorial}) {
+		text := readFile(t, page)
+		console, goCode, python := blocks(text, "console"), blocks(text, "go"), blocks(text, "python")
+		if n := len(console) + len(goCode) + len(python); n > 0 {
+			examples += n
+			t.Run(page, func(t *testing.T) {
+				for _, block := range console {
+					m.runConsole(t, block)
+				}
+				m.runGo(t, goCode)
+				m.runPython(t, strings.Join(python, ""))
+			})
+		}
+	}
+	if examples == 0 {
+		t.Error("found no example")
+	}
+}
+
+func TestTutorialShowsItsWholeProgram(t *testing.T) {
+	if !slices.Contains(blocks(readFile(t, tutorial), "go"), readFile(t, "docs/boxoffice/main.go")) {
+		t.Errorf("the program in %s differs from docs/boxoffice/main.go", tutorial)
+	}
+}
+
+func TestOutputOfExamplesIsCompared(t *testing.T) {
+	for _, c := range []struct {
+		page, printed string
+		same          bool
+	}{
+		{"a  = 5  version 2\n", "a = 5 version 17", true},
+		{"a = 5 version 2", "a = 6 version 2", false},
+		{"put\t2\ta\t5", "put\t9\ta\t5", true},
+		{"put\t2\ta\t5", "put\t2\ta\t6", false},
+		{`{"id":"…","ok":true}`, `{"id":"x7","ok":true}`, true},
+		{`{"id":"…","ok":true}`, `{"id":"x7","ok":false}`, false},
+		{"one", "one\ntwo", false},
+		{"", "an error", false},
+	} {
+		if same := sameOutput(c.page, c.printed); same != c.same {
+			t.Errorf("%q and %q count as the same: %v, want %v", c.page, c.printed, same, c.same)
+		}
+	}
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(checkout, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// blocks returns the blocks of code of one language in a page.
+func blocks(page, language string) (code []string) {
+	for _, match := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(page, -1) {
+		code = append(code, match[1])
+	}
+	return code
+}
+
+// manualCluster is a "ringkv dev", and the surroundings in which its reader types commands.
+type manualCluster struct {
+	welcome string
+	dir     string // the reader's directory
+	env     []string
+	actual  []string // pairs of an address or a pid in the pages and that of this cluster
+}
+
+var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
+
+func startManualCluster(t *testing.T) *manualCluster {
+	httpPort := threePorts(t)
+	var out testlog.Log
+	dev := exec.Command(binary, "dev", "--restart=false", "--http-port", strconv.Itoa(httpPort),
+		"--peer-port", strconv.Itoa(threePorts(t)), "--gossip-port", strconv.Itoa(threePorts(t)))
+	dev.Stdout, dev.Stderr = &out, &out
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = dev.Process.Signal(syscall.SIGINT)
+		if err := dev.Wait(); err != nil || t.Failed() {
+			t.Errorf("dev ended with %v:\n%s", err, tail(out.String(), 30))
+		}
+	})
+	(&fleet{t: t}).eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
+
+	m := &manualCluster{welcome: out.String(), dir: t.TempDir()}
+	var nodes []string
+	for i := range 3 {
+		nodes = append(nodes, fmt.Sprintf("127.0.0.1:%d", httpPort+i))
+		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i])
+	}
+	python, err := filepath.Abs(checkout + "/api/python")
+	bin := t.TempDir()
+	// In a terminal curl shows no progress.
+	if err := cmp.Or(err, os.WriteFile(filepath.Join(bin, ".curlrc"), []byte("silent\nshow-error\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	m.env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
+		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1")
+	return m
+}
+
+// threePorts returns the first of three free ports in a row.
+func threePorts(t *testing.T) int {
+	free := func(port int) bool {
+		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		return err == nil && ln.Close() == nil
+	}
+	for {
+		_, text, _ := net.SplitHostPort(freeport.ForTest(t, 1)[0])
+		if port, _ := strconv.Atoi(text); free(port+1) && free(port+2) {
+			return port
+		}
+	}
+}
+
+func (m *manualCluster) adapt(text string) string {
+	return strings.NewReplacer(m.actual...).Replace(text)
+}
+
+// runConsole runs the commands of a block, and compares what they print with the lines below them.
+func (m *manualCluster) runConsole(t *testing.T, block string) {
+	exitCode := 0
+	for _, step := range strings.Split("\n"+block, "\n$ ")[1:] {
+		command, want := splitStep(step)
+		if strings.HasPrefix(command, "ringkv dev") {
+			m.learnPIDs(want)
+		}
+		command, want = m.adapt(command), m.adapt(want)
+		want, endless := strings.CutSuffix(strings.TrimSpace(want), "^C")
+		var got string
+		switch {
+		case strings.HasPrefix(command, "ringkv dev"):
+			got = m.welcome
+		case command == "echo $?":
+			got, exitCode = strconv.Itoa(exitCode), 0
+		case strings.HasPrefix(command, "ringkv status"): // it takes the nodes some seconds to notice a change
+			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < patience; {
+				got, exitCode = m.shell(t, command, nil)
+			}
+		case endless:
+			got, _ = m.shell(t, command, func(got string) bool { return sameOutput(want, got) })
+		default:
+			got, exitCode = m.shell(t, command, nil)
+		}
+		if !sameOutput(want, got) || exitCode != 0 && !strings.Contains(want, "ringkv: ") {
+			t.Errorf("$ %s\nended with %d, and printed\n%s\nThe page has\n%s", command, exitCode, got, want)
+		}
+	}
+}
+
+// splitStep returns the command of a step and its output. A command goes on while a quote is open, or after a backslash.
+func splitStep(step string) (command, output string) {
+	for line := range strings.Lines(step) {
+		command += line
+		if strings.Count(command, "'")%2 == 0 && !strings.HasSuffix(command, "\\\n") {
+			break
+		}
+	}
+	return strings.TrimSpace(command), step[len(command):]
+}
+
+// learnPIDs notes which process of this cluster each pid in a page stands for.
+func (m *manualCluster) learnPIDs(page string) {
+	actual := devPIDs.FindAllStringSubmatch(m.welcome, -1)
+	for i, match := range devPIDs.FindAllStringSubmatch(page, -1) {
+		m.actual = append(m.actual, " "+match[1], " "+actual[i][1])
+	}
+}
+
+// shell runs a command. If enough is not nil, it ends the command as soon as enough accepts the output.
+func (m *manualCluster) shell(t *testing.T, command string, enough func(output string) bool) (output string, exitCode int) {
+	// A pid that was not replaced would be that of somebody else's process.
+	if kill := regexp.MustCompile(`kill -9 (\d+)`).FindStringSubmatch(command); kill != nil && !strings.Contains(m.welcome, "pid "+kill[1]+"\n") {
+		t.Fatalf("%q kills no node of this cluster", command)
+	}
+	var out testlog.Log
+	cmd := exec.Command("bash", "-c", command)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = m.dir, m.env, &out, &out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	limit := 2 * patience
+	if strings.HasPrefix(command, "go ") {
+		cmd.Dir, limit = checkout, 10*patience // it may have to compile
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for start := time.Now(); ; {
+		select {
+		case <-ended:
+			return out.String(), cmd.ProcessState.ExitCode()
+		case <-tick.C:
+		}
+		if output := out.String(); enough != nil && enough(output) || time.Since(start) > limit {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+			<-ended
+			return output, -1
+		}
+	}
+}
+
+// variable matches what differs between clusters: versions, fencing tokens, remaining times, and ids of transactions.
+var variable = regexp.MustCompile(`(?m)(version"?[: ]|Etag: "|"token":|"ttl_ms":|^(?:put|delete|expire)\t)\d+|\b[0-9a-z]{28}\b`)
+
+// sameOutput reports whether a command has printed what a page shows. White space does not count, and "…" stands for anything.
+func sameOutput(page, printed string) bool {
+	plain := func(s string) string { return strings.Join(strings.Fields(variable.ReplaceAllString(s, "$1")), "") }
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(plain(page)), "…", ".*")
+	return regexp.MustCompile("^" + pattern + "$").MatchString(plain(printed))
+}
+
+// runPython runs the Python blocks of a page as one program. What a line prints is in its comment.
+func (m *manualCluster) runPython(t *testing.T, program string) {
+	if program == "" {
+		return
+	}
+	if err := os.WriteFile(filepath.Join(m.dir, "page.py"), []byte(m.adapt(program)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := ""
+	for _, match := range regexp.MustCompile(`(?m)^ *print\(.*\)  # (.*)$`).FindAllStringSubmatch(program, -1) {
+		want += match[1] + "\n"
+	}
+	if got, exitCode := m.shell(t, "python3 page.py", nil); exitCode != 0 || got != want {
+		t.Errorf("the Python ended with %d, and printed\n%s\nThe page has\n%s", exitCode, got, want)
+	}
+}
