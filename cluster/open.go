@@ -162,7 +162,8 @@ func (n *Node) checkGossip() error { return n.duplicates.CheckGossip(n.gossip) }
 func (n *Node) gossipMeta() gossip.Meta {
 	id := n.proc.Identity()
 	m := gossip.Meta{Node: id.Node, HTTP: n.cfg.reachableHTTP(), Peer: n.peerAddr(), Name: id.Name}
-	m.LowDisk, m.FullDisk = n.space.Usage() > worker.Normal, n.space.Usage() == worker.Full
+	usage := n.space.Usage()
+	m.LowDisk, m.TightDisk, m.FullDisk = usage >= worker.Low, usage >= worker.Tight, usage == worker.Full
 	m.UUID, m.Cluster = membership.GossipUUID(id.UUID), membership.GossipUUID(id.ClusterID)
 	if n.cfg.Security != nil {
 		m.Security = n.cfg.Security()

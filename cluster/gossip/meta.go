@@ -23,6 +23,8 @@ type Meta struct {
 	LowDisk bool // the disk is nearly full, so other nodes should lead
 	// FullDisk: the node stores nothing, not even deletes. Older builds do not send it.
 	FullDisk bool
+	// TightDisk: the node's free space is what deletes need, or less. Older builds do not send it.
+	TightDisk bool
 	// Security is text for operators: how the node is secured. It is left out if the encoding would be too long. "" if the node's build
 	// does not send it.
 	Security string
@@ -39,8 +41,9 @@ func (m Meta) name() string {
 }
 
 // append appends the encoding: version u8; cluster ID and node UUID, 16 bytes each; node ID and epoch as uvarints; HTTP address,
-// peer address and name, each with a uvarint length; flags u8, bit 0: LowDisk, bit 1: FullDisk; Security with a uvarint length, which the
-// first versions lack. Later versions may only append fields; decoders ignore unknown ones. The error is ErrMetaTooLarge.
+// peer address and name, each with a uvarint length; flags u8, bit 0: LowDisk, bit 1: FullDisk, bit 2: TightDisk; Security with a uvarint
+// length, which the first versions lack. Later versions may only append fields; decoders ignore unknown ones.
+// The error is ErrMetaTooLarge.
 func (m Meta) append(dst []byte) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, metaVersion)
@@ -50,7 +53,7 @@ func (m Meta) append(dst []byte) ([]byte, error) {
 	for _, s := range []string{m.HTTP, m.Peer, m.Name} {
 		dst = codec.AppendBytes(dst, []byte(s))
 	}
-	dst = append(dst, codec.BoolByte(m.LowDisk)*flagLowDisk|codec.BoolByte(m.FullDisk)*flagFullDisk)
+	dst = append(dst, codec.BoolByte(m.LowDisk)*flagLowDisk|codec.BoolByte(m.FullDisk)*flagFullDisk|codec.BoolByte(m.TightDisk)*flagTightDisk)
 	if n := len(dst) - start; n > memberlist.MetaMaxSize {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrMetaTooLarge, n, memberlist.MetaMaxSize)
 	}
@@ -74,7 +77,7 @@ func decodeMeta(b []byte) (m Meta, _ error) {
 	if d.Err != nil || version != metaVersion {
 		return Meta{}, errMalformed
 	}
-	m.LowDisk, m.FullDisk = flags&flagLowDisk != 0, flags&flagFullDisk != 0
+	m.LowDisk, m.TightDisk, m.FullDisk = flags&flagLowDisk != 0, flags&flagTightDisk != 0, flags&flagFullDisk != 0
 	m.Security = string(d.Bytes()) // "" from the first versions
 	return m, nil
 }
@@ -82,4 +85,5 @@ func decodeMeta(b []byte) (m Meta, _ error) {
 const (
 	flagLowDisk = 1 << iota
 	flagFullDisk
+	flagTightDisk
 )

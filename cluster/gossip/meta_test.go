@@ -19,7 +19,7 @@ func drawMeta(t *rapid.T) Meta {
 		Name:  rapid.StringN(0, 40, 130).Draw(t, "name"),
 
 		LowDisk:  rapid.Bool().Draw(t, "crowded"),
-		FullDisk: rapid.Bool().Draw(t, "full"),
+		FullDisk: rapid.Bool().Draw(t, "full"), TightDisk: rapid.Bool().Draw(t, "tight"),
 		Security: rapid.StringN(0, 20, 50).Draw(t, "security"),
 	}
 	copy(m.Cluster[:], rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "cluster"))

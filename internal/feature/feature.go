@@ -32,4 +32,7 @@ const (
 	Ranges            Level = 7 // count, list and delete over ranges in transactions
 	PartReads         Level = 7 // one request reads the keys of a transaction in all partitions that a node leads
 	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
+	FullDiskWrites    Level = 8 // renewals, and transactions that only delete, say so in the log; nearly full disks take them
+	ExclusiveRestores Level = 8 // a restore and its undo exclude each other
+	RepeatedBlocks    Level = 8 // a backup may ask a node for a block again
 )

@@ -26,6 +26,9 @@ const (
 // clockOffset is the position of the clock in an encoded command: after the format and the kind, in 8 bytes.
 const clockOffset = 2
 
+// putFlagsOffset is the position of the flags of a put.
+const putFlagsOffset = clockOffset + 8
+
 // The flags of a put and a delete. The numbers are on disk: append only.
 const (
 	flagKeepTTL = 1 << iota
@@ -35,11 +38,12 @@ const (
 	flagIfMatchAny
 	flagIfNoneMatch
 	flagIfNoneMatchAny
+	flagRenewal // since level 8
 )
 
 const (
 	conditionFlags = flagIfMatch | flagIfMatchAny | flagIfNoneMatch | flagIfNoneMatchAny
-	putFlags       = conditionFlags | flagKeepTTL | flagTTL | flagContentType
+	putFlags       = conditionFlags | flagKeepTTL | flagTTL | flagContentType | flagRenewal
 )
 
 // Append appends the encoding of c. It omits fields that the kind does not use. A command about a transaction must have Txn, a
@@ -112,20 +116,6 @@ func ClockOf(b []byte) (Millis, bool) {
 	return Millis(binary.BigEndian.Uint64(b[clockOffset:])), true
 }
 
-// NeedsSpace reports whether an encoded command may need more disk space than a little bookkeeping. A prepare with a reject
-// reason does not.
-func NeedsSpace(cmd []byte) bool {
-	switch KindOf(cmd) {
-	case KindPut, KindAcquireLease:
-		return true
-	case KindRestore:
-		return len(cmd) > stepOffset && RestoreStep(cmd[stepOffset]) == RestoreLoad
-	case KindPrepare, KindSingle:
-		return len(cmd) <= rejectReasonOffset || Reason(cmd[rejectReasonOffset]) == ReasonNone
-	}
-	return false
-}
-
 func appendPut(dst []byte, c *Command) []byte {
 	flags := conditionBits(&c.Cond)
 	if c.KeepTTL {
@@ -136,6 +126,9 @@ func appendPut(dst []byte, c *Command) []byte {
 	}
 	if c.ContentType != "" {
 		flags |= flagContentType
+	}
+	if c.Renewal {
+		flags |= flagRenewal
 	}
 	dst = appendCondition(codec.AppendBytes(append(dst, flags), c.Key), &c.Cond)
 	if c.TTL != 0 {
@@ -277,7 +270,7 @@ func (d *Decoder) put(c *Command) {
 	flags := d.Flags(putFlags)
 	c.Key = d.Bytes()
 	d.condition(flags, &c.Cond)
-	c.KeepTTL = flags&flagKeepTTL != 0
+	c.KeepTTL, c.Renewal = flags&flagKeepTTL != 0, flags&flagRenewal != 0
 	if flags&flagTTL != 0 {
 		if c.TTL = Millis(d.Uvarint()); c.TTL == 0 {
 			d.Fail(errors.New("a TTL of 0 stands for none"))

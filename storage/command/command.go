@@ -66,6 +66,7 @@ type Command struct {
 	Cond        Condition
 	TTL         Millis // put: time to live from Clock; 0 means no expiry
 	KeepTTL     bool   // put: keep the expiry time of the key
+	Renewal     bool   // put: it has SpaceRenewal, and is applied like any other; since level 8
 
 	Limit uint32 // expire, purge, GC, expire leases
 

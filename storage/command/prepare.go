@@ -52,6 +52,9 @@ func (p *Prepare) Level() feature.Level {
 	if p.ListBytes != 0 {
 		level = max(level, feature.Ranges)
 	}
+	if p.Space != SpaceNew {
+		level = max(level, feature.FullDiskWrites)
+	}
 	for i := range p.If {
 		level = max(level, p.If[i].Test.level())
 	}

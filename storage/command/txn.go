@@ -179,6 +179,9 @@ type Prepare struct {
 	// ListBytes limits what the lists of both branches may find, for the coordinator's memory; 0 means no limit. Since level 7.
 	ListBytes uint32
 
+	// Space is what the whole transaction needs. It decides which disks take the entry, not what the entry does. Since level 8.
+	Space Space
+
 	// the coordinator's clock at attempt 1: the smaller, the older the transaction
 	StartTS      Millis
 	Ordered      bool   // the attempt prepares its participants one after another

@@ -33,7 +33,9 @@ const (
 	prepareIdempotencyKey
 	prepareOthers    // since level 3
 	prepareListBytes // since level 7
-	prepareFlags     = prepareOrdered | prepareElse | prepareIdempotencyKey | prepareOthers | prepareListBytes
+	prepareRenews    // since level 8
+	prepareDeletes   // since level 8
+	prepareFlags     = prepareOrdered | prepareElse | prepareIdempotencyKey | prepareOthers | prepareListBytes | prepareRenews | prepareDeletes
 )
 
 // IsTxn reports whether commands of kind k have a Txn.
@@ -135,6 +137,7 @@ func AppendPrepare(dst []byte, p *Prepare) []byte {
 	flags |= codec.BoolByte(p.IdempotencyKey != nil) * prepareIdempotencyKey
 	flags |= codec.BoolByte(p.Others != 0) * prepareOthers
 	flags |= codec.BoolByte(p.ListBytes != 0) * prepareListBytes
+	flags |= p.Space.prepareFlags()
 	dst = append(dst, byte(p.RejectReason), flags, byte(p.Protocol))
 	if p.Others != 0 {
 		dst = append(dst, byte(p.Others))
@@ -165,6 +168,9 @@ func (d *Decoder) prepareHead(p *Prepare) (flags byte) {
 	flags = d.Flags(prepareFlags)
 	p.Ordered, p.HasElse = flags&prepareOrdered != 0, flags&prepareElse != 0
 	p.Protocol = Protocol(d.Enum(byte(ThreePhase)))
+	if p.Space = spaceIn(flags); p.Space.prepareFlags() != flags&(prepareRenews|prepareDeletes) {
+		d.Fail(errors.New("a transaction cannot both renew keys and only delete"))
+	}
 	p.Others, p.ListBytes = 0, 0
 	if flags&prepareOthers != 0 {
 		if p.Others = OtherVotes(d.Flags(byte(allOtherVotes))); p.Others&OthersVoted == 0 {

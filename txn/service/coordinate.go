@@ -49,6 +49,9 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 	if err := plan.Fits(command.MaxTxnBytes); err != nil {
 		return nil, &txn.Error{Err: err}
 	}
+	if s.cfg.Level() >= feature.FullDiskWrites {
+		plan.DeclareSpace()
+	}
 	if r.ReadOnly() {
 		o, err := s.read(ctx, plan, deadline)
 		if !errors.Is(err, errNeedsLocks) {

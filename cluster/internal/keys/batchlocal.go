@@ -19,7 +19,7 @@ import (
 // addCommand adds a write to those for the worker, if there is disk space for it.
 func (b *batch) addCommand(i int, cmd []byte) {
 	p := b.Ops[i].Item.Partition
-	if err := b.store.cfg.AdmitWrite(p, cmd); err != nil {
+	if err := b.store.admitWrite(p, cmd); err != nil {
 		b.failed(i, b.store.cfg.Router.Self(), err)
 		return
 	}

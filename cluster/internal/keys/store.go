@@ -167,7 +167,7 @@ func (s *Store) writeAt(ctx context.Context, to ring.NodeID, p ring.PartitionID,
 
 // ApplyLocal has a group that this node leads apply a command, if there is disk space for it. The worker changes cmd in place.
 func (s *Store) ApplyLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {
-	if err := s.cfg.AdmitWrite(p, cmd); err != nil {
+	if err := s.admitWrite(p, cmd); err != nil {
 		return command.Result{}, err
 	}
 	return s.cfg.Executor.Apply(ctx, p, cmd)

@@ -121,14 +121,19 @@ func (t *Txns) transactLocal(ctx context.Context, p ring.PartitionID, cmd []byte
 	return t.cfg.Executor.Apply(ctx, p, cmd)
 }
 
-// admit refuses commands that there is no disk space for. A prepare is not refused, but denied in place: only a refusal in the raft
-// log is a vote (R3).
+// admit refuses commands that there is no disk space for. A prepare that needs space is not refused, but denied in place: only a
+// refusal in the raft log is a vote (R3).
 func (t *Txns) admit(p ring.PartitionID, cmd []byte) error {
-	if h, err := command.Inspect(cmd, nil); err != nil || h.Kind < command.KindPrepare || h.Kind > command.KindForget {
+	h, err := command.Inspect(cmd, nil)
+	if err != nil || h.Kind < command.KindPrepare || h.Kind > command.KindForget {
 		return router.ErrMalformed // other commands must not be repeated
 	}
-	if err := t.cfg.Admit(p, cmd); err != nil {
-		if !errors.Is(err, diskspace.ErrFull) || t.cfg.DiskUsage() == worker.Full || !command.NeedsSpace(cmd) {
+	admit := t.cfg.Admit
+	if h.Kind == command.KindPrepare || h.Kind == command.KindSingle {
+		admit = t.cfg.AdmitWrite // one that only deletes is taken whenever a single delete is
+	}
+	if err := admit(p, cmd); err != nil {
+		if !errors.Is(err, diskspace.ErrFull) || t.cfg.DiskUsage() == worker.Full || command.SpaceOf(cmd) == command.SpaceNone {
 			return err
 		}
 		command.SetRejectReason(cmd, command.ReasonDiskFull)
@@ -166,7 +171,7 @@ func (t *Txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeys
 		return command.ReadSet{}, err
 	}
 	defer v.Close()
-	if t.cfg.Executor.ClientsWait() {
+	if p != ring.MetaPartition && t.cfg.Executor.ClientsWait() {
 		return command.ReadSet{}, worker.ErrRestoring
 	}
 	return storage.ReadKeysIf(v, p, r.keys, r.locks, budget.Of(ctx).Take)

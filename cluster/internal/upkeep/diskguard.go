@@ -32,6 +32,9 @@ const diskInterval = 200 * time.Millisecond
 //	less than half           tight   no puts                                               no entries that need space: it falls behind
 //	less than a quarter      full    reads only                                            only empty entries of new leaders
 //
+// Renewals are admitted until a majority is tight, so the space below that is left to deletes. A tight follower still takes them: one that
+// was admitted a moment earlier must not block the deletes behind it.
+//
 // The metadata group is exempt: it is small, and needed for repairs. A node that fell behind while tight cannot apply the
 // deletions behind puts that do not fit: it needs space from outside. A failed write of the raft log stops the node.
 type DiskGuard struct {
@@ -40,15 +43,13 @@ type DiskGuard struct {
 	router   *router.Router
 	executor *executor.Executor
 	gossip   *gossip.Gossip
-	lowDisk  atomic.Pointer[[]ring.NodeID]
-	fullDisk atomic.Pointer[[]ring.NodeID]
+	scarce   atomic.Pointer[scarceDisks]
 }
 
 // NewDiskGuard returns a DiskGuard. Watch must run.
 func NewDiskGuard(p *local.Process, m *diskspace.Monitor, r *router.Router, e *executor.Executor, g *gossip.Gossip) *DiskGuard {
 	d := &DiskGuard{proc: p, Monitor: m, router: r, executor: e, gossip: g}
-	d.lowDisk.Store(new([]ring.NodeID))
-	d.fullDisk.Store(new([]ring.NodeID))
+	d.scarce.Store(new(scarceDisks))
 	return d
 }
 
@@ -60,11 +61,9 @@ func (d *DiskGuard) Watch() {
 			d.proc.Fail(err)
 			return
 		}
-		low, full := d.findLowDisk()
-		d.fullDisk.Store(&full)
-		if usage := d.Usage(); usage != published || !slices.Equal(low, d.LowDiskNodes()) {
+		before := d.scarce.Swap(d.findScarce())
+		if usage, low := d.Usage(), d.LowDiskNodes(); usage != published || !slices.Equal(low, before[worker.Low]) {
 			published = usage
-			d.lowDisk.Store(&low)
 			d.executor.Do(func(w *worker.Worker) { w.SetDiskUsage(usage, low) })
 		}
 		if !routine.Sleep(d.proc.Context(), diskInterval) {
@@ -100,35 +99,40 @@ func consequence(s worker.DiskUsage) string {
 	return "there is room for everything"
 }
 
-// findLowDisk lists the nodes whose disks are nearly full, in order, and those that store nothing, as far as this node has heard.
-func (d *DiskGuard) findLowDisk() (low, full []ring.NodeID) {
+// scarceDisks lists the nodes whose disks have at least each usage, in order.
+type scarceDisks [worker.Full + 1][]ring.NodeID
+
+func (s *scarceDisks) add(node ring.NodeID, usage worker.DiskUsage) {
+	for u := worker.Low; u <= usage && node != 0; u++ {
+		at, _ := slices.BinarySearch(s[u], node)
+		s[u] = slices.Insert(s[u], at, node)
+	}
+}
+
+// findScarce returns the nodes whose disks fill up, as far as this node has heard.
+func (d *DiskGuard) findScarce() *scarceDisks {
+	var s scarceDisks
 	self := d.proc.ID()
-	if self != 0 && d.Usage() > worker.Normal {
-		low = append(low, self)
-	}
-	if self != 0 && d.readOnly() {
-		full = append(full, self)
-	}
+	s.add(self, d.Usage())
 	for _, m := range d.gossip.Members() {
-		if !m.Alive || m.Node == 0 || m.Node == self {
-			continue
-		}
-		if m.LowDisk {
-			low = append(low, m.Node)
-		}
-		if m.FullDisk {
-			full = append(full, m.Node)
+		switch {
+		case !m.Alive || m.Node == self:
+		case m.FullDisk:
+			s.add(m.Node, worker.Full)
+		case m.TightDisk:
+			s.add(m.Node, worker.Tight)
+		case m.LowDisk:
+			s.add(m.Node, worker.Low)
 		}
 	}
-	slices.Sort(low)
-	return low, full
+	return &s
 }
 
 // LowDiskNodes are the nodes whose disks are nearly full, in order.
-func (d *DiskGuard) LowDiskNodes() []ring.NodeID { return *d.lowDisk.Load() }
+func (d *DiskGuard) LowDiskNodes() []ring.NodeID { return d.scarce.Load()[worker.Low] }
 
 // FullDiskNodes are those among LowDiskNodes that store nothing.
-func (d *DiskGuard) FullDiskNodes() []ring.NodeID { return *d.fullDisk.Load() }
+func (d *DiskGuard) FullDiskNodes() []ring.NodeID { return d.scarce.Load()[worker.Full] }
 
 // readOnly reports whether this node takes no commands at all.
 func (d *DiskGuard) readOnly() bool { return d.Usage() == worker.Full }
@@ -136,10 +140,11 @@ func (d *DiskGuard) readOnly() bool { return d.Usage() == worker.Full }
 // Admit returns diskspace.ErrFull for a command that a group led here has no space for, or replica.ErrDropped if only this node has
 // none: then another one is about to lead.
 func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
-	if p == ring.MetaPartition || !d.readOnly() && !command.NeedsSpace(cmd) {
-		return nil
-	}
-	switch {
+	switch space := command.SpaceOf(cmd); {
+	case p == ring.MetaPartition:
+	case space == command.SpaceRenewal && d.lacksMajority(p, d.scarce.Load()[worker.Tight]):
+		return diskspace.ErrFull
+	case space != command.SpaceNew && !d.readOnly():
 	case d.lacksMajority(p, d.LowDiskNodes()):
 		return diskspace.ErrFull
 	case d.Usage() >= worker.Tight:
@@ -148,7 +153,7 @@ func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
 	return nil
 }
 
-// AdmitWrite is Admit for writes outside of transactions and locks. It also refuses a delete that no majority of the replicas would
+// AdmitWrite is Admit for puts, deletes and prepares. It also refuses a delete that no majority of the replicas would
 // store: its outcome would be unknown.
 func (d *DiskGuard) AdmitWrite(p ring.PartitionID, cmd []byte) error {
 	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, d.FullDiskNodes()) {
