@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/ringkv/ringkv/ring"
@@ -49,6 +50,8 @@ type ScanOptions struct {
 	// Unsure are sorted keys that must not stand for their folder, since they may be deleted already. The scan leaves them out if they
 	// are in a folder.
 	Unsure [][]byte
+	// Admit, if it is set, is called with the length of each item's key, value and content type. Its error ends the scan.
+	Admit func(bytes int) error
 }
 
 // maxStale is the number of expired keys that one Scan skips before it stops.
@@ -122,8 +125,12 @@ func (s *scan) stopAt(key []byte) {
 	}
 }
 
-func (s *scan) add(it Item) {
+func (s *scan) add(it Item) error {
 	s.items, s.count, s.size = append(s.items, it), s.count+1, s.size+len(it.Key)+len(it.Value)
+	if s.o.Admit == nil {
+		return nil
+	}
+	return s.o.Admit(len(it.Key) + len(it.Value) + len(it.ContentType))
 }
 
 func (s *scan) visit(k, value []byte) (bool, error) {
@@ -149,8 +156,7 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	if omit {
 		it.Omitted = int(rec.Length)
 	}
-	s.add(it)
-	return true, err
+	return true, cmp.Or(err, s.add(it))
 }
 
 // visitFolder adds a key that stands for its folder, and stops the engine's scan.
@@ -159,9 +165,8 @@ func (s *scan) visitFolder(folder, key []byte, rec *layout.Item) (bool, error) {
 		return true, nil
 	}
 	it, err := newItem(rec, s.r, s.id, key, true)
-	s.add(it)
 	s.seek = PastFolder(folder, s.o.Reverse)
-	return false, err
+	return false, cmp.Or(err, s.add(it))
 }
 
 // Item is a key with its value and version.
