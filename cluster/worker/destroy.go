@@ -70,7 +70,7 @@ func (s *replicaSet) remove(g *group) {
 	s.onRemove(g)
 }
 
-// deletion deletes the data of a destroyed replica in steps.
+// deletion deletes in steps the data of a destroyed replica, or the remains of an installation that was given up.
 type deletion struct {
 	partition ring.PartitionID
 	steps     *snapshot.Dropper
@@ -83,6 +83,17 @@ func (s *replicaSet) deleting(p ring.PartitionID) bool {
 
 func (s *replicaSet) startDeletion(p ring.PartitionID) {
 	s.deletions = append(s.deletions, &deletion{partition: p, steps: snapshot.NewDropper(s.cfg.Engine, p)})
+}
+
+// startClearing starts a deletion that leaves the marker, for a replica that stays.
+func (s *replicaSet) startClearing(p ring.PartitionID) {
+	s.cancelDeletion(p)
+	s.startDeletion(p)
+	s.deletions[len(s.deletions)-1].steps.KeepMarker = true
+}
+
+func (s *replicaSet) cancelDeletion(p ring.PartitionID) {
+	s.deletions = slices.DeleteFunc(s.deletions, func(d *deletion) bool { return d.partition == p })
 }
 
 // resumeDeletion continues a deletion that a crash interrupted.
@@ -105,13 +116,21 @@ func (s *replicaSet) stepDeletions() error {
 	d := s.deletions[0]
 	done, err := d.steps.Step()
 	s.disk.sync.dirty, s.disk.sync.deletions = true, true
-	if done {
+	restart := false
+	if !done {
+		restart, err = s.mustRestart(&d.wipe, d.partition, err)
+	}
+	switch {
+	case done:
+		s.deletions = s.deletions[1:]
+	case errors.Is(err, errGivenUp): // MarkLosses or the next start of the node tries again
+		s.cfg.Logger.Warn("the data of a former replica is not deleted yet", "partition", d.partition, "err", err)
 		s.deletions = s.deletions[1:]
 		return nil
-	}
-	restart, err := s.mustRestart(&d.wipe, d.partition, err)
-	if restart {
+	case restart:
+		keep := d.steps.KeepMarker
 		d.steps = snapshot.NewDropper(s.cfg.Engine, d.partition)
+		d.steps.KeepMarker = keep
 	}
 	return err
 }

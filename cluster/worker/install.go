@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
@@ -60,35 +61,89 @@ func (s *replicaSet) stepInstalls() (*group, error) {
 		return nil, nil
 	}
 	g := s.sorted[i]
-	if done, err := s.stepInstall(cmp.Or(g.install, g.restore), g.id); !done {
+	switch done, err := s.stepInstall(cmp.Or(g.install, g.restore), g.id); {
+	case done:
+		return g, nil
+	case errors.Is(err, errGivenUp):
+		return nil, s.giveUp(g, err)
+	default:
 		return nil, err
 	}
-	return g, nil
 }
 
-// stepInstall opens the file for the first step, and closes it after the last one or if the installation must start again.
+// errGivenUp is returned for an installation or a deletion that cannot go on, although the node can.
+var errGivenUp = errors.New("given up")
+
+// stepInstall opens the file for the first step, and closes it after the last one, after an error, or if the installation must start
+// again.
 func (s *replicaSet) stepInstall(in *install, p ring.PartitionID) (done bool, err error) {
 	if in.reader == nil {
+		s.cancelDeletion(p) // of the remains of an earlier installation
 		if in.reader, err = in.file.Open(); err != nil {
-			return false, fmt.Errorf("install snapshot of partition %d: %w", p, err)
+			in.reader = nil
+			return false, fmt.Errorf("%w: %w", errGivenUp, err)
 		}
-		if in.steps, err = snapshot.NewInstaller(s.cfg.Engine, p, in.reader, in.file.Name()); err != nil {
-			return false, err
-		}
+		in.steps, err = snapshot.NewInstaller(s.cfg.Engine, p, in.reader, in.file.Name())
 	}
-	done, err = in.steps.Step()
-	s.disk.sync.dirty = true
+	if err == nil {
+		done, err = in.steps.Step()
+		s.disk.sync.dirty = true
+	}
 	restart := false
-	if !done {
+	switch {
+	case errors.Is(err, snapshot.ErrSource):
+		err = fmt.Errorf("%w: %w", errGivenUp, err)
+	case !done:
 		restart, err = s.mustRestart(&in.wipe, p, err)
 	}
-	if done || restart {
-		if err := in.reader.Close(); err != nil {
-			s.cfg.Logger.Warn("closing a snapshot file failed", "partition", p, "err", err)
-		}
-		in.reader = nil
+	if done || restart || err != nil {
+		in.close()
 	}
 	return done, err
+}
+
+func (in *install) close() {
+	if in.reader != nil {
+		_ = in.reader.Close() // it was only read
+		in.reader = nil
+	}
+}
+
+var errNoSpace = fmt.Errorf("%w: the disk is full", errGivenUp)
+
+// giveUpForSpace gives up the installations on a full disk, since their files may be what fills it. That of the metadata group is small,
+// and waits. All wait without Config.OnDamage: nobody would fetch another copy.
+func (s *replicaSet) giveUpForSpace() error {
+	for s.cfg.OnDamage != nil {
+		i := slices.IndexFunc(s.sorted, func(g *group) bool { return g.installing() && g.id != ring.MetaPartition })
+		if i < 0 {
+			break
+		}
+		if err := s.giveUp(s.sorted[i], errNoSpace); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// giveUp ends an installation as a crash would that also deletes the file. Raft has promised nothing for the snapshot yet, so the replica
+// goes on with its log. It is halted if the installation has touched its state.
+func (s *replicaSet) giveUp(g *group, why error) error {
+	in := cmp.Or(g.install, g.restore)
+	in.close()
+	s.discard(g.id, in.file, why)
+	if err := s.reopen(g); err != nil {
+		return err
+	}
+	if g.restore != nil {
+		s.groups[g.id].distrust() // the reason for the restore may be known only in memory
+	}
+	return nil
+}
+
+func (s *replicaSet) discard(p ring.PartitionID, file SnapshotFile, why error) {
+	s.cfg.Logger.Warn("a copy of a replica is not installed; the node will fetch another one", "partition", p, "err", why)
+	file.Remove()
 }
 
 // endInstall syncs the engine, and then resets the log to the snapshot. After a crash between the two, Open finds the engine
@@ -128,27 +183,42 @@ func (s *replicaSet) endInstall(g *group) error {
 	return nil
 }
 
-// resumeInstall repeats an installation that a crash interrupted, from the same file.
+// resumeInstall repeats an installation that a crash interrupted, from the same file. If that is impossible, it starts to delete what the
+// installation has left. The marker stays, so the replica opens halted.
 func (s *replicaSet) resumeInstall(p ring.PartitionID) error {
 	v := s.cfg.Engine.View()
-	name, pending, err := snapshot.PendingInstall(v, p)
+	marker, err := layout.ReadMarker(v, p)
 	v.Close()
 	if errors.Is(err, engine.ErrCorrupt) {
 		return nil // the caller meets it too, and halts the replica
 	}
-	if err != nil || !pending {
+	if err != nil || marker.Kind == layout.NoMarker {
 		return err
 	}
-	file, err := s.cfg.OpenSnapshot(name)
-	if err != nil {
-		return fmt.Errorf("partition %d: the node stopped while it installed snapshot %s, which cannot be read now (%w); "+
-			"empty this node's data directory to restore it from the other nodes", p, name, err)
-	}
-	in := &install{file: file}
-	for done := false; !done; {
-		if done, err = s.stepInstall(in, p); err != nil {
+	if marker.Kind == layout.InstallMarker {
+		if err := s.repeatInstall(p, marker.File); !errors.Is(err, errGivenUp) {
 			return err
 		}
+	}
+	s.startClearing(p)
+	return nil
+}
+
+func (s *replicaSet) repeatInstall(p ring.PartitionID, name string) error {
+	file, err := s.cfg.OpenSnapshot(name)
+	if err != nil {
+		s.cfg.Logger.Warn("the copy of a replica that was being installed is gone or unreadable", "partition", p, "err", err)
+		return errGivenUp
+	}
+	in := &install{file: file}
+	for done := false; !done && err == nil; {
+		done, err = s.stepInstall(in, p)
+	}
+	if errors.Is(err, errGivenUp) {
+		s.discard(p, file, err)
+	}
+	if err != nil {
+		return err
 	}
 	if err := s.cfg.Engine.Sync(); err != nil {
 		return fmt.Errorf("sync state machines: %w", err)
@@ -159,3 +229,6 @@ func (s *replicaSet) resumeInstall(p ring.PartitionID) error {
 	file.Remove()
 	return nil
 }
+
+// errUnfinished is the damage of a replica whose installation was given up.
+var errUnfinished = fmt.Errorf("%w: the installation of a copy was given up, so the replica has no data", engine.ErrCorrupt)

@@ -71,16 +71,30 @@ func (s *replicaSet) lost(keys engine.KeyRange) bool {
 	return s.cfg.Losses != nil && slices.ContainsFunc(s.cfg.Losses.Lost(), keys.Overlaps)
 }
 
-// maxWipes is how often an installation or a deletion starts again because of damage. Then the node stops.
+// maxWipes is how often an installation or a deletion starts again in a row without getting further. Then it is given up.
 const maxWipes = 20
 
 // wipe lets an installation or a deletion remove all keys of a partition, although tables are damaged.
 type wipe struct {
 	steps    int // since the last start
-	restarts int
+	restarts int // since the last loss that was new
+	seen     map[string]bool
+}
+
+// noteLosses counts a loss in keys as progress if the wipe has not met it before: a damaged table was replaced.
+func (x *wipe) noteLosses(lost []engine.KeyRange, keys engine.KeyRange) {
+	if x.seen == nil {
+		x.seen = make(map[string]bool)
+	}
+	for _, r := range lost {
+		if r.Overlaps(keys) && !x.seen[string(r.Start)] {
+			x.seen[string(r.Start)], x.restarts = true, 0
+		}
+	}
 }
 
 // mustRestart is called after each step but the last, with the error of the step. If damage is in the way, the caller starts again.
+// If it stays in the way, the error is errGivenUp.
 //
 // The engine forgets the losses of p only right after the first step, which has replaced the partition's Meta by a marker. Outdated keys
 // may appear then. Nobody reads them, also after a crash, because the marker is newer than the losses and is synced first.
@@ -90,12 +104,16 @@ func (s *replicaSet) mustRestart(x *wipe, p ring.PartitionID, stepErr error) (bo
 	if !damaged || s.cfg.Losses == nil {
 		return false, stepErr
 	}
+	x.noteLosses(s.cfg.Losses.Lost(), layout.PartitionRange(p))
 	if x.restarts++; x.restarts > maxWipes {
-		return false, fmt.Errorf("partition %d stays damaged while it is replaced: %w", p, cmp.Or(stepErr, errLost))
+		return false, fmt.Errorf("%w: the partition stays damaged while it is replaced: %w", errGivenUp, cmp.Or(stepErr, errLost))
 	}
 	marked := x.steps == 1 && stepErr == nil
 	if x.steps = 0; !marked {
-		return true, s.cfg.Losses.Salvage()
+		if err := s.cfg.Losses.Salvage(); err != nil { // for example for lack of space; an engine that has failed fails its next sync too
+			return false, fmt.Errorf("%w: %w", errGivenUp, err)
+		}
+		return true, nil
 	}
 	if start, end := layout.BucketRange(p, layout.BucketItem); p != ring.MetaPartition && s.lost(engine.KeyRange{Start: start, End: end}) {
 		if err := s.discardIndex(); err != nil { // nothing would delete the entries of the lost items

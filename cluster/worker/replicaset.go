@@ -61,7 +61,11 @@ func (s *replicaSet) openReplica(id ring.PartitionID, rid replica.ID) (*group, e
 func (s *replicaSet) openPartition(id ring.PartitionID) (*storage.Partition, error) {
 	v := s.cfg.Engine.View()
 	defer v.Close()
-	return storage.OpenPartition(v, id)
+	part, err := storage.OpenPartition(v, id)
+	if errors.Is(err, storage.ErrPending) {
+		return nil, errUnfinished
+	}
+	return part, err
 }
 
 // start starts a replica whose state machine is part, and which has applied what m says.

@@ -53,10 +53,12 @@ func (w *Worker) Turn(now time.Duration) error {
 	if err := w.disk.syncInBackground(w.replicas.sorted); err != nil {
 		return err
 	}
-	if w.diskUsage < Full { // these tasks need disk space before they free any
-		if err := w.stepMaintenance(); err != nil {
-			return err
-		}
+	step := w.stepMaintenance
+	if w.diskUsage == Full { // those tasks need disk space before they free any
+		step = w.replicas.giveUpForSpace
+	}
+	if err := step(); err != nil {
+		return err
 	}
 	w.cfg.Outbox.Flush()
 	return nil

@@ -31,6 +31,9 @@ func (s installState) String() string {
 	return [...]string{"mark", "clear", "write", "done", "failed"}[min(s, stateFailed)]
 }
 
+// ErrSource is returned by an Installer that cannot read its snapshot. An ErrCorrupt that comes with it is no damage in the engine.
+var ErrSource = errors.New("the snapshot is unreadable")
+
 // Installer replaces the contents of a partition by a snapshot, in steps of one small batch each. Until it is done the
 // partition cannot be opened. After a crash PendingInstall returns the name of the snapshot file: start again with a new
 // Installer.
@@ -46,15 +49,15 @@ type Installer struct {
 }
 
 // NewInstaller returns an Installer of the snapshot in src, which must be at its start and have passed Verify. It is verified
-// again while it is installed. file is the name that PendingInstall returns after a crash. It returns ErrCorrupt if src is not
-// a snapshot of this partition.
+// again while it is installed. file is the name that PendingInstall returns after a crash. It returns ErrSource and ErrCorrupt if
+// src is not a snapshot of this partition.
 func NewInstaller(e engine.Engine, id ring.PartitionID, src io.Reader, file string) (*Installer, error) {
 	s, err := open(src)
-	if err != nil {
-		return nil, fmt.Errorf("install partition %d: %w", id, err)
+	if err == nil && (s.id != id || id == layout.IndexPartition) {
+		err = engine.Corruptf("snapshot of partition %d", s.id)
 	}
-	if s.id != id || id == layout.IndexPartition {
-		return nil, fmt.Errorf("install partition %d: %w", id, engine.Corruptf("snapshot of partition %d", s.id))
+	if err != nil {
+		return nil, fmt.Errorf("install partition %d: %w: %w", id, ErrSource, err)
 	}
 	return &Installer{engine: e, id: id, src: s, file: file, clearer: newClearer(id)}, nil
 }
@@ -93,7 +96,7 @@ func (in *Installer) write(b engine.Batch) (installState, error) {
 	for b.Size() < stepBytes {
 		c, more, err := in.src.next()
 		if err != nil {
-			return stateFailed, err
+			return stateFailed, fmt.Errorf("%w: %w", ErrSource, err)
 		}
 		if !more {
 			return stateDone, errors.Join(in.finish(b), index.Flush(b, math.MaxInt))
@@ -116,6 +119,9 @@ func (in *Installer) finish(b engine.Batch) error {
 // Dropper deletes a partition, in steps of one small batch each. After a crash the partition is complete or PendingDrop returns
 // true: start again with a new Dropper.
 type Dropper struct {
+	// KeepMarker leaves the marker in place after the last step, so that the partition is not taken for an empty one.
+	KeepMarker bool
+
 	engine  engine.Engine
 	id      ring.PartitionID
 	state   installState
@@ -145,6 +151,9 @@ func (dr *Dropper) advance(b engine.Batch) (installState, error) {
 	cleared, err := dr.clearer.clear(b)
 	if err != nil || !cleared {
 		return stateClear, err
+	}
+	if dr.KeepMarker {
+		return stateDone, nil
 	}
 	return stateDone, b.Delete(layout.MetaKey(dr.id, layout.MetaMarker))
 }

@@ -109,6 +109,15 @@ func Verify(r io.Reader) (layout.Meta, error) {
 	}
 }
 
+// ReadMeta returns the Meta at the start of a snapshot. It returns ErrCorrupt if that part is incomplete or damaged.
+func ReadMeta(r io.Reader) (layout.Meta, error) {
+	s, err := open(r)
+	if err != nil {
+		return layout.Meta{}, err
+	}
+	return s.meta, nil
+}
+
 // reader returns the records of a snapshot one by one.
 type reader struct {
 	f              frameReader
