@@ -15,6 +15,7 @@ type GroupMembers struct {
 	Outgoing  []ring.NodeID    `json:"o,omitempty"` // nodes that vote as well until the change of members under way has ended
 	Behind    []ring.NodeID    `json:"b,omitempty"` // members that do not get entries as they come, as the leader knows
 	Learners  []ring.NodeID    `json:"n,omitempty"` // members that do not vote yet, or no more
+	Damaged   []ring.NodeID    `json:"d,omitempty"` // members whose replicas are damaged or halted: this one, and those that told the leader
 	Joint     bool             `json:"j,omitempty"` // a change of the members is under way
 	Keys      uint64           `json:"k,omitempty"`
 	Bytes     uint64           `json:"s,omitempty"` // of keys and values
@@ -25,13 +26,14 @@ type GroupMembers struct {
 	Txns      []OpenTxn     `json:"txns,omitempty"`
 }
 
-// GroupMembers lists the groups that this node leads, those for which it knows no leader, and those whose members are not where they
-// belong. Others know the members of the rest: from their leaders, or from the placement. The metadata group is among them.
+// GroupMembers lists the groups that this node leads, those for which it knows no leader, those whose members are not where they
+// belong, and those whose replica here is damaged. Others know the members of the rest: from their leaders, or from the placement.
+// The metadata group is among them.
 func (w *Worker) GroupMembers() []GroupMembers {
 	var out []GroupMembers
 	for _, g := range w.replicas.sorted {
 		leads := g.rep.Serving()
-		if !leads && g.rep.Leader() != 0 && g.isPlaced() {
+		if !leads && g.rep.Leader() != 0 && g.isPlaced() && g.healthy() {
 			continue
 		}
 		m := GroupMembers{Partition: g.id, Leads: leads, Voters: nodesOf(g.rep.Conf().GetVoters())}
@@ -39,6 +41,9 @@ func (w *Worker) GroupMembers() []GroupMembers {
 			if !slices.Contains(m.Voters, id) {
 				m.Outgoing = append(m.Outgoing, id)
 			}
+		}
+		if !g.healthy() {
+			m.Damaged = []ring.NodeID{w.cfg.Node}
 		}
 		if leads {
 			g.describeLed(&m)
@@ -75,6 +80,12 @@ func nodesOf(members []uint64) []ring.NodeID {
 func (g *group) describeLed(m *GroupMembers) {
 	m.Behind, m.Joint = g.behind(), len(g.rep.Conf().GetVotersOutgoing()) > 0
 	m.Learners = nodesOf(g.rep.Conf().GetLearners())
+	g.rep.Members(func(id replica.ID, member replica.Member) {
+		if member.Condition != replica.Healthy {
+			m.Damaged = append(m.Damaged, id.Node())
+		}
+	})
+	slices.Sort(m.Damaged)
 	meta := g.part.Meta()
 	m.Keys, m.Bytes = meta.Live()
 }
