@@ -49,7 +49,7 @@ func (w *world) startProcess(n *node) *process {
 		HTTP: n.http(), Peer: n.addr("7947"), Gossip: n.gossip(),
 		Partitions: w.shape.partitions, Replicas: w.shape.replicas,
 		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,
-		MinFreeBytes: minFreeBytes, RaftLogBytes: cluster.MinRaftLogBytes, Logger: log,
+		MinFreeBytes: minFreeBytes, RaftLogBytes: cluster.MinRaftLogBytes, MemoryBytes: w.shape.memory, Logger: log,
 		Machine: machine.Of(machine.Parts{
 			Network: network.Of(p.host), LogFS: p.disk,
 			FreeBytes: func(string) (int64, error) { return p.disk.free.Load(), nil },

@@ -21,6 +21,7 @@ type shape struct {
 	pause                              time.Duration // mean, between two requests of a client
 	reckless                           bool          // faults may destroy a majority
 	threads                            int
+	memory                             int64 // of each node; 0 for the default
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }
