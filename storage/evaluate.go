@@ -22,7 +22,8 @@ type source interface {
 	// fencingToken returns the fencing token of a lease, 0 if the lease is free.
 	fencingToken(name []byte) (command.Version, error)
 	// scan visits the keys of a span in ascending order, until visit returns false. Its arguments are valid until it returns.
-	scan(span command.Span, visit func(key []byte, rec *layout.Item) (bool, error)) error
+	// Without values they may be heads.
+	scan(span command.Span, values bool, visit func(key []byte, rec *layout.Item) (bool, error)) error
 }
 
 // partitionSource reads from a partition while it applies an entry.

@@ -8,19 +8,6 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// scan skips expired keys, and no limit counts them: a replica that has purged them must find the same (T5).
-func (s *partitionSource) scan(span command.Span, visit func(key []byte, rec *layout.Item) (bool, error)) error {
-	start, end := layout.AppendItemKey(nil, s.p.id, span.Start), layout.AppendItemKey(nil, s.p.id, span.End)
-	return s.r.Scan(start, end, false, func(k, value []byte) (bool, error) {
-		key := k[layout.PrefixBytes:]
-		rec, err := layout.DecodeItem(value)
-		if err != nil || s.p.expired(key, &rec) {
-			return err == nil, err
-		}
-		return visit(key, &rec)
-	})
-}
-
 // rangeRead is the first keys of a span.
 type rangeRead struct {
 	span  command.Span
@@ -38,8 +25,8 @@ func (r *rangeRead) is(span command.Span, limit int) bool {
 	return r != nil && r.limit == limit && bytes.Equal(r.span.Start, span.Start) && bytes.Equal(r.span.End, span.End)
 }
 
-// readRange returns the first limit keys of a range, and calls each for their whole items unless it is nil. It narrows the range
-// to what it has read (T3). If it has found limit keys, no later key can change the result.
+// readRange returns the first limit keys of a range, and calls each for their items unless it is nil: whole ones, or heads with
+// r.KeysOnly. It narrows the range to what it has read (T3). If it has found limit keys, no later key can change the result.
 func (e *evaluation) readRange(prefix []byte, r *command.Range, limit int, each func([]byte, *layout.Item) error) ([]foundKey, error) {
 	span := r.Span(prefix)
 	if limit == 0 || span.Empty() {
@@ -49,7 +36,7 @@ func (e *evaluation) readRange(prefix []byte, r *command.Range, limit int, each 
 	// A pop lists and then deletes the same keys. One scan serves both, since it may have to step over many deletions.
 	if each != nil || !e.lastRead.is(span, limit) {
 		read := &rangeRead{span: span, limit: limit}
-		err := e.read.scan(span, func(key []byte, rec *layout.Item) (more bool, err error) {
+		err := e.read.scan(span, each != nil && !r.KeysOnly, func(key []byte, rec *layout.Item) (more bool, err error) {
 			f := foundKey{key: bytes.Clone(key), head: *rec}
 			f.head.Inline, f.head.ContentType = nil, nil
 			read.found = append(read.found, f)

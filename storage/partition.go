@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"math"
 	"slices"
 
@@ -34,6 +36,8 @@ type Partition struct {
 	deferred      map[string]struct{} // keys whose expiry a lock defers
 	unlocked      []string            // those of deferred that the current command has unlocked
 	expirations   uint64              // keys that expired since the partition was opened
+
+	known knownSpans // of ranges
 
 	txns                  txnIndex
 	locks                 locktable.Table
@@ -83,6 +87,7 @@ func OpenPartition(r engine.Reader, id ring.PartitionID) (*Partition, error) {
 
 // load reads everything but the Meta that is kept in memory.
 func (p *Partition) load(r engine.Reader) (err error) {
+	p.known = knownSpans{}
 	if p.nextExpiry, err = p.firstExpiry(r); err != nil {
 		return err
 	}
@@ -121,6 +126,9 @@ func (p *Partition) Purgeable() (keys uint64, oldest command.Millis) {
 
 // Expirations returns the number of keys that have expired since the partition was opened.
 func (p *Partition) Expirations() uint64 { return p.expirations }
+
+// Deferred returns the keys whose expiry a lock defers, in any order.
+func (p *Partition) Deferred() iter.Seq[string] { return maps.Keys(p.deferred) }
 
 // Leases returns the client locks as of the last applied entry.
 func (p *Partition) Leases() *lease.Table { return &p.leases }

@@ -52,7 +52,7 @@ func (s readSource) head(key []byte) (layout.Item, error) { return s.item(key) }
 
 func (s readSource) value(_ []byte, r *layout.Item) ([]byte, error) { return r.Inline, nil }
 
-func (readSource) scan(command.Span, func([]byte, *layout.Item) (bool, error)) error {
+func (readSource) scan(command.Span, bool, func([]byte, *layout.Item) (bool, error)) error {
 	return ErrNotRead
 }
 
