@@ -57,6 +57,10 @@ func (t *Transport) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	if t.refuseUntrusted(w, r) {
 		return
 	}
+	if _, pattern := t.mux.Handler(r); pattern == "" && r.Header.Get(headerLevel) == "" { // no node sends this
+		http.Error(w, "this is the peer port of a ringkv node: use its --http address", http.StatusUpgradeRequired)
+		return
+	}
 	if r.URL.Path != streamPath {
 		member := r.Header.Get(headerCluster) == t.cfg.Identity().Cluster
 		if status, reason := t.checkLevels(r.Header, member); reason != "" {
