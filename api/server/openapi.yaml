@@ -9,7 +9,7 @@ info:
 
     A key has 1 to 1,024 bytes of any value, percent-encoded in the path; `/` and `+` need no escape. The server does not
     normalize paths: `//`, `.` and `..` inside a key are part of it. Queries are form-encoded. Unknown and repeated
-    parameters are errors; an empty parameter counts as absent.
+    parameters are errors; an empty parameter (`ttl=`) counts as absent, and a switch without `=` (`?keepttl`) is true.
 
     Every error is a problem document (RFC 9457). A path that is not listed here returns 404 with code `no_route`. A method
     that a path does not support returns 405 with `Allow`. For malformed HTTP, the response may be plain text with status

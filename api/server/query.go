@@ -42,7 +42,8 @@ type query struct {
 	names  paramNames
 	values [maxParams]string
 	seen   [maxParams]bool
-	err    error // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
+	bare   [maxParams]bool // the name stands without "="
+	err    error           // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
 }
 
 // parseQuery parses a form-encoded query with the given parameters. Unknown and repeated parameters and invalid escapes are errors.
@@ -64,7 +65,7 @@ func parseQuery(raw string, names paramNames) query {
 		case q.seen[i]:
 			q.invalid(name, "appears more than once")
 		default:
-			q.seen[i], q.values[i] = true, value
+			q.seen[i], q.values[i], q.bare[i] = true, value, !strings.Contains(pair, "=")
 		}
 	}
 	return q
@@ -99,13 +100,13 @@ func (q *query) key(name string) string {
 	return q.get(name)
 }
 
-// flag returns a boolean parameter; the default is false.
+// flag returns a boolean parameter; the default is false. A name without "=" is true.
 func (q *query) flag(name string) bool {
 	text := q.get(name)
 	if text != "" && text != "true" && text != "false" {
 		q.invalid(name, "must be true or false")
 	}
-	return text == "true"
+	return text == "true" || q.bare[slices.Index(q.names, name)]
 }
 
 // count returns an integer parameter from low to high, fallback if it is absent.
