@@ -220,16 +220,17 @@ func (f *TxnFailure) String() string {
 		return fmt.Sprintf("%s: the range with prefix %s has more than %d keys; delete it in parts, with a limit",
 			position, shorten(f.Prefix), MaxRangeKeys)
 	case f.Prefix != nil:
-		return fmt.Sprintf("%s: the condition on the range with prefix %s does not hold; the count stopped at %d",
+		return fmt.Sprintf("%s: the range with prefix %s has fewer keys than min, or more than max; counted %d",
 			position, shorten(f.Prefix), f.Count)
 	case f.Code == FailedBound:
-		return fmt.Sprintf("%s: the sum in key %s would violate its bound", position, shorten(f.Key))
+		return fmt.Sprintf("%s: the sum in key %s would be below min or above max", position, shorten(f.Key))
 	case f.Code == FailedOverflow:
 		return fmt.Sprintf("%s: the sum in key %s would exceed 64 bits", position, shorten(f.Key))
 	case f.Code == FailedAbsent:
 		return fmt.Sprintf("%s: key %s does not exist, so it cannot get another TTL", position, shorten(f.Key))
 	case f.Code != "":
-		return fmt.Sprintf("%s: the value of key %s is not a number", position, shorten(f.Key))
+		return fmt.Sprintf("%s: the value of key %s is not a 64-bit integer: want digits such as 10 or -5, without a point, spaces or a line end",
+			position, shorten(f.Key))
 	case f.Version == 0:
 		return fmt.Sprintf("%s: key %s does not exist", position, shorten(f.Key))
 	default:

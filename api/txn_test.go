@@ -114,7 +114,7 @@ func TestTxnFailureJSON(t *testing.T) {
 		{api.TxnFailure{In: api.SectionIf, Index: 2, Lock: []byte{0xff}}, `{"in":"if","index":2,"lock_b64":"/w==","token":0}`, `/if/2: lock "\xff" is free`},
 		{
 			api.TxnFailure{In: api.SectionThen, Index: 3, Key: []byte("k"), Version: 4, Code: api.FailedBound},
-			`{"in":"then","index":3,"key":"k","version":4,"code":"bound"}`, `/then/3: the sum in key "k" would violate its bound`,
+			`{"in":"then","index":3,"key":"k","version":4,"code":"bound"}`, `/then/3: the sum in key "k" would be below min or above max`,
 		},
 		{
 			api.TxnFailure{In: api.SectionElse, Key: []byte("k"), Version: 4, Code: api.FailedOverflow},
@@ -123,7 +123,7 @@ func TestTxnFailureJSON(t *testing.T) {
 		{
 			api.TxnFailure{In: api.SectionElse, Key: []byte(strings.Repeat("k", 65)), Version: 4, Code: api.FailedNotANumber},
 			`{"in":"else","index":0,"key":"` + strings.Repeat("k", 65) + `","version":4,"code":"not_a_number"}`,
-			`/else/0: the value of key "` + strings.Repeat("k", 64) + `"… is not a number`,
+			`/else/0: the value of key "` + strings.Repeat("k", 64) + `"… is not a 64-bit integer: want digits such as 10 or -5, without a point, spaces or a line end`,
 		},
 	}
 	for _, c := range cases {

@@ -74,7 +74,7 @@ func (h *txnHandler) transact(c echo.Context) error {
 	h.cfg.extendWriteDeadline(c, req.Timeout+responseGrace)
 	out, err := h.txns.Transact(ctx, req)
 	if err == nil && out.Decision == command.DecideNothing {
-		err = failedError(out, req.ReadOnly())
+		err = failedError(out, req)
 	}
 	if errors.Is(err, budget.ErrTooLarge) {
 		err = &api.LimitError{What: "what the transaction reads, for the --memory-bytes of this node,", Limit: ctx.Claim.Limit() / 2}

@@ -149,9 +149,9 @@ func txnResult(out *txn.Outcome) *api.TxnResult {
 
 // failedError converts the outcome of a transaction without effect to an error. For a read-only transaction, the
 // error has no id, because its status is not stored.
-func failedError(out *txn.Outcome, read bool) error {
-	err := &api.TxnFailedError{Failed: convert(out.Failed, txnFailure)}
-	if read {
+func failedError(out *txn.Outcome, req *txn.Request) error {
+	err := withBounds(&api.TxnFailedError{Failed: convert(out.Failed, txnFailure)}, req)
+	if req.ReadOnly() {
 		return err
 	}
 	return &txn.Error{ID: out.ID, Err: err}

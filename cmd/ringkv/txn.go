@@ -214,7 +214,7 @@ func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn) err
 	r, err := c.Transact(ctx, t)
 	switch {
 	case err != nil:
-		return a.txnFailed(err)
+		return a.txnFailed(ctx, c, err)
 	case a.asJSON:
 		return a.printTxnJSON(r)
 	default:
@@ -224,7 +224,7 @@ func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn) err
 
 // txnFailed returns err with the failed conditions, or with the command that shows the outcome later. With --json it also
 // prints the failed conditions on standard output.
-func (a *app) txnFailed(err error) error {
+func (a *app) txnFailed(ctx context.Context, c *client.Client, err error) error {
 	failed, ok := errors.AsType[*client.Error](err)
 	if !ok {
 		return err
@@ -241,9 +241,30 @@ func (a *app) txnFailed(err error) error {
 	}
 	text := "nothing was written"
 	for i := range refused.Failed {
-		text += "\n  " + refused.Failed[i].String()
+		f := &refused.Failed[i]
+		line := f.String()
+		if p, ok := errors.AsType[*api.Problem](err); ok && strings.HasPrefix(p.Detail, fmt.Sprintf("/%s/%d: ", f.In, f.Index)) {
+			line = strings.TrimSuffix(p.Detail, fmt.Sprintf(" (and %d more)", len(refused.Failed)-1)) // it has the bound too
+		}
+		text += "\n  " + line + foundValue(ctx, c, f)
 	}
 	return &codedError{code: exitCondition, err: errors.New(text)}
+}
+
+// foundValue names the value to which an add has failed. It returns "" for other failures, and if the key has changed since.
+func foundValue(ctx context.Context, c *client.Client, f *api.TxnFailure) string {
+	if f.Code != api.FailedBound && f.Code != api.FailedOverflow && f.Code != api.FailedNotANumber {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	switch item, err := c.Get(ctx, string(f.Key)); {
+	case err == nil && item.Version == f.Version:
+		return fmt.Sprintf("; the stored value is %.40q", item.Value)
+	case errors.Is(err, client.ErrNotFound) && f.Version == 0:
+		return "; the key does not exist, which counts as 0"
+	}
+	return ""
 }
 
 // txnRefusal is the output of --json for a transaction with failed conditions or bounds.
