@@ -17,12 +17,14 @@ import (
 
 // importFlags are the flags of import.
 type importFlags struct {
-	encoding string
-	prefix   string
-	ifAbsent bool
-	skipBad  bool
-	partial  bool
-	dryRun   bool
+	encoding               string
+	format                 string
+	keyColumn, valueColumn string
+	prefix                 string
+	ifAbsent               bool
+	skipBad                bool
+	partial                bool
+	dryRun                 bool
 }
 
 func (a *app) importCommand() *cobra.Command {
@@ -37,9 +39,13 @@ recognised:
   JSON array   of such objects
   CSV          from a spreadsheet, separated by commas, semicolons or tabs. The
                first line names the columns key and value, and perhaps ttl (such
-               as 24h) and content_type
-  Consul       from "consul kv export"
+               as 24h or 7d; a number alone is seconds) and content_type
+  Consul       from "consul kv export". Without "flags" it cannot be told from a
+               JSON array: give --format consul, so that its base64 is decoded
   etcd         from "etcdctl get --prefix -w json"
+
+If the key and the value have other names in a CSV or JSON file, give these with
+--key-column and --value-column.
 
 Values are stored as they are written: 01067 and 0,5 stay text.
 
@@ -51,11 +57,11 @@ The import is not atomic. If it fails midway, run it again: that is safe. If a k
 occurs more than once, the last row counts, or with --if-absent the first.`,
 		Example: examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
-			"consul kv export | ringkv import - --if-absent"),
+			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent"),
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := importfile.Encoding(f.encoding); f.encoding != "" && err != nil {
-				return usageError(cmd, fmt.Errorf("--encoding: %w", err))
+			if err := f.check(); err != nil {
+				return usageError(cmd, err)
 			}
 			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
 			if err != nil {
@@ -67,6 +73,9 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 		ValidArgsFunction: completeFiles,
 	})
 	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
+	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: recognised)")
+	cmd.Flags().StringVar(&f.keyColumn, "key-column", "key", "name of the column, or of the JSON member, with the keys")
+	cmd.Flags().StringVar(&f.valueColumn, "value-column", "value", "name of the column, or of the JSON member, with the values")
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "put this in front of every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
@@ -74,6 +83,29 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
+}
+
+func (f *importFlags) check() error {
+	if _, err := importfile.Encoding(f.encoding); f.encoding != "" && err != nil {
+		return fmt.Errorf("--encoding: %w", err)
+	}
+	switch key, value := strings.TrimSpace(f.keyColumn), strings.TrimSpace(f.valueColumn); {
+	case f.format != "" && !strings.EqualFold(f.format, "consul"):
+		return fmt.Errorf("--format %q: only consul needs this flag. Leave it out: CSV, JSON and exports of etcd are recognised", f.format)
+	case key == "" || value == "":
+		return errors.New("--key-column and --value-column need the name of a column")
+	case strings.EqualFold(key, value):
+		return fmt.Errorf("--key-column and --value-column are both %q: name two columns", key)
+	case f.format != "" && (key != "key" || value != "value"):
+		return errors.New("the names in an export of Consul are fixed: leave out --key-column and --value-column")
+	}
+	return nil
+}
+
+func (f *importFlags) reader(file io.Reader) *importfile.Reader {
+	r := importfile.New(file, f.encoding)
+	r.KeyColumn, r.ValueColumn, r.Consul = f.keyColumn, f.valueColumn, f.format != ""
+	return r
 }
 
 // runImport checks a file, and then writes its keys.
@@ -117,7 +149,7 @@ const maxBadRows = 20
 // checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
 func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
 	var found fileCheck
-	r := importfile.New(file, f.encoding)
+	r := f.reader(file)
 	p := a.newKeyProgress("checked")
 	defer p.end()
 	for row, err := range r.Rows() {
@@ -176,7 +208,7 @@ func (f *importFlags) items(file io.ReadSeeker, keys int) iter.Seq2[client.Item,
 			return
 		}
 		left := keys
-		for row, err := range importfile.New(file, f.encoding).Rows() {
+		for row, err := range f.reader(file).Rows() {
 			bad := err == nil && f.prepare(&row) != nil
 			if bad && f.skipBad || f.partial && errors.Is(err, importfile.ErrPartial) {
 				continue

@@ -88,7 +88,7 @@ func (c *consul) item(element []byte) (client.Item, error) {
 	switch {
 	case err != nil:
 		return client.Item{}, err
-	case f.flags == nil:
+	case f.flags == nil && !c.Consul:
 		return client.Item{}, errMixed
 	case !f.hasValue:
 		return client.Item{}, errors.New("the element has no value")
@@ -104,13 +104,14 @@ func (c *consul) item(element []byte) (client.Item, error) {
 	if f.partition != "" || f.namespace != "" || len(c.scopes) < maxComparedKeys {
 		c.scopes[*f.key] = scope
 	}
-	if *f.flags != 0 {
+	if f.flags != nil && *f.flags != 0 {
 		c.flagged++
 	}
 	return client.Item{Key: *f.key, Value: f.value}, nil
 }
 
-var errMixed = errors.New(`only some elements have "flags", which marks Consul's values in base64: import the two kinds from separate files`)
+var errMixed = errors.New(`only some elements have "flags", which marks Consul's values in base64: ` +
+	"add --format consul if all are from Consul, or import the two kinds from separate files")
 
 // readArray reads an array from Consul, or of objects as in JSON lines. The first element decides.
 func (r *Reader) readArray(text *bufio.Reader, yield func(Row) bool) error {
@@ -121,7 +122,7 @@ func (r *Reader) readArray(text *bufio.Reader, yield func(Row) bool) error {
 		first      = true
 	)
 	err := e.list(func(line int, element []byte) bool {
-		if first && isConsul(element) {
+		if first && !r.renames() && isConsul(element) {
 			r.format = formatConsul
 		}
 		if first = false; r.format != formatConsul {
@@ -136,7 +137,9 @@ func (r *Reader) readArray(text *bufio.Reader, yield func(Row) bool) error {
 	if err != nil {
 		return err
 	}
-	plain.noteBase64()
+	if plain.allBase64() {
+		r.note("all values look like base64, and are imported as they are: if the file is from Consul, add --format consul to decode them")
+	}
 	return e.end()
 }
 

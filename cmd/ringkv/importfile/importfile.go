@@ -13,11 +13,13 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/units"
 )
 
 // Row is one key of a file, or what is wrong with it.
@@ -51,6 +53,11 @@ func atLine(line int, err error) error {
 
 // Reader reads one file.
 type Reader struct {
+	// KeyColumn and ValueColumn name the columns of a table, or the members of JSON objects, in any letter case; "" stands for key and
+	// value. Consul says that the file is an export of Consul, even without flags. Set them before Rows is called.
+	KeyColumn, ValueColumn string
+	Consul                 bool
+
 	in       io.Reader
 	encoding string
 	format   string
@@ -112,7 +119,7 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 		line := 1 + bytes.Count(all[:len(all)-len(begin)], []byte{'\n'})
 		return func(*bufio.Reader, func(Row) bool) error { return &LineError{line, errors.New(why)} }
 	}
-	_, headerErr := findHeader(all)
+	_, headerErr := findHeader(all, r.wanted())
 	switch {
 	case len(begin) == 0 && readErr == nil:
 		return refuse("the file begins with 64 KiB of white space: remove it")
@@ -121,10 +128,15 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 			readErr = errors.New("the file is empty")
 		}
 		return func(*bufio.Reader, func(Row) bool) error { return readErr }
+	case r.Consul && begin[0] != '[':
+		return refuse(`an export of Consul is a JSON array, which begins with [: leave out --format, or make an array with "jq -s ."`)
+	case r.Consul:
+		r.format = formatConsul
+		return r.readArray
 	case opens(begin, '[', "{]"), begin[0] == '[' && headerErr != nil:
 		r.format = "JSON array"
 		return r.readArray
-	case opens(begin, '{', `"}`) && isEtcd(begin):
+	case opens(begin, '{', `"}`) && !r.renames() && isEtcd(begin):
 		r.format = "JSON of etcdctl"
 		return r.readEtcd
 	case opens(begin, '{', `"}`), begin[0] == '{' && headerErr != nil:
@@ -169,14 +181,21 @@ func isMediaType(text string) bool {
 	return err == nil
 }
 
-// parseTTL parses the text of a TTL; "" stands for none.
-func parseTTL(text string) (time.Duration, error) {
+// parseTTL parses the text of a TTL; "" stands for none. A whole number is seconds, as in Redis and etcd, and gets a note.
+func (r *Reader) parseTTL(line int, text string) (time.Duration, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return 0, nil
 	}
-	ttl, err := time.ParseDuration(text)
+	unit := ""
+	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
+		unit = "s"
+	}
+	ttl, err := units.Duration(text + unit)
 	if err != nil || ttl < api.MinTTL || ttl > api.MaxTTL {
-		return 0, fmt.Errorf("the TTL %.40q is no duration from 1ms to 87600h, such as 30s or 24h", text)
+		return 0, fmt.Errorf("the TTL %.40q is no duration from 1ms to 3650d, such as 30s, 24h or 7d", text)
+	}
+	if unit != "" {
+		r.noteLine(line, "the TTL has no unit, and is imported as seconds")
 	}
 	return ttl, nil
 }

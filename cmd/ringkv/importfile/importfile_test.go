@@ -121,9 +121,10 @@ func TestFiles(t *testing.T) {
 		{name: "open quote", text: "key,value\na,1\nb,\"x\nc,2\n", want: `"a"="1"`, err: "line 3: the quote that begins here is never closed"},
 		{name: "no key", text: "key,value\n,1\n", want: "2: the key is empty"},
 		{name: "long key", text: "key,value\n" + strings.Repeat("k", 1025) + ",1\n", want: `2: the key "kkkkkkkkkkkkkkkkkkkk"… has 1025 bytes: at most 1024 are possible`},
-		{name: "TTL without a unit", text: "key,value,ttl\na,1,30\n", want: `2: the TTL "30" is no duration from 1ms to 87600h, such as 30s or 24h`},
+		{name: "TTL without a unit", text: "key,value,ttl\na,1,30\n", want: `"a"="1" ttl 30s`, notes: "line 2: the TTL has no unit, and is imported as seconds"},
+		{name: "TTL that is a date", text: "key,value,ttl\na,1,1767225600\n", want: `2: the TTL "1767225600" is no duration from 1ms to 3650d, such as 30s, 24h or 7d`},
 		{name: "no header", text: "a,1\nb,2\n", err: "it lacks a first line that names the columns key and value"},
-		{name: "other names", text: "Product,Price\na,1\n", err: "rename two columns, or add the line key,value"},
+		{name: "other names", text: "Product,Price\na,1\n", err: `it begins with "Product,Price". Name two of its columns with --key-column and --value-column`},
 		{name: "two keys", text: "key,Key,value\na,b,1\n", err: "two columns are called key"},
 		{name: "empty", err: "the file is empty"},
 		{name: "only line ends", text: "\r\n", err: "the file is empty"},
@@ -146,7 +147,7 @@ func TestFiles(t *testing.T) {
 		{name: "indented by jq", text: "{\n \"key\": \"a\",\n \"value\": \"1\"\n}\n{\n \"key\": \"\"\n}\n", want: `"a"="1"` + "\n5: /key must be 1 to 1024 bytes long"},
 		{name: "lines of old Macs", text: `{"key":"a","value":"1"}` + "\r" + `{"key":"b","value":"2"}` + "\r", want: `"a"="1"` + "\n" + `"b"="2"`},
 		{name: "joined lines", text: `{"key":"a","value":"1"}` + "\n\ufeff" + `{"key":"b","value":"2"}`, want: `"a"="1"` + "\n" + `"b"="2"`},
-		{name: "map", text: `{"a":"1"}`, want: `1: the object has no key: want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}`},
+		{name: "map", text: `{"a":"1"}`, want: `1: the object has no key: want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}; --key-column names another member`},
 		{name: "comment", text: "// keys\n[]", err: "line 1: this is a comment"},
 
 		{name: "array", text: `[{"key":"a","value":"8080"},{"key":"b","value":"two","ttl":"1s"}]`, want: `"a"="8080"` + "\n" + `"b"="two" ttl 1s`},
@@ -163,9 +164,9 @@ func TestFiles(t *testing.T) {
 			want: `"a"="1"` + "\n" + `"b/"=""`, notes: "the flags of 1 keys are not imported"},
 		{name: "mixed list", text: "[\n{\"key\":\"b\",\"flags\":0,\"value\":\"?\"},\n{\"key\":\"a\",\n\"value\":\"8080\"},\n{\"key\":\"c\",\"flags\":0}]",
 			want: `2: "value" is not as Consul and etcd write it: illegal base64 data at input byte 0` + "\n" +
-				`3: only some elements have "flags", which marks Consul's values in base64: import the two kinds from separate files` + "\n5: the element has no value"},
+				`3: only some elements have "flags", which marks Consul's values in base64: add --format consul if all are from Consul, or import the two kinds from separate files` + "\n5: the element has no value"},
 		{name: "odd flags", text: `[{"key":"a","flags":null,"value":""},{"key":"b","flags":0,"value":"MQ=="}]`,
-			want: `1: only some elements have "flags", which marks Consul's values in base64: import the two kinds from separate files` + "\n" + `"b"="1"`},
+			want: `1: only some elements have "flags", which marks Consul's values in base64: add --format consul if all are from Consul, or import the two kinds from separate files` + "\n" + `"b"="1"`},
 		{name: "namespaces", text: `[{"key":"u","flags":0,"value":"YQ==","namespace":"a"},{"key":"v","flags":0,"value":"","namespace":"b"},` +
 			`{"key":"u","flags":0,"value":"Yg==","namespace":"b"}]`, notes: "not imported: the namespaces",
 			want: `"u"="a"` + "\n" + `"v"=""` + "\n" + `1: the key "u" is in the namespaces "default/a" and "default/b": export each by itself, and import it with a --prefix`},

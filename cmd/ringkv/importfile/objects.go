@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -23,13 +22,13 @@ type objects struct {
 	count    int  // of items since the last end
 	exported bool // one of them has a version
 
-	padded, readable bool // some value is base64 with padding; some value is no base64 of a text
+	encoded, padded, readable bool // some value is base64; with padding; some value is no base64
 }
 
 // add yields the row of an object. It returns false to stop.
 func (o *objects) add(line int, object []byte) bool {
 	l, err := api.DecodeExport(object)
-	if (err != nil || l.End == nil && bytes.Contains(object, []byte(`"count"`))) && json.Valid(object) { // count belongs to the end
+	if (err != nil || l.End == nil && (o.renames() || bytes.Contains(object, []byte(`"count"`)))) && json.Valid(object) { // count belongs to the end
 		if object, err = o.strict(line, object); err == nil {
 			l, err = api.DecodeExport(object)
 		}
@@ -64,26 +63,38 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	w := o.wanted()
 	has := func(name string) bool {
-		return slices.ContainsFunc(members, func(m member) bool { return strings.EqualFold(m.name, name) })
+		return slices.ContainsFunc(members, func(m member) bool { return w.meaning(m.name) == name })
 	}
 	if !has("key") && !has("key_b64") && !has("end") {
-		return nil, errors.New("the object has no key: " + entriesAdvice)
+		return nil, fmt.Errorf("the object has no %s: %s; --key-column names another member", w.keyName, entriesAdvice)
+	}
+	if o.renames() && !has("value") && !has("value_b64") && !has("end") {
+		return nil, fmt.Errorf("the object has no %s: name another member with --value-column", w.valueName)
 	}
 	var kept []string
 	for _, m := range members {
-		name := strings.ToLower(m.name)
+		name := w.meaning(m.name)
 		switch name {
 		case "flags", "lockindex", "createindex", "modifyindex", "create_revision", "mod_revision":
+			if o.renames() {
+				o.noteMember(m.name)
+				continue
+			}
 			return nil, fmt.Errorf("%q is a member of Consul or etcd, whose values are base64: import their output as it is, or remove the member", m.name)
 		case "key", "value":
 			if m.value[0] != '"' && m.value[0] != 'n' {
 				o.noteLine(line, "the "+name+" is no string: its JSON is imported as text")
 				m.value = quoted(m.value)
 			}
+		case "ttl":
+			if m.value, err = o.strictTTL(line, m.value); err != nil {
+				return nil, err
+			}
 		case "contenttype", "content-type":
 			name = "content_type"
-		case "key_b64", "value_b64", "version", "ttl", "ttl_ms", "content_type", "content_type_b64", "end":
+		case "key_b64", "value_b64", "version", "ttl_ms", "content_type", "content_type_b64", "end":
 		case "count":
 			if !has("end") {
 				o.noteMember(m.name)
@@ -100,6 +111,19 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	return []byte("{" + strings.Join(kept, ",") + "}"), nil
 }
 
+// strictTTL rewrites a string or a number as a duration of Go, and leaves null and "" as they are.
+func (o *objects) strictTTL(line int, value []byte) ([]byte, error) {
+	var text string
+	if json.Unmarshal(value, &text) != nil {
+		text = string(value)
+	}
+	ttl, err := o.parseTTL(line, text)
+	if ttl == 0 {
+		return value, err
+	}
+	return []byte(`"` + ttl.String() + `"`), nil
+}
+
 // quoted returns a string with the text of a valid JSON value, without white space. Numbers keep their digits.
 func quoted(value []byte) []byte {
 	var text bytes.Buffer
@@ -111,14 +135,17 @@ func (o *objects) checkBase64(it *api.Item) {
 	if o.readable {
 		return
 	}
-	text, err := base64.StdEncoding.AppendDecode(nil, it.Value)
-	o.readable = it.Version != 0 || err != nil || !utf8.Valid(text)
+	_, err := base64.StdEncoding.AppendDecode(nil, it.Value)
+	o.readable, o.encoded = it.Version != 0 || err != nil, o.encoded || len(it.Value) > 0
 	o.padded = o.padded || bytes.HasSuffix(it.Value, []byte("="))
 }
 
-// noteBase64 warns of what is left of an export of Consul after its flags were filtered out.
+// allBase64 reports whether the objects may be those of Consul without their flags.
+func (o *objects) allBase64() bool { return o.encoded && !o.readable && !o.renames() }
+
+// noteBase64 warns of JSON lines that were made of an export of Consul.
 func (o *objects) noteBase64() {
-	if o.padded && !o.readable {
+	if o.padded && o.allBase64() {
 		o.note(`all values look like base64, and are imported as they are: to decode them, call them "value_b64"`)
 	}
 }

@@ -3,6 +3,7 @@ package importfile
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,15 +11,39 @@ import (
 	"strings"
 )
 
+// wanted has the names of the columns or members with the key and the value.
+type wanted struct{ keyName, valueName string }
+
+func (r *Reader) wanted() wanted {
+	return wanted{cmp.Or(columnName(r.KeyColumn), "key"), cmp.Or(columnName(r.ValueColumn), "value")}
+}
+
+// renames reports whether the caller has named a column.
+func (r *Reader) renames() bool { return r.wanted() != wanted{"key", "value"} }
+
+// meaning returns a name in lower case, "key" and "value" for the wanted ones, and "" for a key or a value that is not wanted.
+func (w wanted) meaning(name string) string {
+	switch name = strings.ToLower(name); name {
+	case strings.ToLower(w.keyName):
+		return "key"
+	case strings.ToLower(w.valueName):
+		return "value"
+	case "key", "value":
+		return ""
+	}
+	return name
+}
+
 // columns are the places of the columns in a table, -1 for those that it does not have.
 type columns struct {
+	wanted
 	key, value, ttl, contentType int
 	names                        []string // of all columns, without spaces around them
 }
 
 // place returns the field of the column with a name in any letter case, nil for other names.
 func (c *columns) place(name string) *int {
-	switch strings.ToLower(columnName(name)) {
+	switch c.meaning(columnName(name)) {
 	case "key":
 		return &c.key
 	case "value":
@@ -35,8 +60,8 @@ func (c *columns) place(name string) *int {
 func columnName(cell string) string { return strings.Trim(strings.TrimSpace(cell), `"`) }
 
 // headerOf returns the columns that a record names, in any order. Otherwise it returns why the record is no header.
-func headerOf(cells []string) (columns, error) {
-	cols := columns{key: -1, value: -1, ttl: -1, contentType: -1}
+func headerOf(cells []string, w wanted) (columns, error) {
+	cols := columns{wanted: w, key: -1, value: -1, ttl: -1, contentType: -1}
 	var err error
 	for i, cell := range cells {
 		cols.names = append(cols.names, columnName(cell))
@@ -52,8 +77,17 @@ func headerOf(cells []string) (columns, error) {
 	return cols, err
 }
 
-var errNoHeader = errors.New(`this is no JSON with objects of "key" and "value", and as CSV it lacks a first line that names the columns ` +
-	"key and value: rename two columns, or add the line key,value at the top")
+var errNoHeader = errors.New("no header")
+
+// noHeader returns the error for a file that begins so, and has no header with the wanted columns.
+func noHeader(begin []byte, w wanted) error {
+	first := bytes.TrimLeft(begin, jsonSpace)
+	if end := bytes.IndexAny(first, "\r\n"); end >= 0 {
+		first = first[:end]
+	}
+	return fmt.Errorf("this is no JSON, and as CSV it lacks a first line that names the columns %s and %s; it begins with %.80q. "+
+		"Name two of its columns with --key-column and --value-column, or add the line key,value at the top", w.keyName, w.valueName, first)
+}
 
 // headerRows is how many records are searched for the header. Some tables have a title above it.
 const headerRows = 10
@@ -66,7 +100,7 @@ type table struct {
 }
 
 // findHeader looks for the first header in the beginning of a file, with any separator.
-func findHeader(begin []byte) (found table, err error) {
+func findHeader(begin []byte, w wanted) (found table, err error) {
 	commas := []byte(",;\t|")
 	if rest, ok := bytes.CutPrefix(begin, []byte(separatorLine)); ok && len(rest) > 0 && bytes.IndexByte(commas, rest[0]) >= 0 {
 		commas = rest[:1]
@@ -82,7 +116,7 @@ func findHeader(begin []byte) (found table, err error) {
 			if readErr != nil || found.line != 0 && line >= found.line {
 				break
 			}
-			if cols, headerErr := headerOf(cells); !errors.Is(headerErr, errNoHeader) {
+			if cols, headerErr := headerOf(cells, w); !errors.Is(headerErr, errNoHeader) {
 				found, err = table{cols, dialectOf(comma, cells), line}, headerErr
 				break
 			}
@@ -110,10 +144,12 @@ func dialectOf(comma byte, header []string) dialect {
 // readTable reads CSV.
 func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 	begin, readErr := text.Peek(text.Size())
-	t, err := findHeader(begin)
+	t, err := findHeader(begin, r.wanted())
 	if err != nil {
 		if unreadable := (*LineError)(nil); errors.As(readErr, &unreadable) {
 			err = readErr // another encoding may be the reason
+		} else if errors.Is(err, errNoHeader) {
+			err = noHeader(begin, r.wanted())
 		}
 		return err
 	}
@@ -191,7 +227,7 @@ func (r *Reader) noteHeader(t *table) {
 // tableRow fills row from a record below the header. skip says that the record is no row. An error is fatal.
 func (r *Reader) tableRow(t *table, row *Row, cells []string) (skip bool, err error) {
 	if t.key < len(cells) && t.place(cells[t.key]) != nil {
-		if again, err := headerOf(cells); err == nil {
+		if again, err := headerOf(cells, t.wanted); err == nil {
 			if again.key != t.key || again.value != t.value || again.ttl != t.ttl || again.contentType != t.contentType {
 				return false, fmt.Errorf("this header has other columns than that in line %d: import each table by itself", t.line)
 			}
@@ -203,7 +239,10 @@ func (r *Reader) tableRow(t *table, row *Row, cells []string) (skip bool, err er
 		r.noteLine(row.Line, "not imported: the rule below the header")
 		return true, nil
 	}
-	if row.Err = t.fill(row, cells); row.Err == nil {
+	if row.Err = t.fill(row, cells); row.Err == nil && t.ttl >= 0 && t.ttl < len(cells) {
+		row.Item.TTL, row.Err = r.parseTTL(row.Line, cells[t.ttl])
+	}
+	if row.Err == nil {
 		r.noteCells(t, row.Line, cells)
 	}
 	return false, nil
@@ -232,7 +271,7 @@ func (r *Reader) noteCells(t *table, line int, cells []string) {
 	}
 }
 
-// fill sets the item of a row from its cells.
+// fill sets the item of a row from its cells, except for the TTL.
 func (c *columns) fill(row *Row, cells []string) error {
 	const remedy = "write a value that contains the separator in quotes"
 	if len(cells) <= max(c.key, c.value) {
@@ -247,14 +286,8 @@ func (c *columns) fill(row *Row, cells []string) error {
 		}
 	}
 	row.Item.Key, row.Item.Value = cells[c.key], []byte(cells[c.value])
-	optional := func(i int) string {
-		if i < 0 || i >= len(cells) {
-			return ""
-		}
-		return cells[i]
+	if c.contentType >= 0 && c.contentType < len(cells) {
+		row.Item.ContentType = strings.TrimSpace(cells[c.contentType])
 	}
-	row.Item.ContentType = strings.TrimSpace(optional(c.contentType))
-	var err error
-	row.Item.TTL, err = parseTTL(optional(c.ttl))
-	return err
+	return nil
 }

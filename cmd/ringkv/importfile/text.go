@@ -57,6 +57,8 @@ func checkText(begin []byte) error {
 	switch {
 	case bytes.HasPrefix(begin, []byte("PK\x03\x04")), bytes.HasPrefix(begin, []byte("\xd0\xcf\x11\xe0")):
 		return errors.New("this is no text, but perhaps a spreadsheet: save it as CSV (UTF-8)")
+	case bytes.HasPrefix(begin, []byte("ringkv backup\n")) && bytes.ContainsFunc(begin, func(r rune) bool { return r < '\t' }):
+		return errors.New("this is a backup: use ringkv restore")
 	case bytes.HasPrefix(begin, []byte("\x1f\x8b")):
 		return errors.New("the file is compressed: use zcat FILE | ringkv import -")
 	}

@@ -1,0 +1,20 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+)
+
+func TestImportOfBackupNamesRestore(t *testing.T) {
+	var backup, out bytes.Buffer
+	if _, err := backupfile.NewWriter(&backup, backupfile.Header{}); err != nil {
+		t.Fatal(err)
+	}
+	a := &app{stdin: &backup, stdout: &out, stderr: &out}
+	if code := a.main([]string{"import", "-", "--dry-run"}); code != exitUsage || !strings.Contains(out.String(), "this is a backup: use ringkv restore") {
+		t.Errorf("exit code %d: %s", code, &out)
+	}
+}
