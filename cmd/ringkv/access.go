@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -81,6 +82,14 @@ func (a *app) newClient(cfg client.Config) (*client.Client, error) {
 	var err error
 	if cfg.TLS, cfg.Token, err = a.credentials(); err != nil {
 		return nil, err
+	}
+	for _, node := range cfg.Nodes { // the SDK would name its fields
+		switch scheme, _, _ := strings.Cut(strings.ToLower(node), "://"); {
+		case scheme == "https" && cfg.TLS == nil:
+			return nil, fmt.Errorf("node %q: for https add --secret-file, or --ca and --token-file", node)
+		case scheme == "http" && cfg.TLS != nil:
+			return nil, fmt.Errorf("node %q: write https, or leave out --secret-file, --ca and --token-file, and their variables", node)
+		}
 	}
 	cfg.TokenFile = a.tokenPath()
 	return client.New(cfg)

@@ -38,6 +38,19 @@ func TestAdviceOnSecurity(t *testing.T) {
 	if code, text := run("secret", secret); code != exitOK {
 		t.Fatal(text)
 	}
+	token := filepath.Join(dir, "token")
+	if err := os.WriteFile(token, []byte("abc"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for want, args := range map[string][]string{
+		"for https add --secret-file, or --ca":     {"status", "--node", secured.URL},
+		"write https, or leave out --secret-file":  {"status", "--node", plain.URL, "--secret-file", secret},
+		"Add --ca with the cluster's certificates": {"status", "--node", secured.URL, "--token-file", token},
+	} {
+		if code, got := run(args...); code == exitOK || !strings.Contains(got, want) || strings.Contains(got, "Config.") {
+			t.Errorf("%q: exit code %d, %s", args, code, got)
+		}
+	}
 	for _, command := range [][]string{{"healthcheck", "--http"}, {"status", "--node"}, {"restore", "-", "--node"}} {
 		for _, tt := range []struct {
 			name, url string

@@ -169,7 +169,7 @@ func (f *benchFlags) finish(args, nodes []string) (err error) {
 
 // bench runs the workloads against the cluster of f.cfg.Nodes.
 func (a *app) bench(ctx context.Context, f *benchFlags) (err error) {
-	if f.cfg.Partitions, err = benchPartitions(ctx, &f.cfg); err != nil {
+	if f.cfg.Partitions, err = a.benchPartitions(ctx, &f.cfg); err != nil {
 		return err
 	}
 	f.cfg.Progress = output.Progress(a.stderr)
@@ -188,17 +188,17 @@ func (a *app) bench(ctx context.Context, f *benchFlags) (err error) {
 }
 
 // benchPartitions returns the number of partitions of the cluster of cfg.Nodes.
-func benchPartitions(ctx context.Context, cfg *bench.Config) (int, error) {
+func (a *app) benchPartitions(ctx context.Context, cfg *bench.Config) (int, error) {
 	c, err := client.New(client.Config{Nodes: cfg.Nodes, Direct: true, MaxAttempts: cliAttempts, TLS: cfg.TLS, Token: cfg.Token})
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = c.Close() }()
-	return countPartitions(ctx, c, cfg.Nodes)
+	return a.countPartitions(ctx, c, cfg.Nodes)
 }
 
 // countPartitions returns the number of partitions of a cluster. If no node responds, the error says what to do.
-func countPartitions(ctx context.Context, c *client.Client, nodes []string) (int, error) {
+func (a *app) countPartitions(ctx context.Context, c *client.Client, nodes []string) (int, error) {
 	cluster, err := c.Cluster(ctx)
-	return cluster.Partitions, explain(err, nodes)
+	return cluster.Partitions, a.explain(err, nodes)
 }

@@ -60,7 +60,7 @@ func (a *app) benchCompared(ctx context.Context, f *benchFlags, dir string) erro
 		return err
 	}
 	for _, cfg := range []*bench.Config{&plain, &secured} {
-		if cfg.Partitions, err = benchPartitions(ctx, cfg); err != nil {
+		if cfg.Partitions, err = a.benchPartitions(ctx, cfg); err != nil {
 			return err
 		}
 		cfg.Progress = output.Progress(a.stderr)

@@ -135,13 +135,15 @@ func (a *app) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(con
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	return explain(fn(ctx, c), a.addrs())
+	return a.explain(fn(ctx, c), a.addrs())
 }
 
 // explainTLS adds advice to an error of a node that uses TLS when the client does not, or the other way round, or that has another
 // secret. It returns nil for other errors.
-func explainTLS(err error) error {
+func (a *app) explainTLS(err error) error {
 	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)) && a.secretPath() == "" && a.orEnv(a.ca, "ca") == "":
+		return fmt.Errorf("%w\nAdd --ca with the cluster's certificates. \"ringkv ca --secret-file FILE\" prints them", err)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w\nThe node has another secret than the file given with --secret-file or --ca: copy the cluster's current one", err)
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, http.ErrSchemeMismatch):
@@ -153,7 +155,7 @@ func explainTLS(err error) error {
 }
 
 // explain adds advice to an error if no node responded, or not in time, or if the response is not from ringkv.
-func explain(err error, addrs []string) error {
+func (a *app) explain(err error, addrs []string) error {
 	switch {
 	case errors.Is(err, api.ErrUnauthorized):
 		return fmt.Errorf("%w\nName a file with a valid token with --token-file, or one with the cluster's secret with --secret-file", err)
@@ -168,7 +170,7 @@ func explain(err error, addrs []string) error {
 	if !ok || errors.As(err, new(*api.Problem)) {
 		return err
 	}
-	if explained := explainTLS(err); explained != nil {
+	if explained := a.explainTLS(err); explained != nil {
 		return explained
 	}
 	switch {

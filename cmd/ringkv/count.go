@@ -26,5 +26,6 @@ meanwhile may be missing in it.`,
 		}),
 	})
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	a.acceptPrefix(cmd, true)
 	return cmd
 }

@@ -50,6 +50,7 @@ deleted.`,
 			case all && condition != nil:
 				return usageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
+				a.notePattern(prefix)
 				deleteAll := func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) }
 				if !cmd.Flags().Changed("timeout") {
 					return a.withTimeout(cmd, 0, deleteAll)

@@ -120,7 +120,7 @@ func (a *app) demo(ctx context.Context, f *demoFlags) error {
 		return err
 	}
 	defer func() { _ = direct.Close() }()
-	if _, err := countPartitions(ctx, direct, a.addrs()); err != nil {
+	if _, err := a.countPartitions(ctx, direct, a.addrs()); err != nil {
 		return err
 	}
 	c, err := a.newClient(client.Config{Nodes: a.addrs()})

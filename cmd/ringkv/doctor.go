@@ -91,7 +91,7 @@ func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) err
 	defer r.close()
 	nodes, err := r.members(ctx, a.addrs())
 	if err != nil {
-		return explain(err, a.addrs())
+		return a.explain(err, a.addrs())
 	}
 	if r.collect(ctx, nodes); !slices.ContainsFunc(nodes, func(n reportNode) bool { return len(n.has) > 0 }) {
 		return fmt.Errorf("%w: %s: %s\nName a running node with --node. Secured ones need --secret-file, or --ca and --token-file",

@@ -35,6 +35,7 @@ by 200 ms, and fails if a node fails or the output stalls for a minute.`,
 		}),
 	})
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "export all keys as of one moment")
+	a.acceptPrefix(cmd, true)
 	return cmd
 }
 

@@ -30,22 +30,35 @@ With several keys, print a line for each that exists, as list --values does.
 Each key is read at a moment of its own; "ringkv txn --get" reads several at one
 moment.
 
+With --prefix, print all keys that begin with the argument, as list --values
+does.
+
 Exit code 3 if a key does not exist.`,
 		Example: examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			var opts []client.GetOption
+			isPrefix := cmd.Flags().Changed("prefix")
+			if stale && isPrefix {
+				return usageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
+			}
 			if stale {
 				opts = append(opts, client.Stale())
 			}
-			if len(args) > 1 {
-				return a.getMany(ctx, c, args, opts)
-			}
-			return a.get(ctx, c, args[0], opts)
-		}),
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				switch {
+				case isPrefix:
+					return a.list(ctx, c, client.ListOptions{Prefix: args[0]})
+				case len(args) > 1:
+					return a.getMany(ctx, c, args, opts)
+				}
+				return a.get(ctx, c, args[0], opts)
+			})
+		},
 	})
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from any replica; the value may be outdated")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print value and metadata as JSON")
+	a.acceptPrefix(cmd, false)
 	return cmd
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -13,19 +12,6 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/routine"
 )
-
-// printHealth prints what is wrong in the cluster, and what to do. It prints nothing if the node has an older build, or the token lacks
-// the right "monitor".
-func (a *app) printHealth(ctx context.Context, c *client.Client) error {
-	h, err := c.Health(ctx)
-	if lacksRoute(err) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNotReady) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return a.printf("\n%s", healthText(&h))
-}
 
 func healthText(h *api.Health) string {
 	var b bytes.Buffer

@@ -42,7 +42,7 @@ too, or else 127.0.0.1:8080.`,
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
 			err = localcluster.Probe(ctx, tlsConfig, localAddr(cmp.Or(a.orEnv(addr, "http"), defaultHTTP)), path)
-			return cmp.Or(explainTLS(err), err)
+			return cmp.Or(a.explainTLS(err), err)
 		},
 	}
 	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+defaultHTTP+")")

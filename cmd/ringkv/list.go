@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -32,32 +34,63 @@ quoted as in Go.
 With --values, the value follows after a tab, quoted in the same way. With
 --json, each line is a JSON object.
 
+With --delimiter /, all keys of a folder below PREFIX become one line, which
+ends in / and has no value. In JSON it is {"prefix":"…"}.
+
 The list includes all writes that were acknowledged before the command started,
 and possibly some of the later ones. It may show half of a transaction. With
 --snapshot it shows all keys as of one moment, and may delay writes to them by
 200 ms.`,
 		Example: examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
-			"ringkv list --start b --end d --json"),
+			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json"),
 		Args: usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if opts.Limit < 0 {
-				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", opts.Limit))
-			}
 			opts.Prefix = strings.Join(args, "")
+			if err := a.checkList(&opts); err != nil {
+				return usageError(cmd, err)
+			}
 			opts.KeysOnly = !values && !a.asJSON
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.list(ctx, c, opts)
 			})
 		},
 	})
-	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key")
-	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key")
+	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key; a whole key, with the prefix")
+	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key; a whole key, with the prefix")
+	cmd.Flags().StringVar(&opts.Delimiter, "delimiter", "", "show keys that are equal up to this text as one folder")
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one moment")
 	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and versions")
+	a.acceptPrefix(cmd, true)
 	return cmd
+}
+
+// checkList validates the flags of list. A bound that lacks the prefix is an error if it excludes every key, and gets a note if it excludes
+// none: it is probably meant relative to the prefix.
+func (a *app) checkList(o *client.ListOptions) error {
+	const whole = "a bound is a whole key, as in %s %q"
+	badStart, badEnd := o.Start != "" && !strings.HasPrefix(o.Start, o.Prefix), o.End != "" && !strings.HasPrefix(o.End, o.Prefix)
+	switch {
+	case o.Limit < 0:
+		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
+	case o.Snapshot && o.Delimiter != "":
+		return errors.New("want either --snapshot or --delimiter")
+	case badStart && o.Start > o.Prefix:
+		return fmt.Errorf("--start %q excludes every key with the prefix: "+whole, o.Start, "--start", o.Prefix+o.Start)
+	case badEnd && o.End < o.Prefix:
+		return fmt.Errorf("--end %q excludes every key with the prefix: "+whole, o.End, "--end", o.Prefix+o.End)
+	case o.End != "" && o.Start > o.End:
+		return fmt.Errorf("--start %q sorts after --end %q: the lower bound is --start, also with --reverse", o.Start, o.End)
+	}
+	if badStart {
+		a.note("--start %q excludes no key with the prefix: "+whole, o.Start, "--start", o.Prefix+o.Start)
+	}
+	if badEnd {
+		a.note("--end %q excludes no key with the prefix: "+whole, o.End, "--end", o.Prefix+o.End)
+	}
+	return nil
 }
 
 func (a *app) list(ctx context.Context, c *client.Client, opts client.ListOptions) error {
@@ -72,10 +105,12 @@ func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, 
 		}
 		var line []byte
 		switch {
+		case asJSON && item.Folded:
+			line = foldedJSON(item.Key)
 		case asJSON:
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
-		case opts.KeysOnly:
+		case opts.KeysOnly, item.Folded:
 			line = appendPlain(nil, item.Key)
 		default:
 			line = appendPlain(append(appendPlain(nil, item.Key), '\t'), string(item.Value))
@@ -85,6 +120,16 @@ func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, 
 		}
 	}
 	return nil
+}
+
+// foldedJSON returns the JSON of the common beginning of some keys.
+func foldedJSON(prefix string) []byte {
+	var value any = map[string]string{"prefix": prefix}
+	if !utf8.ValidString(prefix) {
+		value = map[string][]byte{"prefix_b64": []byte(prefix)}
+	}
+	line, _ := json.Marshal(value) // cannot fail for text and bytes
+	return line
 }
 
 // appendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.

@@ -141,7 +141,7 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	defer func() { _ = c.Close() }()
 	l, err := acquireLock(cmd, c, f, name)
 	if err != nil {
-		return explain(err, a.addrs())
+		return a.explain(err, a.addrs())
 	}
 	result, err := a.runLocked(l, cmp.Or(f.ttl, api.DefaultLockTTL), argv)
 	ended := exitOf(name, result, err)
@@ -210,7 +210,7 @@ func exitOf(name string, r watchdog.Result, err error) error {
 	return nil
 }
 
-// commandExit is the exit code of COMMAND. No error message is printed for it.
+// commandExit is an exit code for which no error message is printed, such as that of COMMAND.
 type commandExit int
 
 func (e commandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }

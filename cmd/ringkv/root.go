@@ -23,6 +23,9 @@ The client commands send their requests to the nodes given by --node, or else by
 the variable RINGKV_NODES, or else to 127.0.0.1, ports 8080 (the default of
 serve) and 8081 to 8083 (the defaults of dev).
 
+Durations have a unit: 500ms, 30s, 1h30m, 7d. Sizes are bytes, or have a unit:
+512MiB, 2GB.
+
 With --json, errors are printed as JSON too, on standard error. They have the
 format of the HTTP API's problem documents.
 
@@ -63,7 +66,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(err)) })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(cmd, err)) })
 	root.AddGroup(
 		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
 		&cobra.Group{ID: "keys", Title: "Read and write keys:"},
@@ -79,6 +82,8 @@ func (a *app) rootCommand() *cobra.Command {
 	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.txnCommand(), a.lockCommand())
 	add("look", a.statusCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
 	completeNoFiles(root)
+	acceptUnits(root)
+	showUnits(root)
 	return root
 }
 
@@ -127,17 +132,43 @@ func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// withSuggestions adds commands with similar names to the error for an unknown command.
+// foreignCommands has ringkv's counterparts of commands of redis-cli, etcdctl and consul.
+var foreignCommands = map[string]string{
+	"set": "put", "setnx": "put --if-absent", "setex": "put --ttl", "mset": "txn --put KEY=VALUE", "cas": "put --if-match",
+	"mget": "get", "exists": "get", "ttl": "get --json", "keys": "list", "scan": "list", "dbsize": "count",
+	"incr": "txn --add KEY=1", "incrby": "txn --add KEY=N", "add": "txn --add KEY=N", "decr": "txn --add KEY=-1", "decrby": "txn --add KEY=-N",
+	"expire": "touch --ttl", "lease": "put --ttl", "unlink": "delete", "multi": "txn", "subscribe": "watch", "elect": "lock",
+	"ping": "healthcheck", "info": "status", "member": "status", "members": "status", "endpoint": "status", "snapshot": "backup",
+	"kv": "get or put or list, without kv",
+}
+
+// withSuggestions adds its counterpart, or commands with similar names, to the error for an unknown command.
 func withSuggestions(cmd *cobra.Command, unknown string, err error) error {
 	meant := cmd.SuggestionsFor(unknown)
+	if ours, ok := foreignCommands[strings.ToLower(unknown)]; ok && !cmd.HasParent() {
+		meant = []string{ours}
+	}
 	if len(meant) == 0 {
 		return err
 	}
 	return fmt.Errorf("%w; did you mean %s?", err, strings.Join(meant, " or "))
 }
 
-// flagError explains the error for a value of a switch, as in --key=config. It returns other errors unchanged.
-func flagError(err error) error {
+// flagError adds the remedy to errors about a flag that is none, that lacks its value, or that takes no value, as in --key=config.
+func flagError(cmd *cobra.Command, err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		switch letters := unknown.GetSpecifiedShortnames(); {
+		case cmd.Name() == "lock":
+			return fmt.Errorf("%w. If it belongs to COMMAND, put -- before that: ringkv lock NAME -- COMMAND", err)
+		case letters != "":
+			return fmt.Errorf("%w. If it is an argument, put -- before it, and all flags before the --", err)
+		case unknown.GetSpecifiedName() == "recurse" && cmd.Flags().Lookup("prefix") != nil:
+			return fmt.Errorf("%w. Use --prefix PREFIX", err)
+		}
+	}
+	if empty, ok := errors.AsType[*pflag.ValueRequiredError](err); ok && empty.GetFlag().Name == "prefix" {
+		return fmt.Errorf("%w. Write the prefix after it, as in --prefix acct/", err)
+	}
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok && bad.GetFlag().Value.Type() == "bool" {
 		return fmt.Errorf("--%s takes no value, or true or false. If %q is an argument, put a space before it", bad.GetFlag().Name, bad.GetValue())
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,41 +17,73 @@ import (
 )
 
 func (a *app) statusCommand() *cobra.Command {
-	var watch bool
+	var watch, check bool
 	cmd := a.clientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them, and below them what is
-wrong, the effect on clients, and what to do. Nodes that have left are only
-included with --json, which prints the nodes alone.
+wrong, the effect on clients, and what to do. With --json that part is the member
+"health", and nodes that have left are included. It is missing if the token lacks
+the right "monitor".
+
+The exit code is 0 if a node answers, even in an outage. With --check it is 1 in
+an outage, and if the node cannot tell; warnings leave it 0.
 
 With --watch, show problems and replicas on their way to another node, every
 second until interrupted.`,
-		Example: examples("ringkv status", "ringkv status --watch", "ringkv status --node 10.0.0.7:8080 --json"),
+		Example: examples("ringkv status", "ringkv status --watch", "ringkv status --check --node 10.0.0.7:8080 --json"),
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if watch && a.asJSON {
+			switch {
+			case watch && a.asJSON:
 				return usageError(cmd, errors.New("--watch prints text: omit --json"))
+			case watch && check:
+				return usageError(cmd, errors.New("--watch does not end by itself: omit --check"))
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if watch {
 					timeout, _ := timeoutOf(cmd) // withClient has checked it
 					return a.watchStatus(cmd.Context(), c, timeout)
 				}
-				cluster, err := c.Cluster(ctx)
-				if err != nil {
-					return err
-				}
-				if err := a.printResult(cluster, "%s", clusterText(&cluster)); err != nil || a.asJSON {
-					return err
-				}
-				return a.printHealth(ctx, c)
+				return a.status(ctx, c, check)
 			})
 		},
 	})
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show problems and moving replicas until interrupted")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 1 in an outage")
 	return cmd
+}
+
+// status prints the nodes, and the health if the node tells it. With check an outage is an error.
+func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
+	cluster, err := c.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	all := struct {
+		api.Cluster
+		Health *api.Health `json:"health,omitempty"`
+	}{Cluster: cluster}
+	text := clusterText(&cluster)
+	health, healthErr := c.Health(ctx)
+	if healthErr == nil {
+		all.Health, text = &health, text+"\n"+healthText(&health)
+	}
+	if err := a.printResult(all, "%s", text); err != nil {
+		return err
+	}
+	switch {
+	case healthErr == nil && check && health.State == api.HealthOutage:
+		return commandExit(exitError) // the output has the reason
+	case healthErr == nil:
+		return nil
+	case check:
+		return &codedError{code: exitError, err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
+	case a.asJSON, lacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
+		return nil
+	}
+	return healthErr
 }
 
 // members returns the nodes that have not left the cluster.
@@ -64,8 +98,31 @@ func clusterText(c *api.Cluster) string {
 	text += table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
 	})
+	builds := versionText(nodes)
 	if c.Upgrade != nil {
-		text += "\n" + upgradeText(c.Upgrade) + "\n"
+		builds += upgradeText(c.Upgrade) + "\n"
+	}
+	if builds != "" {
+		text += "\n" + builds
+	}
+	return text
+}
+
+// versionText has a line for each version that nodes tell, with their names unless all run it.
+func versionText(nodes []api.Node) string {
+	names := make(map[string][]string)
+	for i := range nodes {
+		if n := &nodes[i]; n.Build != "" {
+			names[n.Build] = append(names[n.Build], n.Name)
+		}
+	}
+	text := ""
+	for _, build := range slices.Sorted(maps.Keys(names)) {
+		text += "version " + orDash(build)
+		if len(names[build]) < len(nodes) {
+			text += " on " + strings.Join(names[build], ", ")
+		}
+		text += "\n"
 	}
 	return text
 }

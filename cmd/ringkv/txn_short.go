@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/units"
 )
 
 // shortTxn is a transaction given as flags. The steps are in the order of the flags.
@@ -229,7 +230,7 @@ func (s *shortTxn) ttl(text string) error {
 }
 
 func parseTTL(text string) (time.Duration, error) {
-	ttl, err := time.ParseDuration(text)
+	ttl, err := units.Duration(text)
 	if err == nil && (ttl < api.MinTTL || ttl > api.MaxTTL) {
 		err = fmt.Errorf("want %v to %v", api.MinTTL, api.MaxTTL)
 	}

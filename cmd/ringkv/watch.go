@@ -43,6 +43,9 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 			if o.limit < 0 {
 				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
 			}
+			if o.key && cmd.Flags().Changed("prefix") {
+				return usageError(cmd, errors.New("want either --key or --prefix"))
+			}
 			if o.key && len(args) == 0 {
 				return usageError(cmd, errors.New("--key needs the key as an argument"))
 			}
@@ -57,6 +60,7 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 	cmd.Flags().BoolVar(&o.initial, "initial", false, "print the current keys first; with --cursor, only if that is too old")
 	cmd.Flags().BoolVar(&o.values, "values", false, "also print the values")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and cursors")
+	a.acceptPrefix(cmd, true)
 	return cmd
 }
 

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// prefixFlag is --prefix for a command whose argument is the prefix. It is a switch, so that both "--prefix acct/", as with delete and
+// backup, and "acct/ --prefix", as with etcdctl, leave the prefix an argument. "--prefix=acct/" adds that argument.
+type prefixFlag struct {
+	given bool
+	args  []string
+}
+
+// Set implements pflag.Value.
+func (p *prefixFlag) Set(text string) error {
+	if p.given = true; text != "true" {
+		p.args = append(p.args, text)
+	}
+	return nil
+}
+
+func (p *prefixFlag) String() string { return "false" }
+
+// Type implements pflag.Value, for the help.
+func (p *prefixFlag) Type() string { return "bool" }
+
+// acceptPrefix adds --prefix to cmd, which has its Args and RunE. isDefault says that the argument is a prefix without the flag too.
+func (a *app) acceptPrefix(cmd *cobra.Command, isDefault bool) {
+	usage := "the argument is a prefix"
+	if isDefault {
+		usage += ", as it is without this flag"
+	}
+	var p prefixFlag
+	cmd.Flags().VarPF(&p, "prefix", "", usage).NoOptDefVal = "true"
+	check, run := cmd.Args, cmd.RunE
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if args = append(args, p.args...); p.given && len(args) != 1 {
+			return usageError(cmd, errors.New("--prefix needs one prefix, as in --prefix acct/"))
+		}
+		return check(cmd, args)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		args = append(args, p.args...)
+		if len(args) == 1 && (p.given || isDefault && !cmd.Flags().Changed("key")) {
+			a.notePattern(args[0])
+		}
+		return run(cmd, args)
+	}
+}
+
+// notePattern tells users of Redis and of shells that a prefix has no wildcards.
+func (a *app) notePattern(prefix string) {
+	if before, _, found := strings.Cut(prefix, "*"); found {
+		a.note("* is no wildcard: for all keys that begin with %[1]q, give the prefix %[1]q", before)
+	}
+}
+
+// note prints a remark on standard error, unless that is for errors in JSON.
+func (a *app) note(format string, args ...any) {
+	if !a.asJSON {
+		_, _ = fmt.Fprintf(a.stderr, "ringkv: %s\n", fmt.Sprintf(format, args...))
+	}
+}

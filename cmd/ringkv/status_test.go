@@ -1,0 +1,55 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client/clienttest"
+)
+
+func TestStatusTellsTheHealth(t *testing.T) {
+	cluster := clienttest.New(1)
+	defer cluster.Close()
+	for _, tt := range []struct {
+		state, flags string // state "": the node refuses to tell
+		code         int
+		want         string
+	}{
+		{"outage", "", exitOK, "It is outage."},
+		{"outage", "--json", exitOK, `"health":{"state":"outage"`},
+		{"outage", "--check", exitError, "It is outage."},
+		{"outage", "--check --json", exitError, `"cluster_id":"c0ffee"`},
+		{"warning", "--check", exitOK, "It is warning."},
+		{"", "--json", exitOK, `"cluster_id":"c0ffee"`},
+		{"", "--check", exitError, "the health is not known"},
+	} {
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			switch {
+			case r.URL.Path != api.PathProblems:
+				return false
+			case tt.state == "":
+				clienttest.WriteProblem(w, r, api.ErrForbidden)
+			default:
+				json.NewEncoder(w).Encode(map[string]string{"state": tt.state, "summary": "It is " + tt.state + "."})
+			}
+			return true
+		})
+		var out bytes.Buffer
+		a := &app{stdout: &out, stderr: &out}
+		code := a.main(append([]string{"status", "-n", cluster.Addrs()[0]}, strings.Fields(tt.flags)...))
+		if code != tt.code || !strings.Contains(out.String(), tt.want) {
+			t.Errorf("status %s in state %q: exit code %d\n%s", tt.flags, tt.state, code, &out)
+		}
+	}
+}
+
+func TestStatusNamesVersions(t *testing.T) {
+	nodes := []api.Node{{Name: "n1", Build: "0.4.0"}, {Name: "n2", Build: "0.4.0"}, {Name: "n3", Build: "0.3.0"}}
+	if same, mixed := versionText(nodes[:2]), versionText(nodes); same != "version 0.4.0\n" || mixed != "version 0.3.0 on n3\nversion 0.4.0 on n1, n2\n" {
+		t.Errorf("%q, %q", same, mixed)
+	}
+}
