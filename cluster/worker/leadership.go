@@ -82,10 +82,10 @@ func (r Reachability) connected(a, b ring.NodeID) bool {
 	return a == b || !lacks(a, b) && !lacks(b, a)
 }
 
-// members counts the voters that a node reaches, itself included.
-func (r Reachability) members(id ring.NodeID, voters []uint64) int {
+// members counts the replicas that a node reaches, its own included.
+func (r Reachability) members(id ring.NodeID, replicas []uint64) int {
 	n := 0
-	for _, v := range voters {
+	for _, v := range replicas {
 		if r.connected(id, replica.ID(v).Node()) {
 			n++
 		}
@@ -93,16 +93,34 @@ func (r Reachability) members(id ring.NodeID, voters []uint64) int {
 	return n
 }
 
+// audience is the members of a group that its leader should reach. Raft messages are not relayed, so the others get no entries.
+type audience struct{ voters, learners []uint64 }
+
+// audienceOf leaves out sick learners, and sick voters if the group can spare them.
+func (e *elections) audienceOf(g *group) audience {
+	isSick := func(v uint64) bool { return e.placement.advice.IsSick(replica.ID(v).Node()) }
+	a := audience{e.neededVoters(g), g.rep.Conf().GetLearners()}
+	if slices.ContainsFunc(a.learners, isSick) {
+		a.learners = slices.DeleteFunc(slices.Clone(a.learners), isSick)
+	}
+	return a
+}
+
+// score says how much of an audience a node reaches. One voter counts for more than all learners.
+func (r Reachability) score(id ring.NodeID, a audience) int {
+	return r.members(id, a.voters)*(len(a.learners)+1) + r.members(id, a.learners)
+}
+
 // bestVoter returns the voter that reaches the most members, 0 if that is the one on node self. It only considers voters that
 // self reaches, that have reported their connections and are not on an excluded node.
-func (r Reachability) bestVoter(self ring.NodeID, voters []uint64, excluded []ring.NodeID) replica.ID {
-	best, most := replica.ID(0), r.members(self, voters)
-	for _, v := range voters {
+func (r Reachability) bestVoter(self ring.NodeID, a audience, excluded []ring.NodeID) replica.ID {
+	best, most := replica.ID(0), r.score(self, a)
+	for _, v := range a.voters {
 		id := replica.ID(v)
 		if _, known := r[id.Node()]; !known || !r.connected(self, id.Node()) || slices.Contains(excluded, id.Node()) {
 			continue
 		}
-		if n := r.members(id.Node(), voters); n > most {
+		if n := r.score(id.Node(), a); n > most {
 			best, most = id, n
 		}
 	}
@@ -115,7 +133,7 @@ func (e *elections) transferToReachable(g *group) bool {
 	if e.reach == nil || e.ticks-e.reachSince < yieldAfter || e.ticks < g.yieldNext {
 		return false
 	}
-	best := e.reach.bestVoter(e.node, e.neededVoters(g), e.placement.lowDisk)
+	best := e.reach.bestVoter(e.node, e.audienceOf(g), e.placement.lowDisk)
 	if best == 0 || !g.rep.TransferLeadershipTo(best) {
 		return false
 	}
@@ -132,9 +150,9 @@ func (e *elections) leadTarget(g *group) replica.Target {
 	if e.reach == nil || len(t.Voters) == 0 {
 		return t
 	}
-	voters := e.neededVoters(g)
+	a := e.audienceOf(g)
 	reachesFewer := func(id replica.ID) bool {
-		return e.reach.members(id.Node(), voters) < e.reach.members(e.node, voters)
+		return e.reach.score(id.Node(), a) < e.reach.score(e.node, a)
 	}
 	if e.placement.advice.IsSick(e.node) {
 		for _, id := range t.Voters {
