@@ -148,6 +148,7 @@ func (n *Node) serve() error {
 	n.proc.SetMember()
 	n.tasks.Go(n.incarnation.Begin)
 	n.tasks.Go(n.readiness.CatchUp)
+	n.tasks.Go(func() { n.tokens.KeepCurrent(n.ctx) })
 	n.tasks.Go(func() { n.tokens.KeepDated(n.ctx, n.logger) })
 	n.tasks.Go(func() { n.controller.WarnOfIgnoredSettings(n.cfg.given.partitions, n.cfg.given.replicas) })
 	return nil

@@ -25,13 +25,17 @@ func TestTokensAtANodeWithDamagedMetadata(t *testing.T) {
 		err = errors.Join(b.Set(layout.MetaKey(ring.MetaPartition, layout.MetaMarker), marker.Encode()), b.Commit())
 	}))
 	c.must("begin an installation", err)
-	if list, err := n.Tokens(); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("listing: %v, %v", list, err)
-	}
-	if err := n.RevokeToken(t.Context(), "0200000000000000"); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("revoking a token that may not be installed yet: %v", err)
-	}
 	c.wait("another leader", func() bool { return n.router.Follows(ring.MetaPartition) })
+	c.wait("a copy of the leader's tokens", func() bool {
+		list, err := n.Tokens()
+		if err == nil && len(list) != 1 || err != nil && !errors.Is(err, ErrUnavailable) {
+			t.Fatalf("listing: %v, %v", list, err)
+		}
+		return err == nil
+	})
+	if err := n.RevokeToken(t.Context(), "0200000000000000"); !errors.Is(err, ErrNotFound) {
+		t.Errorf("revoking a token that the leader does not have: %v", err)
+	}
 	c.must("lose the tokens", n.executor.Wait(t.Context(), func(w *worker.Worker) {
 		err = errors.Join(w.Sync(), n.tables.RecordLost(layout.PartitionRange(ring.MetaPartition)))
 		n.engine.ResetCache()

@@ -40,17 +40,17 @@ func (n *Node) buildParts() (err error) {
 	}
 	n.formation.Handle(n.peers.Handle)
 	n.buildUpkeep()
-	n.buildMonitor()
 	data := keys.Config{
 		Router: n.router, Executor: n.executor, Engine: n.engine, Changes: n.changes, Level: n.peers.ClusterLevel, Context: n.ctx, Go: n.tasks.Go,
 		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
 	n.store = keys.NewStore(data)
-	n.buildMembership()
 	n.lister = keys.NewLister(n.store)
-	n.tokens = keys.NewTokens(n.lister)
-	n.batches = keys.NewBatches(n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
+	n.tokens = keys.NewTokens(n.lister, n.txns)
+	n.buildMonitor()
+	n.buildMembership()
+	n.batches = keys.NewBatches(n.store)
 	n.locks = keys.NewLocks(data, n.incarnation.Wait)
 	n.watches = keys.NewWatchSource(data, n.changes, n.ClusterID, n.ctx.Done())
 	n.hub = watch.New(watch.Config{
@@ -99,6 +99,7 @@ func (n *Node) buildMonitor() {
 		Router: n.router, Executor: n.executor, Disk: n.space, Recorder: &n.recorder, Sick: n.balancer.Sick,
 		Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes, Peers: n.peers.Peers, Copies: n.snapshots.Copies, Received: n.snapshots.Received,
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
+		MetadataBehind: n.tokens.Behind,
 	})
 }
 

@@ -63,6 +63,9 @@ type Figures struct {
 	CertificateExpiry time.Time // of HTTPS; zero: it has none that expires
 	DamagedReplicas   int       // that are not replaced yet
 
+	// MetadataBehind is for how long its replica of the metadata group has lacked a change that the leader has; 0 if none is known.
+	MetadataBehind time.Duration
+
 	// UnequalPartitions are those whose replicas this node, which leads them, found to differ; nil if it has compared none.
 	UnequalPartitions []int
 }

@@ -37,6 +37,9 @@ var problemOf = map[string]string{
 // onlyAlerts are alerts without a problem on the dashboard: no node answers there either, or the problem has ended.
 var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas"}
 
+// withoutAlert is the one problem that only health reports: clients do not notice it, and no metric has it.
+const withoutAlert = "metadata_behind warning"
+
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
 func TestSeveritiesAgree(t *testing.T) {
 	rules, err := os.ReadFile("../../deploy/prometheus/ringkv.rules.yml")
@@ -44,7 +47,7 @@ func TestSeveritiesAgree(t *testing.T) {
 		t.Fatal(err)
 	}
 	states := map[string]health.State{"warning": health.Warning, "critical": health.Outage}
-	alerted := make(map[string]bool) // code and state
+	alerted := map[string]bool{withoutAlert: true} // code and state
 	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+)\n.*?severity: (\w+)\n`).FindAllStringSubmatch(string(rules), -1) {
 		name, severity := m[1], m[2]
 		if slices.Contains(onlyAlerts, name) {
@@ -96,6 +99,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.CertificateExpiry = now.Add(time.Hour) },
 	func(f *health.Facts) { f.Nodes[1].Figures.CertificateExpiry = now.Add(-time.Hour) },
 	func(f *health.Facts) { f.Nodes[1].Version = "1.3.9" },
+	func(f *health.Facts) { f.Nodes[1].Figures.MetadataBehind = time.Minute },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

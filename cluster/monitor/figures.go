@@ -24,6 +24,9 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	f.DiskFree, f.DiskReserve, f.DiskLevel = m.cfg.Disk.FreeBytes(), m.cfg.Disk.Reserve(), int(m.cfg.Disk.Usage())
 	f.DamagedReplicas, f.UnequalPartitions = m.cfg.Damaged(), m.cfg.Unequal()
 	f.Restoring = m.cfg.Executor.ClientsWait()
+	if m.cfg.MetadataBehind != nil {
+		f.MetadataBehind = m.cfg.MetadataBehind()
+	}
 	if m.cfg.CertificateExpiry != nil {
 		f.CertificateExpiry = m.cfg.CertificateExpiry()
 	}

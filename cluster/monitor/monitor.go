@@ -36,7 +36,7 @@ const (
 	sharedFor = 500 * time.Millisecond
 )
 
-// Config is what a Monitor needs of its node. All fields but Sick and CertificateExpiry are required.
+// Config is what a Monitor needs of its node. All fields but Sick, CertificateExpiry and MetadataBehind are required.
 type Config struct {
 	Context  context.Context // ends when the node stops
 	Self     func() ring.NodeID
@@ -57,7 +57,8 @@ type Config struct {
 	Damaged   func() int    // replicas
 	Unequal   func() []int  // partitions whose replicas differ, among those that this node leads; nil: it has compared none
 
-	CertificateExpiry func() time.Time // of HTTPS; nil: the node has no certificate that expires
+	CertificateExpiry func() time.Time     // of HTTPS; nil: the node has no certificate that expires
+	MetadataBehind    func() time.Duration // see health.Figures
 }
 
 // Monitor is safe for concurrent use.

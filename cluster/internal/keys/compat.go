@@ -154,7 +154,7 @@ func (t *Tokens) KeepDated(ctx context.Context, logger *slog.Logger) {
 func (t *Tokens) date(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, dateTimeout)
 	defer cancel()
-	all, err := t.all("")
+	all, err := t.inReplica()
 	if err != nil {
 		return err
 	}

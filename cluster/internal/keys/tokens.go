@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -35,16 +35,18 @@ type Token struct {
 }
 
 // Tokens stores access tokens in the metadata group, by the hash of each token. Every node has a replica of that group and looks tokens
-// up there, so requests need no other node.
+// up there, so requests need no other node. While the replica is behind, the node uses a copy of the leader's tokens (tokencopy.go).
 type Tokens struct {
 	cfg    Config
 	store  *Store
 	lister *Lister
+	txns   *Txns
+	lag    metadataLag
 }
 
-// NewTokens returns the Tokens of a node.
-func NewTokens(lister *Lister) *Tokens {
-	return &Tokens{cfg: lister.cfg, store: lister.store, lister: lister}
+// NewTokens returns the Tokens of a node. KeepCurrent must run once the node is a member.
+func NewTokens(lister *Lister, txns *Txns) *Tokens {
+	return &Tokens{cfg: lister.cfg, store: lister.store, lister: lister, txns: txns}
 }
 
 // storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
@@ -113,25 +115,29 @@ func (t *Tokens) Find(ctx context.Context, hash [32]byte, now time.Time) (Token,
 	return Token{}, engine.ErrNotFound
 }
 
-// leaderTimeout is how long a node with damaged metadata waits for the leader's record of a token.
+// leaderTimeout is how long a node that cannot read its metadata waits for the leader's record of a token.
 const leaderTimeout = 3 * time.Second
 
-// read returns a record from this node's replica. If that is damaged, it asks the leader first: the replica may have lost the record,
-// or have stopped applying revocations.
+// read returns the newest record that this node has. It asks the leader only if the replica is unreadable, and there is no copy yet.
 func (t *Tokens) read(ctx context.Context, key string) (Item, error) {
-	if t.cfg.Executor.Damaged(ring.MetaPartition) {
-		ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-		defer cancel()
-		if item, err := t.store.GetMeta(ctx, key); err == nil || errors.Is(err, engine.ErrNotFound) {
-			return item, err
+	if c := t.newerCopy(); c != nil {
+		if item, ok := c.items[key]; ok {
+			return item, nil
 		}
+		return Item{}, engine.ErrNotFound
 	}
-	return t.store.GetMetaLocal(ctx, key)
+	item, err := t.store.GetMetaLocal(ctx, key)
+	if err == nil || errors.Is(err, engine.ErrNotFound) {
+		return item, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	return t.store.GetMeta(ctx, key)
 }
 
 // List returns all valid tokens as this node knows them.
 func (t *Tokens) List(now time.Time) ([]Token, error) {
-	all, err := t.all("")
+	all, err := t.all()
 	var list []Token
 	for i := range all {
 		if token, valid := all[i].at(now); valid {
@@ -141,9 +147,26 @@ func (t *Tokens) List(now time.Time) ([]Token, error) {
 	return list, err
 }
 
-// all returns the records in this node's replica whose hashes begin with prefix. It refuses while the replica is being replaced: then
-// that lacks tokens, and may show revoked ones.
-func (t *Tokens) all(prefix string) ([]storedToken, error) {
+// all returns the newest records that this node has, in the order of their keys.
+func (t *Tokens) all() ([]storedToken, error) {
+	c := t.newerCopy()
+	if c == nil {
+		return t.inReplica()
+	}
+	var list []storedToken
+	for _, key := range slices.Sorted(maps.Keys(c.items)) {
+		token, err := decodeToken(c.items[key])
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, token)
+	}
+	return list, nil
+}
+
+// inReplica returns the records in this node's replica. It refuses while the replica is being replaced: then that lacks tokens, and may
+// show revoked ones.
+func (t *Tokens) inReplica() ([]storedToken, error) {
 	v := t.cfg.Engine.View()
 	defer v.Close()
 	if marker, err := layout.ReadMarker(v, ring.MetaPartition); err != nil || marker.Kind != layout.NoMarker {
@@ -154,7 +177,7 @@ func (t *Tokens) all(prefix string) ([]storedToken, error) {
 		return nil, err
 	}
 	var list []storedToken
-	for l := tokenRange(prefix); l.Start != nil; {
+	for l := tokenRange(""); l.Start != nil; {
 		var items []storage.Item
 		o := storage.ScanOptions{Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes}
 		if items, l.Start, err = storage.Scan(v, ring.MetaPartition, o); err != nil {
@@ -177,16 +200,16 @@ func tokenRange(prefix string) List {
 	return List{Start: []byte(start), End: []byte(start + "g"), Limit: 1000, MaxBytes: 1 << 20} // g follows the digits of hex
 }
 
-// Revoke deletes the token with this ID. Errors: ErrNotFound.
+// Revoke deletes the token with this ID. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
 func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	if len(id) != tokenIDLength {
 		return engine.ErrNotFound
 	}
-	found, err := t.all(id)
+	found, err := t.atLeader(ctx, id)
 	if len(found) == 0 {
 		return cmp.Or(err, engine.ErrNotFound)
 	}
-	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: found[0].item.Key})
+	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: found[0].Key})
 	if err == nil && res.Status == command.StatusAbsent {
 		return engine.ErrNotFound
 	}
@@ -199,11 +222,14 @@ func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefi
 const atLeaderTimeout = 20 * time.Second
 
 // AtLeader returns the records of all tokens as they are now.
-func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) {
+func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) { return t.atLeader(ctx, "") }
+
+// atLeader returns the records whose hashes begin with prefix, as they are now.
+func (t *Tokens) atLeader(ctx context.Context, prefix string) ([]Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, atLeaderTimeout)
 	defer cancel()
 	var items []Item
-	for l := tokenRange(""); l.Start != nil; {
+	for l := tokenRange(prefix); l.Start != nil; {
 		page, err := t.lister.listIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
 		if err != nil {
 			return nil, err
@@ -211,25 +237,4 @@ func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) {
 		items, l.Start = append(items, page.Items...), page.Next
 	}
 	return items, nil
-}
-
-// AreCurrent reports whether this node knows every revocation that was acknowledged before the call. It asks the leader of the
-// metadata group, and returns false if it is not sure when ctx ends.
-func (t *Tokens) AreCurrent(ctx context.Context) bool {
-	atLeader, err := t.AtLeader(ctx)
-	if err != nil {
-		return false
-	}
-	valid := make(map[string]bool, len(atLeader))
-	for _, it := range atLeader {
-		valid[string(it.Key)] = true
-	}
-	local, err := t.all("")
-	if err != nil {
-		return false
-	}
-	if !slices.ContainsFunc(local, func(t storedToken) bool { return !valid[string(t.item.Key)] }) {
-		return true
-	}
-	return routine.Sleep(ctx, router.MaxPause) && t.AreCurrent(ctx) // a token may have been created or revoked just now
 }
