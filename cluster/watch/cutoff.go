@@ -1,29 +1,70 @@
 package watch
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringkv/ringkv/ring"
+)
 
 // cutOffLimit is how long a node may be cut off before its watchers are closed. Elections take less.
 const cutOffLimit = 5 * time.Second
 
-// severable is a Cluster whose node may lose contact with the other nodes. Its change logs then stand still without an error.
+// severable is a Cluster whose node may lose contact with the other nodes. Its change logs then stand still without an error. Neither
+// method blocks.
 type severable interface {
-	// CutOff returns an error if the node may miss changes that other nodes get. It does not block.
+	// CutOff returns an error if a watcher of all partitions may miss changes that other nodes get.
 	CutOff() error
+	// CutOffFrom is CutOff for a watcher of one partition.
+	CutOffFrom(p ring.PartitionID) error
 }
 
-// checkCutOff returns the error of CutOff once it has lasted for cutOffLimit. The caller holds mu.
-func (h *Hub) checkCutOff() error {
-	var err error
-	if s, ok := h.cluster.(severable); ok {
-		err = s.CutOff()
+// allPartitions stands for the need of a watcher that is not narrow. Nobody watches the partition with this number.
+const allPartitions = ring.MetaPartition
+
+// need returns the one partition that a scope reads, or allPartitions.
+func (s *scope) need() ring.PartitionID {
+	if s.narrow {
+		return s.first
 	}
-	switch {
+	return allPartitions
+}
+
+// checkCutOff returns an error once the node has been cut off from what a watcher needs for cutOffLimit. The caller holds mu.
+func (h *Hub) checkCutOff(need ring.PartitionID) error {
+	var err error
+	if s, ok := h.cluster.(severable); ok && need == allPartitions {
+		err = s.CutOff()
+	} else if ok {
+		err = s.CutOffFrom(need)
+	}
+	switch since, known := h.cutOffSince[need]; {
 	case err == nil:
-		h.cutOffSince = time.Time{}
-	case h.cutOffSince.IsZero():
-		h.cutOffSince = time.Now()
-	case time.Since(h.cutOffSince) >= cutOffLimit:
+		delete(h.cutOffSince, need)
+	case !known:
+		h.cutOffSince[need] = time.Now()
+	case time.Since(since) >= cutOffLimit:
 		return err
 	}
 	return nil
+}
+
+// closeCutOff closes the watchers whose partitions the node is cut off from. The caller holds the hub's mutex.
+func (f *feed) closeCutOff() {
+	checked := make(map[ring.PartitionID]error)
+	var closed int
+	var why error
+	for w := range f.watchers {
+		err, ok := checked[w.need()]
+		if !ok {
+			err = f.hub.checkCutOff(w.need())
+			checked[w.need()] = err
+		}
+		if err != nil && w.closeErr() == nil {
+			w.closeWith(ErrClosed)
+			closed, why = closed+1, err
+		}
+	}
+	if closed > 0 {
+		f.hub.cfg.Logger.Warn("watchers closed: this node is cut off from the cluster", "watchers", closed, "err", why)
+	}
 }

@@ -5,7 +5,7 @@
 //   - No change after a cursor is skipped or repeated. A new watch starts after all changes acknowledged before the request.
 //   - The versions of a key ascend. There is no order between partitions.
 //   - Writers never wait for watchers. One that is too slow gets ErrLagged and can resume from its cursor.
-//   - A node that is cut off from the cluster closes its watchers with ErrClosed, so that they resume at another node.
+//   - A node that is cut off from a watcher's partitions closes it with ErrClosed, so that it resumes at another node.
 package watch
 
 import (
@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // Config configures a Hub. Zero fields get their defaults.
@@ -96,13 +97,14 @@ type Hub struct {
 	feed     *feed                 // nil without watchers
 	filling  map[*Watcher]struct{} // those in Fill
 
-	cutOffSince time.Time // zero if the node was not cut off at the last check
+	cutOffSince map[ring.PartitionID]time.Time // by scope.need; only those that were cut off at their last check
 }
 
 // New returns a Hub. It reads nothing until the first call of Watch.
 func New(cfg Config) *Hub {
 	cfg = cfg.withDefaults()
 	h := &Hub{cfg: cfg, cluster: cfg.Cluster, slots: make(chan struct{}, cfg.MaxCatchUps), filling: make(map[*Watcher]struct{})}
+	h.cutOffSince = make(map[ring.PartitionID]time.Time)
 	h.outages.since = make(map[outage]time.Time)
 	h.ctx, h.cancel = context.WithCancelCause(context.Background())
 	return h
@@ -166,7 +168,7 @@ func (h *Hub) Open(ctx context.Context, r Request) (*Watcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := h.admit(); err != nil {
+	if err := h.admit(&w.scope); err != nil {
 		return nil, err
 	}
 	w.counted = true
@@ -181,7 +183,7 @@ func (h *Hub) Open(ctx context.Context, r Request) (*Watcher, error) {
 }
 
 // admit adds a watcher to the count, if the limit allows it and the node is not cut off.
-func (h *Hub) admit() error {
+func (h *Hub) admit(s *scope) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -190,7 +192,7 @@ func (h *Hub) admit() error {
 	case h.watchers >= h.cfg.MaxWatchers:
 		return &LimitError{What: "watches on this node", Limit: h.cfg.MaxWatchers}
 	}
-	if err := h.checkCutOff(); err != nil {
+	if err := h.checkCutOff(s.need()); err != nil {
 		return err
 	}
 	h.watchers++
@@ -249,7 +251,8 @@ func (h *Hub) join(ctx context.Context, w *Watcher) error {
 func (h *Hub) hasLiveFeed(w *Watcher) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.feed != nil && h.feed.reads(&w.scope) && h.cutOffSince.IsZero()
+	_, cutOff := h.cutOffSince[w.need()]
+	return h.feed != nil && h.feed.reads(&w.scope) && !cutOff
 }
 
 // joinAt returns false if the feed has stopped reading a partition of w since hasLiveFeed: the caller must then read the indexes.

@@ -26,7 +26,7 @@ const (
 	preferredRetry = 3 * time.Second
 )
 
-// manageSources chooses sources until the feed is closed. It closes the feed if it is idle, or if the node is cut off.
+// manageSources chooses sources until the feed is closed. It closes the feed if it is idle, and the watchers that are cut off.
 func (f *feed) manageSources() {
 	defer f.cancel()
 	tick := time.NewTicker(f.hub.cfg.Retry)
@@ -52,10 +52,7 @@ func (f *feed) chooseSources(review bool) (closed bool) {
 		f.close(ErrLagged)
 	}
 	if review && !f.closed {
-		if err := f.hub.checkCutOff(); err != nil {
-			f.hub.cfg.Logger.Warn("watchers closed: this node is cut off from the cluster", "watchers", len(f.watchers), "err", err)
-			f.close(ErrClosed)
-		}
+		f.closeCutOff()
 	}
 	if f.closed {
 		return true

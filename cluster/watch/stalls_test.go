@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // requestTimeout is the time that a node gives the start of a watch by default.
@@ -99,6 +100,8 @@ func (s severable) CutOff() error {
 	}
 	return nil
 }
+
+func (s severable) CutOffFrom(ring.PartitionID) error { return s.CutOff() }
 
 func (s severable) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	if err := s.CutOff(); err != nil {

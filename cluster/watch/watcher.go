@@ -115,6 +115,9 @@ func (w *Watcher) next(ctx context.Context, wait time.Duration, enough func() bo
 	w.releaseLast()
 	var deadline time.Time // wake-ups without an event do not prolong the wait
 	for {
+		if ctx.Err() != nil { // a reader with a backlog never waits, and must end all the same
+			return nil, context.Cause(ctx)
+		}
 		if len(w.batch) > 0 {
 			return w.pop(), nil
 		}

@@ -87,8 +87,8 @@ func (s *WatchSource) keepsUp(p ring.PartitionID) bool {
 	return slices.Contains(s.cfg.Router.ReplicaNodes(p), s.cfg.Router.Self()) && (leader == 0 || s.cfg.Router.RelayTo(leader) == 0)
 }
 
-// CutOff returns an error if this node may miss changes that other nodes get: it reaches no leader, or it lacks one and reaches less
-// than half of the members. If it reaches more, a partition whose leader it lacks most likely has none, and thus no changes.
+// CutOff returns an error if a watcher of all partitions may miss changes here that it would get at another node: this node reaches no
+// leader, or it lacks one and reaches at most half of the members. If it reaches more, no node can do better.
 func (s *WatchSource) CutOff() error {
 	state := s.cfg.Router.State()
 	if state == nil {
@@ -101,16 +101,50 @@ func (s *WatchSource) CutOff() error {
 			reached++
 		}
 	}
+	minority := 2*reached <= len(members)
 	for p := range ring.PartitionID(state.Partitions) {
-		if leader := s.cfg.Router.Leader(p); leader != 0 && s.cfg.Router.Reaches(leader) {
+		if s.reachesLeader(p) {
 			led++
 		}
 	}
-	if led == 0 || led < state.Partitions && 2*reached < len(members) {
+	if led == 0 || led < state.Partitions && minority {
 		return fmt.Errorf("%w: this node reaches %d of %d members and the leaders of %d of %d partitions; watch at another node",
 			router.ErrUnavailable, reached, len(members), led, state.Partitions)
 	}
+	for p := ring.PartitionID(0); minority && int(p) < state.Partitions; p++ {
+		s.verifyLeader(p)
+	}
 	return nil
+}
+
+// CutOffFrom returns an error if a watcher of one partition may miss changes here: this node does not reach its leader.
+func (s *WatchSource) CutOffFrom(p ring.PartitionID) error {
+	if !s.reachesLeader(p) {
+		return fmt.Errorf("%w: this node reaches no leader of partition %d; watch at another node", router.ErrUnavailable, p)
+	}
+	s.verifyLeader(p)
+	return nil
+}
+
+func (s *WatchSource) reachesLeader(p ring.PartitionID) bool {
+	leader := s.cfg.Router.Leader(p)
+	return leader != 0 && s.cfg.Router.Reaches(leader)
+}
+
+// verifyLeader asks the known leader of p whether it still leads, if this node reaches no majority of the replicas. It does not wait: the
+// router notes a refusal. A leader that has stepped down announces nothing, and its successor may be out of reach.
+func (s *WatchSource) verifyLeader(p ring.PartitionID) {
+	r := s.cfg.Router
+	leader, replicas := r.Leader(p), r.ReplicaNodes(p)
+	placed := len(replicas)
+	if leader == 0 || leader == r.Self() || 2*len(slices.DeleteFunc(replicas, r.Reaches)) < placed {
+		return
+	}
+	r.SendAsync(leader, router.NumberAppliedIndex, time.Now().Add(historyGrace), router.EncodeNothing(p, struct{}{}), func(_ []byte, err error) {
+		if err != nil {
+			r.ShouldRetry(p, leader, router.Options{}, router.DecodeError(p, err))
+		}
+	})
 }
 
 // The most that another node may ask for.
