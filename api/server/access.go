@@ -22,9 +22,10 @@ func askForCredential(h http.Header) {
 
 // access finds out who has sent a request, and whether the credential is still valid.
 type access struct {
-	cfg    *Config
-	tokens tokenCache
-	ctx    context.Context //nolint:containedctx // ends when the server stops
+	cfg     *Config
+	tokens  tokenCache
+	ctx     context.Context //nolint:containedctx // ends when the server stops
+	waitCtx context.Context //nolint:containedctx // ends when Shutdown starts
 }
 
 // operator is the ID and name of the sender that knows the cluster's secret.
@@ -155,7 +156,7 @@ func (a *access) credential(r *http.Request) string {
 }
 
 // recheckInterval is how often the credential of an open stream is checked.
-const recheckInterval = 2 * time.Second
+const recheckInterval = time.Second
 
 var errRevoked = errors.New("the access token was revoked or has expired")
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -11,43 +12,56 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// revokedGrace is how long a response may still take once its token is no longer valid, so that it can say why it ends.
-const revokedGrace = time.Second
+const (
+	// endGrace is how long a response may still take once it is interrupted, so that it can say why it ends.
+	endGrace = time.Second
+	// finishGrace is how long a long request may go on when the server stops. Most streamed listings end within it.
+	finishGrace = 2 * time.Second
+)
 
-var errRevokedRequest = detailed{api.ErrUnauthorized, "the access token was revoked or has expired while the request ran; what it has written stays"}
+var (
+	errRevokedRequest = detailed{api.ErrUnauthorized, "the access token was revoked or has expired while the request ran; what it has written stays"}
+	errStoppedRequest = detailed{api.ErrUnavailable, "the node is stopping and has ended the request; what it has written stays: repeat it at another node"}
+)
 
 // longRequest is a request without a time limit: a backup, a restore or a streamed listing. It moves the deadlines of the connection
-// as long as its token is valid. Setting them fails only for the ResponseWriters of tests.
+// until it is interrupted. Setting them fails only for the ResponseWriters of tests.
 type longRequest struct {
 	c      echo.Context
 	conn   *http.ResponseController
 	cancel context.CancelCauseFunc
 	stop   func()
 
-	mu      sync.Mutex // guards what follows, and is held while deadlines are set
-	reading bool
-	revoked bool
-	ended   bool
+	mu          sync.Mutex // guards what follows, and is held while deadlines are set
+	reading     bool
+	interrupted error // errRevoked or errStopped; nil until then
+	ended       bool
 }
 
-// beginLong returns a context that ends with the request, or when its token is no longer valid. The caller must call end.
+// beginLong returns a context that ends with the request, when its token is no longer valid, or soon after the server has begun to stop.
+// The caller must call end.
 func (a *access) beginLong(c echo.Context) (context.Context, *longRequest) {
 	ctx, cancel := context.WithCancelCause(c.Request().Context())
 	l := &longRequest{c: c, conn: http.NewResponseController(c.Response().Writer), cancel: cancel}
-	l.stop = a.whileValid(a.credential(c.Request()), l.revoke)
+	stopChecks := a.whileValid(a.credential(c.Request()), func() { l.interrupt(errRevoked) })
+	stopWaiting := context.AfterFunc(a.waitCtx, func() { time.AfterFunc(finishGrace, func() { l.interrupt(errStopped) }) })
+	l.stop = func() {
+		stopChecks()
+		stopWaiting()
+	}
 	return ctx, l
 }
 
-// revoke also ends a read or a write that waits for the client.
-func (l *longRequest) revoke() {
+// interrupt also ends a read or a write that waits for the client.
+func (l *longRequest) interrupt(cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ended { // the connection may serve another request
+	if l.ended || l.interrupted != nil { // after the end, the connection may serve another request
 		return
 	}
-	l.revoked = true
-	l.cancel(errRevoked)
-	_ = l.conn.SetWriteDeadline(time.Now().Add(revokedGrace))
+	l.interrupted = cause
+	l.cancel(cause)
+	_ = l.conn.SetWriteDeadline(time.Now().Add(endGrace))
 	if l.reading {
 		_ = l.conn.SetReadDeadline(time.Now())
 	}
@@ -57,17 +71,17 @@ func (l *longRequest) revoke() {
 func (l *longRequest) allowWrite(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.revoked {
+	if l.interrupted == nil {
 		_ = l.conn.SetWriteDeadline(time.Now().Add(d))
 	}
 }
 
-// allowRead lets the next read take d. It fails if the token is no longer valid.
+// allowRead lets the next read take d. It fails if the request is interrupted.
 func (l *longRequest) allowRead(d time.Duration) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.revoked {
-		return errRevoked
+	if l.interrupted != nil {
+		return l.interrupted
 	}
 	l.reading = true
 	_ = l.conn.SetReadDeadline(time.Now().Add(d))
@@ -81,14 +95,19 @@ func (l *longRequest) end(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
-	if !l.revoked || l.c.Response().Committed {
+	if l.interrupted == nil || l.c.Response().Committed {
 		return err
 	}
-	_ = l.conn.SetWriteDeadline(time.Now().Add(revokedGrace))
+	_ = l.conn.SetWriteDeadline(time.Now().Add(endGrace))
 	h := l.c.Response().Header()
 	h.Set("Connection", "close") // net/http cancels all later requests of a connection whose read has timed out
-	if err == nil {
+	switch {
+	case err == nil:
 		return nil
+	case errors.Is(l.interrupted, errStopped) && errors.Is(err, api.ErrUnknownOutcome): // an import has written some keys
+		return err
+	case errors.Is(l.interrupted, errStopped):
+		return errStoppedRequest
 	}
 	askForCredential(h)
 	return errRevokedRequest

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -56,6 +57,41 @@ func TestRevokedTokenEndsLongRequests(t *testing.T) {
 				}
 				_ = conn.Close() // before the body, which would be read to its end
 			}, server.WithBackups(newFakeBackups()), server.WithTokens(tokens))
+		})
+	}
+}
+
+// The client neither reads nor sends any more.
+func TestShutdownEndsLongRequests(t *testing.T) {
+	const header = " HTTP/1.1\r\nHost: x\r\n"
+	for name, request := range map[string]string{
+		"backup":  "POST /v1/admin/backup" + header + "Content-Length: 0\r\n\r\n",
+		"listing": "GET /v1/kv" + header + "Accept: " + api.TypeNDJSON + "\r\n\r\n",
+		"restore": "POST /v1/admin/restore" + header + "Content-Length: 100\r\n\r\nringkv",
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := newFakeStore()
+			store.items["a"] = server.Item{Key: []byte("a"), Value: make([]byte, 200<<10), Version: 1}
+			bubble(t, server.Config{}, store, func(t *testing.T, s *server.Server, l *pipeListener) {
+				conn := l.dial()
+				defer conn.Close()
+				if _, err := io.WriteString(conn, request); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				if name == "restore" {
+					go func() {
+						if resp, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || resp.StatusCode != http.StatusServiceUnavailable {
+							t.Errorf("the answer: %+v, %v", resp, err)
+						}
+						_ = conn.Close()
+					}()
+				}
+				began := time.Now()
+				if err := s.Shutdown(t.Context()); err != nil || time.Since(began) > 5*time.Second { // on synctest's clock
+					t.Errorf("Shutdown after %v: %v", time.Since(began), err)
+				}
+			}, server.WithBackups(newFakeBackups()))
 		})
 	}
 }

@@ -35,7 +35,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 	}
 	watches := &watchHandler{
 		cfg: s.cfg, watches: s.watches, store: s.store, bodies: s.bodies, access: s.access, conns: s.conns,
-		panics: s.metrics.panics, ctx: s.ctx, waitCtx: s.waitCtx,
+		panics: s.metrics.panics, waitCtx: s.waitCtx,
 	}
 	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
 	return []route{

@@ -75,9 +75,9 @@ func (s *Server) farewell() []byte {
 // their deadlines, and in vain. This node may be the last one that stops.
 const outageGrace = time.Second
 
-// Shutdown stops accepting connections, closes idle ones, and waits for running requests. Watches and waits for locks end at once. If
-// ctx ends first, it closes the connections of the other requests, cancels their contexts, and returns the cause of ctx. In any case it
-// waits until the goroutines of all connections have ended. A second call only waits.
+// Shutdown stops accepting connections, closes idle ones, and waits for running requests. Watches and waits for locks end at once;
+// backups, restores and streamed listings after 2 s. If ctx ends first, it closes the connections of the other requests, cancels their
+// contexts, and returns the cause of ctx. In any case it waits until the goroutines of all connections have ended. A second call only waits.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.httpServer.SetFarewell(s.farewell()) // not earlier: a node learns its cluster while it serves
 	s.cancelWaits()
@@ -86,12 +86,14 @@ func (s *Server) Shutdown(ctx context.Context) error {
 			s.cancel(errStopped)
 		}
 	}).Stop()
+	stopWaiting := context.AfterFunc(ctx, s.conns.CloseAll) // TLS would close one after the other, and wait 5 s for each client that does not read
 	err := s.httpServer.Shutdown(ctx)
 	if err == nil {
 		err = s.awaitConns(ctx) // net/http does not wait for connections of http1 and for watches
 	}
-	if err != nil {
+	if !stopWaiting() || err != nil {
 		err = context.Cause(ctx)
+		s.conns.CloseAll()
 		_ = s.httpServer.Close() // the listeners are already closed
 	}
 	s.cancel(errStopped)

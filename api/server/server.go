@@ -68,7 +68,7 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)
-	s.access = &access{cfg: &cfg, ctx: s.ctx}
+	s.access = &access{cfg: &cfg, ctx: s.ctx, waitCtx: s.waitCtx}
 	for _, option := range options {
 		option(s)
 	}

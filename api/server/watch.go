@@ -61,7 +61,6 @@ type watchHandler struct {
 	access  *access
 	conns   *conns.Limiter
 	panics  prometheus.Counter
-	ctx     context.Context //nolint:containedctx // ends when the server stops
 	waitCtx context.Context //nolint:containedctx // ends when Shutdown starts
 }
 

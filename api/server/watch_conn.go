@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -24,8 +23,9 @@ type watchConn struct {
 	watch   Watch
 	state   *initialState // nil if the stream does not begin with the state, and once that is sent
 	conn    net.Conn
-	chunked bool   // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
-	origin  string // see originLines
+	socket  net.Conn // below TLS, whose Close waits for the client
+	chunked bool     // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
+	origin  string   // see originLines
 }
 
 // watchUnsent limits what the kernel copies of an event for each watcher, in bytes. Its memory counts for the node's cgroup too.
@@ -40,10 +40,12 @@ func (h *watchHandler) hijack(c echo.Context, w Watch) (*watchConn, error) {
 		return nil, err
 	}
 	c.Response().Committed = true
+	l := &watchConn{h: h, watch: w, conn: conn, socket: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}
 	if open := conns.Of(c.Request().Context()); open != nil {
 		open.LimitUnsent(watchUnsent)
+		l.socket = open
 	}
-	return &watchConn{h: h, watch: w, conn: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}, nil
+	return l, nil
 }
 
 // originLines returns the header lines that Server.handle has set: those for CORS, and the cluster.
@@ -57,9 +59,11 @@ func originLines(h http.Header) string {
 	return lines.String()
 }
 
-// awaitDisconnect calls onDisconnect when the client closes the connection, and closes the connection when ctx ends.
-// stop closes the connection and waits for the reading goroutine.
-func (l *watchConn) awaitDisconnect(ctx context.Context, onDisconnect func()) (stop func()) {
+// abort closes the connection at once.
+func (l *watchConn) abort() { _ = l.socket.Close() }
+
+// awaitDisconnect calls onDisconnect when the client closes the connection. stop closes the connection and waits for the reading goroutine.
+func (l *watchConn) awaitDisconnect(onDisconnect func()) (stop func()) {
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		var b [16]byte // for input that is ignored
@@ -70,9 +74,7 @@ func (l *watchConn) awaitDisconnect(ctx context.Context, onDisconnect func()) (s
 			}
 		}
 	})
-	stopWaiting := context.AfterFunc(ctx, func() { _ = l.conn.Close() })
 	return func() {
-		stopWaiting()
 		_ = l.conn.Close()
 		reader.Wait()
 	}

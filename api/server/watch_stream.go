@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/watch"
@@ -16,7 +17,8 @@ func (h *watchHandler) streamWatch(conn *watchConn, credential string) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	defer context.AfterFunc(h.waitCtx, func() { cancel(errStopped) })()
-	defer conn.awaitDisconnect(h.ctx, func() { cancel(errDisconnected) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(endGrace, conn.abort) })() // a write may wait for the client
+	defer conn.awaitDisconnect(func() { cancel(errDisconnected) })()
 	defer h.access.whileValid(credential, func() { cancel(errRevoked) })()
 	defer h.recoverPanic()
 	err := conn.run(ctx)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
@@ -38,6 +39,7 @@ func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingL
 type clusterNode struct {
 	*cluster.Node
 	server *server.Server
+	log    *slog.Logger
 	served chan error // receives the result of Serve
 	stops  []func()   // of what runs beside the node and the server
 }
@@ -56,7 +58,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients (--http): %w", err)
 	}
-	c := &clusterNode{served: make(chan error, 1)}
+	c := &clusterNode{log: log, served: make(chan error, 1)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, ln.Close(), c.close())
@@ -119,9 +121,19 @@ func (c *clusterNode) start(fn func(context.Context)) {
 	c.stops = append(c.stops, routine.Start(context.Background(), fn))
 }
 
-// Stop implements node. It stops the HTTP server first, then the transactions, and then the cluster node.
+// requestGrace is the part of stopGrace that running requests get: more than the time limit of a request. The rest is for the transfer of
+// the leaderships and for the engine.
+const requestGrace = 12 * time.Second
+
+// Stop implements node. It stops the HTTP server first, then the transactions, and then the cluster node. A request that is cut off is no
+// failure of the node: any client can cause that.
 func (c *clusterNode) Stop(ctx context.Context) error {
-	return errors.Join(c.server.Shutdown(ctx), <-c.served, c.close())
+	ctx, cancel := context.WithTimeout(ctx, requestGrace)
+	defer cancel()
+	if c.server.Shutdown(ctx) != nil {
+		c.log.Warn("closed the connections of clients whose requests had not ended", "after", requestGrace)
+	}
+	return errors.Join(<-c.served, c.close())
 }
 
 // close stops all that was started but the server.

@@ -6,6 +6,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -36,6 +37,7 @@ type Limiter struct {
 	open          atomic.Int64 // the count of running
 
 	mu        sync.Mutex // guards the fields below, and those of Open that say so
+	all       map[*Open]struct{}
 	clients   int
 	strangers *list.List // of *Open, the oldest first
 	waiting   []*Open    // in order of arrival
@@ -80,7 +82,10 @@ var ErrFull = errors.New("all client connections are busy")
 
 // NewLimiter returns a Limiter for so many clients. The limit of strangers follows from files, which is at least clients.
 func NewLimiter(clients, files int) *Limiter {
-	return &Limiter{clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1), strangers: list.New()}
+	return &Limiter{
+		clientLimit: clients, strangerLimit: min(max(files/4, 2), maxStrangers), left: make(chan struct{}, 1),
+		all: make(map[*Open]struct{}), strangers: list.New(),
+	}
 }
 
 // Clients returns the limit of clients.
@@ -101,6 +106,7 @@ func (l *Limiter) add(accepted net.Conn) *Open {
 	c := &Open{Conn: accepted, limiter: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.all[c] = struct{}{}
 	l.addStranger(c)
 	return c
 }
@@ -141,6 +147,7 @@ func (l *Limiter) remove(c *Open) {
 		return
 	}
 	c.closed = true
+	delete(l.all, c)
 	if !c.isClient.Load() {
 		l.removeStranger(c)
 		return
@@ -254,6 +261,16 @@ func (l *Limiter) Begin() {
 func (l *Limiter) End() {
 	l.open.Add(-1)
 	l.running.Done()
+}
+
+// CloseAll closes the sockets of all connections, which ends every read and write.
+func (l *Limiter) CloseAll() {
+	l.mu.Lock()
+	all := slices.Collect(maps.Keys(l.all))
+	l.mu.Unlock()
+	for _, c := range all {
+		_ = c.Close()
+	}
 }
 
 // Wait waits until all connections have ended. No new ones may be accepted any more.
