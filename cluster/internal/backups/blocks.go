@@ -50,7 +50,7 @@ func (b *Views) read(ctx context.Context, v *backupView, r *Request) ([]byte, er
 	} else {
 		records, err = readItems(reader, led, from, &out)
 		if err == nil {
-			err = v.counted.add(reader, from, &out)
+			err = v.count(reader, from, &out)
 		}
 	}
 	if err == nil && len(records) > 0 {
@@ -85,32 +85,31 @@ func readItems(r engine.Reader, led *worker.Led, from *backupPosition, out *back
 	return records, err
 }
 
-// keyCount counts the keys of the partition that a backup reads from a node. It reads one after the other.
+// keyCount counts the keys of a partition that a backup has read.
 type keyCount struct {
-	partition   ring.PartitionID
 	next        []byte // where the next block must begin to be counted
 	keys, bytes uint64
+	complete    bool
 }
 
-// add counts a block. If the blocks so far cover the whole partition, it compares them with the partition's own counts: a scan that
-// misses keys must not become a valid backup. Nothing counts the keys of a prefix.
-func (c *keyCount) add(r engine.Reader, from *backupPosition, block *backupBlock) error {
-	if len(from.Key) == 0 {
-		*c = keyCount{partition: from.Partition}
+// count counts a block, unless it was read before. If the blocks so far cover the whole partition, it compares them with the partition's
+// own counts: a scan that misses keys must not become a valid backup. A repeated read gets the same verdict. Nothing counts the keys of a
+// prefix.
+func (v *backupView) count(r engine.Reader, from *backupPosition, block *backupBlock) error {
+	c := v.counted[from.Partition]
+	if from.End == nil && !c.complete && bytes.Equal(from.Key, c.next) {
+		c = keyCount{block.next, c.keys + block.Keys, c.bytes + block.Bytes, block.next == nil}
+		v.counted[from.Partition] = c
 	}
-	if from.End != nil || from.Partition != c.partition || !bytes.Equal(from.Key, c.next) {
+	if !c.complete {
 		return nil
 	}
-	c.next, c.keys, c.bytes = block.next, c.keys+block.Keys, c.bytes+block.Bytes
-	if c.next != nil {
-		return nil
-	}
-	m, err := layout.ReadMeta(r, c.partition)
+	m, err := layout.ReadMeta(r, from.Partition)
 	if err != nil {
 		return err
 	}
 	if keys, size := m.Live(); keys != c.keys || size != c.bytes {
-		return engine.Corruptf("partition %d: read %d keys of %d bytes, the bookkeeping says %d of %d", c.partition, c.keys, c.bytes, keys, size)
+		return engine.Corruptf("partition %d: read %d keys of %d bytes, the bookkeeping says %d of %d", from.Partition, c.keys, c.bytes, keys, size)
 	}
 	return nil
 }

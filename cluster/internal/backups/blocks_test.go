@@ -75,11 +75,13 @@ func TestBackupFailsIfAKeyIsMissing(t *testing.T) {
 	for lost, want := range map[string]error{"none": nil, "k0": engine.ErrCorrupt, "k4": engine.ErrCorrupt} {
 		v := &backupView{
 			view: losing{view, string(layout.AppendItemKey(nil, 0, []byte(lost)))},
-			led:  []worker.Led{{}}, zstd: zstd, settled: make(map[ring.PartitionID]engine.Reader),
+			led:  []worker.Led{{}}, zstd: zstd, settled: make(map[ring.PartitionID]engine.Reader), counted: make(map[ring.PartitionID]keyCount),
 		}
 		var r Request
 		for more := true; more; more = err == nil && r.From.Key != nil {
 			var answer []byte
+			_, _ = new(Views).read(t.Context(), v, &r)         // its answer is lost
+			_, _ = new(Views).read(t.Context(), v, &Request{}) // a late copy of the first request
 			answer, err = new(Views).read(t.Context(), v, &r)
 			block, _ := decodeBackupBlock(answer)
 			r.From.Key = block.next

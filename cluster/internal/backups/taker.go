@@ -20,7 +20,9 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -28,11 +30,12 @@ import (
 )
 
 const (
-	cutTime     = 5 * time.Second        // of attempts to open the views
-	cutPause    = 20 * time.Millisecond  // between two attempts, up to three times that
-	settleTime  = 20 * time.Second       // until the live cluster has decided the transactions in doubt
-	maxRest     = 20 * time.Millisecond  // after a block was read
-	answerPause = 200 * time.Millisecond // a node that does not answer for so long leads nothing that another one does not lead
+	cutTime       = 5 * time.Second        // of attempts to open the views
+	cutPause      = 20 * time.Millisecond  // between two attempts, up to three times that
+	settleTime    = 20 * time.Second       // until the live cluster has decided the transactions in doubt
+	maxRest       = 20 * time.Millisecond  // after a block was read
+	answerPause   = 200 * time.Millisecond // a node that does not answer for so long leads nothing that another one does not lead
+	reconnectTime = 15 * time.Second       // for which a step is repeated while its node is out of reach; well below maxViewIdle
 )
 
 // Taker takes backups of the whole cluster.
@@ -154,7 +157,7 @@ func (t *taken) tryCut(ctx context.Context, s *meta.State) error {
 	for _, m := range s.Present() {
 		asked++
 		t.cfg.Go(func() {
-			led, err := askBackup[[]worker.Led](holdCtx, t.Taker, m.ID, Request{ID: t.id, Step: stepHold})
+			led, err := askBackup[[]worker.Led](holdCtx, t.ask, m.ID, Request{ID: t.id, Step: stepHold})
 			answers <- held{m.ID, led, err}
 		})
 	}
@@ -190,8 +193,23 @@ func (t *taken) tryCut(ctx context.Context, s *meta.State) error {
 	return g.Wait()
 }
 
-func askBackup[T any](ctx context.Context, b *Taker, to ring.NodeID, r Request) (v T, err error) {
-	answer, err := b.ask(ctx, to, r)
+// askView has a node execute a step that reads its view. The view outlasts a connection, so the step is repeated after a broken one.
+func (t *taken) askView(ctx context.Context, to ring.NodeID, r Request) ([]byte, error) {
+	answer, err := t.ask(ctx, to, r)
+	for until := time.Now().Add(reconnectTime); t.mayRepeat(err) && time.Now().Before(until) && routine.Sleep(ctx, router.MaxPause); {
+		answer, err = t.ask(ctx, to, r)
+	}
+	return answer, err
+}
+
+// mayRepeat reports whether another attempt may succeed. An older build would answer a repeated read without checking its keys.
+func (t *taken) mayRepeat(err error) bool {
+	lost := errors.Is(err, transport.ErrConnLost) && t.cfg.Level() >= feature.RepeatedBlocks
+	return lost || errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrOverloaded) || errors.Is(err, router.ErrOverloaded)
+}
+
+func askBackup[T any](ctx context.Context, ask func(context.Context, ring.NodeID, Request) ([]byte, error), to ring.NodeID, r Request) (v T, err error) {
+	answer, err := ask(ctx, to, r)
 	if err != nil {
 		return v, err
 	}
@@ -216,7 +234,7 @@ func (t *taken) settle(ctx context.Context) error {
 	t.viewed, t.settled = make(map[ring.PartitionID]viewedPartition), make(map[ring.PartitionID][]backup.Settled)
 	decisions := make(map[command.TxnID]command.Decision)
 	for node := range t.shares {
-		viewed, err := askBackup[[]viewedPartition](ctx, t.Taker, node, Request{ID: t.id, Step: stepInDoubt})
+		viewed, err := askBackup[[]viewedPartition](ctx, t.askView, node, Request{ID: t.id, Step: stepInDoubt})
 		if err != nil {
 			return err
 		}
@@ -245,7 +263,7 @@ func (t *taken) settle(ctx context.Context) error {
 func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.Decision, error) {
 	var statuses []command.TxnStatus
 	for _, p := range txn.Participants {
-		st, err := askBackup[[]command.TxnStatus](ctx, t.Taker, t.nodeOf[p], Request{
+		st, err := askBackup[[]command.TxnStatus](ctx, t.askView, t.nodeOf[p], Request{
 			ID: t.id, Step: stepStatus, Txns: []participantTxn{{p, txn.ID}},
 		})
 		if err != nil {
@@ -332,7 +350,7 @@ func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, from backupPos
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()
 	began := time.Now()
-	answer, err := c.ask(ctx, node, Request{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
+	answer, err := c.askView(ctx, node, Request{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
 	if err != nil {
 		return nil, err
 	}

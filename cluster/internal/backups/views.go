@@ -107,7 +107,7 @@ type backupView struct {
 	zstd    *backupfile.Compressor
 	err     error // why the view is closed
 	settled map[ring.PartitionID]engine.Reader
-	counted keyCount
+	counted map[ring.PartitionID]keyCount
 }
 
 var errNoView = errors.New("the node has no view for this backup any more")
@@ -178,7 +178,10 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	err := g.Wait()
 	zstd, zstdErr := backupfile.NewCompressor()
 	err = errors.Join(err, zstdErr)
-	v := &backupView{led: led, used: make(chan struct{}, 1), settled: make(map[ring.PartitionID]engine.Reader), zstd: zstd}
+	v := &backupView{
+		led: led, used: make(chan struct{}, 1), zstd: zstd,
+		settled: make(map[ring.PartitionID]engine.Reader), counted: make(map[ring.PartitionID]keyCount),
+	}
 	opened := make(chan engine.View, 1)
 	if !b.cfg.Executor.Do(func(w *worker.Worker) {
 		if err != nil || ctx.Err() != nil {
