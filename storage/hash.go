@@ -65,7 +65,7 @@ func (h *stateHasher) meta(m *layout.Meta) {
 	keys, bytes := m.Live()
 	h.buf = codec.AppendUvarints(h.buf[:0], uint64(m.Revision), uint64(m.LastRemoval), uint64(m.Clock), keys, bytes,
 		uint64(m.ExpiryThreshold.At), m.Restore.ID)
-	h.buf = append(h.buf, codec.BoolByte(m.Restore.Loading), codec.BoolByte(m.Restore.GivenUp))
+	h.buf = append(h.buf, codec.BoolByte(m.Restore.Loading)|codec.BoolByte(m.Restore.Sealed)<<1, codec.BoolByte(m.Restore.GivenUp))
 	h.add(m.ExpiryThreshold.Key, h.buf)
 }
 

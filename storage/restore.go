@@ -12,7 +12,8 @@ import (
 func (p *Partition) Restoring() bool { return p.meta.Restore.Loading }
 
 // restore applies a step of a restore. A step that was applied before succeeds again; Result.Count of a begin is 1 if this backup
-// was restored completely. StatusConditionFailed: the partition is not empty, or another backup is being restored.
+// was restored completely. StatusConditionFailed: the partition is not empty, another backup is being restored, the
+// restore is given up, or an undo comes after the seal or the finish.
 func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result, error) {
 	r := c.Restore
 	done := command.Result{Status: command.StatusRestored}
@@ -31,10 +32,9 @@ func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result,
 			done.Count |= command.RestoreHasKeys
 		}
 		return done, nil
-	case state.ID == r.ID && state.GivenUp:
-		if r.Step != command.RestoreUndo {
-			return command.Result{Status: command.StatusConditionFailed}, nil
-		}
+	case state.ID == r.ID && state.GivenUp && r.Step != command.RestoreUndo:
+		return command.Result{Status: command.StatusConditionFailed}, nil
+	case state.ID == r.ID && state.GivenUp && !state.Loading:
 		return done, nil
 	case r.Step == command.RestoreBegin && state.ID == r.ID:
 		if !state.Loading {
@@ -50,13 +50,16 @@ func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result,
 	case r.Step == command.RestoreUndo && !state.Loading && state.ID == r.After:
 		*state = layout.Restore{ID: r.ID, GivenUp: true} // its begin may still arrive
 		return done, nil
-	case state.ID == r.ID && !state.Loading && r.Step == command.RestoreFinish:
+	case state.ID == r.ID && !state.Loading && (r.Step == command.RestoreSeal || r.Step == command.RestoreFinish):
 		return done, nil
-	case state.ID != r.ID || !state.Loading:
+	case state.ID != r.ID || !state.Loading || state.Sealed && r.Step == command.RestoreUndo:
 		return command.Result{Status: command.StatusConditionFailed}, nil
+	case r.Step == command.RestoreSeal:
+		state.Sealed = true
+		return done, nil
 	case r.Step == command.RestoreFinish:
 		p.meta.Revision = max(p.meta.Revision, r.Revision)
-		state.Loading = false
+		state.Loading, state.Sealed = false, false
 		return done, nil
 	case r.Step == command.RestoreUndo:
 		return p.undoRestore(b, c.Level)
@@ -103,8 +106,12 @@ func (p *Partition) restoreResponse(b engine.Batch, r *command.RestoredResponse)
 const maxUndo = 64
 
 // undoRestore deletes some keys, then some idempotency keys, and ends the restore when none is left. An entry of a level below
-// feature.CompleteUndo leaves idempotency keys until they expire.
+// feature.CompleteUndo leaves idempotency keys until they expire. From feature.ExclusiveRestores on, the first step makes
+// the partition refuse all other steps of the restore.
 func (p *Partition) undoRestore(b engine.Batch, level feature.Level) (command.Result, error) {
+	if level >= feature.ExclusiveRestores {
+		p.meta.Restore.GivenUp = true
+	}
 	deleted, err := p.undoItems(b)
 	if err == nil && deleted == 0 && level >= feature.CompleteUndo {
 		deleted, err = p.undoResponses(b)

@@ -95,3 +95,38 @@ func TestUndoRestore(t *testing.T) {
 		}
 	}
 }
+
+// The first step of an undo excludes the rest of the restore, and the seal excludes an undo. Both outlast a restart.
+func TestUndoAndSealExcludeEachOther(t *testing.T) {
+	loaded := func() (*replica, func(command.RestoreStep) command.Result) {
+		r := newReplica(t, 1)
+		r.restore(command.RestoreBegin, nil)
+		r.restore(command.RestoreLoad, someRecords())
+		return r, func(step command.RestoreStep) command.Result {
+			defer r.open()
+			return r.apply(&command.Command{Kind: command.KindRestore, Level: feature.ExclusiveRestores, Restore: &command.Restore{Step: step, ID: restoreID}})
+		}
+	}
+	r, apply := loaded()
+	apply(command.RestoreUndo)
+	for _, step := range []command.RestoreStep{command.RestoreBegin, command.RestoreLoad, command.RestoreSeal, command.RestoreFinish} {
+		if res := apply(step); res.Status != command.StatusConditionFailed || !r.p.Restoring() {
+			t.Errorf("step %d during an undo: %v", step, res.Status)
+		}
+	}
+	for apply(command.RestoreUndo).Count > 0 {
+	}
+	if m := r.p.Meta(); m.Keys != 0 || r.p.Restoring() {
+		t.Errorf("%d keys are left", m.Keys)
+	}
+
+	r, apply = loaded()
+	for _, step := range []command.RestoreStep{command.RestoreSeal, command.RestoreSeal, command.RestoreFinish, command.RestoreSeal} {
+		if res, undo := apply(step), apply(command.RestoreUndo); res.Status != command.StatusRestored || undo.Status != command.StatusConditionFailed {
+			t.Errorf("step %d: %v; an undo after it: %v", step, res.Status, undo.Status)
+		}
+	}
+	if m := r.p.Meta(); m.Keys != 101 || r.p.Restoring() {
+		t.Errorf("%d keys are restored", m.Keys)
+	}
+}

@@ -44,6 +44,7 @@ func (w *Worker) applyEntry(g *group, e *raftpb.Entry) error {
 		return g.broken("entry %d is to be applied after %d (installing: %t)", e.GetIndex(), g.rep.AppliedIndex(), g.installing())
 	}
 	expired := g.part.Expirations()
+	loaded, restoring := loadedKeys(g)
 	res, err := w.applier.apply(g, e)
 	if errors.Is(err, storage.ErrBatchFull) {
 		if err := w.commitBatch(); err != nil {
@@ -67,7 +68,7 @@ func (w *Worker) applyEntry(g *group, e *raftpb.Entry) error {
 	w.applier.collect(g, e, &res)
 	switch res.Status {
 	case command.StatusRestored:
-		w.backup.partial.Store(true) // before readers can see a part of the backup
+		w.backup.noteStep(g, loaded, restoring)
 	case command.StatusChecked: // the batch must end with the entry that asks for a hash of the state
 		if err = w.commitBatch(); err == nil && w.cfg.OnCheck != nil {
 			w.cfg.OnCheck(g.id, e.GetIndex())

@@ -22,7 +22,10 @@ func startsWork(k command.Kind) bool {
 func (w *Worker) ClientsWait() bool { return w.backup.partial.Load() }
 
 // backupRestore follows the restore of a backup into the cluster.
-type backupRestore struct{ partial atomic.Bool }
+type backupRestore struct {
+	partial  atomic.Bool
+	replaced []*group // whose keys the steps in the open batch have replaced
+}
 
 // update also waits for installations: a snapshot may bring a part of a backup.
 func (b *backupRestore) update(groups []*group) {
@@ -31,14 +34,36 @@ func (b *backupRestore) update(groups []*group) {
 	}))
 }
 
+// loadedKeys returns how many keys a group has while a backup is restored into it, and false at other times.
+func loadedKeys(g *group) (keys uint64, restoring bool) {
+	if !g.part.Restoring() {
+		return 0, false
+	}
+	return g.part.Meta().Keys, true
+}
+
+// noteStep is called when a step of a restore is applied, and not visible yet. The arguments are what loadedKeys said before the step. A
+// restore that is refused, or undone without a key, leaves watchers alone.
+func (b *backupRestore) noteStep(g *group, keysBefore uint64, wasRestoring bool) {
+	m := g.part.Meta()
+	if m.Restore.Loading {
+		b.partial.Store(true) // before readers can see a part of the backup
+	}
+	finished := !m.Restore.Loading && !m.Restore.GivenUp
+	if wasRestoring && (finished || m.Keys < keysBefore) {
+		b.replaced = append(b.replaced, g)
+	}
+}
+
 // noteSteps is called when steps of a restore are visible in some of the groups. The changes before its end are not kept for
 // watchers, so their cursors become too old.
 func (b *backupRestore) noteSteps(groups, changed []*group) {
 	b.update(groups)
-	for _, g := range changed {
-		if !g.part.Restoring() {
+	for _, g := range b.replaced {
+		if slices.Contains(changed, g) { // otherwise its state machine has failed
 			g.pauseChangeLog()
 			g.startChangeLog()
 		}
 	}
+	b.replaced = nil
 }

@@ -17,13 +17,14 @@ const (
 	RestoreFinish RestoreStep = 3 // clients may use the partition, whose new versions are above Revision
 	RestoreUndo   RestoreStep = 4 // deletes some of what was loaded; Result.Count is 0 at the end
 	RestoreState  RestoreStep = 5 // changes nothing: Result.Version is the ID, and Result.Count has the flags below
+	RestoreSeal   RestoreStep = 6 // refuses every later undo; since feature.ExclusiveRestores
 )
 
 // The flags of RestoreState. The numbers travel between nodes: append only.
 const (
 	RestoreLoading = 1 // a backup is being restored
 	RestoreHasKeys = 2 // the partition has keys
-	RestoreGivenUp = 4 // the restore with this ID was given up
+	RestoreGivenUp = 4 // the restore with this ID was given up; with RestoreLoading, its keys are being deleted
 )
 
 // Restore has the fields of KindRestore.
@@ -122,7 +123,7 @@ func appendRestore(dst []byte, r *Restore) []byte {
 }
 
 func (d *Decoder) restore() *Restore {
-	r := &Restore{Step: RestoreStep(d.Enum(byte(RestoreState))), ID: d.Uvarint(), Revision: Version(d.Uvarint()), After: d.Uvarint()}
+	r := &Restore{Step: RestoreStep(d.Enum(byte(RestoreSeal))), ID: d.Uvarint(), Revision: Version(d.Uvarint()), After: d.Uvarint()}
 	if d.Err == nil {
 		r.Records, d.Rest = d.Rest, nil
 	}

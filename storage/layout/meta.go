@@ -38,7 +38,7 @@ func AppendMeta(dst []byte, m *Meta) []byte {
 	}
 	dst = codec.AppendUvarints(dst, uint64(m.ExpiryThreshold.At), m.Expired, m.ExpiredBytes)
 	if format == metaFormat {
-		dst = append(binary.AppendUvarint(dst, m.Restore.ID), codec.BoolByte(m.Restore.Loading)|codec.BoolByte(m.Restore.GivenUp)<<1)
+		dst = append(binary.AppendUvarint(dst, m.Restore.ID), m.Restore.flags())
 	}
 	return codec.AppendBytes(codec.AppendBytes(dst, m.ExpiryThreshold.Key), m.Conf)
 }
@@ -66,8 +66,8 @@ func DecodeMeta(b []byte) (Meta, error) {
 		m.ExpiryThreshold.At, m.Expired, m.ExpiredBytes = command.Millis(d.Uvarint()), d.Uvarint(), d.Uvarint()
 		if format > metaWithoutRestore {
 			m.Restore.ID = d.Uvarint()
-			flags := d.Enum(2)
-			m.Restore.Loading, m.Restore.GivenUp = flags == 1, flags == 2
+			flags := d.Enum(restoreLoading | restoreSealed)
+			m.Restore.Loading, m.Restore.GivenUp, m.Restore.Sealed = flags&restoreLoading != 0, flags&restoreGivenUp != 0, flags&restoreSealed != 0
 		}
 		if key := d.Bytes(); len(key) > 0 {
 			m.ExpiryThreshold.Key = slices.Clone(key)
@@ -145,7 +145,19 @@ type Meta struct {
 type Restore struct {
 	ID      uint64 // 0: none
 	Loading bool   // the partition has only a part of it
-	GivenUp bool   // it was deleted again, and must not begin once more
+	GivenUp bool   // it was deleted again, or with Loading is being deleted; it must not begin once more
+	Sealed  bool   // while Loading: it cannot be given up any more
+}
+
+// The flags of a Restore on disk. Below feature.ExclusiveRestores, only one of the first two is set.
+const (
+	restoreLoading = 1 << iota
+	restoreGivenUp
+	restoreSealed
+)
+
+func (r *Restore) flags() byte {
+	return codec.BoolByte(r.Loading)*restoreLoading | codec.BoolByte(r.GivenUp)*restoreGivenUp | codec.BoolByte(r.Sealed)*restoreSealed
 }
 
 // Live returns the number of keys that a reader sees, and the bytes of these keys and their values.

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -55,10 +58,45 @@ func (l *loads) flushAll() {
 	}
 }
 
+// begin makes all partitions refuse clients. A client may have written a key since states were read. Then begin takes back a new restore,
+// and leaves an interrupted one as it is.
 func (l *loader) begin(ctx context.Context, states []command.Result) error {
-	return l.each(ctx, len(l.finished), func(ctx context.Context, p ring.PartitionID) error {
+	decided := false
+	err := l.eachAfterDecider(ctx, len(states), func(ctx context.Context, p ring.PartitionID) error {
 		res, err := l.step(ctx, p, command.Restore{Step: command.RestoreBegin, ID: l.id, After: uint64(states[p].Version)})
-		l.finished[p] = res.Count != 0
+		if l.finished[p] = res.Count != 0; p == decider {
+			decided = err == nil
+		}
+		return err
+	})
+	switch {
+	case !errors.Is(err, ErrNotEmpty):
+		return err
+	case slices.ContainsFunc(states, func(s command.Result) bool { return s.Count&command.RestoreLoading != 0 }):
+		return fmt.Errorf("%w; end the interrupted restore with %s", err, undoCommand)
+	case decided:
+		return l.takeBack(ctx, l.id, len(states), err)
+	}
+	return err
+}
+
+// finish stores the access tokens of a backup that was loaded to its end, and lets clients in. The seal comes first, so that a restore
+// which can still be undone has brought no token.
+func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
+	floor, err := l.floor(file)
+	if err := cmp.Or(err, checkTokens(ctx, file.Manifest.Tokens)); err != nil {
+		return err
+	}
+	if l.cfg.Level() >= feature.ExclusiveRestores {
+		if _, err := l.step(ctx, decider, command.Restore{Step: command.RestoreSeal, ID: l.id}); err != nil {
+			return err
+		}
+	}
+	if err := l.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
+		return err
+	}
+	return l.eachAfterDecider(ctx, len(l.finished), func(ctx context.Context, p ring.PartitionID) error {
+		_, err := l.step(ctx, p, command.Restore{Step: command.RestoreFinish, ID: l.id, Revision: floor})
 		return err
 	})
 }

@@ -36,6 +36,11 @@ const (
 	// firstLevelTime is how long a new cluster may take to reach the feature level of its builds: twice the time that members have to
 	// record them.
 	firstLevelTime = 10 * time.Second
+
+	// decider is the partition that decides which restore begins, and whether it is finished or undone: see cluster/backup/DESIGN.md.
+	decider ring.PartitionID = 0
+
+	undoCommand = `"ringkv restore --undo" (DELETE /v1/admin/restore)`
 )
 
 // Restorer restores backups into this cluster. All of their state is in the partitions, so any node may continue.
@@ -106,22 +111,14 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 		return Restored{}, err
 	}
 	if err := l.load(ctx, file); errors.Is(err, ErrBadBackup) {
-		return Restored{}, fmt.Errorf("%w; the cluster keeps what came before: send a good copy, or delete that with \"ringkv restore --undo\" (DELETE /v1/admin/restore)", err)
+		return Restored{}, fmt.Errorf("%w; the cluster keeps what came before: send a good copy, or delete that with %s", err, undoCommand)
 	} else if err != nil {
 		return Restored{}, err
 	}
-	floor, err := r.floor(file)
-	if err != nil {
+	if err := l.finish(ctx, file); err != nil {
 		return Restored{}, err
 	}
-	if err := r.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
-		return Restored{}, err
-	}
-	err = r.each(ctx, s.Partitions, func(ctx context.Context, p ring.PartitionID) error {
-		_, err := r.step(ctx, p, command.Restore{Step: command.RestoreFinish, ID: id, Revision: floor})
-		return err
-	})
-	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes}, err
+	return Restored{Keys: file.Manifest.Keys, Bytes: file.Manifest.Bytes}, nil
 }
 
 // floor returns the number above which new versions begin, for a backup that was read to its end.
@@ -188,10 +185,10 @@ func restoreID(states []command.Result, backupID uint64) (uint64, error) {
 			continue
 		}
 		if uint64(st.Version)-backupID >= maxRestores {
-			return 0, fmt.Errorf("%w: another backup is being restored; send that one again, or give it up", ErrNotEmpty)
+			return 0, fmt.Errorf("%w: another backup is being restored; send that one again, or give it up with %s", ErrNotEmpty, undoCommand)
 		}
 		if slices.ContainsFunc(states, func(o command.Result) bool { return o.Version == st.Version && o.Count&command.RestoreGivenUp != 0 }) {
-			return 0, fmt.Errorf("%w: the earlier restore was not given up completely; repeat that first", ErrNotEmpty)
+			return 0, fmt.Errorf("%w: the earlier restore is not given up completely; wait for that, or repeat %s", ErrNotEmpty, undoCommand)
 		}
 		return uint64(st.Version), nil
 	}
@@ -204,42 +201,17 @@ func restoreID(states []command.Result, backupID uint64) (uint64, error) {
 	return id, nil
 }
 
-// GiveUp ends a restore that was interrupted, and deletes what it brought.
-func (r *Restorer) GiveUp(ctx context.Context) error {
-	s := r.cfg.Router.State()
-	if s == nil {
-		return router.ErrNotMember
-	}
-	states, err := r.states(ctx, s.Partitions)
-	if err != nil {
+// eachAfterDecider is each, but the other partitions follow only when fn has succeeded for the decider.
+func (r *Restorer) eachAfterDecider(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
+	if err := fn(ctx, decider); err != nil {
 		return err
 	}
-	var loading uint64
-	for i := range states {
-		if states[i].Count&command.RestoreLoading != 0 {
-			loading = uint64(states[i].Version)
+	return r.each(ctx, partitions, func(ctx context.Context, p ring.PartitionID) error {
+		if p == decider {
+			return nil
 		}
-	}
-	if loading == 0 {
-		return nil
-	}
-	for i := range states {
-		if uint64(states[i].Version) == loading && states[i].Count&(command.RestoreLoading|command.RestoreGivenUp) == 0 {
-			return fmt.Errorf("%w: clients use a part of the restored keys already; send the backup again to finish it", ErrNotEmpty)
-		}
-	}
-	return r.each(ctx, s.Partitions, func(ctx context.Context, p ring.PartitionID) error {
-		return r.undo(ctx, p, command.Restore{Step: command.RestoreUndo, ID: loading, After: uint64(states[p].Version)})
+		return fn(ctx, p)
 	})
-}
-
-func (r *Restorer) undo(ctx context.Context, p ring.PartitionID, undo command.Restore) error {
-	for {
-		res, err := r.step(ctx, p, undo)
-		if err != nil || res.Count == 0 {
-			return err
-		}
-	}
 }
 
 // each calls fn for every partition, some at a time.
@@ -256,21 +228,39 @@ func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context
 func (r *Restorer) step(ctx context.Context, p ring.PartitionID, step command.Restore) (command.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTime)
 	defer cancel()
-	level := feature.Restores
-	if step.Step == command.RestoreUndo && r.cfg.Level() >= feature.CompleteUndo {
-		level = feature.CompleteUndo
-	}
-	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: level, Restore: &step})
+	cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: r.levelOf(step.Step), Restore: &step})
 	res, err := router.Call(ctx, r.cfg.Router, &r.apply, p, router.Options{Repeatable: true}, cmd)
 	switch {
 	case err != nil:
 		return res, fmt.Errorf("partition %d: %w", p, router.WriteError(err))
 	case res.Status == command.StatusConditionFailed:
-		return res, fmt.Errorf("%w: partition %d has keys, or the restore was given up", ErrNotEmpty, p)
+		return res, refusalOf(step.Step, p)
 	case res.Status != command.StatusRestored:
 		return res, fmt.Errorf("partition %d refused a part of the backup: %v", p, res.Status)
 	}
 	return res, nil
+}
+
+// levelOf returns the feature level that the log entry of a step has.
+func (r *Restorer) levelOf(step command.RestoreStep) feature.Level {
+	switch level, undo := r.cfg.Level(), step == command.RestoreUndo; {
+	case step == command.RestoreSeal, undo && level >= feature.ExclusiveRestores:
+		return feature.ExclusiveRestores
+	case undo && level >= feature.CompleteUndo:
+		return feature.CompleteUndo
+	}
+	return feature.Restores
+}
+
+// refusalOf says why a partition has refused a step.
+func refusalOf(step command.RestoreStep, p ring.PartitionID) error {
+	switch step {
+	case command.RestoreBegin:
+		return fmt.Errorf("%w: partition %d has got a key, or another restore or an undo has begun", ErrNotEmpty, p)
+	case command.RestoreUndo:
+		return errTooLateToUndo
+	}
+	return fmt.Errorf("%w: this restore was given up, or another request has finished it", ErrNotEmpty)
 }
 
 // stepLocal executes a step on this node.
@@ -281,16 +271,22 @@ func (r *Restorer) stepLocal(ctx context.Context, p ring.PartitionID, cmd []byte
 	return r.cfg.Store.ApplyLocal(ctx, p, cmd)
 }
 
-// restoreTokens stores the access tokens of the backup beside those that the cluster has.
-func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+// checkTokens returns an error if the access tokens of a backup must not be stored.
+func checkTokens(ctx context.Context, tokens []backupfile.Token) error {
 	if err := tokenRefusal(ctx); err != nil && len(tokens) > 0 {
 		return err
 	}
 	for _, t := range tokens {
-		hash, err := hex.DecodeString(t.Hash)
-		if err != nil || len(hash) != 32 {
+		if hash, err := hex.DecodeString(t.Hash); err != nil || len(hash) != 32 {
 			return badBackup(backupfile.ErrDamaged)
 		}
+	}
+	return nil
+}
+
+// restoreTokens stores the access tokens of the backup beside those that the cluster has.
+func (r *Restorer) restoreTokens(ctx context.Context, tokens []backupfile.Token) error {
+	for _, t := range tokens {
 		w := keys.Write{Key: []byte(meta.TokenPrefix + t.Hash), Value: t.Rights, TTL: time.Duration(t.TTL) * time.Millisecond}
 		if _, err := r.cfg.Store.WriteMeta(ctx, w); err != nil {
 			return fmt.Errorf("store access token: %w", err)

@@ -1,0 +1,64 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// errTooLateToUndo is returned once a restore can only be finished.
+var errTooLateToUndo = fmt.Errorf("%w: the restore has stored all keys, and cannot be undone; unless it is still running or has succeeded, "+
+	"send the backup again to finish it", ErrNotEmpty)
+
+// GiveUp ends a restore that was interrupted, and deletes what it brought. A restore that is still running fails, or else GiveUp does.
+func (r *Restorer) GiveUp(ctx context.Context) error {
+	s := r.cfg.Router.State()
+	if s == nil {
+		return router.ErrNotMember
+	}
+	states, err := r.states(ctx, s.Partitions)
+	if err != nil {
+		return err
+	}
+	for i := range states {
+		if states[i].Count&command.RestoreLoading != 0 {
+			return r.giveUp(ctx, uint64(states[i].Version), states)
+		}
+	}
+	return nil
+}
+
+// giveUp undoes the restore with an ID in all partitions, also in those where it has yet to begin.
+func (r *Restorer) giveUp(ctx context.Context, id uint64, states []command.Result) error {
+	for i := range states {
+		if uint64(states[i].Version) == id && states[i].Count&(command.RestoreLoading|command.RestoreGivenUp) == 0 {
+			return errTooLateToUndo
+		}
+	}
+	return r.eachAfterDecider(ctx, len(states), func(ctx context.Context, p ring.PartitionID) error {
+		undo := command.Restore{Step: command.RestoreUndo, ID: id}
+		if before := uint64(states[p].Version); before != id { // with its own ID, the step would take a finished partition for an untouched one
+			undo.After = before
+		}
+		for {
+			if res, err := r.step(ctx, p, undo); err != nil || res.Count == 0 {
+				return err
+			}
+		}
+	})
+}
+
+// takeBack undoes a restore that some partitions have begun and another one has refused. It returns the refusal.
+func (r *Restorer) takeBack(ctx context.Context, id uint64, partitions int, refusal error) error {
+	states, err := r.states(ctx, partitions)
+	if err == nil {
+		err = r.giveUp(ctx, id, states)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: a partition has refused the restore, and others have begun it; end it with %s: %v", router.ErrUnavailable, undoCommand, err)
+	}
+	return refusal
+}
