@@ -46,6 +46,9 @@ func actions() []action {
 		{"ask-health", (*world).askHealth},
 		{"one-sick-node", (*world).oneSickNode},
 		{"replicas", (*world).changeReplicas},
+		{"two-commands", (*world).twoCommands},
+		{restoreAndUndo, (*world).takeBackup},
+		{"revoke-during-cut", (*world).revokeDuringCut},
 	}
 }
 

@@ -155,11 +155,7 @@ func (w *world) revokeToken() bool {
 			t.maybeRevoked, t.revoked = true, t.revoked || err == nil
 			w.event("revoke token %s at %v: %v", t.ID, at, err)
 		}
-		t, err := at.admin.CreateToken(w.within(patience), api.TokenRequest{Name: "app", Read: []string{""}})
-		w.event("create token %s at %v: %v", t.ID, at, err)
-		if err == nil {
-			w.tokens = append(w.tokens, &token{Token: t})
-		}
+		w.addToken(at)
 	})
 }
 
@@ -260,7 +256,7 @@ func (w *world) restore(b *backup) {
 		w.fail("the new cluster does not start: %v", err)
 		return
 	}
-	if _, err := n.admin.Restore(w.within(time.Minute), bytes.NewReader(b.file)); err != nil {
+	if err := w.restoreInto(n, b.file); err != nil {
 		w.fail("restore a backup that verifies: %v", err)
 		return
 	}
