@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/readindex"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -14,6 +14,7 @@ import (
 
 // GroupRead is the confirmation of any number of reads in one group. After it, the reader calls Unlocked with each key, then opens a view
 // of the engine, and then calls Shows. The view then has, of each unlocked key, every write that was acknowledged before ConfirmReads.
+// The node itself gives the results of Read to package keyread, which takes the same steps.
 type GroupRead struct {
 	Partition ring.PartitionID
 	Follower  bool  // another node leads the group
@@ -73,34 +74,31 @@ func (r *request) endGroup() {
 	g := r.group
 	g.Err, g.replica, g.index, g.clock, r.group = r.Op.Err, r.replica, r.index, r.clock, nil
 	r.e.release(r)
-	if g.Err == nil && g.behind() { // before the look at the locks, which are those of the applied entries
-		g.Err = readindex.ErrUnconfirmed
-	}
 	g.done(g)
 }
 
-func (g *GroupRead) behind() bool {
-	return g.Follower && (g.replica.progress == nil || !g.replica.progress.Reached(g.index))
+// Read returns the read of keys that g has confirmed.
+func (g *GroupRead) Read(keys [][]byte) keyread.Read {
+	r := g.replica.read(g.Partition, g.index, keys)
+	if r.Err = g.Err; r.Err == nil {
+		g.e.samples.read(keys...)
+	}
+	return r
 }
 
-// Unlocked reports whether no transaction holds the key exclusively. If it returns false, one may.
+// Unlocked reports whether the replica is up to date and no transaction holds the key exclusively.
 func (g *GroupRead) Unlocked(key []byte) bool {
-	if g.replica.locks.MayContain(key) {
-		return false
-	}
-	g.e.samples.read(key)
-	return true
+	r := g.Read([][]byte{key})
+	r.BeforeView()
+	return r.Err == nil
 }
 
-// Shows returns an error if v does not have the confirmed replica any more. Otherwise it returns the partition's clock.
-func (g *GroupRead) Shows(v engine.Reader) (command.Millis, error) {
-	switch {
-	case g.behind():
-		return 0, readindex.ErrUnconfirmed
-	case g.Follower:
-		return g.clock, nil
+// Shows returns an error if a view that is open does not have the confirmed replica any more. It also returns the partition's clock.
+func (g *GroupRead) Shows(engine.Reader) (command.Millis, error) {
+	err := keyread.Applied(g.Partition, g.replica.progress, g.index)
+	if g.Follower {
+		return g.clock, err
 	}
-	_, err := ReplicaMeta(v, g.Partition)
 	return g.replica.clock.Now(g.e.loop.now()), err
 }
 

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
@@ -19,21 +20,11 @@ import (
 func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ...[]byte) (v engine.View, clock command.Millis, ok bool) {
 	r := e.newRequest(p, worker.Read)
 	r.confirmOnly, r.follower = true, true
-	var replica replicaState
-	var index uint64
-	err := e.run(ctx, r, func() { replica, index, clock = r.replica, r.index, r.clock })
-	if err != nil || replica.progress == nil || !replica.progress.Reached(index) {
+	var read keyread.Read
+	if e.run(ctx, r, func() { read, clock = r.replica.read(p, r.index, keys), r.clock }) != nil {
 		return nil, 0, false
 	}
-	since, free := replica.locks.Check(keys)
-	if !free {
-		return nil, 0, false
-	}
-	v = e.engine.View()
-	restoring := p != ring.MetaPartition && e.ClientsWait()
-	// A single key needs no second look at the locks: no client can know the outcome of a transaction that locks it now.
-	if restoring || !replica.progress.Reached(index) || len(keys) > 1 && !replica.locks.UnchangedSince(since) {
-		v.Close()
+	if v, ok = e.open(read); !ok {
 		return nil, 0, false
 	}
 	e.samples.read(keys...)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -265,7 +266,7 @@ func (l *Leaderships) Refuses(p ring.PartitionID) bool {
 // ReplicaMeta of each partition.
 func (l *Leaderships) Intact() bool {
 	for i := range l.replicas {
-		if !l.replicas[i].progress.Reached(1) {
+		if r := &l.replicas[i]; keyread.Applied(r.partition, r.progress, 0) != nil {
 			return false
 		}
 	}

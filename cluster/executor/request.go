@@ -19,7 +19,6 @@ type request struct {
 	done  func(command.Result, error) // of ApplyAsync
 	ended chan struct{}               // cap 1
 	stage atomic.Uint32
-	key   [1][]byte  // backs Op.Keys of a read of one key
 	group *GroupRead // of ConfirmReads
 
 	confirmOnly bool // a read that ends once the leadership is confirmed, without the worker
@@ -72,7 +71,7 @@ func (e *Executor) newRequest(p ring.PartitionID, kind worker.Kind) *request {
 
 func (e *Executor) release(r *request) {
 	r.Op = worker.Op{Done: r.Op.Done}
-	r.done, r.key[0], r.confirmOnly, r.follower, r.joint = nil, nil, false, false, false
+	r.done, r.confirmOnly, r.follower, r.joint = nil, false, false, false
 	r.replica, r.index, r.clock = replicaState{}, 0, 0
 	r.stage.Store(pending)
 	e.requests.Put(r)

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -10,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
-	"github.com/ringkv/ringkv/storage/locktable"
 )
 
 // confirm confirms that this node leads p, without a turn of the worker. It returns the replica's state and the term.
@@ -41,20 +41,14 @@ func (e *Executor) ConfirmTerm(ctx context.Context, p ring.PartitionID, term uin
 }
 
 // ConfirmKeyRead is ConfirmRead, and waits until no transaction holds the key exclusively.
-func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (clock command.Millis, err error) {
-	e.samples.read(key)
-	state, term, err := e.confirm(ctx, p)
+func (e *Executor) ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error) {
+	v, err := e.View(ctx, p, [][]byte{key}, nil)
 	if err != nil {
 		return 0, err
 	}
-	if state.locks.MayContain(key) { // the worker knows the exact locks, and delays the read
-		r := e.newRequest(p, worker.Read)
-		r.key[0] = key
-		r.Op.Keys, r.Op.Term = r.key[:], term
-		err = e.run(ctx, r, func() { clock = r.Op.Clock })
-		return clock, err
-	}
-	return state.clock.Now(e.loop.now()), nil
+	v.Close()
+	clock, _ := e.Clock(p)
+	return clock, nil
 }
 
 // LockedRange is a confirmed read of a range of keys.
@@ -82,7 +76,8 @@ func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte
 }
 
 // View returns the state of a group that this node leads, as of a moment between the call and the return at which no transaction
-// held one of the keys, or of the client locks called names, exclusively. The caller must close it.
+// held one of the keys, or of the client locks called names, exclusively. The caller must close it. During the restore of a backup it
+// succeeds only without keys and names, for the records of transactions.
 func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][]byte) (v engine.View, err error) {
 	e.samples.read(keys...)
 	state, term, err := e.confirm(ctx, p)
@@ -90,37 +85,40 @@ func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][
 		return nil, err
 	}
 	if len(names) == 0 {
-		if v := e.unlockedView(p, state.locks, keys); v != nil {
+		if v, ok := e.open(state.read(p, 0, keys)); ok {
 			return v, nil
 		}
 	}
-	r := e.newRequest(p, worker.Read)
+	r := e.newRequest(p, worker.Read) // the worker knows the exact locks, and delays the read
 	r.Op.Keys, r.Op.Names, r.Op.Exact, r.Op.Term = keys, names, true, term
-	err = e.run(ctx, r, func() { v = r.Op.View })
-	return v, err
+	if err = e.run(ctx, r, func() { v = r.Op.View }); err != nil {
+		return nil, err
+	}
+	if err := keyread.NotRestoring(e, p); err != nil && len(keys)+len(names) > 0 {
+		v.Close()
+		return nil, err
+	}
+	return v, nil
 }
 
-// unlockedView opens a view without a turn of the worker. It returns nil if a transaction may have held one of the keys.
-func (e *Executor) unlockedView(p ring.PartitionID, locks *locktable.Filter, keys [][]byte) engine.View {
-	since, free := locks.Check(keys)
-	if !free {
-		return nil
-	}
-	v := e.engine.View()
-	if _, err := ReplicaMeta(v, p); err == nil && locks.UnchangedSince(since) {
-		return v
-	}
-	v.Close()
-	return nil
+// read returns a confirmed read of this replica.
+func (s *replicaState) read(p ring.PartitionID, index uint64, keys [][]byte) keyread.Read {
+	return keyread.Read{Partition: p, Keys: keys, Index: index, Locks: s.locks, Progress: s.progress}
 }
 
-// ReplicaMeta returns the metadata of the replica of p in v, or a *replica.NotLeaderError if there is none. Every read must check
-// this after the leadership was confirmed: until the view was opened, this node may have transferred the leadership, and its
-// replica may have been removed or restored from a snapshot. Then an absent key means nothing.
+// open returns a view if it shows the keys of r.
+func (e *Executor) open(r keyread.Read) (engine.View, bool) {
+	reads := []keyread.Read{r}
+	v := keyread.Open(e.engine, e, reads)
+	if reads[0].Err != nil {
+		v.Close()
+		return nil, false
+	}
+	return v, true
+}
+
+// ReplicaMeta returns the metadata of the replica of p in v, or a *replica.NotLeaderError if there is none: this node may have lost
+// the leadership before the view was opened, and its replica may have been removed or restored from a snapshot.
 func ReplicaMeta(v engine.Reader, p ring.PartitionID) (layout.Meta, error) {
-	m, err := layout.ReadMeta(v, p)
-	if err == nil && m.Applied == 0 {
-		err = &replica.NotLeaderError{Partition: p}
-	}
-	return m, err
+	return keyread.ReplicaMeta(v, p)
 }

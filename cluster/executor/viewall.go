@@ -3,6 +3,8 @@ package executor
 import (
 	"context"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
+	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -16,9 +18,6 @@ type KeysRead struct {
 	Failed    bool // the view says nothing about the keys; if the caller sets it, the partition is left out
 
 	request *request
-	replica replicaState
-	index   uint64 // the engine must have applied it
-	since   uint64 // of the lock filter
 }
 
 // ViewAll is View and FollowerView for many partitions: with one question to each other node, and one view, which the caller must close.
@@ -27,32 +26,21 @@ type KeysRead struct {
 func (e *Executor) ViewAll(ctx context.Context, reads []KeysRead, begun func()) engine.View {
 	e.beginAll(reads)
 	begun()
+	confirmed := make([]keyread.Read, len(reads))
 	for i := range reads {
-		if r := &reads[i]; !r.Failed {
+		r, c := &reads[i], &confirmed[i]
+		if c.Err = readindex.ErrUnconfirmed; !r.Failed {
 			q := r.request
-			r.Failed = e.await(ctx, q, func() { r.replica, r.index = q.replica, max(q.index, 1) }) != nil
+			c.Err = e.await(ctx, q, func() { *c = q.replica.read(r.Partition, q.index, r.Keys) })
 		}
 	}
+	v := keyread.Open(e.engine, e, confirmed)
 	for i := range reads {
-		r, free := &reads[i], false
-		if r.isShown() { // before the look at the locks, which are those of the applied entries
-			r.since, free = r.replica.locks.Check(r.Keys)
-		}
-		r.Failed = !free
-	}
-	v := e.engine.View()
-	restoring := e.ClientsWait()
-	for i := range reads {
-		r := &reads[i]
-		if r.Failed = restoring || !r.isShown() || !r.replica.locks.UnchangedSince(r.since); !r.Failed {
-			e.samples.read(r.Keys...)
+		if reads[i].Failed = confirmed[i].Err != nil; !reads[i].Failed {
+			e.samples.read(reads[i].Keys...)
 		}
 	}
 	return v
-}
-
-func (r *KeysRead) isShown() bool {
-	return !r.Failed && r.replica.progress != nil && r.replica.progress.Reached(r.index)
 }
 
 // beginAll gives each read a request that has begun, or lets it fail.

@@ -1,22 +1,15 @@
 package sim
 
 import (
-	"errors"
-
 	"github.com/ringkv/ringkv/cluster/readindex"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/locktable"
 )
 
-// followerRead is an attempt of a gateway to read its own replica of a group that another node leads, like package executor.
+// followerRead is an attempt of a gateway to read its own replica of a group that another node leads, as package executor does.
 type followerRead struct {
-	n        *node
-	r        *request
-	serial   int
-	index    uint64 // the engine must have applied it
-	locks    *locktable.Filter
-	progress *storage.Progress
+	n      *node
+	r      *request
+	serial int
 }
 
 // readAsFollower starts such an attempt. It returns false if the leader cannot be asked.
@@ -53,24 +46,17 @@ func (q *followerRead) confirmed(index uint64, err error) {
 		return
 	}
 	n := q.n
-	q.index, q.locks, q.progress = index, n.lockFilters[q.r.group], n.progress[q.r.group]
 	if n.w.cfg.Bugs.ReadBehind {
-		q.index = 1
+		index = 1
 	}
-	n.runConcurrently(n.schedulingDelay(), q.checkLocks)
-}
-
-func (q *followerRead) checkLocks() {
-	if q.progress == nil || !q.progress.Reached(q.index) {
-		q.forward()
-		return
-	}
-	since, free := q.locks.Check(q.keys())
-	if !free {
-		q.forward()
-		return
-	}
-	q.n.runConcurrently(q.n.schedulingDelay(), func() { q.read(since) })
+	n.openRead(q.r.group, index, q.keys(), func(v engine.View, ok bool) {
+		if !ok {
+			q.forward()
+		} else if q.isCurrent() {
+			n.w.stats.FollowerReads++
+			q.r.finish(n.replyFromView(q.r, v))
+		}
+	})
 }
 
 // keys returns the keys that must not be locked.
@@ -82,31 +68,6 @@ func (q *followerRead) keys() [][]byte {
 		return [][]byte{q.r.key}
 	}
 	return q.r.keys
-}
-
-func (q *followerRead) read(since uint64) {
-	v := q.n.engine.View()
-	defer v.Close()
-	if !q.progress.Reached(q.index) || len(q.keys()) > 1 && !q.locks.UnchangedSince(since) {
-		q.forward()
-		return
-	}
-	rep := reply{outcome: answered}
-	var err error
-	if q.r.kind == readKey {
-		rep.item, err = storage.Get(v, q.r.group, q.r.key)
-		rep.found = err == nil
-	} else {
-		rep.keys, err = readKeys(v, q.r.group, q.r.keys)
-	}
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
-		q.n.w.violate("node %s: read partition %d as a follower: %w", q.n.name, q.r.group, err)
-		return
-	}
-	if q.isCurrent() {
-		q.n.w.stats.FollowerReads++
-		q.r.finish(rep)
-	}
 }
 
 // forward sends the request to the leader.

@@ -3,13 +3,13 @@ package sim
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/locktable"
 )
 
@@ -221,7 +221,9 @@ type pendingRead struct {
 // startRead handles an attempt to read on the target node.
 func (n *node) startRead(r *request, serial int) {
 	if n.w.cfg.Bugs.SkipReadIndex && r.kind == readKey && n.leaders[r.group] == n.id {
-		n.read(r, serial)
+		v := n.engine.View()
+		defer v.Close()
+		n.respond(r, serial, nil, n.replyFromView(r, v))
 		return
 	}
 	if !n.readIndex.Read(r.group, &pendingRead{r: r, serial: serial, op: n.op(r)}) {
@@ -242,14 +244,47 @@ func (n *node) leadershipConfirmed(q *pendingRead, term uint64, err error) {
 		return
 	}
 	q.op.Term = term
-	filter := n.lockFilters[q.r.group]
-	switch q.r.kind {
-	case readKey:
-		n.runConcurrently(n.schedulingDelay(), func() { n.checkLocks(q, filter) })
-	case readMembers:
-		n.runConcurrently(n.schedulingDelay(), func() { n.enqueue(func(*worker.Worker) { n.read(q.r, q.serial) }) })
-	default: // readKeySet, readRecord
-		n.runConcurrently(n.schedulingDelay(), func() { n.readView(q, filter) })
+	if q.r.kind == readMembers {
+		n.runConcurrently(n.schedulingDelay(), func() { n.enqueue(func(*worker.Worker) { n.readMembers(q.r, q.serial) }) })
+		return
+	}
+	n.openRead(q.r.group, 0, q.op.Keys, func(v engine.View, ok bool) {
+		if !ok { // the worker knows the exact locks, and delays the read
+			n.enqueue(func(wk *worker.Worker) { n.submit(wk, q.r, q.serial, q.op) })
+			return
+		}
+		n.respond(q.r, q.serial, nil, n.replyFromView(q.r, v))
+	})
+}
+
+// openRead has package keyread open a view for a read that was just confirmed, and calls then with it. ok is false if the view does not
+// show the keys. Other tasks and the worker run before each step.
+func (n *node) openRead(p ring.PartitionID, index uint64, keys [][]byte, then func(v engine.View, ok bool)) {
+	reads := []keyread.Read{{Partition: p, Keys: keys, Index: index, Locks: n.lockFilters[p], Progress: n.progress[p]}}
+	n.sched.Go(func() {
+		n.letOthersRun()
+		v := keyread.Open(lateViews{n}, n.worker, reads)
+		defer v.Close()
+		then(v, reads[0].Err == nil)
+	})
+}
+
+// lateViews lets others run before it opens a view.
+type lateViews struct{ n *node }
+
+// View implements keyread.Engine.
+func (l lateViews) View() engine.View {
+	l.n.letOthersRun()
+	return l.n.engine.View()
+}
+
+// letOthersRun suspends the current goroutine. Unlike a sleep, it may end in the middle of a turn of the worker.
+func (n *node) letOthersRun() {
+	s := n.sched
+	r := s.current
+	n.runConcurrently(n.schedulingDelay(), func() { s.switchTo(r) })
+	if !r.yield(struct{}{}) {
+		panic(killed{})
 	}
 }
 
@@ -259,35 +294,6 @@ func (n *node) schedulingDelay() time.Duration {
 		return n.w.randomDuration(0, defaultAttemptTimeout)
 	}
 	return n.w.randomDuration(0, 5*time.Millisecond)
-}
-
-// readView reads several keys from a view, like package cluster. If a lock may be in the way, the worker reads them.
-func (n *node) readView(q *pendingRead, filter *locktable.Filter) {
-	since, free := filter.Check(q.op.Keys)
-	if !free {
-		n.enqueue(func(wk *worker.Worker) { n.submit(wk, q.r, q.serial, q.op) })
-		return
-	}
-	n.runConcurrently(n.schedulingDelay(), func() {
-		v := n.engine.View()
-		m, err := layout.ReadMeta(v, q.r.group)
-		if err != nil || m.Applied == 0 || !filter.UnchangedSince(since) {
-			v.Close()
-			n.enqueue(func(wk *worker.Worker) { n.submit(wk, q.r, q.serial, q.op) })
-			return
-		}
-		q.op.View = v
-		n.respond(q.r, q.serial, nil, n.replyFromOp(q.r, q.op))
-	})
-}
-
-// checkLocks passes a read of one key to the worker if the key may be locked.
-func (n *node) checkLocks(q *pendingRead, filter *locktable.Filter) {
-	if !q.r.ignoreLocks && filter.MayContain(q.r.key) {
-		n.enqueue(func(wk *worker.Worker) { n.submit(wk, q.r, q.serial, q.op) })
-		return
-	}
-	n.runConcurrently(n.schedulingDelay(), func() { n.read(q.r, q.serial) })
 }
 
 // interleaving wraps an engine so that other tasks run during its commits.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -65,7 +66,7 @@ func (l *snapshotLeader) read(partitions []ring.PartitionID, q rangeread.Query, 
 	var err error
 	page, marks := rangeread.Open(l.n.changes, partitions, func() (page rangeread.Page[sortedmap.Item]) {
 		v := l.n.engine.View()
-		if slices.ContainsFunc(l.led, func(r leadership) bool { return !r.progress.Reached(1) }) {
+		if slices.ContainsFunc(l.led, func(r leadership) bool { return keyread.Applied(0, r.progress, 0) != nil }) {
 			err = rangeread.ErrMoved
 		} else {
 			page, err = l.scan(v, partitions, q, useIndex)

@@ -11,7 +11,6 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // What requests about transactions have beside the others.
@@ -27,21 +26,38 @@ const (
 
 // replyFromOp returns the reply for a finished op. It encodes and decodes the data like a real node.
 func (n *node) replyFromOp(r *request, op *worker.Op) reply {
+	if op.View != nil {
+		defer op.View.Close()
+		return n.replyFromView(r, op.View)
+	}
+	result, err := command.DecodeResult(command.AppendResult(nil, op.Result))
+	if err != nil {
+		n.w.violate("node %s: reply for partition %d: %w", n.name, r.group, err)
+	}
+	return reply{outcome: answered, result: result}
+}
+
+// replyFromView returns the reply for a read.
+func (n *node) replyFromView(r *request, v engine.View) reply {
 	rep := reply{outcome: answered}
 	var err error
 	switch r.kind {
-	case txnCommand, lockCommand:
-		rep.result, err = command.DecodeResult(command.AppendResult(nil, op.Result))
 	case readKeySet:
-		rep.keys, err = readKeys(op.View, r.group, r.keys)
+		rep.keys, err = readKeys(v, r.group, r.keys)
 	case readRecord:
-		rep.record, err = r.read(op.View)
-	}
-	if op.View != nil {
-		op.View.Close()
+		rep.record, err = r.read(v)
+	default:
+		look := engine.Reader(v)
+		if n.w.cfg.Bugs.ReadExpired {
+			look = unexpiring{v}
+		}
+		rep.item, err = storage.Get(look, r.group, r.key)
+		if rep.found = err == nil; errors.Is(err, engine.ErrNotFound) {
+			err = nil
+		}
 	}
 	if err != nil {
-		n.w.violate("node %s: reply for partition %d: %w", n.name, r.group, err)
+		n.w.violate("node %s: read partition %d: %w", n.name, r.group, err)
 	}
 	return rep
 }
@@ -92,7 +108,7 @@ func (n *node) op(r *request) *worker.Op {
 	op := &worker.Op{Group: r.group, Kind: worker.Read, Deadline: n.w.now + (r.deadline-n.w.now)*7/8}
 	switch r.kind {
 	case readKey:
-		op.Keys = [][]byte{r.key}
+		op.Keys, op.Exact = [][]byte{r.key}, true
 	case readKeySet:
 		op.Keys, op.Exact = r.keys, true
 	case readRecord:
@@ -111,49 +127,21 @@ func (n *node) op(r *request) *worker.Op {
 
 // opDone is called by the worker during its turn. It only plans events.
 func (n *node) opDone(op *worker.Op, r *request, serial int) {
-	err := op.Err
-	if err == nil && r.kind >= txnCommand {
-		n.respond(r, serial, nil, n.replyFromOp(r, op))
+	if op.Err != nil {
+		n.respond(r, serial, op.Err, reply{outcome: answered, result: op.Result})
 		return
 	}
-	if err == nil && r.kind != writeKey {
-		// The worker continues before the goroutine of the request runs.
-		n.runConcurrently(n.schedulingDelay(), func() { n.read(r, serial) })
-		return
-	}
-	n.respond(r, serial, err, reply{outcome: answered, result: op.Result})
+	n.respond(r, serial, nil, n.replyFromOp(r, op))
 }
 
-// read reads this node's replica after ReadIndex, like package cluster.
-func (n *node) read(r *request, serial int) {
-	rep := reply{outcome: answered}
-	if r.kind == readMembers {
-		var leads bool
-		rep.members, leads = n.worker.Members(r.group)
-		if !leads {
-			n.respond(r, serial, replica.ErrDropped, rep)
-			return
-		}
-		n.respond(r, serial, nil, rep)
+// readMembers answers a request for the members of a group, after ReadIndex.
+func (n *node) readMembers(r *request, serial int) {
+	members, leads := n.worker.Members(r.group)
+	if !leads {
+		n.respond(r, serial, replica.ErrDropped, reply{})
 		return
 	}
-	v := n.engine.View()
-	defer v.Close()
-	if m, err := layout.ReadMeta(v, r.group); err == nil && m.Applied == 0 {
-		n.respond(r, serial, &replica.NotLeaderError{Partition: r.group}, rep)
-		return
-	}
-	look := engine.Reader(v)
-	if n.w.cfg.Bugs.ReadExpired {
-		look = unexpiring{v}
-	}
-	item, err := storage.Get(look, r.group, r.key)
-	if err != nil && !errors.Is(err, engine.ErrNotFound) {
-		n.w.violate("node %s: read %q: %w", n.name, r.key, err)
-		return
-	}
-	rep.found, rep.item = err == nil, item
-	n.respond(r, serial, nil, rep)
+	n.respond(r, serial, nil, reply{outcome: answered, members: members})
 }
 
 // unexpiring is a view in which keys do not expire, see Bugs.ReadExpired.

@@ -146,8 +146,16 @@ var layers = []layer{
 		},
 	},
 	{
+		pkg: "cluster/internal/keyread",
+		deps: []string{
+			"ring", "storage/engine", "storage/layout", "storage/locktable", "storage", "cluster/replica", "cluster/readindex", "cluster/worker",
+		},
+		tests: []string{"storage/command", "storage/memdb"},
+	},
+	{
 		pkg: "cluster/executor",
 		deps: []string{
+			"cluster/internal/keyread",
 			"internal/budget", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/lease",
 			"storage", "cluster/wire", "cluster/replica", "cluster/readindex", "cluster/hotkeys", "cluster/worker", "cluster/router",
 		},
@@ -167,7 +175,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/internal/keys",
 		deps: []string{
-			"internal/sched", "cluster/internal/rangeread",
+			"internal/sched", "cluster/internal/rangeread", "cluster/internal/keyread",
 			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout",
 			"storage/change", "storage/lease", "storage", "storage/changelog", "cluster/transport", "cluster/replica", "cluster/meta",
 			"cluster/watch", "cluster/worker", "cluster/diskspace", "cluster/router", "cluster/executor",
@@ -261,7 +269,7 @@ var layers = []layer{
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
 			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
-			"internal/register", "internal/sortedmap", "cluster/internal/rangeread", "storage/change",
+			"internal/register", "internal/sortedmap", "cluster/internal/rangeread", "cluster/internal/keyread", "storage/change",
 		},
 	},
 

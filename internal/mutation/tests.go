@@ -35,6 +35,7 @@ func tests() []test {
 		rapid("cluster/meta", "TestInvariantsOfChanges"),
 		rapid("cluster/readindex", "TestReadsAreLinearizable"),
 		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
+		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
 		once("storage/writeback", "TestScansAmongDeletions"),
 		once("storage/badgerdb", "TestPowerCutAtEveryCall"),

@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -61,41 +62,39 @@ func (b *batch) confirmGets() {
 	b.store.cfg.Executor.ConfirmReads(groups, b.inbox.confirmed)
 }
 
-// read reads the keys of groups whose confirmation has ended, in the order that executor.GroupRead demands.
+// read reads the keys of groups whose confirmation has ended. Each key is a read of its own, with its own verdict.
 func (b *batch) read(ctx context.Context, groups []*executor.GroupRead) {
-	if len(groups) == 0 {
+	n := 0
+	for _, g := range groups {
+		n += len(g.Tags)
+	}
+	if n == 0 {
 		return
 	}
+	reads, keys := make([]keyread.Read, 0, n), make([][]byte, 0, n)
 	for _, g := range groups {
-		g.Tags = slices.DeleteFunc(g.Tags, func(i int) bool {
-			if g.Err == nil && g.Unlocked(b.Ops[i].Key) {
-				return false
-			}
-			b.readFailed(i, g, cmp.Or(g.Err, worker.ErrLocked))
-			return true
-		})
+		for _, i := range g.Tags {
+			keys = append(keys, b.Ops[i].Key)
+			reads = append(reads, g.Read(keys[len(keys)-1:]))
+		}
 	}
-	v := b.store.cfg.Engine.View()
+	cfg, claim := &b.store.cfg, budget.Of(ctx)
+	v := keyread.Open(cfg.Engine, cfg.Executor, reads)
 	defer v.Close()
-	restoring, claim := b.store.cfg.Executor.ClientsWait(), budget.Of(ctx)
 	admit := func(size int64) error { return b.admit(claim, size) }
 	for _, g := range groups {
-		if len(g.Tags) == 0 {
-			continue
-		}
-		clock, groupErr := g.Shows(v)
-		if restoring {
-			groupErr = worker.ErrRestoring
-		}
 		for _, i := range g.Tags {
-			it, err := storage.Item{}, groupErr
-			if err == nil {
-				it, err = storage.GetIf(v, g.Partition, b.Ops[i].Key, admit)
+			it, err := storage.Item{}, reads[0].Err
+			if reads = reads[1:]; err == nil {
+				it, err = cfg.getItem(v, g.Partition, b.Ops[i].Key, admit)
 			}
 			if err != nil {
-				b.store.cfg.Corrupt(g.Partition, err)
 				b.readFailed(i, g, err)
 				continue
+			}
+			var clock command.Millis
+			if it.ExpiresAt > 0 {
+				clock, _ = g.Shows(v) // Open has made its check
 			}
 			b.Ops[i].Item = newItem(it, g.Partition, clock)
 			b.end(i, nil)

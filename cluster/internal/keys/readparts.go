@@ -13,7 +13,6 @@ import (
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -51,7 +50,7 @@ func (t *Txns) ReadParts(ctx context.Context, parts []PartKeys) ([]*command.Read
 	v := t.cfg.Executor.ViewAll(ctx, reads, askLeaders)
 	askLeaders() // for the replicas that have turned out to be behind
 	claim := budget.Of(ctx)
-	sets, err := readShown(v, reads, claim.Take)
+	sets, err := t.readShown(v, reads, claim.Take)
 	v.Close()
 	calls.Wait()
 	for _, a := range asked {
@@ -123,7 +122,7 @@ func (t *Txns) readPartsLocal(ctx context.Context, _ ring.PartitionID, parts []P
 	v := t.cfg.Executor.ViewAll(ctx, reads, func() {})
 	defer v.Close()
 	claim, left := budget.Of(ctx), int64(maxPartsBytes)
-	return readShown(v, reads, func(n int64) error {
+	return t.readShown(v, reads, func(n int64) error {
 		if left -= n; left < 0 {
 			return engine.ErrTooLarge
 		}
@@ -132,14 +131,14 @@ func (t *Txns) readPartsLocal(ctx context.Context, _ ring.PartitionID, parts []P
 }
 
 // readShown reads the parts that v shows. It leaves out one that fails, unless memory is lacking.
-func readShown(v engine.View, reads []executor.KeysRead, admit func(int64) error) ([]*command.ReadSet, error) {
+func (t *Txns) readShown(v engine.View, reads []executor.KeysRead, admit func(int64) error) ([]*command.ReadSet, error) {
 	sets, room := make([]*command.ReadSet, len(reads)), make([]command.ReadSet, len(reads))
 	for i := range reads {
 		if reads[i].Failed {
 			continue
 		}
 		var err error
-		switch room[i], err = storage.ReadKeysIf(v, reads[i].Partition, reads[i].Keys, nil, admit); {
+		switch room[i], err = t.cfg.readSet(v, reads[i].Partition, reads[i].Keys, nil, admit); {
 		case err == nil:
 			sets[i] = &room[i]
 		case errors.Is(err, budget.ErrExhausted), errors.Is(err, budget.ErrTooLarge):

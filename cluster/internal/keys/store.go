@@ -1,15 +1,15 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -181,46 +181,38 @@ func (s *Store) GetAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 		return Item{}, false, nil
 	}
 	defer v.Close()
-	it, err := storage.GetIf(v, p, key, claimFor(ctx, p).Take)
-	switch {
-	case errors.Is(err, engine.ErrNotFound), errors.Is(err, budget.ErrExhausted):
-		return Item{}, true, err
-	case err != nil:
-		s.cfg.Corrupt(p, err)
+	it, err := s.cfg.getItem(v, p, key, claimFor(ctx, p).Take)
+	if err != nil && !errors.Is(err, engine.ErrNotFound) && !errors.Is(err, budget.ErrExhausted) {
 		return Item{}, false, nil
 	}
-	return newItem(it, p, clock), true, nil
+	return newItem(it, p, clock), true, err
 }
 
 func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
-	var clock command.Millis
-	if !r.stale {
-		var err error
-		if clock, err = s.cfg.Executor.ConfirmKeyRead(ctx, p, r.key); err != nil {
-			return Item{}, err
-		}
-	} else if err := s.refuseStale(p); err != nil {
+	if r.stale {
+		return s.getStale(ctx, p, r.key)
+	}
+	v, err := s.cfg.Executor.View(ctx, p, [][]byte{r.key}, nil)
+	if err != nil {
+		return Item{}, err
+	}
+	defer v.Close()
+	it, err := s.cfg.getItem(v, p, r.key, claimFor(ctx, p).Take)
+	return s.cfg.leaderItem(v, &it, p), err
+}
+
+func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte) (Item, error) {
+	if err := s.refuseStale(p); err != nil {
 		return Item{}, err
 	}
 	v := s.cfg.Engine.View()
 	defer v.Close()
-	if p != ring.MetaPartition && s.cfg.Executor.ClientsWait() {
-		return Item{}, worker.ErrRestoring
-	}
-	m, err := executor.ReplicaMeta(v, p) // also if the key exists: while a damaged replica is replaced, it shows overwritten values
-	if err != nil {
-		s.cfg.Corrupt(p, err)
+	m, err := keyread.ReplicaMeta(v, p)
+	if err := cmp.Or(keyread.NotRestoring(s.cfg.Executor, p), s.cfg.reported(p, err)); err != nil {
 		return Item{}, err
 	}
-	if r.stale {
-		clock = m.Clock
-	}
-	it, err := storage.GetIf(v, p, r.key, claimFor(ctx, p).Take)
-	if err != nil {
-		s.cfg.Corrupt(p, err)
-		return Item{}, err
-	}
-	return newItem(it, p, clock), nil
+	it, err := s.cfg.getItem(v, p, key, claimFor(ctx, p).Take)
+	return newItem(it, p, m.Clock), err
 }
 
 // refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what

@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/snapshot"
 	"github.com/ringkv/ringkv/storage/writeback"
 )
@@ -30,11 +31,6 @@ const (
 type confirming struct {
 	Executor
 	before func()
-}
-
-func (c confirming) ConfirmKeyRead(context.Context, ring.PartitionID, []byte) (command.Millis, error) {
-	c.before()
-	return 1, nil
 }
 
 func (c confirming) ConfirmAll(context.Context, []ring.PartitionID) (executor.Leaderships, error) {
@@ -120,19 +116,20 @@ var firstItems = scanRequest{List: List{Limit: 10, MaxBytes: 8 << 20}, partition
 func TestReadOfRemovedReplica(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(e engine.Engine){
-		"removed":         func(e engine.Engine) { drop(t, e, 1000) },
-		"partly removed":  func(e engine.Engine) { drop(t, e, 2) },
-		"install begins":  func(e engine.Engine) { beginInstall(t, e, 2) },
-		"install goes on": func(e engine.Engine) { beginInstall(t, e, 4) },
+		"removed":           func(e engine.Engine) { drop(t, e, 1000) },
+		"partly removed":    func(e engine.Engine) { drop(t, e, 2) },
+		"install is marked": func(e engine.Engine) { beginInstall(t, e, 1) },
+		"install begins":    func(e engine.Engine) { beginInstall(t, e, 2) },
+		"install goes on":   func(e engine.Engine) { beginInstall(t, e, 4) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			var notLeader *replica.NotLeaderError
 			s := confirmedStore(t, change).store
-			if it, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("absent")}); !errors.As(err, &notLeader) {
-				t.Errorf("get: %d bytes, %v", len(it.Value), err)
-			}
-			if _, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("absent"), stale: true}); !errors.As(err, &notLeader) {
-				t.Errorf("stale get: %v", err)
+			change(s.cfg.Engine.(engine.Engine))
+			for _, key := range []string{"absent", "k63"} { // while a damaged replica is replaced, it shows overwritten values
+				if it, err := s.getStale(t.Context(), testPartition, []byte(key)); !errors.As(err, &notLeader) {
+					t.Errorf("stale get of %s: %d bytes, %v", key, len(it.Value), err)
+				}
 			}
 			resp, err := confirmedStore(t, change).scanLocal(t.Context(), firstItems)
 			if err != nil || len(resp.notLed) != 1 || len(resp.Items) != 0 {
@@ -144,6 +141,7 @@ func TestReadOfRemovedReplica(t *testing.T) {
 
 func TestReadOfReplica(t *testing.T) {
 	l := confirmedStore(t, func(engine.Engine) {})
+	l.store.cfg.Executor = viewing{engine: l.cfg.Engine}
 	for _, stale := range []bool{false, true} {
 		if it, err := l.store.getLocal(t.Context(), testPartition, getRequest{[]byte("k1"), stale}); err != nil || len(it.Value) != testValue {
 			t.Errorf("get, stale %t: %d bytes, %v", stale, len(it.Value), err)
@@ -161,12 +159,50 @@ func TestReadOfReplica(t *testing.T) {
 func (confirming) Damaged(ring.PartitionID) bool { return false }
 func (confirming) ClientsWait() bool             { return false }
 
-// Once the engine has forgotten its losses, a replica that is being replaced shows overwritten values.
-func TestReadFindsNoKeyOfAReplicaThatIsReplaced(t *testing.T) {
-	s := confirmedStore(t, func(e engine.Engine) { beginInstall(t, e, 1) }).store
-	it, err := s.getLocal(t.Context(), testPartition, getRequest{key: []byte("k1")})
-	if notLeader := new(replica.NotLeaderError); !errors.As(err, &notLeader) {
-		t.Errorf("%d bytes, %v", len(it.Value), err)
+// viewing confirms every read of keys, and gives a view of its engine.
+type viewing struct {
+	confirming
+	engine executor.Engine
+}
+
+func (viewing) Started() bool { return true }
+
+func (e viewing) View(context.Context, ring.PartitionID, [][]byte, [][]byte) (engine.View, error) {
+	return e.engine.View(), nil
+}
+
+func (e viewing) FollowerView(context.Context, ring.PartitionID, ...[]byte) (engine.View, command.Millis, bool) {
+	return e.engine.View(), 1, true
+}
+
+func (e viewing) ViewAll(context.Context, []executor.KeysRead, func()) engine.View {
+	return e.engine.View()
+}
+
+func TestEveryReadReportsDamage(t *testing.T) {
+	key := []byte("k1")
+	keys := [][]byte{key}
+	cfg := confirmedStore(t, func(engine.Engine) {}).cfg
+	b := cfg.Engine.(engine.Engine).Batch()
+	if err := errors.Join(b.Set(layout.AppendItemKey(nil, testPartition, key), []byte{0xff}), b.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	reported := false
+	cfg.Executor = viewing{engine: cfg.Engine}
+	cfg.Corrupt = func(_ ring.PartitionID, err error) { reported = reported || errors.Is(err, engine.ErrCorrupt) }
+	s, x, ctx := &Store{cfg: cfg}, &Txns{cfg: cfg}, t.Context()
+	for name, read := range map[string]func(){
+		"get at the leader":  func() { _, _ = s.getLocal(ctx, testPartition, getRequest{key: key}) },
+		"stale get":          func() { _, _ = s.getStale(ctx, testPartition, key) },
+		"get at a follower":  func() { _, _, _ = s.GetAsFollower(ctx, testPartition, key) },
+		"keys at the leader": func() { _, _ = x.readKeysLocal(ctx, testPartition, readKeysRequest{keys: keys}) },
+		"keys at a follower": func() { _, _, _ = x.ReadKeysAsFollower(ctx, testPartition, keys) },
+		"parts":              func() { _, _ = x.readPartsLocal(ctx, 0, []PartKeys{{testPartition, keys}}) },
+	} {
+		reported = false
+		if read(); !reported {
+			t.Errorf("%s has met a damaged item, and has not reported it", name)
+		}
 	}
 }
 

@@ -39,11 +39,11 @@ func NewTxns(cfg Config, onAsk func(ctx context.Context, from ring.NodeID, body 
 		encodeReadKeys, decodeReadKeys, byValue(command.AppendReadSet), command.DecodeReadSet, t.readKeysLocal)
 	t.readParts = router.Register(r, router.NumberReadParts, encodeParts, decodeParts, encodeSets, decodeSets, t.readPartsLocal)
 	t.txnState = router.Register(r, router.NumberTxnState,
-		encodeFixed, decodeFixed[command.TxnID], byValue(command.AppendTxnStatus), command.DecodeTxnStatus, atLeader(cfg.Executor, storage.ReadTxn))
+		encodeFixed, decodeFixed[command.TxnID], byValue(command.AppendTxnStatus), command.DecodeTxnStatus, atLeader(&t.cfg, storage.ReadTxn))
 	t.storedAnswer = router.Register(r, router.NumberStoredAnswer,
-		encodeFixed, decodeIdempotencyKey, router.SameBytes, router.DecodeBytes, atLeader(cfg.Executor, storage.StoredResponse))
+		encodeFixed, decodeIdempotencyKey, router.SameBytes, router.DecodeBytes, atLeader(&t.cfg, storage.StoredResponse))
 	t.keyRecord = router.Register(r, router.NumberKeyRecord,
-		encodeFixed, decodeIdempotencyKey, byValue(command.AppendKeyRecord), command.DecodeKeyRecord, atLeader(cfg.Executor, storage.ReadKeyRecord))
+		encodeFixed, decodeIdempotencyKey, byValue(command.AppendKeyRecord), command.DecodeKeyRecord, atLeader(&t.cfg, storage.ReadKeyRecord))
 	r.HandleAsync(router.NumberTransact, t.handleTransact)
 	r.Handle(router.NumberAskTxn, func(ctx context.Context, from ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
 		return onAsk(ctx, from, body)
@@ -161,7 +161,7 @@ func (t *Txns) ReadKeysAsFollower(ctx context.Context, p ring.PartitionID, keys 
 		return command.ReadSet{}, false, nil
 	}
 	defer v.Close()
-	set, err = storage.ReadKeysIf(v, p, keys, nil, budget.Of(ctx).Take)
+	set, err = t.cfg.readSet(v, p, keys, nil, budget.Of(ctx).Take)
 	return set, err == nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, budget.ErrTooLarge), err
 }
 
@@ -171,23 +171,21 @@ func (t *Txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeys
 		return command.ReadSet{}, err
 	}
 	defer v.Close()
-	if p != ring.MetaPartition && t.cfg.Executor.ClientsWait() {
-		return command.ReadSet{}, worker.ErrRestoring
-	}
-	return storage.ReadKeysIf(v, p, r.keys, r.locks, budget.Of(ctx).Take)
+	return t.cfg.readSet(v, p, r.keys, r.locks, budget.Of(ctx).Take)
 }
 
 // atLeader makes the local half of a call that reads records of transactions, which no key lock guards.
 func atLeader[Req, Resp any](
-	e Executor, find func(engine.Reader, ring.PartitionID, Req) (Resp, error),
+	c *Config, find func(engine.Reader, ring.PartitionID, Req) (Resp, error),
 ) func(context.Context, ring.PartitionID, Req) (Resp, error) {
 	return func(ctx context.Context, p ring.PartitionID, req Req) (resp Resp, err error) {
-		v, err := e.View(ctx, p, nil, nil)
+		v, err := c.Executor.View(ctx, p, nil, nil)
 		if err != nil {
 			return resp, err
 		}
 		defer v.Close()
-		return find(v, p, req)
+		resp, err = find(v, p, req)
+		return resp, c.reported(p, err)
 	}
 }
 

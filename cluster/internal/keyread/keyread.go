@@ -1,0 +1,119 @@
+// Package keyread has the rule by which a node reads keys from its own replicas. After ReadIndex has confirmed a read, every reader does
+// the same, in this order:
+//
+//  1. Check that the replica has applied the confirmed index. The lock filter knows only the locks of applied entries.
+//  2. Check that no transaction may hold a key exclusively. Its client may know its outcome already (invariant I7).
+//  3. Open a view of the engine.
+//  4. Check that the replica is still there, that no backup is being restored, and, for several keys, that no lock was taken meanwhile.
+//
+// Then the view has every write to the keys that was acknowledged before the confirmation began. What follows a failure is the caller's
+// choice: it may forward the read, or wait for the lock. The package has no goroutine, clock or network, so the simulator runs it too.
+package keyread
+
+import (
+	"github.com/ringkv/ringkv/cluster/readindex"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/locktable"
+)
+
+// Engine is the storage of a node's replicas.
+type Engine interface{ View() engine.View }
+
+// Restore tells whether a replica of the node may have only a part of a backup.
+type Restore interface{ ClientsWait() bool }
+
+// Read is a confirmed read of keys in one partition, which are to be seen as of one moment.
+type Read struct {
+	Partition ring.PartitionID
+	Keys      [][]byte
+	Index     uint64 // that the leader has named to a follower; 0 at the leader, which confirms only what it has applied
+
+	// Of the replica at the time of the confirmation; nil if there was none.
+	Locks    *locktable.Filter
+	Progress *storage.Progress
+
+	// Err says why the view does not show the keys: readindex.ErrUnconfirmed if the replica is behind, worker.ErrLocked, a
+	// *replica.NotLeaderError if the replica is gone, or worker.ErrRestoring. A read that has an error already is left as it is.
+	Err error
+
+	since uint64 // of the lock filter
+}
+
+// Open takes all four steps. It sets the Err of each read that the view does not show. The caller must close the view.
+func Open(e Engine, restore Restore, reads []Read) engine.View {
+	for i := range reads {
+		reads[i].BeforeView()
+	}
+	v := e.View()
+	for i := range reads {
+		reads[i].AfterView(restore)
+	}
+	return v
+}
+
+// BeforeView takes steps 1 and 2.
+func (r *Read) BeforeView() {
+	if r.Err != nil {
+		return
+	}
+	if r.Err = Applied(r.Partition, r.Progress, r.Index); r.Err != nil {
+		return
+	}
+	var free bool
+	if r.since, free = r.Locks.Check(r.Keys); !free {
+		r.Err = worker.ErrLocked
+	}
+}
+
+// AfterView takes step 4.
+func (r *Read) AfterView(restore Restore) {
+	if r.Err != nil {
+		return
+	}
+	if r.Err = NotRestoring(restore, r.Partition); r.Err != nil {
+		return
+	}
+	if r.Err = Applied(r.Partition, r.Progress, r.Index); r.Err != nil {
+		return
+	}
+	// One key needs no second look at the locks: a transaction that has locked it since step 2 began after the read.
+	if len(r.Keys) > 1 && !r.Locks.UnchangedSince(r.since) {
+		r.Err = worker.ErrLocked
+	}
+}
+
+// Applied returns an error unless a replica of p exists and has applied index. The progress of a replica that is removed, or replaced by
+// a snapshot, falls to 0 before its data changes.
+func Applied(p ring.PartitionID, progress *storage.Progress, index uint64) error {
+	switch {
+	case progress == nil || !progress.Reached(1):
+		return &replica.NotLeaderError{Partition: p}
+	case index > 0 && !progress.Reached(index):
+		return readindex.ErrUnconfirmed
+	}
+	return nil
+}
+
+// NotRestoring returns worker.ErrRestoring if a view that is open may show only a part of a backup in p. Listings and stale reads need
+// it too. The metadata group stays readable: it is no part of a backup.
+func NotRestoring(restore Restore, p ring.PartitionID) error {
+	if p != ring.MetaPartition && restore.ClientsWait() {
+		return worker.ErrRestoring
+	}
+	return nil
+}
+
+// ReplicaMeta returns the metadata of the replica of p in v, or a *replica.NotLeaderError if there is none. It takes the place of Applied
+// for a reader that has no Progress. Without a replica, an absent key means nothing, and a present one may be overwritten.
+func ReplicaMeta(v engine.Reader, p ring.PartitionID) (layout.Meta, error) {
+	m, err := layout.ReadMeta(v, p)
+	if err == nil && m.Applied == 0 {
+		err = &replica.NotLeaderError{Partition: p}
+	}
+	return m, err
+}
