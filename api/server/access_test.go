@@ -71,7 +71,7 @@ func TestEveryRouteNeedsACredential(t *testing.T) {
 // are open to every token are listed here, so that a new one is not open by mistake.
 func TestEveryRouteNeedsARight(t *testing.T) {
 	open := []string{
-		"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self", "GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui",
+		"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self", "GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui", "GET /",
 	}
 	bodies := map[string]string{
 		"POST /v1/batch": `{"ops":[{"op":"get","key":"a"}]}`,

@@ -213,7 +213,7 @@ func TestRefusals(t *testing.T) {
 		{"ring with a parameter", call{method: "GET", target: "/v1/ring?x=1"}, 400, api.CodeInvalid, `query parameter "x"`, 0, 0},
 		{"no route", call{method: "GET", target: "/v2/kv/a"}, 404, api.CodeNoRoute, "", 0, 0},
 		{"no route, write", call{method: "POST", target: "/v1/nothing"}, 404, api.CodeNoRoute, "", 0, 0},
-		{"root", call{method: "GET", target: "/"}, 404, api.CodeNoRoute, "", 0, 0},
+		{"below the root", call{method: "GET", target: "/none"}, 404, api.CodeNoRoute, "", 0, 0},
 		{"prefix of a route", call{method: "GET", target: "/v1/kvx"}, 404, api.CodeNoRoute, "", 0, 0},
 		{"escaped slash is no route", call{method: "GET", target: "/v1/kv%2Fa"}, 404, api.CodeNoRoute, "", 0, 0},
 		{"escaped letter is no route", call{method: "GET", target: "/v1/%6Bv/a"}, 404, api.CodeNoRoute, "", 0, 0},

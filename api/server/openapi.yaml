@@ -1641,6 +1641,24 @@ paths:
         "401": {description: No valid access token.}
         "403": {description: Not allowed.}
 
+  /:
+    get:
+      operationId: rootToUI
+      tags: [operation]
+      summary: Redirects to the dashboard
+      responses:
+        "302": {description: It is at `/ui/`.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+    head:
+      operationId: headRootToUI
+      tags: [operation]
+      summary: As GET, without the body
+      responses:
+        "302": {description: It is at `/ui/`.}
+        "401": {description: No valid access token.}
+        "403": {description: Not allowed.}
+
   /v1/auth/tokens:
     get:
       operationId: listTokens

@@ -95,6 +95,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"GET HEAD", api.PathOpenAPI, rightAny, timed(answerOpenAPI)},
 		{"GET HEAD", uiPath, rightAny, func(c echo.Context) error { return uiFile(c, files) }},
 		{"GET HEAD", "/ui", rightAny, toUI},
+		{"GET HEAD", "/", rightAny, rootToUI},
 	}
 }
 

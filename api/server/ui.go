@@ -30,3 +30,6 @@ func uiFile(c echo.Context, files map[string]web.File) error {
 
 // toUI answers GET /ui.
 func toUI(c echo.Context) error { return c.Redirect(http.StatusPermanentRedirect, api.PathUI) }
+
+// rootToUI answers GET /. The redirect is temporary: a browser would keep a permanent one for the next program on this port.
+func rootToUI(c echo.Context) error { return c.Redirect(http.StatusFound, api.PathUI) }

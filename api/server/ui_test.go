@@ -29,6 +29,9 @@ func TestUI(t *testing.T) {
 	if w := do(t, s, call{method: "GET", target: "/ui"}); w.Code != 308 || w.Header().Get("Location") != "/ui/" {
 		t.Errorf("GET /ui: %d to %q", w.Code, w.Header().Get("Location"))
 	}
+	if w := do(t, s, call{method: "GET", target: "/"}); w.Code != 302 || w.Header().Get("Location") != "/ui/" {
+		t.Errorf("GET /: %d to %q", w.Code, w.Header().Get("Location"))
+	}
 	for _, target := range []string{"/ui/index.html", "/ui/../web.go", "/ui/views", "/ui/none.js"} {
 		if w := do(t, s, call{method: "GET", target: target}); w.Code != 404 {
 			t.Errorf("GET %s: %d", target, w.Code)
