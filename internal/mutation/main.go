@@ -1,5 +1,5 @@
-// Command mutation puts bugs into the shipped code, one at a time, and prints which random test finds each. It changes no file of the
-// repository. DESIGN.md says how to add a bug, and has the last table.
+// Command mutation puts bugs into the shipped code, one at a time, and prints which random test finds each. It also switches off
+// guards, and prints those that no test holds. It changes no file of the repository. DESIGN.md says how to add a bug, and has the last table.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,6 +24,8 @@ type options struct {
 	names []string      // of lists and bugs; none means all
 	seed  uint64        // replaces the first seed of every bug, unless it is 0
 	cpu   time.Duration // replaces the limit of every search, unless it is 0
+	only  string        // matches the files and functions of the guards to try
+	tests string        // matches the tests that may hold them; "" for all
 }
 
 func main() {
@@ -30,8 +33,10 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "begin every search with this seed, not with the one that its bug names")
 	flag.DurationVar(&o.cpu, "cpu", 0, "give up a search after so much CPU time, not after the limit of its bug")
 	flag.StringVar(&o.keep, "keep", "", "keep the test binaries and the traces of failed runs in this directory")
+	flag.StringVar(&o.only, "only", "", `try only the guards whose "FILE FUNCTION" matches this regular expression`)
+	flag.StringVar(&o.tests, "tests", "", "try the guards only with the tests that match this regular expression")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/mutation [FLAG...] [mutations | fixes | NAME...]")
+		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/mutation [FLAG...] [mutations | fixes | NAME... | guards [AREA...]]")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -46,14 +51,9 @@ func main() {
 }
 
 // run prints a table for each list. It returns an error if a bug survives that must be found, or if a control run fails.
-func run(ctx context.Context, o options, out io.Writer) error {
-	all, err := loadBugs()
-	if err != nil {
-		return err
-	}
-	bugs, err := choose(all, o.names)
-	if err != nil {
-		return err
+func run(ctx context.Context, o options, out io.Writer) (err error) {
+	if _, err := os.Stat(filepath.Join(o.root, "internal", "mutation")); err != nil {
+		return fmt.Errorf("run this in the root of the repository: %w", err)
 	}
 	dir := o.keep
 	if dir == "" {
@@ -61,6 +61,17 @@ func run(ctx context.Context, o options, out io.Writer) error {
 			return err
 		}
 		defer func() { _ = os.RemoveAll(dir) }()
+	}
+	if len(o.names) > 0 && o.names[0] == "guards" {
+		return huntGuards(ctx, o, dir, o.names[1:], out)
+	}
+	all, err := loadBugs()
+	if err != nil {
+		return err
+	}
+	bugs, err := choose(all, o.names)
+	if err != nil {
+		return err
 	}
 	l, err := newLab(o.root, dir, all)
 	if err != nil {

@@ -28,13 +28,15 @@ type lab struct {
 
 // newLab returns a lab that keeps its files in dir.
 func newLab(root, dir string, bugs []*bug) (*lab, error) {
-	if _, err := os.Stat(filepath.Join(root, "internal", "mutation")); err != nil {
-		return nil, fmt.Errorf("run this in the root of the repository: %w", err)
-	}
 	changed, err := mutate(root, bugs)
 	if err != nil {
 		return nil, err
 	}
+	return labWith(root, dir, changed)
+}
+
+// labWith returns a lab whose tests are built with the changed files.
+func labWith(root, dir string, changed map[string]string) (_ *lab, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
