@@ -80,7 +80,7 @@ func (k *Keys) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error)
 	defer k.mu.Unlock()
 	k.clients.add(k.secrets[0], hello)
 	now := k.now()
-	if k.https != nil && now.Before(k.https.Leaf.NotAfter.Add(-httpsRenew)) {
+	if k.https != nil && isCurrent(k.https.Leaf, now) {
 		return k.https, nil
 	}
 	c, err := httpsCertificate(k.secrets[0], k.names, now)

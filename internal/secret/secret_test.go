@@ -223,6 +223,9 @@ func TestHTTPS(t *testing.T) {
 		t.Errorf("two years later: %v", err)
 	}
 	now = time.Now()
+	if err := get(secret.ClientTLS([]secret.Secret{old})); err != nil {
+		t.Errorf("after the clock was set back: %v", err)
+	}
 	keys.Set([]secret.Secret{next, old})
 	if err := get(secret.ClientTLS([]secret.Secret{next})); err != nil {
 		t.Errorf("after the rotation: %v", err)

@@ -44,11 +44,20 @@ func ClientTLS(secrets []Secret) *tls.Config {
 	return &tls.Config{RootCAs: pool(secrets, Secret.clientAuthority), ServerName: ServerName, MinVersion: tls.VersionTLS12}
 }
 
+// httpsBackdate lets a client whose clock is behind accept a new certificate.
+const httpsBackdate = 24 * time.Hour
+
+// isCurrent reports whether a certificate of httpsCertificate still serves at a time. It does not if it ends soon, or if the clock has gone
+// back by more than an hour since it was made: it may not have begun for clients.
+func isCurrent(c *x509.Certificate, now time.Time) bool {
+	return now.After(c.NotBefore.Add(httpsBackdate-time.Hour)) && now.Before(c.NotAfter.Add(-httpsRenew))
+}
+
 // httpsCertificate signs a certificate for HTTPS that is valid from the day before now. names are host names and IP addresses.
 func httpsCertificate(s Secret, names []string, now time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: ServerName}, DNSNames: []string{ServerName},
-		NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(httpsValid),
+		NotBefore: now.Add(-httpsBackdate), NotAfter: now.Add(httpsValid),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, name := range names {
