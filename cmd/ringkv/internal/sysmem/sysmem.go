@@ -25,8 +25,13 @@ func Machine(root fs.FS) int64 {
 }
 
 // CgroupLimit returns the lowest memory limit of this process's cgroup and of those above it, in bytes; 0 if there is none. It knows
-// cgroups v1 and v2. Version 1 has a huge number in place of no limit.
+// cgroups v1 and v2. Version 1 has a huge number in place of no limit. Version 2 does not show limits above a cgroup namespace.
 func CgroupLimit(root fs.FS) (limit int64) {
+	lower := func(n int64) {
+		if n > 0 && (limit == 0 || n < limit) {
+			limit = n
+		}
+	}
 	for _, line := range lines(root, "proc/self/cgroup") {
 		var dirs, files []string
 		switch f := strings.SplitN(line, ":", 3); {
@@ -38,10 +43,9 @@ func CgroupLimit(root fs.FS) (limit int64) {
 		}
 		for _, dir := range dirs {
 			for _, file := range files {
-				if n := number(root, path.Join(dir, file)); n > 0 && (limit == 0 || n < limit) {
-					limit = n
-				}
+				lower(number(root, path.Join(dir, file)))
 			}
+			lower(inherited(root, dir))
 		}
 	}
 	return limit
@@ -56,17 +60,33 @@ func directories(root fs.FS, group, fsType, option string) (dirs []string) {
 		if len(mount) < 5 || len(kind) < 3 || kind[0] != fsType || option != "" && !slices.Contains(strings.Split(kind[2], ","), option) {
 			continue
 		}
-		below, ok := strings.CutPrefix(group+"/", strings.TrimSuffix(mount[3], "/")+"/")
+		below, ok := strings.CutPrefix(group+"/", strings.TrimSuffix(unescape(mount[3]), "/")+"/")
 		if !ok {
 			continue
 		}
 		for dir := path.Clean("/" + below); ; dir = path.Dir(dir) {
-			if dirs = append(dirs, path.Join(".", mount[4], dir)); dir == "/" {
+			if dirs = append(dirs, path.Join(".", unescape(mount[4]), dir)); dir == "/" {
 				break
 			}
 		}
 	}
 	return dirs
+}
+
+// unescape decodes a path of mountinfo, where the kernel writes these four characters in octal.
+func unescape(field string) string {
+	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(field)
+}
+
+// inherited returns the lowest limit of a cgroup of version 1 and of all above it, also of those that are not mounted; 0 if it is not known.
+func inherited(root fs.FS, dir string) int64 {
+	for _, line := range lines(root, path.Join(dir, "memory.stat")) {
+		if text, ok := strings.CutPrefix(line, "hierarchical_memory_limit "); ok {
+			n, _ := strconv.ParseInt(text, 10, 64)
+			return n
+		}
+	}
+	return 0
 }
 
 // number returns the number in a file, 0 if there is none.

@@ -36,3 +36,21 @@ func TestCgroupLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitsOfVersion1InContainers(t *testing.T) {
+	const none = "9223372036854771712\n"
+	for _, tc := range []struct{ name, group, root, limit, stat string }{
+		{"the limit is on a cgroup above the mount", "/task/abc", "/task/abc", none, "rss 4096\nhierarchical_memory_limit 1073741824\n"},
+		{"mountinfo escapes a backslash", `/machine.slice/a\x2db.scope`, `/machine.slice/a\134x2db.scope`, "1073741824\n", ""},
+	} {
+		root := fstest.MapFS{
+			"proc/self/cgroup":                           {Data: []byte("3:memory:" + tc.group + "\n")},
+			"proc/self/mountinfo":                        {Data: []byte("41 30 0:34 " + tc.root + " /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n")},
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte(tc.limit)},
+			"sys/fs/cgroup/memory/memory.stat":           {Data: []byte(tc.stat)},
+		}
+		if got := sysmem.CgroupLimit(root); got != 1<<30 {
+			t.Errorf("%s: %d, want 1 GiB", tc.name, got)
+		}
+	}
+}
