@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -159,6 +160,7 @@ func (p *peer) readResponses(s *session, r *bufio.Reader) error {
 			return fmt.Errorf("read: %w", err)
 		}
 		p.t.counters.framesReceived.Add(1)
+		frameBytes := len(payload)
 		for len(payload) > 0 {
 			kind, body, rest, err := wire.NextEnvelope(payload)
 			if err != nil {
@@ -171,6 +173,9 @@ func (p *peer) readResponses(s *session, r *bufio.Reader) error {
 			resp, err := wire.DecodeResponse(body)
 			if err != nil {
 				return fmt.Errorf("read: %w", err)
+			}
+			if frameBytes > maxSpare && len(resp.Body) < frameBytes/2 { // its caller counts only the response, but would keep the frame
+				resp.Body = bytes.Clone(resp.Body)
 			}
 			s.handleResponse(resp)
 		}

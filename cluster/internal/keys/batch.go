@@ -109,6 +109,10 @@ func (bs *Batches) newBatch(req Batch) *batch {
 // Run executes a batch as cluster.Node.Batch says.
 func (bs *Batches) Run(ctx context.Context, req Batch, ended func(indexes []int, last bool)) {
 	b := bs.newBatch(req)
+	if claim := budget.Of(ctx); claim != nil {
+		b.inbox.pool = claim.Pool
+	}
+	defer b.inbox.close()
 	if deadline, ok := ctx.Deadline(); ok {
 		b.lockWait = max(time.Until(deadline), time.Millisecond)
 	}
@@ -186,10 +190,15 @@ func (b *batch) dispatch(ctx context.Context) {
 	b.confirmGets()
 }
 
-// await waits for events and handles them. When ctx ends, it gives up the attempts. Operations that have left end by themselves then.
+// await waits for events and handles them. When ctx has ended, it takes the results that have arrived, and then gives up the other
+// attempts. Operations that have left end by themselves then.
 func (b *batch) await(ctx context.Context) {
 	done := ctx.Done()
 	if ctx.Err() != nil {
+		if events := b.inbox.take(); len(events) > 0 {
+			b.handle(ctx, events)
+			return
+		}
 		if b.giveUp(ctx) {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -46,6 +47,8 @@ type inbox struct {
 	events   []event
 	expected [sources]int
 	timer    *time.Timer
+	pool     *budget.Pool // counts large answers among events, which may wait while the batch writes to a slow client; may be nil
+	charged  int64        // what counts there
 }
 
 // expect must be called before n events of a source can be posted.
@@ -63,6 +66,10 @@ func (in *inbox) post(e event) {
 		in.events = make([]event, 0, in.expected[e.source])
 	}
 	in.events = append(in.events, e)
+	if n := int64(len(e.answer)); n > budget.Small && in.pool != nil {
+		in.pool.Add(n)
+		in.charged += n
+	}
 	switch in.expected[e.source]--; {
 	case in.expected[e.source] == 0:
 		in.signal()
@@ -94,5 +101,21 @@ func (in *inbox) take() (events []event) {
 		in.timer.Stop()
 	}
 	events, in.events, in.timer = in.events, nil, nil
+	in.discharge()
 	return events
+}
+
+// close says that the batch has ended. Later answers count nowhere: nothing keeps the inbox after the last one.
+func (in *inbox) close() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.discharge()
+	in.pool = nil
+}
+
+func (in *inbox) discharge() {
+	if in.charged > 0 {
+		in.pool.Add(-in.charged)
+		in.charged = 0
+	}
 }

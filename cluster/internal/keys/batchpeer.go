@@ -36,15 +36,20 @@ type message struct {
 }
 
 func (b *batch) send(ctx context.Context, m *message) {
-	b.call(ctx, m, router.NumberBatch, b.encodeMessage(m))
+	until, _ := ctx.Deadline()
+	b.inbox.call(b.store.cfg.Router, m, until, router.NumberBatch, b.encodeMessage(m))
 }
 
-func (b *batch) call(ctx context.Context, m *message, method router.Number, body []byte) {
-	until, _ := ctx.Deadline()
-	in := b.inbox
+// call sends a message, or asks for the rest of its results. If the answer has a ticket, the callback asks on: the batch may be writing
+// to a slow client for longer than ticketLife.
+func (in *inbox) call(r *router.Router, m *message, until time.Time, method router.Number, body []byte) {
 	in.expect(fromPeer, 1)
-	b.store.cfg.Router.SendAsync(m.to, method, until, body, func(answer []byte, err error) {
+	r.SendAsync(m.to, method, until, body, func(answer []byte, err error) {
+		ticket, _ := binary.Uvarint(answer) // 0 if it is malformed
 		in.post(event{source: fromPeer, message: m, answer: answer, err: err})
+		if err == nil && ticket != 0 && !in.abandoned.Load() {
+			in.call(r, m, until, router.NumberBatchRest, binary.AppendUvarint(router.AppendPartition(nil, 0), ticket))
+		}
 	})
 }
 
@@ -56,7 +61,6 @@ func (b *batch) answered(ctx context.Context, m *message, answer []byte, err err
 		ticket, err = b.takeResults(budget.Of(ctx), m, answer)
 	}
 	if err == nil && ticket != 0 {
-		b.call(ctx, m, router.NumberBatchRest, binary.AppendUvarint(router.AppendPartition(nil, 0), ticket))
 		return
 	}
 	if err == nil {
@@ -86,14 +90,15 @@ func (b *batch) takeResults(claim *budget.Claim, m *message, answer []byte) (tic
 			return 0, router.ErrMalformed
 		}
 		if b.Ops[i].stage == inBatch { // otherwise it was given up
-			b.takeResult(claim, i, m.to, status, body)
+			b.takeResult(claim, i, m.to, status, body, len(answer))
 		}
 		m.ops[at] = -1
 	}
 	return decoded(&d, ticket)
 }
 
-func (b *batch) takeResult(claim *budget.Claim, i int, from ring.NodeID, status uint8, body []byte) {
+// takeResult takes one result, which is a part of an answer of so many bytes.
+func (b *batch) takeResult(claim *budget.Claim, i int, from ring.NodeID, status uint8, body []byte, answerBytes int) {
 	op := &b.Ops[i]
 	if status != transport.StatusOK {
 		b.failed(i, from, router.DecodeError(op.Item.Partition, &transport.StatusError{Status: status, Body: body}))
@@ -111,6 +116,9 @@ func (b *batch) takeResult(claim *budget.Claim, i int, from ring.NodeID, status 
 	if err != nil {
 		b.failed(i, from, err)
 		return
+	}
+	if answerBytes > budget.Small && len(body) < answerBytes/2 { // the claim has only the value, which would keep the whole answer
+		item.Key, item.Value = bytes.Clone(item.Key), bytes.Clone(item.Value)
 	}
 	op.Item = item
 	b.end(i, nil)
