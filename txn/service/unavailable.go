@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
@@ -20,17 +22,23 @@ const (
 
 // unavailable has the groups that did not answer until a command's deadline, usually because they have no majority. A
 // transaction cannot finish without all of its groups, so none with such a group starts, and one goroutine probes the group for
-// all that wait. The channel is closed when the group answers again.
-type unavailable map[ring.PartitionID]chan struct{}
+// all that wait.
+type unavailable map[ring.PartitionID]*outage
 
-// of returns the channel of one of these groups that is unavailable, or nil.
-func (u unavailable) of(groups []ring.PartitionID) <-chan struct{} {
+// outage is the time in which a group is unavailable.
+type outage struct {
+	ended      chan struct{} // closed when the group answers again
+	noMajority chan struct{} // closed and replaced whenever a probe finds that too few replicas run; guarded by Service.mu
+}
+
+// of returns the outage of one of these groups, or nil.
+func (u unavailable) of(groups []ring.PartitionID) *outage {
 	if len(u) == 0 {
 		return nil
 	}
 	for _, p := range groups {
-		if available := u[p]; available != nil {
-			return available
+		if o := u[p]; o != nil {
+			return o
 		}
 	}
 	return nil
@@ -43,25 +51,31 @@ func (s *Service) markUnavailable(p ring.PartitionID) {
 	if s.unavailable[p] != nil || s.ctx.Err() != nil {
 		return
 	}
-	available := make(chan struct{})
-	s.unavailable[p] = available
+	o := &outage{ended: make(chan struct{}), noMajority: make(chan struct{})}
+	s.unavailable[p] = o
 	s.spawnLocked(func(context.Context) {
-		s.probe(p)
+		s.probe(p, o)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.unavailable, p)
-		close(available)
+		close(o.ended)
 	})
 }
 
 // probe returns when p has answered, or the service stops.
-func (s *Service) probe(p ring.PartitionID) {
+func (s *Service) probe(p ring.PartitionID, o *outage) {
 	for s.ctx.Err() == nil {
 		ctx, cancel := sched.WithTimeout(s.ctx, s.sched, probeTimeout)
 		_, err := s.cfg.Groups.ReadKeys(ctx, p, nil, nil)
 		cancel()
 		if err == nil {
 			return
+		}
+		if errors.Is(err, cluster.ErrNoMajority) {
+			s.mu.Lock()
+			close(o.noMajority)
+			o.noMajority = make(chan struct{})
+			s.mu.Unlock()
 		}
 		sched.Sleep(s.ctx, s.sched, probeInterval) // the probe may have failed at once, for example because of overload
 	}
@@ -75,14 +89,23 @@ func (s *Service) isUnavailable(p ring.PartitionID) bool {
 
 // awaitAvailable waits until all groups are available. It returns false if ctx ended first.
 func (s *Service) awaitAvailable(ctx context.Context, groups ...ring.PartitionID) bool {
+	return s.awaitOutages(ctx, groups, true)
+}
+
+// awaitOutages is awaitAvailable. Unless it is patient, it also returns false when a probe finds a group without a majority.
+func (s *Service) awaitOutages(ctx context.Context, groups []ring.PartitionID, patient bool) bool {
 	for {
+		var noMajority <-chan struct{}
 		s.mu.Lock()
-		available := s.unavailable.of(groups)
+		o := s.unavailable.of(groups)
+		if o != nil && !patient {
+			noMajority = o.noMajority
+		}
 		s.mu.Unlock()
-		if available == nil {
+		if o == nil {
 			return true
 		}
-		if s.sched.Wait(available, ctx.Done(), nil) != 0 {
+		if s.sched.Wait(o.ended, ctx.Done(), noMajority) != 0 {
 			return false
 		}
 	}
@@ -92,7 +115,7 @@ func (s *Service) awaitAvailable(ctx context.Context, groups ...ring.PartitionID
 // other groups, and this node's later transactions could not be forgotten before it.
 //
 // Without an outcome and an error the transaction may start. An outcome is the stored response of its idempotency key. Errors,
-// all without effect: txn.ErrUnavailable at the deadline, txn.ErrOverloaded if too many transactions wait.
+// all without effect: txn.ErrUnavailable at the deadline or if a group has no majority, txn.ErrOverloaded if too many transactions wait.
 func (s *Service) awaitParticipants(ctx context.Context, plan *txn.Plan, deadline time.Time) (*txn.Outcome, error) {
 	s.mu.Lock()
 	available, room := s.unavailable.of(plan.Participants()) == nil, s.waiting < s.cfg.MaxRunning
@@ -113,7 +136,7 @@ func (s *Service) awaitParticipants(ctx context.Context, plan *txn.Plan, deadlin
 	if o := s.storedOutcome(ctx, plan); o != nil {
 		return o, nil
 	}
-	if !s.awaitAvailable(ctx, plan.Participants()...) {
+	if !s.awaitOutages(ctx, plan.Participants(), false) {
 		return nil, &txn.Error{Err: fmt.Errorf("%w: a partition does not answer", txn.ErrUnavailable)}
 	}
 	return nil, nil //nolint:nilnil // start
