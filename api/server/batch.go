@@ -65,7 +65,8 @@ func (h *batchHandler) batch(c echo.Context) error {
 	ctx := budget.NewContext(r.Context(), h.s.bodies.memory.Clients) // it gets its deadline below
 	defer ctx.Claim.Release()
 	req, prompt, err := h.readBatch(c, &ctx.Claim)
-	if err != nil {
+	deferred := errors.Is(err, cluster.ErrDeferred)
+	if err != nil && !deferred {
 		return err
 	}
 	b := cluster.Batch{Ops: make([]cluster.BatchOp, len(req.Ops)), ValueBytes: api.MaxBatchBytes, TotalBytes: api.MaxBatchBytes, Prompt: prompt}
@@ -75,6 +76,9 @@ func (h *batchHandler) batch(c echo.Context) error {
 	sender := senderOf(r)
 	for i := range req.Ops {
 		convertBatchOp(&b.Ops[i], &req.Ops[i], sender)
+		if deferred {
+			b.Ops[i].Err = cluster.ErrDeferred
+		}
 	}
 	timeout := cmp.Or(req.Timeout, h.s.cfg.RequestTimeout)
 	h.s.cfg.allowTimeout(c, timeout)
@@ -97,7 +101,7 @@ func (h *batchHandler) batch(c echo.Context) error {
 }
 
 // readBatch reads and validates a batch, for which claim gets the memory. It takes any body for JSON that is not of api.TypeBatch,
-// because curl -d sends the media type of a form.
+// because curl -d sends the media type of a form. A prompt batch that gets no memory at once is returned with cluster.ErrDeferred.
 func (h *batchHandler) readBatch(c echo.Context, claim *budget.Claim) (req *api.Batch, prompt bool, err error) {
 	r := c.Request()
 	if err := noQuery(r); err != nil {
@@ -107,9 +111,12 @@ func (h *batchHandler) readBatch(c echo.Context, claim *budget.Claim) (req *api.
 		return nil, false, &api.InvalidError{Where: "header " + api.HeaderIdempotencyKey, Detail: "does not apply to a batch: use a transaction"}
 	}
 	mediaType, _ := parseRange(r.Header.Get(api.HeaderContentType))
-	kind := bodyKind{"body", maxTxnBody, txnMemory}
+	kind := h.s.bodies.jsonBody()
 	if mediaType == api.TypeBatch {
-		kind = bodyKind{"body", maxBinaryBatch, putMemory}
+		kind.limit, kind.memory = maxBinaryBatch, putMemory
+		if acceptsBinaryBatch(r.Header) { // only that form of the results can say that an operation is deferred
+			kind.prompt = batchwire.IsPrompt
+		}
 	}
 	body, err := h.s.bodies.readBody(c, kind, claim, make([]byte, 0, bodyHint(r, kind.memory)))
 	switch {
@@ -122,8 +129,15 @@ func (h *batchHandler) readBatch(c echo.Context, claim *budget.Claim) (req *api.
 	if err != nil {
 		return nil, false, err
 	}
-	// Only the binary form of the results can say that an operation is deferred.
-	return req, prompt && acceptsBinaryBatch(r.Header), takeMemory(r.Context(), claim, int64(len(req.Ops))*batchOpMemory)
+	opsMemory := int64(len(req.Ops)) * batchOpMemory
+	if !prompt || kind.prompt == nil {
+		return req, false, h.s.bodies.takeMemory(r, claim, opsMemory, cmp.Or(req.Timeout, kind.timeout))
+	}
+	if held := claim.Bytes(); claim.Take(kind.memory(int64(len(body)))+opsMemory-held) != nil {
+		claim.Reuse(held)
+		return req, true, cluster.ErrDeferred
+	}
+	return req, true, nil
 }
 
 // convertBatchOp sets dst to op. It gets an error if sender lacks a right, as with mayRead and mayChange.

@@ -31,22 +31,33 @@ func bodyHint(r *http.Request, memory func(int64) int64) int {
 
 // bodyKind describes the bodies of a route.
 type bodyKind struct {
-	name   string            // in errors
-	limit  int64             // in bytes
-	memory func(int64) int64 // that a request with so many bytes needs
+	name    string            // in errors
+	limit   int64             // in bytes
+	memory  func(int64) int64 // that a request with so many bytes needs
+	timeout time.Duration     // of the request, as far as it is known before the body
+	// prompt, if it is set, reports whether a request whose body begins with head must not wait for memory. It then gets only that of the
+	// body itself.
+	prompt func(head []byte) bool
 }
 
 // readValue reads the body of a PUT. See readBody.
-func (b *bodies) readValue(c echo.Context, claim *budget.Claim, dst []byte) ([]byte, error) {
+func (b *bodies) readValue(c echo.Context, claim *budget.Claim, dst []byte, timeout time.Duration) ([]byte, error) {
 	if c.Request().Header["Content-Range"] != nil { // RFC 9110, 14.5: a partial body must not replace the value
 		return nil, &api.InvalidError{Where: "header Content-Range", Detail: "is not supported: put the whole value"}
 	}
-	return b.readBody(c, bodyKind{"value", b.cfg.MaxValueBytes, putMemory}, claim, dst)
+	return b.readBody(c, bodyKind{name: "value", limit: b.cfg.MaxValueBytes, memory: putMemory, timeout: timeout}, claim, dst)
+}
+
+// jsonBody describes the body of a transaction, or of a batch in JSON.
+func (b *bodies) jsonBody() bodyKind {
+	return bodyKind{name: "body", limit: maxTxnBody, memory: txnMemory, timeout: b.cfg.RequestTimeout}
 }
 
 // readBody appends the whole body to dst, which must be empty, after claim has got the memory for it. The result is never nil. Errors:
 // *api.LimitError, api.ErrOverloaded, api.ErrRequestTimeout, *api.InvalidError if the body ends early or its framing is invalid.
-func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) ([]byte, error) {
+//
+// A body of a known length takes its memory at once: if many had a part of theirs, they could only go on one after the other.
+func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, dst []byte) (_ []byte, err error) {
 	r := c.Request()
 	if r.ContentLength > kind.limit {
 		return nil, &api.LimitError{What: kind.name, Limit: kind.limit, Actual: r.ContentLength}
@@ -55,8 +66,13 @@ func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, ds
 	if size < 0 { // it gets its memory in steps
 		size = min(initialBody, kind.limit)
 	}
+	if kind.memory(size) > budget.Small && r.Header["Expect"] == nil { // a header alone holds no memory
+		if dst, err = readAll(r.Body, dst, 0); err != nil {
+			return nil, bodyError(err)
+		}
+	}
 	for ; ; size = min(max(4*size, initialBody), kind.limit) {
-		err := takeMemory(r.Context(), claim, kind.memory(size)-claim.Bytes())
+		err := b.takeBodyMemory(r, &kind, claim, dst, size)
 		if err != nil && len(dst) == 0 && r.Header["Expect"] != nil {
 			return nil, err // the client has sent nothing
 		}
@@ -76,14 +92,26 @@ func (b *bodies) readBody(c echo.Context, kind bodyKind, claim *budget.Claim, ds
 	}
 }
 
+// takeBodyMemory takes what claim lacks for a body of size bytes that begins with head. Error: errNoMemory.
+func (b *bodies) takeBodyMemory(r *http.Request, kind *bodyKind, claim *budget.Claim, head []byte, size int64) error {
+	if kind.prompt == nil || !kind.prompt(head) {
+		return b.takeMemory(r, claim, kind.memory(size)-claim.Bytes(), kind.timeout)
+	}
+	if claim.Take(size-claim.Bytes()) != nil {
+		return errNoMemory
+	}
+	return nil
+}
+
 // readPart reads the body until dst has more than size bytes, or to its end.
 func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]byte, error) {
-	evicted := func() bool { return false }
+	body, evicted := io.Reader(c.Request().Body), func() bool { return false }
 	if claim.Bytes() > budget.Small {
 		conn := http.NewResponseController(c.Response().Writer)
-		evicted = claim.Pool.EvictIfSlow(size, func() { _ = conn.SetReadDeadline(time.Now()) })
+		pace := claim.Pool.Pace(func() { _ = conn.SetReadDeadline(time.Now()) })
+		body, evicted = pacedReader{body, pace}, pace.Stop
 	}
-	dst, err := readAll(c.Request().Body, dst, int(size))
+	dst, err := readAll(body, dst, int(size))
 	switch {
 	case evicted():
 		c.Response().Header().Set("Connection", "close") // net/http cancels all later requests of a connection whose read has timed out

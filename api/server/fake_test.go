@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -125,6 +126,9 @@ func (f *fakeStore) List(ctx context.Context, q server.ListQuery) (server.ListRe
 		item.Size = len(item.Value)
 		if q.KeysOnly || len(item.Value) == 0 {
 			item.Value = nil // an empty value may well come as nil over a wire
+		}
+		if err := budget.Of(ctx).Take(int64(len(item.Value))); err != nil {
+			return server.ListResult{}, err
 		}
 		size += len(key) + len(item.Value)
 		res.Items = append(res.Items, item)

@@ -31,7 +31,7 @@ func (h *keyHandler) put(c echo.Context) error {
 	p.Key, p.Cond, p.ContentType = key, cond, mediatype.Join(mediaType, coding)
 	claim := budget.Claim{Pool: h.bodies.memory.Clients}
 	defer claim.Release()
-	if p.Value, err = h.bodies.readValue(c, &claim, p.Key[len(p.Key):]); err != nil {
+	if p.Value, err = h.bodies.readValue(c, &claim, p.Key[len(p.Key):], timeout); err != nil {
 		return err
 	}
 	h.cfg.allowTimeout(c, timeout)

@@ -20,10 +20,10 @@ import (
 // listing is the decoded query of GET /v1/kv.
 type listing struct {
 	cursor
-	limit   int           // of items; 0 for a stream without limit
-	timeout time.Duration // of the whole request; 0 for the default, which applies to each page
-	until   time.Time     // when timeout is over
-	memory  budget.Claim  // for the current page
+	limit   int            // of items; 0 for a stream without limit
+	timeout time.Duration  // of the whole request; 0 for the default, which applies to each page
+	until   time.Time      // when timeout is over
+	memory  budget.Context // of the current page
 
 	continued bool                    // the stream has sent a page
 	moment    *cluster.SnapshotStream // of a stream with snapshot
@@ -47,8 +47,8 @@ func (h *listHandler) list(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	l.memory.Pool = h.bodies.memory.Clients
-	defer l.memory.Release()
+	l.memory.Claim.Pool = h.bodies.memory.Clients
+	defer l.memory.Claim.Release()
 	if l.timeout > 0 {
 		l.until = time.Now().Add(l.timeout)
 		h.cfg.allowTimeout(c, l.timeout)
@@ -68,7 +68,7 @@ func (h *listHandler) list(c echo.Context) error {
 	if len(prefixes) > 0 {
 		*buf = appendPrefixes((*buf)[:len(*buf)-len("}\n")], prefixes)
 	}
-	return h.bodies.writeAnswer(c, &l.memory, 0, *buf, values)
+	return h.bodies.writeAnswer(c, &l.memory.Claim, 0, *buf, values)
 }
 
 // parseListing parses the query of a listing. Errors: *api.InvalidError, *api.LimitError.
@@ -128,11 +128,9 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	}
 	ctx, cancel := context.WithDeadline(r.Context(), cmp.Or(l.until, time.Now().Add(h.cfg.RequestTimeout)))
 	defer cancel()
-	l.memory.Release()
-	if err := takeMemory(ctx, &l.memory, h.bodies.pageMemory(limit, l.keysOnly)); err != nil {
-		return ListResult{}, err
-	}
-	res, err := h.store.List(ctx, ListQuery{
+	l.memory.Context = ctx
+	l.memory.Claim.Release()
+	res, err := listPage(&l.memory, h.store, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.moment,
 	})
@@ -147,6 +145,18 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	}
 	l.position = res.Next
 	return res, nil
+}
+
+// listPage reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
+func listPage(ctx *budget.Context, store Store, q ListQuery) (res ListResult, err error) {
+	err = readWithMemory(ctx, func() (err error) {
+		res, err = store.List(ctx, q)
+		return err
+	})
+	if err != nil {
+		ctx.Claim.Release()
+	}
+	return res, err
 }
 
 // advances reports whether the page at next leaves out something of the page for [low, high).

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync"
@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
-// A request takes the memory for its body before it reads that, and keeps it until it is answered. The Store and the Transactor find the
-// request's claim in their context, and take the memory for values before they read them.
+// A request takes the memory for its body once that begins to arrive, and keeps it until it is answered. The Store and the Transactor
+// find the request's claim in their context, and take the memory for values before they read them.
 
 // bodies reads and sends the large bodies of requests and responses within the node's memory.
 type bodies struct {
@@ -44,21 +44,22 @@ func putMemory(n int64) int64 { return 4 * n }
 // many times larger than the shortest JSON for it.
 func txnMemory(n int64) int64 { return n + 3*min(n, api.MaxTxnBytes) + min(16*n, api.MaxTxnItems<<10) }
 
-// pageMemory is what a listing needs at most for a page: the nodes send more than the page keeps.
-func (b *bodies) pageMemory(limit int, keysOnly bool) int64 {
-	each := int64(api.MaxKeyBytes)
-	if !keysOnly {
-		each += b.cfg.MaxValueBytes
-	}
-	return 2 * min(int64(limit)*each, int64(b.cfg.PageBytes)+each)
-}
-
-// takeMemory waits until a request has n more bytes. Error: errNoMemory.
-func takeMemory(ctx context.Context, claim *budget.Claim, n int64) error {
-	if claim.Wait(ctx, n) != nil {
+// takeMemory waits until a request with a timeout has n more bytes. Half of ReadTimeout stays for its body. Error: errNoMemory.
+func (b *bodies) takeMemory(r *http.Request, claim *budget.Claim, n int64, timeout time.Duration) error {
+	if claim.WaitWithin(r.Context(), n, min(timeout, b.cfg.ReadTimeout/2)) != nil {
 		return errNoMemory
 	}
 	return nil
+}
+
+// readWithMemory calls read, which takes its memory from the claim of ctx, until it gets that. See budget.Claim.Run. Errors: errNoMemory,
+// and those of read.
+func readWithMemory(ctx *budget.Context, read func() error) error {
+	err := ctx.Claim.Run(ctx, read)
+	if errors.Is(err, budget.ErrExhausted) {
+		return errNoMemory
+	}
+	return err
 }
 
 // discardBody reads the rest of a refused body. A client that is still sending would get a broken connection, and could not know that
@@ -75,8 +76,43 @@ func evictIfSlow(c echo.Context, claim *budget.Claim) (stop func() bool) {
 	if claim.Bytes() <= budget.Small {
 		return func() bool { return false }
 	}
-	conn := http.NewResponseController(c.Response().Writer)
-	return claim.Pool.EvictIfSlow(claim.Bytes(), func() { _ = conn.SetWriteDeadline(time.Now()) })
+	resp := c.Response()
+	conn := http.NewResponseController(resp.Writer)
+	w := &pacedWriter{resp.Writer, claim.Pool.Pace(func() { _ = conn.SetWriteDeadline(time.Now()) })}
+	resp.Writer = w
+	return func() bool {
+		resp.Writer = w.ResponseWriter
+		return w.pace.Stop()
+	}
+}
+
+// pacedWriter gives a client the time for each write.
+type pacedWriter struct {
+	http.ResponseWriter
+	pace *budget.Pace
+}
+
+func (w *pacedWriter) Write(b []byte) (int, error) {
+	w.pace.Allow(int64(len(b)))
+	return w.ResponseWriter.Write(b)
+}
+
+// Unwrap is called by http.ResponseController.
+func (w *pacedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// pacedReader gives a client the time for what it has sent.
+type pacedReader struct {
+	io.Reader
+	pace *budget.Pace
+}
+
+// maxPacedRead limits a read, so that a burst gains its client at most a second.
+const maxPacedRead = 1 << 20
+
+func (r pacedReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b[:min(len(b), maxPacedRead)])
+	r.pace.Allow(int64(n))
+	return n, err
 }
 
 // maxPooledBuffer is the size limit for buffers that are reused, in bytes.

@@ -7,11 +7,13 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
@@ -38,6 +40,7 @@ func leaveMemory(t *testing.T, s *server.Server, free int64) (giveBack func()) {
 func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, txns := newFakeStore(), &fakeTxns{}
+		store.items["stored"] = server.Item{Key: []byte("stored"), Value: make([]byte, mib), Version: 1}
 		s := newServer(t, server.Config{}, store, server.WithTransactor(txns))
 		largeTxn := post(strings.Repeat(" ", mib) + oneGet)
 		large := []call{{method: "PUT", target: "/v1/kv/large", body: strings.Repeat("x", mib)}, largeTxn, {method: "GET", target: "/v1/kv"}}
@@ -45,19 +48,19 @@ func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
 		for _, c := range large {
 			began := time.Now()
 			p := problem(t, c.method, do(t, s, c))
-			if p.Code != api.CodeOverloaded || c.method != "GET" && p.Outcome != api.Aborted || time.Since(began) != budget.MaxWait {
+			if p.Code != api.CodeOverloaded || c.method != "GET" && p.Outcome != api.Aborted || time.Since(began) != budget.MaxStall {
 				t.Errorf("%s %s after %v: %+v", c.method, c.target, time.Since(began), p)
 			}
 		}
 		if p := problem(t, "POST", send(s, strings.NewReader(largeTxn.body), -1)); p.Code != api.CodeOverloaded {
 			t.Errorf("a body of unknown length: %+v", p)
 		}
-		if len(store.keys()) > 0 || txns.count() > 0 {
+		if len(store.keys()) > 1 || txns.count() > 0 {
 			t.Error("a refused request has had an effect")
 		}
 		began := time.Now()
 		put(t, s, "/v1/kv/small", strings.Repeat("x", 20<<10))
-		for _, c := range []call{{method: "GET", target: "/v1/kv/small"}, post(oneGet), {method: "GET", target: "/v1/kv?keys_only=true"}} {
+		for _, c := range []call{{method: "GET", target: "/v1/kv/small"}, post(oneGet), {method: "GET", target: "/v1/kv?prefix=small"}} {
 			if w := do(t, s, c); w.Code != http.StatusOK || time.Since(began) != 0 {
 				t.Errorf("%s %s after %v: %d", c.method, c.target, time.Since(began), w.Code)
 			}
@@ -119,6 +122,97 @@ func TestStalledClientsLoseTheirMemory(t *testing.T) {
 					t.Errorf("no 503, or no eviction: %+v", s.Memory().Clients.Stats())
 				}
 			})
+		})
+	}
+}
+
+// The largest upload holds nothing before its first byte, and loses its memory a second after its last one.
+func TestStalledUploadLosesItsMemory(t *testing.T) {
+	bubble(t, server.Config{}, newFakeStore(), func(t *testing.T, s *server.Server, l *pipeListener) {
+		defer leaveMemory(t, s, 85*mib)()
+		pool, conn := s.Memory().Clients, l.dial()
+		defer conn.Close()
+		send := func(text string) int64 {
+			before := pool.Used()
+			if _, err := io.WriteString(conn, text); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			return pool.Used() - before
+		}
+		if taken := send("POST /v1/txn HTTP/1.1\r\nHost: x\r\nContent-Length: 45000000\r\n\r\n"); taken != 0 {
+			t.Errorf("the header has taken %d bytes", taken)
+		}
+		leave := 85*mib - send("{")
+		pool.Add(leave)
+		defer pool.Add(-leave)
+		began := time.Now()
+		if put(t, s, "/v1/kv/k", strings.Repeat("x", mib)); time.Since(began) > 1100*time.Millisecond || pool.Stats().Evicted != 1 {
+			t.Errorf("a put took %v: %+v", time.Since(began), pool.Stats())
+		}
+	}, server.WithTransactor(&fakeTxns{}))
+}
+
+// One put fits at a time, and takes a second.
+func TestPutsWaitWhileTheirQueueMoves(t *testing.T) {
+	for query, want := range map[string]int{"": 8, "?timeout=3s": 3, "?timeout=1m": 12} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newFakeStore()
+			store.before = func(context.Context, string) error { time.Sleep(time.Second); return nil }
+			s := newServer(t, server.Config{}, store)
+			defer leaveMemory(t, s, 400<<10)()
+			var puts sync.WaitGroup
+			for i := range 20 {
+				puts.Go(func() {
+					w := do(t, s, call{method: "PUT", target: fmt.Sprint("/v1/kv/", i, query), body: strings.Repeat("x", 100<<10)})
+					if w.Code != http.StatusCreated && w.Code != http.StatusServiceUnavailable {
+						t.Errorf("%d %s", w.Code, w.Body)
+					}
+				})
+			}
+			if puts.Wait(); len(store.keys()) != want {
+				t.Errorf("%q: %d puts are stored, want %d", query, len(store.keys()), want)
+			}
+		})
+	}
+}
+
+// The batch is what the Go SDK makes of 16 concurrent puts of 4 KiB. Each of them alone would not wait.
+func TestPromptBatchDoesNotWaitForMemory(t *testing.T) {
+	body := batchwire.AppendHeader(nil, true, 0)
+	for i := range 16 {
+		body = batchwire.AppendOp(body, &api.BatchOp{Kind: api.OpPut, Key: fmt.Append(nil, "k", i), Value: make([]byte, 4<<10)})
+	}
+	for name, c := range map[string]struct {
+		free                     int64
+		status, deferred, stored int
+	}{
+		"with memory":              {mib, http.StatusOK, 0, 16},
+		"with only the reserve":    {0, http.StatusOK, 16, 0},
+		"without even the reserve": {-1 << 30, http.StatusServiceUnavailable, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newFakeStore()
+			s := newServer(t, server.Config{}, store)
+			defer leaveMemory(t, s, c.free)()
+			w := do(t, s, call{
+				method: "POST", target: api.PathBatch, body: string(body), header: []string{"Content-Type: " + api.TypeBatch, "Accept: " + api.TypeBatch},
+			})
+			deferred := 0
+			if w.Code == http.StatusOK {
+				err := batchwire.ReadResults(w.Body, func(r batchwire.Result) error {
+					if r.Status == batchwire.Deferred {
+						deferred++
+					}
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			}
+			if waits := s.Memory().Clients.Stats().Waits; waits > 0 || w.Code != c.status || deferred != c.deferred || len(store.keys()) != c.stored {
+				t.Errorf("%s: %d waits, status %d, %d deferred, %d stored", name, waits, w.Code, deferred, len(store.keys()))
+			}
 		})
 	}
 }

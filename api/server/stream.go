@@ -61,8 +61,8 @@ func (h *listHandler) streamPages(c echo.Context, l *listing, long *longRequest)
 			*buf = appendEnd(*buf, count)
 		}
 		long.allowWrite(h.cfg.WriteTimeout)
-		l.memory.Set(values.memory(*buf))
-		stop := evictIfSlow(c, &l.memory)
+		l.memory.Claim.Set(values.memory(*buf))
+		stop := evictIfSlow(c, &l.memory.Claim)
 		err = h.bodies.writeChunk(c, long.conn, *buf, values)
 		if stop(); err != nil || last {
 			return err

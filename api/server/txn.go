@@ -139,7 +139,7 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 	if err != nil {
 		return nil, err
 	}
-	body, err := h.bodies.readBody(c, bodyKind{"body", maxTxnBody, txnMemory}, claim, make([]byte, 0, bodyHint(r, txnMemory)))
+	body, err := h.bodies.readBody(c, h.bodies.jsonBody(), claim, make([]byte, 0, bodyHint(r, txnMemory)))
 	if err != nil {
 		return nil, err
 	}

@@ -20,9 +20,10 @@ type initialState struct {
 	prefix []byte
 	exact  bool // prefix is a single key
 
-	next    []byte    // where the listing continues; nil before the first page
-	changes []byte    // the chunk with changes that are not sent yet
-	sentAt  time.Time // of the last chunk
+	next    []byte       // where the listing continues; nil before the first page
+	changes []byte       // the chunk with changes that are not sent yet
+	sentAt  time.Time    // of the last chunk
+	pace    *budget.Pace // while a page that holds memory is sent
 	evicted atomic.Bool
 }
 
@@ -79,53 +80,44 @@ func (s *initialState) Apply(e *watch.Event) error {
 // ListNext implements watch.Copy. A page takes memory as that of a listing does, and a slow client loses it in the same way.
 func (s *initialState) ListNext(ctx context.Context) (more bool, err error) {
 	h := s.conn.h
-	memory := budget.Claim{Pool: h.bodies.memory.Clients}
-	defer memory.Release()
+	memory := budget.NewContext(ctx, h.bodies.memory.Clients)
+	defer memory.Claim.Release()
 	if err := s.flush(""); err != nil {
 		return false, err
 	}
-	page, err := s.readPage(ctx, &memory)
+	page, err := s.readPage(ctx, memory)
 	for since := time.Now(); errors.Is(err, api.ErrOverloaded) && time.Since(since) < h.cfg.WriteTimeout; {
-		memory.Release()
+		memory.Claim.Release()
 		if err = s.Idle(); err == nil {
 			routine.Sleep(ctx, overloadPause)
-			page, err = s.readPage(ctx, &memory)
+			page, err = s.readPage(ctx, memory)
 		}
 	}
 	if err != nil {
 		return false, err
 	}
 	s.next = page.Next
-	return s.next != nil, s.sendItems(page.Items, &memory)
+	return s.next != nil, s.sendItems(page.Items, &memory.Claim)
 }
 
-func (s *initialState) readPage(ctx context.Context, memory *budget.Claim) (ListResult, error) {
+func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (ListResult, error) {
 	h := s.conn.h
 	if ctx.Err() != nil {
 		return ListResult{}, context.Cause(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout)
 	defer cancel()
+	memory.Context = ctx
+	if s.exact {
+		return s.readKey(memory)
+	}
 	q := ListQuery{
 		Prefix: s.prefix, Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true,
 	}
-	if s.exact {
-		q.Limit = 1
-	} else if s.next != nil {
+	if s.next != nil {
 		q.Start, q.Continued = s.next, true
 	}
-	if err := takeMemory(ctx, memory, h.bodies.pageMemory(q.Limit, false)); err != nil {
-		return ListResult{}, err
-	}
-	if s.exact {
-		item, err := h.store.Get(ctx, s.prefix, api.Linearizable)
-		if errors.Is(err, api.ErrNotFound) {
-			return ListResult{}, nil
-		}
-		item.Key = s.prefix
-		return ListResult{Items: []Item{item}}, err
-	}
-	page, err := h.store.List(ctx, q)
+	page, err := listPage(memory, h.store, q)
 	switch {
 	case err != nil || page.Next == nil:
 	case !advances(page.Next, q.Start, q.End, false):
@@ -134,6 +126,20 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Claim) (List
 		page.Next = nil
 	}
 	return page, err
+}
+
+// readKey reads the state of a watch of a single key.
+func (s *initialState) readKey(ctx *budget.Context) (ListResult, error) {
+	var item Item
+	err := readWithMemory(ctx, func() (err error) {
+		item, err = s.conn.h.store.Get(ctx, s.prefix, api.Linearizable)
+		return err
+	})
+	if errors.Is(err, api.ErrNotFound) {
+		return ListResult{}, nil
+	}
+	item.Key = s.prefix
+	return ListResult{Items: []Item{item}}, err
 }
 
 // sendItems sends items as puts. It encodes large values piece by piece.
@@ -150,7 +156,11 @@ func (s *initialState) sendItems(items []Item, memory *budget.Claim) error {
 		*text = append(put.AppendJSON(append(*text, "event: "+api.EventPut+"\ndata: "...)), "\n\n"...)
 	}
 	if memory.Set(values.memory(*text)); memory.Bytes() > budget.Small {
-		defer memory.Pool.EvictIfSlow(memory.Bytes(), s.evict)()
+		s.pace = memory.Pool.Pace(s.evict)
+		defer func() {
+			s.pace.Stop()
+			s.pace = nil
+		}()
 	}
 	return values.write(s, *text, buf)
 }
@@ -171,6 +181,8 @@ func (s *initialState) Write(piece []byte) (int, error) {
 	if len(piece) == 0 {
 		return 0, nil
 	}
-	s.sentAt = time.Now()
+	if s.sentAt = time.Now(); s.pace != nil {
+		s.pace.Allow(int64(len(piece)))
+	}
 	return len(piece), s.conn.send(beginChunk(nil), piece, nil)
 }

@@ -105,8 +105,8 @@ type Config struct {
 	// StallTimeout is how long a plain HTTP request may make no progress. Default 30 s.
 	StallTimeout time.Duration
 
-	// Answers is the memory for responses. The context of a Handler has a claim on it, and responses count while they are queued.
-	// Default: MaxQueueBytes.
+	// Answers is the memory for responses. Each peer has a share of it. The context of a Handler has a claim on that share, and
+	// responses count there while they are queued. Default: MaxQueueBytes.
 	Answers *budget.Pool
 	// MaxQueueBytes limits the messages and requests queued for one stream; its last eighth is for small ones. A peer's requests are
 	// refused while its queued responses exceed Answers by so much. Default 64 MiB.

@@ -79,7 +79,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 
 func (t *Transport) newResponseOutbox() *outbox {
 	o := newOutbox(&t.cfg, &t.counters)
-	o.answers = t.cfg.Answers
+	o.answers = t.cfg.Answers.Share()
 	return o
 }
 
@@ -259,7 +259,7 @@ func (in *inbound) handle(req *handling) {
 		ctx, done = in.deadlines.Until(time.Now().Add(req.Timeout))
 		defer done()
 	}
-	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.t.cfg.Answers //nolint:fatcontext // set once for each request
+	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.out.answers //nolint:fatcontext // set once for each request
 	defer req.ctx.Claim.Release()
 	status, body := in.t.cfg.Handler.HandleRequest(&req.ctx, in.from, req.Method, req.Body)
 	in.t.counters.handling.Add(-1) // before the response, so that a caller that has it does not see itself counted

@@ -207,7 +207,8 @@ func TestOrderOfHandlers(t *testing.T) {
 	}
 }
 
-// Responses are queued beyond every limit, and count until they are written. Meanwhile new requests are refused, ahead of them.
+// Responses are queued beyond every limit, and count in the peer's share until they are written. Meanwhile new requests are refused,
+// ahead of them.
 func TestBacklogOfResponses(t *testing.T) {
 	const size = 1 << 20
 	tr := newIdle(t, func(c *Config) { c.MaxQueueBytes = size })
@@ -215,8 +216,8 @@ func TestBacklogOfResponses(t *testing.T) {
 	for id := range uint64(3) {
 		in.respond(wire.Response{ID: 10 + id, Body: make([]byte, size)})
 	}
-	if used := tr.cfg.Answers.Used(); used < 3*size || in.ctx.Err() != nil {
-		t.Fatalf("%d bytes count; the stream's end: %v", used, context.Cause(in.ctx))
+	if used := in.out.answers.Used(); used < 3*size || tr.cfg.Answers.Used() != size/4 || in.ctx.Err() != nil {
+		t.Fatalf("%d bytes count for the peer, and %d for all; the stream's end: %v", used, tr.cfg.Answers.Used(), context.Cause(in.ctx))
 	}
 	if err := in.dispatch(requestFrame(1)[wire.FrameHeader:]); err != nil {
 		t.Fatal(err)

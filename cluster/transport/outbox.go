@@ -27,7 +27,7 @@ type outbox struct {
 	maxBytes   int // limit of queuedBytes
 	frameBytes int // Config.FrameBytes
 	counters   *counters
-	answers    *budget.Pool  // set if the queue has responses: they are never refused, and count there
+	answers    *budget.Pool  // the peer's share, if the queue has responses: they are never refused, and count there
 	charged    atomic.Int64  // what counts in answers; changed with mu held
 	wake       chan struct{} // holds a token if the writer has work
 	done       chan struct{} // closed by close

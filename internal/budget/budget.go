@@ -3,7 +3,7 @@
 //
 //   - A request that needs at most Small bytes takes nothing, and touches no state that it shares with others. The limit on
 //     connections bounds such requests.
-//   - Nothing waits longer than MaxWait.
+//   - A request waits for memory while its queue moves and its time lasts.
 //   - Nodes cannot deadlock. A client's request may wait for the Peers pool of another node, but what holds that pool waits for no
 //     other pool.
 //   - Requests of one pool cannot deadlock: once only waiting requests hold it, the first of them goes on.
@@ -22,8 +22,8 @@ const (
 	MinBytes = 512 << 20
 	// Small is how many bytes a request may use without taking them.
 	Small = 32 << 10
-	// MaxWait is how long a request waits for memory.
-	MaxWait = 2 * time.Second
+	// MaxStall is how long a request waits for memory in a queue that does not move.
+	MaxStall = 2 * time.Second
 
 	defaultBytes = 4 << 30
 	// engineBytes is for what does not depend on requests: the engine's cache, filter, memtables and merges, and the raft groups.
@@ -46,6 +46,7 @@ type Budget struct {
 	Clients *Pool // bodies and results of this node's clients
 	Peers   *Pool // answers to other nodes, and copies of replicas
 	Watches *Pool // events, until the last watcher has sent them
+	Views   *Pool // flushed memtables that the views of snapshot streams keep alive
 
 	// QueueBytes limits each of raft's queues: the writes that this node leads, the entries that it has received, and what it sends to
 	// one node. They never wait for a pool, so that replication goes on whatever clients do.
@@ -72,8 +73,9 @@ func New(bytes int64) *Budget {
 		Bytes:   bytes,
 		Clients: NewPool(rest / 4),
 		// Longer queues than these would only add delay.
-		Peers:         NewPool(min(rest/10, 256<<20)),
+		Peers:         NewPool(min(rest/10, 128<<20)),
 		Watches:       NewPool(min(rest/10, 1<<30)),
+		Views:         NewPool(max(bytes/32, 32<<20)),
 		QueueBytes:    int(min(rest/14, 64<<20)),
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
 		TxnBytes:      int(min(rest/10, 256<<20)),
@@ -86,7 +88,7 @@ func New(bytes int64) *Budget {
 
 // Pools returns the pools by the names that metrics use.
 func (b *Budget) Pools() map[string]*Pool {
-	return map[string]*Pool{"clients": b.Clients, "peers": b.Peers, "watches": b.Watches}
+	return map[string]*Pool{"clients": b.Clients, "peers": b.Peers, "watches": b.Watches, "views": b.Views}
 }
 
 // Metrics returns the metrics of the budget and its pools.
@@ -96,7 +98,7 @@ func (b *Budget) Metrics() []metric.Sample {
 		st := p.Stats()
 		all = append(all,
 			metric.Gauge("ringkv_memory_pool_bytes", p.Size(),
-				"Share of the node's memory for large requests of clients, answers to other nodes, or watch events.", "pool", name),
+				"Share of the node's memory for large requests of clients, answers to other nodes, watch events, or views of snapshots.", "pool", name),
 			metric.Gauge("ringkv_memory_used_bytes", p.Used(), "Bytes of the pool that are taken.", "pool", name),
 			metric.Counter("ringkv_memory_waits_total", st.Waits, "Requests that had to wait for memory.", "pool", name),
 			metric.Counter("ringkv_memory_refused_total", st.Refused, "Requests that waited for memory in vain.", "pool", name),

@@ -48,7 +48,7 @@ func TestLargeClaimsWaitAndSmallOnesGoOn(t *testing.T) {
 		if holding(t, p, 100<<10).Release(); time.Since(began) != 0 {
 			t.Error("a modest claim has waited")
 		}
-		if err := <-refused; !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxWait {
+		if err := <-refused; !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxStall {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 		time.AfterFunc(time.Second, full.Release)
@@ -68,7 +68,7 @@ func TestOrderOfArrival(t *testing.T) {
 		go func() { _ = (&budget.Claim{Pool: p}).Wait(ctx, 8*mib) }()
 		synctest.Wait()
 		began := time.Now()
-		if holding(t, p, mib).Release(); time.Since(began) != time.Second {
+		if holding(t, p, mib).Release(); time.Since(began) != 750*time.Millisecond { // it leaves a quarter of its time
 			t.Errorf("served after %v", time.Since(began))
 		}
 	})
@@ -139,7 +139,7 @@ func TestRunDoesNotRepeatAWait(t *testing.T) {
 		defer holding(t, p, 14*mib).Release()
 		c, began := &budget.Claim{Pool: p}, time.Now()
 		err := c.Run(t.Context(), func() error { return c.Wait(t.Context(), mib) })
-		if !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxWait {
+		if !errors.Is(err, budget.ErrExhausted) || time.Since(began) != budget.MaxStall {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
@@ -162,7 +162,7 @@ func TestSlowClientsAreEvictedOnlyForOthers(t *testing.T) {
 func TestSharesLeaveRoom(t *testing.T) {
 	for _, bytes := range []int64{budget.MinBytes, 2 << 30, 1 << 40} {
 		b := budget.New(bytes)
-		sum := b.Clients.Size() + b.Peers.Size() + b.Watches.Size() + int64(b.TxnBytes) + 3*int64(b.QueueBytes)
+		sum := b.Clients.Size() + b.Peers.Size() + b.Watches.Size() + b.Views.Size() + int64(b.TxnBytes) + 3*int64(b.QueueBytes)
 		if sum > bytes/5*3 || b.QueueBytes < 16*mib || b.Peers.Size() < 24*mib { // the largest entry, and the largest read of a partition
 			t.Errorf("%d bytes: shares of %d: %+v", bytes, sum, b)
 		}
@@ -219,7 +219,7 @@ func TestLargeClaimsDoNotStarveAModestOne(t *testing.T) {
 	})
 }
 
-// Claims that wait in vain cost the others nothing.
+// Claims that wait cost the others nothing.
 func TestOverloadKeepsThroughput(t *testing.T) {
 	inPool(t, func(t *testing.T, p *budget.Pool) {
 		served := func(clients int) int64 {
@@ -227,7 +227,7 @@ func TestOverloadKeepsThroughput(t *testing.T) {
 			<-time.After(5 * time.Second)
 			return stop()
 		}
-		if few, many := served(3), served(2500); many != few || p.Stats().Refused < 2500 {
+		if few, many := served(3), served(2500); many != few || p.Stats().Waits < 2500-3 {
 			t.Errorf("%d claims of 2500 clients were served, and %d of 3: %+v", many, few, p.Stats())
 		}
 	})

@@ -25,7 +25,7 @@ func (c *Claim) Limit() int64 {
 	if c.unlimited() {
 		return math.MaxInt64
 	}
-	return c.Pool.size
+	return c.Pool.whole().size
 }
 
 // Bytes returns what the request uses.
@@ -50,13 +50,13 @@ func (c *Claim) Take(n int64) error {
 		return nil
 	}
 	p := c.Pool
-	if need > p.size {
+	if need > c.Limit() {
 		return ErrTooLarge
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if held := c.held.Load(); need > held {
-		if !p.tryGrow(held, need) {
+		if !p.take(held, need) {
 			c.short.Store(true)
 			return ErrExhausted
 		}
@@ -65,14 +65,18 @@ func (c *Claim) Take(n int64) error {
 	return nil
 }
 
-// Wait adds n bytes, and waits for them up to MaxWait. If they exceed the pool, it waits until that is nearly free. Error: ErrExhausted,
-// also if ctx ends.
-func (c *Claim) Wait(ctx context.Context, n int64) error {
+// Wait adds n bytes, and waits for them. If they exceed the pool, it waits until that is nearly free. It gives up if the queue stands still
+// for MaxStall, or after three quarters of the time that ctx has left: the request needs the rest for its work. Error: ErrExhausted, also
+// if ctx ends.
+func (c *Claim) Wait(ctx context.Context, n int64) error { return c.WaitWithin(ctx, n, 0) }
+
+// WaitWithin is Wait for a request whose timeout is not the deadline of ctx yet. 0 means that it is.
+func (c *Claim) WaitWithin(ctx context.Context, n int64, timeout time.Duration) error {
 	if c.unlimited() {
 		return nil
 	}
 	if need := c.need.Load() + n; need > Small {
-		if err := c.await(ctx, need, MaxWait); err != nil {
+		if err := c.await(ctx, need, timeout); err != nil {
 			return err
 		}
 	}
@@ -80,13 +84,20 @@ func (c *Claim) Wait(ctx context.Context, n int64) error {
 	return nil
 }
 
-func (c *Claim) await(ctx context.Context, want int64, patience time.Duration) error {
+func (c *Claim) await(ctx context.Context, want int64, timeout time.Duration) error {
 	held := c.held.Load()
 	if want <= held {
 		return nil
 	}
-	if !c.Pool.await(ctx, held, want, patience) {
-		c.Pool.refused.Add(1)
+	if deadline, ok := ctx.Deadline(); ok && timeout == 0 {
+		timeout = max(time.Until(deadline), 1)
+	}
+	var until time.Time
+	if timeout > 0 {
+		until = time.Now().Add(timeout / 4 * 3)
+	}
+	if !c.Pool.acquire(ctx, held, want, until) {
+		c.Pool.whole().refused.Add(1)
 		return ErrExhausted
 	}
 	c.held.Store(want)
@@ -95,10 +106,10 @@ func (c *Claim) await(ctx context.Context, want int64, patience time.Duration) e
 
 // Run calls read, which learns only on its way how much it must Take. If read returns ErrExhausted, it must have had no effect and
 // keep nothing. Run then gives back what read has taken, waits for twice what it needed, and calls it again. So after a few calls it has
-// enough, or the whole pool. It waits up to MaxWait in total.
+// enough, or the whole pool. It waits as Wait does.
 func (c *Claim) Run(ctx context.Context, read func() error) error {
 	before := c.Bytes()
-	for patience := MaxWait; ; {
+	for {
 		err := read()
 		if err == nil || c.unlimited() || !errors.Is(err, ErrExhausted) {
 			return err
@@ -106,12 +117,11 @@ func (c *Claim) Run(ctx context.Context, read func() error) error {
 		if !c.short.Swap(false) { // no Take has failed, but a Wait
 			return err
 		}
-		want, began := min(2*c.need.Load(), c.Pool.size), time.Now()
+		want := min(2*c.need.Load(), c.Limit())
 		c.Set(before)
-		if err := c.await(ctx, want, patience); err != nil {
+		if err := c.await(ctx, want, 0); err != nil {
 			return err
 		}
-		patience -= time.Since(began)
 	}
 }
 
@@ -127,8 +137,10 @@ func (c *Claim) Set(n int64) {
 	}
 	if held := c.held.Load(); held != n {
 		c.held.Store(n)
-		c.Pool.count(held, n)
-		c.Pool.wake()
+		for p := c.Pool; p != nil; p = p.parent {
+			p.count(held, n)
+			p.wake()
+		}
 	}
 }
 

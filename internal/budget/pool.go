@@ -14,7 +14,9 @@ const modest = 256 << 10
 // Pool is a number of bytes that requests share. An eighth of it is a reserve for modest claims. It is safe for concurrent use.
 type Pool struct {
 	size    int64
+	parent  *Pool // of a share; its mu is locked after this one's
 	used    atomic.Int64
+	added   atomic.Int64 // of a share: the part of used that Add has counted
 	modest  atomic.Int64 // the part of used that modest claims hold
 	waiting atomic.Int64 // length of queue
 	waits   atomic.Uint64
@@ -25,6 +27,8 @@ type Pool struct {
 	queue  list.List  // of *waiter: those that hold bytes, then the others in the order of arrival
 	parked int64      // bytes that the waiters hold
 	quick  int        // waiters that are modest
+	// When the first of the queue was last served, and when a modest waiter was.
+	moved, movedModest time.Time
 }
 
 type waiter struct {
@@ -35,6 +39,18 @@ type waiter struct {
 // NewPool returns a pool of size bytes.
 func NewPool(size int64) *Pool { return &Pool{size: size} }
 
+// Share returns a quarter of p for one of several holders, such as another node. A claim on the share takes from both. So a holder that
+// keeps its memory for long waits for itself, and the others go on. A single claim may exceed the share while that is nearly free.
+func (p *Pool) Share() *Pool { return &Pool{size: p.size / 4, parent: p} }
+
+// whole returns the pool of a share, or else p.
+func (p *Pool) whole() *Pool {
+	if p.parent != nil {
+		return p.parent
+	}
+	return p
+}
+
 // Size returns the size in bytes.
 func (p *Pool) Size() int64 { return p.size }
 
@@ -43,8 +59,13 @@ func (p *Pool) Used() int64 { return p.used.Load() }
 
 func (p *Pool) reserve() int64 { return p.size / 8 }
 
-// Add counts n more bytes, whether they fit or not: they are for what cannot be refused. A negative n gives them back.
+// Add counts n more bytes, whether they fit or not: they are for what cannot be refused. A negative n gives them back. What
+// exceeds a share does not count in its pool, so the holder must bound that itself.
 func (p *Pool) Add(n int64) {
+	if p.parent != nil {
+		added := p.added.Add(n)
+		p.parent.Add(min(added, p.size) - min(added-n, p.size))
+	}
 	if p.used.Add(n); n < 0 {
 		p.wake()
 	}
@@ -83,15 +104,27 @@ func (p *Pool) overtakes(held, want int64) bool {
 	return want <= modest && p.used.Load()+want-held <= p.size && (p.queue.Len() == 0 || p.modest.Load()+want-held <= p.reserve())
 }
 
-// tryGrow takes what a claim lacks, if that needs no wait. A claim that holds bytes overtakes the queue: the sooner it ends, the sooner
-// they are free. mu is held.
-func (p *Pool) tryGrow(held, want int64) bool {
+// mayGrow reports whether a claim gets what it lacks without a wait. A claim that holds bytes overtakes the queue: the sooner it ends, the
+// sooner they are free. mu is held.
+func (p *Pool) mayGrow(held, want int64) bool {
 	first := held > modest || p.queue.Len() == 0
-	if first && p.fits(held, want, held) || p.overtakes(held, want) {
-		p.count(held, want)
-		return true
+	return first && p.fits(held, want, held) || p.overtakes(held, want)
+}
+
+// take takes what a claim lacks, if that needs no wait. mu is held.
+func (p *Pool) take(held, want int64) bool {
+	if !p.mayGrow(held, want) {
+		return false
 	}
-	return false
+	if p.parent != nil {
+		p.parent.mu.Lock()
+		defer p.parent.mu.Unlock()
+		if !p.parent.take(held, want) {
+			return false
+		}
+	}
+	p.count(held, want)
+	return true
 }
 
 // grant serves the waiters that fit, in their order. Behind one that does not fit, it serves only modest ones. mu is held.
@@ -101,6 +134,12 @@ func (p *Pool) grant() {
 		w, _ := e.Value.(*waiter)
 		switch next = e.Next(); {
 		case e == p.queue.Front() && p.fits(w.held, w.want, p.parked), p.overtakes(w.held, w.want):
+			if e == p.queue.Front() {
+				p.moved = time.Now()
+			}
+			if w.want <= modest {
+				p.movedModest = time.Now()
+			}
 			p.count(w.held, w.want)
 			p.dequeue(e, w)
 			close(w.granted)
@@ -119,10 +158,24 @@ func (p *Pool) dequeue(e *list.Element, w *waiter) {
 	}
 }
 
-// await takes what a claim lacks. It reports false if that has not happened within patience, or when ctx ends.
-func (p *Pool) await(ctx context.Context, held, want int64, patience time.Duration) bool {
+// acquire is await for a share and then for its pool.
+func (p *Pool) acquire(ctx context.Context, held, want int64, until time.Time) bool {
+	if !p.await(ctx, held, want, until) {
+		return false
+	}
+	if p.parent == nil || p.parent.await(ctx, held, want, until) {
+		return true
+	}
+	p.count(want, held)
+	p.wake()
+	return false
+}
+
+// await takes what a claim lacks. It gives up if the queue stands still for MaxStall, when ctx ends, and at until unless that is zero.
+func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) bool {
 	p.mu.Lock()
-	if p.tryGrow(held, want) {
+	if p.mayGrow(held, want) {
+		p.count(held, want)
 		p.mu.Unlock()
 		return true
 	}
@@ -136,17 +189,21 @@ func (p *Pool) await(ctx context.Context, held, want int64, patience time.Durati
 		p.quick++
 	}
 	p.waiting.Add(1)
-	p.waits.Add(1)
+	p.whole().waits.Add(1)
 	p.grant() // wake may have seen no waiter
 	p.mu.Unlock()
 
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
-	select {
-	case <-w.granted:
-		return true
-	case <-timer.C:
-	case <-ctx.Done():
+	for since := time.Now(); ctx.Err() == nil; {
+		patience := p.patience(w, since, until)
+		if patience <= 0 {
+			break
+		}
+		select {
+		case <-w.granted:
+			return true
+		case <-time.After(patience):
+		case <-ctx.Done():
+		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,43 +217,18 @@ func (p *Pool) await(ctx context.Context, held, want int64, patience time.Durati
 	return false
 }
 
-// While a pool is short, a client has slowGrace, and a second for each slowRate bytes, to send or receive what holds its memory.
-const (
-	slowGrace = time.Second
-	slowRate  = 1 << 20
-	slowCheck = 100 * time.Millisecond
-)
-
-// EvictIfSlow watches the transfer of n bytes from or to a client. It calls evict, once, if that is slow while others need the pool.
-// evict must not block. It is not called after stop has returned; stop reports whether it was.
-func (p *Pool) EvictIfSlow(n int64, evict func()) (stop func() (evicted bool)) {
-	var state struct {
-		sync.Mutex
-		timer            *time.Timer
-		stopped, evicted bool
+// patience returns how much longer a waiter stays in the queue if that does not move.
+func (p *Pool) patience(w *waiter, since, until time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	stalled := min(time.Since(since), time.Since(p.moved))
+	if w.want <= modest {
+		stalled = min(stalled, time.Since(p.movedModest))
 	}
-	state.Lock()
-	defer state.Unlock()
-	state.timer = time.AfterFunc(slowGrace+time.Duration(n)*(time.Second/slowRate), func() {
-		state.Lock()
-		defer state.Unlock()
-		switch {
-		case state.stopped:
-		case p.waiting.Load() == 0 && p.used.Load() < p.size:
-			state.timer.Reset(slowCheck)
-		default:
-			state.evicted = true
-			p.evicted.Add(1)
-			evict()
-		}
-	})
-	return func() bool {
-		state.Lock()
-		defer state.Unlock()
-		state.stopped = true
-		state.timer.Stop()
-		return state.evicted
+	if until.IsZero() {
+		return MaxStall - stalled
 	}
+	return min(MaxStall-stalled, time.Until(until))
 }
 
 // Stats has the totals of a pool since its creation.

@@ -34,6 +34,9 @@ func AppendHeader(dst []byte, prompt bool, timeout time.Duration) []byte {
 	return binary.AppendUvarint(append(dst, codec.BoolByte(prompt)), millis(timeout))
 }
 
+// IsPrompt reports whether a batch that begins with head is prompt.
+func IsPrompt(head []byte) bool { return len(head) > 0 && head[0] == 1 }
+
 // millis rounds up, so that no key expires early.
 func millis(d time.Duration) uint64 { return uint64((d + time.Millisecond - 1) / time.Millisecond) }
 

@@ -10,6 +10,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -24,13 +26,14 @@ import (
 	"github.com/ringkv/ringkv/storage/lease"
 )
 
-// Config is what the types of this package need of their node. All fields are required.
+// Config is what the types of this package need of their node. All fields but Views are required.
 type Config struct {
 	Router   *router.Router
 	Executor Executor
 	Engine   executor.Engine
 	Changes  rangeread.ChangeLog
 	Level    func() feature.Level // of the cluster
+	Views    *budget.Pool         // counts what the views of snapshot streams keep alive; default: a small node's
 
 	Context context.Context //nolint:containedctx // ends when the node stops
 	Go      func(func())    // runs a goroutine that the node waits for before it closes the engine
@@ -72,6 +75,8 @@ func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method
 
 // forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned. The
 // first call runs on the caller's goroutine, whose stack has grown already: of router.Shares, that is this node's own.
+//
+// A lack of memory cancels nothing. The other nodes answer in any case, and their answers tell the claim how much the next run needs.
 func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	if n == 1 {
 		return fn(ctx, 0)
@@ -86,7 +91,9 @@ func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) err
 	call := func(i int) {
 		if err := fn(ctx, i); err != nil {
 			first.Do(func() { first.err = err })
-			cancel()
+			if !errors.Is(err, budget.ErrExhausted) {
+				cancel()
+			}
 		}
 	}
 	for i := 1; i < n; i++ {

@@ -2,12 +2,15 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -57,7 +60,9 @@ type Lister struct {
 
 // NewLister returns the Lister of a node.
 func NewLister(store *Store) *Lister {
-	r := &Lister{cfg: store.cfg, store: store, views: openViews{cfg: &store.cfg, views: make(map[uint64]*openView)}}
+	r := &Lister{cfg: store.cfg, store: store}
+	r.cfg.Views = cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views)
+	r.views.cfg, r.views.views = &r.cfg, make(map[uint64]*openView)
 	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
 	r.snapshotStep = router.Register(r.cfg.Router, router.NumberSnapshot,
 		encodeSnapshotRequest, decodeSnapshotRequest, encodeSnapshotResponse, decodeSnapshotResponse, r.snapshotLocal)
@@ -65,8 +70,8 @@ func NewLister(store *Store) *Lister {
 	return r
 }
 
-// List reads one page.
-func (r *Lister) List(ctx context.Context, l List) (Page, error) {
+// List reads one page. It takes the memory from the claim of ctx, and may return budget.ErrExhausted for Claim.Run.
+func (r *Lister) List(ctx context.Context, l List) (page Page, err error) {
 	if r.cfg.Router.State() == nil {
 		return Page{}, router.ErrNotMember
 	}
@@ -75,9 +80,12 @@ func (r *Lister) List(ctx context.Context, l List) (Page, error) {
 		partitions = []ring.PartitionID{r.cfg.Router.Ring().Partition(l.Prefix)}
 	}
 	if l.Snapshot {
-		return r.snapshot(ctx, partitions, l)
+		page, err = r.snapshot(ctx, partitions, l)
+	} else {
+		page, err = r.listIn(ctx, partitions, l)
 	}
-	return r.listIn(ctx, partitions, l)
+	page.detach(budget.Of(ctx).Bytes())
+	return page, err
 }
 
 // listIn reads one page of the keys in some partitions; nil stands for all.
@@ -109,23 +117,40 @@ func (r *Lister) fill(ctx context.Context, page *Page, l List) error {
 	return err
 }
 
-// scanAll asks the leaders until each partition has answered, and merges their pages.
-func (r *Lister) scanAll(ctx context.Context, open []ring.PartitionID, l List, entries int) (Page, error) {
-	var parts []Page
-	var damage router.DamageRetries
+// scanAll asks the leaders until each partition has answered, and merges their pages. It ends early if too few replicas of one run.
+//
+// An election takes seconds, and others may need the memory of the parts meanwhile. So after the first attempts it drops large parts, asks
+// the missing partitions for no more than a key until they answer, and then begins again.
+func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l List, entries int) (Page, error) {
+	var (
+		parts   []Page
+		dropped bool
+		damage  router.DamageRetries
+	)
+	claim := budget.Of(ctx)
+	open, ask, before, begin := partitions, l, claim.Bytes(), time.Now()
 	for attempt, pause := 0, router.MinPause; ; attempt, pause = attempt+1, min(2*pause, router.MaxPause) {
-		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), l, entries)
+		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), ask, entries)
 		switch {
 		case damage.Retry(err):
 		case err != nil:
 			return Page{}, err
+		case len(rest) == 0 && dropped:
+			open, ask, dropped, pause = partitions, l, false, router.MinPause
 		case len(rest) == 0:
 			return merge(append(parts, got...), l), nil
+		case dropped || pause == router.MaxPause && claim.Bytes() > before+budget.Small:
+			parts, open, dropped = nil, rest, true
+			ask.Limit, ask.KeysOnly = 1, true
+			claim.Set(before)
 		default:
 			parts, open = append(parts, got...), rest
 		}
+		if err := r.cfg.Router.CheckMajority(begin, rest); err != nil {
+			return Page{}, err
+		}
 		if !routine.Sleep(ctx, pause) {
-			return Page{}, router.ErrNoLeader
+			return Page{}, cmp.Or(r.cfg.Router.CheckMajority(time.Time{}, rest), router.ErrNoLeader)
 		}
 	}
 }
@@ -218,7 +243,11 @@ func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (s
 	if err != nil {
 		return scanResponse{}, router.DecodeError(req.partitions[0], err)
 	}
-	return decodeScanResponse(b, &req)
+	resp, err := decodeScanResponse(b, &req)
+	if err != nil {
+		return scanResponse{}, err
+	}
+	return resp, takeForPage(ctx, req.partitions, resp.memory())
 }
 
 // search returns where key is among ascending items, or would be.

@@ -9,35 +9,14 @@ import (
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
 	// scanValueBytes is how many bytes of large values a node sends in answer to a scan. The other node may not need them.
 	scanValueBytes = 256 << 10
-	// reservedValueBytes is what a listing reserves for the value of each item, up to its MaxBytes.
-	reservedValueBytes = 1 << 20
-	maxValueReads      = 4 // values that one listing reads at once
+	maxValueReads  = 4 // values that one listing reads at once
 )
-
-// memory is about how many bytes of keys and values the page takes at most.
-func (l *List) memory() int {
-	each := command.MaxKeyBytes
-	if !l.KeysOnly {
-		each += reservedValueBytes
-	}
-	if l.Limit > l.MaxBytes/each {
-		return l.MaxBytes
-	}
-	return l.Limit * each
-}
-
-// reserve takes the memory for another node's request: for the items and their encoding. This node's own has it already, and no claim
-// in ctx.
-func (l *List) reserve(ctx context.Context) error {
-	return budget.Of(ctx).Wait(ctx, 2*int64(l.memory()))
-}
 
 // bytes is what an item counts for List.MaxBytes.
 func (it *Item) bytes() int { return len(it.Key) + len(it.Value) + it.Omitted }
@@ -71,9 +50,16 @@ func (r *Lister) readOmitted(v engine.View, items []Item, limit int) error {
 
 // getOmitted replaces the items whose values other nodes have omitted by what a GET finds now.
 func (r *Lister) getOmitted(ctx context.Context, page *Page) error {
-	if !slices.ContainsFunc(page.Items, func(it Item) bool { return it.Omitted > 0 }) {
+	omitted := int64(omittedBytes(page.Items))
+	if omitted == 0 {
 		return nil
 	}
+	// Each get takes the memory for its value. Asking for all of it first avoids fetching values that would be dropped.
+	claim := budget.Of(ctx)
+	if err := claim.Take(omitted); err != nil {
+		return err
+	}
+	claim.Reuse(claim.Bytes() - omitted)
 	return page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
 		return r.store.getFrom(ctx, it.Partition, it.Key, false)
 	})

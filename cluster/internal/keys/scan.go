@@ -45,9 +45,6 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	if err == nil {
 		err = resp.skipAll(append(led.Refused, r.awaitRanges(ctx, locked)...))
 	}
-	if err == nil {
-		err = req.reserve(ctx)
-	}
 	if err != nil {
 		return scanResponse{}, err
 	}
@@ -113,6 +110,11 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 	limit := math.MaxInt
 	if req.omit {
 		limit = scanValueBytes
+	}
+	// The values that are still to be read, and the encoding of the page.
+	values := min(omittedBytes(resp.Items), limit)
+	if err := takeForPage(ctx, req.partitions, 2*values+resp.carriedBytes()); err != nil {
+		return err
 	}
 	return r.readOmitted(v, resp.Items, limit)
 }
@@ -221,7 +223,7 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		return Page{}, err
 	}
 	scan := func(l List) (Page, error) {
-		found, next, err := storage.Scan(v, c.p, l.scanOptions(c.locked))
+		found, next, err := storage.Scan(v, c.p, l.scanOptions(c.locked, admitItems(ctx, c.p)))
 		if err != nil {
 			r.cfg.Corrupt(c.p, err)
 		}
@@ -234,10 +236,10 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 	return r.scanAndReread(ctx, l, scan, c.locked, func([]byte) ring.PartitionID { return c.p })
 }
 
-func (l *List) scanOptions(locked [][]byte) storage.ScanOptions {
+func (l *List) scanOptions(locked [][]byte, admit func(int) error) storage.ScanOptions {
 	return storage.ScanOptions{
 		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
-		Folders: l.folders(), Unsure: locked,
+		Folders: l.folders(), Unsure: locked, Admit: admit,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/sched"
@@ -41,7 +42,8 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 	case l.Delimiter != "":
 		return Page{}, errors.New("a snapshot has no folders")
 	}
-	s := &snapshotRead{lister: r, partitions: partitions, list: l}
+	s := &snapshotRead{lister: r, partitions: partitions, list: l, begin: time.Now(), claim: budget.Of(ctx)}
+	s.before = s.claim.Bytes()
 	reader, keys := rangeread.Reader{Scheduler: sched.System{}, Cluster: s}, rangeread.Range{Start: l.Start, End: l.End}
 	if stream := l.Stream; stream == nil {
 		var read rangeread.Page[Item]
@@ -81,10 +83,13 @@ func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
 		node, ps := s.shares[i].Node, s.shares[i].Partitions
 		req := snapshotRequest{step: stepPage, id: s.id, scanRequest: scanRequest{List: l.share(len(ps), total), partitions: ps, entries: l.entries()}}
 		req.MaxBytes = max(l.MaxBytes/len(s.shares), 1)
-		for {
-			resp, err := router.CallNode(ctx, r.cfg.Router, node, &r.snapshotStep, ps[0], req)
+		for begin := time.Now(); ; {
+			resp, err := r.callSnapshot(ctx, node, req)
 			parts[i] = resp.Page
 			if err == nil || !r.cfg.Router.ShouldRetry(ps[0], node, router.Options{Repeatable: true}, err) || !routine.Sleep(ctx, router.MaxPause) {
+				return err
+			}
+			if err := r.cfg.Router.CheckMajority(begin, ps); err != nil {
 				return err
 			}
 		}
@@ -95,18 +100,34 @@ func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
 	return merge(parts, l), nil
 }
 
+// callSnapshot has a node execute a step, and takes the memory for the items of another node's answer.
+func (r *Lister) callSnapshot(ctx context.Context, to ring.NodeID, req snapshotRequest) (snapshotResponse, error) {
+	resp, err := router.CallNode(ctx, r.cfg.Router, to, &r.snapshotStep, req.partitions[0], req)
+	if err == nil && to != r.cfg.Router.Self() {
+		err = takeForPage(ctx, req.partitions, resp.memory())
+	}
+	return resp, err
+}
+
 // snapshotRead connects one request of package rangeread to the nodes: it implements Cluster, Items and Views.
 type snapshotRead struct {
 	lister     *Lister
 	partitions []ring.PartitionID // nil for all
 	list       List
 	nodes      int // that the present attempt asks
+	begin      time.Time
+	claim      *budget.Claim
+	before     int64 // what claim had at begin
 
 	mu     sync.Mutex // guards damage
 	damage router.DamageRetries
 }
 
+// Shares begins an attempt, which keeps nothing of the one before.
 func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
+	if attempt > 0 {
+		s.claim.Reuse(s.before)
+	}
 	for _, share := range s.lister.cfg.Router.Shares(s.partitions, attempt) {
 		shares = append(shares, rangeread.Share(share))
 	}
@@ -118,18 +139,26 @@ func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
 func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequest) (snapshotResponse, error) {
 	r := s.lister
 	if to == 0 {
-		return snapshotResponse{}, fmt.Errorf("%w: %w", rangeread.ErrMoved, router.ErrNoLeader)
+		return snapshotResponse{}, s.noLeader(req.partitions)
 	}
-	resp, err := router.CallNode(ctx, r.cfg.Router, to, &r.snapshotStep, req.partitions[0], req)
+	resp, err := r.callSnapshot(ctx, to, req)
 	switch again := r.notLed(to, req.partitions, &resp.scanResponse, err); {
 	case len(again) > 0:
-		return resp, fmt.Errorf("%w: partition %d: %w", rangeread.ErrMoved, again[0], router.ErrNoLeader)
+		return resp, s.noLeader(again)
 	case s.retriesDamage(err):
 		return resp, fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
 	case resp.changed:
 		return resp, rangeread.ErrChanged
 	}
 	return resp, err
+}
+
+// noLeader returns the error of an attempt that has found no leader for partitions: ErrMoved, unless too few replicas of one run.
+func (s *snapshotRead) noLeader(partitions []ring.PartitionID) error {
+	if err := s.lister.cfg.Router.CheckMajority(s.begin, partitions); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: partition %d: %w", rangeread.ErrMoved, partitions[0], router.ErrNoLeader)
 }
 
 func (s *snapshotRead) retriesDamage(err error) bool {

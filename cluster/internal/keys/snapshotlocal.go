@@ -45,11 +45,6 @@ func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snap
 	if req.step == stepVerify {
 		return r.verifyLocal(ctx, &req)
 	}
-	if req.step != stepOpen {
-		if err := req.reserve(ctx); err != nil {
-			return resp, err
-		}
-	}
 	if req.step == stepPage {
 		err = r.views.use(req.id, func(v engine.View) error { return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse) })
 		if err == nil && len(resp.notLed) > 0 { // openMarked has seen all replicas in this view

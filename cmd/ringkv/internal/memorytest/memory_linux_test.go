@@ -158,22 +158,24 @@ func countLargeLines(r *bufio.Reader, want int) (found int) {
 	return found
 }
 
-// puts sends all headers first, so that the puts are certain to be in flight at once.
+// puts sends all headers first, so that the puts are certain to be in flight at once. They wait for memory for as long as the node allows,
+// so hundreds are stored. They share a few keys, each with one value, which keeps the data of the later phases the same.
 func (c *cluster) puts(t *testing.T) {
+	const keys = 20
 	var stored, failed atomic.Int64
 	conns := make([]net.Conn, 2500)
 	for i := range conns {
 		var err error
-		if conns[i], err = announce(t.Context(), c.nodes[0], http.MethodPut, fmt.Sprintf("/v1/kv/flood/%d?timeout=1m", i), mib); err != nil {
+		if conns[i], err = announce(t.Context(), c.nodes[0], http.MethodPut, fmt.Sprintf("/v1/kv/flood/%d?timeout=1m", i%keys), mib); err != nil {
 			t.Fatal(err)
 		}
 	}
 	parallel(len(conns), len(conns), func(i int) {
-		key := fmt.Sprint("flood/", i)
-		switch r := complete(conns[i], c.value(i)); {
+		key := fmt.Sprint("flood/", i%keys)
+		switch r := complete(conns[i], c.value(i%keys)); {
 		case r.ok():
 			stored.Add(1)
-			c.acknowledged.Store(key, c.value(i))
+			c.acknowledged.Store(key, c.value(i%keys))
 		case !r.refused(true) && failed.Add(1) <= 3:
 			t.Errorf("put: %v", r)
 		}
@@ -224,7 +226,8 @@ func (c *cluster) largeReads(t *testing.T) {
 func (c *cluster) stalledReaders(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	gets := transaction("get", 8, largeKey)
+	// Evictions keep their queue moving, so with a minute they would wait for most of it.
+	gets := bytes.Replace(transaction("get", 8, largeKey), []byte(`"1m"`), []byte(`"5s"`), 1)
 	parallel(200, 200, func(int) {
 		if resp, err := open(ctx, http.MethodPost, c.urls[0]+api.PathTxn, gets); err == nil {
 			context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
