@@ -100,7 +100,7 @@ var layers = []layer{
 			"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica",
 			"cluster/meta", "cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders",
 		},
-		tests: []string{"storage/memdb", "storage/raftlog/memfs", "cluster/wire"},
+		tests: []string{"storage/memdb", "storage/raftlog/memfs", "storage/badgerdb", "storage/writeback", "cluster/wire"},
 	},
 	{pkg: "cluster/backup/backupfile", deps: []string{"internal/codec"}},
 	{
