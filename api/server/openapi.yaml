@@ -746,7 +746,7 @@ paths:
         recent while nothing changes. Nodes store the last 128 MiB of changes; older cursors return 410.
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
-        also ends when the node stops, or is cut off from the cluster for 5 s. Continue at another node then.
+        also ends when the node stops, or is cut off from the watched partitions for 5 s. Continue at another node then.
 
         With `initial=true` the state comes before `ready`. First comes `reset` with an empty `id`: the client empties its copy.
         Then come `put`, `delete` and `expire` without ids, to be applied in their order. A key may repeat, also with an older
@@ -1325,7 +1325,9 @@ paths:
       operationId: giveUpRestore
       tags: [cluster]
       summary: Give up an interrupted restore
-      description: Deletes the keys that came. The request can be repeated.
+      description: |
+        Deletes the keys that came, and makes a restore that still runs fail. The request can be repeated. The status is 409 once the
+        restore has stored all keys: send the backup again to finish it.
       responses:
         "204": {description: No backup is being restored.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
@@ -1719,7 +1721,7 @@ paths:
       tags: [access]
       summary: Revoke an access token
       description: |
-        Nodes that reach the majority of the metadata group refuse it within 5 s, and end the streams that were opened with it.
+        Nodes that reach the leader of the metadata group refuse it within 5 s, and end the streams that were opened with it.
         Other nodes go by the revocations that they last knew; their metric `ringkv_access_tokens_stale` is 1.
       responses:
         "204": {description: The token is revoked.}
@@ -2387,8 +2389,8 @@ components:
                 type: string
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
-                  damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions;
-                  later versions may have more.
+                  damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions,
+                  metadata_behind; later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
