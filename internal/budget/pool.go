@@ -11,6 +11,9 @@ import (
 // modest is the largest claim that may use the reserve of a pool, and overtake those that wait.
 const modest = 256 << 10
 
+// maxShareWaiters limits the queue of a share. Each waiter has a goroutine, of which the holders have a limited number together.
+const maxShareWaiters = 512
+
 // Pool is a number of bytes that requests share. An eighth of it is a reserve for modest claims. It is safe for concurrent use.
 type Pool struct {
 	size    int64
@@ -178,6 +181,10 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 		p.count(held, want)
 		p.mu.Unlock()
 		return true
+	}
+	if p.parent != nil && p.queue.Len() >= maxShareWaiters {
+		p.mu.Unlock()
+		return false
 	}
 	w := &waiter{held: held, want: want, granted: make(chan struct{})}
 	e := p.queue.PushBack(w)

@@ -100,3 +100,18 @@ func TestPace(t *testing.T) {
 		})
 	}
 }
+
+func TestQueueOfAShareIsBounded(t *testing.T) {
+	inPool(t, func(t *testing.T, p *budget.Pool) {
+		share := p.Share()
+		defer holding(t, share, share.Size()).Release()
+		var wg sync.WaitGroup
+		for range 600 {
+			wg.Go(func() { _ = (&budget.Claim{Pool: share}).Wait(t.Context(), mib) })
+		}
+		if synctest.Wait(); p.Stats() != (budget.Stats{Waits: 512, Refused: 88}) {
+			t.Errorf("%+v", p.Stats())
+		}
+		wg.Wait()
+	})
+}
