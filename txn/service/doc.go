@@ -15,8 +15,8 @@
 // (contention.go).
 //
 // A group that did not answer until a command's deadline is unavailable (unavailable.go). Transactions with it wait before they
-// start, and end without effect at their deadline. Otherwise each retry of a client would leave another unfinished transaction,
-// with locks in other groups. Recoveries that need such a group get half of the places.
+// start, and end without effect at their deadline or when a probe finds no majority. Otherwise each retry of a client would leave
+// another unfinished transaction, with locks in other groups. Recoveries that need such a group get half of the places.
 //
 // Limits of a node: 8,192 unfinished transactions with 256 MiB of keys and values, and 8,192 that wait for an unavailable
 // group; beyond these ErrOverloaded. 100,000 transactions above the watermark, then a new incarnation. 256 recoveries at once.
