@@ -1,8 +1,10 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -39,11 +41,14 @@ func listedItem(it *command.ListedItem) api.Item {
 	return api.Item{Key: it.Key, Value: it.Value, Version: api.Version(it.Version)}
 }
 
-// checkRanges checks what the decoder does not: hash tags, ranges after writes, and their number. Errors: *api.InvalidError,
-// *api.LimitError.
+// checkRanges checks what the decoder does not: hash tags, bounds, ranges after writes, and their number. Errors:
+// *api.InvalidError, *api.LimitError.
 func checkRanges(r *txn.Request) error {
 	p := command.Prepare{If: r.If, Then: r.Then, Else: r.Else}
 	err := p.CheckRanges()
+	if err == nil {
+		err = checkBounds(r)
+	}
 	if e, ok := errors.AsType[*command.RangeError](err); ok {
 		return &api.InvalidError{Where: e.Where(), Detail: "is invalid: " + e.Reason}
 	}
@@ -51,6 +56,56 @@ func checkRanges(r *txn.Request) error {
 		return &api.LimitError{What: "transaction", Limit: api.MaxTxnRanges, Actual: int64(len(p.RangeLocks())), Unit: "ranges"}
 	}
 	return nil
+}
+
+// checkBounds returns a *command.RangeError for a bound that would void a count, or make a delete take the whole prefix. It is no part of
+// CheckRanges, since that also judges entries that are in logs already.
+func checkBounds(r *txn.Request) error {
+	for i := range r.If {
+		c := &r.If[i]
+		if c.Range == nil {
+			continue
+		}
+		field, reason := strayBound(c.Key, c.Range)
+		if field == "" && len(c.Range.End) > 0 && bytes.Compare(c.Range.Start, c.Range.End) > 0 {
+			field, reason = "start", "it is above end, so the count would always be 0"
+		}
+		if field != "" {
+			return &command.RangeError{In: "if", Index: i, Field: field, Reason: reason}
+		}
+	}
+	for branch, ops := range [...][]command.TxnOp{r.Then, r.Else} {
+		for i := range ops {
+			if ops[i].Kind != command.OpDeleteRange {
+				continue
+			}
+			if field, reason := strayBound(ops[i].Key, ops[i].Range); field != "" {
+				return &command.RangeError{In: [...]string{"then", "else"}[branch], Index: i, Field: field, Reason: reason}
+			}
+		}
+	}
+	return nil
+}
+
+// strayBound returns the bound that neither begins with the prefix nor is an evident open end, "" if there is none.
+func strayBound(prefix []byte, r *command.Range) (field, reason string) {
+	var bound []byte
+	switch {
+	case !bytes.HasPrefix(r.Start, prefix) && !bytes.HasPrefix(prefix, r.Start):
+		field, bound = "start", r.Start
+	case !bytes.HasPrefix(r.End, prefix) && !isOpenEnd(prefix, r.End):
+		field, bound = "end", r.End
+	default:
+		return "", ""
+	}
+	return field, fmt.Sprintf("a bound is a whole key, and begins with the prefix; did you mean %q?", slices.Concat(prefix, bound))
+}
+
+// isOpenEnd reports whether end is a usual way to say "all keys with the prefix". "~" is none for a prefix that sorts after it.
+func isOpenEnd(prefix, end []byte) bool {
+	successor := new(command.Range).Span(prefix).End
+	above := bytes.Compare(end, successor) >= 0
+	return len(end) == 0 || bytes.Equal(end, successor) || above && (string(end) == "~" || string(end) == "\xff")
 }
 
 // mayUse returns an api.ErrForbidden unless sender has a right for a key, or, if r is not nil, for all keys of the range with that

@@ -18,13 +18,13 @@ const oneList = `{"then":[{"op":"list","prefix":"{a}/"}]}`
 
 func TestRangeRequest(t *testing.T) {
 	txns := &fakeTxns{}
-	do(t, txnServer(t, txns), post(`{"if":[{"prefix":"{a}","start":"s","end":"t","count":{"max":0}},{"prefix":"{a}","count":{"min":2}}],`+
+	do(t, txnServer(t, txns), post(`{"if":[{"prefix":"{a}","start":"{a}s","end":"{a}t","count":{"max":0}},{"prefix":"{a}","count":{"min":2}}],`+
 		`"then":[{"op":"list","prefix":"{a}"},{"op":"list","prefix":"{a}","limit":3,"keys_only":true}],`+
-		`"else":[{"op":"delete","prefix":"{a}","end":"t"},{"op":"delete","prefix":"{b}","limit":4}]}`))
+		`"else":[{"op":"delete","prefix":"{a}","end":"{a}t"},{"op":"delete","prefix":"{b}","limit":4}]}`))
 	a, got := []byte("{a}"), txns.last()
 	want := &txn.Request{
 		If: []command.TxnCondition{
-			{Test: command.TestCount, Key: a, Range: &command.Range{Start: []byte("s"), End: []byte("t")}},
+			{Test: command.TestCount, Key: a, Range: &command.Range{Start: []byte("{a}s"), End: []byte("{a}t")}},
 			{Test: command.TestCount, Key: a, Range: &command.Range{Min: 2, Max: command.NoMax}},
 		},
 		Then: []command.TxnOp{
@@ -32,7 +32,7 @@ func TestRangeRequest(t *testing.T) {
 			{Kind: command.OpList, Key: a, Range: &command.Range{Limit: 3, KeysOnly: true}},
 		},
 		Else: []command.TxnOp{
-			{Kind: command.OpDeleteRange, Key: a, Range: &command.Range{End: []byte("t")}},
+			{Kind: command.OpDeleteRange, Key: a, Range: &command.Range{End: []byte("{a}t")}},
 			{Kind: command.OpDeleteRange, Key: []byte("{b}"), Range: &command.Range{Limit: 4}},
 		},
 		HasElse: true, Protocol: command.Auto, Timeout: api.DefaultTxnTimeout,
@@ -68,6 +68,40 @@ func TestRangeRefusals(t *testing.T) {
 	}
 }
 
+func TestBoundsOutsideThePrefix(t *testing.T) {
+	for _, c := range []struct{ bounds, field, detail string }{
+		{`"prefix":"{room7}/","start":"09","end":"11"`, "start", `"{room7}/09"`},
+		{`"prefix":"{room7}/","end":"11"`, "end", `"{room7}/11"`},
+		{`"prefix":"{room7}/","start":"~"`, "start", `"{room7}/~"`},
+		{`"prefix":"{room7}/","end":"{room7}"`, "end", "whole key"},
+		{`"prefix":"{room7}/","end":"{room8}/"`, "end", "whole key"},
+		{`"prefix":"é{room7}/","end":"~"`, "end", "whole key"}, // it sorts before the prefix
+		{`"prefix":"{room7}/","start":"{room7}/09","end":"{room7}/09"`, "", ""},
+		{`"prefix":"{room7}/","start":"{room7}/","end":"{room7}0"`, "", ""},
+		{`"prefix":"{room7}/","start":"{ro","end":"~"`, "", ""},
+		{`"prefix":"é{room7}/","start":"","end_b64":"/w=="`, "", ""},
+		{`"prefix":"{room7}/","start":"{room7}/\u0000","end":"{room7}/09\u0000"`, "", ""}, // as the clients send them
+		{`"prefix":"{room7}/","start":"{room7}/11","end":"{room7}/09"`, "start", "above end"},
+	} {
+		for where, body := range map[string]string{
+			"/if/0/":   `{"if":[{` + c.bounds + `,"count":{"max":0}}],"then":[]}`,
+			"/then/0/": `{"then":[{"op":"delete",` + c.bounds + `}]}`,
+			"/else/1/": `{"if":[{"key":"k","exists":true}],"then":[],"else":[{"op":"get","key":"k"},{"op":"delete",` + c.bounds + `,"limit":1}]}`,
+			"list":     `{"then":[{"op":"list",` + c.bounds + `}]}`,
+		} {
+			txns := &fakeTxns{}
+			w := do(t, txnServer(t, txns), post(body))
+			if c.field == "" || where == "list" || c.detail == "above end" && where != "/if/0/" {
+				if w.Code != 200 {
+					t.Errorf("%s: %d %s", body, w.Code, w.Body)
+				}
+			} else if p := problem(t, "POST", w); p.Status != 400 || p.Where != where+c.field || !strings.Contains(p.Detail, c.detail) || txns.count() > 0 {
+				t.Errorf("%s: %+v", body, p)
+			}
+		}
+	}
+}
+
 func TestRangeRights(t *testing.T) {
 	token := api.Token{ID: "1", Name: "app", Read: []string{"{r}/", "{rw}/", "{part}/a"}, Write: []string{"{w}/", "{rw}/", "{part}/a"}}
 	s := newServer(t, server.Config{Authenticate: func(string) bool { return false }}, newFakeStore(), server.WithTransactor(&fakeTxns{}),
@@ -80,7 +114,7 @@ func TestRangeRights(t *testing.T) {
 		{`"prefix":"{w}/"`, false, false},
 		{`"prefix":"{rw}/x"`, true, true},
 		{`"prefix":"{rw}"`, false, false},
-		{`"prefix":"{rw}/","start":"~"`, true, true},
+		{`"prefix":"{rw}/","start":"{","end":"~"`, true, true},
 		{`"prefix":"{part}/","start":"{part}/a","end":"{part}/b"`, true, true},
 		{`"prefix":"{part}/","start":"{part}/a","end":"{part}/b\u0000"`, false, false},
 		{`"prefix":"{part}/","start":"{part}/a"`, false, false},

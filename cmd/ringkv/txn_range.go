@@ -36,8 +36,6 @@ func parseRange(text string, own ...string) (rangeArgs, error) {
 			r.keysOnly = true
 		case value == "": // an empty variable must not widen a delete
 			return r, fmt.Errorf("%q: %s needs a value", term, name)
-		case (name == "start" || name == "end") && !strings.HasPrefix(value, r.Prefix): // it would exclude all keys or none
-			return r, fmt.Errorf("%q: a bound is a whole key, and begins with the prefix, as in %s=%s%s", term, name, r.Prefix, value)
 		case name == "start":
 			r.Start = value
 		case name == "end":
