@@ -52,10 +52,14 @@ type ScanOptions struct {
 	Unsure [][]byte
 	// Admit, if it is set, is called with the length of each item's key, value and content type. Its error ends the scan.
 	Admit func(bytes int) error
+	// OnExpired, if it is set, is called once if the scan steps over many expired keys. A purge would spare later scans that.
+	OnExpired func()
 }
 
-// maxStale is the number of expired keys that one Scan skips before it stops.
-const maxStale = 1024
+const (
+	maxStale  = 1024 // expired keys that one Scan skips before it stops
+	manyStale = 256  // the same before it calls OnExpired
+)
 
 // Scan returns the items of a range in the order of their keys; they own their memory. next is the key to continue from, nil if
 // the range is complete. It is the next Start, or End with Reverse. After many expired keys Scan may stop with few items or none.
@@ -145,7 +149,9 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	}
 	expired, err := s.expired(key, &rec)
 	if expired || err != nil {
-		s.stale++
+		if s.stale++; s.stale == manyStale && s.o.OnExpired != nil {
+			s.o.OnExpired()
+		}
 		return true, err
 	}
 	if folder := s.o.Folders.Of(key); folder != nil {

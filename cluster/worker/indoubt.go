@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -52,6 +53,7 @@ func (m inDoubtTxns) due(id command.TxnID, timeout, now time.Duration) bool {
 }
 
 // checkInDoubt reports transactions that are in doubt for longer than maxInDoubt, or inDoubtTimeout if requests wait for them.
+// These requests step aside.
 func (l *leader) checkInDoubt() {
 	open := l.g.part.InDoubt()
 	if len(open) == 0 {
@@ -68,6 +70,17 @@ func (l *leader) checkInDoubt() {
 		report(o, maxInDoubt)
 	}
 	l.lockQueue.BlockingTxns(l.g.part.Locks(), func(o *command.InDoubtTxn) { report(o, l.inDoubtTimeout()) })
+	aside := false
+	l.lockQueue.EachWaiting(func(r *lockqueue.Request) { aside = l.lockQueue.StepAside(r, l.g.part.Locks(), l.stuck) || aside })
+	if aside {
+		l.recheckQueue()
+	}
+}
+
+// stuck reports whether a transaction has been in doubt for inDoubtTimeout.
+func (l *leader) stuck(o *command.InDoubtTxn) bool {
+	t, known := l.inDoubt[o.ID]
+	return known && t.attempt == o.Attempt && l.now-t.since >= l.inDoubtTimeout()
 }
 
 // inDoubtTimeout is how long a transaction that requests wait for may be in doubt.

@@ -27,7 +27,12 @@ type maintenanceProposals struct {
 // tick proposes what is due in a group.
 func (j *janitor) tick(l *leader) {
 	l.expire()
+	l.queueExpiries()
 	j.purger.note(l.g, j.now)
+	if expired, _ := l.g.part.Purgeable(); l.hadRange && expired >= hurryKeys {
+		j.hurry()
+	}
+	l.hadRange = false
 	l.gcTxns()
 	l.expireLeases(1)
 	l.cancelAbandoned()

@@ -21,6 +21,8 @@ type leader struct {
 	commits   []*Op // delayed commits, in order of arrival
 	acquires  pendingAcquires
 	inDoubt   inDoubtTxns
+	expiring  map[string]struct{} // keys of the requests that queueExpiries has in lockQueue
+	hadRange  bool                // a transaction with a range has arrived since the last tick
 	proposed  maintenanceProposals
 	retained  retainedIndexes
 	watched   []uint64 // members that get each commit index at once
@@ -39,6 +41,7 @@ func newLeader(g *group, shared *leaderShared) *leader {
 	return &leader{
 		moment: &g.host.moment, g: g, shared: shared,
 		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
+		expiring: make(map[string]struct{}),
 		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},
 	}
 }
@@ -61,6 +64,7 @@ func (l *leader) close(err error) {
 	clear(l.acquires.waiting)
 	clear(l.acquires.abandoned)
 	clear(l.inDoubt)
+	clear(l.expiring)
 }
 
 // updateLeader reports a new leader or term, and ends the previous leadership. It is called after each Ready, the only place where

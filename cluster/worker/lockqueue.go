@@ -16,6 +16,7 @@ import (
 //   - A transaction in one partition waits. At its deadline it is proposed as refused.
 //   - A prepare waits, or is proposed as refused if waiting could deadlock.
 //   - A read waits until no transaction holds its keys exclusively.
+//   - An expiry that locks have deferred waits like a delete (queueExpiries).
 //
 // Safety does not depend on the queue. The state machine checks the locks again when it applies a command (rule R5 of
 // txn/PROTOCOL.md), and applyDecision does so for a read.
@@ -66,6 +67,7 @@ func (l *leader) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
 		r.Locks = append(r.Locks, lockqueue.Lock{Space: space, Key: key, Exclusive: exclusive, NoWait: space == command.IdempotencySpace})
 	})
 	if ranges {
+		l.hadRange = true
 		r.Locks = append(r.Locks, lockqueue.RangeLocks(op.Data)...)
 	}
 	r.Locks = lockqueue.Merge(r.Locks)
@@ -81,6 +83,9 @@ func (l *leader) submit(op *Op, h *command.Header) {
 	}
 	switch v {
 	case lockqueue.Wait:
+		if len(l.inDoubt) > 0 {
+			l.lockQueue.StepAside(r, l.g.part.Locks(), l.stuck) // nobody is behind it yet
+		}
 		if h.LastAgent {
 			l.shared.lastAgentEnd = earliest(l.shared.lastAgentEnd, r.Deadline)
 		}
@@ -111,6 +116,7 @@ func (l *leader) applyDecision(d lockqueue.Decision) {
 	}
 	switch {
 	case !ok:
+		l.forgetExpiry(d.Request)
 	case op.Kind == Read && d.Verdict == lockqueue.Grant:
 		if l.g.locked(op) { // the queue has just looked at the same lock table
 			panic(l.g.broken("the lock queue grants a read of a locked key"))

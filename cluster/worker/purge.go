@@ -8,8 +8,8 @@ import (
 
 // Expired keys are invisible, but still take space until a purge command deletes them. Purges run in small steps. Beside client
 // requests they delete 1/purgeTime of the backlog per second, so the backlog never exceeds the keys that expire in about
-// purgeTime. Without requests, or if the disk fills up, they run as fast as possible. An idle partition without expired keys
-// writes no entries.
+// purgeTime. Without requests, if the disk fills up, or if ranges and listings may have to step over expired keys, they run as fast
+// as possible. An idle partition without expired keys writes no entries.
 const (
 	purgeTime  = 180 // seconds
 	purgeFloor = 64  // minimum rate in keys per second
@@ -17,11 +17,14 @@ const (
 	purgeIdle  = 256 // keys in one entry without requests
 	purgeLeast = 8   // cost of an entry, in keys
 	quietTicks = 10  // without requests until the node counts as idle
+	hurryKeys  = 256 // expired keys in a partition from which on its ranges hurry the purges
+	hurryTicks = 50  // for which purges hurry
 )
 
 // purger limits the rate of purges in the groups that this node leads.
 type purger struct {
 	lastRequest int           // tick of the last client request, or of the last entry of another leader that needs disk space
+	hurryUntil  int           // tick
 	backlog     uint64        // keys to purge at the last tick, minus those proposed since
 	oldest      time.Duration // time since the first of them expired
 	allowance   float64       // keys that may be purged now (token bucket)
@@ -49,8 +52,13 @@ func (p *purger) rate() float64 {
 
 // purgeFast reports whether purges may run as fast as possible.
 func (j *janitor) purgeFast(usage DiskUsage) bool {
-	return j.idle() || usage > Normal
+	return j.idle() || usage > Normal || j.ticks < j.purger.hurryUntil
 }
+
+// HurryPurges has this node's leaders purge as fast as possible for a few seconds. Call it when a listing has met many expired keys.
+func (w *Worker) HurryPurges() { w.janitor.hurry() }
+
+func (j *janitor) hurry() { j.purger.hurryUntil = j.ticks + hurryTicks }
 
 // idle reports whether no client has sent a request for some time.
 func (j *janitor) idle() bool { return j.ticks-j.purger.lastRequest >= quietTicks }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // expired returns a node with a number of keys in each of two partitions that have expired and are not purged.
@@ -83,6 +84,20 @@ func TestPurgeIsFastWithoutRequests(t *testing.T) {
 	m.passTime(2 * time.Second)
 	if left := m.unpurged(); left > 0 {
 		t.Errorf("%d keys are left after two idle seconds", left)
+	}
+}
+
+func TestPurgeIsFastForRangesAndListings(t *testing.T) {
+	for name, meet := range map[string]func(*testNode){
+		"range":   func(m *testNode) { m.askAndSettle(txnPart{seq: 1}.onTag(command.OpList, 1)) },
+		"listing": func(m *testNode) { m.worker.HurryPurges() },
+	} {
+		m := expired(t, 500)
+		meet(m)
+		m.passTimeWithRequests(500*time.Millisecond, nil)
+		if left := m.unpurged(); left > 0 {
+			t.Errorf("%d keys are left half a second after a %s", left, name)
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ type world struct {
 	changes       int  // changes of leader to come
 	followCommits bool // requests are proposed behind a proposed commit
 	ranges        bool // some locks are on ranges
+	stepAside     bool // requests do so
 	pending       []func()
 	err           error
 }
@@ -55,7 +56,7 @@ type txn struct {
 }
 
 func newWorld(rng *rand.Rand, rule func(*search, blocker) bool, ranges bool) *world {
-	w := &world{rng: rng, rule: rule, ranges: ranges, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0}
+	w := &world{rng: rng, rule: rule, ranges: ranges, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0, stepAside: rng.IntN(2) == 0}
 	for range 2 + rng.IntN(2) {
 		g := &group{w: w, lockTable: newLockTable()}
 		g.queue = w.newQueue()
@@ -241,7 +242,15 @@ func (g *group) plain(r *Request) {
 	g.recheck()
 }
 
-func (g *group) recheck() { g.decide(g.queue.Recheck(g.lockTable, nil)) }
+// recheck may first take any holder for stuck.
+func (g *group) recheck() {
+	if g.w.stepAside {
+		g.queue.EachWaiting(func(r *Request) {
+			g.queue.StepAside(r, g.lockTable, func(*command.InDoubtTxn) bool { return g.w.rng.IntN(3) == 0 })
+		})
+	}
+	g.decide(g.queue.Recheck(g.lockTable, nil))
+}
 
 func (g *group) decide(ds []Decision) {
 	for _, d := range ds {
@@ -260,10 +269,10 @@ func (g *group) decide(ds []Decision) {
 	}
 }
 
-// checkOrder checks that no conflicting request that came earlier still waits.
+// checkOrder checks that no conflicting request that came earlier still waits in its place.
 func (g *group) checkOrder(r *Request) {
 	for o := g.queue.first; o != nil && r.Kind != Read; o = o.next {
-		if o.Kind == Read || r.order != 0 && o.order > r.order {
+		if o.Kind == Read || o.aside() || r.order != 0 && o.order > r.order {
 			continue
 		}
 		for i := range r.Locks {

@@ -41,7 +41,7 @@ func (q *Queue) conflictsWithoutWait(r *Request, h Holders) bool {
 }
 
 // evaluate decides about a new or waiting request. It checks whether r may wait for its blockers only if fresh is set. A
-// waiting request was checked when it arrived, and only gets new blockers with UnexpectedHolder.
+// waiting request was checked when it arrived, and only gets new blockers with UnexpectedHolder and stepBack.
 func (q *Queue) evaluate(r *Request, h Holders, fresh bool) Verdict {
 	r.blockedBy = nil
 	compare := fresh && r.Kind == Prepare && !r.Ordered
@@ -144,7 +144,7 @@ func (q *Queue) eachWaiterFor(r *Request, lock *Lock, visit func(*Request) bool)
 	if kq := q.findQueue(lock); kq != nil {
 		for _, w := range slices.Backward(kq.waiters) {
 			ahead := r.stage != waiting || w.order < r.order
-			if ahead && (lock.Exclusive || w.wantsExclusive(lock)) && !visit(w) {
+			if ahead && !w.aside() && (lock.Exclusive || w.wantsExclusive(lock)) && !visit(w) {
 				return false
 			}
 		}

@@ -13,7 +13,7 @@
 //   - Locks in the state machine (Holders). Once the commit of their transaction is proposed, writes need not wait for it,
 //     since they are applied after it. Reads wait until it is applied.
 //   - Locks of granted prepares, which are proposed and not yet applied.
-//   - Locks of requests ahead of it in the queue.
+//   - Locks of requests ahead of it in the queue, unless these have stepped aside.
 //
 // The package has no clock, no I/O and no goroutine.
 package lockqueue
@@ -87,6 +87,9 @@ type Request struct {
 	prev, next *Request // waiting requests, or granted ones
 	blockedBy  *Request // a waiting request ahead of it, if known; until that leaves, this one need not be checked
 	lastSearch uint64   // the last search that has visited it
+
+	asideFor     *command.InDoubtTxn // the stuck holder for which it stands aside now, or nil
+	steppedAside bool                // it has done so
 }
 
 type stage uint8
@@ -245,14 +248,16 @@ func (q *Queue) CommitDone(t command.TxnID) { delete(q.committing, t) }
 func (q *Queue) UnexpectedHolder() { q.newHolder = true }
 
 // Recheck decides about waiting requests and appends the decisions in order of arrival. The caller must call it after entries
-// were applied and after Release, Withdraw and Expire. It only denies requests after UnexpectedHolder.
+// were applied and after Release, Withdraw and Expire. It only denies requests after UnexpectedHolder, or when one that
+// has stepped aside returns to its place.
 func (q *Queue) Recheck(h Holders, dst []Decision) []Decision {
 	fresh := q.newHolder
 	q.newHolder = false
 	var next *Request
 	for r := q.first; r != nil; r = next {
 		next = r.next
-		if !fresh && r.blockedBy != nil && r.blockedBy.stage == waiting {
+		fresh = q.stepBack(r, h) || fresh
+		if !fresh && (r.aside() || r.behindWaiter()) {
 			continue
 		}
 		switch q.evaluate(r, h, fresh) {
@@ -322,7 +327,7 @@ func (q *Queue) Clear(dst []*Request) []*Request {
 // BlockingTxns calls visit for each transaction in the state machine that a request waits for, possibly more than once.
 func (q *Queue) BlockingTxns(h Holders, visit func(*command.InDoubtTxn)) {
 	for r := q.first; r != nil; r = r.next {
-		if r.blockedBy != nil && r.blockedBy.stage == waiting {
+		if !r.aside() && r.behindWaiter() {
 			continue // blockedBy's holders are visited
 		}
 		q.eachHolder(r, h, func(o *command.InDoubtTxn) bool {

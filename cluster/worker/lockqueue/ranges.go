@@ -68,7 +68,7 @@ func (r *Request) conflictsByRange(lock *Lock) bool {
 func (q *Queue) eachWaiterByRange(r *Request, lock *Lock, visit func(*Request) bool) bool {
 	if !lock.isRange() {
 		for _, w := range slices.Backward(q.ranged.waiters) {
-			if (r.stage != waiting || w.order < r.order) && w.conflictsByRange(lock) && !visit(w) {
+			if (r.stage != waiting || w.order < r.order) && !w.aside() && w.conflictsByRange(lock) && !visit(w) {
 				return false
 			}
 		}
@@ -79,7 +79,7 @@ func (q *Queue) eachWaiterByRange(r *Request, lock *Lock, visit func(*Request) b
 		w = r.prev
 	}
 	for ; w != nil; w = w.prev {
-		if w.Kind != Read && w.conflictsByRange(lock) && !visit(w) {
+		if w.Kind != Read && !w.aside() && w.conflictsByRange(lock) && !visit(w) {
 			return false
 		}
 	}

@@ -90,6 +90,7 @@ type script struct {
 //	hold T1 … [unexpected] / free T1   add a holder, or remove it
 //	committing T1 / committed T1  CommitProposed, CommitDone
 //	apply T1 / drop T1            a granted prepare becomes a holder, or is lost
+//	aside p1 T1                   the request steps aside if it waits for T1
 //	withdraw T1 a=N, expire N, clear, recheck, prepareof T1, blocking, idle
 func TestRules(t *testing.T) {
 	datadriven.RunTest(t, "testdata/rules.txt", func(t *testing.T, d *datadriven.TestData) string {
@@ -141,6 +142,9 @@ func (s *script) more(t *testing.T, f []string) string {
 	case "committed":
 		s.queue.CommitDone(id(t, f[1]))
 		return ""
+	case "aside":
+		stuck := func(o *command.InDoubtTxn) bool { return o.ID == id(t, f[2]) }
+		return fmt.Sprintf("%t; %s", s.queue.StepAside(s.reqs[f[1]], s.lockTable, stuck), s.recheck())
 	case "drop":
 		s.queue.Release(s.reqs[f[1]])
 		return s.recheck()

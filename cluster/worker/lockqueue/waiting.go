@@ -44,7 +44,7 @@ func (q *Queue) ahead(r *Request, lock *Lock) (first *Request) {
 	}
 	if kq := q.findQueue(lock); kq != nil {
 		for _, w := range kq.waiters {
-			if w != r && (r.stage != waiting || w.order < r.order) && (lock.Exclusive || w.wantsExclusive(lock)) {
+			if w != r && !w.aside() && (r.stage != waiting || w.order < r.order) && (lock.Exclusive || w.wantsExclusive(lock)) {
 				return w
 			}
 		}
