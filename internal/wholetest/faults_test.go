@@ -49,6 +49,8 @@ func actions() []action {
 		{"two-commands", (*world).twoCommands},
 		{restoreAndUndo, (*world).takeBackup},
 		{"revoke-during-cut", (*world).revokeDuringCut},
+		{"fill-cluster", (*world).fillCluster},
+		{"expire-in-ranges", (*world).expireInRanges},
 	}
 }
 
