@@ -101,7 +101,7 @@ func (h *lockHandler) acquire(ctx context.Context, c echo.Context, name []byte, 
 			return api.Lock{}, repeatable(err)
 		}
 	}
-	lock, err := h.awaitLock(ctx, name, req, nil)
+	lock, err := h.awaitLock(ctx, c, name, req, nil)
 	switch {
 	case errors.Is(err, api.ErrUnavailable) && clientLeft(h.ctx, r):
 		return api.Lock{}, errGivenUp
@@ -123,8 +123,13 @@ func newLockSeconds(f promauto.Factory) *prometheus.HistogramVec {
 	}, []string{"outcome"})
 }
 
-// awaitLock is Locker.AcquireLock with metrics.
-func (h *lockHandler) awaitLock(ctx context.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey) (api.Lock, error) {
+// awaitLock is Locker.AcquireLock with metrics, and with heartbeats if the client asks for them.
+func (h *lockHandler) awaitLock(
+	ctx context.Context, c echo.Context, name []byte, req api.LockRequest, key *command.IdempotencyKey,
+) (api.Lock, error) {
+	if req.Wait > 0 && c.Request().Header.Get(api.HeaderHeartbeat) == "true" {
+		defer startHeartbeats(c.Response())()
+	}
 	started := time.Now()
 	lock, err := h.store.AcquireLock(ctx, name, req, key)
 	outcome := "granted"

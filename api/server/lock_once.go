@@ -32,7 +32,7 @@ func (h *lockHandler) acquireOnce(ctx context.Context, c echo.Context, name []by
 	case stored != nil:
 		return h.acquiredBefore(ctx, c, name, stored)
 	}
-	lock, err := h.awaitLock(ctx, name, req, key)
+	lock, err := h.awaitLock(ctx, c, name, req, key)
 	if err != nil {
 		return api.Lock{}, err
 	}
