@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,58 +38,103 @@ type attemptResult struct {
 // do sends cl until an attempt succeeds or no further one is allowed. Errors: *Error.
 func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	if err := c.check(cl); err != nil {
-		return nil, &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
+		return nil, cl.notSent(err)
 	}
-	r := c.route(cl)
-	var (
-		lastErr *Error // the last error from a node that was reached, else the first error
-		pending pendingOutcome
-		reached bool // any node
-	)
-	key := cl.req.header.Get(api.HeaderIdempotencyKey)
-	if cl.req.token, cl.keepsToken = c.auth.inDoubt(key); cl.keepsToken {
-		pending.since = time.Now()
-	}
-	for n := 1; ; n++ {
-		e := r.next()
-		v := c.attempt(ctx, cl, e, r.hasUntried())
-		for v.newToken && !cl.keepsToken && !cl.waits {
-			v = c.attempt(ctx, cl, e, r.hasUntried())
-		}
-		if v.err == nil {
-			c.auth.ended(key, cl.req.token, false)
+	a := c.begin(cl)
+	for {
+		e := a.route.next()
+		v := a.send(ctx, e)
+		if a.note(e, &v); v.err == nil {
 			return v.resp, nil
 		}
-		if v.ringStale {
-			c.refreshSoon()
-		}
-		if cl.replayable {
-			pending.record(&v, time.Now())
-			cl.keepsToken = pending.open() && key != ""
-		}
-		switch {
-		case lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(lastErr.Err)):
-			lastErr = cl.failed(e, v)
-		case v.ended != nil: // a node has said before why the read fails
-			lastErr.Err = withCause(lastErr.Err, v.ended)
-		}
-		reached = reached || !v.unsent
-		again := v.retry && (!v.newToken || !cl.waits) && !pending.exhausted(n, c.cfg.MaxAttempts, time.Now())
-		if !again || !c.pause(ctx, n, v, r.hasUntried()) {
-			lastErr.Attempts = n
-			if !reached && n >= len(r.nodes) && !isTLSMismatch(lastErr.Err) {
-				lastErr.Err = &noNodeError{c.topo.Load().describe(r.nodes), lastErr.Err}
-			}
-			if again {
-				lastErr.Err = withCause(lastErr.Err, c.whyStopped(ctx))
-			}
-			if pending.open() {
-				lastErr.Outcome = api.Unknown
-			}
-			c.auth.ended(key, cl.req.token, pending.open())
-			return nil, lastErr
+		again := v.retry && !a.exhausted(a.count)
+		if !again || !c.pause(ctx, a.count, v, a.route.hasUntried()) {
+			return nil, a.giveUp(ctx, again)
 		}
 	}
+}
+
+// attempts is what is known of a call while it is sent to one node after the other.
+type attempts struct {
+	c       *Client
+	cl      *call
+	route   route
+	key     string // the idempotency key, "" for none
+	count   int
+	lastErr *Error // the last error from a node that was reached, else the first error
+	pending pendingOutcome
+	reached bool // any node
+}
+
+func (c *Client) begin(cl *call) attempts {
+	a := attempts{c: c, cl: cl, route: c.route(cl), key: cl.req.header.Get(api.HeaderIdempotencyKey)}
+	if cl.req.token, cl.keepsToken = c.auth.inDoubt(a.key); cl.keepsToken {
+		a.pending.since = time.Now()
+	}
+	return a
+}
+
+// send makes one attempt at e. A request that is refused for a token that has been replaced does not count.
+func (a *attempts) send(ctx context.Context, e *endpoint) attemptResult {
+	for {
+		v := a.c.attempt(ctx, a.cl, e, a.route.hasUntried())
+		if !v.newToken || a.cl.keepsToken || a.cl.waits {
+			return v
+		}
+	}
+}
+
+// note takes the result of an attempt at e, and sets v.retry by all that is known of the call.
+func (a *attempts) note(e *endpoint, v *attemptResult) {
+	cl := a.cl
+	a.count++
+	if v.err == nil {
+		a.c.auth.ended(a.key, cl.req.token, false)
+		return
+	}
+	if v.ringStale {
+		a.c.refreshSoon()
+	}
+	if cl.replayable {
+		a.pending.record(v, time.Now())
+		cl.keepsToken = a.pending.open() && a.key != ""
+	}
+	switch {
+	case a.lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(a.lastErr.Err)):
+		a.lastErr = cl.failed(e, *v)
+	case v.ended != nil: // a node has said before why the read fails
+		a.lastErr.Err = withCause(a.lastErr.Err, v.ended)
+	}
+	a.reached = a.reached || !v.unsent
+	v.retry = v.retry && (!v.newToken || !cl.waits)
+}
+
+// exhausted reports whether the call must end after so many attempts.
+func (a *attempts) exhausted(n int) bool {
+	return a.pending.exhausted(n, a.c.cfg.MaxAttempts, time.Now())
+}
+
+// giveUp returns the error of the call. stopped says that only the end of ctx or of the client prevents another attempt.
+func (a *attempts) giveUp(ctx context.Context, stopped bool) *Error {
+	failed := a.lastErr
+	failed.Attempts = a.count
+	if !a.reached && a.count >= len(a.route.nodes) && !isTLSMismatch(failed.Err) {
+		met := slices.ContainsFunc(a.route.nodes, (*endpoint).hasResponded)
+		failed.Err = &noNodeError{nodes: a.c.topo.Load().describe(a.route.nodes), met: met, last: failed.Err}
+	}
+	if stopped {
+		failed.Err = withCause(failed.Err, a.c.whyStopped(ctx))
+	}
+	if a.pending.open() {
+		failed.Outcome = api.Unknown
+	}
+	a.c.auth.ended(a.key, a.cl.req.token, a.pending.open())
+	return failed
+}
+
+// notSent returns the error of cl if err keeps it from being sent.
+func (cl *call) notSent(err error) *Error {
+	return &Error{Op: cl.op, Key: cl.key, Outcome: cl.notSentOutcome(), Err: err}
 }
 
 // check returns why cl must not be sent, nil if it may.
@@ -194,6 +240,9 @@ func (c *Client) exchange(ctx context.Context, cl *call, e *endpoint, otherNodes
 	resp, sent, err = c.roundTrip(ctx, cl, e, deadline)
 	if err != nil && errors.Is(context.Cause(ctx), errUnresponsive) {
 		err = errUnresponsive
+	}
+	if err == nil && cl.waits && resp.status == http.StatusAccepted {
+		err = takeLateStatus(resp)
 	}
 	return resp, sent, err
 }

@@ -49,7 +49,7 @@ type Config struct {
 	WriteTimeout time.Duration
 
 	// RefreshInterval is the age at which the client's copy of the ring is refreshed, in the background of the next
-	// request. Failures refresh it at once. Default 5s.
+	// request. Failures refresh it at once. A client that only watches or waits for a lock refreshes it less often. Default 5s.
 	RefreshInterval time.Duration
 
 	// TLS, if set, makes the client use HTTPS. For the certificates that nodes make from the cluster's secret, set
@@ -115,7 +115,8 @@ func (cfg *Config) parseNode(node string) (scheme, addr string, err error) {
 	case u.Scheme != "http" && u.Scheme != "https":
 		return "", "", fmt.Errorf("node %q: scheme %q is not http or https", node, u.Scheme)
 	case u.Scheme == "https" && cfg.TLS == nil && cfg.HTTPClient == nil:
-		return "", "", fmt.Errorf("node %q: https needs Config.TLS", node)
+		return "", "", fmt.Errorf("node %q: https needs the cluster's certificate authority: set Config.TLS or RINGKV_CA, "+
+			"or give a command --ca or --secret-file", node)
 	case u.Scheme == "http" && cfg.TLS != nil:
 		return "", "", fmt.Errorf("node %q: want https, because Config.TLS is set", node)
 	case u.Hostname() == "" || u.Port() == "":

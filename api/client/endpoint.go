@@ -27,6 +27,7 @@ type endpoint struct {
 	foreign atomic.Bool            // the address has led to another cluster, and not to its own since
 
 	respondedAt atomic.Int64 // time of the last response; 0 if none came since the last failure
+	responded   atomic.Bool  // a response came before the last failure
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
 
@@ -68,7 +69,9 @@ func (e *endpoint) noteCluster(err error) error {
 
 // markFailed records that e did not respond.
 func (e *endpoint) markFailed() {
-	e.respondedAt.Store(0)
+	if e.respondedAt.Swap(0) != 0 {
+		e.responded.Store(true)
+	}
 	n := min(e.failures.Add(1), 10)
 	e.probeAt.Store(e.now() + int64(min(probeDelay<<(n-1), maxProbeDelay)))
 }
@@ -81,6 +84,9 @@ func (e *endpoint) markAlive() {
 		e.foreign.Store(false)
 	}
 }
+
+// hasResponded reports whether e has ever responded.
+func (e *endpoint) hasResponded() bool { return e.responded.Load() || e.respondedAt.Load() != 0 }
 
 // sinceResponse returns the time since the last response.
 func (e *endpoint) sinceResponse() time.Duration {

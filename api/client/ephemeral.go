@@ -45,9 +45,10 @@ type Ephemeral struct {
 // PutEphemeral creates a key that lives as long as this client, for example to announce a service. Close of the key or of the client
 // deletes it. If the process dies, it expires after ttl, which is at least 100ms. ctx applies to this call only.
 //
-// The client writes the same value again after half of ttl, which watchers see as a put. It never overwrites or deletes a key that somebody
-// else has written, and does not create a lost key again: wait for Done, and call PutEphemeral anew. The client watches the key, and needs
-// the rights to read and write it. The key's media type is application/octet-stream, with a parameter that names its holder.
+// The client writes the same value again after a third of ttl, which watchers see as a put. With a ttl of 10s or more, that leaves time
+// for the loss of a node. The client never overwrites or deletes a key that somebody else has written, and does not create a lost key
+// again: wait for Done, and call PutEphemeral anew. The client watches the key, and needs the rights to read and write it. The key's media
+// type is application/octet-stream, with a parameter that names its holder.
 //
 // Errors: *Error; ErrConditionFailed if the key exists, perhaps from a process that died less than ttl ago; ErrUnknownOutcome if the key may
 // exist until ttl is over.
@@ -189,7 +190,7 @@ func (e *Ephemeral) run(sent time.Time) {
 	}
 }
 
-// renewLoop renews the key until e.life ends. Each renewal is an event for watchers, so it waits longer than that of a lock.
+// renewLoop renews the key until e.life ends.
 func (e *Ephemeral) renewLoop(sent time.Time) {
 	var refusal atomic.Pointer[api.Problem] // the last one since the last renewal
 	expired := time.AfterFunc(time.Until(expiry(sent, e.ttl)), func() {
@@ -200,7 +201,7 @@ func (e *Ephemeral) renewLoop(sent time.Time) {
 		e.end(why)
 	})
 	defer expired.Stop()
-	for pause := e.ttl/2 - time.Since(sent); wait(e.life, pause); {
+	for pause := e.ttl/3 - time.Since(sent); wait(e.life, pause); {
 		ctx, cancel := context.WithDeadline(e.life, expiry(sent, e.ttl))
 		renewed, err := e.write(ctx, true)
 		cancel()
@@ -209,7 +210,7 @@ func (e *Ephemeral) renewLoop(sent time.Time) {
 		}
 		switch {
 		case err == nil:
-			sent, pause = renewed, e.ttl/2-time.Since(renewed)
+			sent, pause = renewed, e.ttl/3-time.Since(renewed)
 			expired.Reset(time.Until(expiry(sent, e.ttl)))
 		case errors.Is(err, ErrKeyLost):
 			e.end(err)

@@ -108,9 +108,9 @@ func inBubble(t *testing.T, test func(t *testing.T, m *inMemory, c *client.Clien
 	})
 }
 
-func TestEphemeralKeyIsRenewedTwiceInATTL(t *testing.T) {
+func TestEphemeralKeyIsRenewedThreeTimesInATTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
-		e := ephemeral(t, c, 10*time.Second)
+		e := ephemeral(t, c, 15*time.Second)
 		time.Sleep(61 * time.Second) // on synctest's clock
 		if e.Err() != nil || m.writes.Load() != 1+12 {
 			t.Errorf("%d writes in a minute: %v", m.writes.Load(), e.Err())
@@ -118,7 +118,7 @@ func TestEphemeralKeyIsRenewedTwiceInATTL(t *testing.T) {
 		m.down.Store(true)
 		last := time.Now().Add(-time.Second)
 		<-e.Done()
-		if took := time.Since(last); took != 9500*time.Millisecond || !errors.Is(e.Err(), client.ErrKeyLost) {
+		if took := time.Since(last); took != 14250*time.Millisecond || !errors.Is(e.Err(), client.ErrKeyLost) {
 			t.Errorf("%v after the last renewal: %v", took, e.Err())
 		}
 	})

@@ -91,16 +91,21 @@ func (e *unreachableError) Unwrap() []error { return []error{api.ErrUnavailable,
 // noNodeError is the error of a call that reached no node.
 type noNodeError struct {
 	nodes []string
+	met   bool  // one of them has responded to this client; otherwise the address may be wrong
 	last  error // an *unreachableError
 }
 
 func (e *noNodeError) Error() string {
-	start, disks := "Start it again. If it never returns", "its disk"
-	if len(e.nodes) > 1 {
-		start, disks = "Start them again. If they never return", "their disks"
+	advice := "Check the address, and that the node runs"
+	switch several := len(e.nodes) > 1; {
+	case e.met && several:
+		advice = `Start them again. If they never return, "ringkv salvage" saves what is on their disks`
+	case e.met:
+		advice = `Start it again. If it never returns, "ringkv salvage" saves what is on its disk`
+	case several:
+		advice = "Check the addresses, and that the nodes run"
 	}
-	return fmt.Sprintf("%v. No node responds at %s. %s, \"ringkv salvage\" saves what is on %s",
-		e.last, strings.Join(e.nodes, ", "), start, disks)
+	return fmt.Sprintf("%v. No node responds at %s. %s", e.last, strings.Join(e.nodes, ", "), advice)
 }
 
 func (e *noNodeError) Unwrap() []error { return []error{ErrNoNode, e.last} }

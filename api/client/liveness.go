@@ -65,6 +65,7 @@ func (c *Client) watchLiveness(ctx context.Context, e *endpoint, quiet time.Dura
 // certain.
 func (c *Client) awaitUnresponsive(ctx context.Context, e *endpoint, quiet time.Duration) bool {
 	for misses := 0; misses < maxMisses; {
+		c.refreshWhileWaiting()
 		if rest := quiet - e.sinceResponse(); rest > 0 {
 			misses = 0
 			if !wait(ctx, rest) {

@@ -28,7 +28,7 @@ type lockOptions struct {
 }
 
 // LockTTL sets the lock's TTL: 100ms to 24h, default 30s. The client renews the lock after a third of the TTL. If the
-// process dies, the lock expires after the TTL.
+// process dies, the lock expires after the TTL. With 10s or more, the lock outlives the loss of a node.
 func LockTTL(ttl time.Duration) LockOption { return func(l *lockOptions) { l.ttl = ttl } }
 
 // LockOwner sets the name that others see as the holder, 1 to 256 bytes of UTF-8. The default is the host name and process ID.
@@ -79,6 +79,9 @@ type Lock struct {
 //
 // A process that is suspended for longer than the TTL loses the lock, and may continue before it notices. Put writes
 // that depend on the lock into a transaction with IfLock: it fails once the lock is lost.
+//
+// A waiting request gets a heartbeat every 5 s, so that proxies do not cut it. It lasts at most 10 minutes. The next one starts at the end of
+// the queue.
 //
 // If the node that the request waits at stops responding, the client notices within seconds and asks another node.
 // The new request starts at the end of the queue. If the lost request had got the lock already, the lock stays held
@@ -188,12 +191,23 @@ func (c *Client) acquire(ctx context.Context, name string, l lockOptions, wait t
 	}
 	cl := c.lockCall(op, http.MethodPost, name, "", body)
 	cl.write, cl.waits, cl.minTimeout, cl.req.partingWait = true, true, wait+lockSlack, lockPartingWait
+	cl.req.header[api.HeaderHeartbeat] = []string{"true"}
 	sent := time.Now()
 	got, err := c.doLock(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
 	return c.startRenewal(ctx, name, got, sent)
+}
+
+// takeLateStatus gives a response that began with heartbeats the status that the document at its end stands for.
+func takeLateStatus(resp *response) error {
+	late := struct{ Status int }{http.StatusCreated} // only a problem has one
+	if err := json.Unmarshal(resp.body, &late); err != nil {
+		return fmt.Errorf("the wait for the lock was cut: %w", err)
+	}
+	resp.status = late.Status
+	return nil
 }
 
 func (c *Client) lockCall(op, method, name, query string, body []byte) *call {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (cl *call) classify(resp *response, space keySpace) attemptResult {
 		resp.status == http.StatusRequestTimeout
 	v.ringStale = transient
 	if !cl.write {
-		v.retry = transient || known && p.Retryable
+		v.retry = known && p.Retryable || transient && !(known && p.Code == api.CodeNotReady) // a node says if it will never be ready
 		return v
 	}
 	v.outcome = writeOutcome(resp.status, p)
@@ -101,6 +102,9 @@ func (cl *call) problem(resp *response) error {
 		return p
 	}
 	cause := statusError(resp.status)
+	if resp.status == http.StatusUpgradeRequired && bytes.Contains(resp.body, []byte("ringkv")) { // its text is meant for an older node
+		return fmt.Errorf("status %d: %w: this is the peer port of a node: use its --http address", resp.status, cause)
+	}
 	const most = 200
 	text := resp.body[:min(len(resp.body), most)]
 	return fmt.Errorf("status %d: %w: %q", resp.status, cause, text)

@@ -15,7 +15,16 @@ const (
 	refreshTimeout = 5 * time.Second
 	// refreshPause is the minimum time between the starts of two refreshes.
 	refreshPause = 100 * time.Millisecond
+	// waitingRefresh is the age at which a client that only waits refreshes the ring. It must know new members before the old ones are gone.
+	waitingRefresh = 20 * time.Second
 )
+
+// refreshWhileWaiting is called every few seconds during a watch, or a wait for a lock.
+func (c *Client) refreshWhileWaiting() {
+	if time.Since(c.topo.Load().confirmedAt) > max(waitingRefresh, c.cfg.RefreshInterval) {
+		c.refreshSoon()
+	}
+}
 
 // refreshSoon refreshes the ring in the background, unless a refresh is running or has just started, or the client is
 // closed.

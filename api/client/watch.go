@@ -174,6 +174,7 @@ func (w *Watcher) connect(ctx context.Context, attempts int) error {
 	if w.route.nodes == nil {
 		w.route = w.c.route(new(call))
 	}
+	w.route.nodes = w.c.topo.Load().nodes
 	for n := 1; ; n++ {
 		if why := w.stopped(ctx); why != nil {
 			return w.failed(nil, n-1, why)
