@@ -3,7 +3,7 @@
     python3 discovery.py register shop 10.0.0.7:80
     python3 discovery.py find shop                     # a line with all addresses, and another after each change
 
-An instance is an ephemeral key. It disappears at once if its program ends, and after 5 s if that dies or is cut off.
+An instance is an ephemeral key. It disappears at once if its program ends, and after 10 s if that dies or is cut off.
 """
 
 import signal
@@ -13,7 +13,7 @@ from typing import Dict, Optional
 
 import ringkv
 
-TTL = 5
+TTL = 10  # long enough to outlive the loss of a node
 
 
 def register(service: ringkv.Client, address: str) -> None:

@@ -3,7 +3,7 @@
 //	go run ./recipes/discovery register shop 10.0.0.7:80
 //	go run ./recipes/discovery find shop                     # a line with all addresses, and another after each change
 //
-// An instance is an ephemeral key. It disappears at once if its program ends, and after 5 s if that dies or is cut off.
+// An instance is an ephemeral key. It disappears at once if its program ends, and after 10 s if that dies or is cut off.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const ttl = 5 * time.Second
+const ttl = 10 * time.Second // long enough to outlive the loss of a node
 
 func main() {
 	cfg, err := client.ConfigFromEnv()

@@ -2,7 +2,7 @@
 
     python3 leader.py
 
-The leader holds a lock. If it dies, the next process becomes leader after 5 s. If it was only suspended, it may not know that it
+The leader holds a lock. If it dies, the next process becomes leader after 10 s. If it was only suspended, it may not know that it
 has lost: if_lock makes its late writes fail.
 """
 
@@ -22,7 +22,7 @@ if __name__ == "__main__":
     with ringkv.Client() as client:
         while True:
             try:
-                with client.lock("leader", ttl=5) as held:
+                with client.lock("leader", ttl=10) as held:
                     lead(client, held)
             except ringkv.LockLostError as e:
                 print(f"leader no more: {e}", flush=True)

@@ -2,7 +2,7 @@
 //
 //	go run ./recipes/leader
 //
-// The leader holds a lock. If it dies, the next process becomes leader after 5 s. If it was only suspended, it may not know that it
+// The leader holds a lock. If it dies, the next process becomes leader after 10 s. If it was only suspended, it may not know that it
 // has lost the lock: IfLock makes its late writes fail.
 package main
 
@@ -27,7 +27,7 @@ func main() {
 	}
 	ctx := context.Background()
 	for {
-		lock, err := c.Lock(ctx, "leader", client.LockTTL(5*time.Second))
+		lock, err := c.Lock(ctx, "leader", client.LockTTL(10*time.Second))
 		if err != nil {
 			log.Print(err)
 			time.Sleep(time.Second)

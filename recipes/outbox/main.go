@@ -56,7 +56,7 @@ func send(id, text string) { fmt.Println(id, text) }
 
 // sendAll sends messages in about the order in which they were stored, until it fails.
 func sendAll(ctx context.Context, c *client.Client) error {
-	lock, err := c.Lock(ctx, "outbox", client.LockTTL(5*time.Second))
+	lock, err := c.Lock(ctx, "outbox", client.LockTTL(10*time.Second))
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ def send(identity: str, text: str) -> None:
 
 def send_all(kv: ringkv.Client) -> None:
     """Sends messages for ever, in about the order in which they were stored."""
-    with kv.lock("outbox", ttl=5) as lock, kv.watch("outbox/") as changes:
+    with kv.lock("outbox", ttl=10) as lock, kv.watch("outbox/") as changes:
         while True:
             for message in kv.list("outbox/"):
                 lock.check()
