@@ -14,6 +14,9 @@ is not UTF-8 comes back with surrogate escapes, like file names in Python, and i
 
 Every write takes effect exactly once, also if nodes die meanwhile: the client sends it as a transaction with an idempotency
 key, and again to the next node until one answers. Durations are seconds or timedeltas.
+
+A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
+acquired them. An inherited watch connects anew. All calls block: in asyncio, run them with asyncio.to_thread.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ import hashlib
 import http.client
 import io
 import ipaddress
+import itertools
 import json
 import os
 import random
@@ -58,7 +62,8 @@ _WRITE = 15.0  # a node answers a write within 10 s
 _FIRST_CONTACT = 3.0  # how long to look for a first node that answers: the addresses may be wrong
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
 _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
-_LEARN = 60.0  # how often to ask for the members of the cluster
+_GLANCE = 0.2  # how often a wait for a lock checks whether it has been given up
+_LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
@@ -70,12 +75,13 @@ _OCTETS = "application/octet-stream"  # the media type of a value without one
 
 
 class Error(Exception):
-    """Base of all errors here. Unless it is an OutcomeUnknownError, or has results, the call has changed nothing."""
+    """Base of all errors here. Unless it is an OutcomeUnknownError, or of put_many or delete_prefix, the call has changed nothing."""
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
     node = ""  # host:port of the node that answered last
     replayed = False  # this is the stored answer to an earlier request with the same idempotency key
     results: Sequence[Union[Written, Error]] = ()  # of put_many: what became of each put
+    _refusal = False  # a node has refused one attempt of a Client._many, and another may succeed
 
 
 class UnavailableError(Error):
@@ -119,7 +125,7 @@ class KeyLostError(Error):
 
 
 class CursorTooOldError(Error):
-    """The changes since the cursor are not stored any more. Start a new watch, then list the keys."""
+    """The changes since the cursor are not stored any more. Watch again with initial=True, and without the cursor."""
 
 
 class InvalidRequestError(Error, ValueError):
@@ -274,19 +280,40 @@ def _from_json(fields: Mapping[str, Any], name: str) -> Optional[bytes]:
 
 
 def _seconds(duration: Seconds) -> float:
-    return duration.total_seconds() if isinstance(duration, timedelta) else float(duration)
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    try:
+        return float(duration)
+    except TypeError:
+        raise TypeError(f"a duration is of type {type(duration).__name__}: pass seconds or a timedelta") from None
+    except ValueError:
+        raise InvalidRequestError(f"duration {duration!r:.80}: pass seconds as a number, such as 30, or a timedelta") from None
 
 
-def _time_left(op: str, deadline: float) -> float:
-    """The seconds until the deadline of a call with several requests. Raises an UnavailableError if there are none."""
+def _ttl(ttl: Seconds, least: float = 0.001, most: float = 87600 * 3600) -> str:
+    """A ttl as nodes take it."""
+    seconds = _seconds(ttl)
+    if not 0 < seconds <= most or round(seconds, 3) < least:
+        raise InvalidRequestError(f"ttl is {seconds:g}: want {least} to {most:,.0f} seconds")
+    return _go_duration(seconds)
+
+
+def _share(deadline: float, parts: int, most: float) -> float:
+    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
     left = deadline - time.monotonic()
-    if left <= 0:
-        raise UnavailableError(f"{op}: the time was over before all keys were sent")
-    return left
+    return max(0.001, min(most, left, max(0.5, left / parts)))
 
 
 def _go_duration(duration: Seconds) -> str:
     return f"{round(_seconds(duration) * 1000)}ms"
+
+
+def _all(results: Sequence[Union[T, Error]]) -> List[T]:
+    """Returns results if they have no error. Otherwise it raises their first OutcomeUnknownError, or else their first error."""
+    errors = [r for r in results if isinstance(r, Error)]
+    if errors:
+        raise next((e for e in errors if isinstance(e, OutcomeUnknownError)), errors[0])
+    return [r for r in results if not isinstance(r, Error)]
 
 
 def _full(prefix: bytes, key: Data) -> bytes:
@@ -337,6 +364,9 @@ class Client:
     the others by itself. It uses a learned address only while that leads to the cluster of nodes. Without nodes it uses
     RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on this machine.
 
+    With direct, the client learns no nodes, and asks those that are named in their order. Set it behind a load balancer, or
+    wherever the nodes' own addresses cannot be reached.
+
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
     RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. The token_file is
     read again when its token is refused, so the token can be replaced while the program runs.
@@ -349,7 +379,7 @@ class Client:
 
     def __init__(
         self, *nodes: str, ca: Optional[str] = None, token: Optional[str] = None, token_file: Optional[str] = None,
-        timeout: Seconds = 30.0, exactly_once: bool = True,
+        timeout: Seconds = 30.0, exactly_once: bool = True, direct: bool = False,
     ) -> None:
         env = os.environ.get
         ca = ca or env("RINGKV_CA")
@@ -365,13 +395,17 @@ class Client:
         self._tls = _TLS(ca) if ca or self._token else None
         names = nodes or tuple(n.strip() for n in env("RINGKV_NODES", "").split(",") if n.strip()) or _DEFAULT_NODES
         self._known = {node.address: node for node in (_Node(name, self._tls) for name in names)}
-        self._named = random.sample(list(self._known.values()), len(self._known))  # clients spread over the nodes
-        self._nodes = self._named
+        self._named = list(self._known.values())
+        if not direct:
+            random.shuffle(self._named)  # clients spread over the nodes
+        self._nodes, self._direct = self._named, direct
         self._cluster = ""  # the id of the cluster that has named the learned nodes
         self._learn_at = 0.0
         self._relearn = False  # a learned address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
+        self._waits: Set[Lock] = set()  # that a thread waits for
+        self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
         self._prefix = b""
         self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
@@ -383,7 +417,9 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, and closes idle connections. It ends no watch and releases no lock: those have their own end."""
+        """Deletes ephemeral keys, ends waits for locks, and closes idle connections. Watches and held locks have their own end."""
+        for lock in list(self._waits):
+            lock._end_wait()
         for key in list(self._ephemerals):
             try:
                 key.close(timeout=_PARTING)
@@ -427,19 +463,16 @@ class Client:
         if isinstance(keys, (str, bytes)):
             raise TypeError("keys is a single key: pass a list")
         names = [_bytes(key, "key") for key in keys]
-        deadline = time.monotonic() + self._limit(timeout)
-        items: List[Optional[Item]] = []
-        for key, result in zip(names, self._batches("get_many", [_Op("get", name, None, {}) for name in names], deadline)):
-            if isinstance(result, Error):
-                raise result
-            if result.get("status") == 200:
-                ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
-                value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
-                items.append(Item(_text(key), value, result["version"], ttl / 1000 if ttl else None, content_type, coding))
-            else:
-                absent = result.get("code") == "not_found"
-                items.append(None if absent else self.get(key, timeout=_time_left("get_many", deadline)))
-        return items
+
+        def item(i: int, result: Mapping[str, Any]) -> Optional[Item]:
+            if "code" in result:
+                return None
+            ttl, content_type = result.get("ttl_ms"), _text(_from_json(result, "content_type") or b"")
+            value, coding = _from_json(result, "value") or b"", result.get("content_encoding")
+            return Item(_text(names[i]), value, result["version"], ttl / 1000 if ttl else None, content_type, coding)
+
+        ops = [_Op("get", name, None, {}) for name in names]
+        return _all(self._many("get_many", ops, item, lambda kv, i, left: kv.get(names[i], timeout=left), timeout))
 
     def put_many(
         self, values: Mapping[Any, Data], *, ttl: Optional[Seconds] = None, keep_ttl: bool = False,
@@ -450,55 +483,106 @@ class Client:
         The puts are independent: some may fail while others succeed. Then one of their errors is raised, an OutcomeUnknownError
         if there is one, and its results have the Written or the Error of each. A put whose answer is lost is not repeated.
         """
-        txn = self.txn()
-        for key, value in values.items():
+        if not hasattr(values, "items"):
+            raise TypeError(f"values is of type {type(values).__name__}: pass a dict from keys to values")
+        pairs, txn = list(values.items()), self.txn()
+        for key, value in pairs:
             txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
-        deadline = time.monotonic() + self._limit(timeout)
-        results: List[Union[Written, Error]] = []
-        for (key, value), result in zip(values.items(), self._batches("put_many", txn._then, deadline)):
-            if isinstance(result, Error):
-                results.append(result)
-            elif "code" not in result and "version" in result:
-                results.append(Written(result["version"], False))
-            elif result and result.get("outcome") != "aborted":
-                results.append(OutcomeUnknownError(f"{_quoted('put', key)}: it may have happened, or may still happen"))
-            else:
-                try:
-                    left = _time_left("put_many", deadline)
-                    results.append(self.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left))
-                except Error as e:
-                    results.append(e)
-        errors = [r for r in results if isinstance(r, Error)]
-        if errors:
-            worst = next((e for e in errors if isinstance(e, OutcomeUnknownError)), errors[0])
+
+        def put(kv: Client, i: int, left: float) -> Written:
+            return kv.put(*pairs[i], ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, timeout=left)
+
+        results = self._many("put_many", txn._then, lambda _, result: Written(result["version"], False), put, timeout)
+        try:
+            return _all(results)
+        except Error as worst:
             worst.results = results
-            raise worst
-        return [r for r in results if isinstance(r, Written)]
+            raise
+
+    def _many(
+        self, name: str, ops: Sequence[_Op], take: Callable[[int, Mapping[str, Any]], T], alone: Callable[[Client, int, float], T],
+        timeout: Optional[Seconds],
+    ) -> List[Union[T, Error]]:
+        """Runs independent operations of one kind in rounds. Each gets one attempt in a round, so none uses up the time of the others.
+
+        take reads the result of the operation with an index. alone runs it without a batch, in the seconds that are left.
+        """
+        deadline, pause = time.monotonic() + self._limit(timeout), 0.025
+        results: List[Union[T, Error]] = [UnavailableError(f"{name}: the time was over before all keys were sent")] * len(ops)
+        sender, todo = self.with_prefix(""), list(range(len(ops)))
+        refusing: Set[str] = set()
+        sender._refusing = refusing
+        while True:
+            began, again = time.monotonic(), []
+            for i, result in list(zip(todo, sender._batches(name, [ops[i] for i in todo], deadline))):
+                try:
+                    if isinstance(result, Error):
+                        results[i] = result
+                    elif result:
+                        results[i] = take(i, result)
+                    elif time.monotonic() < deadline:
+                        results[i] = alone(sender, i, deadline - time.monotonic())
+                except Error as e:
+                    results[i] = e
+                error = results[i]
+                if isinstance(error, Error) and error._refusal:
+                    again.append(i)
+                    refusing.add(error.node)
+            now = time.monotonic()
+            if not again or now + pause + (now - began) >= deadline:  # a round that is cut short would leave its writes in doubt
+                return results
+            if refusing.issuperset(node.address for node in (self._root or self)._nodes):
+                refusing.clear()
+            time.sleep(random.uniform(0.5, 1) * pause)
+            todo, pause = again, min(2 * pause, 1.0)
 
     def _batches(self, name: str, ops: Sequence[_Op], deadline: float) -> Iterator[Union[Mapping[str, Any], Error]]:
-        """Sends ops in batches, and yields the result of each: {} if it was not executed, and must be sent alone."""
+        """Sends ops in batches until the deadline, and yields the result of each: {} if it must be sent alone."""
         texts = [json.dumps(op.json(self._prefix), ensure_ascii=False, separators=(",", ":")).encode() for op in ops]
-        write, begin = any(op.kind != "get" for op in ops), 0
-        while begin < len(texts):
+        begin = 0
+        while begin < len(texts) and time.monotonic() < deadline:
             end, size = begin + 1, len(texts[begin])
             while end < min(len(texts), begin + _BATCH_OPS) and size + len(texts[end]) <= _BATCH_BYTES:
                 end, size = end + 1, size + len(texts[end])
-            body, count, begin = b'{"ops":[' + b",".join(texts[begin:end]) + b"]}", end - begin, end
-            request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, not write)
-            try:
-                answer = self._send(request, _time_left(name, deadline))
-            except (InvalidRequestError, AccessDeniedError):  # such as the 404 of a node without batches, or one bad key
-                unsent: Mapping[str, Any] = {}
-                yield from [unsent] * count
-            except Error as e:
-                yield from [e] * count
-            else:
-                try:
-                    results = json.loads(answer.body)["results"]
-                except (ValueError, KeyError, TypeError):
-                    results = []
-                lost = OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)
-                yield from results if len(results) == count else [lost] * count
+            yield from self._batch(name, ops[begin:end], b",".join(texts[begin:end]), deadline - time.monotonic())
+            begin = end
+
+    def _batch(self, name: str, ops: Sequence[_Op], text: bytes, left: float) -> Sequence[Union[Mapping[str, Any], Error]]:
+        kind = ops[0].kind
+        write = kind != "get"
+        # The node must answer for the other keys while one is locked or unavailable, before the client gives up the request.
+        limit = min(0.8 * left, 10.0) if write else 0.8 * min(left / 2, _SILENCE)
+        body = b'{"ops":[%s],"timeout":"%s"}' % (text, _go_duration(max(limit, 0.001)).encode())
+        request = _Request(name, "POST", "/v1/batch", body, {"Content-Type": "application/json"}, write, kind != "put", batch=True)
+        unsent: Mapping[str, Any] = {}
+        try:
+            answer = self._send(request, left)
+        except Error as e:  # the 404 of a node without batches, or one bad key, says nothing about the others
+            return [unsent if isinstance(e, InvalidRequestError) or e.code == "forbidden" else e] * len(ops)
+        try:
+            results = json.loads(answer.body)["results"]
+        except (ValueError, KeyError, TypeError):
+            results = []
+        if len(results) != len(ops):
+            return [OutcomeUnknownError(f"{name}: it may have happened. {_not_ours(answer)}") if write else _not_ours(answer)] * len(ops)
+        return [self._result(op, result, answer) for op, result in zip(ops, results)]
+
+    def _result(self, op: _Op, result: Dict[str, Any], batch: _Answer) -> Union[Mapping[str, Any], Error]:
+        """Judges the result of one operation of a batch, as _batches yields it."""
+        if "code" not in result or op.kind == "get" and result["code"] == "not_found":
+            return result
+        if op.kind == "delete" and (result["status"] == 412 or result.get("outcome") != "aborted"):  # delete_prefix finds out
+            return {}
+        if op.kind == "get" and result["status"] == 413:  # beyond the values of one batch
+            return {}
+        what = _quoted(op.kind, op.key or b"")
+        error = _Call(_Request(what, "", ""), self._prefix, 0, None).error(_Answer(result["status"], batch.headers, b""), result)
+        if op.kind == "put" and result.get("outcome") != "aborted":
+            error = OutcomeUnknownError(f"{what}: it may have happened, or may still happen. {error}")
+        else:
+            error._refusal = bool(result.get("retryable"))
+        error.code, error.node = result["code"], batch.node
+        return error
 
     def _read(self, op: str, key: Data, stale: bool, headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
         target = _path("/v1/kv/", self._prefix, key) + ("?consistency=stale" if stale else "")
@@ -527,6 +611,36 @@ class Client:
         txn = self._conditions(key, if_version, False, if_exists).delete(key)
         return Written(0, txn._run(_quoted("delete", key), idempotency_key, timeout).replayed)
 
+    def delete_prefix(self, prefix: Data, *, timeout: Optional[Seconds] = None) -> int:
+        """Deletes the keys with a prefix, and returns how many of them are gone. timeout is for each thousand keys.
+
+        It is not atomic: after an error, some keys are deleted and others not. A key that somebody writes meanwhile may stay. The
+        prefix must not be empty, so that a variable without a value does not delete everything.
+        """
+        if not _bytes(prefix, "prefix"):
+            raise InvalidRequestError("delete_prefix: the prefix is empty")
+        listing, gone = self.list(prefix, keys_only=True, timeout=timeout), 0
+
+        def delete(kv: Client, i: int, left: float) -> bool:
+            try:
+                kv.delete(items[i].key, if_version=items[i].version, timeout=left)
+                return True
+            except ConditionFailedError as e:
+                return e.version == 0
+
+        while items := list(itertools.islice(listing, 1000)):
+            ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
+            gone += sum(_all(self._many(_quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
+        return gone
+
+    def touch(self, key: Data, ttl: Optional[Seconds] = None, *, timeout: Optional[Seconds] = None) -> bool:
+        """Gives a key a new ttl, or none, and leaves its value alone. Returns False if the key is absent."""
+        try:
+            self.txn().touch(key, ttl)._run(_quoted("touch", key), None, timeout)
+            return True
+        except ConditionFailedError:
+            return False
+
     def add(
         self, key: Data, by: int = 1, *, min: Optional[int] = None, max: Optional[int] = None,
         ttl: Optional[Seconds] = None, timeout: Optional[Seconds] = None,
@@ -537,8 +651,9 @@ class Client:
     def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds = 30.0, timeout: Optional[Seconds] = None) -> Ephemeral:
         """Creates a key that lives as long as this client, for example to announce a service.
 
-        close of the result or of the client deletes it. If the process dies, it expires after ttl, which is at least 0.1 s. A
-        ConditionFailedError says that the key exists, perhaps from a process that died less than ttl ago.
+        close of the result or of the client deletes it. If the process dies, it expires after ttl, which is at least 0.1 s. With
+        10 s or more, the key outlives the loss of a node. A ConditionFailedError says that the key exists, perhaps from a process
+        that died less than ttl ago.
         """
         return Ephemeral(self, key, value, _seconds(ttl), self._limit(timeout))
 
@@ -584,6 +699,10 @@ class Client:
             if not page.get("next_cursor"):
                 return
             params = {"cursor": page["next_cursor"].encode()}
+
+    def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
+        """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
+        return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
 
     def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
         """Returns all items of a listing, by one request."""
@@ -656,8 +775,8 @@ class Client:
     ) -> Lock:
         """Returns a lock, not acquired yet: use it in a with statement, which waits for it, at most for wait.
 
-        It is renewed by a thread while it is held, and ends a ttl after the end of the process. owner tells others who has
-        it; the default is the host and the process id.
+        It is renewed by a thread while it is held, and ends a ttl after the end of the process. With 10 s or more, it
+        outlives the loss of a node. owner tells others who has it; the default is the host and the process id.
         """
         return Lock(self, name, ttl, wait, owner)
 
@@ -680,6 +799,8 @@ class Client:
         and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
         builds cannot send the state: they count as unavailable.
         """
+        if cursor is not None and not isinstance(cursor, str):
+            raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor of an event or of a watch, a str")
         if key is None:
             return Watch(self, prefix, cursor, timeout, initial=initial)
         if prefix or not key:
@@ -728,6 +849,9 @@ class Client:
         """Sends a request to one node after the other, until one answers it for good or the time is over."""
         key = request.headers.get("Idempotency-Key", "")
         call = _Call(request, self._prefix, time.monotonic() + self._limit(timeout), self._doubts.get(key))
+        if self._refusing is not None:
+            call.tried = {node for node in (self._root or self)._nodes if node.address in self._refusing}
+            call.once = not request.batch
         try:
             answer = (self._root or self)._complete(call)
         except OutcomeUnknownError:
@@ -753,22 +877,24 @@ class Client:
             try:
                 connection = node.connect(call.deadline, own)
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
-                    connection.ping(min(_CONNECT, max(0.001, call.deadline - time.monotonic())))  # a frozen node would leave us in doubt
+                    connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
             except OSError as e:
                 if isinstance(e, _Unnamed) and self._replaced(token, e.status) and not call.keeps_token():
                     continue
-                node.failed()
+                node.failed(e)
                 if isinstance(e, _WrongCluster):
                     self._drop(node)
                 call.not_reached(node, e)
-                if not call.tried.issuperset(self._nodes):
+                if node.cluster and isinstance(e, socket.timeout):  # a firewall may hide all learned addresses
+                    call.tried.difference_update(self._named)
+                if not call.tried.issuperset(self._nodes) and time.monotonic() < call.deadline:
                     continue
             else:
                 try:
                     answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
                 except (OSError, http.client.HTTPException) as e:
                     connection.close()
-                    node.failed()
+                    node.failed(e)
                     call.no_answer(node, e)
                 except BaseException:  # above all KeyboardInterrupt: the answer would be taken for that of the next request
                     connection.close()
@@ -780,7 +906,7 @@ class Client:
                         call.not_reached(node, _WrongCluster())
                         continue
                     node.answered()
-                    self._met = True
+                    self._met, answer.node = True, node.address
                     if self._replaced(token, answer.status) and not call.keeps_token():
                         if request.wait:
                             raise _NewToken()
@@ -804,19 +930,34 @@ class Client:
         self._nodes = [n for n in self._nodes if n is not node]
         self._relearn = True
 
+    def _learn_aside(self, node: _Node) -> None:
+        """Is _learn during a watch or a wait for a lock at node, which it does not delay. A program may make no other call for days."""
+        root = self._root or self
+        if not root._direct and time.monotonic() >= root._learn_at:
+            root._learn_at = time.monotonic() + _LEARN
+            threading.Thread(target=root._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
+
     def _learn(self, node: _Node, cluster: str) -> None:
         """Asks for the other nodes from time to time. They are used when none of the named ones answers.
 
         node has just answered for cluster. The named nodes decide which cluster is the client's: it may have been rebuilt.
         """
+        if self._direct:
+            return
         now = time.monotonic()
         if not node.cluster and (self._relearn or cluster != self._cluster):
             if cluster != self._cluster:
                 self._nodes, self._cluster = self._named, cluster
             self._relearn = False
-        elif now < self._learn_at or node.cluster not in ("", self._cluster):
+        elif now < self._learn_at:
             return
         self._learn_at = now + _LEARN
+        self._ask_for_members(node)
+
+    def _ask_for_members(self, node: _Node) -> None:
+        if node.cluster not in ("", self._cluster):
+            return
+        now = time.monotonic()
         request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node, self._token)
         try:
             answer = _exchange(node.connect(now + _CONNECT, headers), node, request, headers, now + _CONNECT)
@@ -895,6 +1036,8 @@ class _Operations:
 
     def if_lock(self: Ops, lock: Lock) -> Ops:
         """Requires that the lock is still held. Otherwise a LockLostError is raised, here or by the commit."""
+        if not isinstance(lock, Lock):
+            raise TypeError(f"lock is of type {type(lock).__name__}: pass what Client.lock has returned, once it is acquired")
         lock.check()
         full, prefix = _full(lock._client._prefix, lock.name), self._client._prefix
         if not full.startswith(prefix):
@@ -908,7 +1051,7 @@ class _Operations:
         """Stores a value. Without ttl or keep_ttl the key does not expire."""
         fields: Dict[str, Any] = {}
         if ttl is not None:
-            fields["ttl"] = _go_duration(ttl)
+            fields["ttl"] = _ttl(ttl)
         if keep_ttl:
             fields["keepttl"] = True
         if content_type is not None:
@@ -933,12 +1076,12 @@ class _Operations:
         if max is not None:
             fields["max"] = max
         if ttl is not None:
-            fields["ttl"] = _go_duration(ttl)
+            fields["ttl"] = _ttl(ttl)
         return self._do("add", key, None, fields)
 
     def touch(self: Ops, key: Data, ttl: Optional[Seconds] = None) -> Ops:
         """Gives an existing key a new ttl, or none. If the key is absent, the whole transaction fails."""
-        return self._do("touch", key, None, {} if ttl is None else {"ttl": _go_duration(ttl)})
+        return self._do("touch", key, None, {} if ttl is None else {"ttl": _ttl(ttl)})
 
     def _require(self: Ops, name: str, key: Data, **test: Any) -> Ops:
         raw = _bytes(key, name)  # an empty one stays so, and is refused
@@ -1123,25 +1266,41 @@ class Lock:
 
     A process that was suspended can lose the lock without knowing. if_lock makes its writes fail then. Send lock.token to
     other systems: later holders have larger ones.
+
+    A forked process does not hold the lock of its parent: there lost is set, check raises, and release does nothing. It may
+    acquire the lock for itself.
     """
 
     name: Data
     token: int  # the fencing token; 0 before acquire
-    lost: threading.Event  # set when the lock is lost: wait for it, or ask lost.is_set()
-    done: threading.Event  # set with lost, and by release
 
     def __init__(
         self, client: Client, name: Data, ttl: Seconds, wait: Optional[Seconds], owner: Optional[str]
     ) -> None:
         if owner is not None and (not owner or any("\ud800" <= c <= "\udfff" for c in owner)):
             raise InvalidRequestError(f"{_quoted('lock', name)}: the owner is empty, or no valid text; leave it out for the default")
-        self.name, self.token, self.lost, self.done = name, 0, threading.Event(), threading.Event()
-        self._client, self._ttl = client, _seconds(ttl)
-        self._wait = wait
-        self._owner = f"{socket.gethostname()}/{os.getpid()}"[-200:] if owner is None else owner
+        _ttl(ttl, 0.1, 24 * 3600)
+        self.name, self.token = name, 0
+        self._client, self._ttl, self._wait, self._owner = client, _seconds(ttl), wait, owner
         self._target = _path("/v1/locks/", client._prefix, name)
         self._expiry = 0.0  # when others may have it, on this process's clock
-        self._released = threading.Event()
+        self._closed = False
+        self._process, self._inherited = os.getpid(), False  # token is that of a parent
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        self._waiting: Optional[threading.Event] = None  # while a thread is in acquire; set when it shall give up
+        self._mutex = threading.RLock()  # makes acquire either give up or hold the lock; a signal handler may call release
+
+    @property
+    def lost(self) -> threading.Event:
+        """Set when the lock is lost: wait for it, or ask lost.is_set()."""
+        self._notice_fork()
+        return self._lost
+
+    @property
+    def done(self) -> threading.Event:
+        """Set with lost, and by release."""
+        self._notice_fork()
+        return self._done
 
     def __enter__(self) -> Lock:
         held = self._acquire(self._wait)
@@ -1159,67 +1318,128 @@ class Lock:
             pass  # the ttl ends it
 
     def acquire(self, wait: Optional[Seconds] = None) -> bool:
-        """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival."""
+        """Waits for the lock, at most for wait, and returns whether it is held now. Others get it in order of arrival.
+
+        Another thread ends the wait with release or close, or by closing the client.
+        """
         return self._acquire(wait) is None
 
     def release(self) -> None:
-        """Releases the lock. A LockLostError says that somebody else may have had it before this call."""
+        """Releases the lock, or ends the wait for it. A LockLostError says that somebody else may have had it before this call."""
+        if self._end_wait() or self._inherited:
+            return
         self.check()
         self._released.set()
-        self.done.set()
-        self._send("unlock", "DELETE", {}, None)
+        self._done.set()
+        self._send("unlock", "DELETE", None)
+
+    def close(self) -> None:
+        """Is release for good, and raises no Error: an acquire that begins later gives up too. If the release fails, the ttl ends the lock."""
+        self._closed = True
+        try:
+            self.release()
+        except Error:
+            pass
 
     def check(self) -> None:
         """Raises a LockLostError if somebody else may have the lock."""
+        self._notice_fork()
+        if self._inherited:
+            raise LockLostError(f"{_quoted('lock', self.name)}: it was acquired before a fork, and stays with the parent process")
         if not self.token or self._released.is_set():
             raise LockLostError(f"{_quoted('lock', self.name)}: it is not acquired")
-        if self.lost.is_set() or time.monotonic() >= self._expiry:
-            self.lost.set()
-            self.done.set()
+        if self._lost.is_set() or time.monotonic() >= self._expiry:
+            self._lost.set()
+            self._done.set()
             raise LockLostError(f"{_quoted('lock', self.name)}: it could not be renewed in time; stop the work")
+
+    def _notice_fork(self) -> None:
+        """Drops what belongs to a parent's threads. Not all servers run the hooks of os.register_at_fork, so it asks for the process id."""
+        if self._process == os.getpid():
+            return
+        self._inherited, self._mutex, self._waiting = bool(self.token or self._waiting), threading.RLock(), None
+        self._lost, self._done, self._released = threading.Event(), threading.Event(), threading.Event()
+        if self._inherited:
+            self._lost.set()
+            self._done.set()
+        self._process = os.getpid()
+
+    def _end_wait(self) -> bool:
+        """Makes a running acquire give up. Returns whether there is one."""
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                self._waiting.set()
+            return self._waiting is not None
 
     def _acquire(self, wait: Optional[Seconds]) -> Optional[LockHeldError]:
         """Returns who holds the lock if it could not be had."""
-        if self.token and not self._released.is_set() and not self.lost.is_set():
-            raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
         until = time.monotonic() + (float("inf") if wait is None else _seconds(wait))
-        owner = f"{self._owner}/{uuid.uuid4().hex[:12]}"  # tells what this call gets from all other locks
+        self._notice_fork()
+        with self._mutex:
+            if self._waiting:
+                raise RuntimeError(f"{_quoted('lock', self.name)}: another thread waits with this object; call Client.lock in each thread")
+            if self.token and not self._released.is_set() and not self._lost.is_set():
+                raise RuntimeError(f"{_quoted('lock', self.name)}: this object holds it already")
+            self._waiting = stop = threading.Event()
+        self._client._waits.add(self)
+        try:
+            return self._await(until, stop)
+        finally:
+            with self._mutex:
+                if self._waiting is stop:
+                    self._client._waits.discard(self)
+                    self._waiting = None
+
+    def _await(self, until: float, stop: threading.Event) -> Optional[LockHeldError]:
+        owner = self._owner or f"{socket.gethostname()}/{os.getpid()}"[-200:]
+        owner += f"/{uuid.uuid4().hex[:12]}"  # tells what this call gets from all other locks
         doubt = 0.0  # more than 0 if a request without an answer may have got the lock, or may still get it
-        while True:
+        while not stop.is_set() and not self._closed:
             sent, token = time.monotonic(), 0
             held = LockHeldError(f"{_quoted('lock', self.name)}: it was lost at once")
             try:
-                token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)))
+                token = self._request(owner, max(0.0, min(until - sent, doubt or _MAX_WAIT)), stop)
             except _NewToken:
                 continue
             except LockHeldError as e:
                 held = e
-            except OutcomeUnknownError as e:
+            except (OutcomeUnknownError, _GivenUp) as e:
                 held, doubt = LockHeldError(str(e)), doubt or 1.0
             if doubt and not token:
-                token, doubt = self._granted(owner), min(2 * doubt, _MAX_WAIT)
-            if token and self._hold(token, sent):
+                token, doubt = self._granted(owner, _PARTING if stop.is_set() else None), min(2 * doubt, _MAX_WAIT)
+            if token and self._hold(token, sent, stop):
                 return None
-            if time.monotonic() >= until:
+            if time.monotonic() >= until and not stop.is_set():
                 return held
+        return LockHeldError(f"{_quoted('lock', self.name)}: the wait was given up")
 
-    def _request(self, owner: str, wait: float) -> int:
+    def _request(self, owner: str, wait: float, stop: threading.Event) -> int:
         """Asks one node for the lock. Returns the token."""
-        fields = {"owner": owner, "ttl": _go_duration(self._ttl), "wait": _go_duration(wait)}
-        return int(self._send("lock", "POST", fields, wait=wait).json()["token"])
+        body = json.dumps({"owner": owner, "ttl": _go_duration(self._ttl), "wait": _go_duration(wait)}).encode()
+        headers = {"Content-Type": "application/json", "Ringkv-Heartbeat": "true"}  # or a proxy would cut a long wait as idle
+        # An acquired lock cannot be acquired again: _await finds out what became of a request without an answer.
+        request = _Request(_quoted("lock", self.name), "POST", self._target, body, headers, True, False, wait)
+        request.stop, request.meanwhile = stop, self._client._learn_aside
+        return int(self._client._send(request, self._client._timeout + wait).json()["token"])
 
-    def _granted(self, owner: str) -> int:
-        """Returns the token if the lock is held by this owner, else 0."""
+    def _granted(self, owner: str, parting: Optional[float]) -> int:
+        """Returns the token if the lock is held by this owner, else 0. With parting, it has so many seconds and raises no Error."""
         request = _Request(_quoted("lock", self.name), "GET", self._target, absent="lock_not_found")
-        answer = self._client._send(request, None)
+        try:
+            answer = self._client._send(request, parting)
+        except Error:
+            if parting is None:
+                raise
+            return 0  # the ttl ends it
         state = answer.json()
         return int(state["token"]) if answer.status == 200 and state["owner"] == owner else 0
 
-    def _hold(self, token: int, sent: float) -> bool:
-        """Starts to renew a lock that was requested at that time. Returns False if it is lost already."""
-        self.token, self.lost, self.done, self._released = token, threading.Event(), threading.Event(), threading.Event()
-        self._expiry = self._until(sent)
-        if time.monotonic() - sent > self._ttl / 3:  # it may be anywhere in its ttl
+    def _hold(self, token: int, sent: float, stop: threading.Event) -> bool:
+        """Starts to renew a lock that was requested at that time. Returns False if it is lost already, or not wanted any more."""
+        self.token, self._lost, self._done, self._released = token, threading.Event(), threading.Event(), threading.Event()
+        self._expiry, self._inherited = self._until(sent), False
+        if time.monotonic() - sent > self._ttl / 3 and not stop.is_set():  # it may be anywhere in its ttl
             try:
                 self._renew(None)
             except Error as e:
@@ -1227,8 +1447,18 @@ class Lock:
                 if isinstance(e, LockLostError):
                     return False
                 raise
-        threading.Thread(target=self._keep, args=(self.lost, self.done, self._released), name="ringkv lock", daemon=True).start()
-        return True
+        with self._mutex:
+            if not stop.is_set():
+                self._client._waits.discard(self)
+                self._waiting = None
+                threading.Thread(target=self._keep, args=(self._lost, self._done, self._released), name="ringkv lock", daemon=True).start()
+                return True
+        try:
+            self._send("unlock", "DELETE", _PARTING)
+        except Error:
+            pass  # the ttl ends it
+        self.token = 0
+        return False
 
     def _until(self, sent: float) -> float:
         """When others may have a lock whose ttl was started by a request of that time. 5 % are for differences of clocks."""
@@ -1236,7 +1466,7 @@ class Lock:
 
     def _renew(self, timeout: Optional[float]) -> None:
         sent = time.monotonic()
-        self._send("renew lock", "PUT", {}, timeout)
+        self._send("renew lock", "PUT", timeout)
         self._expiry = self._until(sent)
 
     def _keep(self, lost: threading.Event, done: threading.Event, released: threading.Event) -> None:
@@ -1257,13 +1487,13 @@ class Lock:
                 done.set()
                 return
 
-    def _send(self, op: str, method: str, fields: Dict[str, str], timeout: Optional[float] = None, wait: float = 0) -> _Answer:
-        target = self._target if method == "POST" else f"{self._target}?token={self.token}"
-        body = None if method == "DELETE" else json.dumps(fields).encode()
-        headers = {"Content-Type": "application/json"} if body else {}
-        # An acquired lock cannot be acquired again: _acquire finds out what became of a request without an answer.
-        request = _Request(_quoted(op, self.name), method, target, body, headers, True, method != "POST", wait)
-        return self._client._send(request, self._client._timeout + wait if timeout is None else timeout)
+    def _send(self, op: str, method: str, timeout: Optional[float]) -> None:
+        body, headers = (b"{}", {"Content-Type": "application/json"}) if method == "PUT" else (None, {})
+        self._client._send(_Request(_quoted(op, self.name), method, f"{self._target}?token={self.token}", body, headers, True), timeout)
+
+
+class _GivenUp(Exception):
+    """Another thread has ended a wait for a lock."""
 
 
 class _NewToken(Exception):
@@ -1279,20 +1509,22 @@ class Ephemeral:
     with kv.put_ephemeral("services/shop/10.0.0.7", "10.0.0.7:80", ttl=10) as key:
         key.done.wait()  # until it is lost
 
-    A thread writes the same value again after half of the ttl, which watchers see as a put. It never overwrites or deletes a key
+    A thread writes the same value again after a third of the ttl, which watchers see as a put. It never overwrites or deletes a key
     that somebody else has written, and does not create a lost key again. If renewals fail, done is set before the key can expire.
     Another thread watches the key, so that changes by others are told as watchers see them, and at the latest by the next renewal.
+
+    A forked process does not hold the key of its parent: there done is set, check raises, and close does nothing.
     """
 
     key: str
-    done: threading.Event  # set when the key is lost or closed
 
     def __init__(self, client: Client, key: Data, value: Data, ttl: float, timeout: float) -> None:
-        self.key, self.done = _text(_bytes(key, "key")), threading.Event()
+        self.key, self._done = _text(_bytes(key, "key")), threading.Event()
         self._client, self._value, self._ttl = client, _bytes(value, "value"), ttl
         self._op, self._target = _quoted("ephemeral key", key), _path("/v1/kv/", client._prefix, key)
         if not ttl >= 0.1:
             raise InvalidRequestError(f"{self._op}: the ttl must be at least 0.1 s, so that the key can be renewed")
+        _ttl(ttl, 0.1)
         # Ends the media type, and tells the key from a successor's with the same value. The version cannot do that: it is unknown
         # after a renewal whose answer was lost.
         self._holder = f"; ringkv-holder={uuid.uuid4().hex}"
@@ -1306,6 +1538,15 @@ class Ephemeral:
         for target in (self._renew, self._expire, self._observe):
             threading.Thread(target=target, name="ringkv ephemeral key", daemon=True).start()
 
+    @property
+    def done(self) -> threading.Event:
+        """Set when the key is lost or closed."""
+        if self._process == os.getpid():
+            return self._done
+        inherited = threading.Event()
+        inherited.set()
+        return inherited
+
     def __enter__(self) -> Ephemeral:
         return self
 
@@ -1317,6 +1558,8 @@ class Ephemeral:
 
     def check(self) -> None:
         """Raises a KeyLostError, with the reason, if the key is lost or closed."""
+        if self._process != os.getpid():
+            raise KeyLostError(f"{self._op}: it was created before a fork, and stays with the parent process")
         if self._left() <= 0:  # the threads may be slower, after the process was suspended
             self._end("it could not be renewed in time" + self._refusal)
         if self._why:
@@ -1389,9 +1632,9 @@ class Ephemeral:
         return self._client._send(request, deadline - time.monotonic())
 
     def _renew(self) -> None:
-        """Renews the key until it ends. Each renewal is an event for watchers, so it waits longer than that of a lock."""
+        """Renews the key until it ends."""
         pause = 0.0
-        while not self.done.wait(max(pause, self._sent + self._ttl / 2 - time.monotonic())):
+        while not self.done.wait(max(pause, self._sent + self._ttl / 3 - time.monotonic())):
             try:
                 self.check()
                 self._sent, self._refusal, pause = self._write(time.monotonic() + self._left()), "", 0.0
@@ -1438,6 +1681,8 @@ class Watch:
 
     If its node fails, it continues at another one, without gaps or repetitions. To continue after a restart of the program,
     store the cursor of an event together with its effect. A CursorTooOldError says that changes were missed for good.
+
+    In a forked process it connects anew, and continues from the cursor that it had at the fork. The parent's watch is not affected.
     """
 
     cursor: str  # the position after the last event; it also advances while only other keys change
@@ -1486,22 +1731,31 @@ class Watch:
             self._stream.close()
 
     def poll(self, timeout: Optional[Seconds] = None) -> Optional[Event]:
-        """Waits for the next event, at most for timeout. Returns None if there is none, or if the watch is closed."""
+        """Waits for the next event, at most for timeout. Returns None if there is none, or if the watch is closed.
+
+        With 0 it returns what has arrived. Only while it has to connect anew, it may take a second more than timeout.
+        """
         until = float("inf") if timeout is None else time.monotonic() + _seconds(timeout)
         while not self._closed:
             try:
-                if self._stream is None:
+                if self._stream is None or self._stream.inherited():
+                    self._disconnect()
                     self._connect(max(1.0, min(self._client._timeout, until - time.monotonic())))  # 0 s would never do
                     continue
                 block = self._stream.block(until)
+                self._client._learn_aside(self._stream.node)
             except UnavailableError:
                 if time.monotonic() < until:
                     continue
                 return None
-            except OSError:
+            except OSError as e:
+                if self._stream and isinstance(e, socket.timeout):
+                    self._stream.node.failed(e)
                 self._disconnect()
                 self._failures += 1
                 time.sleep(min(0.005 * 2 ** min(self._failures, 8), max(0.0, until - time.monotonic())))
+                if self._failures > 1 and time.monotonic() >= until:  # streams may break for ever
+                    return None
                 continue
             if block is None:
                 return None
@@ -1534,6 +1788,12 @@ class Watch:
         """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
         place of the key if it has no cursor yet, and without initial if it has one."""
         answer = _open_stream(connection, node, request, headers, deadline)
+        if answer.stream and not self.cursor:  # a process that is forked before the first poll needs it
+            first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
+            if first is None:
+                raise socket.timeout("no first event in time")
+            if first.get("event") == "ready":
+                self.cursor = self._mark + first.get("id", "")
         if answer.status != 400 or answer.problem().get("where") not in ('query parameter "key"', 'query parameter "initial"'):
             return answer
         if self._exact and not self._initial and not self.cursor:
@@ -1583,6 +1843,9 @@ class _Request:
     absent: str = ""  # the code of a problem that is a result, too
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
     idempotency_key: str = ""  # as the caller names it
+    batch: bool = False
+    stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
+    meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
 
 
 @dataclass
@@ -1591,6 +1854,7 @@ class _Answer:
     headers: http.client.HTTPMessage
     body: bytes
     stream: Optional[_Stream] = None
+    node: str = ""  # host:port
 
     @property
     def replayed(self) -> bool:
@@ -1630,6 +1894,7 @@ class _Call:
         self.request, self.deadline, self.started = request, deadline, time.monotonic()
         self._prefix = prefix  # of the client
         self.tried: Set[_Node] = set()
+        self.once = False  # the first refusal ends the call, unless an attempt is in doubt
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
         self._after = 0.0  # the node's Retry-After
@@ -1662,7 +1927,7 @@ class _Call:
             return True
         if code == "lock_lost" and self.request.method == "DELETE" and self._doubt:
             return True  # the first attempt has released it
-        error = self._error(answer, problem)
+        error = self.error(answer, problem)
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held"):
             raise error  # this holds for all attempts
@@ -1671,7 +1936,9 @@ class _Call:
         self.failure = error
         server = answer.status >= 500 and code != "disk_full" or answer.status in (408, 429)
         self._doubt = self._doubt or self.request.write and problem.get("outcome", "unknown" if server else "") == "unknown"
-        if self._doubt and not self.request.repeat or not (server or problem.get("retryable")):
+        again = problem.get("retryable") or server and code != "not_ready"  # a node says if it will never be ready
+        error._refusal = bool(again) and self.once and not self._doubt
+        if not again or error._refusal or self._doubt and not self.request.repeat:
             raise self._given_up([])
         return False
 
@@ -1679,12 +1946,16 @@ class _Call:
         """Waits before the next attempt. Raises the last error if there is no time for one."""
         now = time.monotonic()
         pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
-        if now + pause >= self.deadline or not met and now - self.started > _FIRST_CONTACT:
-            raise self._given_up(nodes)
-        time.sleep(pause)
+        nobody = not met and now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes)
+        if now + pause >= self.deadline or nobody:
+            raise self._given_up(nodes, met)
+        if not self.request.stop:
+            time.sleep(pause)
+        elif self.request.stop.wait(pause):
+            raise _GivenUp()
         self._after, self._backoff = 0.0, min(2 * self._backoff, 1.0)
 
-    def _given_up(self, nodes: List[str]) -> Error:
+    def _given_up(self, nodes: List[str], met: bool = True) -> Error:
         op = self.request.op
         if self._doubt:
             advice = ". Another token cannot find that out: read the keys" if self.failure.code == "unauthorized" else ""
@@ -1694,12 +1965,13 @@ class _Call:
             return unknown
         if self.failure.node:
             return self.failure
-        return UnavailableError(
-            f"{op}: no answer from {', '.join(nodes)} (last: {self.failure}). Start a node again, or name running ones in Client(…) "
-            'or RINGKV_NODES. If they never return, "ringkv salvage" saves what is on their disks'
-        )
+        advice = 'Start a node again. If they never return, "ringkv salvage" saves what is on their disks'
+        if not met:
+            advice = 'Check the addresses in Client(…) or RINGKV_NODES, and that the nodes run; "ringkv dev" starts a first cluster'
+        return UnavailableError(f"{op}: no answer from {', '.join(nodes)} (last: {self.failure}). {advice}")
 
-    def _error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
+    def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
+        """The error that an answer with this problem stands for."""
         code = problem.get("code", "")
         failed = problem.get("failed", [])
         kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
@@ -1711,6 +1983,8 @@ class _Call:
             detail = f"{where} {detail}"
         if b"HTTP request to an HTTPS server" in answer.body:
             detail = "the cluster has a secret: pass ca and token_file to Client, or set RINGKV_CA and RINGKV_TOKEN_FILE"
+        if answer.status == 426 and b"ringkv" in answer.body:  # its text is meant for an older node
+            detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
@@ -1777,7 +2051,7 @@ class _Connection(http.client.HTTPConnection):
     def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
         super().__init__(host, port)
         self._tls = tls
-        self._process = os.getpid()
+        self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
 
@@ -1791,7 +2065,7 @@ class _Connection(http.client.HTTPConnection):
 
     def usable(self) -> bool:
         """Whether the node has kept it open. A child process must not use the connections of its parent."""
-        if self.sock is None or self._process != os.getpid() or time.monotonic() - self.used > 60:
+        if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
             return False
         self.sock.settimeout(0)
         try:
@@ -1846,6 +2120,8 @@ class _Node:
         url = urllib.parse.urlsplit(name if "://" in name else f"{scheme}://{name}")
         if not url.hostname or not url.port or url.path.strip("/") or url.query or url.username:
             raise ValueError(f"node {name!r}: want host:port")
+        if url.scheme == "https" and not tls:
+            raise ValueError(f"node {name!r}: https needs ca or a token: pass ca and token_file, or set RINGKV_CA and RINGKV_TOKEN_FILE")
         if url.scheme != scheme:
             raise ValueError(f"node {name!r}: want {scheme}://, because there is {'a' if tls else 'no'} ca or token")
         self.host, self.port, self._tls = url.hostname, url.port, tls
@@ -1886,7 +2162,7 @@ class _Node:
                 return connection
             connection.close()
         connection = self.new()
-        connection.timeout = timeout = max(0.001, min(_CONNECT, deadline - time.monotonic()))
+        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
         if cluster:
             connection.verify(cluster, headers, timeout)
         elif self.failures:
@@ -1902,9 +2178,9 @@ class _Node:
     def answered(self) -> None:
         self.failures, self.retry_at = 0, 0.0
 
-    def failed(self) -> None:
-        """Notes that the node did not answer: others are asked first, for a time that grows."""
-        self.failures += 1
+    def failed(self, cause: Optional[Exception] = None) -> None:
+        """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
+        self.failures += 5 if isinstance(cause, socket.timeout) else 1
         self.retry_at = time.monotonic() + min(0.25 * 2 ** min(self.failures, 7), 30.0)
         self.close()
 
@@ -1916,33 +2192,85 @@ class _Node:
                 return
 
 
+class _Guarded(io.RawIOBase):
+    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+
+    A read is not worth that check: it ends after the first silence, and another node is asked.
+    """
+
+    def __init__(self, sock: socket.socket, node: _Node, request: _Request, deadline: float) -> None:
+        self._sock, self._node, self._request = sock, node, request
+        parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
+        self._silence = _share(deadline, parts, _SILENCE)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write else self._silence) + request.wait)
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._sock.send, rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        count = self._wait_for(self._sock.recv_into, buffer)
+        self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
+        return count
+
+    def close(self) -> None:
+        """Does nothing: http.client closes a socket before it has read the last answer."""
+
+    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+        request, check = self._request, time.monotonic() + self._silence
+        while True:
+            now = time.monotonic()
+            self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
+            try:
+                return transfer(buffer)
+            except socket.timeout:
+                if time.monotonic() >= self._limit:
+                    raise
+            if request.stop and request.stop.is_set():
+                _shut_down(self._sock)  # a forked process may have a copy of the socket
+                raise _GivenUp()
+            if time.monotonic() >= check:
+                self._node.new().ping(min(_CONNECT, self._silence))
+                check = time.monotonic() + self._silence
+                if request.meanwhile:
+                    request.meanwhile(self._node)
+
+
+def _shut_down(sock: socket.socket) -> None:
+    """Ends a connection for all threads and processes that have it."""
+    try:
+        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    except OSError:
+        pass  # it has ended already
+
+
 def _exchange(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
     """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    now = time.monotonic()
-    silence = min(_SILENCE, max(0.5, (deadline - now) / 2))  # leaves time to ask another node
-    limit = min(deadline, now + (_WRITE if request.write else silence) + request.wait)
-    sock = connection.sock
-    sock.settimeout(max(0.001, limit - now))
-    broken = False
+    sock, broken = connection.sock, False
+    connection.sock = _Guarded(sock, node, request, deadline)
     try:
-        connection.request(request.method, request.target, request.body, headers)
-    except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
-        broken = True
-    while True:
-        left = limit - time.monotonic()
-        sock.settimeout(max(0.001, min(silence, left)))
         try:
-            socket.socket.recv(sock, 1, socket.MSG_PEEK)
-            break
-        except socket.timeout:
-            if left <= silence:
-                raise
-            node.new().ping(min(_CONNECT, silence))
-    sock.settimeout(max(0.001, limit - time.monotonic()))
-    response = connection.getresponse()
-    answer = _Answer(response.status, response.headers, response.read())
+            connection.request(request.method, request.target, request.body, headers)
+        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+            broken = True
+        response = connection.getresponse()
+        answer = _Answer(response.status, response.headers, response.read())
+    finally:
+        connection.sock = sock
+    if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
+        try:
+            answer.status = json.loads(answer.body).get("status", 201)
+        except ValueError:
+            raise ConnectionError("the wait for the lock was cut") from None
     if response.will_close or broken:
         connection.close()
     else:
@@ -1954,8 +2282,8 @@ def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
     """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
-    stream = _Stream(connection)
-    until = min(deadline, time.monotonic() + _SILENCE)
+    stream = _Stream(connection, node)
+    until = time.monotonic() + _share(deadline, 2, _SILENCE)
     headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
     lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
     connection.sock.settimeout(_SILENCE)
@@ -1981,11 +2309,11 @@ def _open_stream(
 class _Stream:
     """Reads an answer without an end."""
 
-    def __init__(self, connection: _Connection) -> None:
-        self._connection, self._sock = connection, connection.sock
+    def __init__(self, connection: _Connection, node: _Node) -> None:
+        self.node, self._connection, self._sock = node, connection, connection.sock
         self._buffer = bytearray()
         self._seen = 0  # no separator begins before this place in _buffer
-        self._silent = 0.0  # seconds of waiting since the last byte
+        self._heard = time.monotonic()  # when the last byte was read
         self._chunks: Optional[_Chunks] = None
 
     def begin_chunks(self) -> None:
@@ -1993,23 +2321,27 @@ class _Stream:
         self._chunks = _Chunks()
         self._buffer = self._chunks.decode(bytes(self._buffer))
 
-    def close(self) -> None:
-        """Ends the stream; a thread that reads it gets an OSError."""
-        try:
-            socket.socket.shutdown(self._sock, socket.SHUT_RDWR)
-        except OSError:
-            pass  # it has ended already
+    def inherited(self) -> bool:
+        """Whether a parent process has opened it. Each would get a part of the bytes."""
+        return self._connection.process != os.getpid()
 
-    def block(self, until: float) -> Optional[Dict[str, str]]:
-        """The fields of the next event; None if the time is over."""
+    def close(self) -> None:
+        """Ends the stream, unless it is a parent's; a thread that reads it gets an OSError."""
+        if not self.inherited():
+            _shut_down(self._sock)
+
+    def block(self, until: float, peek: bool = False) -> Optional[Dict[str, str]]:
+        """The fields of the next event; None if the time is over. With peek, it stays the next one."""
         raw = self.until(b"\n\n", until)
         if raw is None:
             return None
+        if peek:
+            self._buffer[:0] = raw + b"\n\n"
         fields = (line.partition(":") for line in raw.decode().split("\n"))
         return {name: value[1:] if value.startswith(" ") else value for name, _, value in fields}
 
     def until(self, separator: bytes, until: float) -> Optional[bytes]:
-        """What comes before the next separator; None if the time is over. Nothing is lost then."""
+        """What comes before the next separator; None if the time is over and it has not arrived. Nothing is lost then."""
         while True:
             end = self._buffer.find(separator, self._seen)
             if end >= 0:
@@ -2018,10 +2350,8 @@ class _Stream:
                 self._seen = 0
                 return part
             self._seen = max(0, len(self._buffer) - len(separator) + 1)
-            left = until - time.monotonic()
-            if left <= 0:
+            if not self._receive(until - time.monotonic()) and time.monotonic() >= until:
                 return None
-            self._receive(left)
 
     def rest(self, until: float) -> bytes:
         """Everything until the node ends the answer."""
@@ -2032,22 +2362,22 @@ class _Stream:
             pass
         return bytes(self._buffer)
 
-    def _receive(self, timeout: float) -> None:
+    def _receive(self, timeout: float) -> bool:
+        """Returns whether bytes have arrived. It looks also if there is no time."""
         if self._chunks and self._chunks.ended:
             raise ConnectionError("the node has ended the stream")
-        wait = max(0.001, min(timeout, _HEARTBEATS - self._silent))
-        self._sock.settimeout(wait)
+        self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
         try:
             data = self._sock.recv(65536)
-        except socket.timeout:
-            self._silent += wait
-            if self._silent >= _HEARTBEATS:
-                raise ConnectionError("the node has become silent") from None
-            return
+        except (socket.timeout, BlockingIOError, ssl.SSLWantReadError):
+            if time.monotonic() >= self._heard + _HEARTBEATS:
+                raise socket.timeout("the node has become silent") from None
+            return False
         if not data:
             raise ConnectionError("the node has ended the stream")
-        self._silent = 0.0
+        self._heard = time.monotonic()
         self._buffer += self._chunks.decode(data) if self._chunks else data
+        return True
 
 
 class _Chunks:

@@ -4,11 +4,21 @@ import contextlib
 import http.server
 import socket
 import threading
+import time
 import unittest
-from typing import Any, List, Optional
+from typing import Any, List, Optional, cast
+from unittest import mock
 
 import ringkv
-from test_failures import say
+from test_failures import READY, events, say
+from testcluster import PATIENCE, eventually
+
+
+def heartbeats(handler: http.server.BaseHTTPRequestHandler) -> None:
+    with contextlib.suppress(OSError):  # until the client has gone
+        while True:
+            handler.wfile.write(b":\n\n")
+            time.sleep(0.02)
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -28,6 +38,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return say(421, {"code": "wrong_cluster", "retryable": False}, **own)(self)
         if self.path in ("/healthz", "/v1/cluster"):
             return say(200, {"cluster_id": node.cluster, "nodes": [{"http": node.advertised, "state": "active"}]}, **own)(self)
+        if self.path.startswith("/v1/watch"):
+            return events(*READY, then=heartbeats)(cast(Any, self))
         node.served.append(named)
         return say(200, node.cluster, ETag='"1"', **own)(self)
 
@@ -91,6 +103,39 @@ class TestOwnCluster(unittest.TestCase):
                 learned.disconnect()
                 self.assertRaises(ringkv.UnavailableError, kv.get, "k", timeout=0.3)
                 self.assertEqual(learned.served, ["own"])
+
+    def test_direct_client_learns_nothing(self) -> None:
+        other = Member(self, "own", False)
+        balancer = Member(self, "own", False, other.address)
+        with ringkv.Client(balancer.address, direct=True) as kv:
+            self.assertEqual(self.answering(kv), "own")
+            balancer.down = True
+            self.assertRaises(ringkv.UnavailableError, kv.get, "k", timeout=0.3)
+        self.assertEqual(other.connections, [])
+
+    def test_named_address_is_asked_again_after_one_that_a_firewall_hides(self) -> None:
+        def hidden(*args: object) -> None:
+            self.given.down = False
+            kv._named[0].retry_at = 0  # the timeout has taken longer than its pause
+            raise socket.timeout()
+
+        kv = self.connect(Member(self, "own", False))
+        learned = [mock.Mock(cluster="own", retry_at=0, **{"connect.side_effect": hidden}) for _ in range(3)]
+        kv._nodes = [*kv._named, *learned]
+        self.assertEqual(self.answering(kv), "own")
+        self.assertEqual([node.connect.call_count for node in learned], [1, 0, 0])
+
+    def test_client_that_only_watches_learns_new_nodes(self) -> None:
+        old, new = Member(self, "own", False), Member(self, "own", False)
+        with mock.patch.object(ringkv, "_LEARN", 0.05), ringkv.Client(old.address) as kv, kv.with_prefix("p/").watch() as changes:
+            reader = threading.Thread(target=changes.poll, args=(PATIENCE,))
+            reader.start()
+            self.addCleanup(reader.join)
+            old.advertised = new.address
+            eventually("it knows the new node", lambda: len(kv._nodes) == 2)
+            old.down = True
+            old.disconnect()
+            eventually("it watches there", lambda: len(new.connections) >= 2)  # after the check of the cluster
 
     def test_client_follows_a_rebuilt_cluster(self) -> None:
         learned = Member(self, "own", False)

@@ -18,11 +18,11 @@ class TestEphemeral(test_ringkv.NodesTest):
         self.assertFalse(self.kv.exists(self.at + "k"))
         self.assertRaisesRegex(ringkv.KeyLostError, "closed", key.check)
 
-    def test_is_renewed_after_half_of_its_ttl(self) -> None:
+    def test_is_renewed_after_a_third_of_its_ttl(self) -> None:
         began = time.monotonic()
-        with self.kv.watch(self.at) as changes, self.kv.put_ephemeral(self.at, "here", ttl=3) as key:
+        with self.kv.watch(self.at) as changes, self.kv.put_ephemeral(self.at, "here", ttl=6) as key:
             self.assertEqual([(e.kind, e.value) for e in (next(changes), next(changes))], [("put", b"here")] * 2)
-            self.assertGreaterEqual(time.monotonic() - began, 1.5)
+            self.assertGreaterEqual(time.monotonic() - began, 2)
             key.check()
 
     def test_finds_its_own_write_after_a_lost_answer(self) -> None:

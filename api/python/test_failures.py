@@ -1,6 +1,7 @@
 """Tests of the client against small servers that fail on purpose."""
 
 import http.server
+import itertools
 import json
 import pathlib
 import socket
@@ -8,7 +9,7 @@ import tempfile
 import threading
 import time
 import unittest
-from typing import Any, Callable, Dict, List, Optional, Tuple
+from typing import Any, Callable, Dict, List, Optional, Set, Tuple
 from unittest import mock
 
 import ringkv
@@ -77,7 +78,7 @@ def unknown(parameter: str) -> Answer:
     return problem(400, "invalid_request", "", where=f'query parameter "{parameter}"')
 
 
-def cut(handler: Handler) -> None:
+def cut(handler: http.server.BaseHTTPRequestHandler) -> None:
     """Breaks the connection in the middle of an answer."""
     handler.send_response(200)
     handler.send_header("Content-Length", "1000")
@@ -112,6 +113,7 @@ def put_event(n: int) -> List[str]:
 
 
 READY = ["event: ready", 'data: {"cursor":"c0"}', "id: c0", ""]
+UNAVAILABLE = {"status": 503, "code": "unavailable", "detail": "no majority", "retryable": True, "outcome": "aborted"}
 COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]})
 
 
@@ -134,12 +136,54 @@ class TestMany(unittest.TestCase):
         self.assertEqual((len(caught.exception.results), len(node.requests)), (2, 1))
 
     def test_only_aborted_puts_are_repeated(self) -> None:
-        results = [{"status": 503, "code": "unavailable", "outcome": "aborted"}, {"status": 500, "code": "internal", "outcome": "unknown"}]
-        kv, node = self.client(say(200, {"results": results}), say(200, {"branch": "then", "results": [{"key": "a", "version": 5}]}))
+        results = [UNAVAILABLE, {"status": 500, "code": "internal", "outcome": "unknown"}]
+        kv, node = self.client(say(200, {"results": results}), say(200, {"results": [{"status": 201, "version": 5}]}))
         with self.assertRaises(ringkv.OutcomeUnknownError) as caught:
             kv.put_many({"a": "1", "b": "2"})
         self.assertEqual(caught.exception.results[0], ringkv.Written(5, False))
-        self.assertEqual([r[1] for r in node.requests], ["/v1/batch", "/v1/txn"])
+        self.assertEqual([[op["key"] for op in json.loads(r[3])["ops"]] for r in node.requests], [["a", "b"], ["a"]])
+
+    def test_unavailable_key_holds_up_no_other(self) -> None:
+        """The first key is refused until all others are stored, also by a node without batches."""
+
+        def store(key: str) -> Dict[str, Any]:
+            if key == "down" and len(stored) < others:
+                return UNAVAILABLE
+            stored.add(key)
+            return {"status": 201, "version": 1}
+
+        def answer(handler: Handler) -> None:
+            request = json.loads(node.requests[-1][3])
+            if handler.path == "/v1/txn":
+                result = store(request["then"][0]["key"])
+                return (say(503, result) if "code" in result else COMMITTED)(handler)
+            (say(200, {"results": [store(op["key"]) for op in request["ops"]]}) if batches else problem(404, "no_route", "aborted"))(handler)
+
+        for batches, others in ((True, 3000), (False, 3)):
+            stored: Set[str] = set()
+            kv, node = self.client(answer)
+            self.assertEqual(len(kv.put_many({"down": "v", **{f"k{i}": "v" for i in range(others)}})), 1 + others)
+
+    def test_put_that_is_refused_until_the_end_has_not_happened(self) -> None:
+        kv, _ = self.client(say(200, {"results": [UNAVAILABLE]}))
+        with mock.patch.object(time, "sleep"), mock.patch.object(time, "monotonic", side_effect=itertools.count(time.monotonic(), 0.3)):
+            self.assertRaisesRegex(ringkv.UnavailableError, "^put 'a': no majority", kv.put_many, {"a": "1"}, timeout=60)
+
+    def test_refused_keys_go_to_another_node(self) -> None:
+        cut_off, other = Fake(self, say(200, {"results": [UNAVAILABLE]})), Fake(self, say(200, {"results": [{"status": 201, "version": 5}]}))
+        with ringkv.Client(cut_off.address, other.address, direct=True, timeout=PATIENCE) as kv:
+            self.assertEqual(kv.put_many({"a": "1"}), [ringkv.Written(5, False)])
+        self.assertEqual(len(cut_off.requests), 1)
+
+    def test_delete_prefix_leaves_a_key_that_was_written(self) -> None:
+        def failed(version: int) -> Answer:
+            return problem(412, "condition_failed", "aborted", failed=[{"in": "if", "index": 0, "key": "k", "version": version}])
+
+        page = say(200, {"items": [{"key": key, "version": 3} for key in ("p1", "p2", "p3")]})
+        results = [{"status": 204, "existed": True}, {"status": 412, "code": "condition_failed", "outcome": "aborted"}]
+        kv, node = self.client(page, say(200, {"results": [*results, {"status": 504, "code": "unknown_outcome"}]}), failed(4), failed(0))
+        self.assertEqual(kv.delete_prefix("p"), 2)
+        self.assertEqual([op["if_version"] for op in json.loads(node.requests[1][3])["ops"]], [3, 3, 3])
 
 
 class TestFailures(unittest.TestCase):
@@ -243,7 +287,7 @@ class TestFailures(unittest.TestCase):
         self.assertEqual(len(other.requests), 1)
 
     def test_watch_goes_on_after_the_last_event(self) -> None:
-        first = Fake(self, events(*READY, *put_event(1), "id: c2", "", "event: put", 'data: {"key":'), problem(503, "not_ready", ""))
+        first = Fake(self, events(*READY, *put_event(1), "id: c2", "", "event: put", 'data: {"key":'), problem(503, "not_ready", "", True))
         second = Fake(self, events(*READY, *put_event(3), "event: lagged", "id: c3", ""), events(*READY, *put_event(4), then=freeze))
         with self.client(first, second).watch("k") as watch:
             self.assertEqual([next(watch).version for _ in range(3)], [1, 3, 4])
@@ -403,6 +447,25 @@ class TestFailures(unittest.TestCase):
         self.assertTrue(key.done.wait(PATIENCE))
         self.assertRaisesRegex(ringkv.KeyLostError, "could not be renewed", key.check)
         self.assertRaises(ringkv.OutcomeUnknownError, key.close, timeout=0.1)
+
+    def test_long_answer_may_take_its_time(self) -> None:
+        def drip(handler: Handler) -> None:
+            handler.wfile.write(b'HTTP/1.1 200 OK\r\nETag: "1"\r\nContent-Length: 15\r\n\r\n')
+            for _ in range(15):
+                time.sleep(0.1)
+                handler.wfile.write(b"x")
+
+        with mock.patch.object(ringkv, "_SILENCE", 1.0):
+            self.assertEqual(getattr(self.client(Fake(self, drip)).get("a"), "value"), b"x" * 15)
+
+    def test_salvage_is_advised_only_for_nodes_that_have_answered(self) -> None:
+        kv = self.client(Fake(self, say(200, "", ETag='"3"')))
+        refuse = mock.patch.object(kv._nodes[0], "connect", side_effect=ConnectionRefusedError())
+        with refuse:
+            self.assertRaisesRegex(ringkv.UnavailableError, 'Check the addresses .*"ringkv dev" starts a first cluster$', kv.get, "a", timeout=0.1)
+        kv.get("a")
+        with refuse:
+            self.assertRaisesRegex(ringkv.UnavailableError, "ringkv salvage", kv.get, "a", timeout=0.1)
 
     def test_watch_with_old_cursor(self) -> None:
         server = Fake(self, events(*READY), problem(410, "cursor_too_old", ""))

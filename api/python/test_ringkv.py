@@ -58,6 +58,16 @@ class TestKeys(NodesTest):
             kv.put_many({"k" * 2000: "", "good": ""})
         self.assertEqual([type(r) for r in caught.exception.results], [ringkv.InvalidRequestError, ringkv.Written])
 
+    def test_count_touch_and_delete_prefix(self) -> None:
+        kv = self.kv.with_prefix(self.at)
+        kv.put_many({**{f"logs/{i}": "x" for i in range(1100)}, "logs": "stays"})
+        self.assertEqual((kv.count("logs/"), kv.count()), (1100, 1101))
+        self.assertEqual((kv.touch("logs", 3600), kv.touch("absent", 3600)), (True, False))
+        self.assertGreater(getattr(kv.get("logs"), "ttl"), 3000)
+        kv.touch("logs")
+        self.assertEqual(kv.delete_prefix("logs/"), 1100)
+        self.assertEqual([(item.key, item.text, item.ttl) for item in kv.list()], [("logs", "stays", None)])
+
     def test_exists(self) -> None:
         self.kv.put(self.at + "empty", "")
         self.assertEqual([self.kv.exists(self.at + "empty"), self.kv.exists(self.at)], [True, False])
@@ -140,14 +150,26 @@ class TestKeys(NodesTest):
         self.assertEqual([(item.key, item.value) for item in middle], [(keys[3], b"x"), (keys[4], b"x")])
 
     def test_errors_say_what_to_do(self) -> None:
+        def wrong(argument: object) -> Any:
+            return argument
+
         nobody, number = testcluster.free_address(), cast(str, 5)
         cases: List[Any] = [
-            (lambda: ringkv.Client(nobody).get("a"), ringkv.UnavailableError, f"get 'a': no answer from {nobody}.*Start a node"),
+            (lambda: ringkv.Client(nobody).get("a"), ringkv.UnavailableError, f"get 'a': no answer from {nobody}.*Check the addresses"),
             (lambda: ringkv.Client("n1"), ValueError, "node 'n1': want host:port"),
             (lambda: self.kv.get(""), ringkv.InvalidRequestError, "the key is empty"),
             (lambda: self.kv.put("a" * 1025, ""), ringkv.InvalidRequestError, "1025 bytes is larger than 1024"),
             (lambda: self.kv.put("a", number), TypeError, "value is of type int: pass str or bytes"),
-            (lambda: self.kv.put("a", "", ttl=0), ringkv.InvalidRequestError, "must be a duration from 1ms"),
+            (lambda: self.kv.put("a", "", ttl=0), ringkv.InvalidRequestError, "ttl is 0: want 0.001 to 315,360,000 seconds"),
+            (lambda: self.kv.put("a", "", ttl=wrong("30s")), ValueError, "'30s': pass seconds as a number, such as 30"),
+            (lambda: self.kv.put("a", "", ttl=wrong([30])), TypeError, "of type list: pass seconds or a timedelta"),
+            (lambda: self.kv.lock("a", ttl=0), ringkv.InvalidRequestError, "ttl is 0: want 0.1 to 86,400 seconds"),
+            (lambda: self.kv.txn().if_lock(wrong("nightly")), TypeError, "lock is of type str: pass what Client.lock has returned"),
+            (lambda: self.kv.watch(cursor=wrong(17)), TypeError, "cursor is of type int: pass the cursor of an event"),
+            (lambda: self.kv.put_many(wrong(["a"])), TypeError, "values is of type list: pass a dict"),
+            (lambda: self.kv.delete_prefix(""), ringkv.InvalidRequestError, "the prefix is empty"),
+            (lambda: ringkv.Client("https://n1:1"), ValueError, "https needs ca or a token: pass ca"),
+            (lambda: ringkv.Client(self.cluster.nodes[0].peer).get("a"), ringkv.InvalidRequestError, "peer port.*--http address"),
             (lambda: self.kv.put("a", "", idempotency_key="a\n"), ringkv.InvalidRequestError, "want 1 to 256 visible"),
             (lambda: self.kv.watch(cursor="x"), ringkv.InvalidRequestError, "cursor"),
         ]
@@ -240,7 +262,7 @@ class TestLocks(NodesTest):
         with self.assertRaisesRegex(ringkv.LockLostError, "stop the work"):
             with self.kv.lock(self.at, ttl=0.6) as lock:
                 txn = self.kv.txn().if_lock(lock).put(self.at, "x")
-                lock._send("take away", "DELETE", {})
+                lock._send("take away", "DELETE", None)
                 with self.assertRaises(ringkv.LockLostError):
                     txn.commit()
                 self.assertTrue(lock.done.wait(PATIENCE) and lock.lost.is_set())
