@@ -43,6 +43,7 @@ var fixedRuns = []struct {
 	{"damage", 114, "flip-bits,kill,backup"},
 	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
+	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 }
 
 // Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
