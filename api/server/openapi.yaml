@@ -2707,9 +2707,9 @@ components:
         token: {type: integer, minimum: 1, maximum: 9007199254740991}
         prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
         prefix_b64: {type: string, contentEncoding: base64}
-        start: {type: string, description: "First key of the range, inclusive."}
+        start: {type: string, description: "First key of the range, inclusive. A whole key: in count and delete it must begin with the prefix, or be a beginning of it."}
         start_b64: {type: string, contentEncoding: base64}
-        end: {type: string, description: "End of the range, exclusive."}
+        end: {type: string, description: "End of the range, exclusive. A whole key: in count and delete it must begin with the prefix, or be an open end such as `~`."}
         end_b64: {type: string, contentEncoding: base64}
         count:
           description: The range has from min to max keys.
@@ -2748,9 +2748,9 @@ components:
         max: {type: integer, format: int64, description: "add: upper bound of the sum."}
         prefix: {type: string, description: "Of a range, in place of a key. It must contain a complete `{tag}`."}
         prefix_b64: {type: string, contentEncoding: base64}
-        start: {type: string, description: "First key of the range, inclusive."}
+        start: {type: string, description: "First key of the range, inclusive. A whole key: in count and delete it must begin with the prefix, or be a beginning of it."}
         start_b64: {type: string, contentEncoding: base64}
-        end: {type: string, description: "End of the range, exclusive."}
+        end: {type: string, description: "End of the range, exclusive. A whole key: in count and delete it must begin with the prefix, or be an open end such as `~`."}
         end_b64: {type: string, contentEncoding: base64}
         limit: {type: integer, minimum: 1, maximum: 1000, description: "list, delete: the first so many keys of the range. Without it, list returns 100 and delete removes all."}
         keys_only: {type: boolean, description: "list: omit values."}
