@@ -49,7 +49,7 @@ type cachedToken struct {
 }
 
 const (
-	cachedFor       = time.Second
+	cachedFor       = 500 * time.Millisecond
 	maxCachedTokens = 10_000
 )
 

@@ -16,7 +16,7 @@ import (
 // behind that, the node copies the leader's tokens into memory. Requests use the newer of the two, and wait for neither.
 
 const (
-	// refreshInterval is a part of the 5 s in which a revocation takes effect. The server's cache and its checks of streams take a second each.
+	// refreshInterval is a part of the 5 s in which a revocation takes effect. The server's cache and its checks of streams add 1.5 s.
 	refreshInterval = time.Second
 	// revisionTimeout ends a question to a leader that has become silent, so that the next one reaches its successor in time.
 	revisionTimeout = 2 * time.Second
