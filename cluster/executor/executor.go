@@ -92,6 +92,14 @@ func (e *Executor) ClientsWait() bool { return e.started.Load() && e.loop.worker
 // Failed reports whether Run returned an error.
 func (e *Executor) Failed() bool { return e.loop.failed() }
 
+// stallLimit is far above the time of a turn on a disk that works.
+const stallLimit = 2 * time.Second
+
+// Stalled reports whether the worker has begun no turn for 2 s, as when its disk hangs. The replicas apply nothing meanwhile.
+func (e *Executor) Stalled() bool {
+	return e.loop.now()-time.Duration(e.loop.turnAt.Load()) > stallLimit+e.loop.tick
+}
+
 // Pause stops the raft groups until Resume. It must be called before Run.
 func (e *Executor) Pause() { e.loop.paused.Store(true) }
 

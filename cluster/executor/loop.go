@@ -40,6 +40,7 @@ type loop struct {
 
 	paused  atomic.Bool  // the raft groups stand still
 	writing atomic.Int64 // bytes of the commands that were submitted and not answered yet
+	turnAt  atomic.Int64 // now at the begin of the last turn; there is one at every tick
 
 	mu     sync.Mutex // guards in and closed
 	in     inbox
@@ -105,6 +106,7 @@ func (l *loop) run(ctx context.Context) (err error) {
 		l.take(&work)
 		now := l.now() // after take: no request of this turn may have a later time stamp
 		l.worker.SetTime(now)
+		l.turnAt.Store(int64(now))
 		if paused {
 			work.messages = nil
 			l.feed(&work)

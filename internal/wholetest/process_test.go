@@ -25,7 +25,7 @@ import (
 
 const (
 	minFreeBytes = 1 << 30
-	stopGrace    = 20 * time.Second // as in "ringkv serve"
+	requestGrace = 12 * time.Second // as in "ringkv serve"
 )
 
 // process is one run of a node, put together as "ringkv serve" does it.
@@ -139,7 +139,7 @@ func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Nod
 	case <-ctx.Done():
 	case <-n.Done():
 	}
-	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
+	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestGrace)
 	defer cancel()
 	_ = s.Shutdown(grace) // an error says that requests were cut off, which their clients see
 	p.countBatches(s)

@@ -47,6 +47,24 @@ func TestWatchesEndAtNodesWithoutTheirLeaders(t *testing.T) {
 	})
 }
 
+// The node reaches all leaders, but its own change logs stand still.
+func TestWatchGoesOnAtNodeWithHungDisk(t *testing.T) {
+	script(t, func(w *world) {
+		hung, key := w.nodes[2], w.probeKeys()[0]
+		watcher, err := hung.admin.Watch(w.t.Context(), key, client.WatchKey())
+		w.must(err)
+		defer watcher.Close()
+		hung.disk.fsync.Store(int64(40 * time.Second))
+		_, _ = w.nodes[0].admin.Put(w.within(patience), w.probeKeys()[1], nil)
+		w.pass(10 * time.Second)
+		_, err = w.nodes[0].admin.Put(w.within(patience), key, nil)
+		w.must(err)
+		if e, err := watcher.Next(w.within(patience)); err != nil || e.Key != key {
+			w.fail("the watch at %v gets %q, %v; want the put", hung, e.Key, err)
+		}
+	})
+}
+
 func (w *world) cutBetween(a, b []*node) {
 	w.setLinks(a, b, memnet.Link{Cut: true})
 	w.setLinks(b, a, memnet.Link{Cut: true})

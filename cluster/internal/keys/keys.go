@@ -62,6 +62,7 @@ type Executor interface {
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	ClientsWait() bool
 	Started() bool
+	Stalled() bool
 	ViewAll(ctx context.Context, reads []executor.KeysRead, begun func()) engine.View
 	LeaderLate(p ring.PartitionID) bool
 	Now() time.Duration

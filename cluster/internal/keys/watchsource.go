@@ -73,7 +73,8 @@ func (s *WatchSource) Sources(p ring.PartitionID) []ring.NodeID {
 }
 
 // keepsUp reports whether this node's replica of p is in the placement and hears from its leader. A replica that other nodes reach
-// and this node does not gets no entries. On a nearly full disk a follower refuses snapshots, and then entries.
+// and this node does not gets no entries. On a nearly full disk a follower refuses snapshots, and then entries. On a disk that hangs
+// it applies none.
 func (s *WatchSource) keepsUp(p ring.PartitionID) bool {
 	leader := s.cfg.Router.Leader(p)
 	switch {
@@ -81,7 +82,7 @@ func (s *WatchSource) keepsUp(p ring.PartitionID) bool {
 		return false
 	case leader == s.cfg.Router.Self():
 		return true
-	case s.cfg.DiskUsage() > worker.Normal:
+	case s.cfg.DiskUsage() > worker.Normal, leader != 0 && s.cfg.Executor.Stalled():
 		return false
 	}
 	return slices.Contains(s.cfg.Router.ReplicaNodes(p), s.cfg.Router.Self()) && (leader == 0 || s.cfg.Router.RelayTo(leader) == 0)
