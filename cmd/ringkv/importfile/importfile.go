@@ -128,6 +128,10 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 			readErr = errors.New("the file is empty")
 		}
 		return func(*bufio.Reader, func(Row) bool) error { return readErr }
+	case bytes.HasPrefix(begin, []byte("```")):
+		return refuse("this is a code fence of Markdown: remove it, and the one at the end")
+	case headerErr != nil && (bytes.HasPrefix(begin, []byte("//")) || bytes.HasPrefix(begin, []byte("/*"))):
+		return refuse("this is a comment, which JSON does not have: remove it")
 	case r.Consul && begin[0] != '[':
 		return refuse(`an export of Consul is a JSON array, which begins with [: leave out --format, or make an array with "jq -s ."`)
 	case r.Consul:
@@ -142,10 +146,6 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 	case opens(begin, '{', `"}`), begin[0] == '{' && headerErr != nil:
 		r.format = "JSON lines"
 		return r.readObjects
-	case bytes.HasPrefix(begin, []byte("```")):
-		return refuse("this is a code fence of Markdown: remove it, and the one at the end")
-	case headerErr != nil && (bytes.HasPrefix(begin, []byte("//")) || bytes.HasPrefix(begin, []byte("/*"))):
-		return refuse("this is a comment, which JSON does not have: remove it")
 	}
 	r.format = "CSV"
 	return r.readTable
