@@ -29,6 +29,7 @@ func commands() []command.Command {
 		{Kind: command.KindExpire, Clock: 12345, Limit: 1<<32 - 1},
 		{Kind: command.KindPurge, Clock: 12345, Limit: 256},
 		{Kind: command.KindRestore, Level: feature.Restores, Restore: &command.Restore{Step: command.RestoreLoad, ID: 7, Records: someRecords()}},
+		{Kind: command.KindGiveUp, Level: feature.LostKeys, Clock: 12345},
 		{Kind: command.KindCheck, Level: feature.ReplicaChecks, Clock: 12345},
 	}
 }

@@ -284,6 +284,8 @@ func (p *Partition) dispatch(b engine.Batch, c *command.Command, buf *prepareBuf
 		return p.leases.Apply(b, c)
 	case command.KindRestore:
 		return p.restore(b, c)
+	case command.KindGiveUp:
+		return command.Result{}, p.giveUp(b)
 	case command.KindCheck:
 		return command.Result{Status: command.StatusChecked, Version: command.Version(p.meta.Applied)}, nil
 	}

@@ -86,6 +86,8 @@ func (a *txnApplier) commit() (*command.TxnReply, error) {
 		return a.reply(command.ReplyAck), nil
 	case a.isIn(command.TxnCommitted) && a.rec.decision == a.t.Decision:
 		return a.storeResponse()
+	case a.rec == nil:
+		return a.commitWithoutVote()
 	case !a.isIn(command.TxnYes):
 		return a.alarm(alarmI2), nil
 	}

@@ -33,6 +33,8 @@ const (
 	PartReads         Level = 7 // one request reads the keys of a transaction in all partitions that a node leads
 	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
 	FullDiskWrites    Level = 8 // renewals, and transactions that only delete, say so in the log; nearly full disks take them
+	LostKeys          Level = 8 // an operator gives up keys that all replicas have lost
+	HaltedLogs        Level = 8 // a halted replica compacts its log as far as its leader has
 	ExclusiveRestores Level = 8 // a restore and its undo exclude each other
 	RepeatedBlocks    Level = 8 // a backup may ask a node for a block again
 )

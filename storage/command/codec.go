@@ -260,7 +260,7 @@ func (d *Decoder) rest(c *Command, txn *Txn) {
 		c.Lease = d.leaseCommand(c.Kind)
 	case c.Kind == KindRestore:
 		c.Restore = d.restore()
-	case c.Kind == KindCheck:
+	case c.Kind == KindCheck, c.Kind == KindGiveUp && c.Level >= feature.LostKeys:
 	default:
 		d.Fail(errKind)
 	}

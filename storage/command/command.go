@@ -50,6 +50,8 @@ const (
 	KindRestore Kind = 22 // a step of restoring a backup
 
 	KindCheck Kind = 23 // changes nothing: every replica hashes its state as of this entry; since level 4
+
+	KindGiveUp Kind = 24 // halts every replica whose state was not rebuilt without the lost keys; since level 8
 )
 
 // Command is one entry of a partition's log.

@@ -31,6 +31,7 @@ const (
 	BucketWaiter            Bucket = 0x41 // [node u32 BE][incarnation u32 BE][number u64 BE] → name, arrival, owner, TTL, end of the wait
 	BucketEndedWaiter       Bucket = 0x42 // [node][incarnation][number] → until when the ended waiter is remembered
 	BucketLeaseExpiry       Bucket = 0x43 // [time u64 BE][kind u8][name or waiter] → empty
+	BucketRebuilt           Bucket = 0x50 // [0] → index of the last KindGiveUp that the state was rebuilt for; since level 8
 )
 
 // The keys in BucketMeta.
@@ -90,6 +91,9 @@ func SplitExpiryKey(k []byte) (expiresAt command.Millis, key []byte, err error) 
 func DeferredKey(id ring.PartitionID, key []byte) []byte {
 	return append(AppendPrefix(make([]byte, 0, PrefixBytes+len(key)), id, BucketDeferred), key...)
 }
+
+// RebuiltKey returns the only key of BucketRebuilt.
+func RebuiltKey(id ring.PartitionID) []byte { return append(AppendPrefix(nil, id, BucketRebuilt), 0) }
 
 // BucketRange returns the range [start, end) of a bucket.
 func BucketRange(id ring.PartitionID, c Bucket) (start, end []byte) {
