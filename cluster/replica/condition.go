@@ -16,6 +16,9 @@ const (
 // Condition returns what SetCondition has set.
 func (r *Replica) Condition() Condition { return r.condition }
 
+// ConditionOf returns the condition that another member has last reported to this leader.
+func (r *Replica) ConditionOf(id ID) Condition { return r.conditions[id] }
+
 // SetCondition sets the condition. The replica reports it to its leader, which then neither transfers the leadership to it nor
 // counts on it when it removes another voter.
 func (r *Replica) SetCondition(c Condition) { r.condition = c }

@@ -61,7 +61,9 @@
 //   - Answers to the leader carry the replica's Condition in a field that raft ignores. It only guides transfers and reconfigurations.
 //   - The worker marks the MsgAppResp of a replica with watchers in a field that raft ignores (markIfWatched). It only ends a delay.
 //   - A halted replica tells raft that it has applied entries which it skips (Skip). raft uses that index to allow campaigns and
-//     changes of members, and has got every configuration up to it. The state machine's own index limits the compaction of the log.
+//     changes of members, and has got every configuration up to it.
+//   - The worker tells a halted replica in a field of heartbeats that raft ignores how far the leader's log is compacted. That replica may
+//     compact as far (haltedTo). It then restarts as if it had applied those entries, and stays halted until it gets a snapshot.
 //   - A halted replica that has lost its configuration starts raft without members, and Skip passes no changes on (openHalted). It
 //     votes and stores entries by its intact log, and never campaigns.
 //   - Package readindex confirms reads instead of raft's ReadIndex, which asks per group and waits for fsyncs. Its DESIGN.md has

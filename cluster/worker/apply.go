@@ -35,9 +35,17 @@ func (w *Worker) apply() (err error) {
 // applyEntry applies an entry within the present batch. It commits the batch first if the entry does not fit. An entry that
 // needs damaged data halts its replica.
 func (w *Worker) applyEntry(g *group, e *raftpb.Entry) error {
-	if g.halted() {
+	switch g.skipped.note(e); {
+	case g.halted():
 		return g.rep.Skip(e)
+	case isGiveUp(e):
+		return w.applyGiveUp(g, e)
 	}
+	return w.applyNext(g, e)
+}
+
+// applyNext is applyEntry for a replica that is not halted.
+func (w *Worker) applyNext(g *group, e *raftpb.Entry) error {
 	// raft hands out each entry once and in order. A replica that skips some is halted until it restarts from a snapshot, and one whose
 	// state is being replaced is halted or takes no part in passes.
 	if e.GetIndex() != g.rep.AppliedIndex()+1 || g.installing() {

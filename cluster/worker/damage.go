@@ -45,10 +45,10 @@ func (g *group) distrust() {
 }
 
 // UnmarkDamaged takes MarkDamaged back after the caller has verified all of the replica. It changes nothing if the engine has lost
-// keys of p.
+// keys of p, or if the log does not continue the state.
 func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
 	g := w.replicas.groups[p]
-	if g == nil || g.installing() || g.healthy() {
+	if g == nil || g.installing() || g.healthy() || g.halted() && g.storedMeta().Applied+1 < w.cfg.Log.FirstIndex(p) {
 		return
 	}
 	if w.cfg.Losses != nil {
@@ -126,22 +126,16 @@ func (g *group) refusal() error {
 
 var errHalted = fmt.Errorf("%w: no replica of the partition that runs can apply its log", engine.ErrCorrupt)
 
-// verifyKeys returns ErrCorrupt if a command names a key that this leader cannot read, and no healthy replica could apply it instead.
-// The entry would halt the replica. Without it the other keys stay available.
-func (g *group) verifyKeys(data []byte) (err error) {
+// verifyCommand returns ErrCorrupt if a command needs a record that this leader cannot read, and no healthy replica could apply it
+// instead. The entry would halt the replica. Without it the other keys stay available.
+func (g *group) verifyCommand(data []byte) error {
 	if conf := g.rep.Conf(); g.healthy() && (len(conf.GetVoters()) > 1 || g.host.cfg.Losses == nil) {
 		return nil
 	}
 	b := g.host.cfg.Engine.Batch() // unlike a view, it fills the cache that the entry will use
 	defer b.Discard()
-	ranges := false
-	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) { // the state machine refuses a malformed command
-		if space == command.ItemSpace && err == nil {
-			err = storage.VerifyKey(b, g.id, key, !g.healthy())
-		}
-		ranges = ranges || space == command.RangeSpace
-	})
-	if ranges && err == nil {
+	err := g.part.VerifyCommand(b, data, !g.healthy())
+	if kind := command.KindOf(data); err == nil && (kind == command.KindPrepare || kind == command.KindSingle) && hasRanges(data) {
 		err = g.verifyRanges(b, data)
 	}
 	if !errors.Is(err, engine.ErrCorrupt) {
@@ -151,14 +145,27 @@ func (g *group) verifyKeys(data []byte) (err error) {
 	return err
 }
 
-// openHalted starts a replica whose state machine cannot be opened. If its Meta is lost too, it knows only what its log says: the
-// entries before the first one are committed.
+func hasRanges(data []byte) (found bool) {
+	_, _ = command.Inspect(data, func(space command.LockSpace, _ []byte, _ bool) { found = found || space == command.RangeSpace })
+	return found
+}
+
+// storedMeta returns the bookkeeping of a replica in the engine, the zero Meta if that is lost.
+func (g *group) storedMeta() layout.Meta {
+	v := g.host.cfg.Engine.View()
+	defer v.Close()
+	m, _ := layout.ReadMeta(v, g.id)
+	return m
+}
+
+// openHalted starts a replica whose state machine cannot be opened, or is behind its log. If its Meta is lost or behind, it knows only what
+// its log says: the entries before the first one are committed. A Meta that is behind still has their configuration (haltedTo).
 func (s *replicaSet) openHalted(id ring.PartitionID, rid replica.ID) (*group, error) {
 	v := s.cfg.Engine.View()
 	m, err := layout.ReadMeta(v, id)
 	v.Close()
 	if first := s.cfg.Log.FirstIndex(id); err != nil || m.Applied+1 < first {
-		m = layout.Meta{Applied: first - 1}
+		m = layout.Meta{Applied: first - 1, Conf: m.Conf}
 		if m.AppliedTerm, err = s.cfg.Log.Term(id, m.Applied); err != nil {
 			return nil, err
 		}

@@ -42,6 +42,8 @@ type group struct {
 	pins   int    // calls of PinLog that are in force
 	pinned uint64 // the index after which they need the log
 
+	skipped skipped
+
 	delayed   delayed
 	expireAll bool // it is in janitor.expireAgain
 

@@ -60,9 +60,13 @@ func fairShare(sizes []int64, total int64) int64 {
 }
 
 // compactTo returns the index up to which the entries of a group can be deleted. It returns false if there is too little to
-// delete. All entries that the engine may lose in a crash stay.
+// delete. Unless the replica is halted, all entries that the engine may lose in a crash stay.
 func (r *logRetention) compactTo(g *group, diskUsage DiskUsage) (index uint64, ok bool) {
 	first, applied := r.log.FirstIndex(g.id), g.rep.AppliedIndex()
+	if g.halted() {
+		to := r.haltedTo(g)
+		return to, to >= first
+	}
 	if applied < first {
 		return 0, false
 	}

@@ -124,6 +124,7 @@ func (r *groupReady) sendAll(msgs []*raftpb.Message) {
 				g.delayed.removeUpdate(m.GetTo())
 			}
 			g.markIfWatched(m)
+			g.tellCompaction(m)
 			g.send(m)
 		}
 	}

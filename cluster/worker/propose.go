@@ -21,7 +21,7 @@ func (l *leader) admit(op *Op) {
 		op.finish(ErrRestoring)
 		return
 	}
-	if err := l.g.verifyKeys(op.Data); err != nil {
+	if err := l.g.verifyCommand(op.Data); err != nil {
 		op.finish(err)
 		return
 	}
@@ -87,6 +87,11 @@ func (l *leader) propose(op *Op) {
 // proposeMaintenance proposes a command whose result no client awaits. It reports whether the replica took it.
 func (l *leader) proposeMaintenance(c *command.Command) bool {
 	data := command.Append(nil, c)
+	verified := c.Kind == command.KindAbort || // it must release its locks in any case
+		c.Kind == command.KindExpireLeases && l.proposed.expireLeases > 0 // with the first one of its round
+	if !verified && l.g.verifyCommand(data) != nil {
+		return false
+	}
 	return l.delayHeld(data, nil) || l.proposeData(data)
 }
 

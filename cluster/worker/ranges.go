@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// verifyRanges is verifyKeys for the ranges of a command. Entries ahead of it may delete keys, so that it reads further than it
+// verifyRanges is verifyCommand for the ranges of a command. Entries ahead of it may delete keys, so that it reads further than it
 // would now. So it must not overlap any known loss of items or values.
 func (g *group) verifyRanges(r engine.Reader, data []byte) error {
 	var lost []engine.KeyRange

@@ -3,13 +3,15 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// ErrCannotRestore is returned if a replica cannot be restored from this snapshot now: the replica leads, a snapshot is being
-// installed, the log may conflict with the leader's, or it does not continue from the snapshot. Another attempt may succeed.
+// ErrCannotRestore is returned if a replica cannot be restored from this snapshot now: the replica leads and need not, a snapshot is
+// being installed, the log may conflict with the leader's, or it does not continue from the snapshot. Another attempt may succeed.
 var ErrCannotRestore = errors.New("replica cannot be restored now")
 
 // PinLog keeps the entries of p that are not applied yet in the log until unpin is called, on the worker's goroutine. So the log
@@ -32,12 +34,12 @@ func (w *Worker) PinLog(p ring.PartitionID) (unpin func()) {
 func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err error) {
 	g, first := w.replicas.groups[p], w.cfg.Log.FirstIndex(p)
 	switch {
-	case g == nil || g.installing() || g.received != nil || g.rep.Leading():
+	case g == nil || g.installing() || g.received != nil || g.rep.Leading() && !w.MustLead(p):
 		err = fmt.Errorf("%w: partition %d", ErrCannotRestore, p)
-	case g.rep.Leader() != g.rep.MatchedLeader():
+	case !g.rep.Leading() && g.rep.Leader() != g.rep.MatchedLeader():
 		err = fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
-	case g.rep.Leader() == 0 && w.disk.logOutdated(p, m): // only a leader can tell that the logs do not conflict
-		err = fmt.Errorf("%w: partition %d has no leader, and the log lacks the snapshot's last entry", ErrCannotRestore, p)
+	case (g.rep.Leader() == 0 || g.rep.Leading()) && w.disk.logOutdated(p, m): // only another leader can tell that the logs do not conflict
+		err = fmt.Errorf("%w: no other node leads partition %d, and the log lacks the snapshot's last entry", ErrCannotRestore, p)
 	case m.Applied == 0 || m.Applied+1 < first:
 		err = fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d", ErrCannotRestore, p, m.Applied, first)
 	}
@@ -50,6 +52,28 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err
 	g.restore = &install{file: s}
 	w.cfg.Logger.Info("restoring replica", "partition", p, "index", m.Applied)
 	return nil
+}
+
+// MustLead reports whether this node leads p with a damaged replica, and no voter is in a better condition. Restore accepts such a leader.
+func (w *Worker) MustLead(p ring.PartitionID) bool {
+	g := w.replicas.groups[p]
+	return g != nil && g.rep.Leading() && !g.healthy() && !g.rep.HealthierVoter()
+}
+
+// HealthyLearners returns the nodes of the healthy learners that follow this node's replica of p, in ascending order. They cannot take the
+// leadership from a damaged voter, but can give it a snapshot.
+func (w *Worker) HealthyLearners(p ring.PartitionID) (nodes []ring.NodeID) {
+	g := w.replicas.groups[p]
+	if g == nil || !g.rep.Leading() {
+		return nil
+	}
+	g.rep.Members(func(id replica.ID, m replica.Member) {
+		if m.Replicating && m.Condition == replica.Healthy && slices.Contains(g.rep.Conf().GetLearners(), uint64(id)) {
+			nodes = append(nodes, id.Node())
+		}
+	})
+	slices.Sort(nodes)
+	return nodes
 }
 
 // Restoring reports whether a snapshot is being installed in a replica.

@@ -54,6 +54,9 @@ func (s *replicaSet) openReplica(id ring.PartitionID, rid replica.ID) (*group, e
 	if s.hasLoss(id) {
 		condition = replica.Damaged
 		s.cfg.reportDamage(id, errLost)
+		if part.Meta().Applied+1 < s.cfg.Log.FirstIndex(id) { // it has compacted its log while it was halted
+			return s.openHalted(id, rid)
+		}
 	}
 	return s.start(id, rid, part, part.Meta(), condition)
 }

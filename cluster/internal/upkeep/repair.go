@@ -77,7 +77,7 @@ func (r *Repairer) repairFrom(ctx context.Context, p ring.PartitionID, nodes []r
 }
 
 // Try fetches a copy from the leader of p and begins to install it. The leader must be one of the nodes. If they are nil, any leader
-// will do, and without a leader any healthy replica.
+// will do, without a leader any healthy replica, and for a leader any healthy learner.
 func (r *Repairer) Try(ctx context.Context, p ring.PartitionID, nodes []ring.NodeID) error {
 	// The router would not do: it knows no leaders while the cluster state is lost.
 	from, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
@@ -86,6 +86,9 @@ func (r *Repairer) Try(ctx context.Context, p ring.PartitionID, nodes []ring.Nod
 	}
 	if from == 0 && nodes == nil {
 		return r.copyFromAny(ctx, p)
+	}
+	if from == r.proc.ID() && nodes == nil {
+		return r.copyFromLearner(ctx, p)
 	}
 	if from == 0 || from == r.proc.ID() {
 		return fmt.Errorf("%w: no other node leads it", worker.ErrCannotRestore)
@@ -107,6 +110,21 @@ func (r *Repairer) copyFromAny(ctx context.Context, p ring.PartitionID) error {
 		}
 		if asked = append(asked, from); from != r.proc.ID() {
 			err = r.copyFrom(ctx, p, from)
+		}
+	}
+	return err
+}
+
+// copyFromLearner asks the healthy learners of a group that this node leads until one gives a copy. A damaged leader promotes none.
+func (r *Repairer) copyFromLearner(ctx context.Context, p ring.PartitionID) error {
+	learners, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) []ring.NodeID { return w.HealthyLearners(p) })
+	if err != nil {
+		return err
+	}
+	err = fmt.Errorf("%w: no other node leads it, and no learner is healthy", worker.ErrCannotRestore)
+	for _, from := range learners {
+		if err = r.copyFrom(ctx, p, from); err == nil || ctx.Err() != nil {
+			break
 		}
 	}
 	return err
@@ -134,10 +152,10 @@ func (r *Repairer) copyFrom(ctx context.Context, p ring.PartitionID, from ring.N
 	return refused
 }
 
-// yield returns once this node does not lead p. It may have won an election during a long copy.
+// yield returns once this node does not lead p, or no other voter could. It may have won an election during a long copy.
 func (r *Repairer) yield(ctx context.Context, p ring.PartitionID) error {
 	for range yieldAttempts {
-		leading, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return w.TransferLeadership(p) })
+		leading, err := executor.Ask(ctx, r.executor, func(w *worker.Worker) bool { return !w.MustLead(p) && w.TransferLeadership(p) })
 		if err != nil || !leading {
 			return err
 		}
