@@ -25,6 +25,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/local"
+	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -75,6 +76,7 @@ type Node struct {
 	snapshots *transfer.Service
 	repairer  *upkeep.Repairer
 	checker   *selfcheck.Checker
+	lost      *lostkeys.Service
 
 	liveness *membership.Liveness
 	balancer *balancer.Balancer

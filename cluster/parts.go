@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -78,6 +79,10 @@ func (n *Node) buildUpkeep() {
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
 	n.repairer = upkeep.NewRepairer(n.proc, n.router, n.executor, n.snapshots, n.engine, n.space, n.cfg.stallTimeout)
+	n.lost = lostkeys.New(lostkeys.Config{
+		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Tables: n.tables, Files: n.files, Disk: n.space,
+		Level: n.peers.ClusterLevel,
+	})
 	n.checker = selfcheck.New(selfcheck.Config{
 		Interval: n.cfg.ScrubInterval, Self: n.proc.ID, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,
 		Limit: n.scrubber.Limit, Usage: n.space.Usage, Corrupt: n.scrubber.Report, Replace: n.repairer.Replace, Logger: n.logger,
@@ -154,10 +159,11 @@ func (n *Node) newSnapshots() *transfer.Service {
 	})
 }
 
-// viewToCopy returns the state of p for a member whose replica is damaged. A healthy replica gives it if it leads or knows no leader.
+// viewToCopy returns the state of p for a member whose replica is damaged. Any healthy replica gives it: a leader or a learner may
+// have the only whole one. A leader's has everything acknowledged.
 func (n *Node) viewToCopy(ctx context.Context, p ring.PartitionID) (engine.View, error) {
 	leader, err := executor.Ask(ctx, n.executor, func(w *worker.Worker) ring.NodeID { return w.Leader(p) })
-	if err == nil && leader != 0 {
+	if err == nil && leader == n.ID() {
 		_, err = n.executor.ConfirmRead(ctx, p)
 	}
 	if err != nil {

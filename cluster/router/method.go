@@ -60,7 +60,9 @@ const (
 
 	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
 
-	maxNumber = NumberReadParts
+	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8
+
+	maxNumber = NumberLostKeys
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

@@ -233,6 +233,15 @@ var layers = []layer{
 		},
 	},
 	{
+		pkg: "cluster/internal/lostkeys",
+		deps: []string{
+			"internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot",
+			"storage/datasync", "storage/raftlog", "storage", "storage/badgerdb", "storage/writeback", "cluster/replica", "cluster/meta",
+			"cluster/worker", "cluster/datadir", "cluster/diskspace", "cluster/transfer", "cluster/router", "cluster/executor",
+			"cluster/internal/keys", "cluster/internal/local",
+		},
+	},
+	{
 		pkg: "cluster/internal/upkeep",
 		deps: []string{
 			"internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot",
@@ -251,7 +260,7 @@ var layers = []layer{
 			"cluster/diskspace", "cluster/formation", "cluster/scrub", "cluster/transfer", "cluster/router", "cluster/executor",
 			"cluster/internal/keys", "cluster/internal/backups", "cluster/history", "cluster/selfcheck", "cluster/health",
 			"cluster/monitor", "cluster/internal/balancer", "cluster/internal/local", "cluster/internal/membership",
-			"cluster/internal/upkeep", "cluster/internal/rangeread",
+			"cluster/internal/upkeep", "cluster/internal/rangeread", "cluster/internal/lostkeys",
 		},
 		tests: []string{
 			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",

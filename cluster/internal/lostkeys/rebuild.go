@@ -1,0 +1,251 @@
+package lostkeys
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/transfer"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/datasync"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage/snapshot"
+)
+
+const maxRanges = 100 // of a Loss
+
+// rebuild returns what stays lost if this node's replica is the base. With r.Through it also replaces the replica by a state without that.
+func (s *Service) rebuild(ctx context.Context, p ring.PartitionID, r *request) (Loss, error) {
+	if r.Through != 0 {
+		ctx = s.cfg.Process.Context() // the partition serves nothing until this is done, whether or not the caller waits
+		s.rebuilding.Lock()
+		defer s.rebuilding.Unlock()
+	}
+	loss, file, meta, err := s.build(ctx, p, r)
+	if err != nil || r.Through == 0 {
+		return loss, err
+	}
+	if err := s.install(ctx, p, file, meta); err != nil {
+		return Loss{}, err
+	}
+	s.cfg.Process.Logger.Warn("lost keys are given up", "partition", p, "keys", loss.Keys, "kept_keys", loss.KeptKeys, "index", r.Through)
+	return loss, s.awaitApplied(ctx, p, r.Through)
+}
+
+// build reads the partition once to count, since a snapshot begins with its counts. With r.Through it reads it again to write the snapshot.
+func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (loss Loss, file transfer.File, meta layout.Meta, err error) {
+	base, err := s.open(ctx, p, true)
+	if err != nil {
+		return loss, file, meta, err
+	}
+	defer base.close()
+	if base.Meta.Applied == 0 || r.Through != 0 && (base.Condition != replica.Halted || base.Meta.Applied >= r.Through) {
+		return loss, file, meta, errReplaced
+	}
+	m, outdated, err := s.merge(ctx, base, r)
+	if err != nil {
+		return loss, file, meta, err
+	}
+	size := int64(0)
+	rebuilt, err := storage.Rebuild(m, p, base.Meta, r.Through, func(key, value []byte) error {
+		size += int64(len(key) + len(value) + recordOverhead)
+		return nil
+	})
+	if err == nil && s.cfg.Disk.FreeBytes()-s.cfg.Disk.Reserve() < 2*size { // for the file and for the tables
+		err = fmt.Errorf("%w: rebuilding the partition needs %d MiB beyond --min-free-bytes; free that much", diskspace.ErrFull, 2*size>>20+1)
+	}
+	if err == nil && r.Through != 0 {
+		file, err = s.write(rebuiltState{m, rebuilt.Meta, r.Through})
+	}
+	if err != nil {
+		return loss, file, meta, err
+	}
+	if !slices.EqualFunc(base.lost, s.lost(p), equalRanges) { // the others were not asked for the new holes
+		if r.Through != 0 {
+			file.Remove()
+		}
+		return loss, file, meta, errMoreDamage
+	}
+	return describe(m, &rebuilt, outdated), file, rebuilt.Meta, nil
+}
+
+// recordOverhead is about what a table and the key index need for a record beside its key and value.
+const recordOverhead = 64
+
+var errReplaced = errors.New("its replica has been replaced meanwhile")
+
+func equalRanges(a, b engine.KeyRange) bool {
+	return bytes.Equal(a.Start, b.Start) && bytes.Equal(a.End, b.End)
+}
+
+// merge asks the other replicas what they have lost. It also returns the names of those that give nothing.
+func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *merged, outdated []string, err error) {
+	m = &merged{ctx: ctx, base: base, lost: base.lost}
+	for _, id := range r.Sources {
+		ask := func(keys engine.KeyRange) (page, error) {
+			a, err := s.call(ctx, id, base.p, request{Step: stepRead, Through: r.Through, AsOf: base.Meta.Applied, Keys: keys})
+			return a.Page, err
+		}
+		first, err := ask(layout.DamageMark(base.p)) // a range without keys
+		if err != nil {
+			return nil, nil, err
+		}
+		if first.Outdated {
+			outdated = append(outdated, s.name(id))
+			continue
+		}
+		m.lost = intersect(m.lost, first.Lost)
+		m.sources = append(m.sources, func(keys engine.KeyRange) (page, error) {
+			pg, err := ask(keys)
+			if err == nil && pg.Outdated {
+				err = fmt.Errorf("%s: %w", s.name(id), errReplaced)
+			}
+			return pg, err
+		})
+	}
+	return m, outdated, nil
+}
+
+func describe(m *merged, rebuilt *storage.Rebuilt, outdated []string) Loss {
+	had, _ := m.base.Meta.Live()
+	l := Loss{
+		Partition: m.base.p, Keys: had - min(had, rebuilt.Meta.Keys), KeptKeys: rebuilt.Meta.Keys, Outdated: outdated,
+		Locks: rebuilt.Locks, IdempotencyKeys: rebuilt.IdempotencyKeys, Transactions: rebuilt.Transactions,
+	}
+	if l.Keys > 0 {
+		start, end := layout.BucketRange(l.Partition, layout.BucketItem)
+		for _, r := range intersect(m.lost, []engine.KeyRange{{Start: start, End: end}}) {
+			l.Ranges = append(l.Ranges, Range{r.Start[layout.PrefixBytes:], r.End[layout.PrefixBytes:]})
+		}
+		for _, key := range rebuilt.BrokenKeys {
+			l.Ranges = append(l.Ranges, Range(onlyKey(key)))
+		}
+		slices.SortFunc(l.Ranges, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
+		l.Ranges, l.MoreRanges = l.Ranges[:min(len(l.Ranges), maxRanges)], len(l.Ranges) >= maxRanges
+	}
+	l.setID()
+	return l
+}
+
+// rebuiltState is the result of storage.Rebuild as snapshot.Write reads it: the Meta, and one scan of all records.
+type rebuiltState struct {
+	from    *merged
+	meta    layout.Meta
+	through uint64
+}
+
+func (r rebuiltState) Get([]byte) ([]byte, error) { return layout.AppendMeta(nil, &r.meta), nil }
+
+func (r rebuiltState) Scan(_, _ []byte, _ bool, fn func(key, value []byte) (bool, error)) error {
+	_, err := storage.Rebuild(r.from, r.from.base.p, r.from.base.Meta, r.through, func(key, value []byte) error {
+		_, err := fn(key, value)
+		return err
+	})
+	return err
+}
+
+// write stores a snapshot among the received ones, durably.
+func (s *Service) write(state rebuiltState) (transfer.File, error) {
+	p, dir := state.from.base.p, datadir.Snapshots(s.cfg.Process.DataDir)
+	path := filepath.Join(dir, fmt.Sprintf("%d-rebuilt-%s.snap", p, rand.Text()))
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return transfer.File{}, err
+	}
+	w := bufio.NewWriterSize(spaceWriter{f, s.cfg.Disk}, 256<<10)
+	err = errors.Join(snapshot.Write(state, p, w), w.Flush(), f.Sync(), f.Close(), datasync.SyncDir(dir))
+	var file transfer.File
+	if err == nil {
+		file, err = s.cfg.Files.Open(filepath.Base(path))
+	}
+	if err != nil {
+		return transfer.File{}, errors.Join(err, os.Remove(path))
+	}
+	return file, nil
+}
+
+// spaceWriter fails while the disk is short of space.
+type spaceWriter struct {
+	to   io.Writer
+	disk *diskspace.Monitor
+}
+
+func (w spaceWriter) Write(b []byte) (int, error) {
+	if w.disk.Usage() > worker.Normal {
+		return 0, diskspace.ErrFull
+	}
+	return w.to.Write(b)
+}
+
+// offered is a snapshot that stays if the worker refuses it. Only the worker's goroutine uses taken.
+type offered struct {
+	transfer.File
+	taken bool
+}
+
+// OnlyCopy keeps the worker from giving up the installation on a full disk.
+func (*offered) OnlyCopy() bool { return true }
+
+func (o *offered) Remove() {
+	if o.taken {
+		o.File.Remove()
+	}
+}
+
+// install hands the snapshot to the worker, unless the state that it was made of has been replaced. The worker refuses it during an election.
+func (s *Service) install(ctx context.Context, p ring.PartitionID, file transfer.File, meta layout.Meta) error {
+	o := &offered{File: file}
+	var stopped error
+	err := poll(ctx, func() (_ uint64, refused error) {
+		refused, stopped = executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) error {
+			if st, _ := w.Standing(p); st.Condition != replica.Halted || st.Meta.Applied != meta.Applied {
+				return errReplaced
+			}
+			err := w.Restore(p, o, meta)
+			o.taken = err == nil
+			return err
+		})
+		return 0, refused
+	})
+	if stopped != nil {
+		return stopped // the worker may have the file; otherwise the next start removes it
+	}
+	if err != nil {
+		file.Remove()
+	}
+	return err
+}
+
+// awaitApplied returns once the replica is installed, however long that takes, and has applied an index.
+func (s *Service) awaitApplied(ctx context.Context, p ring.PartitionID, index uint64) error {
+	steps := uint64(0)
+	return poll(ctx, func() (uint64, error) {
+		var installing bool
+		var st worker.Standing
+		err := s.cfg.Executor.Wait(context.WithoutCancel(ctx), func(w *worker.Worker) {
+			installing = w.Restoring(p)
+			st, _ = w.Standing(p)
+		})
+		if installing {
+			steps++
+		}
+		if err == nil && st.Meta.Applied < index {
+			err = errors.New("the rebuilt replica does not apply its log")
+		}
+		return steps + st.Meta.Applied, err
+	})
+}

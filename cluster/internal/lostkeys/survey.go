@@ -1,0 +1,167 @@
+package lostkeys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+const (
+	pollPause = 50 * time.Millisecond
+	patience  = 30 * time.Second // with a group that makes no progress
+)
+
+// survey is how the replicas of a group stand.
+type survey struct {
+	leader   ring.NodeID
+	replicas map[ring.NodeID]*worker.Standing
+}
+
+// survey fails unless the group has a leader, and all its members have answered. It does not wait for a node that the operator removes:
+// a damaged group changes no members, so that node would stay one for ever.
+func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, error) {
+	answers := s.askAll(ctx, p, request{Step: stepStanding})
+	v := &survey{replicas: make(map[ring.NodeID]*worker.Standing)}
+	members, term := s.cfg.Router.ReplicaNodes(p), uint64(0)
+	for id, a := range answers {
+		if st := a.Standing; st != nil && st.Members != nil && st.Term > term {
+			v.leader, members, term = id, st.Members, st.Term
+		}
+	}
+	var silent []string
+	for _, id := range members {
+		n, known := s.cfg.Router.State().Node(id)
+		switch a, answered := answers[id]; {
+		case a.Standing != nil:
+			v.replicas[id] = a.Standing
+		case !answered && !(known && (n.Removing || n.State == meta.Left)):
+			silent = append(silent, s.name(id))
+		}
+	}
+	switch {
+	case len(silent) > 0:
+		return nil, fmt.Errorf(`no answer from %s, which may have the keys; start it, or if it is gone for good, run "ringkv remove %s --no-wait"`,
+			strings.Join(silent, ", "), silent[0])
+	case v.leader == 0:
+		return nil, errors.New("the partition has no leader; if it gets none, " + salvageAdvice)
+	}
+	return v, nil
+}
+
+func (v *survey) nodes() []ring.NodeID { return slices.Sorted(maps.Keys(v.replicas)) }
+
+// follows reports whether a replica can get the entries that it lacks. Otherwise it waits for a snapshot, which no damaged leader sends.
+func (v *survey) follows(id ring.NodeID) bool {
+	st := v.replicas[id]
+	return st.Last > 0 && st.Last+1 >= v.replicas[v.leader].First
+}
+
+// healthy returns a replica from which the others are repaired, 0 if there is none.
+func (v *survey) healthy() ring.NodeID {
+	for _, id := range v.nodes() {
+		if st := v.replicas[id]; st.Condition == replica.Healthy && st.Meta.Applied > 0 && v.follows(id) {
+			return id
+		}
+	}
+	return 0
+}
+
+// base returns the replica that has applied most and can apply the rest, 0 if there is none. It prefers the leader.
+func (v *survey) base() (base ring.NodeID) {
+	var most uint64
+	for _, id := range append([]ring.NodeID{v.leader}, v.nodes()...) {
+		if st := v.replicas[id]; st.Meta.Applied > most && st.Meta.Applied+1 >= st.First && v.follows(id) {
+			base, most = id, st.Meta.Applied
+		}
+	}
+	return base
+}
+
+// others returns the replicas besides base that have ever had a state.
+func (v *survey) others(base ring.NodeID) []ring.NodeID {
+	return slices.DeleteFunc(v.nodes(), func(id ring.NodeID) bool { return id == base || v.replicas[id].Last == 0 })
+}
+
+// awaitHalted returns a survey once all replicas that follow know that an index is committed, and are halted.
+func (s *Service) awaitHalted(ctx context.Context, p ring.PartitionID, index uint64) (v *survey, err error) {
+	err = poll(ctx, func() (progress uint64, err error) {
+		if v, err = s.survey(ctx, p); err != nil {
+			return 0, err
+		}
+		for _, id := range v.nodes() {
+			st := v.replicas[id]
+			if progress += st.Commit + st.Meta.Applied; v.follows(id) && (st.Commit < index || st.Condition != replica.Halted) {
+				err = fmt.Errorf("the replica on %s has not stopped", s.name(id))
+			}
+		}
+		return progress, err
+	})
+	return v, err
+}
+
+// poll calls try until it succeeds. It returns its error once its progress has not grown for a while.
+func poll(ctx context.Context, try func() (progress uint64, err error)) error {
+	for most, since := uint64(0), time.Now(); ; {
+		progress, err := try()
+		if progress > most {
+			most, since = progress, time.Now()
+		}
+		if err == nil || time.Since(since) > patience || !routine.Sleep(ctx, pollPause) {
+			return err
+		}
+	}
+}
+
+// stop proposes a KindGiveUp, and returns its index once it is committed. The replica halts at it, so no result says that.
+func (s *Service) stop(ctx context.Context, p ring.PartitionID) (index uint64, err error) {
+	s.stopping.Lock()
+	defer s.stopping.Unlock()
+	before, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) *worker.Standing {
+		if st, ok := w.Standing(p); ok && w.ProposeGiveUp(p) {
+			return &st
+		}
+		return nil
+	})
+	if err != nil || before == nil {
+		return 0, errors.Join(err, errors.New("it does not lead the partition any more"))
+	}
+	next := before.Last + 1
+	err = poll(ctx, func() (_ uint64, err error) {
+		found, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) (found [2]uint64) {
+			found[0], found[1] = findGiveUp(w, p, next, before.Term)
+			return found
+		})
+		if index, next = found[0], max(next, found[1]); index == 0 && err == nil {
+			err = errors.New("the group has not committed the entry")
+		}
+		return next, err
+	})
+	return index, err
+}
+
+// findGiveUp looks at some committed entries from an index on. It returns that of a KindGiveUp of the term or 0, and where to go on.
+func findGiveUp(w *worker.Worker, p ring.PartitionID, from, term uint64) (index, next uint64) {
+	st, ok := w.Standing(p)
+	if next = max(from, st.First); !ok || next > st.Commit {
+		return 0, next
+	}
+	entries, _ := w.LogEntries(p, next, st.Commit+1, logBytes) // after an error the caller looks again
+	for _, e := range entries {
+		if next = e.Index + 1; e.Term == term && e.Type == normalEntry && command.KindOf(e.Data) == command.KindGiveUp {
+			return e.Index, next
+		}
+	}
+	return 0, next
+}

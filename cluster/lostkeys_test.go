@@ -1,0 +1,260 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// loseRanges has the engines of running nodes lose ranges. All have lost theirs before the first one notices.
+func (c *testCluster) loseRanges(byNode ...[]engine.KeyRange) {
+	c.t.Helper()
+	for i, ranges := range byNode {
+		for _, r := range ranges {
+			c.must("lose keys", c.nodes[i].tables.RecordLost(r))
+		}
+		c.flush(i)
+	}
+	for i := range byNode {
+		c.must("mark", c.nodes[i].executor.Wait(c.t.Context(), (*worker.Worker).MarkLosses))
+	}
+}
+
+// ledgerItems returns a range for each of these keys.
+func ledgerItems(p ring.PartitionID, keys ...int) (ranges []engine.KeyRange) {
+	for _, k := range keys {
+		ranges = append(ranges, engine.KeyRange{Start: layout.AppendItemKey(nil, p, ledgerKey(k)), End: layout.AppendItemKey(nil, p, ledgerKey(k+1))})
+	}
+	return ranges
+}
+
+// loss waits until the preview of node i has a loss of p whose refusal contains a text, or that has none.
+func (c *testCluster) loss(i int, p ring.PartitionID, refusal string) (loss Loss) {
+	c.t.Helper()
+	c.wait("a loss with the refusal "+refusal, func() bool {
+		losses, err := c.nodes[i].Losses(c.t.Context())
+		at := slices.IndexFunc(losses, func(l Loss) bool { return l.Partition == p })
+		if err != nil || at < 0 {
+			return false
+		}
+		if losses[at].Refusal != loss.Refusal {
+			c.t.Log(losses[at].Refusal)
+		}
+		loss = losses[at]
+		return strings.Contains(loss.Refusal, refusal) && (refusal == "") == (loss.Refusal == "")
+	})
+	return loss
+}
+
+func (c *testCluster) giveUp(i int, p ring.PartitionID) Loss {
+	c.t.Helper()
+	shown := c.loss(i, p, "")
+	done, err := c.nodes[i].GiveUp(c.t.Context(), shown.ID)
+	if c.must("give up", err); done.ID != shown.ID {
+		c.t.Errorf("shown: %+v; given up: %+v", shown, done)
+	}
+	return done
+}
+
+// wantEqual waits until all nodes are whole and have a right key index, and compares their replicas of p.
+func (c *testCluster) wantEqual(p ring.PartitionID) {
+	c.t.Helper()
+	for i, n := range c.nodes {
+		c.whole(i)
+		c.wait("a complete key index", func() bool {
+			v := n.engine.View()
+			defer v.Close()
+			state, err := layout.ReadIndexState(v)
+			if err != nil || state.Phase != layout.IndexComplete {
+				return false
+			}
+			_, err = storage.VerifyIndex(v, nil)
+			c.must("key index", err)
+			return len(n.tables.Lost()) == 0
+		})
+	}
+	c.wait("equal replicas", func() bool {
+		hashes := make(map[storage.StateHash]bool)
+		for _, n := range c.nodes {
+			v := n.engine.View()
+			hash, err := storage.Hash(v, p)
+			v.Close()
+			c.must("hash", err)
+			hashes[hash] = true
+		}
+		return len(hashes) == 1
+	})
+}
+
+// wantLedgerWithout expects that these keys are absent, and that the others have their new values.
+func (c *testCluster) wantLedgerWithout(gone ...int) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		for k := range ledgerKeys {
+			it, err := n.Get(c.t.Context(), ledgerKey(k), true)
+			if absent := slices.Contains(gone, k); absent != errors.Is(err, ErrNotFound) || !absent && !bytes.Equal(it.Value, ledgerValue(k, "new")) {
+				c.t.Errorf("%s, key %d: %.12q, %v", n.cfg.Name, k, it.Value, err)
+			}
+		}
+	}
+	page, err := c.nodes[0].List(c.t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20})
+	if err != nil || len(page.Items) != ledgerKeys-len(gone) {
+		c.t.Errorf("listing: %d keys, %v", len(page.Items), err)
+	}
+}
+
+// All replicas have lost key 5, whose old value is still in their tables. Of three, each has lost other keys too, which another can read.
+func TestGiveUpLostKeys(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for _, lost := range [][][]int{{{5}}, {{1, 2, 5}, {2, 3, 5}, {1, 3, 5}}} {
+		t.Run(fmt.Sprint(len(lost), " replicas"), func(t *testing.T) {
+			t.Parallel()
+			c := newTestCluster(t, len(lost))
+			last := c.nodes[len(lost)-1]
+			p := c.writeLedger()
+			lock, err := last.AcquireLock(t.Context(), LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
+			c.must("lock", err)
+			watcher, err := last.Watch(t.Context(), []byte("{ledger}/"), "")
+			c.must("watch", err)
+			defer watcher.Close()
+			cursor := watcher.Cursor()
+			var ranges [][]engine.KeyRange
+			for i, keys := range lost {
+				c.wait("the lock", func() bool { return c.hasLock(i, p) })
+				c.flush(i)
+				start, end := layout.BucketRange(p, layout.BucketLease)
+				ranges = append(ranges, append(ledgerItems(p, keys...), engine.KeyRange{Start: start, End: end}))
+			}
+			c.loseRanges(ranges...)
+
+			shown := c.loss(0, p, "")
+			if shown.Keys != 1 || shown.KeptKeys != ledgerKeys-1 || len(shown.Ranges) != 1 || !bytes.Equal(shown.Ranges[0].Start, ledgerKey(5)) ||
+				!shown.Locks || shown.Transactions || shown.IdempotencyKeys {
+				t.Errorf("shown: %+v", shown)
+			}
+			for _, id := range []string{fmt.Sprint(p, "-000000000000"), "4-0", "x"} {
+				if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, ErrGiveUpRefused) {
+					t.Errorf("give up %s: %v", id, err)
+				}
+			}
+			if err := c.get(0, string(ledgerKey(5)), false); !errors.Is(err, engine.ErrCorrupt) {
+				t.Errorf("after a preview and refusals: %v", err)
+			}
+			c.giveUp(len(lost)-1, p)
+			c.wantEqual(p)
+			c.wantLedgerWithout(5)
+
+			if _, err := watcher.Next(t.Context(), time.Minute); !errors.Is(err, watch.ErrLagged) && !errors.Is(err, watch.ErrTooOld) {
+				t.Errorf("the watcher: %v", err)
+			}
+			for _, n := range c.nodes {
+				if w, err := n.Watch(t.Context(), []byte("{ledger}/"), cursor); !errors.Is(err, watch.ErrTooOld) {
+					t.Errorf("resuming at %s: %v, %v", n.cfg.Name, w, err)
+				}
+			}
+			next, err := last.AcquireLock(t.Context(), LockRequest{Name: lock.Name, Owner: "second", TTL: time.Hour})
+			if err != nil || next.Token <= lock.Token {
+				t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
+			}
+			c.must("backup", last.Backup(t.Context(), nil, func() io.Writer { return io.Discard }))
+			if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+				t.Errorf("giving up again: %v", err)
+			}
+			c.restartAfter(0, func() {})
+			c.wait("a put of the key", func() bool { return c.put(0, string(ledgerKey(5))) == nil })
+		})
+	}
+}
+
+func (c *testCluster) hasLock(i int, p ring.PartitionID) bool {
+	v := c.nodes[i].engine.View()
+	defer v.Close()
+	_, err := v.Get(layout.LeaseKey(p, []byte("{ledger}/lock")))
+	return err == nil
+}
+
+// A node that is down may have the keys. Only its removal says that it does not return.
+func TestGiveUpWaitsForAReplicaThatIsDown(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 3)
+	p := c.writeLedger()
+	c.loseRanges(ledgerItems(p, 3, 5), ledgerItems(p, 3, 5), ledgerItems(p, 5))
+	shown, down := c.loss(0, p, ""), c.nodes[2]
+	c.close(2, down)
+	c.nodes = c.nodes[:2]
+	c.loss(0, p, "no answer from n3")
+	if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+		t.Fatalf("while a replica is down: %v", err)
+	}
+	c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
+	if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 {
+		t.Errorf("%d keys are lost with the third replica, and %d without it", shown.Keys, loss.Keys)
+	}
+	c.wantEqual(p)
+	c.wantLedgerWithout(3, 5)
+}
+
+// The follower halts at a write of key 1. Then the leader overwrites key 2, deletes key 3, and loses both and key 4.
+func TestGiveUpTakesOnlyCurrentKeysOfAHaltedReplica(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
+	p := c.writeLedger()
+	c.loseRanges(ledgerItems(p, 7, 9), ledgerItems(p, 8, 9))
+	c.wait("a write", func() bool { return c.put(0, "{ledger}/other") == nil })
+	leader := c.leaderIndex(p)
+	only := func(i int, keys ...int) {
+		ranges := make([][]engine.KeyRange, 2)
+		ranges[i] = ledgerItems(p, keys...)
+		c.flush(i)
+		c.loseRanges(ranges...)
+	}
+	only(1-leader, 1)
+	_, _, err := c.nodes[leader].Write(t.Context(), Write{Key: ledgerKey(1), Value: ledgerValue(1, "new")})
+	c.must("writes", errors.Join(err, c.put(leader, string(ledgerKey(2))), c.delete(leader, string(ledgerKey(3)))))
+	only(leader, 2, 3, 4)
+	if loss := c.giveUp(1-leader, p); loss.Keys != 2 || len(loss.Outdated) > 0 {
+		t.Errorf("given up: %+v", loss)
+	}
+	c.wantEqual(p)
+	c.wantLedgerWithout(2, 3, 9)
+}
+
+// A command has stopped the partition and has then failed. Its repetition also applies an entry that had halted the replica before.
+func TestGiveUpCanBeRepeated(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 1)
+	p := c.writeLedger()
+	c.loseRanges(ledgerItems(p, 5))
+	put := command.Append(nil, &command.Command{Kind: command.KindPut, Key: ledgerKey(6), Value: []byte("committed")})
+	c.must("propose", c.nodes[0].executor.Wait(t.Context(), func(w *worker.Worker) {
+		w.Submit(&worker.Op{Kind: worker.Write, Group: p, Data: put, Done: func(*worker.Op) {}})
+		_ = c.nodes[0].tables.RecordLost(ledgerItems(p, 6)[0]) // after the leader has verified the key
+		c.nodes[0].engine.ResetCache()
+		w.ProposeGiveUp(p)
+	}))
+	c.wait("the halt", func() bool { return errors.Is(c.get(0, string(ledgerKey(0)), false), engine.ErrCorrupt) })
+	c.restartAfter(0, func() {})
+	c.giveUp(0, p)
+	c.wantEqual(p)
+	if it, err := c.nodes[0].Get(t.Context(), ledgerKey(6), false); err != nil || string(it.Value) != "committed" {
+		t.Errorf("the committed put: %.12q, %v", it.Value, err)
+	}
+}
