@@ -11,6 +11,8 @@
 package keyread
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -99,10 +101,10 @@ func Applied(p ring.PartitionID, progress *storage.Progress, index uint64) error
 	return nil
 }
 
-// NotRestoring returns worker.ErrRestoring if a view that is open may show only a part of a backup in p. Listings and stale reads need
-// it too. The metadata group stays readable: it is no part of a backup.
-func NotRestoring(restore Restore, p ring.PartitionID) error {
-	if p != ring.MetaPartition && restore.ClientsWait() {
+// NotRestoring returns worker.ErrRestoring if a view that is open may show only a part of a backup. Listings and stale reads need it too. A
+// read of the metadata group goes on, since the node needs that group to finish the restore.
+func NotRestoring(restore Restore, partitions ...ring.PartitionID) error {
+	if restore.ClientsWait() && !slices.Contains(partitions, ring.MetaPartition) {
 		return worker.ErrRestoring
 	}
 	return nil

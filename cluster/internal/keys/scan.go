@@ -8,12 +8,11 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/replica"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // scanRequest asks a node for a page of some partitions.
@@ -50,8 +49,8 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	}
 	v := r.cfg.Engine.View()
 	defer v.Close()
-	if r.cfg.Executor.ClientsWait() && !slices.Contains(req.partitions, ring.MetaPartition) {
-		return scanResponse{}, worker.ErrRestoring
+	if err := keyread.NotRestoring(r.cfg.Executor, req.partitions...); err != nil {
+		return scanResponse{}, err
 	}
 	if req.entries > 0 && !led.Intact() { // the scan of each partition finds out which one is gone
 		req.entries = 0
@@ -219,7 +218,7 @@ func (r *Lister) extend(ctx context.Context, v engine.View, p *run, l List, boun
 
 // scanPartition reads one partition: each key as it was at some moment since the leadership was confirmed.
 func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRead, l List) (Page, error) {
-	if _, err := executor.ReplicaMeta(v, c.p); err != nil {
+	if _, err := keyread.ReplicaMeta(v, c.p); err != nil {
 		return Page{}, err
 	}
 	scan := func(l List) (Page, error) {
@@ -229,7 +228,7 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		}
 		page := Page{Items: make([]Item, len(found)), Next: next}
 		for i := range found {
-			page.Items[i] = r.newItem(v, &found[i], c.p)
+			page.Items[i] = r.cfg.leaderItem(v, &found[i], c.p)
 		}
 		return page, err
 	}
@@ -241,19 +240,6 @@ func (l *List) scanOptions(locked [][]byte, admit func(int) error) storage.ScanO
 		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
 		Folders: l.folders(), Unsure: locked, Admit: admit,
 	}
-}
-
-// newItem looks up a clock only for an item that expires. If the leadership has just ended, it takes the clock in v, as a stale read does.
-func (r *Lister) newItem(v engine.View, it *storage.Item, p ring.PartitionID) Item {
-	if it.ExpiresAt == 0 {
-		return newItem(*it, p, 0)
-	}
-	clock, ok := r.cfg.Executor.Clock(p)
-	if !ok {
-		m, _ := layout.ReadMeta(v, p) // after an error the TTL is too long, but the item is right
-		clock = m.Clock
-	}
-	return newItem(*it, p, clock)
 }
 
 // scanAndReread scans until it has an item that is still there once the ascending locked keys are read again. owner returns the partition

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,11 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -71,16 +72,14 @@ func (r *Lister) openMarked(partitions []ring.PartitionID, resp *snapshotRespons
 		return nil, resp.skipAll(led.Refused)
 	}
 	v, resp.marks = rangeread.Open(r.cfg.Changes, partitions, r.cfg.Engine.View)
-	switch {
-	case r.cfg.Executor.ClientsWait():
-		err = worker.ErrRestoring
-	case !led.Intact():
+	if err = keyread.NotRestoring(r.cfg.Executor); err == nil && !led.Intact() {
 		err = replica.ErrDropped
-	default:
-		return v, nil
 	}
-	v.Close()
-	return nil, err
+	if err != nil {
+		v.Close()
+		return nil, err
+	}
+	return v, nil
 }
 
 // verifyLocal is S2.
@@ -92,8 +91,8 @@ func (r *Lister) verifyLocal(ctx context.Context, req *snapshotRequest) (resp sn
 		err = resp.skipAll(leader.led.Refused)
 	case errors.Is(err, rangeread.ErrChanged):
 		resp.changed, err = true, nil
-	case r.cfg.Executor.ClientsWait():
-		err = worker.ErrRestoring
+	default:
+		err = cmp.Or(keyread.NotRestoring(r.cfg.Executor), err)
 	}
 	return resp, err
 }
