@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/web"
-	"github.com/ringkv/ringkv/cluster/deadline"
 )
 
 // route is a path and some of its methods, with their handler.
@@ -30,8 +29,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 	keys := &keyHandler{cfg: s.cfg, store: s.store, txns: s.txns, bodies: s.bodies, ctx: s.ctx}
 	lists := &listHandler{cfg: s.cfg, store: s.store, bodies: s.bodies, access: s.access}
 	txns := &txnHandler{
-		cfg: s.cfg, txns: s.txns, bodies: s.bodies, background: s.metrics.background, metrics: newTxnMetrics(f),
-		deadlines: deadline.NewContextCache(s.ctx),
+		cfg: s.cfg, txns: s.txns, bodies: s.bodies, background: s.metrics.background, metrics: newTxnMetrics(f), ctx: s.ctx,
 	}
 	watches := &watchHandler{
 		cfg: s.cfg, watches: s.watches, store: s.store, bodies: s.bodies, access: s.access, conns: s.conns,

@@ -11,7 +11,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/cluster/deadline"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -45,7 +44,7 @@ type txnHandler struct {
 	bodies     *bodies
 	background *backgroundGate
 	metrics    *txnMetrics
-	deadlines  *deadline.ContextCache // of contexts that end when the server stops
+	ctx        context.Context //nolint:containedctx // ends when the server stops
 }
 
 // transact answers POST /v1/txn.
@@ -57,7 +56,7 @@ func (h *txnHandler) transact(c echo.Context) error {
 		return err
 	}
 	if isBackground(c.Request().Header) {
-		wait, ended := h.deadlines.Until(time.Now().Add(req.Timeout))
+		wait, ended := context.WithTimeout(h.ctx, req.Timeout)
 		leave, err := h.background.enter(wait)
 		ended()
 		if err != nil {
@@ -67,7 +66,7 @@ func (h *txnHandler) transact(c echo.Context) error {
 	}
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
-	limited, done := h.deadlines.Until(started.Add(req.Timeout + responseGrace))
+	limited, done := context.WithTimeout(h.ctx, req.Timeout+responseGrace)
 	defer done()
 	ctx.Context = limited
 	bodyMemory := ctx.Claim.Bytes()

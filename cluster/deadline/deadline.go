@@ -1,5 +1,5 @@
-// Package deadline caches contexts with deadlines. Each command of a transaction needs one, on both sides of a call. With a
-// context and a timer for each, they took 3 % of the CPU time of a transaction.
+// Package deadline caches contexts with deadlines. The node does not use it: it saves less than a twentieth of a transaction's CPU time.
+// It stays for programs that import it.
 package deadline
 
 import (

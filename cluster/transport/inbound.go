@@ -9,9 +9,7 @@ import (
 	"maps"
 	"net"
 	"sync"
-	"time"
 
-	"github.com/ringkv/ringkv/cluster/deadline"
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -39,8 +37,6 @@ type inbound struct {
 	cancel     context.CancelCauseFunc
 	handlers   sync.WaitGroup
 	refusals   int // in a row, for a backlog of responses; used by the reader only
-
-	deadlines *deadline.ContextCache // contexts of requests
 }
 
 // serveInbound serves a stream until it breaks. It returns after the last handler of its requests.
@@ -54,7 +50,6 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 		out:        t.newResponseOutbox(),
 	}
 	in.ctx, in.cancel = context.WithCancelCause(t.ctx)
-	in.deadlines = deadline.NewContextCache(in.ctx)
 	if !t.register(in) {
 		in.cancel(ErrClosed)
 		return
@@ -256,7 +251,7 @@ func (in *inbound) handle(req *handling) {
 	ctx := in.ctx
 	if req.Timeout > 0 {
 		var done context.CancelFunc
-		ctx, done = in.deadlines.Until(time.Now().Add(req.Timeout))
+		ctx, done = context.WithTimeout(ctx, req.Timeout)
 		defer done()
 	}
 	req.ctx.Context, req.ctx.Claim.Pool = ctx, in.out.answers //nolint:fatcontext // set once for each request
