@@ -67,32 +67,23 @@ func CheckBatchSize(ops int, bytes int64) error {
 }
 
 func (d *decoder) batchOp() (op BatchOp, err error) {
+	var shared TxnOp
 	seen, err := d.Object(batchOpMembers[:], func(name string) (err error) {
 		switch name {
 		case "op":
 			op.Kind, err = d.batchOpKind()
-		case "key", "key_b64":
-			op.Key, err = d.key()
-		case "value", "value_b64":
-			op.Value, err = d.value()
-		case "json":
-			op.ContentType = TypeJSON
-			op.Value, err = d.json()
-		case "content_type", "content_type_b64":
-			op.ContentType, err = d.contentType()
-		case "ttl":
-			op.TTL, err = d.ttl()
-		case "keepttl":
-			op.KeepTTL, err = d.Bool()
 		case "if_version":
 			op.IfVersion = new(Version)
 			*op.IfVersion, err = integer[Version](d, 0, int64(MaxVersion))
+		default:
+			err = d.opMember(name, &shared)
 		}
 		return err
 	})
 	if err != nil {
 		return op, err
 	}
+	op.Key, op.Value, op.ContentType, op.TTL, op.KeepTTL = shared.Key, shared.Value, shared.ContentType, shared.TTL, shared.KeepTTL
 	return op, cmp.Or(d.require(seen, "op"), d.exactlyOne(seen, "key", "key_b64"), d.checkBatchOp(&op, seen))
 }
 

@@ -109,34 +109,41 @@ func (o *TxnOp) appendAdd(dst []byte) []byte {
 // MarshalJSON implements json.Marshaler.
 func (o TxnOp) MarshalJSON() ([]byte, error) { return o.AppendJSON(nil), nil }
 
+// opMember reads a member of an operation, of a transaction or a batch.
+func (d *decoder) opMember(name string, op *TxnOp) (err error) {
+	switch name {
+	case "key", "key_b64":
+		op.Key, err = d.key()
+	case "value", "value_b64":
+		op.Value, err = d.value()
+	case "json":
+		op.ContentType = TypeJSON
+		op.Value, err = d.json()
+	case "content_type", "content_type_b64":
+		op.ContentType, err = d.contentType()
+	case "ttl":
+		op.TTL, err = d.ttl()
+	case "keepttl":
+		op.KeepTTL, err = d.Bool()
+	case "by":
+		op.By, err = d.Int(math.MinInt64, math.MaxInt64)
+	case "min":
+		op.Min, err = d.bound()
+	case "max":
+		op.Max, err = d.bound()
+	default:
+		err = d.rangeMember(name, &op.Key, &op.Range)
+	}
+	return err
+}
+
 func (d *decoder) op() (op TxnOp, err error) {
 	var syntax *opSyntax
 	seen, err := d.Object(opMembers[:], func(name string) (err error) {
-		switch name {
-		case "op":
-			syntax, err = d.opSyntax()
-		case "key", "key_b64":
-			op.Key, err = d.key()
-		case "value", "value_b64":
-			op.Value, err = d.value()
-		case "json":
-			op.ContentType = TypeJSON
-			op.Value, err = d.json()
-		case "content_type", "content_type_b64":
-			op.ContentType, err = d.contentType()
-		case "ttl":
-			op.TTL, err = d.ttl()
-		case "keepttl":
-			op.KeepTTL, err = d.Bool()
-		case "by":
-			op.By, err = d.Int(math.MinInt64, math.MaxInt64)
-		case "min":
-			op.Min, err = d.bound()
-		case "max":
-			op.Max, err = d.bound()
-		default:
-			err = d.rangeMember(name, &op.Key, &op.Range)
+		if name != "op" {
+			return d.opMember(name, &op)
 		}
+		syntax, err = d.opSyntax()
 		return err
 	})
 	if err != nil || syntax == nil {
