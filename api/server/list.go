@@ -26,7 +26,7 @@ type listing struct {
 	memory  budget.Context // of the current page
 
 	continued bool                    // the stream has sent a page
-	moment    *cluster.SnapshotStream // of a stream with snapshot
+	views     *cluster.SnapshotStream // of a stream with snapshot
 }
 
 // listHandler answers listings.
@@ -132,7 +132,7 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	l.memory.Claim.Release()
 	res, err := listPage(&l.memory, h.store, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
-		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.moment,
+		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.views,
 	})
 	if err != nil {
 		return ListResult{}, err

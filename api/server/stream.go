@@ -27,8 +27,8 @@ func (h *listHandler) stream(c echo.Context, l *listing) error {
 		if h.snapshotStreams.Add(1) > maxSnapshotStreams {
 			return &api.QuotaError{What: "streams with consistency=snapshot on this node", Limit: maxSnapshotStreams}
 		}
-		l.moment = new(cluster.SnapshotStream)
-		defer l.moment.Close()
+		l.views = new(cluster.SnapshotStream)
+		defer l.views.Close()
 	}
 	_, long := h.access.beginLong(c) // a page has its own time limit
 	return long.end(h.streamPages(c, l, long))

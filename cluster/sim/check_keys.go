@@ -150,7 +150,7 @@ func (h *history) check(stats *Stats) error {
 func encodeWrite(key string, in register.Request) []byte {
 	c := command.Command{Kind: command.KindPut, Key: []byte(key), Value: []byte(in.Value)}
 	if in.TTL > 0 {
-		c.TTL = command.Millis(in.TTL.Milliseconds()) + 1 // like package cluster
+		c.TTL = command.Millis(in.TTL.Milliseconds()) + 1 // as package keys does
 	}
 	if in.Kind == register.Delete {
 		c.Kind = command.KindDelete

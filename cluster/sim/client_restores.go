@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// restoring restores a backup into the new cluster, step by step like package cluster. Before that it may begin restores and give
+// restoring restores a backup into the new cluster, step by step like package backups. Before that it may begin restores and give
 // them up. Afterwards it reads everything back, and the other clients start.
 type restoring struct {
 	w        *world

@@ -19,7 +19,7 @@ var errRetry = errors.New("try again later")
 // operators is the client number under which nodes change the cluster metadata.
 const operators = 100
 
-// changeState changes the cluster metadata by compare-and-set through a node, like package cluster.
+// changeState changes the cluster metadata by compare-and-set through a node, like package membership.
 func (w *world) changeState(gateway *node, fn func(*meta.State) (*meta.State, error), done func(error)) {
 	c := &client{w: w, id: operators, seen: make(map[string]command.Version)}
 	c.execute(gateway, ring.MetaPartition, meta.Key, register.Request{Kind: register.Get}, func(rep reply) {

@@ -46,7 +46,7 @@ func newTxnService(n *node) *txnService {
 	return s
 }
 
-// identify gets an incarnation from the metadata group, like package cluster.
+// identify gets an incarnation from the metadata group, like package membership.
 func (s *txnService) identify(ctx context.Context, above uint32) (service.Identity, error) {
 	n := s.n
 	var number uint64

@@ -47,7 +47,7 @@ type reply struct {
 	record  any // of readRecord
 }
 
-// request is sent by a gateway node to the leader of a group. Like package cluster, it makes further attempts as long as that is
+// request is sent by a gateway node to the leader of a group. Like package router, it makes further attempts as long as that is
 // safe.
 type request struct {
 	w              *world

@@ -1,5 +1,5 @@
 // Package wire defines the encoding of everything that nodes send on streams. It does no I/O except ReadFrame, and does not know
-// connections (package transport) or the meaning of requests (package cluster).
+// connections (package transport) or the meaning of requests (packages router and keys).
 //
 //	frame:    length of the payload u32, CRC-32C of the payload u32, payload: envelopes, one after another
 //	envelope: Kind u8, length of the body u32, body
