@@ -606,6 +606,10 @@ paths:
         is still waiting, the later one takes its place, and the earlier one gets 409.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
+        - name: Ringkv-Heartbeat
+          in: header
+          description: With `true`, a request that has waited for 5 s gets status 202, so that no proxy cuts it as idle.
+          schema: {type: string, enum: ["true"]}
       requestBody:
         required: true
         content:
@@ -620,6 +624,17 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Lock"}
+              example: {name: ledger, owner: worker-7, token: 42, ttl_ms: 30000}
+        "202":
+          description: |
+            Only with `Ringkv-Heartbeat`: the request waits, and gets a line feed every 5 s. The body ends with the lock, or with the
+            problem of another response, which has its `status`. If it ends with neither, the outcome is unknown.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/Lock"
+                  - $ref: "#/components/schemas/Problem"
               example: {name: ledger, owner: worker-7, token: 42, ttl_ms: 30000}
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
