@@ -8,25 +8,30 @@ import (
 
 // checkLeaders finds partitions whose keys can't be read or written.
 func checkLeaders(f *Facts) (Check, []Problem) {
-	var abandoned, lost, electing []*Partition
+	var abandoned, lost, halted, electing []*Partition
 	for i := range f.Partitions {
 		switch p := &f.Partitions[i]; {
 		case p.abandoned():
 			abandoned = append(abandoned, p)
 		case f.LostMajority(p):
 			lost = append(lost, p)
+		case p.Leader < 0 && f.onlyDamaged(p):
+			halted = append(halted, p)
 		case p.Leader < 0:
 			electing = append(electing, p)
 		}
 	}
 	all := len(f.Partitions)
-	c := Check{"leaders", OK, fmt.Sprintf("%d of %s", all-len(abandoned)-len(lost)-len(electing), count(all, "partition"))}
+	c := Check{"leaders", OK, fmt.Sprintf("%d of %s", all-len(abandoned)-len(lost)-len(halted)-len(electing), count(all, "partition"))}
 	var problems []Problem
 	if len(lost) > 0 {
 		problems = append(problems, f.noQuorum(lost))
 	}
 	if len(abandoned) > 0 {
 		problems = append(problems, f.noQuorumForGood(len(abandoned)))
+	}
+	if len(halted) > 0 {
+		problems = append(problems, f.noHealthyLeader(halted))
 	}
 	if len(electing) > 0 {
 		problems = append(problems, f.noLeader(len(electing)))
@@ -114,6 +119,28 @@ func (f *Facts) noLeader(n int) Problem {
 	return p
 }
 
+// noHealthyLeader is the problem of partitions without a leader whose running replicas are all damaged. No election ends it.
+func (f *Facts) noHealthyLeader(halted []*Partition) Problem {
+	n := len(halted)
+	p := Problem{
+		Code: "no_leader", State: Outage,
+		Summary: fmt.Sprintf("%d of %s %s no leader, and the replicas that run are damaged.", n, count(len(f.Partitions), "partition"), have(n)),
+		Effect:  share(n, len(f.Partitions)),
+	}
+	if down := f.downVoters(halted); len(down) > 0 {
+		p.Steps = []Step{f.keepLastCopy(down)}
+	}
+	p.Steps = append(p.Steps, Step{Text: "If it lasts, follow \"Damaged replicas\" in docs/troubleshooting.md."})
+	return p
+}
+
+// keepLastCopy is what to do about nodes that are down while the running replicas of their partitions are damaged.
+func (f *Facts) keepLastCopy(down []int) Step {
+	one := len(down) == 1
+	return Step{Text: fmt.Sprintf("Start %s with %s. Don't remove %s or wipe %s. The only healthy replicas may be there.", list(f.names(down), "and"),
+		either(one, "its data directory", "their data directories"), either(one, "it", "them"), either(one, "its disk", "their disks"))}
+}
+
 // checkRestore finds a restore that has not ended. There is no check of it while there is none.
 func checkRestore(f *Facts) (Check, []Problem) {
 	if !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Figures != nil && n.Figures.Restoring }) {
@@ -163,6 +190,12 @@ func (f *Facts) nodesDown(down []int) Problem {
 		p.Summary += " All keys are available and no data is lost."
 	}
 	p.Effect = f.rebuilding(down)
+	damaged := f.partitionsWhere(f.onlyDamaged)
+	needed := f.downVoters(damaged)
+	if len(needed) > 0 {
+		p.Effect = fmt.Sprintf("%s %s no healthy replica that runs, so requests for damaged keys fail.", count(len(damaged), "partition"), have(len(damaged)))
+		p.Steps = append(p.Steps, f.keepLastCopy(needed))
+	}
 	if n, left := f.fragile(); n > 0 {
 		p.Steps = append(p.Steps, Step{Text: fmt.Sprintf("Don't stop another node yet. %s %s only %s left and %s.",
 			count(n, "partition"), have(n), count(left, "replica"), either(left == 1, "needs it", either(n == 1, "needs all of them", "need all of them")))})
@@ -171,7 +204,8 @@ func (f *Facts) nodesDown(down []int) Problem {
 	if f.metadataLost() || slices.ContainsFunc(f.Partitions, func(p Partition) bool { return f.LostMajority(&p) }) {
 		return p // checkMetadata or checkLeaders has said that they are needed
 	}
-	for _, i := range down[:min(len(down), maxNames)] {
+	spare := slices.DeleteFunc(slices.Clone(down), func(i int) bool { return slices.Contains(needed, i) })
+	for _, i := range spare[:min(len(spare), maxNames)] {
 		name := f.Nodes[i].Name
 		p.Steps = append(p.Steps, Step{Text: fmt.Sprintf("If %s won't come back, remove it.", either(one, "it", name)), Action: "remove " + name})
 	}
@@ -180,15 +214,19 @@ func (f *Facts) nodesDown(down []int) Problem {
 
 // available reports whether all keys can be read and written, as far as replicas matter.
 func (f *Facts) available() bool {
-	return !slices.ContainsFunc(f.Partitions, func(p Partition) bool { return p.Leader < 0 || f.LostMajority(&p) })
+	return !slices.ContainsFunc(f.Partitions, func(p Partition) bool { return p.Leader < 0 || f.LostMajority(&p) || f.onlyDamaged(&p) })
 }
 
-// fragile counts the available partitions that lose their majority with the next replica, and how many replicas those have left.
+// fragile counts the available partitions that lose their majority or their last copy with the next replica, and have the fewest left.
 func (f *Facts) fragile() (partitions, left int) {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
-		if n := f.complete(p); !f.LostMajority(p) && 2*(n-1) <= len(p.Voters) {
-			partitions, left = partitions+1, n
+		switch n := f.complete(p); {
+		case n == 0 || f.LostMajority(p) || 2*(n-1) > len(p.Voters):
+		case partitions == 0 || n < left:
+			partitions, left = 1, n
+		case n == left:
+			partitions++
 		}
 	}
 	return partitions, left
@@ -199,7 +237,7 @@ func (f *Facts) rebuilding(down []int) string {
 	missing, moved := 0, 0
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
-		if short := f.Replicas - f.complete(p); short > 0 {
+		if short := f.Replicas - f.current(p); short > 0 {
 			missing += short
 			if f.running(p.Target) == len(p.Target) {
 				moved += short

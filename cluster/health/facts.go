@@ -34,6 +34,9 @@ type Node struct {
 	LastSeen time.Time // of a node that is not alive; zero if that is not known
 	Version  string    // "" if it is not known
 
+	// LacksForCopies is how many bytes of disk space it lacks to receive a replica that belongs on it; 0 if it has refused none.
+	LacksForCopies int64
+
 	Sick    *Sickness // nil: it is well
 	Figures *Figures  // nil if it did not answer, or its build has none
 }
@@ -77,6 +80,7 @@ type Partition struct {
 	Left     int   // further voters, on nodes that were replaced
 	Outgoing []int // others whose votes count as well until a change of the members has ended
 	Behind   []int // those among Voters that do not have everything yet
+	Damaged  []int // members whose replicas are known to be damaged
 	Target   []int // where its replicas belong
 	Assumed  bool  // no member has answered, and Voters are those of Target
 }

@@ -8,7 +8,7 @@ import (
 // rules are all rules, the most important first. A rule returns no check if the facts are not sufficient. Judge makes a check
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
-	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkFsync, checkSick,
+	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick,
 	checkBehind, checkWrites, checkEquality, checkCertificates, checkVersions,
 }
 

@@ -35,9 +35,34 @@ func (f *Facts) running(nodes []int) int {
 	return countIf(nodes, func(i int) bool { return f.Nodes[i].Alive })
 }
 
-// complete is the number of replicas of a partition that run and have everything.
-func (f *Facts) complete(p *Partition) int {
+// current is the number of replicas of a partition that run and get all writes. They may be damaged.
+func (f *Facts) current(p *Partition) int {
 	return countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !slices.Contains(p.Behind, i) })
+}
+
+// isCopy reports whether a voter of a partition runs and has everything. A damaged replica votes, but is no copy.
+func (f *Facts) isCopy(p *Partition, node int) bool {
+	return f.Nodes[node].Alive && !slices.Contains(p.Behind, node) && !slices.Contains(p.Damaged, node)
+}
+
+// complete is the number of copies of a partition.
+func (f *Facts) complete(p *Partition) int {
+	return countIf(p.Voters, func(i int) bool { return f.isCopy(p, i) })
+}
+
+// onlyDamaged reports whether voters of a partition run, but damage leaves no copy among them.
+func (f *Facts) onlyDamaged(p *Partition) bool {
+	return f.complete(p) == 0 && slices.ContainsFunc(p.Voters, func(i int) bool { return f.Nodes[i].Alive && slices.Contains(p.Damaged, i) })
+}
+
+// partitionsWhere returns the partitions that match.
+func (f *Facts) partitionsWhere(match func(*Partition) bool) (out []*Partition) {
+	for i := range f.Partitions {
+		if p := &f.Partitions[i]; match(p) {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // down are the nodes that do not run and are missed: those that are removed, or were drained, are not.

@@ -5,17 +5,21 @@ import (
 	"slices"
 )
 
-// checkReplicas finds partitions with fewer replicas than they should have. If nodes are down or silent, checkNodes says so.
+// checkReplicas finds partitions with fewer replicas than they should have. If nodes are down or silent, checkNodes says so. If
+// replicas are damaged, checkEquality does.
 func checkReplicas(f *Facts) (Check, []Problem) {
 	complete, short := 0, 0
 	for i := range f.Partitions {
-		n := min(f.complete(&f.Partitions[i]), f.Replicas)
-		complete += n
-		if n < f.Replicas && !f.Partitions[i].abandoned() { // checkLeaders has said that nothing is copied there
+		p := &f.Partitions[i]
+		complete += min(f.complete(p), f.Replicas)
+		if f.current(p) < f.Replicas && !p.abandoned() { // checkLeaders has said that nothing is copied there
 			short++
 		}
 	}
 	c := Check{"replicas", OK, fmt.Sprintf("%d of %d", complete, f.Replicas*len(f.Partitions))}
+	if slices.ContainsFunc(f.Partitions, func(p Partition) bool { return len(p.Damaged) > 0 && f.complete(&p) < f.Replicas }) {
+		c.State = Warning
+	}
 	if short == 0 {
 		return c, nil
 	}
@@ -44,6 +48,20 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 	}
 	p.Steps = []Step{{Text: "Don't stop a node until they are complete."}}
 	return c, []Problem{p}
+}
+
+// checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
+func checkCopySpace(f *Facts) (_ Check, problems []Problem) {
+	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
+		n := &f.Nodes[i]
+		problems = append(problems, Problem{
+			Code: "disk_space", State: Warning, Subject: n.Name,
+			Summary: fmt.Sprintf("The disk of %s lacks %s to receive a replica.", n.Name, size(n.LacksForCopies)),
+			Effect:  "The copy waits. While it is installed, a replica needs about twice its size above the reserve.",
+			Steps:   moreSpace(n.Name),
+		})
+	}
+	return Check{}, problems
 }
 
 // moving says which nodes get replicas or lose them. It is no problem: all replicas stay until others have replaced them.
@@ -105,10 +123,11 @@ func tolerance(f *Facts) string {
 	return fmt.Sprintf("%s. Any %d nodes can fail and all keys stay available.", have, spare)
 }
 
-// behindForSpace are the nodes whose replicas fall behind because their disks are nearly full.
+// behindForSpace are the nodes whose replicas fall behind because their disks are nearly full, or have no room for a copy.
 func (f *Facts) behindForSpace() []int {
 	return f.nodesWhere(func(i int, n *Node) bool {
-		return n.diskLevel() > 1 && slices.ContainsFunc(f.Partitions, func(p Partition) bool { return slices.Contains(p.Behind, i) })
+		return n.LacksForCopies > 0 ||
+			n.diskLevel() > 1 && slices.ContainsFunc(f.Partitions, func(p Partition) bool { return slices.Contains(p.Behind, i) })
 	})
 }
 
@@ -131,7 +150,7 @@ func (f *Facts) survivesZones(zones []string) bool {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
 		for _, z := range zones {
-			left := countIf(p.Voters, func(v int) bool { return f.Nodes[v].Alive && f.Nodes[v].Zone != z && !slices.Contains(p.Behind, v) })
+			left := countIf(p.Voters, func(v int) bool { return f.isCopy(p, v) && f.Nodes[v].Zone != z })
 			if 2*left <= len(p.Voters) {
 				return false
 			}
@@ -179,6 +198,7 @@ func checkEquality(f *Facts) (Check, []Problem) {
 				{Text: "Start the nodes that are down, and wait until the replicas are copied."},
 				{Text: "If it remains, don't wipe the disk of " + list(f.names(damaged), "or") + ". The only copy of other keys may be there. " +
 					"Follow \"Damaged replicas\" in docs/troubleshooting.md."},
+				{Text: "If no node has a healthy copy, \"ringkv lost\" shows which keys are lost everywhere, and \"ringkv lost --yes\" gives them up."},
 				{Text: "If it ends and comes back on the same node, replace that disk."},
 			},
 		})

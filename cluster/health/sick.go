@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -40,6 +41,15 @@ func (f *Facts) onlySeemsDown(n *Node) bool {
 	return n.Sick.Late > 0 && (n.LastSeen.IsZero() || f.Now.Sub(n.LastSeen) < 30*time.Second)
 }
 
+// slowedBy counts the available partitions on a sick node in which every majority has a sick node. A node on probation is not slow.
+func (f *Facts) slowedBy(node int) int {
+	slow := func(i int) bool { return f.Nodes[i].Sick != nil && f.Nodes[i].Sick.Probation == 0 }
+	return countIf(f.Partitions, func(p Partition) bool {
+		well := countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !slow(i) })
+		return slow(node) && slices.Contains(p.Voters, node) && !f.LostMajority(&p) && 2*well <= len(p.Voters)
+	})
+}
+
 func sickNode(f *Facts, node int) Problem {
 	n := &f.Nodes[node]
 	s := n.Sick
@@ -47,7 +57,11 @@ func sickNode(f *Facts, node int) Problem {
 		Code: "sick_node", State: Warning, Subject: n.Name,
 		Effect: "It leads no partition, so only its own clients wait for it while the other replicas run. No data is at risk.",
 	}
-	if led := f.leads(node); led > 0 {
+	switch led, slowed := f.leads(node), f.slowedBy(node); {
+	case slowed > 0:
+		p.Effect = fmt.Sprintf("All clients wait for it in %d of %s, where the replicas that are well are no majority. No data is at risk.",
+			slowed, count(len(f.Partitions), "partition"))
+	case led > 0:
 		p.Effect = fmt.Sprintf("It still leads %s, and hands over those that another replica can lead. No data is at risk.", count(led, "partition"))
 	}
 	var cause, look string

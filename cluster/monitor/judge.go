@@ -91,6 +91,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 		}
 		if a.report != nil {
 			n.Version, n.Figures = a.report.Version, a.report.Figures
+			n.LacksForCopies = lacksForCopies(s, a)
 		}
 		if !a.alive {
 			n.LastSeen = lastSeen(answers, a.node.ID, now)
@@ -101,6 +102,16 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f.SecondsLeft = secondsLeft(movesOf(s, answers))
 	f.UnequalReplicas = unequal(f.Nodes)
 	return f
+}
+
+// lacksForCopies is the most disk space that a node lacks for one of the replicas that s places on it.
+func lacksForCopies(s *meta.State, a *answer) (most int64) {
+	for p, bytes := range a.report.Lacks {
+		if replica.IsOn(s.Target(p).Voters, a.node.ID) {
+			most = max(most, bytes)
+		}
+	}
+	return most
 }
 
 // unequal counts the partitions whose replicas differ. It returns nil if no node has compared any.
@@ -171,7 +182,10 @@ func (m *Monitor) partitions(s *meta.State, answers []answer, index map[ring.Nod
 			}
 		}
 	}
+	damaged := damagedReplicas(answers)
+	metadata.Damaged = indexes(damaged[ring.MetaPartition])
 	for p := range out {
+		out[p].Damaged = indexes(damaged[ring.PartitionID(p)])
 		if out[p].Leader < 0 {
 			m.guessLeader(ring.PartitionID(p), &out[p], answers, index)
 		}

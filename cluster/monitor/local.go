@@ -119,7 +119,7 @@ func (m *Monitor) Local(ctx context.Context) Local {
 	low := m.lowDisk()
 	for p, target := range s.Placement {
 		id := ring.PartitionID(p)
-		if voters[id] == nil { // without a replica here they are not known, but where they belong
+		if len(voters[id]) == 0 { // without a replica here they are not known, but where they belong
 			voters[id] = replica.Nodes(target)
 		}
 		quorum := replica.HasQuorum(voters[id], up)
@@ -181,7 +181,7 @@ func isMissed(n *meta.Node, groups []worker.GroupMembers) bool {
 		}))
 }
 
-// complete is the number of replicas of a group that run and have everything, as its leader knows.
+// complete is the number of replicas of a group that run and have everything, as its leader knows. Damage has its own metric.
 func complete(g *worker.GroupMembers, up map[ring.NodeID]bool) int {
 	n := 0
 	for _, id := range g.Voters {

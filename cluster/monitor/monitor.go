@@ -36,7 +36,7 @@ const (
 	sharedFor = 500 * time.Millisecond
 )
 
-// Config is what a Monitor needs of its node. All fields but Sick, CertificateExpiry and MetadataBehind are required.
+// Config is what a Monitor needs of its node. All fields but Lacks, Sick, CertificateExpiry and MetadataBehind are required.
 type Config struct {
 	Context  context.Context // ends when the node stops
 	Self     func() ring.NodeID
@@ -56,6 +56,9 @@ type Config struct {
 	DataBytes func() int64  // that the node's storage takes
 	Damaged   func() int    // replicas
 	Unequal   func() []int  // partitions whose replicas differ, among those that this node leads; nil: it has compared none
+
+	// Lacks returns the bytes of disk space that the node lacks for each copy that it has refused; nil: it refuses none.
+	Lacks func() map[ring.PartitionID]int64
 
 	CertificateExpiry func() time.Time     // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration // see health.Figures
@@ -122,6 +125,8 @@ type report struct {
 	Hot     *hotSpots             `json:"hot,omitempty"`
 	Missing map[ring.NodeID]int64 `json:"missing,omitempty"` // nodes without a stream to this one, and for how many milliseconds
 
+	Lacks map[ring.PartitionID]int64 `json:"lacks,omitempty"` // see Config.Lacks
+
 	Samples   []*history.Sample `json:"samples,omitempty"` // of the steps in question, null for those that are not known
 	DiskFree  int64             `json:"disk_free,omitempty"`
 	DataBytes int64             `json:"data_bytes,omitempty"`
@@ -153,6 +158,9 @@ func (m *Monitor) report(ctx context.Context, _ ring.PartitionID, q query) (repo
 		return report{}, err
 	}
 	r.Groups, r.Copies, r.Figures, r.Missing = groups, m.cfg.Copies(), m.nodeFigures(time.Now()), make(map[ring.NodeID]int64)
+	if m.cfg.Lacks != nil {
+		r.Lacks = m.cfg.Lacks()
+	}
 	for _, p := range m.cfg.Peers() {
 		if !p.Connected {
 			r.Missing[p.ID] = time.Since(p.Since).Milliseconds()

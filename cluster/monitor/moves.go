@@ -40,11 +40,14 @@ func (m *Monitor) Moves(ctx context.Context, s *meta.State) (moves []Move, unkno
 }
 
 // Groups returns the members of each group as its leader reports them, or else as its other replicas do. A group is missing if none of
-// its replicas answers, or if its leader's build has no reports.
+// its replicas answers, or if its leader's build has no reports. Damaged has what any replica says, and all voters that may be damaged.
 func (m *Monitor) Groups(ctx context.Context, s *meta.State) map[ring.PartitionID][]worker.GroupMembers {
 	led, all := make(map[ring.PartitionID][]worker.GroupMembers), make(map[ring.PartitionID][]worker.GroupMembers)
-	for _, a := range m.ask(ctx, s, query{Health: true}) {
+	answers := m.ask(ctx, s, query{Health: true})
+	damaged, suspects := damagedReplicas(answers), unnamedDamage(answers)
+	for _, a := range answers {
 		for _, g := range a.groups() {
+			g.Damaged = slices.Concat(damaged[g.Partition], suspects)
 			switch {
 			case g.Leads:
 				led[g.Partition] = append(led[g.Partition], g)
@@ -55,6 +58,31 @@ func (m *Monitor) Groups(ctx context.Context, s *meta.State) map[ring.PartitionI
 	}
 	maps.Copy(all, led)
 	return all
+}
+
+// damagedReplicas returns the nodes whose replicas of each group are damaged, as they say or their leaders do. A node may be listed twice.
+func damagedReplicas(answers []answer) map[ring.PartitionID][]ring.NodeID {
+	out := make(map[ring.PartitionID][]ring.NodeID)
+	for i := range answers {
+		for _, g := range answers[i].groups() {
+			if len(g.Damaged) > 0 {
+				out[g.Partition] = append(out[g.Partition], g.Damaged...)
+			}
+		}
+	}
+	return out
+}
+
+// unnamedDamage returns the nodes that count damaged replicas but name none, as released builds do.
+func unnamedDamage(answers []answer) (nodes []ring.NodeID) {
+	for i := range answers {
+		a := &answers[i]
+		named := slices.ContainsFunc(a.groups(), func(g worker.GroupMembers) bool { return slices.Contains(g.Damaged, a.node.ID) })
+		if !named && a.report != nil && a.report.Figures != nil && a.report.Figures.DamagedReplicas > 0 {
+			nodes = append(nodes, a.node.ID)
+		}
+	}
+	return nodes
 }
 
 func (a *answer) groups() []worker.GroupMembers {
@@ -124,6 +152,8 @@ func neededBecauseOf(g *worker.GroupMembers, target []ring.NodeID, answers []ans
 		case i < 0:
 		case !answers[i].alive:
 			why = answers[i].node.Name + ", which is down"
+		case slices.Contains(g.Damaged, id):
+			why = cmp.Or(why, answers[i].node.Name+", whose replica is damaged")
 		case slices.Contains(g.Behind, id):
 			why = cmp.Or(why, answers[i].node.Name+", which lacks writes")
 		default:
@@ -162,7 +192,7 @@ func (mv *Move) describeCopy(g *worker.GroupMembers, missing []ring.NodeID, answ
 			return
 		case !a.alive:
 			mv.Step, mv.WaitsFor = "waiting", a.node.Name+", which is down"
-		case a.report != nil && a.report.Figures != nil && a.report.Figures.DiskLevel > 0:
+		case a.report != nil && a.report.Figures != nil && a.report.Figures.DiskLevel > 0, a.report != nil && a.report.Lacks[g.Partition] > 0:
 			mv.Step, mv.WaitsFor = "waiting", "disk space on "+a.node.Name
 		case learner && !slices.Contains(g.Behind, id):
 			mv.Step, mv.BytesDone = "catching up with new writes", mv.Bytes

@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.member }} is down.
-            {{- range printf "min(ringkv_partitions_without_leader{job=%q}) == 0" $labels.job | query }} All keys are available and no data is lost.{{ end }}
+            {{- range printf "min(ringkv_partitions_without_leader{job=%q}) == 0 unless max(ringkv_damaged_replicas{job=%q}) > 0" $labels.job $labels.job | query }} All keys are available and no data is lost.{{ end }}
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-node-is-down
 
       # Other nodes reach it, but Prometheus gets no metrics. The name is that of the last day's metrics from this address.

@@ -42,7 +42,7 @@ func (d *Admitter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	resp, err := d.admit(ctx, a, r.URL.Query().Get(forceParameter))
 	switch {
-	case errors.As(err, new(*diskNeededError)):
+	case errors.As(err, new(*diskNeededError)), errors.As(err, new(*copyNeededError)):
 		http.Error(w, err.Error(), http.StatusLocked)
 	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
 		http.Error(w, err.Error(), http.StatusConflict)

@@ -18,7 +18,7 @@ import (
 
 // A node with an empty data directory and the name of a dead member replaces that member, which can then never return. But its disk
 // may be intact: a volume was not mounted, or --data-dir is wrong. So it is replaced only if each of its groups has a majority
-// without it.
+// of healthy replicas without it.
 
 // confirmTimeout is how long the leaders of all groups of a dead member may take to confirm their majorities.
 const confirmTimeout = 2 * time.Second
@@ -30,31 +30,51 @@ type diskNeededError struct {
 }
 
 func (e *diskNeededError) Error() string {
-	var groups, numbers []string
 	remedy := "start this node with --force-replace " + e.member.UUID + ", which leaves them unavailable for good: see \"ringkv salvage\""
-	for _, p := range e.groups {
-		if p == ring.MetaPartition { // no node can be admitted
-			groups, remedy = append(groups, "the metadata group"), "save the rest with \"ringkv salvage\""
-			continue
-		}
-		numbers = append(numbers, strconv.Itoa(int(p)))
+	if slices.Contains(e.groups, ring.MetaPartition) { // no node can be admitted
+		remedy = "save the rest with \"ringkv salvage\""
 	}
 	have := "have"
 	if len(e.groups) == 1 {
 		have = "has"
 	}
-	switch {
-	case len(numbers) == 1:
-		groups = append(groups, "partition "+numbers[0])
-	case len(numbers) > 1:
-		groups = append(groups, "partitions "+strings.Join(numbers, ", "))
-	}
 	return fmt.Sprintf("member %s is down, and %s %s no majority without it. Start it with its data directory (check the volume and "+
-		"--data-dir), or start the other nodes that are down. If the disks are lost, %s", e.member.Name, strings.Join(groups, " and "), have, remedy)
+		"--data-dir), or start the other nodes that are down. If the disks are lost, %s", e.member.Name, groupNames(e.groups), have, remedy)
 }
 
-// checkReplacement returns a *diskNeededError if a new node has the name of a member that a group needs, unless force is that member's
-// UUID. The caller has found that the member does not run.
+// copyNeededError is why a dead member is not replaced although its groups have majorities: damaged replicas are among those.
+type copyNeededError struct {
+	member meta.Node
+	groups []ring.PartitionID // as in diskNeededError
+}
+
+func (e *copyNeededError) Error() string {
+	return fmt.Sprintf("member %s is down, and may have the only healthy replica of %s: other replicas are damaged. Start it with its data "+
+		"directory (check the volume and --data-dir), or wait until they are repaired. If they stay damaged and its disk is lost, start this "+
+		"node with --force-replace %s", e.member.Name, groupNames(e.groups), e.member.UUID)
+}
+
+// groupNames returns "the metadata group and partitions 1, 2".
+func groupNames(groups []ring.PartitionID) string {
+	var names, numbers []string
+	for _, p := range groups {
+		if p == ring.MetaPartition {
+			names = append(names, "the metadata group")
+		} else {
+			numbers = append(numbers, strconv.Itoa(int(p)))
+		}
+	}
+	switch {
+	case len(numbers) == 1:
+		names = append(names, "partition "+numbers[0])
+	case len(numbers) > 1:
+		names = append(names, "partitions "+strings.Join(numbers, ", "))
+	}
+	return strings.Join(names, " and ")
+}
+
+// checkReplacement returns a *diskNeededError or a *copyNeededError if a new node has the name of a member that a group needs, unless
+// force is that member's UUID. The caller has found that the member does not run.
 func (d *Admitter) checkReplacement(ctx context.Context, s *meta.State, a meta.JoinRequest, force string) error {
 	present := s.Present()
 	i := slices.IndexFunc(present, func(m meta.Node) bool { return m.Name == a.Name })
@@ -66,11 +86,15 @@ func (d *Admitter) checkReplacement(ctx context.Context, s *meta.State, a meta.J
 	for _, m := range present {
 		others[m.ID] = m.ID != old.ID && d.liveness.Alive(m.ID)
 	}
-	needing, unconfirmed := groupsOf(s, old.ID, d.monitor.Groups(ctx, s), others)
+	reported := d.monitor.Groups(ctx, s)
+	needing, unconfirmed := groupsOf(s, old.ID, reported, others)
 	if force == old.UUID && !slices.Contains(needing, ring.MetaPartition) {
 		return nil
 	}
 	if len(needing) == 0 {
+		if damaged := withoutHealthyMajority(unconfirmed, reported, others); len(damaged) > 0 {
+			return &copyNeededError{old, damaged}
+		}
 		needing = d.withoutLeader(ctx, unconfirmed)
 	}
 	if len(needing) > 0 {
@@ -105,6 +129,25 @@ func groupsOf(
 	}
 	judge(ring.MetaPartition, s.MetaVoters)
 	return needing, others
+}
+
+// withoutHealthyMajority returns those among groups in which the voters that run and are not damaged are no majority.
+func withoutHealthyMajority(
+	groups []ring.PartitionID, reported map[ring.PartitionID][]worker.GroupMembers, runs map[ring.NodeID]bool,
+) (out []ring.PartitionID) {
+	tooFew := func(g worker.GroupMembers) bool {
+		healthy := make(map[ring.NodeID]bool)
+		for _, id := range g.Voters {
+			healthy[id] = runs[id] && !slices.Contains(g.Damaged, id)
+		}
+		return !replica.HasQuorum(g.Voters, healthy)
+	}
+	for _, p := range groups {
+		if slices.ContainsFunc(reported[p], tooFew) {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // votes reports whether a node has a vote in a group, if only until a change of its members has ended.

@@ -1,0 +1,79 @@
+package health_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/health"
+)
+
+// damage damages the replicas of partition 0 on some nodes.
+func damage(f *health.Facts, nodes ...int) {
+	f.Partitions[0].Damaged = nodes
+	for _, i := range nodes {
+		f.Nodes[i].Figures.DamagedReplicas++
+	}
+}
+
+func TestWhatCountsAsACopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes     int
+		change    func(f *health.Facts)
+		say, omit []string
+	}{
+		"the only healthy replica is down": {
+			3, func(f *health.Facts) { stop(f, 2); damage(f, 0, 1) },
+			[]string{"1 partition has no healthy replica that runs", "Start n3 with its data directory. Don't remove it", "14 of 24"},
+			[]string{"no data is lost", "All keys are available", "remove n3", "only 0"},
+		},
+		"and the others are halted": {
+			3, func(f *health.Facts) { stop(f, 2); damage(f, 0, 1); f.Partitions[0].Leader = -1 },
+			[]string{"1 of 8 partitions has no leader, and the replicas that run are damaged", "Start n3"},
+			[]string{"Wait some seconds", "remove n3"},
+		},
+		"one healthy replica runs": {
+			3, func(f *health.Facts) { stop(f, 2); damage(f, 0) },
+			[]string{"no data is lost", "1 partition has only 1 replica left", "remove n3"}, nil,
+		},
+		"one replica is damaged": {
+			3, func(f *health.Facts) { damage(f, 0) },
+			[]string{"{replicas warning 23 of 24}", "damaged_replicas"}, []string{"few_replicas"},
+		},
+		"a copy does not fit": {
+			3, func(f *health.Facts) { f.Partitions[0].Voters, f.Nodes[2].LacksForCopies = []int{0, 1}, 3e8 },
+			[]string{"The disk of n3 lacks 300 MB to receive a replica", "wait for disk space on n3"}, []string{"being copied"},
+		},
+		"two sick nodes": {
+			5, func(f *health.Facts) {
+				f.Nodes[0].Sick, f.Nodes[1].Sick = &health.Sickness{Deposed: 3}, &health.Sickness{Deposed: 3}
+			},
+			[]string{"All clients wait for it in 3 of 8 partitions"}, []string{"only its own clients"},
+		},
+		"one of them is on probation": {
+			5, func(f *health.Facts) {
+				f.Nodes[0].Sick, f.Nodes[1].Sick = &health.Sickness{Deposed: 3}, &health.Sickness{Deposed: 3, Probation: time.Second}
+			},
+			nil, []string{"All clients wait"},
+		},
+		"a sick node and one that is down": {
+			3, func(f *health.Facts) { stop(f, 2); f.Nodes[0].Sick = &health.Sickness{Deposed: 3} },
+			[]string{"All clients wait for it in 8 of 8 partitions"}, []string{"only its own clients"},
+		},
+	} {
+		f := cluster(c.nodes)
+		c.change(f)
+		text := fmt.Sprint(health.Judge(f))
+		for _, s := range c.say {
+			if !strings.Contains(text, s) {
+				t.Errorf("%s: the report lacks %q: %s", name, s, text)
+			}
+		}
+		for _, s := range c.omit {
+			if strings.Contains(text, s) {
+				t.Errorf("%s: the report says %q: %s", name, s, text)
+			}
+		}
+	}
+}
