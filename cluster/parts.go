@@ -104,6 +104,7 @@ func (n *Node) buildMonitor() {
 		Router: n.router, Executor: n.executor, Disk: n.space, Recorder: &n.recorder, Sick: n.balancer.Sick,
 		Alive: n.liveness.Alive, LowDisk: n.disk.LowDiskNodes, Peers: n.peers.Peers, Copies: n.snapshots.Copies, Received: n.snapshots.Received,
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
+		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
 	})
 }
@@ -138,7 +139,7 @@ func (n *Node) backupConfig() backups.Config {
 func (n *Node) newSnapshots() *transfer.Service {
 	n.files = transfer.NewDir(datadir.Snapshots(n.cfg.DataDir), n.space.Usage)
 	return transfer.New(transfer.Config{
-		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Memory: n.memory.Peers,
+		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Disk: n.space, Memory: n.memory.Peers,
 		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
 		Member: n.proc.IsMember, ClusterID: n.ClusterID,
 		LedElsewhere: func(p ring.PartitionID) ring.NodeID {

@@ -28,6 +28,11 @@ func (t *Service) Fetch(ctx context.Context, p ring.PartitionID, from ring.NodeI
 	if t.cfg.Files.usage() > maxUsage(p) { // before the other node opens a view, which it keeps for minutes
 		return File{}, layout.Meta{}, diskspace.ErrFull
 	}
+	if s := t.cfg.Files.space; s != nil {
+		if err := s.stillRefused(p); err != nil {
+			return File{}, layout.Meta{}, err
+		}
+	}
 	id, err := t.requestSnapshot(ctx, p, from)
 	if errors.Is(err, errFirstRelease) {
 		return t.fetchStream(ctx, p, from)

@@ -23,13 +23,17 @@ type Dir struct {
 	path  string
 	usage func() worker.DiskUsage
 	next  atomic.Uint64 // distinguishes files of the same moment
+	space *space        // nil: only usage limits the files
 }
 
 // NewDir returns the snapshots below path. usage is how full their disk is.
 func NewDir(path string, usage func() worker.DiskUsage) *Dir { return &Dir{path: path, usage: usage} }
 
 // File is a received snapshot: complete, verified and durable.
-type File struct{ path string }
+type File struct {
+	path  string
+	space *space // where it has claimed space for its installation; may be nil
+}
 
 // Name identifies the file for Dir.Open.
 func (f File) Name() string { return filepath.Base(f.path) }
@@ -38,11 +42,16 @@ func (f File) Name() string { return filepath.Base(f.path) }
 func (f File) Open() (io.ReadCloser, error) { return os.Open(f.path) }
 
 // Remove deletes the file. If that fails, Clear deletes it at the next start.
-func (f File) Remove() { _ = os.Remove(f.path) }
+func (f File) Remove() {
+	_ = os.Remove(f.path)
+	if f.space != nil {
+		f.space.release(f.path)
+	}
+}
 
 // Open verifies a file and returns it.
 func (d *Dir) Open(name string) (File, error) {
-	f := File{filepath.Join(d.path, filepath.Base(name))}
+	f := File{path: filepath.Join(d.path, filepath.Base(name))}
 	_, err := f.verify()
 	return f, err
 }
@@ -74,9 +83,11 @@ func (d *Dir) Clear() error {
 // partialFile is a snapshot that is being received.
 type partialFile struct {
 	File
-	w   *os.File
-	dir *Dir
-	max worker.DiskUsage // writes fail while the disk is fuller than that
+	w     *os.File
+	dir   *Dir
+	group ring.PartitionID
+	size  int64
+	meta  *layout.Meta // nil until the header has arrived
 }
 
 // maxUsage is how full the disk may be while a snapshot of p is received. The metadata group's is small, and needed for repairs.
@@ -89,18 +100,33 @@ func maxUsage(p ring.PartitionID) worker.DiskUsage {
 
 // create begins a file for a snapshot of p. The caller must call finish or discard.
 func (d *Dir) create(p ring.PartitionID) (*partialFile, error) {
-	f := &partialFile{dir: d, max: maxUsage(p)}
+	f := &partialFile{dir: d, group: p}
+	if p != ring.MetaPartition {
+		f.space = d.space
+	}
 	f.path = filepath.Join(d.path, fmt.Sprintf("%d-%d-%d.snap", p, time.Now().UnixNano(), d.next.Add(1)))
 	var err error
 	f.w, err = os.OpenFile(f.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	return f, err
 }
 
+// Write fails as soon as the disk lacks the space for the rest of the file and for its installation.
 func (f *partialFile) Write(p []byte) (int, error) {
-	if f.dir.usage() > f.max {
+	if f.dir.usage() > maxUsage(f.group) {
 		return 0, diskspace.ErrFull
 	}
-	return f.w.Write(p)
+	n, err := f.w.Write(p)
+	if f.size += int64(n); err != nil || f.space == nil {
+		return n, err
+	}
+	if f.meta == nil {
+		m, err := snapshot.ReadMeta(io.NewSectionReader(f.w, 0, f.size))
+		if err != nil {
+			return n, nil //nolint:nilerr // the header is not complete yet, or finish refuses the file
+		}
+		f.meta = &m
+	}
+	return n, f.space.claim(f.path, f.group, spaceToInstall(f.meta, f.size), f.size)
 }
 
 func (f *partialFile) discard() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -145,10 +146,10 @@ func (t *Service) answer(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, diskspace.ErrFull):
-		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	case errors.Is(err, errBusy), t.cfg.Context.Err() != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	case errors.Is(err, diskspace.ErrFull):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	default:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
@@ -177,6 +178,9 @@ func (t *Service) fetchAndInstall(ctx context.Context, d *incomingSnapshot) erro
 	}
 	defer release()
 	f, _, err := t.fetch(ctx, d.remoteSnapshot)
+	if errors.Is(err, errNoRoom) {
+		routine.Sleep(ctx, t.cfg.StallTimeout/6) // raft offers the next snapshot as soon as it hears of this one
+	}
 	if err != nil {
 		return err
 	}

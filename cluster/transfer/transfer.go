@@ -12,6 +12,7 @@
 // A transfer has no time limit. It continues at the same byte after a broken connection, and starts again if either process ended. A
 // file holds pieces of one view only. A transfer without progress for 5 minutes is abandoned, after 30 s if the disk is nearly full.
 // A node receives four snapshots at a time, and the metadata group's besides. Another one waits for 10 s, then raft asks again.
+// It refuses a snapshot unless the file and the tables made from it both fit above the disk's reserve (space.go).
 package transfer
 
 import (
@@ -27,6 +28,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
@@ -46,12 +48,15 @@ const (
 	viewTimeout = 5 * time.Second
 )
 
-// Config is what a Service needs of its node. All fields are required.
+// Config is what a Service needs of its node. All fields but Disk are required.
 type Config struct {
 	Context context.Context // ends when the node stops
 	Go      func(func())    // starts a goroutine that the node waits for before it closes its storage
 	Files   *Dir            // received snapshots
 	Memory  *budget.Pool    // for the pieces that this node sends; nil: no limit
+
+	// Disk measures the disk of Files. Without it snapshots of any size are received.
+	Disk *diskspace.Monitor
 
 	// StallTimeout is for how long a request may make no progress.
 	StallTimeout time.Duration
@@ -89,6 +94,9 @@ type Service struct {
 
 // New returns a Service. Handle must register its requests.
 func New(cfg Config) *Service {
+	if cfg.Disk != nil {
+		cfg.Files.space = newSpace(cfg.Disk)
+	}
 	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}}
 }
 

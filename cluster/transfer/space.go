@@ -1,0 +1,115 @@
+package transfer
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// errNoRoom is returned for a snapshot whose file and installation would take the disk's reserve.
+var errNoRoom = fmt.Errorf("%w for a copy", diskspace.ErrFull)
+
+const (
+	// What a key takes beyond layout.Meta.Bytes, roughly: in the file, in a table, and in the key index.
+	fileBytesPerKey  = 24
+	tableBytesPerKey = 64
+	indexBytesPerKey = 64
+
+	// refusalTrusted is how long the size of a refused snapshot counts instead of a new look: deletes may shrink its partition.
+	refusalTrusted = time.Minute
+	// refusalKept is how long a refusal is reported if it is not repeated.
+	refusalKept = 2 * refusalTrusted
+)
+
+// spaceToInstall estimates the bytes that a snapshot takes at the end of its installation: the file, the tables, and an eighth of those for
+// merges. The file has at least received bytes, since m does not count all records. If the estimate is too low and the disk fills up, the
+// worker gives the installation up.
+func spaceToInstall(m *layout.Meta, received int64) int64 {
+	keys, bytes := int64(m.Keys), int64(m.Bytes)
+	file := max(received, bytes+keys*fileBytesPerKey)
+	tables := file + keys*tableBytesPerKey + min(bytes, keys*indexBytesPerKey)
+	return file + tables + tables/8
+}
+
+// space divides the free space above the disk's reserve among the snapshots that are being received or installed.
+type space struct {
+	disk *diskspace.Monitor
+
+	mu      sync.Mutex                   // guards what follows
+	claims  map[string]int64             // bytes yet to be written, by the path of the file
+	refused map[ring.PartitionID]refusal // snapshots that do not fit even alone
+}
+
+type refusal struct {
+	bytes int64 // that the snapshot needs
+	at    time.Time
+}
+
+func newSpace(disk *diskspace.Monitor) *space {
+	return &space{disk: disk, claims: make(map[string]int64), refused: make(map[ring.PartitionID]refusal)}
+}
+
+func (s *space) room() int64 { return s.disk.FreeBytes() - s.disk.Reserve() }
+
+// claim sets the claim of a file of partition p, which needs total bytes and has written some. The error is errNoRoom, and also errBusy if
+// only other claims are in the way.
+func (s *space) claim(path string, p ring.PartitionID, total, written int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.claims, path)
+	need, room := total-written, s.room()
+	if need > room {
+		s.refused[p] = refusal{total, time.Now()}
+		return noRoom(total, room+written)
+	}
+	delete(s.refused, p)
+	for _, other := range s.claims {
+		room -= other
+	}
+	if need > room {
+		return fmt.Errorf("%w: %w", errNoRoom, errBusy)
+	}
+	s.claims[path] = need
+	return nil
+}
+
+func noRoom(need, room int64) error {
+	return fmt.Errorf("%w: it needs %d MiB while it is installed, and %d MiB are free above --min-free-bytes", errNoRoom, need>>20+1, max(room, 0)>>20)
+}
+
+func (s *space) release(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.claims, path)
+}
+
+// stillRefused returns errNoRoom if a snapshot of p was refused lately, and would be again.
+func (s *space) stillRefused(p ring.PartitionID) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r, ok := s.refused[p]; ok && time.Since(r.at) < refusalTrusted && r.bytes > s.room() {
+		return noRoom(r.bytes, s.room())
+	}
+	return nil
+}
+
+// Lacks returns the partitions whose snapshots this node has refused lately, and how many bytes of disk space it lacks for each.
+func (t *Service) Lacks() map[ring.PartitionID]int64 {
+	s := t.cfg.Files.space
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make(map[ring.PartitionID]int64)
+	for p, r := range s.refused {
+		if lack := r.bytes - s.room(); lack > 0 && time.Since(r.at) < refusalKept {
+			out[p] = lack
+		}
+	}
+	return out
+}

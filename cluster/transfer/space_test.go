@@ -1,0 +1,56 @@
+package transfer
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/ringkv/ringkv/cluster/diskspace"
+)
+
+// The partition has 4 MiB, so it needs about 8.5 MiB while it is installed. The file alone would fit in each case.
+func TestSnapshotNeedsRoomForItsInstallation(t *testing.T) {
+	const reserve = 64 << 20
+	e, free := filledEngine(t), int64(reserve+6<<20)
+	disk, err := diskspace.New("", reserve, func(string) (int64, error) { return free, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := NewDir(t.TempDir(), disk.Usage)
+	tr := New(Config{Files: files, Disk: disk})
+	receive := func() (File, error) {
+		body, closed := testTransfer(t).stream(testPartition, e.View())
+		defer func() { _ = body.Close(); <-closed }()
+		f, _, err := files.receive(testPartition, body)
+		return f, err
+	}
+
+	if _, err := receive(); !errors.Is(err, diskspace.ErrFull) || errors.Is(err, errBusy) {
+		t.Errorf("with 6 MiB: %v", err)
+	}
+	if left, err := os.ReadDir(files.path); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
+	}
+	if lack := tr.Lacks()[testPartition]; lack < 2<<20 || lack > 3<<20 {
+		t.Errorf("with 6 MiB it lacks %d bytes", lack)
+	}
+	if _, _, err := tr.Fetch(t.Context(), testPartition, 2); !errors.Is(err, diskspace.ErrFull) { // asks no node
+		t.Errorf("fetch it again: %v", err)
+	}
+
+	free = reserve + 12<<20
+	if err := disk.Measure(); err != nil || len(tr.Lacks()) > 0 {
+		t.Errorf("with 12 MiB it lacks %v; %v", tr.Lacks(), err)
+	}
+	first, err := receive()
+	if err != nil {
+		t.Fatalf("with 12 MiB: %v", err)
+	}
+	if _, err := receive(); !errors.Is(err, errBusy) {
+		t.Errorf("a second one while the first is not installed: %v", err)
+	}
+	first.Remove()
+	if _, err := receive(); err != nil {
+		t.Errorf("a second one after the first: %v", err)
+	}
+}
