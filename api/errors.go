@@ -47,7 +47,7 @@ var (
 	ErrLastNode = errors.New("no other node could take its replicas")
 	// ErrReplicasRefused is returned if the number of replicas cannot be changed safely. The error says why, and what helps.
 	ErrReplicasRefused = errors.New("the number of replicas cannot be changed now")
-	// ErrChangeUnderWay is returned for a change of the number of replicas while replicas move.
+	// ErrChangeUnderWay is returned for a higher number of replicas while replicas move.
 	ErrChangeUnderWay = errors.New("another change is under way")
 	// ErrUnauthorized is returned if a request has no access token, or one that is not valid.
 	ErrUnauthorized = errors.New("no valid access token")

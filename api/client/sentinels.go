@@ -84,7 +84,7 @@ var (
 	ErrLastNode = api.ErrLastNode
 	// ErrReplicasRefused is returned by SetReplicas when the change is not safe, for example with too few nodes.
 	ErrReplicasRefused = api.ErrReplicasRefused
-	// ErrChangeUnderWay is returned by SetReplicas while replicas move.
+	// ErrChangeUnderWay is returned by SetReplicas for a higher number while replicas move.
 	ErrChangeUnderWay = api.ErrChangeUnderWay
 	// ErrOldBuilds is returned by FinishUpgrade when some nodes run older builds.
 	ErrOldBuilds = api.ErrOldBuilds

@@ -23,9 +23,10 @@ node can fail, with 5 two. "ringkv plan --replicas NUMBER" shows first what
 would be copied.
 
 The change is refused if the cluster has fewer nodes than NUMBER, if a node that
-would hold replicas is down or lacks disk space, while replicas are damaged or
-moving, and until an upgrade is finished. If the command is interrupted, the
-change continues; run it again to wait for the end.`,
+would hold replicas is down or lacks disk space, while replicas are damaged,
+and until an upgrade is finished. While replicas move, the number can only be
+lowered, which takes back a change that has stalled. If the command is
+interrupted, the change continues; run it again to wait for the end.`,
 		Example: examples("ringkv replicas", "ringkv replicas 5"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

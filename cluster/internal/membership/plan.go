@@ -64,7 +64,7 @@ func (m *Members) Plan(ctx context.Context, c Change, copyRate int64) (Plan, err
 	for _, a := range c.Add {
 		change.Add = append(change.Add, meta.JoinRequest{UUID: uuid.NewString(), Name: a.Name, Zone: a.Zone, Weight: max(a.Weight, 1)})
 	}
-	next, err := now.Preview(change, m.liveness.Alive)
+	next, err := m.startingPoint(ctx, now, c.Replicas).Preview(change, m.liveness.Alive)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -19,6 +19,9 @@ import (
 type Change struct {
 	Now, Next *meta.State
 	Figures   map[ring.NodeID]*health.Figures // of the members that have answered just now
+	// EndsMoves is set if the number falls while replicas move. Then neither low disks nor damage forbid the change: the copies may be what
+	// fills the disks, and a repair needs space.
+	EndsMoves bool
 }
 
 // Check returns a meta.ErrReplicasRefused with the reason and the remedy, or nil.
@@ -44,9 +47,9 @@ func (c Change) Check() error {
 	switch {
 	case len(down) > 0:
 		return refuse("partitions would depend on nodes that are down or do not answer: %s. Start them, or remove those that won't come back", down)
-	case len(full) > 0:
+	case len(full) > 0 && !c.EndsMoves:
 		return refuse("nodes that would get replicas have too little disk space: %s. Free space there first", full)
-	case len(damaged) > 0:
+	case len(damaged) > 0 && !c.EndsMoves:
 		return refuse(`nodes have damaged replicas: %s. Wait until these are replaced; "ringkv status" says what to do`, damaged)
 	case unequal:
 		return fmt.Errorf(`%w: the replicas of a partition are not equal. Wait until they are; "ringkv status" says what to do`, meta.ErrReplicasRefused)

@@ -69,6 +69,15 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// Copies have filled the disks, so that a damaged replica cannot be repaired. A lower number is the way out.
+func TestFullAndDamagedNodesDoNotForbidToEndMoves(t *testing.T) {
+	c := change(t, "aaa", 3, 1)
+	c.Figures[1], c.EndsMoves = &health.Figures{DiskLevel: 1, DamagedReplicas: 1}, true
+	if err := c.Check(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	for _, tt := range []struct {
 		zones    string
