@@ -87,7 +87,13 @@ func (n *Node) join() error {
 	if admitted != nil {
 		n.onState(admitted.State)
 	}
-	return n.serve()
+	if err := n.serve(); err != nil {
+		return err
+	}
+	if formed != nil && formed.FirstLevel == 0 {
+		n.tasks.Go(func() { n.upgrades.RaiseToFounders(formed) })
+	}
+	return nil
 }
 
 // formAlone makes this node a cluster of one.

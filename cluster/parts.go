@@ -63,7 +63,7 @@ func (n *Node) buildParts() (err error) {
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
 		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,
-		Quarantine: n.duplicates.QuarantineError, Level: n.peers.ClusterLevel, LevelTimeout: membership.RecordTimeout,
+		Quarantine: n.duplicates.QuarantineError,
 	})
 	return nil
 }

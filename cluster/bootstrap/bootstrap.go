@@ -13,8 +13,8 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
-// Level is the initial feature level of a cluster. It is fixed, so that all founders write identical data. Every build with this
-// protocol understands it. The cluster raises it later, when it knows the builds of all members.
+// Level is the feature level in the first data of a cluster. It is fixed, so that all founders write identical data. Every build with this
+// protocol understands it. The founders adopt meta.State.FirstLevel before they serve.
 const Level feature.Level = 1
 
 // Settings must be equal on all nodes that create a cluster together.
@@ -108,6 +108,8 @@ type Reply struct {
 	Addr        string           `json:"addr"` // the voter's address in Settings.Join
 	JoinRequest meta.JoinRequest `json:"node"`
 	Promised    Ballot           `json:"promised"` // highest promised ballot
+	// Newest is the highest feature level that the voter's build understands. Released builds leave it out.
+	Newest feature.Level `json:"newest,omitempty"`
 	// Accepted is the ballot in which the voter voted for State.
 	Accepted Ballot      `json:"accepted"`
 	State    *meta.State `json:"state,omitempty"`
@@ -131,7 +133,7 @@ func (n Node) Handle(r Record, q Request, cluster string) (next Record, reply Re
 	if q.Step == Formed && q.State != nil && !r.Formed {
 		r.State, r.Formed, changed = q.State, true, true
 	}
-	reply = Reply{Addr: n.Addr, JoinRequest: n.JoinRequest, Cluster: cluster}
+	reply = Reply{Addr: n.Addr, JoinRequest: n.JoinRequest, Cluster: cluster, Newest: feature.Newest}
 	switch {
 	case r.Formed || cluster != "" || q.Step == Query || q.Step == Formed:
 	case compare(n.Settings, q.Settings) != nil:
@@ -230,8 +232,14 @@ func accepted(votes []Reply) *meta.State {
 func newState(s Settings, votes []Reply, clusterID string) (*meta.State, error) {
 	slices.SortFunc(votes, func(a, b Reply) int { return cmp.Compare(a.JoinRequest.Name, b.JoinRequest.Name) })
 	var founders []meta.Node
+	level := feature.Newest
 	for _, v := range votes {
-		founders = append(founders, v.JoinRequest.Node())
+		founders, level = append(founders, v.JoinRequest.Node()), min(level, v.Newest)
 	}
-	return meta.Bootstrap(clusterID, s.Partitions, s.Replicas, founders...)
+	state, err := meta.Bootstrap(clusterID, s.Partitions, s.Replicas, founders...)
+	if err != nil {
+		return nil, err
+	}
+	state.FirstLevel = level
+	return state, nil
 }

@@ -26,6 +26,7 @@ import (
 	"strconv"
 
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -75,6 +76,10 @@ type State struct {
 	Nodes      []Node         `json:"nodes"`      // ordered by ID, including those that left
 	Placement  [][]replica.ID `json:"placement"`  // by partition; the first replica is the preferred leader
 	MetaVoters []replica.ID   `json:"meta_voters"`
+
+	// FirstLevel is set only while a cluster forms: the highest feature level that all founders understand, 0 if one has not told. The
+	// metadata group does not store it. Released builds drop it, and all founders must store the same bytes.
+	FirstLevel feature.Level `json:"first_level,omitempty"`
 }
 
 // Key is the key of the metadata partition that holds the State.

@@ -124,7 +124,7 @@ func (u *Upgrade) Advance(s *State, waiting bool) (Step, *Upgrade) {
 		}
 		c.Next = 0
 		return StepWrite, &c
-	case u.Next != target && !u.isNew(s):
+	case u.Next != target:
 		c.Next = target
 		return StepBeginWait, &c
 	case waiting:
@@ -132,12 +132,6 @@ func (u *Upgrade) Advance(s *State, waiting bool) (Step, *Upgrade) {
 	}
 	c.Level, c.Next = target, 0
 	return StepWrite, &c
-}
-
-// isNew reports whether all members run for the first time. Then there is no build to go back to: nodes that form a cluster together
-// begin at the level of the oldest build that could take part.
-func (u *Upgrade) isNew(s *State) bool {
-	return !slices.ContainsFunc(s.Present(), func(n Node) bool { return n.Incarnation > 1 })
 }
 
 // Finish raises the level without the wait. If members prevent that, it returns an *OldBuildsError.

@@ -129,3 +129,12 @@ func TestHoldStopsRise(t *testing.T) {
 		t.Errorf("finished twice: %v", err)
 	}
 }
+
+// A cluster is upgraded by adding a node with the new build, and removing the old one. It is no new cluster, so it waits.
+func TestLevelWaitsAfterAllNodesWereReplaced(t *testing.T) {
+	s := &meta.State{Nodes: []meta.Node{{ID: 1, State: meta.Left, Incarnation: 5}, {ID: 2, State: meta.Active, Incarnation: 1}}}
+	u := &meta.Upgrade{Level: 4, Builds: []meta.Build{{Node: 2, Incarnation: 1, Newest: feature.Newest}}}
+	if step, next := u.Advance(s, false); step != meta.StepBeginWait {
+		t.Errorf("the level goes from 4 to %d without a wait", next.Level)
+	}
+}

@@ -25,12 +25,14 @@ const (
 
 // Bootstrap writes the replicas of one of the first nodes of a new cluster: those of the metadata group and of all partitions
 // that s places on the node. All members of a group start with the same state. level is a feature level that all of them
-// understand.
+// understand, and the same for all. The node also adopts s.FirstLevel, which others may not know.
 //
 // The log and the engine must be empty. Both are durable when Bootstrap returns, the engine first. After an error or a crash,
 // empty them before another attempt.
 func Bootstrap(log *raftlog.Log, engine engine.Engine, s *meta.State, node ring.NodeID, level feature.Level) error {
-	state, err := s.Encode()
+	stored := *s
+	stored.FirstLevel = 0
+	state, err := stored.Encode()
 	if err != nil {
 		return err
 	}
@@ -38,10 +40,10 @@ func Bootstrap(log *raftlog.Log, engine engine.Engine, s *meta.State, node ring.
 	if err != nil {
 		return err
 	}
-	if err := log.Raise(level); err != nil {
+	if err := log.Raise(max(level, min(s.FirstLevel, feature.Newest))); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	if level >= feature.KeyIndex {
+	if log.Level() >= feature.KeyIndex {
 		if err := storage.CreateIndex(engine); err != nil {
 			return fmt.Errorf("bootstrap: %w", err)
 		}

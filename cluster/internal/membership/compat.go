@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,12 +14,59 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // forceParameter has JoinerConfig.ForceReplace in the query of a request to join, at every level: released builds refuse a body with
 // unknown fields.
 const forceParameter = "force_replace"
+
+const (
+	// foundersTimeout is how long RaiseToFounders waits for a founder. After that the level rises as in any upgrade.
+	foundersTimeout = time.Minute
+	foundersPoll    = 20 * time.Millisecond
+)
+
+// RaiseToFounders raises the level of a cluster that this node has just formed to the highest one that all founders understand. It is for
+// a first State without a FirstLevel: released builds name their level only when a stream opens.
+func (u *Upgrades) RaiseToFounders(first *meta.State) {
+	ctx, cancel := context.WithTimeout(u.proc.Context(), foundersTimeout)
+	defer cancel()
+	for routine.Sleep(ctx, foundersPoll) {
+		level := levelOfFounders(first, u.router.State(), u.proc.ID(), u.peers.Level)
+		if level == 0 {
+			continue
+		}
+		err := u.state.changeUpgrade(ctx, func(stored *meta.Upgrade) (*meta.Upgrade, error) {
+			if stored.Hold || stored.Level >= level {
+				return nil, meta.ErrNoChange
+			}
+			next := *stored
+			next.Level, next.Next = level, 0
+			return &next, nil
+		})
+		if err == nil {
+			return
+		}
+	}
+}
+
+// levelOfFounders returns the lowest level among the members of first, 0 while one has had no stream. Members of now that have joined
+// meanwhile are not waited for. But they count if their level is known, since a higher one would shut them out.
+func levelOfFounders(first, now *meta.State, self ring.NodeID, levelOf func(ring.NodeID) feature.Level) feature.Level {
+	if now == nil {
+		return 0
+	}
+	lowest := feature.Newest
+	for _, n := range now.Present() {
+		_, founder := first.Node(n.ID)
+		if level := levelOf(n.ID); n.ID != self && (founder || level > 0) {
+			lowest = min(lowest, level)
+		}
+	}
+	return lowest
+}
 
 // requireReplicaChanges returns ErrUpgradePending below feature.ReplicaChanges.
 func (u *Upgrades) requireReplicaChanges(ctx context.Context) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/internal/control"
@@ -98,7 +97,7 @@ func (c *Controller) round(round int, placement *control.Controller) {
 	c.recordBuild()
 	c.watchLeaders(s)
 	placement.Round(c.Process.Context(), s)
-	if c.leadsMeta() && (round%upgradeRounds == 0 || c.Peers.ClusterLevel() == bootstrap.Level) { // readiness waits for that level to rise
+	if c.leadsMeta() && round%upgradeRounds == 0 {
 		if err := c.Upgrades.advance(s, c.UpgradeWait); err != nil && c.Process.Context().Err() == nil {
 			c.Process.Logger.Debug("look at the builds of the members", "err", err)
 		}

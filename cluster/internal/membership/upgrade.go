@@ -19,8 +19,8 @@ import (
 
 const (
 	adoptTimeout = 1500 * time.Millisecond // less than the ReadTimeout of streams, which wait for it
-	// RecordTimeout is how long a member may take to record its build after its start, in rounds of its controller.
-	RecordTimeout = 5 * controlInterval
+	// recordTimeout is how long a member may take to record its build after its start, in rounds of its controller.
+	recordTimeout = 5 * controlInterval
 )
 
 // Upgrade is the cluster's feature level for operators.
@@ -73,6 +73,7 @@ func (u *Upgrades) Status(ctx context.Context) (Upgrade, error) {
 	if err != nil {
 		return Upgrade{}, router.ReadError(err)
 	}
+	stored = u.withAdopted(stored)
 	out := Upgrade{Upgrade: *stored, Least: stored.WaitsFor(s)}
 	if stored.Next != 0 {
 		wait, err := u.state.store.GetMetaLocal(ctx, meta.UpgradeWaitKey)
@@ -82,6 +83,14 @@ func (u *Upgrades) Status(ctx context.Context) (Upgrade, error) {
 		out.Wait = wait.TTL
 	}
 	return out, nil
+}
+
+// withAdopted returns stored with the level that this node has adopted, if that is higher. The founders of a cluster adopt its first level
+// before the metadata group stores it, which happens with the first build that is recorded.
+func (u *Upgrades) withAdopted(stored *meta.Upgrade) *meta.Upgrade {
+	c := *stored
+	c.Level = max(c.Level, u.peers.ClusterLevel())
+	return &c
 }
 
 // Hold forbids the cluster to raise its feature level, or allows it again.
@@ -98,7 +107,7 @@ func (u *Upgrades) Hold(ctx context.Context, hold bool) error {
 
 // Finish raises the feature level now. A node is ready shortly before its build is recorded, so Finish waits for that.
 func (u *Upgrades) Finish(ctx context.Context) error {
-	for deadline := time.Now().Add(RecordTimeout); ; {
+	for deadline := time.Now().Add(recordTimeout); ; {
 		err := u.raise(ctx)
 		var old *meta.OldBuildsError
 		if !errors.As(err, &old) || !old.Unrecorded || time.Now().After(deadline) || !routine.Sleep(ctx, controlInterval/4) {
@@ -113,7 +122,7 @@ func (u *Upgrades) raise(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		return stored.Finish(s)
+		return u.withAdopted(stored).Finish(s)
 	})
 }
 
@@ -122,7 +131,7 @@ func (u *Upgrades) recordBuild(incarnation uint64, version string) error {
 	ctx, cancel := context.WithTimeout(u.proc.Context(), changeTimeout)
 	defer cancel()
 	build := meta.Build{Node: u.proc.ID(), Incarnation: incarnation, Version: version, Newest: feature.Newest}
-	return u.state.changeUpgrade(ctx, func(stored *meta.Upgrade) (*meta.Upgrade, error) { return stored.Record(build) })
+	return u.state.changeUpgrade(ctx, func(stored *meta.Upgrade) (*meta.Upgrade, error) { return u.withAdopted(stored).Record(build) })
 }
 
 // advance raises the feature level step by step. Only the leader of the metadata group calls it; if two nodes believe to be that,
@@ -142,7 +151,7 @@ func (u *Upgrades) advance(s *meta.State, wait time.Duration) error {
 		}
 		waiting = err == nil
 	}
-	step, next := stored.Advance(s, waiting)
+	step, next := u.withAdopted(stored).Advance(s, waiting)
 	if step == meta.StepNone {
 		return nil
 	}

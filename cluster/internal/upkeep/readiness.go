@@ -9,14 +9,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -37,15 +35,12 @@ type ReadinessConfig struct {
 	Executor    *executor.Executor
 	Engine      *writeback.Engine
 	Incarnation interface {
-		Current() uint64
 		Wait(context.Context) (uint64, error)
 	}
 	ReadState    func(context.Context) (*meta.State, error)              // as it is now
 	AppliedIndex func(context.Context, ring.PartitionID) (uint64, error) // of the leader
 	NotMember    func() error                                            // what a node without a cluster waits for
 	Quarantine   func() error                                            // why a quarantined node waits; nil if it does not
-	Level        func() feature.Level                                    // of the cluster
-	LevelTimeout time.Duration                                           // how long a new cluster may take to leave its first level
 }
 
 // Readiness is whether this node has caught up since its start: whether each replica that was placed on it then has applied
@@ -133,20 +128,10 @@ func (r *Readiness) CatchUp() {
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	r.awaitFirstLevel()
 	if r.Process.Context().Err() == nil {
 		r.caughtUp.Store(true)
 		r.Process.Logger.Info("caught up with the leaders", "replicas", len(own))
 	}
-}
-
-// awaitFirstLevel waits until a cluster that has just formed has left the feature level at which it began. At that level it would refuse
-// newer requests and ignore idempotency keys. Members with an older build keep the level there, so the wait is limited.
-func (r *Readiness) awaitFirstLevel() {
-	deadline := time.Now().Add(r.LevelTimeout)
-	r.await(func() bool {
-		return r.Incarnation.Current() > 1 || r.Level() != bootstrap.Level || time.Now().After(deadline)
-	})
 }
 
 // firstState returns the cluster state as it is now. If the metadata group has no leader, but partitions have, it returns the
