@@ -336,7 +336,7 @@ var layers = []layer{
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
-			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap",
+			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},

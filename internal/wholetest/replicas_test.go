@@ -42,7 +42,7 @@ func (w *world) changeReplicas() bool {
 	return true
 }
 
-// The number of replicas does not change while a node is down or replicas move.
+// The number of replicas does not change while a node is down, and does not rise while replicas move.
 func TestRefusedChangesOfReplicas(t *testing.T) {
 	script(t, func(w *world) {
 		ask := func(n int, want error) {
@@ -58,5 +58,38 @@ func TestRefusedChangesOfReplicas(t *testing.T) {
 		ask(3, client.ErrChangeUnderWay)
 		ask(1, nil)
 		w.replicas = 1
+	})
+}
+
+// The disks get low before the new replicas arrive. The way back needs no space: every partition stays where its data is.
+func TestStalledChangeOfReplicasCanBeTakenBack(t *testing.T) {
+	scriptOn(t, shape{nodes: 3, replicas: 1, partitions: 8}, func(w *world) {
+		at := w.nodes[0].admin
+		before, err := at.Ring(w.within(patience))
+		w.must(err)
+		w.must(at.SetReplicas(w.within(patience), 3))
+		w.pass(100 * time.Millisecond)
+		for _, n := range w.nodes {
+			n.disk.free.Store(minFreeBytes * 3 / 4)
+		}
+		w.pass(10 * time.Second)
+		if moves, err := at.Moves(w.within(patience)); len(moves) == 0 {
+			w.fail("the change has not stalled: %v", err)
+		}
+		if err := at.SetReplicas(w.within(patience), 1); err != nil {
+			w.fail("back to 1 replica: %v", err)
+			return
+		}
+		w.pass(20 * time.Second)
+		if moves, err := at.Moves(w.within(patience)); err != nil || len(moves) > 0 {
+			w.fail("with low disks the way back does not end: %+v, %v", moves, err)
+		}
+		after, err := at.Ring(w.within(patience))
+		w.must(err)
+		for p, place := range after.Partitions {
+			if was := before.Partitions[p].Replicas; !slices.Equal(place.Replicas, was) {
+				w.fail("partition %d was on %v, and is on %v", p, was, place.Replicas)
+			}
+		}
 	})
 }
