@@ -1,10 +1,8 @@
 package worker
 
 import (
-	"slices"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -32,47 +30,6 @@ func (l *leader) hasDue() bool {
 	next, ok := l.g.part.NextExpiry()
 	now := l.g.clockNow()
 	return ok && now >= expireSlack && next <= now-expireSlack && l.g.rep.Serving()
-}
-
-// queueExpiries gives the keys whose expiry is deferred a place in the lock queue, as if they were to be deleted. Otherwise readers whose
-// shared locks overlap would keep them for ever. The request proposes nothing: the state machine lets a key expire when its last lock is
-// released. The keys of each holder have their own request, so a stuck holder does not make the others step aside.
-func (l *leader) queueExpiries() {
-	var keys []string
-	for key := range l.g.part.Deferred() {
-		if _, queued := l.expiring[key]; !queued {
-			keys = append(keys, key)
-		}
-	}
-	if len(keys) == 0 {
-		return
-	}
-	slices.Sort(keys)
-	locks := l.g.part.Locks()
-	var requests []*lockqueue.Request
-	byHolder := make(map[*command.InDoubtTxn]*lockqueue.Request)
-	for _, key := range keys {
-		holder, _ := locks.Holder(command.ItemSpace, []byte(key), true, command.TxnID{})
-		r := byHolder[holder]
-		if r == nil {
-			r = &lockqueue.Request{Kind: lockqueue.Plain, Deadline: l.now + MaxWait}
-			byHolder[holder], requests = r, append(requests, r)
-		}
-		r.Locks = append(r.Locks, lockqueue.Lock{Space: command.ItemSpace, Key: []byte(key), Exclusive: true})
-		l.expiring[key] = struct{}{}
-	}
-	for _, r := range requests {
-		if l.lockQueue.Submit(r, locks) != lockqueue.Wait {
-			l.forgetExpiry(r)
-		}
-	}
-}
-
-// forgetExpiry is called when a request of queueExpiries has left the queue. If its keys are still deferred, the next tick makes a new one.
-func (l *leader) forgetExpiry(r *lockqueue.Request) {
-	for i := range r.Locks {
-		delete(l.expiring, string(r.Locks[i].Key))
-	}
 }
 
 // overdue returns the time since the deadline of the first key in g that has not expired yet.

@@ -21,8 +21,8 @@ type leader struct {
 	commits   []*Op // delayed commits, in order of arrival
 	acquires  pendingAcquires
 	inDoubt   inDoubtTxns
-	expiring  map[string]struct{} // keys of the requests that queueExpiries has in lockQueue
-	hadRange  bool                // a transaction with a range has arrived since the last tick
+	expiring  map[expiringName]struct{} // of the requests that queueExpiries has in lockQueue
+	hadRange  bool                      // a transaction with a range has arrived since the last tick
 	proposed  maintenanceProposals
 	retained  retainedIndexes
 	watched   []uint64 // members that get each commit index at once
@@ -41,7 +41,7 @@ func newLeader(g *group, shared *leaderShared) *leader {
 	return &leader{
 		moment: &g.host.moment, g: g, shared: shared,
 		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
-		expiring: make(map[string]struct{}),
+		expiring: make(map[expiringName]struct{}),
 		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},
 	}
 }

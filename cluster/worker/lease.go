@@ -118,8 +118,15 @@ func (l *leader) expireLeases(commands int) {
 	if !ok || l.proposed.expireLeases > 0 || now < expireSlack || next > now-expireSlack || !l.g.rep.Serving() {
 		return
 	}
-	c := command.Command{Kind: command.KindExpireLeases, Clock: now - expireSlack, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}
-	for l.proposed.expireLeases < commands && l.proposeMaintenance(&c) {
+	for range commands {
+		l.proposeLeaseExpiry()
+	}
+}
+
+// proposeLeaseExpiry proposes one such command.
+func (l *leader) proposeLeaseExpiry() {
+	until := max(l.g.clockNow(), expireSlack) - expireSlack
+	if l.proposeMaintenance(&command.Command{Kind: command.KindExpireLeases, Clock: until, Limit: lease.MaxExpire, Level: l.g.lockExpiryLevel()}) {
 		l.proposed.expireLeases++
 	}
 }

@@ -116,7 +116,7 @@ func (l *leader) applyDecision(d lockqueue.Decision) {
 	}
 	switch {
 	case !ok:
-		l.forgetExpiry(d.Request)
+		l.endExpiry(d)
 	case op.Kind == Read && d.Verdict == lockqueue.Grant:
 		if l.g.locked(op) { // the queue has just looked at the same lock table
 			panic(l.g.broken("the lock queue grants a read of a locked key"))

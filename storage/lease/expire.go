@@ -107,6 +107,26 @@ func (t *Table) expired(r engine.Reader, until command.Millis, limit int) ([]lay
 	return expired, err
 }
 
+// MayDefer reports whether Deferred can find a lease.
+func (t *Table) MayDefer(until command.Millis) bool {
+	return t.locks.Len() > 0 && min(t.next, t.nextLocked) <= until
+}
+
+// Deferred returns the leases that would expire by a time if no transaction had locked them. It looks at the first MaxExpire that are due.
+func (t *Table) Deferred(r engine.Reader, until command.Millis) (names []string, err error) {
+	start, end := layout.LeaseExpiryKey(t.id, min(t.next, t.nextLocked), 0, nil), layout.LeaseExpiryKey(t.id, until+1, 0, nil)
+	due := 0
+	err = r.Scan(start, end, true, func(k, _ []byte) (bool, error) {
+		x, err := layout.SplitLeaseExpiryKey(k)
+		if err == nil && t.locked(&x) {
+			names = append(names, string(x.Of))
+		}
+		due++
+		return due < MaxExpire, err
+	})
+	return names, err
+}
+
 // locked reports whether x is the expiry of a lease whose name a transaction has locked.
 func (t *Table) locked(x *layout.LeaseExpiry) bool {
 	if x.Kind != layout.ExpiryOfLease {
