@@ -1192,8 +1192,8 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "409":
           description: >-
-            `replicas_refused`: too few nodes, nodes that are down or lack disk space, or damaged replicas. `change_under_way`: replicas
-            are moving. `upgrade_pending`: the upgrade is not finished. `detail` names the remedy.
+            `replicas_refused`: too few nodes, nodes that are down or lack disk space, or damaged replicas. `change_under_way`: the number
+            cannot rise while replicas move. `upgrade_pending`: the upgrade is not finished. `detail` names the remedy.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
