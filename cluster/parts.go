@@ -43,7 +43,7 @@ func (n *Node) buildParts() (err error) {
 	n.buildUpkeep()
 	data := keys.Config{
 		Router: n.router, Executor: n.executor, Engine: n.engine, Changes: n.changes, Level: n.peers.ClusterLevel, Context: n.ctx, Go: n.tasks.Go,
-		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
+		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report, Views: n.memory.Views,
 	}
 	n.store = keys.NewStore(data)
 	n.lister = keys.NewLister(n.store)
