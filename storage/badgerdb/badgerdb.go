@@ -39,6 +39,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Salvage has Open replace damaged tables as Engine.Salvage does, instead of refusing the directory. The caller must check Engine.Lost.
 	Salvage bool
+	// Aside is a directory outside Dir that gets each damaged table before it is replaced. It is created if needed, and the engine removes
+	// nothing from it. Default: damaged tables are not kept.
+	Aside string
 }
 
 // Engine implements engine.Engine.
@@ -62,6 +65,7 @@ var _ engine.BulkWriter = (*Engine)(nil)
 
 // Open checks every file of the directory and opens the engine. If a file is damaged or missing, it changes nothing and returns a
 // *CorruptError, which matches engine.ErrCorrupt; but see Config.Salvage. It returns filelock.ErrLocked if another Engine has the directory open.
+// It refuses tables that another program has compressed or encrypted, changes nothing, and returns errors.ErrUnsupported.
 //
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
@@ -79,17 +83,17 @@ func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
 	e := &Engine{dir: c.Dir, fs: fs, lock: lock}
-	if err := e.openFiles(c.Logger, c.Salvage); err != nil {
+	if err := e.openFiles(c); err != nil {
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), e.closeFiles())
 	}
 	e.compactor = startCompactor(e.tree, p, free, c.Logger)
 	return e, nil
 }
 
-func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
+func (e *Engine) openFiles(c Config) error {
 	found, err := checkAndRepair(e.fs, e.dir)
-	if salvage && errors.Is(err, engine.ErrCorrupt) {
-		if err = salvageDir(e.fs, e.dir, logger); err == nil {
+	if c.Salvage && errors.Is(err, engine.ErrCorrupt) {
+		if err = salvageDir(e.fs, c); err == nil {
 			found, err = checkAndRepair(e.fs, e.dir)
 		}
 	}
@@ -101,13 +105,14 @@ func (e *Engine) openFiles(logger *slog.Logger, salvage bool) error {
 		return err
 	}
 	if found.hasLogs {
-		if err := replayLogs(e.dir, logger); err != nil {
+		if err := replayLogs(e.dir, c.Logger); err != nil {
 			return err
 		}
 	}
 	if e.tree, err = openTree(e.fs, e.dir); err != nil {
 		return err
 	}
+	e.tree.aside = c.Aside
 	if err := e.checkCommit(found.lastCommit); err != nil {
 		return err
 	}

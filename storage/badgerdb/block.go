@@ -33,6 +33,11 @@ func parseBlock(b []byte) (block, bool) {
 	if !ok || len(b) < lengthBytes || !hasChecksum(b, sum) {
 		return block{}, false
 	}
+	return splitBlock(b)
+}
+
+// splitBlock is parseBlock for the part before the checksum, which has at least lengthBytes. It verifies nothing but the lengths.
+func splitBlock(b []byte) (block, bool) {
 	end := len(b) - lengthBytes
 	count := binary.BigEndian.Uint32(b[end:])
 	if count == 0 || int64(count) > int64(end/lengthBytes) {

@@ -129,8 +129,12 @@ func readParts(f io.ReaderAt, path string, buffer []byte, from, to, part int) (d
 
 // asDamage turns the errors with which a disk or a file system reports lost data into a *CorruptError.
 func asDamage(path string, at int, err error) error {
-	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) {
+	if isDiskError(err) {
 		return &CorruptError{Path: path, Offset: int64(at), Reason: "the disk cannot read it", Err: err}
 	}
 	return fmt.Errorf("read %s: %w", path, err)
+}
+
+func isDiskError(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
 }

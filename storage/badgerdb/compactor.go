@@ -132,7 +132,7 @@ func (c *compactor) salvageAll() error {
 			if !t.damaged.Load() {
 				continue
 			}
-			if err := c.checkSpace(t.size()); err != nil {
+			if err := c.checkSpace(2 * t.size()); err != nil { // it may have to be copied aside
 				return err
 			}
 			if err := c.tree.salvage(t, level, t.end(level, tables)); err != nil {

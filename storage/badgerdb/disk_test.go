@@ -17,6 +17,7 @@ import (
 // The calls of a disk that memfs lacks.
 const (
 	opRename memfs.Op = "rename"
+	opLink   memfs.Op = "link"
 	opClose  memfs.Op = "close"
 	opMkdir  memfs.Op = "mkdir"
 	opLock   memfs.Op = "lock"
@@ -159,6 +160,14 @@ func (d *disk) Rename(from, to string) error {
 	found, err := d.find(opRename, from)
 	if err == nil {
 		d.change(directory{filepath.Base(from): "", filepath.Base(to): found})
+	}
+	return err
+}
+
+func (d *disk) Link(from, to string) error {
+	found, err := d.find(opLink, from)
+	if err == nil {
+		d.change(directory{filepath.Base(to): found})
 	}
 	return err
 }

@@ -147,11 +147,11 @@ func (tr *trial) recordLost(start, end int) {
 	tr.allowed = []picture{tr.allowed[0].lose(start, end)}
 }
 
-// damage overwrites all keys, and flips a bit in the second block of their table, on the disk and in the mapping.
+// damage overwrites all keys, and flips two bits in the second block of their table, on the disk and in the mapping.
 func (tr *trial) damage() {
 	tr.write(0, lossKeys, 'd')
 	table := tr.tables()[0]
-	table.data[blockBytes+100] ^= 1
+	table.data[blockBytes+100] ^= 3
 	f, err := tr.disk.Open(table.path)
 	tr.must(err)
 	_, err = f.WriteAt(table.data, 0)

@@ -17,6 +17,8 @@ type fileSystem interface {
 	raftlog.FS
 	// Rename replaces the file to by the file from, atomically. Before SyncDir, a crash may undo that.
 	Rename(from, to string) error
+	// Link gives the file from a second name. Before SyncDir, a crash may undo that.
+	Link(from, to string) error
 	ReadFile(path string) ([]byte, error)
 	// OpenReader opens a file for reading. With direct, reads bypass the page cache, and must be aligned.
 	OpenReader(path string, direct bool) (reader, error)
@@ -75,6 +77,8 @@ type osFS struct{ raftlog.FS }
 func newOSFS() fileSystem { return osFS{raftlog.OS()} }
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
+
+func (osFS) Link(from, to string) error { return os.Link(from, to) }
 
 func (osFS) ReadFile(path string) ([]byte, error) { return os.ReadFile(path) }
 

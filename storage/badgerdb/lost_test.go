@@ -162,6 +162,7 @@ func TestSalvageLosesOneBlock(t *testing.T) {
 		l := newLayered(t, 256)
 		table, before := l.tables()[number], l.View()
 		flipBit(t, table.path, (blockBytes+100)*8)
+		flipBit(t, table.path, (blockBytes+100)*8+1)
 		l.read(t)
 		must(t, l.Salvage())
 		unreadable := l.expectOnlyLostFails(t)

@@ -49,6 +49,10 @@ func readManifest(fs fileSystem, dir string) (map[uint64]int, error) {
 		return nil, err
 	}
 	listed, err := replayManifest(b)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return nil, fmt.Errorf("%s: %w: another program has rewritten the tables, and ringkv cannot read them. It has changed nothing: "+
+			"keep the directory, and have that program write them again without compression and encryption", path, err)
+	}
 	if err != nil {
 		return nil, &CorruptError{Path: path, Reason: "not a manifest", Err: err}
 	}
@@ -88,8 +92,17 @@ func applyChanges(listed map[uint64]int, changes []byte) error {
 	if err := proto.Unmarshal(changes, &set); err != nil {
 		return err
 	}
+	if len(set.ProtoReflect().GetUnknown()) > 0 {
+		return fmt.Errorf("%w: a record has unknown fields", errors.ErrUnsupported)
+	}
 	for _, c := range set.Changes {
 		switch _, exists := listed[c.Id]; {
+		case c.Compression != 0:
+			return fmt.Errorf("%w: table %d is compressed", errors.ErrUnsupported, c.Id)
+		case c.KeyId != 0, c.EncryptionAlgo != 0:
+			return fmt.Errorf("%w: table %d is encrypted", errors.ErrUnsupported, c.Id)
+		case len(c.ProtoReflect().GetUnknown()) > 0:
+			return fmt.Errorf("%w: table %d has unknown options", errors.ErrUnsupported, c.Id)
 		case c.Op == pb.ManifestChange_DELETE:
 			delete(listed, c.Id)
 		case c.Op == pb.ManifestChange_CREATE && !exists && c.Level <= lastLevel:

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/dgraph-io/badger/v4/y"
 
@@ -17,34 +19,47 @@ import (
 type remnant struct {
 	first []byte // no entry is before this key with a version; nil if unknown
 	block *block // nil if it is lost
+
+	// These are set only if the table has its index.
+	doubted      []byte // the key and version of an entry of block that is lost, because a bit of it had to be corrected
+	damaged      []byte // the bytes of a lost block
+	tableVersion uint64 // the newest one of the table
 }
 
-// salvage replaces a damaged table by one with its intact blocks, after it has recorded the keys of the others as lost. All keys of the
-// table are before end, unless that is nil.
+// salvage replaces a damaged table by one with its intact entries. Before that it records the keys of the others as lost, and sets the table
+// aside. All keys of the table are before end, unless that is nil.
 func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 	disk := fileReader{fs: t.fs, direct: true}
 	defer disk.close()
-	remnants, err := damaged.remnants(&disk)
+	image, err := damaged.image(&disk)
 	if err != nil {
 		return err
 	}
+	remnants := damaged.remnants(image)
 	b := t.newBuilder()
 	defer b.close()
 	if first := remnants[0]; first.block == nil && (first.first == nil || level == 0 || string(y.ParseKey(first.first)) == commitKey) {
-		// Open needs the number of the last commit, and that may have been here.
-		number := binary.BigEndian.AppendUint64(nil, damaged.maxVersion)
-		b.add(y.KeyWithTs([]byte(commitKey), damaged.maxVersion), y.ValueStruct{Value: appendWithChecksum(nil, []byte(commitKey), number)})
+		b.addCommit(damaged.maxVersion) // Open needs the number of the last commit, and that may have been here
 		if first.first == nil {
 			level = 0 // another table of its level may start with commitKey
 		}
 	}
 	for _, r := range remnants {
-		if r.block != nil {
-			r.block.each(b.addSalvaged)
+		if r.block == nil {
+			continue
 		}
+		r.block.each(func(key []byte, value y.ValueStruct) {
+			if !bytes.Equal(key, r.doubted) {
+				b.addSalvaged(key, value)
+			}
+		})
 	}
+	// The losses come first: the owner removes the tables that are set aside when it finds none.
 	if err := t.recordLost(damaged.maxVersion, lostRanges(remnants, damaged.maxVersion, end)...); err != nil {
 		return err
+	}
+	if err := t.setAside(damaged, image); err != nil {
+		return fmt.Errorf("set %s aside: %w", damaged.path, err)
 	}
 	replace := edit{remove: []*tableFile{damaged}, level: level}
 	if b.bytes > 0 {
@@ -55,6 +70,12 @@ func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 		replace.add = []*tableFile{written}
 	}
 	return t.install(replace)
+}
+
+// addCommit adds the entry with the number of a commit, which must be the first one.
+func (b *builder) addCommit(commit uint64) {
+	value := appendWithChecksum(nil, []byte(commitKey), binary.BigEndian.AppendUint64(nil, commit))
+	b.add(y.KeyWithTs([]byte(commitKey), commit), y.ValueStruct{Value: value})
 }
 
 func (b *builder) addSalvaged(versioned []byte, value y.ValueStruct) {
@@ -69,6 +90,9 @@ func (b *builder) addSalvaged(versioned []byte, value y.ValueStruct) {
 func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine.KeyRange {
 	var lost losses
 	for i, r := range remnants {
+		if key := y.ParseKey(r.doubted); key != nil {
+			lost = append(lost, loss{KeyRange: engine.KeyRange{Start: key, End: keyAfter(key)}})
+		}
 		if r.block != nil {
 			continue
 		}
@@ -79,7 +103,11 @@ func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine
 				end = keyAfter(end) // its newer versions come before it
 			}
 		}
-		lost = append(lost, loss{KeyRange: engine.KeyRange{Start: y.ParseKey(r.first), End: end}})
+		ofBlock := losses{{KeyRange: engine.KeyRange{Start: y.ParseKey(r.first), End: end}}}
+		for _, gap := range r.emptyGaps(end) {
+			ofBlock = ofBlock.without(gap, 0)
+		}
+		lost = append(lost, ofBlock...)
 	}
 	return lost.ranges()
 }
@@ -87,22 +115,39 @@ func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine
 // keyAfter returns the smallest key after key.
 func keyAfter(key []byte) []byte { return append(slices.Clip(key), 0) }
 
-// remnants returns the blocks of a damaged table in order, at least one. They are valid until disk is used again. They come from the disk
-// if only the page cache is damaged, and the other way round.
-func (t *tableFile) remnants(disk *fileReader) ([]remnant, error) {
+// rereadPauses are the pauses before a table is read again after the disk has reported an error. That may pass, and a loss does not.
+var rereadPauses = [...]time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second}
+
+// image returns a private copy of a damaged table, which is valid until disk is used again. It comes from the disk if only the page cache
+// is damaged, and the other way round.
+func (t *tableFile) image(disk *fileReader) ([]byte, error) {
 	onDisk, err := disk.check(t.path)
-	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
-		return nil, err
-	}
-	image := onDisk.data
-	if err != nil && t.data != nil {
-		image = make([]byte, len(t.data))
-		for at := 0; at < len(image); at += alignment {
-			_ = t.read(image[at:min(at+alignment, len(image))], at) // the checksums show what is missing
+	for _, pause := range rereadPauses {
+		if !isDiskError(err) {
+			break
 		}
+		time.Sleep(pause)
+		onDisk, err = disk.check(t.path)
 	}
+	switch {
+	case err == nil:
+		return onDisk.data, nil
+	case !errors.Is(err, engine.ErrCorrupt), isDiskError(err) && onDisk.data == nil && t.data == nil:
+		return nil, err // a file that cannot even be opened may be whole
+	case t.data == nil:
+		return onDisk.data, nil
+	}
+	image := make([]byte, len(t.data))
+	for at := 0; at < len(image); at += alignment {
+		_ = t.read(image[at:min(at+alignment, len(image))], at) // the checksums show what is missing
+	}
+	return image, nil
+}
+
+// remnants returns the blocks in the image of a damaged table in order, at least one.
+func (t *tableFile) remnants(image []byte) []remnant {
 	if remnants, ok := indexedBlocks(image); ok {
-		return remnants, nil
+		return remnants
 	}
 	remnants, last, end := leadingBlocks(image)
 	indexAt := t.index.at
@@ -111,28 +156,30 @@ func (t *tableFile) remnants(disk *fileReader) ([]remnant, error) {
 	}
 	switch {
 	case end == 0:
-		return []remnant{{first: t.smallest}}, nil
+		return []remnant{{first: t.smallest}}
 	case end != indexAt:
 		remnants = append(remnants, remnant{first: last})
 	}
-	return remnants, nil
+	return remnants
 }
 
 // indexedBlocks returns the blocks in a private copy of a table, or false if its index is damaged.
 func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
 	t := &tableFile{data: image}
-	if t.loadIndex() != nil {
+	if !t.loadIndexOfCopy() {
 		return nil, false
 	}
-	r := indexReader{table: t}
+	index := indexReader{table: t}
 	for n := range t.index.blocks {
-		first := bytes.Clone(r.firstKey(n))
-		at, size := r.place(n)
-		if r.err != nil {
+		r := remnant{first: bytes.Clone(index.firstKey(n)), tableVersion: t.maxVersion}
+		at, size := index.place(n)
+		if index.err != nil {
 			return nil, false
 		}
-		b, _, _ := intactBlock(image[at : at+size])
-		remnants = append(remnants, remnant{first, b})
+		if r.block, _, _ = intactBlock(image[at : at+size]); r.block == nil {
+			r.mend(image[at:at+size], &index)
+		}
+		remnants = append(remnants, r)
 	}
 	return remnants, true
 }
@@ -158,7 +205,7 @@ func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
 			continue
 		}
 		if b, first, lastOfBlock := intactBlock(image[start:end]); b != nil {
-			remnants, last, start = append(remnants, remnant{first, b}), lastOfBlock, end
+			remnants, last, start = append(remnants, remnant{first: first, block: b}), lastOfBlock, end
 		}
 	}
 	return remnants, last, start
@@ -166,12 +213,12 @@ func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
 
 // salvageDir salvages the tables of a directory that Open has refused. It changes nothing if a table is missing, or if the manifest, the
 // state file or the list of losses is damaged.
-func salvageDir(fs fileSystem, dir string, logger *slog.Logger) error {
-	files, err := listFiles(fs, dir)
+func salvageDir(fs fileSystem, c Config) error {
+	files, err := listFiles(fs, c.Dir)
 	if err != nil {
 		return err
 	}
-	st, known, err := readState(fs, dir)
+	st, known, err := readState(fs, c.Dir)
 	if err != nil {
 		return err
 	}
@@ -183,7 +230,8 @@ func salvageDir(fs fileSystem, dir string, logger *slog.Logger) error {
 		return err
 	}
 	defer t.close()
-	if err := t.openDamaged(files, st.commit, logger); err != nil {
+	t.aside = c.Aside
+	if err := t.openDamaged(files, st.commit, c.Logger); err != nil {
 		return err
 	}
 	for level, tables := range t.current.tables {
@@ -226,20 +274,17 @@ func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) 
 	newest := synced
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
 		table := t.newTable(id)
-		found, damage := disk.check(table.path)
-		indexed := found.load() == nil || found.smallest != nil
+		indexed, damage := table.describe(&disk)
 		// Without the index it is not known where the commits in the tables end, and those in the logs of an older build must begin.
 		if damage != nil && (!errors.Is(damage, engine.ErrCorrupt) || !slices.Contains(files.tables, id) || !indexed && len(files.logs) > 0) {
 			return damage
 		}
 		if damage != nil {
-			logger.Error("a table is damaged; keeping its intact blocks", "err", damage)
+			logger.Error("a table is damaged; setting it aside, and keeping its intact entries", "err", damage)
 		}
 		if !indexed {
-			found.describeLeadingBlocks()
 			unindexed = append(unindexed, table)
 		}
-		table.smallest, table.biggest, table.maxVersion = found.smallest, found.biggest, found.maxVersion
 		table.damaged.Store(damage != nil)
 		tables[listed[id]], newest = append(tables[listed[id]], table), max(newest, table.maxVersion)
 	}
@@ -248,6 +293,16 @@ func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) 
 	}
 	t.current = newLevels(tables)
 	return nil
+}
+
+// describe checks the file of a table that is not mapped, and sets those of its bounds that can be verified.
+func (t *tableFile) describe(disk *fileReader) (indexed bool, damage error) {
+	found, damage := disk.check(t.path)
+	if indexed = found.load() == nil || found.smallest != nil; !indexed {
+		found.describeLeadingBlocks()
+	}
+	t.smallest, t.biggest, t.maxVersion = found.smallest, found.biggest, found.maxVersion
+	return indexed, damage
 }
 
 // describeLeadingBlocks sets the first key and the newest version of a table without an index, as far as its blocks show them.

@@ -16,6 +16,7 @@ import (
 type tree struct {
 	fs       fileSystem
 	dir      string
+	aside    string           // Config.Aside
 	lastID   atomic.Uint64    // of a table
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
 	buffers  sync.Pool        // of *[]byte, for the contents of files

@@ -1,0 +1,162 @@
+package badgerdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// This file finds out which keys a damaged block had. Without that, all keys between its first one and that of the next block are lost,
+// and on level 0 that can be nearly all keys of the engine. DESIGN.md says why the results can be trusted.
+
+const (
+	// An entry up to these sizes is kept with its bit corrected. Nodes keep the bookkeeping of a replica in such entries, and all keys of
+	// the replica depend on it.
+	correctedKeyBytes   = 4
+	correctedValueBytes = 256
+	// groupBytes is the length of the prefix by which keys are grouped. Between two keys of one group, a lost range is not split.
+	groupBytes = 3
+)
+
+// mend gives a remnant the block that differs from data in one bit, if there is one and all else confirms it. index is that of its table.
+func (r *remnant) mend(data []byte, index *indexReader) {
+	r.damaged = data
+	b, at := correctBit(data)
+	if b == nil || !confirmed(b, r.first, index) {
+		return
+	}
+	r.block, r.damaged = b, nil
+	for i := b.len() - 1; i >= 0 && at < len(b.entries); i-- {
+		if int(binary.NativeEndian.Uint32(b.offsets[i*lengthBytes:])) > at {
+			continue
+		}
+		if key, value, _ := b.entry(nil, i); len(y.ParseKey(key)) > correctedKeyBytes || len(value.Value) > correctedValueBytes {
+			r.doubted = key
+		}
+		return
+	}
+}
+
+// correctBit returns the intact block that differs from data in one bit, or nil, and the position of the byte with that bit.
+func correctBit(data []byte) (b *block, at int) {
+	candidates := lastBits(data, maxChecksumBytes+lengthBytes) // of the checksum itself
+	if body, message, ok := cutSized(data); ok && len(message) > 1 {
+		sum, _ := binary.Uvarint(message[1:])
+		if bit, found := locateBit(body, uint32(sum)); found {
+			candidates = append(candidates, bit)
+		}
+	}
+	fixed := bytes.Clone(data)
+	bit, ok := flipUntil(fixed, candidates, func() bool {
+		b, _, _ = intactBlock(fixed)
+		return b != nil
+	})
+	if !ok {
+		return nil, 0
+	}
+	return b, bit / 8
+}
+
+// locateBit returns the one bit by which b differs from data with this CRC-32C. A CRC is linear: the difference of the two checksums
+// depends only on how far from the end the bit is.
+func locateBit(b []byte, sum uint32) (bit int, found bool) {
+	difference, effect := codec.Checksum(b)^sum, uint32(1)
+	for bit := 8*len(b) - 1; bit >= 0; bit-- {
+		if effect = effect>>1 ^ effect&1*crc32.Castagnoli; effect == difference {
+			return bit, true
+		}
+	}
+	return 0, false
+}
+
+// lastBits returns the numbers of the bits in the last n bytes of b.
+func lastBits(b []byte, n int) (bits []int) {
+	for bit := 8 * max(len(b)-n, 0); bit < 8*len(b); bit++ {
+		bits = append(bits, bit)
+	}
+	return bits
+}
+
+// flipUntil flips each of the bits in turn, and leaves the one flipped with which b is intact.
+func flipUntil(b []byte, bits []int, intact func() bool) (bit int, ok bool) {
+	for _, bit := range bits {
+		if b[bit/8] ^= 1 << (bit % 8); intact() {
+			return bit, true
+		}
+		b[bit/8] ^= 1 << (bit % 8)
+	}
+	return 0, false
+}
+
+// loadIndexOfCopy is loadIndex for a private copy. It corrects a flipped bit in the lengths and the checksum after the index.
+func (t *tableFile) loadIndexOfCopy() bool {
+	loads := func() bool { return t.loadIndex() == nil }
+	if loads() {
+		return true
+	}
+	_, ok := flipUntil(t.data, lastBits(t.data, 2*lengthBytes+maxChecksumBytes), loads)
+	return ok
+}
+
+// confirmed reports whether a corrected block agrees with the checksums of its values, and with the first key, the newest version and the
+// Bloom filter in the index. Other damage passes for one bit in one of 100,000 blocks.
+func confirmed(b *block, first []byte, index *indexReader) bool {
+	var last []byte
+	ok := true
+	b.each(func(key []byte, value y.ValueStruct) {
+		inOrder := last == nil && bytes.Equal(key, first) || last != nil && y.CompareKeys(last, key) < 0
+		deletion := value.Meta&metaDelete != 0 && len(value.Value) == 0
+		ok = ok && inOrder && (deletion || hasOwnChecksum(key, value)) &&
+			y.ParseTs(key) <= index.table.maxVersion && index.mayHave(y.Hash(y.ParseKey(key)))
+		last = append(last[:0], key...)
+	})
+	return ok && index.err == nil
+}
+
+func hasOwnChecksum(versioned []byte, value y.ValueStruct) bool {
+	_, err := verifyChecksum(y.ParseKey(versioned), value.Value)
+	return err == nil && value.Meta&metaDelete == 0
+}
+
+// eachVerified calls fn for all entries of a damaged block, with a nil key for those that do not match their own checksum. That covers
+// key and value, but not the version. A deletion has none.
+func (r *remnant) eachVerified(fn func(versioned []byte, value y.ValueStruct)) {
+	body, _, ok := cutSized(bytes.Clone(r.damaged))
+	if !ok || len(body) < entryHeaderBytes+len(r.first)+lengthBytes {
+		return
+	}
+	copy(body[entryHeaderBytes:], r.first) // the other keys share its bytes
+	b, _ := splitBlock(body)
+	for i := range b.len() {
+		key, value, ok := b.entry(nil, i)
+		if !ok || !hasOwnChecksum(key, value) {
+			key = nil
+		}
+		fn(key, value)
+	}
+}
+
+// emptyGaps returns wide ranges in which a damaged block had no key: those between two adjacent entries that can be verified, and the one
+// after its last entry. All keys of the block are before end, unless that is nil.
+func (r *remnant) emptyGaps(end []byte) (gaps []engine.KeyRange) {
+	var last []byte
+	upTo := func(next []byte) {
+		if last != nil && (len(last) < groupBytes || !bytes.HasPrefix(next, last[:groupBytes])) {
+			gaps = append(gaps, engine.KeyRange{Start: keyAfter(last), End: next})
+		}
+	}
+	r.eachVerified(func(versioned []byte, _ y.ValueStruct) {
+		key := y.ParseKey(versioned)
+		if key != nil {
+			upTo(key)
+		}
+		last = key
+	})
+	upTo(end)
+	return gaps
+}
