@@ -43,7 +43,8 @@ func (n *Node) openDisk() (err error) {
 	if err := n.space.CheckStart(); err != nil {
 		return err
 	}
-	if n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Salvage: true, Logger: n.logger}); err != nil {
+	n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Salvage: true, Aside: datadir.Damaged(dir), Logger: n.logger})
+	if err != nil {
 		if errors.Is(err, engine.ErrCorrupt) {
 			return fmt.Errorf("%w; move the data directory away and start the node with an empty one: it gets its replicas from the other nodes", err)
 		}

@@ -7,6 +7,7 @@
 //	changes/      recent changes for watchers (storage/changelog); no fsync
 //	snap/         received snapshots (cluster/transfer); verified and synced before raft hears of them
 //	replaced/     former state of replicas that differed from the others (cluster/selfcheck); for people, no node reads it
+//	damaged/      damaged tables (storage/badgerdb), until no replica lacks their keys; read by cluster/offline
 //	conflict.txt  why the node must not start: its log conflicts with a leader's (cluster/internal/local); fsync before it stops
 package datadir
 
@@ -32,6 +33,9 @@ func Snapshots(dir string) string { return filepath.Join(dir, "snap") }
 
 // Replaced is the directory of the former state of replicas that differed from the others.
 func Replaced(dir string) string { return filepath.Join(dir, "replaced") }
+
+// Damaged is the directory of the damaged tables that the engine has set aside.
+func Damaged(dir string) string { return filepath.Join(dir, "damaged") }
 
 // Conflict is the file that keeps a node from starting after it has found that its log conflicts with a leader's.
 func Conflict(dir string) string { return filepath.Join(dir, "conflict.txt") }

@@ -36,7 +36,7 @@ func Protect(dir string) error {
 // isOwn reports whether a node creates an entry of this name in its data directory.
 func isOwn(name string) bool {
 	switch strings.TrimSuffix(name, ".tmp") {
-	case identityFile, "forming.json", RaftLog(""), Engine(""), Changes(""), Snapshots(""), Replaced(""):
+	case identityFile, "forming.json", RaftLog(""), Engine(""), Changes(""), Snapshots(""), Replaced(""), Damaged(""):
 		return true
 	}
 	return false

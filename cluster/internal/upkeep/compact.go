@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/local"
@@ -28,7 +29,7 @@ const (
 
 // Compactor merges all of the engine's tables while the disk is nearly full: the engine's own sweeps take their time, and leave some
 // garbage. It merges when the disk becomes low, and after every 32 MiB of deletions. On a full disk there is not even space for that.
-// It also shrinks the change log.
+// It also shrinks the change log, and removes the damaged tables that no replica needs.
 type Compactor struct {
 	proc     *local.Process
 	disk     *diskspace.Monitor
@@ -60,6 +61,7 @@ func (c *Compactor) Run() {
 			c.shrinkChanges()
 			continue
 		case <-ticker.C:
+			c.removeDamaged()
 		}
 		switch usage := c.disk.Usage(); {
 		case usage == worker.Normal:
@@ -78,6 +80,16 @@ func (c *Compactor) Run() {
 		if !routine.Sleep(c.proc.Context(), compactPause) {
 			return
 		}
+	}
+}
+
+func (c *Compactor) removeDamaged() {
+	removed, err := releaseDamaged(datadir.Damaged(c.proc.DataDir), c.tables)
+	if len(removed) > 0 {
+		c.proc.Logger.Info("removed the damaged tables that were set aside, since no replica lacks their keys", "tables", removed)
+	}
+	if err != nil {
+		c.proc.Logger.Warn("a damaged table that was set aside is not removed", "err", err)
 	}
 }
 

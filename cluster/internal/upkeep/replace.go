@@ -18,27 +18,37 @@ import (
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
-// Replace stores the state of this node's replica of p in a file, and then replaces it by a copy from one of the nodes. It keeps
-// one file for each partition, the newest, and replaces nothing while the disk has too little space for it.
+// Replace stores the state of this node's replica of p in a file, and then replaces it by a copy from one of the nodes. Only an
+// operator deletes such a file, since it may have the only copy of a write. Replace does nothing while the disk has too little space for it.
 func (r *Repairer) Replace(ctx context.Context, p ring.PartitionID, from []ring.NodeID) (kept string, err error) {
-	if err := r.executor.Wait(ctx, func(w *worker.Worker) { w.Distrust(p) }); err != nil {
+	var again bool // the replica has not been replaced since an earlier attempt
+	if err := r.executor.Wait(ctx, func(w *worker.Worker) { again = w.Damaged(p); w.Distrust(p) }); err != nil {
 		return "", err
 	}
-	if kept, err = r.keepReplica(p); err != nil {
+	// Failed attempts share one file, so that they do not fill the disk.
+	pending := filepath.Join(datadir.Replaced(r.proc.DataDir), fmt.Sprintf("partition-%d.pending.snap", p))
+	if !again {
+		if _, err := keepForGood(pending, p); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return "", err
+		}
+	}
+	if err := r.keepReplica(p, pending); err != nil {
 		return "", fmt.Errorf("keep the state of partition %d: %w", p, err)
 	}
-	return kept, r.repairFrom(ctx, p, from)
+	if err := r.repairFrom(ctx, p, from); err != nil {
+		return pending, err
+	}
+	return keepForGood(pending, p)
 }
 
-func (r *Repairer) keepReplica(p ring.PartitionID) (path string, err error) {
-	dir := datadir.Replaced(r.proc.DataDir)
+func (r *Repairer) keepReplica(p ring.PartitionID, path string) error {
+	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", err
+		return err
 	}
-	path = filepath.Join(dir, fmt.Sprintf("partition-%d.snap", p))
 	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return "", err
+		return err
 	}
 	v := r.engine.View()
 	defer v.Close()
@@ -48,12 +58,30 @@ func (r *Repairer) keepReplica(p ring.PartitionID) (path string, err error) {
 		err = nil // the file has all records, but does not pass snapshot.Verify
 	}
 	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(f.Name()))
+		return errors.Join(err, os.Remove(f.Name()))
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
-		return "", err
+		return err
 	}
-	return path, datasync.SyncDir(dir)
+	return datasync.SyncDir(dir)
+}
+
+// keepForGood gives a file with the state of p a name that no other has, and returns that.
+func keepForGood(file string, p ring.PartitionID) (string, error) {
+	dir := filepath.Dir(file)
+	path := filepath.Join(dir, fmt.Sprintf("partition-%d.snap", p))
+	for n := 2; ; n++ {
+		switch _, err := os.Lstat(path); {
+		case errors.Is(err, os.ErrNotExist):
+			if err := os.Rename(file, path); err != nil {
+				return "", err
+			}
+			return path, datasync.SyncDir(dir)
+		case err != nil:
+			return "", err
+		}
+		path = filepath.Join(dir, fmt.Sprintf("partition-%d.%d.snap", p, n))
+	}
 }
 
 // spaceWriter fails while the disk is short of space.
