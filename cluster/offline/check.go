@@ -28,10 +28,13 @@ func (f *Findings) Damaged() bool { return len(f.Node)+len(f.Replicas) > 0 }
 // bookkeeping and the key index, and that the raft log continues each partition. It changes the node's state machines.
 func Check(ctx context.Context, n *Node) (*Findings, error) {
 	f := &Findings{}
-	for _, err := range []error{n.IdentityDamage, n.LogDamage} {
+	for _, err := range []error{n.IdentityDamage, n.engineDamage, n.LogDamage} {
 		if err != nil {
 			f.Node = append(f.Node, err)
 		}
+	}
+	if n.engineDamage != nil {
+		return f, nil // the rest would be its consequences
 	}
 	if n.tableDamage != nil {
 		f.Replicas = append(f.Replicas, n.tableDamage)

@@ -57,6 +57,8 @@ type copier struct {
 	ctx    context.Context
 	copied func(bytes int)
 	buf    []byte
+	// unreadable names the last bad sector, for which the copy has zeros.
+	unreadable *DamageError
 }
 
 // engineRoom is what the engine needs for new files.
@@ -68,7 +70,7 @@ func (c *copier) directory(from, to string) error {
 		return err
 	}
 	entries, err := os.ReadDir(from)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, e := range entries {
@@ -88,20 +90,20 @@ func (c *copier) file(from, to string) error {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	return c.copy(in, to)
+	return c.copy(in, from, to)
 }
 
 // pageBytes is what a bad sector makes unreadable.
 const pageBytes = 4 << 10
 
-// copy writes no long runs of zeros: logs have their space in advance. It leaves zeros for the bad sectors of a table. The engine finds
-// those by its checksums, and keeps the rest.
-func (c *copier) copy(in io.ReadSeeker, to string) error {
+// copy writes no long runs of zeros: logs have their space in advance. It leaves zeros for bad sectors, after a second attempt. Checksums
+// find those, and the rest is used.
+func (c *copier) copy(in io.ReadSeeker, from, to string) error {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	size := int64(0)
+	size, failedAt := int64(0), int64(-1)
 	for err == nil {
 		var n int
 		n, err = io.ReadFull(in, c.buf)
@@ -111,7 +113,13 @@ func (c *copier) copy(in io.ReadSeeker, to string) error {
 			}
 		}
 		size += int64(n)
-		if errors.Is(err, syscall.EIO) && filepath.Ext(to) == ".sst" {
+		switch {
+		case !errors.Is(err, syscall.EIO):
+		case size != failedAt:
+			failedAt = size
+			_, err = in.Seek(size, io.SeekStart)
+		default:
+			c.unreadable = &DamageError{File: from, Offset: size, Reason: "the disk cannot read it"}
 			size, err = skipPage(in, size)
 		}
 		c.copied(n)
@@ -153,7 +161,7 @@ func checkRoom(dir, temp string) error {
 			need += used
 			return nil
 		})
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

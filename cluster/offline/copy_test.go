@@ -4,7 +4,6 @@ package offline
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -24,17 +23,13 @@ func (f badSector) Read(b []byte) (int, error) {
 	return f.Reader.Read(b)
 }
 
-func TestCopySkipsBadSectorOfTable(t *testing.T) {
-	content, dir := bytes.Repeat([]byte("x"), 3*pageBytes+5), t.TempDir()
+func TestCopySkipsBadSector(t *testing.T) {
+	content, to := bytes.Repeat([]byte("x"), 3*pageBytes+5), filepath.Join(t.TempDir(), "MANIFEST")
 	c := copier{ctx: t.Context(), copied: func(int) {}, buf: make([]byte, 8*pageBytes)}
-	if err := c.copy(badSector{bytes.NewReader(content)}, filepath.Join(dir, "MANIFEST")); !errors.Is(err, syscall.EIO) {
-		t.Errorf("copy of the manifest: %v", err)
-	}
-	table := filepath.Join(dir, "000001.sst")
-	err := c.copy(badSector{bytes.NewReader(content)}, table)
-	got, readErr := os.ReadFile(table)
+	err := c.copy(badSector{bytes.NewReader(content)}, "original", to)
+	got, readErr := os.ReadFile(to)
 	clear(content[pageBytes : 2*pageBytes])
-	if err != nil || readErr != nil || !bytes.Equal(got, content) {
-		t.Errorf("copy of a table: %d of %d bytes, %v, %v", len(got), len(content), err, readErr)
+	if err != nil || readErr != nil || !bytes.Equal(got, content) || c.unreadable == nil || c.unreadable.Offset != pageBytes {
+		t.Errorf("%d of %d bytes, %v, %v; noted: %v", len(got), len(content), err, readErr, c.unreadable)
 	}
 }

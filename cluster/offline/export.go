@@ -1,8 +1,10 @@
 package offline
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -11,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // exporter writes the contents of replicas to a backup.
@@ -18,7 +21,8 @@ type exporter struct {
 	w           *backupfile.Writer
 	zstd        *backupfile.Compressor
 	keys, bytes uint64
-	omitted     int // idempotency keys without a response
+	omitted     int     // idempotency keys without a response
+	doubts      []doubt // about items that could not be read
 }
 
 func (x *exporter) write(records []byte, r backupfile.Records) error {
@@ -34,17 +38,22 @@ func (x *exporter) write(records []byte, r backupfile.Records) error {
 func (x *exporter) partition(ctx context.Context, m *member) (err error) {
 	view := m.node.Engine.View()
 	defer view.Close()
-	clock, items := m.part.Meta().Clock, view
-	if m.lost != nil {
-		items = survivingItems{survivingView{view, m.lost}, m.id}
-	}
+	clock, leftOut := m.meta().Clock, doubt{partition: m.id}
+	readable := readableItems{view, m.id, func(key []byte) { leftOut.keys = append(leftOut.keys, only(bytes.Clone(key))) }}
 	for from, more := []byte(nil), true; more; more = from != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if from, err = x.items(items, m.id, clock, from); err != nil {
+		next, err := x.items(view, m.id, clock, from)
+		if errors.Is(err, engine.ErrCorrupt) {
+			next, err = x.items(readable, m.id, clock, from)
+		}
+		if from = next; err != nil {
 			return err
 		}
+	}
+	if len(leftOut.keys) > 0 {
+		x.doubts = append(x.doubts, leftOut)
 	}
 	for from, more := []byte(nil), true; more; more = from != nil {
 		if from, err = x.responses(view, m.id, clock, from); err != nil {
@@ -76,6 +85,13 @@ func (x *exporter) items(view engine.View, id ring.PartitionID, clock command.Mi
 
 func (x *exporter) responses(view engine.View, id ring.PartitionID, clock command.Millis, from []byte) (next []byte, err error) {
 	found, next, err := storage.ScanResponses(view, id, from, backupfile.BlockBytes)
+	if last := len(found) - 1; errors.Is(err, engine.ErrCorrupt) && last >= 0 { // chunks of the last response are lost
+		found[last].Response, next, err = nil, append(found[last].Hash[:], 0), nil
+	}
+	if errors.Is(err, engine.ErrCorrupt) {
+		x.doubts = append(x.doubts, doubt{partition: id, responses: true})
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -106,27 +122,31 @@ func left(expiresAt, clock command.Millis) command.Millis {
 	return expiresAt - clock
 }
 
-// tokensOf returns the access tokens.
-func tokensOf(m *member) ([]backupfile.Token, error) {
+// tokensOf returns the access tokens. It leaves out those whose revocation may be lost, and all of them if the replica is outdated.
+func tokensOf(m *member, outdated bool) (tokens []backupfile.Token, leftOut int, err error) {
 	view := m.node.Engine.View()
 	defer view.Close()
-	var tokens []backupfile.Token
+	outdated = outdated || m.part == nil
 	for from := []byte(meta.TokenPrefix); from != nil; {
 		items, next, err := storage.Scan(view, ring.MetaPartition, storage.ScanOptions{Start: from, Limit: 1000})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		for i := range items {
 			hash, ok := strings.CutPrefix(string(items[i].Key), meta.TokenPrefix)
 			if !ok {
-				return tokens, nil
+				return tokens, leftOut, nil
 			}
-			ttl := left(items[i].ExpiresAt, m.part.Meta().Clock)
+			if outdated || !m.sure(layout.AppendItemKey(nil, m.id, items[i].Key)) {
+				leftOut++
+				continue
+			}
+			ttl := left(items[i].ExpiresAt, m.meta().Clock)
 			tokens = append(tokens, backupfile.Token{Hash: hash, Rights: json.RawMessage(items[i].Value), TTL: int64(ttl)})
 		}
 		from = next
 	}
-	return tokens, nil
+	return tokens, leftOut, nil
 }
 
 // stateOf returns members and placement.

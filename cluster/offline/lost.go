@@ -18,13 +18,6 @@ type lossRecorder interface {
 	ForgetLost(engine.KeyRange) error
 }
 
-// rangeOf returns the range of all engine keys of a partition.
-func rangeOf(id ring.PartitionID) engine.KeyRange {
-	r := engine.KeyRange{Start: layout.AppendPrefix(nil, id, layout.BucketMeta)}
-	_, r.End = layout.StateRange(id)
-	return r
-}
-
 // lost returns the ranges that the node's engine has lost, in order.
 func (n *Node) lost() []engine.KeyRange {
 	if e, ok := n.Engine.(lossRecorder); ok {
@@ -33,10 +26,10 @@ func (n *Node) lost() []engine.KeyRange {
 	return nil
 }
 
-// lostIn returns the lost ranges that overlap a partition. Its layout.DamageMark has no keys, and counts only if no other range says
-// where the damage is.
-func (n *Node) lostIn(id ring.PartitionID) []engine.KeyRange {
-	ranges := slices.DeleteFunc(slices.Clone(n.lost()), func(r engine.KeyRange) bool { return !r.Overlaps(rangeOf(id)) })
+// lostIn returns those of the lost ranges that overlap a partition. Its layout.DamageMark has no keys, and counts only if no other range
+// says where the damage is.
+func lostIn(lost []engine.KeyRange, id ring.PartitionID) []engine.KeyRange {
+	ranges := within(lost, layout.PartitionRange(id))
 	if len(ranges) == 1 {
 		return ranges
 	}
@@ -47,7 +40,7 @@ func (n *Node) lostIn(id ring.PartitionID) []engine.KeyRange {
 // forgetLost makes what is left of a partition readable, so that a snapshot can replace it.
 func (n *Node) forgetLost(id ring.PartitionID) error {
 	if e, ok := n.Engine.(lossRecorder); ok {
-		return e.ForgetLost(rangeOf(id))
+		return e.ForgetLost(layout.PartitionRange(id))
 	}
 	return nil
 }
@@ -61,28 +54,34 @@ type lossError struct {
 func (e *lossError) Unwrap() error { return engine.ErrCorrupt }
 
 func (e *lossError) Error() string {
-	const mostNamed = 10
-	items, _ := layout.BucketRange(e.id, layout.BucketItem)
-	var parts []string
-	for _, r := range e.ranges {
-		first, isItem := bytes.CutPrefix(r.Start, items)
-		last, endIsItem := bytes.CutPrefix(r.End, items)
-		if !isItem || !endIsItem || len(e.ranges) > mostNamed {
-			return "a damaged table had some of its records"
-		}
-		parts = append(parts, fmt.Sprintf("from %q to %q", first, bytes.TrimSuffix(last, []byte{0})))
+	items := bucketRange(e.id, layout.BucketItem, layout.BucketItem)
+	if len(e.ranges) == 0 || len(without(e.ranges, items)) > 0 {
+		return "a damaged table had some of its records"
 	}
-	return "a damaged table had its keys " + strings.Join(parts, " and ")
+	return "a damaged table had its keys " + nameKeys(e.ranges)
 }
 
-// onlyItems reports whether all that is lost belongs to single keys: their records, chunks and expiry times. The other keys of the
-// replica can then be exported. The metadata are of use only as a whole.
-func (e *lossError) onlyItems() bool {
-	start, _ := layout.BucketRange(e.id, layout.BucketItem)
-	_, end := layout.BucketRange(e.id, layout.BucketExpiry)
-	return e.id != ring.MetaPartition && !slices.ContainsFunc(e.ranges, func(r engine.KeyRange) bool {
-		return bytes.Compare(r.Start, start) < 0 || r.End == nil || bytes.Compare(r.End, end) > 0
-	})
+// nameKeys names the keys in ranges of a BucketItem.
+func nameKeys(ranges []engine.KeyRange) string {
+	const mostNamed = 20
+	var parts []string
+	for _, r := range ranges[:min(len(ranges), mostNamed)] {
+		first, last := r.Start[layout.PrefixBytes:], bytes.TrimSuffix(r.End[layout.PrefixBytes:], []byte{0})
+		switch toEnd := len(r.End) == layout.PrefixBytes; {
+		case toEnd:
+			parts = append(parts, fmt.Sprintf("from %q on", first))
+		case len(first) == 0:
+			parts = append(parts, fmt.Sprintf("up to %q", last))
+		case bytes.Equal(first, last):
+			parts = append(parts, fmt.Sprintf("%q", first))
+		default:
+			parts = append(parts, fmt.Sprintf("from %q to %q", first, last))
+		}
+	}
+	if len(ranges) > mostNamed {
+		parts = append(parts, fmt.Sprintf("in %d more ranges", len(ranges)-mostNamed))
+	}
+	return strings.Join(parts, " and ")
 }
 
 // survivingView is a view whose Scan leaves out the lost ranges instead of failing there.
@@ -110,19 +109,23 @@ func (v survivingView) Scan(start, end []byte, keysOnly bool, fn func(key, value
 	return v.View.Scan(start, end, keysOnly, visit)
 }
 
-// survivingItems is a survivingView of a partition that also leaves out the items whose chunks are lost.
-type survivingItems struct {
-	survivingView
-	id ring.PartitionID
+// readableItems is a view of a partition that leaves out the items whose records contradict each other.
+type readableItems struct {
+	engine.View
+	id      ring.PartitionID
+	leftOut func(itemKey []byte)
 }
 
 // Scan implements engine.Reader, for the values of BucketItem.
-func (v survivingItems) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return v.survivingView.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
-		if item, err := layout.DecodeItem(value); err == nil && item.Chunked {
-			if _, err := item.Value(v.View, v.id, key[layout.PrefixBytes:]); errors.Is(err, engine.ErrCorrupt) {
-				return true, nil
-			}
+func (v readableItems) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
+	return v.View.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
+		item, err := layout.DecodeItem(value)
+		if item.Chunked {
+			_, err = item.Value(v.View, v.id, key[layout.PrefixBytes:])
+		}
+		if errors.Is(err, engine.ErrCorrupt) {
+			v.leftOut(key)
+			return true, nil
 		}
 		return fn(key, value)
 	})

@@ -41,21 +41,30 @@ func crowded(t *testing.T) (w *world, keys []string, chunked string) {
 	return w, keys, chunked
 }
 
-// withDamagedTable returns a node that has applied its log, and whose table has lost the block in the middle of a key's value.
-func withDamagedTable(t *testing.T, w *world, key string) *offline.Node {
+// onDisk returns an engine that has the contents of another in one table.
+func onDisk(t *testing.T, from engine.Engine, c badgerdb.Config) *badgerdb.Engine {
 	t.Helper()
-	n := w.stopped(0)
-	salvaged(t, n)
 	var writes []engine.Write
-	v := n.Engine.View()
+	v := from.View()
 	defer v.Close()
 	err := v.Scan(nil, nil, false, func(key, value []byte) (bool, error) {
 		writes = append(writes, engine.Write{Key: bytes.Clone(key), Value: bytes.Clone(value)})
 		return true, nil
 	})
-	c := badgerdb.Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), Salvage: true}
 	e := must(badgerdb.Open(c))
-	if err := errors.Join(err, e.WriteAll(writes), e.Close()); err != nil {
+	if err := errors.Join(err, e.WriteAll(writes)); err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
+
+// withDamagedTable returns node i after it has applied its log, and its table has lost the record in the middle of a key's value.
+func withDamagedTable(t *testing.T, w *world, i int, key string) *offline.Node {
+	t.Helper()
+	n := w.stopped(i)
+	must(offline.Check(t.Context(), n)) // applies the log
+	c := badgerdb.Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), Salvage: true}
+	if err := onDisk(t, n.Engine, c).Close(); err != nil {
 		t.Fatal(err)
 	}
 	table := must(filepath.Glob(filepath.Join(c.Dir, "*.sst")))[0]
@@ -71,51 +80,37 @@ func withDamagedTable(t *testing.T, w *world, key string) *offline.Node {
 
 func TestWholeReplicaIsPreferred(t *testing.T) {
 	w, keys, _ := crowded(t)
-	found := []*offline.Node{withDamagedTable(t, w, keys[50]), w.stopped(1)}
+	found := []*offline.Node{withDamagedTable(t, w, 0, keys[50]), w.stopped(1)}
 	report, got := salvaged(t, found...)
-	if len(got) != len(keys) || len(report.Damaged) != 1 || report.Taken[1].Node != found[1] || report.Taken[1].Whole {
+	if len(got) != len(keys) || len(report.Damaged) != 1 || report.Taken[1].Node != found[1] || !report.Taken[1].Whole {
 		t.Errorf("%d of %d keys:\n%s", len(got), len(keys), report.Text(found, time.Now()))
 	}
 }
 
-// The last replica has lost a block of items, or a chunk of one. All other keys are salvaged.
+// The last replica has lost an item, or a chunk of one, and its log does not go back so far. All other keys are salvaged.
 func TestLastReplicaHasLostKeys(t *testing.T) {
 	w, keys, chunked := crowded(t)
-	for lost, mostMissing := range map[string]int{keys[50]: 20, chunked: 1} {
-		n := withDamagedTable(t, w, lost)
+	for _, lost := range []string{keys[50], chunked} {
+		n := forgetLog(t, withDamagedTable(t, w, 0, lost))
 		f, err := offline.Check(t.Context(), n)
 		if err != nil || len(f.Node) != 0 || len(f.Replicas) != 1 || !strings.HasPrefix(fmt.Sprint(f.Replicas), "[partition 1: a damaged table") {
 			t.Errorf("check: %+v, %v", f, err)
 		}
 		report, got := salvaged(t, n)
 		text := report.Text([]*offline.Node{n}, time.Now())
-		if got[lost] || len(got) < len(keys)-mostMissing || !strings.Contains(text, "SOME KEYS of partition 1") {
+		if got[lost] || len(got) != len(keys)-1 || !strings.Contains(text, "SOME KEYS of partition 1") {
 			t.Errorf("%d of %d keys; the lost one: %t\n%s", len(got), len(keys), got[lost], text)
 		}
-		if named := strings.Contains(text, `had its keys from "k`); named != (lost != chunked) {
-			t.Errorf("the report names keys: %t\n%s", named, text)
+		if !strings.Contains(text, fmt.Sprintf("outdated: %q.", lost)) {
+			t.Errorf("the report does not name %s:\n%s", lost, text)
 		}
-	}
-}
-
-// Without its bookkeeping a replica is of no use, but the node's other replicas are.
-func TestLostBookkeeping(t *testing.T) {
-	w, keys, _ := crowded(t)
-	n := withDamagedTable(t, w, keys[50])
-	start, end := layout.BucketRange(1, layout.BucketMeta)
-	if err := n.Engine.(*badgerdb.Engine).RecordLost(engine.KeyRange{Start: start, End: end}); err != nil {
-		t.Fatal(err)
-	}
-	report, got := salvaged(t, n)
-	if text := report.Text([]*offline.Node{n}, time.Now()); len(got) != partitions-1 || !strings.Contains(text, "ALL KEYS of partition 1,") {
-		t.Errorf("%d keys\n%s", len(got), text)
 	}
 }
 
 // The node stopped while it replaced a damaged replica. Salvage finishes that from the received file.
 func TestInterruptedRepair(t *testing.T) {
 	w, keys, _ := crowded(t)
-	n := withDamagedTable(t, w, keys[50])
+	n := withDamagedTable(t, w, 0, keys[50])
 	file := filepath.Join(t.TempDir(), "a.snap")
 	var received bytes.Buffer
 	v := w.groups[1].engine.View()
@@ -133,15 +128,15 @@ func TestInterruptedRepair(t *testing.T) {
 // A node that finds damage while it runs marks the replica before it knows the lost keys. The mark costs no further key.
 func TestMarkedReplicaHasLostKeys(t *testing.T) {
 	w, keys, _ := crowded(t)
-	n := withDamagedTable(t, w, keys[50])
+	n := withDamagedTable(t, w, 0, keys[50])
 	_, want := salvaged(t, n)
-	n = withDamagedTable(t, w, keys[50])
+	n = withDamagedTable(t, w, 0, keys[50])
 	if err := n.Engine.(*badgerdb.Engine).RecordLost(layout.DamageMark(1)); err != nil {
 		t.Fatal(err)
 	}
 	report, got := salvaged(t, n)
 	text := report.Text([]*offline.Node{n}, time.Now())
-	if len(got) != len(want) || !strings.Contains(text, "SOME KEYS of partition 1") || !strings.Contains(text, `had its keys from "k`) {
+	if len(got) != len(want) || !strings.Contains(text, "SOME KEYS of partition 1") || !strings.Contains(text, `outdated: "k`) {
 		t.Errorf("%d keys, want %d:\n%s", len(got), len(want), text)
 	}
 }

@@ -15,11 +15,18 @@
 // The result is not of one moment: the nodes may have stopped at different times, or have received different parts of the last
 // entries.
 //
-// # Damaged tables
+// # Damaged replicas
 //
-// The copy keeps the intact blocks of a damaged table. A replica that has lost records counts as damaged, and is taken only if no node
-// has a whole one. Then the backup has the keys that can still be read, provided that the replica has lost nothing but items and has no
-// transaction in doubt.
+// Damage decides only which state the newest log is applied to. A whole replica is taken if that log continues it. Otherwise the damaged
+// one that has applied the most is patched (patch.go). Its lost ranges get, in this order:
+//
+//  1. the records of a replica that has applied the same entries, or can be brought there. That is exact.
+//  2. an entry of a damaged table in which the checksum corrects one bit. The report names it.
+//  3. for each key, the highest version in the remains of the range, the damaged tables and the other replicas.
+//  4. the last put or delete without a condition that the log has (redo.go).
+//
+// The ranges that need steps 3 and 4 stay in doubt, and are reported. Access tokens in them are left out, and so is a long value whose
+// chunks may be of different writes. Then the state machine applies the rest of the log. If it cannot, step 4 does.
 //
 // # Transactions
 //

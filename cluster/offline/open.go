@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -45,6 +46,9 @@ type Node struct {
 
 	// tableDamage names the first damaged table. Engine has the intact blocks of all tables, and refuses to read lost keys.
 	tableDamage error
+	// engineDamage says why a node refuses the engine's directory. Engine then has the tables that were found.
+	engineDamage error
+	unlisted     bool // the manifest is lost, so the tables may contradict each other
 
 	temp  string
 	locks []io.Closer
@@ -81,11 +85,9 @@ func checkLayout(dir string) error {
 	case len(entries) == 0:
 		return fmt.Errorf("%s is empty: it has nothing of a node", dir)
 	}
-	for _, d := range []string{datadir.Engine(dir), datadir.RaftLog(dir)} {
-		if info, err := os.Stat(d); err != nil || !info.IsDir() {
-			return fmt.Errorf("%s is not the data directory of a node, because it has no directory %s: name the directory that serve got as --data-dir",
-				dir, filepath.Base(d))
-		}
+	if info, err := os.Stat(datadir.Engine(dir)); err != nil || !info.IsDir() {
+		return fmt.Errorf("%s is not the data directory of a node, because it has no directory %s: name the directory that serve got as --data-dir",
+			dir, datadir.Engine(""))
 	}
 	return nil
 }
@@ -104,8 +106,12 @@ func (n *Node) open(ctx context.Context, o *Options) (err error) {
 	if err := n.identify(&c); err != nil {
 		return err
 	}
-	if err := errors.Join(c.directory(datadir.RaftLog(n.Dir), datadir.RaftLog(n.temp)), n.readLastWrite()); err != nil {
+	c.unreadable = nil
+	if err := c.directory(datadir.RaftLog(n.Dir), datadir.RaftLog(n.temp)); err != nil {
 		return err
+	}
+	if n.readLastWrite(); c.unreadable != nil { // zeros at the end of the log would pass for a torn write
+		n.LogDamage = c.unreadable
 	}
 	if err := c.directory(datadir.Engine(n.Dir), datadir.Engine(n.temp)); err != nil {
 		return err
@@ -116,16 +122,27 @@ func (n *Node) open(ctx context.Context, o *Options) (err error) {
 	return n.openLog()
 }
 
-// openEngine opens the copy of the engine. Damage to tables is kept in tableDamage.
+// openEngine opens the copy of the engine. Damage is kept in tableDamage and engineDamage.
 func (n *Node) openEngine() error {
-	c := badgerdb.Config{Dir: datadir.Engine(n.temp), Logger: slog.New(slog.DiscardHandler)}
+	c := badgerdb.Config{Dir: datadir.Engine(n.temp), Aside: datadir.Damaged(n.temp), Logger: slog.New(slog.DiscardHandler)}
 	e, err := badgerdb.Open(c)
 	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
 		n.tableDamage, c.Salvage = damage, true
 		e, err = badgerdb.Open(c)
 	}
-	if err == nil {
+	if damage := damageOf(err, n.temp, n.Dir); damage != nil {
+		if n.engineDamage = damage; n.tableDamage.Error() == damage.Error() {
+			n.tableDamage = nil
+		}
+		if n.unlisted, err = badgerdb.Rebuild(c.Dir); err == nil {
+			e, err = badgerdb.Open(c)
+		}
+	}
+	switch {
+	case err == nil:
 		n.Engine = e
+	case errors.Is(err, errors.ErrUnsupported):
+		err = errors.New(strings.ReplaceAll(err.Error(), n.temp, n.Dir))
 	}
 	return err
 }
@@ -155,14 +172,13 @@ func (n *Node) identify(c *copier) error {
 }
 
 // readLastWrite takes the time of the newest segment.
-func (n *Node) readLastWrite() error {
-	entries, err := os.ReadDir(datadir.RaftLog(n.Dir))
+func (n *Node) readLastWrite() {
+	entries, _ := os.ReadDir(datadir.RaftLog(n.Dir)) // openLog reports that it is missing
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && filepath.Ext(e.Name()) == ".seg" && info.ModTime().After(n.LastWrite) {
 			n.LastWrite = info.ModTime()
 		}
 	}
-	return err
 }
 
 // openLog opens the raft log. Damage is kept in LogDamage.

@@ -28,21 +28,26 @@ func (p position) compare(o position) int {
 type member struct {
 	node   *Node
 	id     ring.PartitionID
-	number replica.ID // 0 if the log does not have it
-	part   *storage.Partition
-	last   position // the last entry that it has, in the log or applied
-	commit uint64   // the node knew that entries up to this index are committed
+	number replica.ID         // 0 if the log does not have it
+	part   *storage.Partition // nil if the state machine cannot be opened
+	stored layout.Meta        // as of the last open
+	log    *raftlog.Log       // that of its node, or of the replica that it follows
+	last   position           // the last entry that it has, in the log or applied
+	commit uint64             // the node knew that entries up to this index are committed
 	// logged reports whether the log has the last entry that was applied when the node stopped, and so may have later ones. After an
 	// installed snapshot it may not, and the entries there may never have been committed.
 	logged bool
 
-	confChanged bool              // the applied log changed the members, which Meta.Conf does not show
-	logDamaged  bool              // a part of the log cannot be applied
-	lost        []engine.KeyRange // parts of its items that cannot be read
+	confChanged bool    // the applied log changed the members, which Meta.Conf does not show
+	logDamaged  bool    // a part of the log cannot be applied
+	damage      *damage // nil if its state is whole
 }
 
 // errNoReplica is returned for a partition that a node does not have any more, or not yet.
 var errNoReplica = errors.New("no replica")
+
+// errInstalling is returned for a replica of which only a part is installed, if the rest cannot be read.
+var errInstalling = errors.New("the node stopped while it received the partition")
 
 // partitions returns all partitions that the node has anything of.
 func (n *Node) partitions() ([]ring.PartitionID, error) {
@@ -56,79 +61,104 @@ func (n *Node) partitions() ([]ring.PartitionID, error) {
 	return slices.Compact(ids), err
 }
 
-// openMember opens a replica, and first finishes the installation of a snapshot that the end of the node interrupted. If the
-// replica has lost records it returns a *lossError, and also the member if its other keys can be exported.
+// openMember opens a replica, and first finishes the installation of a snapshot that the end of the node interrupted. It returns a
+// *lossError if the replica has lost records.
 func (n *Node) openMember(id ring.PartitionID) (*member, error) {
-	m, err := n.openReadable(id)
-	loss := &lossError{id, n.lostIn(id)}
-	switch {
-	case len(loss.ranges) == 0, err != nil && !errors.Is(err, engine.ErrCorrupt):
-		return m, err
-	case err != nil, !loss.onlyItems():
-		return nil, loss
+	m, err := n.newMember(id)
+	if err != nil {
+		return nil, err
 	}
-	m.lost = loss.ranges
-	return m, loss
+	if _, err = n.finishInstall(id); err == nil {
+		err = m.open()
+	}
+	if lost := lostIn(n.lost(), id); len(lost) > 0 && (err == nil || errors.Is(err, engine.ErrCorrupt)) {
+		err = &lossError{id, lost}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, m.readLog()
 }
 
-// openReadable is openMember without regard to lost records that it does not read.
-func (n *Node) openReadable(id ring.PartitionID) (*member, error) {
-	m := &member{node: n, id: id}
-	var state raftlog.HardState
-	if n.Log != nil {
-		state, _ = n.Log.HardState(id)
-		m.number = replica.ID(state.Replica)
+// newMember returns a member that is not open yet, or errNoReplica if the log says that the replica was removed.
+func (n *Node) newMember(id ring.PartitionID) (*member, error) {
+	m := &member{node: n, id: id, log: n.Log}
+	if n.Log == nil {
+		return m, nil
 	}
+	state, _ := n.Log.HardState(id)
 	if state.Removed {
 		return nil, errNoReplica
 	}
-	if err := n.finishInstall(id); err != nil {
-		return nil, err
-	}
-	if err := m.open(); err != nil {
-		return nil, err
-	}
-	if m.logged = m.hasApplied(); m.logged {
-		last := n.Log.LastIndex(id)
-		term, err := n.Log.Term(id, last)
-		if err != nil {
-			return nil, err
-		}
-		m.last, m.commit = position{term, last}, max(m.commit, min(state.Commit, last))
-	}
+	m.number = replica.ID(state.Replica)
 	return m, nil
 }
 
 // open reads the state machine, and expects nothing of the log.
 func (m *member) open() error {
-	v := m.node.Engine.View()
-	defer v.Close()
-	part, err := storage.OpenPartition(v, m.id)
+	part, err := m.openPartition()
 	if errors.Is(err, storage.ErrPending) {
 		return errNoReplica // it was being deleted
 	}
 	if err != nil {
 		return err
 	}
-	at := part.Meta()
-	if at.Applied == 0 {
+	if part.Meta().Applied == 0 {
 		return errNoReplica // it waited for its first snapshot
 	}
-	m.part, m.last, m.commit, m.logged = part, position{at.AppliedTerm, at.Applied}, at.Applied, false
+	m.reset(part.Meta())
+	m.part = part
 	return nil
 }
 
+func (m *member) openPartition() (*storage.Partition, error) {
+	v := m.node.Engine.View()
+	defer v.Close()
+	return storage.OpenPartition(v, m.id)
+}
+
+// reset leaves a member with a Meta, and without a state machine and a log.
+func (m *member) reset(at layout.Meta) {
+	m.part, m.stored, m.last, m.commit, m.logged = nil, at, position{at.AppliedTerm, at.Applied}, at.Applied, false
+}
+
+func (m *member) meta() layout.Meta {
+	if m.part == nil {
+		return m.stored
+	}
+	return m.part.Meta()
+}
+
+// readLog notes how far the node's log continues the replica.
+func (m *member) readLog() error {
+	if m.logged = m.hasApplied(); !m.logged {
+		return nil
+	}
+	state, _ := m.log.HardState(m.id)
+	last := m.log.LastIndex(m.id)
+	term, err := m.log.Term(m.id, last)
+	m.last, m.commit = position{term, last}, max(m.commit, min(state.Commit, last), m.log.FirstIndex(m.id)-1)
+	return err
+}
+
 // finishInstall repeats an interrupted installation of a snapshot, as a node does when it starts.
-func (n *Node) finishInstall(id ring.PartitionID) error {
+func (n *Node) finishInstall(id ring.PartitionID) (installed bool, err error) {
 	v := n.Engine.View()
 	name, pending, err := snapshot.PendingInstall(v, id)
 	v.Close()
 	if err != nil || !pending {
-		return err
+		return false, err
 	}
+	if err := n.install(id, name); err != nil {
+		return false, fmt.Errorf("%w: %w", errInstalling, err)
+	}
+	return true, nil
+}
+
+func (n *Node) install(id ring.PartitionID, name string) error {
 	file, err := n.Snapshot(name)
 	if err != nil {
-		return fmt.Errorf("the node stopped while it received the partition: %w", err)
+		return err
 	}
 	defer func() { _ = file.Close() }()
 	if err := n.forgetLost(id); err != nil {
@@ -143,12 +173,34 @@ func (n *Node) finishInstall(id ring.PartitionID) error {
 
 // hasApplied reports whether the log has the last applied entry.
 func (m *member) hasApplied() bool {
-	log, at := m.node.Log, m.part.Meta()
-	if log == nil || at.Applied > log.LastIndex(m.id) {
+	at := m.meta()
+	if m.log == nil || at.Applied > m.log.LastIndex(m.id) {
 		return false
 	}
-	term, err := log.Term(m.id, at.Applied)
+	term, err := m.log.Term(m.id, at.Applied)
 	return errors.Is(err, raftlog.ErrCompacted) || err == nil && term == at.AppliedTerm // catchUp reports entries that are missing
+}
+
+// hasGap reports whether entries are missing between the last applied one and the log.
+func (m *member) hasGap() bool { return m.logged && m.log.FirstIndex(m.id) > m.meta().Applied+1 }
+
+// canFollow reports whether the log of another replica continues the state of this one.
+func (m *member) canFollow(o *member) bool {
+	at := m.meta()
+	if !o.logged || at.Applied > o.last.index {
+		return false
+	}
+	term, err := o.log.Term(m.id, at.Applied)
+	return err == nil && term == at.AppliedTerm
+}
+
+// follow has the replica use the log of another one, if it can.
+func (m *member) follow(o *member) bool {
+	if !m.canFollow(o) {
+		return false
+	}
+	m.log, m.last, m.commit, m.logged = o.log, o.last, max(o.commit, m.meta().Applied), true
+	return true
 }
 
 // has reports whether the replica has the entry of another one.
@@ -159,16 +211,16 @@ func (m *member) has(p position) bool {
 	if p.index > m.last.index {
 		return false
 	}
-	term, err := m.node.Log.Term(m.id, p.index)
+	term, err := m.log.Term(m.id, p.index)
 	return err == nil && term == p.term
 }
 
 // committed returns the last entry that the node knew to be committed.
 func (m *member) committed() position {
-	if at := m.part.Meta(); at.Applied == m.commit {
+	if at := m.meta(); at.Applied == m.commit {
 		return position{at.AppliedTerm, at.Applied}
 	}
-	term, _ := m.node.Log.Term(m.id, m.commit) // it is above the applied index, so the log has it
+	term, _ := m.log.Term(m.id, m.commit) // it is above the applied index, so the log has it
 	return position{term, m.commit}
 }
 
@@ -190,7 +242,7 @@ func (m *member) eachEntry(ctx context.Context, from uint64, fn func(e *raftlog.
 	if !m.logged {
 		return nil
 	}
-	log := m.node.Log
+	log := m.log
 	for from = max(from, log.FirstIndex(m.id)); from <= m.last.index; {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -211,15 +263,20 @@ func (m *member) eachEntry(ctx context.Context, from uint64, fn func(e *raftlog.
 
 // catchUp applies the rest of the log. It returns how many of the entries may never have been committed.
 func (m *member) catchUp(ctx context.Context) (uncertain int, err error) {
-	if !m.logged {
-		return 0, nil
+	return m.applyUpTo(ctx, m.node.Engine, m.last.index)
+}
+
+// applyUpTo is catchUp for the entries up to an index, through an engine that stands for the node's.
+func (m *member) applyUpTo(ctx context.Context, through engine.Engine, index uint64) (uncertain int, err error) {
+	if m.hasGap() {
+		return 0, engine.Corruptf("partition %d has applied entry %d, and its log begins with %d", m.id, m.meta().Applied, m.log.FirstIndex(m.id))
 	}
-	if first := m.node.Log.FirstIndex(m.id); first > m.part.Meta().Applied+1 {
-		return 0, engine.Corruptf("partition %d has applied entry %d, and its log begins with %d", m.id, m.part.Meta().Applied, first)
-	}
-	a := m.newApplier()
+	a := applier{m.part, storage.NewBatch(through)}
 	defer a.batch.Discard()
 	err = m.eachEntry(ctx, m.part.Meta().Applied+1, func(e *raftlog.Entry) error {
+		if e.Index > index {
+			return nil
+		}
 		if e.Index > m.commit && len(e.Data) > 0 {
 			uncertain++
 		}
@@ -240,7 +297,7 @@ const entryNormal = 0
 
 // execute applies a command after the last entry.
 func (m *member) execute(kind command.Kind, t *command.Txn) (*command.TxnReply, error) {
-	a := m.newApplier()
+	a := applier{m.part, storage.NewBatch(m.node.Engine)}
 	defer a.batch.Discard()
 	at := m.part.Meta()
 	res, err := a.apply(at.Applied+1, at.AppliedTerm, command.Append(nil, &command.Command{Kind: kind, Clock: at.Clock, Txn: t}))
@@ -258,8 +315,6 @@ type applier struct {
 	part  *storage.Partition
 	batch *storage.Batch
 }
-
-func (m *member) newApplier() applier { return applier{m.part, storage.NewBatch(m.node.Engine)} }
 
 func (a applier) apply(index, term uint64, data []byte) (command.Result, error) {
 	res, err := a.batch.Apply(a.part, index, term, data)

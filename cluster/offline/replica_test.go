@@ -74,7 +74,7 @@ func TestInterruptedInstallation(t *testing.T) {
 	}
 }
 
-// TestDamagedReplica damages the replicas of one partition one after the other. The others are used, until there is none.
+// TestDamagedReplica damages the replicas of one partition one after the other. The others are used, and at last the damaged ones.
 func TestDamagedReplica(t *testing.T) {
 	w, keys := written(t)
 	for damaged := range nodes + 1 {
@@ -87,14 +87,14 @@ func TestDamagedReplica(t *testing.T) {
 			found = append(found, n)
 		}
 		report, got := salvaged(t, found...)
-		if got[keys[1]] != (damaged < nodes) || len(report.Damaged) != damaged {
+		if !got[keys[1]] || len(report.Damaged) != damaged {
 			t.Errorf("%d damaged replicas: %t, %+v", damaged, got[keys[1]], report.Damaged)
 		}
 		text := report.Text(found, time.Now())
-		if whole := strings.Contains(text, "Nothing is missing"); whole != (damaged == 0) {
+		if whole := strings.Contains(text, "Nothing is missing"); whole != (damaged < nodes) {
 			t.Errorf("%d damaged replicas:\n%s", damaged, text)
 		}
-		if lost := strings.Contains(text, "ALL KEYS of partition 1,"); lost != (damaged == nodes) {
+		if doubted := strings.Contains(text, "SOME KEYS of partition 1 "); doubted != (damaged == nodes) {
 			t.Errorf("%d damaged replicas:\n%s", damaged, text)
 		}
 	}

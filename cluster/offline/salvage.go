@@ -29,6 +29,10 @@ type Report struct {
 	Damaged    []Damage
 	Txns       []Txn
 	NoResponse int // idempotency keys without a response, which were left out: a repeated request is executed again
+
+	doubts  []doubt                      // by partition
+	patched map[*Node][]ring.PartitionID // whose lost ranges the node's replicas have filled, or whose newest entries its log had
+	tokens  int                          // that were left out, since they may have been revoked
 }
 
 // Taken is the replica from which a partition was taken.
@@ -40,10 +44,10 @@ type Taken struct {
 	Whole     bool // a majority of the voters was found, so the backup has all acknowledged writes
 	Uncertain int  // entries at the end of the log that may never have been committed; the backup has them
 	Restoring bool // a backup was being restored, so the partition has only a part of the keys
-	Partial   bool // the replica has lost keys with a damaged table, and no node has a whole one
+	Partial   bool // some of its keys may be missing or outdated, because no replica has them intact
 }
 
-// Damage is a replica that cannot be read.
+// Damage is a replica of which a part cannot be read.
 type Damage struct {
 	Partition ring.PartitionID
 	Node      *Node
@@ -54,7 +58,10 @@ type Damage struct {
 type salvage struct {
 	settler
 	report Report
-	state  *meta.State // nil if no node has it
+	state  *meta.State                  // nil if no node has it
+	taken  map[ring.PartitionID]*member // settler.members has only those whose state machines run
+	// oldMeta is set if a damaged log may have had newer entries of the metadata.
+	oldMeta bool
 }
 
 // Salvage writes a backup of everything that the nodes have. They must be of one cluster. It changes their state machines.
@@ -65,19 +72,31 @@ func Salvage(ctx context.Context, nodes []*Node, w io.Writer) (*Report, error) {
 	s := &salvage{settler: settler{
 		members: make(map[ring.PartitionID]*member), whole: make(map[ring.PartitionID]bool), txns: make(map[command.TxnID]*Txn),
 	}}
-	if err := s.take(ctx, nodes); err != nil {
-		return nil, err
+	s.taken, s.report.patched = make(map[ring.PartitionID]*member), make(map[*Node][]ring.PartitionID)
+	found := make(map[ring.PartitionID][]*member)
+	for _, n := range nodes {
+		lost, err := n.uncover()
+		defer lost.close() //nolint:gocritic // the export needs them
+		if err == nil {
+			err = s.find(n, lost, found)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", n.Dir, err)
+		}
 	}
-	if err := s.readState(nodes); err != nil {
-		return nil, err
+	for _, p := range slices.Sorted(maps.Keys(found)) {
+		if err := s.takeBest(ctx, found[p]); err != nil {
+			return nil, fmt.Errorf("partition %d: %w", p, err)
+		}
 	}
+	s.readState(nodes)
 	if err := s.settle(s.coordinators()); err != nil {
 		return nil, err
 	}
 	if err := s.findHalves(ctx); err != nil {
 		return nil, err
 	}
-	s.report.Txns = s.reported()
+	s.report.Txns, s.report.Damaged = s.reported(), append(s.report.Damaged, s.unsettled...)
 	return &s.report, s.export(ctx, w, nodes)
 }
 
@@ -101,116 +120,152 @@ func checkNodes(nodes []*Node) error {
 	return nil
 }
 
-// take chooses a replica of each partition, and applies the rest of its log.
-func (s *salvage) take(ctx context.Context, nodes []*Node) error {
-	found, partial := make(map[ring.PartitionID][]*member), make(map[ring.PartitionID][]*member)
-	for _, n := range nodes {
-		ids, err := n.partitions()
-		if err != nil {
-			return fmt.Errorf("%s: %w", n.Dir, err)
-		}
-		for _, p := range ids {
-			m, err := n.openMember(p)
-			switch {
-			case err == nil:
-				found[p] = append(found[p], m)
-			case !errors.Is(err, errNoReplica):
-				s.report.Damaged = append(s.report.Damaged, Damage{p, n, err})
-				if m != nil {
-					partial[p] = append(partial[p], m)
-				}
+// find adds the replicas of a node to those that were found.
+func (s *salvage) find(n *Node, lost *losses, found map[ring.PartitionID][]*member) error {
+	ids, err := n.partitions()
+	for _, p := range ids {
+		m, err := n.openRemains(p, lost)
+		switch {
+		case errors.Is(err, errNoReplica):
+		case err != nil:
+			s.report.Damaged = append(s.report.Damaged, Damage{p, n, err})
+		default:
+			if found[p] = append(found[p], m); m.damage != nil {
+				s.report.Damaged = append(s.report.Damaged, Damage{p, n, stateError{m.damage.cause}})
 			}
 		}
 	}
-	for _, p := range slices.Sorted(maps.Keys(found)) {
-		if err := s.takeBest(ctx, found[p]); err != nil {
+	return err
+}
+
+// stateError is the damage of a replica that Salvage uses nevertheless. Report.doubts says what that costs.
+type stateError struct{ error }
+
+func (e stateError) Unwrap() error { return e.error }
+
+// takeBest brings a replica to the end of the newest log, and takes it. A whole one whose log cannot be applied counts as it is.
+func (s *salvage) takeBest(ctx context.Context, all []*member) error {
+	for rest := slices.Clone(all); len(rest) > 0; {
+		head := newest(rest)
+		m := bestState(ctx, head, rest)
+		others := slices.DeleteFunc(slices.Clone(rest), func(o *member) bool { return o == m })
+		var helped []*Node
+		if m.log != m.node.Log {
+			helped = append(helped, head.node)
+		}
+		if m.damage != nil {
+			uncertain, donors, err := m.patch(ctx, others)
+			if err != nil {
+				return err
+			}
+			s.take(m, all, uncertain, append(helped, donors...))
+			return nil
+		}
+		uncertain, err := m.catchUp(ctx)
+		if err == nil {
+			s.take(m, all, uncertain, helped)
+		}
+		if err == nil || ctx.Err() != nil {
 			return err
 		}
-	}
-	for _, p := range slices.Sorted(maps.Keys(partial)) {
-		if s.members[p] != nil {
-			continue
-		}
-		if err := s.takeBest(ctx, partial[p]); err != nil {
-			return err
+		s.report.Damaged = append(s.report.Damaged, Damage{m.id, m.node, err})
+		if m.logDamaged, m.log = true, m.node.Log; m.open() != nil { // what was applied before may be all that is left
+			rest = others
 		}
 	}
-	slices.SortFunc(s.report.Taken, func(a, b Taken) int { return cmp.Compare(a.Partition, b.Partition) })
 	return nil
 }
 
-// takeBest takes the newest replica. One whose log cannot be applied counts as it is.
-func (s *salvage) takeBest(ctx context.Context, all []*member) error {
-	for rest := slices.Clone(all); len(rest) > 0; {
-		m := newest(rest)
-		uncertain, err := m.catchUp(ctx)
-		if ctx.Err() != nil {
-			return err
+// bestState returns the replica to which the log of head is applied. That is head if its state is whole. Otherwise it is a whole one that
+// gets as far, or else the one that knows that it has applied the most.
+func bestState(ctx context.Context, head *member, all []*member) *member {
+	best := head
+	for _, m := range all {
+		if best.damage == nil {
+			break
 		}
-		if err != nil {
-			s.report.Damaged = append(s.report.Damaged, Damage{m.id, m.node, err})
-			if m.logDamaged = true; m.open() != nil { // what was applied before may be all that is left
-				rest = slices.DeleteFunc(rest, func(o *member) bool { return o == m })
-			}
+		if m.part == nil || m.logDamaged || m.metaLost() {
 			continue
 		}
-		if m.lost != nil && len(m.part.InDoubt()) > 0 { // to settle them may need the lost keys
-			rest = slices.DeleteFunc(rest, func(o *member) bool { return o == m })
-			continue
+		if m.damage == nil && !m.hasGap() {
+			m.tryUpTo(ctx, m.node.Engine, m.commit)
 		}
-		t := Taken{Partition: m.id, Node: m.node, Replicas: len(all), Uncertain: uncertain, Restoring: m.part.Restoring(), Partial: m.lost != nil}
-		if t.Voters, t.Whole, err = majority(m, rest); err != nil {
-			return err
+		reaches := m.part != nil && (m.canFollow(head) || m.last == head.last && !m.hasGap())
+		if reaches && (m.damage == nil || best.metaLost() || m.meta().Applied > best.meta().Applied) {
+			best = m
 		}
-		if t.Whole {
-			t.Uncertain = 0
-		}
-		s.members[m.id], s.whole[m.id] = m, t.Whole
-		s.report.Taken = append(s.report.Taken, t)
-		return nil
 	}
-	return nil
+	if best.last != head.last || best.hasGap() {
+		best.follow(head)
+	}
+	return best
+}
+
+// take takes a replica that has applied the newest log.
+func (s *salvage) take(m *member, all []*member, uncertain int, helped []*Node) {
+	t := Taken{Partition: m.id, Node: m.node, Replicas: len(all), Uncertain: uncertain, Restoring: m.meta().Restore.Loading}
+	if t.Voters, t.Whole = majority(m, all); t.Whole {
+		t.Uncertain = 0
+	}
+	s.taken[m.id], s.whole[m.id] = m, t.Whole
+	if m.part != nil {
+		s.members[m.id] = m
+	}
+	if m.damage != nil {
+		d := doubtOf(m)
+		t.Partial, s.whole[m.id] = len(d.keys) > 0 || d.unreplayed, t.Whole && !d.txns
+		s.report.doubts = append(s.report.doubts, d)
+	}
+	if m.id == ring.MetaPartition && !t.Whole {
+		s.oldMeta = m.node.LogDamage != nil || slices.ContainsFunc(all, func(o *member) bool { return o.logDamaged })
+	}
+	for _, n := range helped {
+		s.report.patched[n] = slices.Compact(append(s.report.patched[n], m.id))
+	}
+	s.report.Taken = append(s.report.Taken, t)
 }
 
 // majority reports whether the replicas are a majority of the voters. Then the newest one has every committed entry.
-func majority(m *member, all []*member) (voters int, whole bool, err error) {
-	conf, err := replica.DecodeConf(m.part.Meta().Conf)
-	if err != nil {
-		return 0, false, err
+func majority(m *member, all []*member) (voters int, whole bool) {
+	conf, err := replica.DecodeConf(m.meta().Conf)
+	if err != nil || len(conf.GetVoters()) == 0 { // its Meta is lost
+		return 0, false
 	}
 	whole = true
 	for _, group := range [][]uint64{conf.GetVoters(), conf.GetVotersOutgoing()} {
 		there := 0
 		for _, o := range all {
-			if slices.Contains(group, uint64(o.number)) && o.node.LogDamage == nil && !o.logDamaged && o.lost == nil {
+			if slices.Contains(group, uint64(o.number)) && o.node.LogDamage == nil && !o.logDamaged {
 				there++
 			}
 		}
 		whole = whole && (len(group) == 0 || there > len(group)/2)
 	}
-	return len(conf.GetVoters()), whole && !m.confChanged, nil
+	return len(conf.GetVoters()), whole && !m.confChanged
 }
 
 // readState reads the metadata, and finds out which partitions are missing.
-func (s *salvage) readState(nodes []*Node) error {
-	s.cluster = nodes[0].Cluster
-	if m := s.members[ring.MetaPartition]; m != nil {
-		state, err := stateOf(m)
-		if err != nil {
-			return fmt.Errorf("metadata of the cluster: %w", err)
-		}
-		s.state, s.cluster, s.report.Partitions = state, state.ClusterID, state.Partitions
-		s.txnKey = state.TxnKey()
-		for p := range ring.PartitionID(state.Partitions) {
-			if s.members[p] == nil {
-				s.report.Missing = append(s.report.Missing, p)
-			}
-		}
-	} else {
-		s.report.Missing = append(s.report.Missing, ring.MetaPartition)
+func (s *salvage) readState(nodes []*Node) {
+	for _, n := range nodes {
+		s.cluster = cmp.Or(s.cluster, n.Cluster)
 	}
-	s.report.Cluster = s.cluster
-	return nil
+	if m := s.taken[ring.MetaPartition]; m != nil {
+		var err error
+		if s.state, err = stateOf(m); err != nil {
+			s.report.Damaged = append(s.report.Damaged, Damage{m.id, m.node, err})
+		}
+	}
+	if s.state == nil {
+		s.report.Cluster, s.report.Missing = s.cluster, []ring.PartitionID{ring.MetaPartition}
+		return
+	}
+	s.cluster, s.txnKey = s.state.ClusterID, s.state.TxnKey()
+	s.report.Cluster, s.report.Partitions = s.cluster, s.state.Partitions
+	for p := range ring.PartitionID(s.state.Partitions) {
+		if s.taken[p] == nil {
+			s.report.Missing = append(s.report.Missing, p)
+		}
+	}
 }
 
 // coordinators returns the nodes that may have transactions.
@@ -235,9 +290,11 @@ func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error 
 	last := slices.MaxFunc(nodes, func(a, b *Node) int { return a.LastWrite.Compare(b.LastWrite) })
 	h.Created = last.LastWrite.UTC().Truncate(time.Second)
 	var highest command.Version
-	for _, m := range s.members {
-		at := m.part.Meta()
-		highest = max(highest, at.Revision)
+	for _, m := range s.taken {
+		at := m.meta()
+		if highest = max(highest, at.Revision); m.damage != nil {
+			highest, at = max(highest, at.Revision+m.damage.margin()), m.damage.found // the patches keep no counts
+		}
 		if m.id != ring.MetaPartition {
 			keys, bytes := at.Live()
 			h.Keys, h.Bytes = h.Keys+keys, h.Bytes+bytes
@@ -253,10 +310,10 @@ func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error 
 	}
 	x := exporter{w: out, zstd: zstd}
 	var tokens []backupfile.Token
-	for _, p := range slices.Sorted(maps.Keys(s.members)) {
-		m := s.members[p]
+	for _, p := range slices.Sorted(maps.Keys(s.taken)) {
+		m := s.taken[p]
 		if p == ring.MetaPartition {
-			tokens, err = tokensOf(m)
+			tokens, s.report.tokens, err = tokensOf(m, s.oldMeta || s.state == nil)
 		} else {
 			err = x.partition(ctx, m)
 		}
@@ -267,5 +324,6 @@ func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error 
 		}
 	}
 	s.report.Keys, s.report.Bytes, s.report.NoResponse = x.keys, x.bytes, x.omitted
+	s.report.doubts = append(s.report.doubts, x.doubts...)
 	return out.Close(uint64(highest), tokens)
 }

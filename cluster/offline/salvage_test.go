@@ -2,16 +2,13 @@ package offline_test
 
 import (
 	"bytes"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/offline"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -135,25 +132,10 @@ func (w *world) checkTxn(
 
 func keysOf(t *testing.T, file io.Reader) map[string]bool {
 	t.Helper()
-	r, err := backupfile.NewReader(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
+	values, _ := contentsOf(t, file)
 	keys := make(map[string]bool)
-	for {
-		records, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return keys
-		}
-		if err == nil {
-			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				keys[string(r.Item.Key)] = true
-				return nil
-			})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+	for key := range values {
+		keys[key] = true
 	}
+	return keys
 }

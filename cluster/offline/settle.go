@@ -29,6 +29,8 @@ type settler struct {
 	members map[ring.PartitionID]*member // the replicas that were taken
 	whole   map[ring.PartitionID]bool    // those that have all acknowledged entries
 	txns    map[command.TxnID]*Txn       // to report
+	// unsettled are the damaged replicas that could not finish their transactions.
+	unsettled []Damage
 }
 
 func (s *settler) formatID(t command.TxnID, primary ring.PartitionID) string {
@@ -44,6 +46,10 @@ func (s *settler) settle(nodes []ring.NodeID) error {
 	for _, p := range slices.Sorted(maps.Keys(s.members)) {
 		for _, node := range nodes {
 			reply, err := s.members[p].execute(command.KindClose, &command.Txn{ID: command.TxnID{Node: node, Incarnation: lastIncarnation}})
+			if err != nil && s.blame(p, err) {
+				delete(s.members, p)
+				break
+			}
 			if err != nil {
 				return err
 			}
@@ -55,11 +61,35 @@ func (s *settler) settle(nodes []ring.NodeID) error {
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(open), command.TxnID.Compare) {
-		if err := s.finish(open[id]); err != nil {
-			return fmt.Errorf("transaction %v: %w", id, err)
+		o := open[id]
+		err := s.finish(o)
+		if err == nil {
+			continue
+		}
+		err, blamed := fmt.Errorf("transaction %s may be there in part: %w", s.formatID(id, o.Primary), err), false
+		for _, p := range o.Participants {
+			blamed = s.blame(p, err) || blamed
+		}
+		if !blamed {
+			return err
 		}
 	}
 	return nil
+}
+
+// blame reports whether the replica of p is damaged, and so may have caused an error. Then it reports that, and opens the replica again.
+func (s *settler) blame(p ring.PartitionID, cause error) bool {
+	m := s.members[p]
+	if m == nil || m.damage == nil {
+		return false
+	}
+	s.unsettled = append(s.unsettled, Damage{p, m.node, cause})
+	if part, err := m.openPartition(); err == nil {
+		m.part = part
+	} else {
+		delete(s.members, p)
+	}
+	return true
 }
 
 // survey is what the replicas know of a transaction.
@@ -83,11 +113,13 @@ func (s *settler) survey(id command.TxnID, participants []ring.PartitionID) (v s
 		view := m.node.Engine.View()
 		st, err := storage.ReadTxn(view, p, id)
 		view.Close()
-		if err != nil {
+		if err != nil && m.damage == nil {
 			return v, err
 		}
 		list := &v.refused
 		switch {
+		case err != nil:
+			list = &v.unknown
 		case st.Decision.Commits():
 			v.decision, list = st.Decision, &v.written
 		case st.State == command.TxnYes:

@@ -1,6 +1,8 @@
 package offline
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,13 +22,18 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 	if len(missing) == 0 {
 		b.WriteString("Nothing is missing.\n")
 	}
-	if len(r.Missing) == 0 && !slices.ContainsFunc(r.Taken, func(t Taken) bool { return !t.Whole || t.Node.IdentityDamage != nil }) {
+	intact := len(r.Missing)+len(r.Damaged) == 0 && !slices.ContainsFunc(nodes, func(n *Node) bool { return n.engineDamage != nil })
+	if intact && !slices.ContainsFunc(r.Taken, func(t Taken) bool { return !t.Whole || t.Node.IdentityDamage != nil }) {
 		b.WriteString("Most replicas of every partition were found, so the nodes can also be started again.\n")
 	}
 	for _, part := range []struct {
 		title string
 		lines []string
-	}{{"What may be missing:", missing}, {"What is there, although no client may have been told that it succeeded:", doubtful}} {
+	}{
+		{"What may be missing:", missing},
+		{"What is there, although no client may have been told that it succeeded:", doubtful},
+		{"What was read from a damaged table, with one bit corrected by its checksum:", r.guesses()},
+	} {
 		if len(part.lines) > 0 {
 			fmt.Fprintf(&b, "%s\n- %s\n", part.title, strings.Join(part.lines, "\n- "))
 		}
@@ -36,12 +43,16 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 
 func sourceLine(r *Report, n *Node, now time.Time) string {
 	from := taken(r, func(t *Taken) bool { return t.Node == n })
-	text := "not needed, because the others have the same or more"
+	var uses []string
 	if len(from) > 0 {
-		text = partitions(from)
+		uses = append(uses, partitions(from))
 	}
-	if n.tableDamage != nil {
-		text += fmt.Sprintf(" (%v)", n.tableDamage)
+	if patched := r.patched[n]; len(patched) > 0 {
+		uses = append(uses, "what other replicas lack of "+partitions(patched))
+	}
+	text := cmp.Or(strings.Join(uses, "; "), "not needed, because the others have the same or more")
+	if damage := cmp.Or(n.engineDamage, n.tableDamage); damage != nil {
+		text += fmt.Sprintf(" (%v)", damage)
 	}
 	return fmt.Sprintf("%s, last written %s (%v ago): %s", n.Name, n.LastWrite.Format(time.DateTime), now.Sub(n.LastWrite).Round(time.Second), text)
 }
@@ -52,8 +63,9 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 	if lost := slices.DeleteFunc(slices.Clone(r.Missing), isMeta); len(lost) > 0 {
 		add("ALL KEYS of %s, of which no directory has a replica. The cluster has %d partitions.", partitions(lost), r.Partitions)
 	}
-	if p := taken(r, func(t *Taken) bool { return t.Partial }); len(p) > 0 {
-		add("SOME KEYS of %s, of which no directory has a whole replica.", partitions(p))
+	lines = append(lines, r.doubtLines()...)
+	if r.tokens > 0 {
+		add("%d access tokens were left out, because the record of their revocation may be lost. Create them again.", r.tokens)
 	}
 	if slices.ContainsFunc(r.Missing, isMeta) {
 		add("Access tokens, and perhaps partitions: no directory has the metadata of the cluster.")
@@ -65,6 +77,9 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 	}
 	for i := range r.Damaged {
 		d := &r.Damaged[i]
+		if errors.As(d.Err, new(stateError)) {
+			continue
+		}
 		add("What only the replica of %s on %s had, which cannot be read: %v.", partitions([]ring.PartitionID{d.Partition}), d.Node.Name, d.Err)
 	}
 	if p := taken(r, func(t *Taken) bool { return t.Restoring }); len(p) > 0 {
@@ -126,10 +141,16 @@ func taken(r *Report, is func(t *Taken) bool) (ids []ring.PartitionID) {
 
 // partitions names partitions, which are in ascending order.
 func partitions(ids []ring.PartitionID) string {
-	if len(ids) == 1 {
-		if isMeta(ids[0]) {
+	if len(ids) == 0 {
+		return "no partition"
+	}
+	if last := len(ids) - 1; isMeta(ids[last]) {
+		if last == 0 {
 			return "the metadata"
 		}
+		return partitions(ids[:last]) + " and the metadata"
+	}
+	if len(ids) == 1 {
 		return fmt.Sprintf("partition %d", ids[0])
 	}
 	var runs []string

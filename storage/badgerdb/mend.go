@@ -3,11 +3,10 @@ package badgerdb
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
 
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/bitflip"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -44,15 +43,13 @@ func (r *remnant) mend(data []byte, index *indexReader) {
 
 // correctBit returns the intact block that differs from data in one bit, or nil, and the position of the byte with that bit.
 func correctBit(data []byte) (b *block, at int) {
-	candidates := lastBits(data, maxChecksumBytes+lengthBytes) // of the checksum itself
+	candidates := bitflip.Between(len(data)-maxChecksumBytes-lengthBytes, len(data)) // of the checksum itself
 	if body, message, ok := cutSized(data); ok && len(message) > 1 {
 		sum, _ := binary.Uvarint(message[1:])
-		if bit, found := locateBit(body, uint32(sum)); found {
-			candidates = append(candidates, bit)
-		}
+		candidates = append(candidates, bitflip.Locate(body, uint32(sum))...)
 	}
 	fixed := bytes.Clone(data)
-	bit, ok := flipUntil(fixed, candidates, func() bool {
+	bit, ok := bitflip.Correct(fixed, candidates, func() bool {
 		b, _, _ = intactBlock(fixed)
 		return b != nil
 	})
@@ -62,44 +59,13 @@ func correctBit(data []byte) (b *block, at int) {
 	return b, bit / 8
 }
 
-// locateBit returns the one bit by which b differs from data with this CRC-32C. A CRC is linear: the difference of the two checksums
-// depends only on how far from the end the bit is.
-func locateBit(b []byte, sum uint32) (bit int, found bool) {
-	difference, effect := codec.Checksum(b)^sum, uint32(1)
-	for bit := 8*len(b) - 1; bit >= 0; bit-- {
-		if effect = effect>>1 ^ effect&1*crc32.Castagnoli; effect == difference {
-			return bit, true
-		}
-	}
-	return 0, false
-}
-
-// lastBits returns the numbers of the bits in the last n bytes of b.
-func lastBits(b []byte, n int) (bits []int) {
-	for bit := 8 * max(len(b)-n, 0); bit < 8*len(b); bit++ {
-		bits = append(bits, bit)
-	}
-	return bits
-}
-
-// flipUntil flips each of the bits in turn, and leaves the one flipped with which b is intact.
-func flipUntil(b []byte, bits []int, intact func() bool) (bit int, ok bool) {
-	for _, bit := range bits {
-		if b[bit/8] ^= 1 << (bit % 8); intact() {
-			return bit, true
-		}
-		b[bit/8] ^= 1 << (bit % 8)
-	}
-	return 0, false
-}
-
 // loadIndexOfCopy is loadIndex for a private copy. It corrects a flipped bit in the lengths and the checksum after the index.
 func (t *tableFile) loadIndexOfCopy() bool {
 	loads := func() bool { return t.loadIndex() == nil }
 	if loads() {
 		return true
 	}
-	_, ok := flipUntil(t.data, lastBits(t.data, 2*lengthBytes+maxChecksumBytes), loads)
+	_, ok := bitflip.Correct(t.data, bitflip.Between(len(t.data)-2*lengthBytes-maxChecksumBytes, len(t.data)), loads)
 	return ok
 }
 
