@@ -28,7 +28,7 @@ func (f *Findings) Damaged() bool { return len(f.Node)+len(f.Replicas) > 0 }
 // bookkeeping and the key index, and that the raft log continues each partition. It changes the node's state machines.
 func Check(ctx context.Context, n *Node) (*Findings, error) {
 	f := &Findings{}
-	for _, err := range []error{n.IdentityDamage, n.engineDamage, n.LogDamage} {
+	for _, err := range []error{n.IdentityDamage, n.engineDamage, n.logCorrected, n.LogDamage} {
 		if err != nil {
 			f.Node = append(f.Node, err)
 		}

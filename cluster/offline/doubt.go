@@ -72,6 +72,7 @@ func (r *Report) doubtLines() (lines []string) {
 	torn := 0
 	for i := range r.doubts {
 		switch d := &r.doubts[i]; {
+		case isMeta(d.partition) && r.Partitions == 0: // the metadata count as missing
 		case isMeta(d.partition) && (len(d.keys) > 0 || d.unreplayed):
 			lines = append(lines, "Access tokens: the metadata are damaged in all directories.")
 		case len(d.keys) > 0 && !d.anyKey():
@@ -91,8 +92,13 @@ func (r *Report) doubtLines() (lines []string) {
 	return lines
 }
 
-// guesses returns a line for the keys whose values rest on a corrected bit.
-func (r *Report) guesses() (lines []string) {
+// guesses returns a line for everything that rests on a corrected bit.
+func (r *Report) guesses(nodes []*Node) (lines []string) {
+	for _, n := range nodes {
+		if n.logCorrected != nil && n.Log != nil {
+			lines = append(lines, fmt.Sprintf("The raft log of %s: %v.", n.Name, n.logCorrected))
+		}
+	}
 	for i := range r.doubts {
 		if d := &r.doubts[i]; len(d.guessed) > 0 {
 			lines = append(lines, fmt.Sprintf("In %s: %s.", partitions([]ring.PartitionID{d.partition}), nameKeys(d.guessed)))

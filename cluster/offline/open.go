@@ -48,6 +48,8 @@ type Node struct {
 	tableDamage error
 	// engineDamage says why a node refuses the engine's directory. Engine then has the tables that were found.
 	engineDamage error
+	// logCorrected names the first flipped bit of the raft log, which is corrected in the copy.
+	logCorrected error
 	unlisted     bool // the manifest is lost, so the tables may contradict each other
 
 	temp  string
@@ -190,7 +192,7 @@ func (n *Node) openLog() error {
 		return err
 	}
 	for _, least := range []uint64{record, 0} { // the second time without what may be missing at its end
-		n.Log, err = raftlog.Open(raftlog.OS(), datadir.RaftLog(n.temp), raftlog.Options{MustExist: true, MinRecord: least})
+		err = n.openCorrectedLog(least)
 		damage := damageOf(err, n.temp, n.Dir)
 		switch {
 		case err == nil:
@@ -204,6 +206,27 @@ func (n *Node) openLog() error {
 		}
 	}
 	return nil
+}
+
+// openCorrectedLog opens the copy of the raft log, after it has corrected the records in which one bit is flipped.
+func (n *Node) openCorrectedLog(leastRecord uint64) (err error) {
+	for {
+		n.Log, err = raftlog.Open(raftlog.OS(), datadir.RaftLog(n.temp), raftlog.Options{MustExist: true, MinRecord: leastRecord})
+		damage, ok := errors.AsType[*raftlog.CorruptError](err)
+		if !ok {
+			return err
+		}
+		segment, _ := os.ReadFile(damage.File) // it may be missing
+		if !raftlog.CorrectBit(segment, damage.Offset) {
+			return err
+		}
+		if n.logCorrected == nil {
+			n.logCorrected = damageOf(err, n.temp, n.Dir)
+		}
+		if err := os.WriteFile(damage.File, segment, 0o600); err != nil {
+			return err
+		}
+	}
 }
 
 // Close removes the copy.

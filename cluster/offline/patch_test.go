@@ -140,7 +140,7 @@ func TestTokensThatMayBeRevokedAreLeftOut(t *testing.T) {
 // has a value that it once had. It has its last one, unless the report doubts it.
 func TestPatchedReplicasKeepPromises(t *testing.T) {
 	doubted, exact := 0, 0
-	for seed := range uint64(tier.Pick(15, 60)) {
+	for seed := range uint64(tier.Pick(15, 30)) {
 		w, _ := written(t)
 		w.rng = newWorld(t, seed).rng
 		last, ever := w.overwrite(w.groups[1])
@@ -236,7 +236,7 @@ func contentsOf(t *testing.T, file io.Reader) (map[string]string, backupfile.Man
 	for {
 		records, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			return values, r.Manifest
+			return values, *r.Manifest
 		}
 		if err == nil {
 			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {

@@ -251,7 +251,7 @@ func (s *salvage) readState(nodes []*Node) {
 	}
 	if m := s.taken[ring.MetaPartition]; m != nil {
 		var err error
-		if s.state, err = stateOf(m); err != nil {
+		if s.state, err = stateOf(m); err != nil && m.damage == nil {
 			s.report.Damaged = append(s.report.Damaged, Damage{m.id, m.node, err})
 		}
 	}

@@ -22,7 +22,7 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 	if len(missing) == 0 {
 		b.WriteString("Nothing is missing.\n")
 	}
-	intact := len(r.Missing)+len(r.Damaged) == 0 && !slices.ContainsFunc(nodes, func(n *Node) bool { return n.engineDamage != nil })
+	intact := len(r.Missing)+len(r.Damaged) == 0 && !slices.ContainsFunc(nodes, func(n *Node) bool { return cmp.Or(n.engineDamage, n.logCorrected) != nil })
 	if intact && !slices.ContainsFunc(r.Taken, func(t Taken) bool { return !t.Whole || t.Node.IdentityDamage != nil }) {
 		b.WriteString("Most replicas of every partition were found, so the nodes can also be started again.\n")
 	}
@@ -32,7 +32,7 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 	}{
 		{"What may be missing:", missing},
 		{"What is there, although no client may have been told that it succeeded:", doubtful},
-		{"What was read from a damaged table, with one bit corrected by its checksum:", r.guesses()},
+		{"What was read with one bit corrected by its checksum:", r.guesses(nodes)},
 	} {
 		if len(part.lines) > 0 {
 			fmt.Fprintf(&b, "%s\n- %s\n", part.title, strings.Join(part.lines, "\n- "))

@@ -20,8 +20,9 @@ lost for good that partitions have no majority of their replicas left. If the
 other nodes can return, start them instead: then nothing is lost.
 
 Give the directories of all nodes that are left. The newest copy of each
-partition is taken. Standard error says what may be missing. Restore the file
-into a new cluster with "ringkv restore".
+partition is taken. If it is damaged, the other copies and the raft log fill its
+gaps. Standard error says what may be missing or outdated. Restore the file into
+a new cluster with "ringkv restore".
 
 Nothing is written to the directories. The command works on a copy, which needs
 as much free space as the data.`,

@@ -143,7 +143,9 @@ func TestStoppedDirectories(t *testing.T) {
 		unpack(t, archive, at(fmt.Sprint("released", i)))
 	}
 	for name, change := range map[string]func(dir string) error{
-		"bad-log":   func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000) },
+		"bad-log":   func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000, 20001) },
+		"log-bit":   func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000) },
+		"bad-state": func(dir string) error { return flip(filepath.Join(dir, "data", "STATE"), 10) },
 		"bad-table": func(dir string) error { return flip(filepath.Join(dir, "data", "000002.sst"), 20000) },
 		"no-name":   func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
 	} {
@@ -176,7 +178,11 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage bad-log -o a", 0, "The newest writes of n1"},
 		{"salvage no-name -o a", 0, "Nothing is missing."},
 		{"salvage bad-table -o a", 0, "000002.sst is damaged at offset"},
-		{"check bad-log", 1, "empty the directory and start the"},
+		{"salvage log-bit -o a", 0, "Nothing is missing."},
+		{"salvage bad-state -o a", 0, "Nothing is missing."},
+		{"check bad-log", 1, "move the directory away and start the"},
+		{"check log-bit", 1, "0000000001.seg is damaged"},
+		{"check bad-state", 1, "STATE is damaged"},
 		{"check bad-table", 1, "000002.sst is damaged at offset"},
 		{"check no-name", 1, "node.json is damaged"},
 		{"check " + running.nodes[0].dir, 1, "stop it first"},
@@ -190,12 +196,14 @@ func TestStoppedDirectories(t *testing.T) {
 	}
 }
 
-// flip changes a bit of a file.
-func flip(name string, at int) error {
+// flip changes a bit of some bytes of a file.
+func flip(name string, offsets ...int) error {
 	b, err := os.ReadFile(name)
 	if err != nil {
 		return err
 	}
-	b[at] ^= 1
+	for _, at := range offsets {
+		b[at] ^= 1
+	}
 	return os.WriteFile(name, b, 0o600)
 }

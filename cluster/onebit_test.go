@@ -1,0 +1,187 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+const newestValue = "the newest value"
+
+// oldKeysAndANewOne leaves many keys on the last level of every node, and one newer key in a small table of level 0. It returns the old ones.
+func (c *testCluster) oldKeysAndANewOne() map[string]string {
+	c.t.Helper()
+	old := make(map[string]string)
+	var puts errgroup.Group
+	puts.SetLimit(32)
+	for i := range 300 {
+		key, value := fmt.Sprintf("old/%03d", i), strings.Repeat(fmt.Sprintf("%03d.", i), 50)
+		old[key] = value
+		puts.Go(func() error {
+			_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte(key), Value: []byte(value)})
+			return err
+		})
+	}
+	c.must("put", puts.Wait())
+	for i, n := range c.nodes {
+		c.wait("the old keys", func() bool { return c.storedAt(i, old) == len(old) })
+		c.flush(i)
+		c.must("compact", n.tables.Compact())
+	}
+	_, _, err := c.nodes[0].Write(c.t.Context(), Write{Key: []byte("new"), Value: []byte(newestValue)})
+	c.must("put", err)
+	for i := range c.nodes {
+		c.wait("the new key", func() bool { return c.get(i, "new", true) == nil })
+		c.flush(i)
+	}
+	return old
+}
+
+// storedAt returns how many of the keys have their value in the engine of node i.
+func (c *testCluster) storedAt(i int, want map[string]string) (n int) {
+	v := c.nodes[i].engine.View()
+	defer v.Close()
+	for key, value := range want {
+		p, _ := c.nodes[i].router.Partition([]byte(key))
+		if it, err := storage.Get(v, p, []byte(key)); err == nil && string(it.Value) == value {
+			n++
+		}
+	}
+	return n
+}
+
+// salvageOf returns the keys that salvage saves of a directory, and its report.
+func (c *testCluster) salvageOf(dir string) (map[string]string, string) {
+	c.t.Helper()
+	n, err := offline.Open(c.t.Context(), dir, offline.Options{Temp: c.t.TempDir()})
+	c.must("open", err)
+	var file bytes.Buffer
+	report, err := offline.Salvage(c.t.Context(), []*offline.Node{n}, &file)
+	c.must("salvage", errors.Join(err, n.Close()))
+	r, err := backupfile.NewReader(&file)
+	c.must("read the backup", err)
+	defer r.Close()
+	saved := make(map[string]string)
+	for records, err := r.Next(); !errors.Is(err, io.EOF); records, err = r.Next() {
+		c.must("read the backup", errors.Join(err, command.VisitRestored(records, func(r *command.RestoredRecord) error {
+			saved[string(r.Item.Key)] = string(r.Item.Value)
+			return nil
+		})))
+	}
+	return saved, report.Text([]*offline.Node{n}, time.Now())
+}
+
+func TestOneBitInTheNewestTableLosesOneKey(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 1)
+	want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
+	c.restartAfter(0, func() { flipInTables(t, datadir.Engine(dir), []byte(newestValue)) })
+	for key, value := range want {
+		if it, err := c.nodes[0].Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
+			t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, c.nodes[0].tables.Lost())
+		}
+	}
+	if err := c.get(0, "new", false); !errors.Is(err, engine.ErrCorrupt) {
+		t.Errorf("the damaged key: %v", err)
+	}
+	c.restartAfter(0, func() { // the node has replaced the table, and set it aside
+		want["new"] = newestValue
+		if got, report := c.salvageOf(dir); !maps.Equal(got, want) || !strings.Contains(report, `: "new".`) || strings.Contains(report, "SOME KEYS") {
+			t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+		}
+	})
+}
+
+func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 3)
+	c.oldKeysAndANewOne()
+	c.restartAfter(2, func() { flipInTables(t, datadir.Engine(c.nodes[2].cfg.DataDir), []byte(newestValue)) })
+	c.wait("the repair", func() bool { st := c.nodes[2].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
+	if n, lost := c.nodes[2].scrubber.Stats().Restored, c.nodes[2].tables.Lost(); n > 2 || len(lost) > 0 { // a scrub may report it once more
+		t.Errorf("%d replicas were copied; still lost: %q", n, lost)
+	}
+}
+
+// TestSalvageWithEachFileDamaged flips one bit in each file of the only node in turn, and then removes each. The node was killed while
+// its raft log had a key that its tables had not.
+func TestSalvageWithEachFileDamaged(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 1)
+	want, live, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir, t.TempDir()
+	want["new"], want["logged"] = newestValue, "v"
+	c.must("create the file LOST", c.nodes[0].tables.RecordLost(layout.DamageMark(0)))
+	c.restartAfter(0, func() { c.must("copy", os.CopyFS(datadir.Engine(dir), os.DirFS(datadir.Engine(live)))) })
+	c.must("put", c.put(0, "logged"))
+	c.restartAfter(0, func() {
+		c.must("copy", errors.Join(os.CopyFS(datadir.RaftLog(dir), os.DirFS(datadir.RaftLog(live))),
+			os.CopyFS(datadir.Changes(dir), os.DirFS(datadir.Changes(live))), c.nodes[0].proc.Identity().Save(dir)))
+	})
+	rng, seen := rand.New(rand.NewPCG(1, 2)), make(map[string]bool)
+	c.must("walk", filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		intact, err := os.ReadFile(path)
+		used := len(bytes.TrimRight(intact, "\x00"))
+		if err != nil || used == 0 {
+			return err
+		}
+		seen[e.Name()], seen[filepath.Ext(path)] = true, true
+		for _, at := range []int{0, rng.IntN(used), used - 1} {
+			flipped := bytes.Clone(intact)
+			flipped[at] ^= 1 << rng.IntN(8)
+			c.must("flip", os.WriteFile(path, flipped, 0o600))
+			if got, report := c.salvageOf(dir); !maps.Equal(got, want) {
+				t.Errorf("a bit of byte %d of %s: %d of %d keys:\n%s", at, path, len(got), len(want), report)
+			}
+		}
+		c.must("remove", os.Remove(path))
+		c.wantSavedOrExplained(dir, path, want)
+		return os.WriteFile(path, intact, 0o600)
+	}))
+	for _, kind := range []string{"node.json", "STATE", "MANIFEST", "LOST", ".sst", ".seg"} {
+		if !seen[kind] {
+			t.Errorf("the directory has no %s", kind)
+		}
+	}
+}
+
+// wantSavedOrExplained checks the salvage of a directory that lacks a file. Only the raft log has the only copy of a key.
+func (c *testCluster) wantSavedOrExplained(dir, removed string, want map[string]string) {
+	c.t.Helper()
+	got, report := c.salvageOf(dir)
+	explanation := ""
+	if want = maps.Clone(want); filepath.Dir(removed) == datadir.RaftLog(dir) {
+		delete(want, "logged")
+		explanation = "The newest writes of n1"
+	} else if filepath.Ext(removed) == ".sst" {
+		explanation = filepath.Base(removed) + " is damaged: the file is missing"
+	}
+	if !maps.Equal(got, want) || !strings.Contains(report, explanation) {
+		c.t.Errorf("without %s: %d of %d keys, and the report must say %q:\n%s", removed, len(got), len(want), explanation, report)
+	}
+}
