@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -185,6 +186,35 @@ func TestRequestsFailQuicklyInAnOutage(t *testing.T) {
 			if took := w.now() - began; took > 2*time.Second || !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), w.nodes[2].name) {
 				w.fail("%s after %v: %v", name, took, err)
 			}
+		}
+	})
+}
+
+// Streams stall beside writes, so each keeps a flushed memtable of 16 MiB alive. The pool has room for two.
+func TestViewsOfSnapshotStreamsAreCounted(t *testing.T) {
+	withLeastMemory(t, 1, 1, func(w *world) {
+		c, pool := w.oneAttemptAt(w.nodes[0]), w.nodes[0].process.node.Load().Memory().Views
+		var docs []client.KeyValue
+		for i := range 2000 {
+			docs = append(docs, client.KeyValue{Key: fmt.Sprintf("docs/%04d", i), Value: fmt.Appendf(nil, "%0600d", i)})
+		}
+		_, err := c.PutMany(w.within(time.Minute), docs)
+		w.must(err)
+		opened := 0
+		for ; opened < 6; opened++ {
+			next, stop := iter.Pull2(c.List(w.within(time.Minute), client.ListOptions{Prefix: "docs/", Snapshot: true}))
+			defer stop()
+			if _, err, _ = next(); err != nil {
+				break
+			}
+			for range 18 {
+				_, err := c.Put(w.within(time.Minute), "hot", make([]byte, 1<<20))
+				w.must(err)
+			}
+			w.pass(time.Second)
+		}
+		if !errors.Is(err, api.ErrOverloaded) || opened < 2 || pool.Used() > 2*pool.Size() {
+			w.fail("%d streams keep %d MiB alive, and the next one gets: %v", opened, pool.Used()>>20, err)
 		}
 	})
 }
