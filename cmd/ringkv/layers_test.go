@@ -79,7 +79,7 @@ var layers = []layer{
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"internal/codec", "internal/routine", "internal/network", "ring"}},
 	{pkg: "cluster/deadline"},
-	{pkg: "cluster/transport", deps: []string{"internal/routine", "internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire", "cluster/deadline"}},
+	{pkg: "cluster/transport", deps: []string{"internal/routine", "internal/budget", "internal/feature", "internal/mixedtls", "ring", "cluster/wire"}},
 	{pkg: "cluster/replica", deps: []string{"ring", "storage/raftlog"}, tests: []string{"storage/raftlog/memfs"}},
 	{
 		pkg:   "cluster/meta",
@@ -186,7 +186,7 @@ var layers = []layer{
 		pkg: "cluster/internal/backups",
 		deps: []string{
 			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage",
-			"cluster/meta", "cluster/worker", "cluster/backup", "cluster/backup/backupfile", "cluster/diskspace", "cluster/router",
+			"cluster/meta", "cluster/worker", "cluster/backup", "cluster/backup/backupfile", "cluster/diskspace", "cluster/router", "cluster/transport",
 			"cluster/executor", "cluster/internal/keys",
 		},
 		tests: []string{"storage/memdb"},
@@ -227,7 +227,7 @@ var layers = []layer{
 		pkg: "cluster/internal/membership",
 		deps: []string{
 			"internal/codec", "internal/feature", "internal/routine", "internal/sched", "ring", "storage/engine", "storage/command",
-			"storage", "cluster/gossip", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/bootstrap", "cluster/worker",
+			"storage", "cluster/gossip", "cluster/transport", "cluster/replica", "cluster/meta", "cluster/worker",
 			"cluster/datadir", "cluster/formation", "cluster/router", "cluster/executor", "cluster/internal/keys",
 			"cluster/internal/control", "cluster/internal/replicacount", "cluster/monitor", "cluster/internal/local",
 		},
@@ -244,9 +244,9 @@ var layers = []layer{
 	{
 		pkg: "cluster/internal/upkeep",
 		deps: []string{
-			"internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot",
+			"internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage/snapshot",
 			"storage/datasync", "storage/badgerdb", "storage/writeback", "storage/changelog", "cluster/gossip", "cluster/replica",
-			"cluster/meta", "cluster/bootstrap", "cluster/worker", "cluster/datadir", "cluster/diskspace", "cluster/transfer",
+			"cluster/meta", "cluster/worker", "cluster/datadir", "cluster/diskspace", "cluster/transfer",
 			"cluster/router", "cluster/executor", "cluster/internal/local",
 		},
 	},
@@ -299,7 +299,7 @@ var layers = []layer{
 			"api/server/internal/conns", "api/internal/batchwire",
 			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
-			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/deadline", "cluster/watch", "cluster/history",
+			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
 		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
@@ -336,7 +336,7 @@ var layers = []layer{
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
-			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature",
+			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature", "internal/budget",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
