@@ -176,3 +176,35 @@ func TestWaitingReaderDoesNotBlockWritesOfFreeKeys(t *testing.T) {
 		}
 	})
 }
+
+// Beside requests a purge takes minutes, and each listing steps over the expired keys meanwhile. So the first one hurries it.
+func TestListingHurriesThePurge(t *testing.T) {
+	script(t, func(w *world) {
+		c := w.nodes[0].admin
+		for batch := range 3 {
+			fill := client.NewTxn()
+			for i := range 1000 {
+				fill.Put(fmt.Sprint("s/", batch, "/", i), nil, client.TTL(time.Second))
+			}
+			_, err := c.Transact(w.within(patience), fill)
+			w.must(err)
+		}
+		defer repeatRequests(w, 1, func(ctx context.Context, _ int) {
+			_, _ = c.Transact(ctx, client.NewTxn().Put("a", nil).Put("b", nil).Put("c", nil).Put("d", nil))
+			time.Sleep(200 * time.Millisecond)
+		})()
+		unpurged := func() (n uint64) {
+			for _, g := range w.nodes[0].process.node.Load().Stats(w.within(patience)).Groups {
+				n += g.Expired
+			}
+			return n
+		}
+		w.pass(2 * time.Second)
+		before := unpurged()
+		n, err := c.Count(w.within(patience), "s/")
+		w.pass(time.Second)
+		if after := unpurged(); n != 0 || err != nil || before < 2000 || after > 0 {
+			t.Errorf("%d expired keys are stored before a listing, and %d after it; it found %d: %v", before, after, n, err)
+		}
+	})
+}

@@ -60,6 +60,7 @@ type Executor interface {
 	Damaged(p ring.PartitionID) bool
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
+	HurryPurges()
 	ClientsWait() bool
 	Started() bool
 	Stalled() bool

@@ -222,7 +222,7 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		return Page{}, err
 	}
 	scan := func(l List) (Page, error) {
-		found, next, err := storage.Scan(v, c.p, l.scanOptions(c.locked, admitItems(ctx, c.p)))
+		found, next, err := storage.Scan(v, c.p, r.scanOptions(&l, c.locked, admitItems(ctx, c.p)))
 		if err != nil {
 			r.cfg.Corrupt(c.p, err)
 		}
@@ -235,10 +235,10 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 	return r.scanAndReread(ctx, l, scan, c.locked, func([]byte) ring.PartitionID { return c.p })
 }
 
-func (l *List) scanOptions(locked [][]byte, admit func(int) error) storage.ScanOptions {
+func (r *Lister) scanOptions(l *List, locked [][]byte, admit func(int) error) storage.ScanOptions {
 	return storage.ScanOptions{
 		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
-		Folders: l.folders(), Unsure: locked, Admit: admit,
+		Folders: l.folders(), Unsure: locked, Admit: admit, OnExpired: r.cfg.Executor.HurryPurges,
 	}
 }
 

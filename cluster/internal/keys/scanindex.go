@@ -57,7 +57,7 @@ func (r *Lister) scanIndex(ctx context.Context, v engine.View, locked []executor
 	slices.SortFunc(unsure, bytes.Compare)
 	scan := func(l List) (Page, error) {
 		found, next, err := storage.ScanIndex(v, storage.IndexScanOptions{
-			ScanOptions: l.scanOptions(unsure, admitItems(ctx, req.partitions...)), Partitions: selected.Has, MaxEntries: req.entries,
+			ScanOptions: r.scanOptions(&l, unsure, admitItems(ctx, req.partitions...)), Partitions: selected.Has, MaxEntries: req.entries,
 		})
 		page := Page{Items: make([]Item, len(found)), Next: next}
 		for i := range found {
