@@ -67,30 +67,31 @@ and possibly some of the later ones. It may show half of a transaction. With
 	return cmd
 }
 
-// checkList validates the flags of list. A bound that lacks the prefix is an error if it excludes every key, and gets a note if it excludes
-// none: it is probably meant relative to the prefix.
+// checkList validates the flags of list. Bounds that are probably mistaken get only a note, since scripts rely on the exit code 0.
 func (a *app) checkList(o *client.ListOptions) error {
-	const whole = "a bound is a whole key, as in %s %q"
-	badStart, badEnd := o.Start != "" && !strings.HasPrefix(o.Start, o.Prefix), o.End != "" && !strings.HasPrefix(o.End, o.Prefix)
 	switch {
 	case o.Limit < 0:
 		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
 	case o.Snapshot && o.Delimiter != "":
 		return errors.New("want either --snapshot or --delimiter")
-	case badStart && o.Start > o.Prefix:
-		return fmt.Errorf("--start %q excludes every key with the prefix: "+whole, o.Start, "--start", o.Prefix+o.Start)
-	case badEnd && o.End < o.Prefix:
-		return fmt.Errorf("--end %q excludes every key with the prefix: "+whole, o.End, "--end", o.Prefix+o.End)
 	case o.End != "" && o.Start > o.End:
-		return fmt.Errorf("--start %q sorts after --end %q: the lower bound is --start, also with --reverse", o.Start, o.End)
+		a.note("--start %q sorts after --end %q: the lower bound is --start, also with --reverse", o.Start, o.End)
 	}
-	if badStart {
-		a.note("--start %q excludes no key with the prefix: "+whole, o.Start, "--start", o.Prefix+o.Start)
-	}
-	if badEnd {
-		a.note("--end %q excludes no key with the prefix: "+whole, o.End, "--end", o.Prefix+o.End)
-	}
+	a.noteBound("--start", o.Start, o.Prefix, o.Start > o.Prefix)
+	a.noteBound("--end", o.End, o.Prefix, o.End < o.Prefix)
 	return nil
+}
+
+// noteBound tells of a bound that lacks the prefix: it is probably meant relative to the prefix.
+func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
+	if bound == "" || strings.HasPrefix(bound, prefix) {
+		return
+	}
+	excluded := "no"
+	if excludesAll {
+		excluded = "every"
+	}
+	a.note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
 func (a *app) list(ctx context.Context, c *client.Client, opts client.ListOptions) error {
