@@ -18,6 +18,7 @@ var layers = []layer{
 	{pkg: "internal/register"},  // for tests
 	{pkg: "internal/sortedmap"}, // for tests
 	{pkg: "internal/browser"},   // for tests
+	{pkg: "internal/bitflip", deps: []string{"internal/codec"}},
 	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
 	{pkg: "internal/secret", deps: []string{"internal/routine", "internal/textfile"}, tests: []string{"internal/testlog"}},
@@ -55,12 +56,12 @@ var layers = []layer{
 	{pkg: "storage/filelock"},
 	{
 		pkg:   "storage/raftlog",
-		deps:  []string{"internal/codec", "internal/feature", "ring", "storage/datasync", "storage/filelock"},
+		deps:  []string{"internal/codec", "internal/bitflip", "internal/feature", "ring", "storage/datasync", "storage/filelock"},
 		tests: []string{"storage/raftlog/memfs"},
 	},
 	{
 		pkg:   "storage/badgerdb",
-		deps:  []string{"internal/codec", "storage/engine", "storage/datasync", "storage/raftlog"},
+		deps:  []string{"internal/codec", "internal/bitflip", "storage/engine", "storage/datasync", "storage/raftlog"},
 		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
 	},
 	{
@@ -264,6 +265,7 @@ var layers = []layer{
 		},
 		tests: []string{
 			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
+			"cluster/offline",
 		},
 	},
 	{
