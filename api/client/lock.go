@@ -80,8 +80,8 @@ type Lock struct {
 // A process that is suspended for longer than the TTL loses the lock, and may continue before it notices. Put writes
 // that depend on the lock into a transaction with IfLock: it fails once the lock is lost.
 //
-// A waiting request gets a heartbeat every 5 s, so that proxies do not cut it. It lasts at most 10 minutes. The next one starts at the end of
-// the queue.
+// A waiting request gets a heartbeat every 5 s, so that proxies do not cut it. It lasts at most 10 minutes. The next one starts at the
+// end of the queue.
 //
 // If the node that the request waits at stops responding, the client notices within seconds and asks another node.
 // The new request starts at the end of the queue. If the lost request had got the lock already, the lock stays held

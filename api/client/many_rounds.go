@@ -175,7 +175,8 @@ func (m *many) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, call
 	var lost *attemptResult // the same for all calls without a response, and one failure of the node
 	deliver := func(at int, a answer) {
 		k := calls[at]
-		if a.alone && !refusesAnyRequest(a.resp) || !k.cl.write && a.result.Status == http.StatusRequestEntityTooLarge { // beyond a batch's values
+		noRoom := !k.cl.write && a.result.Status == http.StatusRequestEntityTooLarge // beyond the values of one batch
+		if noRoom || a.alone && !refusesAnyRequest(a.resp) {
 			m.add(&m.alone, k)
 			return
 		}

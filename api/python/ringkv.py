@@ -1334,7 +1334,10 @@ class Lock:
         self._send("unlock", "DELETE", None)
 
     def close(self) -> None:
-        """Is release for good, and raises no Error: an acquire that begins later gives up too. If the release fails, the ttl ends the lock."""
+        """Releases the lock, or ends the wait for it. An acquire that begins later gives up too.
+
+        It raises no Error. If the release fails, the ttl ends the lock.
+        """
         self._closed = True
         try:
             self.release()

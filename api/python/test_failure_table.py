@@ -112,7 +112,7 @@ class TestFailureTable(unittest.TestCase):
         slow = [case for case in cases if any(answer.get("does") == "freeze" for answer in case["answers"])]
         lanes = [[case] for case in slow] + [[case for case in cases if case not in slow]]  # the slow ones mostly wait
         self.wrong: List[str] = []
-        with mock.patch.object(ringkv, "_SILENCE", SLOWER * ringkv._SILENCE), mock.patch.object(ringkv, "_CONNECT", SLOWER * ringkv._CONNECT):
+        with mock.patch.multiple(ringkv, _SILENCE=SLOWER * ringkv._SILENCE, _CONNECT=SLOWER * ringkv._CONNECT):
             in_threads(*(functools.partial(self.run_cases, lane) for lane in lanes))
         self.assertFalse(self.wrong, "\n".join(self.wrong))
 
@@ -127,7 +127,7 @@ class TestFailureTable(unittest.TestCase):
                     except ringkv.Error as e:
                         kind, text = KINDS.get(type(e), "another error"), str(e)
             if (kind, script.requests) != (case["want"], case["requests"]) or case.get("says", "") not in text:
-                self.wrong.append(f"{case['name']}: {kind} after {script.requests} requests, want {case['want']} after {case['requests']}. {text}")
+                self.wrong.append(f"{case['name']}: {kind} after {script.requests} requests. {text}")
 
 
 if __name__ == "__main__":

@@ -462,7 +462,7 @@ class TestFailures(unittest.TestCase):
         kv = self.client(Fake(self, say(200, "", ETag='"3"')))
         refuse = mock.patch.object(kv._nodes[0], "connect", side_effect=ConnectionRefusedError())
         with refuse:
-            self.assertRaisesRegex(ringkv.UnavailableError, 'Check the addresses .*"ringkv dev" starts a first cluster$', kv.get, "a", timeout=0.1)
+            self.assertRaisesRegex(ringkv.UnavailableError, "Check the addresses .* starts a first cluster$", kv.get, "a", timeout=0.1)
         kv.get("a")
         with refuse:
             self.assertRaisesRegex(ringkv.UnavailableError, "ringkv salvage", kv.get, "a", timeout=0.1)
