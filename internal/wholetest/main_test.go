@@ -44,6 +44,7 @@ var fixedRuns = []struct {
 	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
+	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
 }
 
 // Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
