@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,8 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err
 		err = fmt.Errorf("%w: partition %d: its log has not matched the leader's yet", ErrCannotRestore, p)
 	case (g.rep.Leader() == 0 || g.rep.Leading()) && w.disk.logOutdated(p, m): // only another leader can tell that the logs do not conflict
 		err = fmt.Errorf("%w: no other node leads partition %d, and the log lacks the snapshot's last entry", ErrCannotRestore, p)
+	case g.undoesConf(m):
+		err = fmt.Errorf("%w: partition %d: the snapshot has an older configuration than the replica", ErrCannotRestore, p)
 	case m.Applied == 0 || m.Applied+1 < first:
 		err = fmt.Errorf("%w: partition %d: snapshot at index %d, the log begins at %d", ErrCannotRestore, p, m.Applied, first)
 	}
@@ -52,6 +55,13 @@ func (w *Worker) Restore(p ring.PartitionID, s SnapshotFile, m layout.Meta) (err
 	g.restore = &install{file: s}
 	w.cfg.Logger.Info("restoring replica", "partition", p, "index", m.Applied)
 	return nil
+}
+
+// undoesConf reports whether a snapshot is from before the stored configuration, as that of a member other than the leader may be. The
+// replica would forget the configuration, and the members of the old one could elect it.
+func (g *group) undoesConf(m layout.Meta) bool {
+	stored := g.storedMeta()
+	return m.Applied < stored.Applied && !bytes.Equal(m.Conf, stored.Conf)
 }
 
 // MustLead reports whether this node leads p with a damaged replica, and no voter is in a better condition. Restore accepts such a leader.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -48,8 +49,18 @@ func (m *testNode) verify() error {
 // restore restores partition 0 from a snapshot at an index of term 4.
 func (m *testNode) restore(index uint64) error {
 	m.t.Helper()
-	_, s := m.snapshot("good", index, 4, leader, follower, other)
-	return m.worker.Restore(0, s, layout.Meta{Applied: index, AppliedTerm: 4})
+	md, s := m.snapshot("good", index, 4, leader, follower, other)
+	return m.worker.Restore(0, s, layout.Meta{Applied: index, AppliedTerm: 4, Conf: replica.EncodeConf(md.GetConfState())})
+}
+
+// A member other than the leader may give a snapshot from before a change of members.
+func TestRestoreKeepsTheNewerConfiguration(t *testing.T) {
+	m := followerWithDamage(t)
+	md, s := m.snapshot("old", 25, 4, follower)
+	err := m.worker.Restore(0, s, layout.Meta{Applied: 25, AppliedTerm: 4, Conf: replica.EncodeConf(md.GetConfState())})
+	if !errors.Is(err, worker.ErrCannotRestore) {
+		t.Errorf("restored to a configuration in which the replica is the only voter: %v", err)
+	}
 }
 
 // A snapshot from anywhere in the log replaces the damaged state, and later entries are applied again. The log does not change,
