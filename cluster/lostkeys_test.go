@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,8 +157,13 @@ func TestGiveUpLostKeys(t *testing.T) {
 			if err := c.get(0, string(ledgerKey(5)), false); !errors.Is(err, engine.ErrCorrupt) {
 				t.Errorf("after a preview and refusals: %v", err)
 			}
+			stop := c.createKeys("{ledger}~")
 			c.giveUp(len(lost)-1, p)
+			created := stop()
 			c.wantEqual(p)
+			for _, key := range created {
+				c.must("get of a key that was created meanwhile", c.get(0, key, false))
+			}
 			c.wantLedgerWithout(5)
 
 			if _, err := watcher.Next(t.Context(), time.Minute); !errors.Is(err, watch.ErrLagged) && !errors.Is(err, watch.ErrTooOld) {
@@ -178,6 +185,27 @@ func TestGiveUpLostKeys(t *testing.T) {
 			c.restartAfter(0, func() {})
 			c.wait("a put of the key", func() bool { return c.put(0, string(ledgerKey(5))) == nil })
 		})
+	}
+}
+
+// createKeys creates one key after the other until stop is called, which returns those that were acknowledged. The first is there at the return.
+func (c *testCluster) createKeys(prefix string) (stop func() []string) {
+	c.must("put", c.put(0, prefix))
+	created := []string{prefix}
+	var stopped atomic.Bool
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for i, pace := 0, time.Tick(2*time.Millisecond); !stopped.Load() && c.t.Context().Err() == nil; i++ {
+			if key := fmt.Sprint(prefix, i); c.put(0, key) == nil {
+				created = append(created, key)
+			}
+			<-pace
+		}
+	})
+	return func() []string {
+		stopped.Store(true)
+		writer.Wait()
+		return created
 	}
 }
 

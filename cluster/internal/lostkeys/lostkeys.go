@@ -154,7 +154,8 @@ func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, 
 	if base == 0 {
 		return Loss{}, errors.New("no replica has the partition's bookkeeping and the log that follows it; " + salvageAdvice)
 	}
-	a, err := s.call(ctx, base, p, request{Step: stepRebuild, Through: through, Sources: v.others(base)})
+	sources, behind := v.others(base)
+	a, err := s.call(ctx, base, p, request{Step: stepRebuild, Through: through, Sources: sources, Behind: behind})
 	return a.Loss, err
 }
 

@@ -2,7 +2,6 @@ package lostkeys
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -32,6 +31,8 @@ type request struct {
 	Step    string
 	Through uint64          `json:",omitempty"` // rebuild, read: the index of the KindGiveUp; 0 for a preview
 	Sources []ring.NodeID   `json:",omitempty"` // rebuild: the other replicas
+	Behind  []ring.NodeID   `json:",omitempty"` // rebuild: those that do not get the log
+	First   bool            `json:",omitempty"` // read: the first request, which asks for no records
 	AsOf    uint64          `json:",omitempty"` // read: the base's applied index
 	Keys    engine.KeyRange `json:",omitzero"`  // read
 }
@@ -53,7 +54,12 @@ func (s *Service) answer(ctx context.Context, p ring.PartitionID, r request) (a 
 	case stepDamaged:
 		a.Damaged, err = executor.Ask(ctx, s.cfg.Executor, damagedReplicas)
 	case stepStanding:
-		a.Standing, err = s.standing(ctx, p)
+		a.Standing, err = executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) *worker.Standing {
+			if standing, ok := w.Standing(p); ok {
+				return &standing
+			}
+			return nil
+		})
 	case stepStop:
 		a.Index, err = s.stop(ctx, p)
 	case stepRebuild:
@@ -76,21 +82,6 @@ func damagedReplicas(w *worker.Worker) (damaged []ring.PartitionID) {
 		}
 	}
 	return damaged
-}
-
-// standing syncs the engine first, so that its tables name all keys of the replica.
-func (s *Service) standing(ctx context.Context, p ring.PartitionID) (*worker.Standing, error) {
-	type result struct {
-		standing *worker.Standing
-		err      error
-	}
-	r, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) result {
-		if standing, ok := w.Standing(p); ok {
-			return result{&standing, w.Sync()}
-		}
-		return result{}
-	})
-	return r.standing, errors.Join(err, r.err)
 }
 
 // call has a node take a step. Its error names the node, and wraps nothing.

@@ -95,12 +95,15 @@ func equalRanges(a, b engine.KeyRange) bool {
 // merge asks the other replicas what they have lost. It also returns the names of those that give nothing.
 func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *merged, outdated []string, err error) {
 	m = &merged{ctx: ctx, base: base, lost: base.lost}
+	for _, id := range r.Behind {
+		outdated = append(outdated, s.name(id))
+	}
 	for _, id := range r.Sources {
-		ask := func(keys engine.KeyRange) (page, error) {
-			a, err := s.call(ctx, id, base.p, request{Step: stepRead, Through: r.Through, AsOf: base.Meta.Applied, Keys: keys})
+		ask := func(first bool, keys engine.KeyRange) (page, error) {
+			a, err := s.call(ctx, id, base.p, request{Step: stepRead, Through: r.Through, AsOf: base.Meta.Applied, First: first, Keys: keys})
 			return a.Page, err
 		}
-		first, err := ask(layout.DamageMark(base.p)) // a range without keys
+		first, err := ask(true, engine.KeyRange{})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -110,7 +113,7 @@ func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *
 		}
 		m.lost = intersect(m.lost, first.Lost)
 		m.sources = append(m.sources, func(keys engine.KeyRange) (page, error) {
-			pg, err := ask(keys)
+			pg, err := ask(false, keys)
 			if err == nil && pg.Outdated {
 				err = fmt.Errorf("%s: %w", s.name(id), errReplaced)
 			}

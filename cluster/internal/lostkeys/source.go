@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -22,6 +24,8 @@ const (
 	pageBytes   = 512 << 10 // of records in one answer
 	logBytes    = 1 << 20   // of entries that the worker reads at a time
 	normalEntry = 0         // raftlog.Entry.Type of a command
+
+	keepWritten = time.Minute // for the next pages
 )
 
 // tableView is a view of badgerdb.
@@ -39,15 +43,18 @@ type replicaView struct {
 	lost   []engine.KeyRange
 }
 
-// open replaces the tables that are known to be damaged, and opens a view. With sync the tables name all its keys, also if it is not halted.
-func (s *Service) open(ctx context.Context, p ring.PartitionID, sync bool) (*replicaView, error) {
-	if err := s.cfg.Tables.Salvage(); err != nil {
-		return nil, err
+// open opens a view. For the first one of a rebuilding it replaces the tables that are known to be damaged, and syncs the engine, so that
+// the tables name all keys.
+func (s *Service) open(ctx context.Context, p ring.PartitionID, first bool) (*replicaView, error) {
+	if first {
+		if err := s.cfg.Tables.Salvage(); err != nil {
+			return nil, err
+		}
 	}
 	v := &replicaView{p: p}
 	var syncErr error
 	err := s.cfg.Executor.Wait(context.WithoutCancel(ctx), func(w *worker.Worker) { // the views must not be opened after the return
-		if v.Standing, _ = w.Standing(p); sync {
+		if v.Standing, _ = w.Standing(p); first {
 			syncErr = w.Sync()
 		}
 		v.view, v.tables = s.cfg.Engine.UncachedView(), s.cfg.Tables.View().(tableView)
@@ -108,14 +115,15 @@ type record struct{ Key, Value []byte }
 
 // read returns the records in a range that this replica can read, and that are the same at the base's applied index.
 func (s *Service) read(ctx context.Context, p ring.PartitionID, r *request) (page, error) {
-	v, err := s.open(ctx, p, false)
+	v, err := s.open(ctx, p, r.First)
 	if err != nil {
 		return page{}, err
 	}
 	defer v.close()
 	current, out := func([]byte) bool { return true }, page{Lost: v.lost}
 	switch {
-	case v.Meta.Applied > r.AsOf && r.Through != 0: // a preview only counts
+	case r.Through == 0 && v.Condition != replica.Halted: // a preview only counts, and a replica that runs will have caught up
+	case r.Through != 0 && v.Meta.Applied > r.AsOf:
 		return page{}, errors.New("its replica has applied more entries meanwhile; try again")
 	case v.Meta.Applied < r.AsOf:
 		written, err := s.writtenSince(ctx, v, r.AsOf)
@@ -123,6 +131,9 @@ func (s *Service) read(ctx context.Context, p ring.PartitionID, r *request) (pag
 			return page{Outdated: true}, err
 		}
 		current, out.Lost = written.untouched, []engine.KeyRange{layout.PartitionRange(p)}
+	}
+	if r.First {
+		return out, nil
 	}
 	size := 0
 	for _, keys := range intersect([]engine.KeyRange{r.Keys}, []engine.KeyRange{layout.PartitionRange(p)}) {
@@ -179,6 +190,13 @@ func (s *Service) writtenSince(ctx context.Context, v *replicaView, through uint
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.written = w
+	time.AfterFunc(keepWritten, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.written == w {
+			s.written = nil
+		}
+	})
 	return w, nil
 }
 

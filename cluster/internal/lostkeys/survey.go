@@ -90,8 +90,17 @@ func (v *survey) base() (base ring.NodeID) {
 }
 
 // others returns the replicas besides base that have ever had a state.
-func (v *survey) others(base ring.NodeID) []ring.NodeID {
-	return slices.DeleteFunc(v.nodes(), func(id ring.NodeID) bool { return id == base || v.replicas[id].Last == 0 })
+func (v *survey) others(base ring.NodeID) (following, behind []ring.NodeID) {
+	for _, id := range v.nodes() {
+		switch {
+		case id == base || v.replicas[id].Last == 0:
+		case v.follows(id):
+			following = append(following, id)
+		default:
+			behind = append(behind, id)
+		}
+	}
+	return following, behind
 }
 
 // awaitHalted returns a survey once all replicas that follow know that an index is committed, and are halted.
