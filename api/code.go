@@ -41,6 +41,7 @@ const (
 	CodeNameTaken    Code = "name_taken"
 	CodeOldBuilds    Code = "old_builds"
 
+	CodeGiveUpRefused   Code = "give_up_refused"
 	CodeReplicasRefused Code = "replicas_refused"
 	CodeChangeUnderWay  Code = "change_under_way"
 
@@ -90,6 +91,7 @@ var codeTable = [...]codeInfo{
 	{CodeLastNode, http.StatusConflict, "Last node", false, Aborted, ErrLastNode},
 	{CodeNameTaken, http.StatusConflict, "Name taken", false, Aborted, ErrNameTaken},
 	{CodeReplicasRefused, http.StatusConflict, "Number of replicas not changed", false, Aborted, ErrReplicasRefused},
+	{CodeGiveUpRefused, http.StatusConflict, "Lost keys not given up", false, Aborted, ErrGiveUpRefused},
 	{CodeChangeUnderWay, http.StatusConflict, "Another change under way", false, Aborted, ErrChangeUnderWay},
 	{CodeOldBuilds, http.StatusConflict, "Old builds", false, Aborted, ErrOldBuilds},
 	{CodeUpgradePending, http.StatusConflict, "Upgrade not finished", false, Aborted, ErrUpgradePending},

@@ -153,6 +153,11 @@ var steps = map[string]step{
 		_, err := c.Plan(ctx, api.PlanRequest{Drain: []string{"n1"}})
 		return expect(err, api.ErrLastNode)
 	}},
+	"Losses": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Losses(ctx); return err }},
+	"GiveUpLoss": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.GiveUpLoss(ctx, "0-0")
+		return expect(err, api.ErrGiveUpRefused)
+	}},
 	"SetReplicas": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.SetReplicas(ctx, 9), api.ErrReplicasRefused)
 	}},

@@ -84,6 +84,8 @@ var (
 	ErrLastNode = api.ErrLastNode
 	// ErrReplicasRefused is returned by SetReplicas when the change is not safe, for example with too few nodes.
 	ErrReplicasRefused = api.ErrReplicasRefused
+	// ErrGiveUpRefused is returned by GiveUpLoss when nothing was given up, for example because a replica does not answer.
+	ErrGiveUpRefused = api.ErrGiveUpRefused
 	// ErrChangeUnderWay is returned by SetReplicas for a higher number while replicas move.
 	ErrChangeUnderWay = api.ErrChangeUnderWay
 	// ErrOldBuilds is returned by FinishUpgrade when some nodes run older builds.

@@ -194,6 +194,8 @@ func TestRights(t *testing.T) {
 		{&shop, "GET", api.PathMetrics, "", 403},
 		{&shop, "GET", api.PathTokens, "", 403},
 		{&shop, "POST", "/v1/admin/nodes/1/drain", "", 403},
+		{&shop, "GET", "/v1/admin/lost", "", 403},
+		{&shop, "DELETE", "/v1/admin/lost/0-0", "", 403},
 		{&monitor, "GET", api.PathMetrics, "", 0},
 		{&monitor, "GET", api.PathMoves, "", 0},
 		{&monitor, "GET", "/v1/kv/a", "", 403},

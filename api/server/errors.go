@@ -68,6 +68,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrNoMoment, api.ErrConflict, false},
 	{cluster.ErrNotEmpty, api.ErrNotEmpty, false},
 	{cluster.ErrReplicasRefused, api.ErrReplicasRefused, false},
+	{cluster.ErrGiveUpRefused, api.ErrGiveUpRefused, false},
 	{cluster.ErrChangeUnderWay, api.ErrChangeUnderWay, false},
 	{cluster.ErrUnknownOutcome, api.ErrUnknownOutcome, false}, // before the causes that it may wrap
 	{cluster.ErrNoMajority, errNoMajority, true},
@@ -82,7 +83,7 @@ var nodeSentinels = [...]struct {
 	{cluster.ErrClosed, api.ErrUnavailable, false},
 	{cluster.ErrRestoring, api.ErrRestoring, false},
 	{cluster.ErrUnavailable, api.ErrUnavailable, false},
-	{engine.ErrCorrupt, api.ErrCorrupt, false},
+	{engine.ErrCorrupt, errCorrupt, false},
 }
 
 // nodeError converts an error of the node to one of package api. It returns nil for nil.
@@ -170,9 +171,11 @@ func txnCause(err error) error {
 	if errors.Is(err, budget.ErrExhausted) {
 		return errNoMemory
 	}
+	if errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, txn.ErrUnknownOutcome) {
+		return errCorrupt
+	}
 	for _, m := range []struct{ from, to error }{
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
-		{engine.ErrCorrupt, api.ErrCorrupt},
 		{txn.ErrConflict, api.ErrConflict},
 		{txn.ErrInFlight, api.ErrInFlight},
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},

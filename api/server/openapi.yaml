@@ -1210,6 +1210,86 @@ paths:
         "503": {$ref: "#/components/responses/UnavailableWrite"}
         "504": {$ref: "#/components/responses/UnknownOutcome"}
 
+  /v1/admin/lost:
+    get:
+      operationId: listLosses
+      tags: [cluster]
+      summary: Show the keys that all replicas have lost
+      description: |
+        One entry for each partition with a damaged replica on a node that answers. Nothing is changed. The nodes read all of those
+        partitions, so the request has no time limit.
+      responses:
+        "200":
+          description: What giving up would do.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [losses]
+                properties:
+                  losses: {type: array, items: {$ref: "#/components/schemas/Loss"}}
+              example:
+                losses:
+                  - {partition: 7, id: 7-5f3a9c01d2e4, keys: 2, kept_keys: 6120, ranges: [{start_b64: dXNlci80MQ==, end_b64: dXNlci80Mw==}]}
+                  - {partition: 9, keys: 0, kept_keys: 0, refusal: "n2 has a healthy replica, from which the others are repaired; wait for that"}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409":
+          description: "`upgrade_pending`: the upgrade is not finished."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: giving up lost keys is possible once the upgrade of the cluster is finished
+                code: upgrade_pending
+                retryable: false
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/admin/lost/{id}:
+    parameters:
+      - {name: id, in: path, required: true, description: "The `id` in `GET /v1/admin/lost`.", schema: {type: string, example: 7-5f3a9c01d2e4}}
+    delete:
+      operationId: giveUpLoss
+      tags: [cluster]
+      summary: Give up lost keys
+      description: |
+        The lost keys of one partition become absent on all replicas, and can be written again. That cannot be undone. The partition serves
+        nothing while it is rebuilt, and cursors of watches from before are too old. The response comes once one replica is whole, without a
+        time limit. After a 504, show the losses and give them up again: the partition may serve nothing until then.
+      responses:
+        "200":
+          description: What was given up.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Loss"}
+              example: {partition: 7, id: 7-5f3a9c01d2e4, keys: 2, kept_keys: 6120, ranges: [{start_b64: dXNlci80MQ==, end_b64: dXNlci80Mw==}]}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: >-
+            `give_up_refused`: a replica does not answer or is healthy, disk space is lacking, or the loss has changed. `upgrade_pending`: the
+            upgrade is not finished. `detail` names the remedy.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#give_up_refused
+                title: Lost keys not given up
+                status: 409
+                detail: 'the lost keys cannot be given up now: partition 7 has lost something else than was shown; run "ringkv lost" again'
+                code: give_up_refused
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+
   /v1/admin/diagnostics:
     get:
       operationId: getDiagnostics
@@ -2517,6 +2597,28 @@ components:
       required: [replicas]
       properties:
         replicas: {type: integer, minimum: 1, maximum: 9, description: Of each partition.}
+    Loss:
+      type: object
+      required: [partition, keys, kept_keys]
+      properties:
+        partition: {type: integer, description: 65535 is the cluster's metadata.}
+        refusal: {type: string, description: "Why nothing can be given up now, and what helps. The other members are then 0 or absent."}
+        id: {type: string, description: Changes with what is lost.}
+        keys: {type: integer, description: How many keys become absent.}
+        kept_keys: {type: integer}
+        ranges:
+          type: array
+          description: "They contain the lost keys, and may contain others. Each is from its start on and before its end. An absent bound is none."
+          items:
+            type: object
+            properties:
+              start_b64: {type: string, contentEncoding: base64}
+              end_b64: {type: string, contentEncoding: base64}
+        more_ranges: {type: boolean, description: The list of ranges is cut.}
+        locks: {type: boolean, description: Held locks may become free.}
+        idempotency_keys: {type: boolean, description: A repeated request may be executed again.}
+        transactions: {type: boolean, description: Transactions under way may take effect in other partitions only.}
+        outdated: {type: array, items: {type: string}, description: "Nodes whose replicas are not used, since their keys may be outdated."}
     PlanRequest:
       type: object
       description: Nodes are given by name. It needs a list that is not empty, or `replicas`.
@@ -2863,6 +2965,7 @@ components:
             - unauthorized
             - forbidden
             - replicas_refused
+            - give_up_refused
             - change_under_way
             - old_builds
             - upgrade_pending

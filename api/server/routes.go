@@ -57,6 +57,7 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 	cluster, monitor, admin := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}, &adminHandler{s.cfg, s.store}
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored}, &diagnosticsHandler{s.diagnose, s.waitCtx}
 	backups := &backupHandler{backups: s.backups, access: s.access, log: s.cfg.Logger, fail: s.fail}
+	losses := newLossHandler(s.store, s.access)
 	timed, files := s.cfg.timed, web.Files()
 	monitored := func(handle timedFunc) echo.HandlerFunc { return timed(only(s.monitor != nil, errNoMonitor, handle)) }
 	secured := func(handle timedFunc) echo.HandlerFunc {
@@ -85,6 +86,8 @@ func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
 		{"POST", api.PathBackup, rightAdmin, backups.backup},
 		{"POST", api.PathRestore, rightAdmin, backups.restore},
 		{"DELETE", api.PathRestore, rightAdmin, backups.giveUpRestore},
+		{"GET", api.PathLost, rightAdmin, losses.list},
+		{"DELETE", api.PathLost + "/{id}", rightAdmin, losses.giveUp},
 		{"GET", api.PathDiagnostics, rightAdmin, diagnostics.getDiagnostics},
 		{"GET", api.PathProfile, rightAdmin, diagnostics.getProfile},
 		{"GET HEAD", api.PathHealth, rightAny, timed(answerAlive)},

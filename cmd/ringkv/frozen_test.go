@@ -46,6 +46,8 @@ var asked = []struct {
 	{command: "ring", args: "ring"},
 	{command: "drain", args: "drain none", code: exitNotFound},
 	{command: "remove", args: "remove none", code: exitNotFound},
+	{command: "lost", args: "lost"},
+	{command: "lost", args: "lost 0-0 --yes", code: exitError},
 	{command: "replicas", args: "replicas"},
 	{command: "replicas", args: "replicas 9", code: exitError},
 	{command: "upgrade", args: "upgrade"},

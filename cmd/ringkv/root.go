@@ -78,7 +78,7 @@ func (a *app) rootCommand() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.restoreCommand(), a.salvageCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
 	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.txnCommand(), a.lockCommand())
 	add("look", a.statusCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
 	completeNoFiles(root)

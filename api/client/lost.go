@@ -1,0 +1,37 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// Losses returns what each damaged partition has lost on all its replicas. It changes nothing. The nodes read all of those partitions,
+// so only ctx limits its time. It needs the right "admin". Errors: *Error, with ErrUpgradePending.
+func (c *Client) Losses(ctx context.Context) ([]api.Loss, error) {
+	v, err := fetchUntimed[api.Losses](ctx, c, "losses", http.MethodGet, api.PathLost)
+	return v.Losses, err
+}
+
+// GiveUpLoss gives up the loss with an id of Losses, and returns what it has given up. Those keys become absent, and can be written again.
+// That cannot be undone. The partition serves nothing meanwhile. It needs the right "admin". Errors: *Error, with ErrGiveUpRefused if nothing
+// was done. After ErrUnknownOutcome, call Losses and give up what it returns: the partition may serve nothing until then.
+func (c *Client) GiveUpLoss(ctx context.Context, id string) (api.Loss, error) {
+	return fetchUntimed[api.Loss](ctx, c, "give up loss", http.MethodDelete, api.PathLost+"/"+url.PathEscape(id))
+}
+
+// fetchUntimed is fetch for a request without a body that may take any time.
+func fetchUntimed[T any](ctx context.Context, c *Client, op, method, target string) (v T, err error) {
+	resp, err := c.stream(ctx, op, method, target, nil)
+	if err != nil {
+		return v, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := json.NewDecoder(resp.Body).Decode(&v); err != nil {
+		return v, &Error{Op: op, Err: malformed(err)}
+	}
+	return v, nil
+}

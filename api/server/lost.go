@@ -1,0 +1,95 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
+)
+
+// lossStore is a Store that can give up lost keys.
+type lossStore interface {
+	Losses(ctx context.Context) ([]api.Loss, error)
+	GiveUp(ctx context.Context, id string) (api.Loss, error)
+}
+
+// noLosses stands in for a Store that is no lossStore.
+type noLosses struct{}
+
+func (noLosses) Losses(context.Context) ([]api.Loss, error) { return []api.Loss{}, nil }
+
+func (noLosses) GiveUp(context.Context, string) (api.Loss, error) {
+	return api.Loss{}, fmt.Errorf("%w: this node's store has lost none", api.ErrGiveUpRefused)
+}
+
+// lossHandler shows and gives up the keys that all replicas have lost. Its requests read whole partitions, so they have no time limit.
+type lossHandler struct {
+	store  lossStore
+	access *access
+}
+
+func newLossHandler(store Store, a *access) *lossHandler {
+	if s, ok := store.(lossStore); ok {
+		return &lossHandler{s, a}
+	}
+	return &lossHandler{noLosses{}, a}
+}
+
+// list answers GET /v1/admin/lost.
+func (h *lossHandler) list(c echo.Context) error {
+	return h.untimed(c, func(ctx context.Context) (any, error) {
+		losses, err := h.store.Losses(ctx)
+		return &api.Losses{Losses: losses}, err
+	})
+}
+
+// giveUp answers DELETE /v1/admin/lost/{id}.
+func (h *lossHandler) giveUp(c echo.Context) error {
+	id := c.Param("*")
+	c.Set(auditSubject, id)
+	return h.untimed(c, func(ctx context.Context) (any, error) {
+		loss, err := h.store.GiveUp(ctx, id)
+		return &loss, err
+	})
+}
+
+func (h *lossHandler) untimed(c echo.Context, do func(context.Context) (any, error)) error {
+	if err := noQuery(c.Request()); err != nil {
+		return err
+	}
+	_ = http.NewResponseController(c.Response().Writer).SetWriteDeadline(time.Time{})
+	ctx, long := h.access.beginLong(c)
+	body, err := do(ctx)
+	return reply(c, body, long.end(err))
+}
+
+// errCorrupt is ErrCorrupt with the way out.
+var errCorrupt = detailed{api.ErrCorrupt, api.ErrCorrupt.Error() + ` (if no replica repairs it, "ringkv lost" shows what is lost)`}
+
+const needsLostKeys = "giving up lost keys" // feature.LostKeys
+
+func (n node) Losses(ctx context.Context) ([]api.Loss, error) {
+	losses, err := n.Node.Losses(ctx)
+	return convert(losses, nodeLoss), nodeErrorOf(needsLostKeys, err)
+}
+
+func (n node) GiveUp(ctx context.Context, id string) (api.Loss, error) {
+	loss, err := n.Node.GiveUp(ctx, id)
+	return nodeLoss(&loss), nodeErrorOf(needsLostKeys, err)
+}
+
+func nodeLoss(l *cluster.Loss) api.Loss {
+	out := api.Loss{
+		Partition: api.PartitionID(l.Partition), Refusal: l.Refusal, ID: l.ID, Keys: l.Keys, KeptKeys: l.KeptKeys, MoreRanges: l.MoreRanges,
+		Locks: l.Locks, IdempotencyKeys: l.IdempotencyKeys, Transactions: l.Transactions, Outdated: l.Outdated,
+	}
+	for _, r := range l.Ranges {
+		out.Ranges = append(out.Ranges, api.LostRange(r))
+	}
+	return out
+}

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+func (a *app) lostCommand() *cobra.Command {
+	var yes bool
+	cmd := a.streamCommand(&cobra.Command{
+		Use:   "lost [ID...]",
+		Short: "Show the keys that all replicas have lost, and give them up",
+		Long: `Show what damaged partitions have lost on all their replicas. Requests for such
+keys fail, and so do backups. This changes nothing.
+
+With --yes, give those keys up: they become absent, and can be written again.
+That cannot be undone. What any replica can still read is kept, and no older
+value returns. Each partition serves nothing while it is rebuilt, and its
+watchers list their keys again. With IDs, only those losses are given up, and
+only if they are still what was shown.
+
+A partition is refused while one of its replicas does not answer, or is healthy.
+If the command fails midway, run it again.`,
+		Example: examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			if len(ids) > 0 && !yes {
+				return usageError(cmd, errors.New("an ID names what to give up: add --yes"))
+			}
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				err := a.lost(ctx, c, ids, yes)
+				if lacksRoute(err) {
+					return fmt.Errorf("the node's build cannot give up lost keys; upgrade all nodes first: %w", err)
+				}
+				return err
+			})
+		},
+	})
+	cmd.Flags().BoolVar(&yes, "yes", false, "give up what is shown")
+	return cmd
+}
+
+func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool) error {
+	if len(ids) > 0 {
+		return a.giveUpLosses(ctx, c, ids)
+	}
+	losses, err := c.Losses(ctx)
+	if err != nil {
+		return err
+	}
+	if len(losses) == 0 {
+		return a.printf("no node that answers has a damaged replica\n")
+	}
+	for i := range losses {
+		if err := a.printf("%s", describeLoss(&losses[i], "would give up")); err != nil {
+			return err
+		}
+		if losses[i].Refusal == "" {
+			ids = append(ids, losses[i].ID)
+		}
+	}
+	switch refused := len(losses) - len(ids); {
+	case !yes && len(ids) > 0:
+		return a.printf("Nothing was changed. To give this up for good: ringkv lost %s --yes\n", strings.Join(ids, " "))
+	case !yes:
+		return nil
+	case refused > 0:
+		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("nothing was given up in %s; see above", counted(refused, "partition")))
+	}
+	return a.giveUpLosses(ctx, c, ids)
+}
+
+// giveUpLosses goes on after a refusal, and stops at any other error: that partition may serve nothing.
+func (a *app) giveUpLosses(ctx context.Context, c *client.Client, ids []string) (refusals error) {
+	for _, id := range ids {
+		loss, err := c.GiveUpLoss(ctx, id)
+		if err == nil {
+			err = a.printf("%s", describeLoss(&loss, "gave up"))
+		}
+		if refusals = errors.Join(refusals, err); err != nil && !errors.Is(err, client.ErrGiveUpRefused) {
+			break
+		}
+	}
+	return refusals
+}
+
+// metadataPartition is the number under which the metadata group is listed.
+const metadataPartition = 65535
+
+func describeLoss(l *api.Loss, verb string) string {
+	name := fmt.Sprint("partition ", l.Partition)
+	if l.Partition == metadataPartition {
+		name = "metadata"
+	}
+	if l.Refusal != "" {
+		return fmt.Sprintf("%s: %s\n", name, l.Refusal)
+	}
+	lines := []string{fmt.Sprintf("%s: %s %s, keeping %d", name, verb, counted(int(l.Keys), "key"), l.KeptKeys)}
+	for _, r := range l.Ranges {
+		lines = append(lines, describeLostRange(r))
+	}
+	for _, note := range []struct {
+		applies bool
+		text    string
+	}{
+		{l.MoreRanges, "and more"},
+		{l.Locks, "locks may be lost: they become free while their holders go on; new fencing tokens are larger"},
+		{l.IdempotencyKeys, "idempotency keys may be lost: a repeated request may be executed again"},
+		{l.Transactions, "records of transactions may be lost: one under way may take effect in other partitions only"},
+		{len(l.Outdated) > 0, "not used, since its keys may be outdated: the replica on " + strings.Join(l.Outdated, ", ")},
+	} {
+		if note.applies {
+			lines = append(lines, note.text)
+		}
+	}
+	return strings.Join(lines, "\n  ") + "\n"
+}
+
+func describeLostRange(r api.LostRange) string {
+	switch start, end := string(r.Start), string(r.End); {
+	case end == start+"\x00":
+		return fmt.Sprintf("key %q", start)
+	case start == "" && end == "":
+		return "among all its keys"
+	case start == "":
+		return fmt.Sprintf("among its keys before %q", end)
+	case end == "":
+		return fmt.Sprintf("among its keys from %q on", start)
+	default:
+		return fmt.Sprintf("among its keys from %q and before %q", start, end)
+	}
+}

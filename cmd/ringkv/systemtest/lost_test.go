@@ -1,0 +1,65 @@
+package systemtest
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+// One bit flips in a value of the only replica. An operator follows the error's advice.
+func TestLostKeyIsGivenUp(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inWay(t, testLostKeyIsGivenUp, secured, today)
+}
+
+func testLostKeyIsGivenUp(t *testing.T) {
+	const middle = "the middle of the value"
+	f := newFleet(t, 1)
+	want := func(succeeds bool, pattern string, args ...string) {
+		t.Helper()
+		if out, err := f.against(args...); (err == nil) != succeeds || !regexp.MustCompile(pattern).MatchString(out) {
+			t.Fatalf("ringkv %.40s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, pattern)
+		}
+	}
+	f.start(0)
+	f.ready(0)
+	want(true, "created", "put", "{a}/long", strings.Repeat("a", 50_000)+middle+strings.Repeat("b", 50_000))
+	want(true, "created", "put", "{a}/other", "kept")
+	want(true, "^no node that answers has a damaged replica\n$", "lost")
+	if err := f.nodes[0].stop(); err != nil {
+		t.Fatal(err)
+	}
+	tables, _ := filepath.Glob(filepath.Join(f.nodes[0].dir, "data", "*.sst"))
+	for _, path := range tables {
+		b, err := os.ReadFile(path)
+		if at := bytes.Index(b, []byte(middle)); at >= 0 {
+			b[at] ^= 1
+		}
+		if err := errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.start(0)
+	f.ready(0)
+
+	const advice = `"ringkv lost" shows what is lost`
+	backup := filepath.Join(t.TempDir(), "ringkv.backup")
+	want(false, advice, "get", "{a}/long")
+	want(true, `^partition \d+: would give up 1 key, keeping 1\n  key "\{a\}/long"\nNothing was changed\..*ringkv lost \d+-\w{12} --yes\n$`, "lost")
+	want(false, advice, "delete", "{a}/long")
+	want(false, "", "backup", backup)
+	want(false, "add --yes", "lost", "0-000000000000")
+	want(false, "give_up_refused", "lost", "0-000000000000", "--yes")
+	want(true, `(?s)would give up 1 key.*gave up 1 key, keeping 1`, "lost", "--yes")
+	want(true, "^1\n$", "count")
+	want(true, "created", "put", "{a}/long", "again")
+	want(true, "^kept", "get", "{a}/other")
+	want(true, "", "backup", backup)
+}
