@@ -96,7 +96,21 @@ func TestNewClusterBeginsAtTheNewestLevelWhileManyJoin(t *testing.T) {
 	})
 }
 
-// A founder dies before it has told anybody which build it runs. The others need an election, which takes up to 3 s.
+// A founder can be ready before gossip has told it the numbers of the others.
+func TestReadyFounderTakesNoOtherForDown(t *testing.T) {
+	runScript(t, shape{nodes: 5, replicas: 3, partitions: 2}, func(w *world) {
+		w.form()
+		var ready *node
+		for end := time.Now().Add(bound); ready == nil && time.Now().Before(end); w.pass(time.Millisecond) {
+			ready = w.any(func(n *node) bool { return w.checkReady(n) == nil })
+		}
+		if text := w.healthText(ready); strings.Contains(text, "node_down") {
+			w.fail("health says: %s", text)
+		}
+	})
+}
+
+// A founder dies before it has recorded its build.
 func TestNewClusterDoesNotWaitForADeadFounder(t *testing.T) {
 	runScript(t, shape{nodes: 3, replicas: 3, partitions: 2}, func(w *world) {
 		w.form()

@@ -52,7 +52,18 @@ func (l *Liveness) Alive(id ring.NodeID) bool {
 	if !l.Connected(id) && l.router.RelayTo(id) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(l.gossip.Members(), func(g gossip.Member) bool { return g.Node == id && g.Alive })
+	return slices.ContainsFunc(l.gossip.Members(), func(g gossip.Member) bool { return g.Alive && l.isMember(&g, id) })
+}
+
+// isMember reports whether g is the member id. Gossip spreads the number of a new member later than its streams open, so until then the
+// UUID decides.
+func (l *Liveness) isMember(g *gossip.Member, id ring.NodeID) bool {
+	s := l.router.State()
+	if g.Node != 0 || s == nil {
+		return g.Node == id
+	}
+	n, ok := s.Node(id)
+	return ok && GossipUUID(n.UUID) == g.UUID
 }
 
 // runs reports whether a member may be running. Gossip alone can be wrong about that, for example if it loses packets.
