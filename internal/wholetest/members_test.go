@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -191,6 +192,35 @@ func TestCopyWaitsForRoomToInstallIt(t *testing.T) {
 		}
 		if text := w.healthText(at); !strings.Contains(text, "The disk of n2 lacks") {
 			w.fail("health says: %s", text)
+		}
+	})
+}
+
+// Copies are damaged after they were verified, while the worker waits for a slow fsync. The node fetches them again.
+func TestCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T) {
+	tier.Long(t)
+	scriptOn(t, shape{nodes: 3, replicas: 3, partitions: 8}, func(w *world) {
+		n := w.addNode()
+		n.join = []string{w.nodes[0].gossip()}
+		n.disk.fsync.Store(int64(300 * time.Millisecond))
+		w.start(n)
+		damaged := make(map[string]bool)
+		for end := time.Now().Add(15 * time.Second); time.Now().Before(end); w.pass(20 * time.Millisecond) {
+			synctest.Wait()
+			files, err := filepath.Glob(filepath.Join(datadir.Snapshots(n.disk.dir), "*"))
+			w.must(err)
+			for _, path := range files {
+				if b, _ := os.ReadFile(path); len(b) > 0 && !damaged[path] {
+					b[len(b)-1], damaged[path] = b[len(b)-1]^1, true
+					w.must(os.WriteFile(path, b, 0o600))
+				}
+			}
+		}
+		if !w.makeWhole() {
+			return
+		}
+		if n.process.node.Load().Stats(w.within(patience)).Scrub.Restored == 0 {
+			w.fail("no installation has met any of %d damaged files", len(damaged))
 		}
 	})
 }
