@@ -101,11 +101,16 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 	c := newTestCluster(t, 3)
 	n := c.nodes[2]
 	value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
+	written := make(map[string]string)
 	for i := range 50 {
-		_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "key/%d", i), Value: value})
+		key := fmt.Sprint("key/", i)
+		_, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: value})
 		c.must("put", err)
+		written[key] = string(value)
 	}
-	c.wait("all of them here", func() bool { return c.get(2, "key/49", true) == nil })
+	for i := range c.nodes { // any of them may answer a stale read
+		c.wait("all of them at each node", func() bool { return c.storedAt(i, written) == len(written) })
+	}
 	n.compactor.Compact()
 	flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
 	for i := range 50 {

@@ -172,6 +172,37 @@ func TestPatchedReplicasKeepPromises(t *testing.T) {
 	}
 }
 
+// The records of running transactions are lost. The keys that no transaction writes are salvaged, and the report has a warning.
+func TestLostTransactionRecordsCostNoOtherKeys(t *testing.T) {
+	for seed := range uint64(tier.Pick(5, 15)) {
+		w := newWorld(t, seed)
+		for range 300 {
+			w.step()
+		}
+		n := w.stopped(0)
+		n.Engine = onDisk(t, n.Engine, badgerdb.Config{Dir: t.TempDir()})
+		for _, g := range w.groups {
+			start, end := layout.BucketRange(g.id, layout.BucketTxn)
+			b := n.Engine.Batch()
+			err := b.Scan(start, end, true, func(key, _ []byte) (bool, error) { return w.rng.IntN(3) > 0, b.Delete(key) })
+			if err := errors.Join(err, b.Commit()); err != nil {
+				t.Fatal(err)
+			}
+			recordLost(t, n, start, end)
+		}
+		report, got := salvaged(t, n)
+		for _, p := range w.puts {
+			if p.at < p.g.has[0] && !got[p.key] {
+				t.Errorf("seed %d: %s is missing", seed, p.key)
+			}
+		}
+		if text := report.Text([]*offline.Node{n}, time.Now()); !strings.Contains(text, "running in partitions 0 to 3 may be there in part") {
+			t.Errorf("seed %d:\n%s", seed, text)
+		}
+		n.Engine.Close()
+	}
+}
+
 // overwrite writes and deletes some keys again and again. It returns their last values and all that they had; "" stands for none.
 func (w *world) overwrite(g *group) (last map[string]string, ever map[string][]string) {
 	last, ever = make(map[string]string), make(map[string][]string)
