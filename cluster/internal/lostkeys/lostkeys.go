@@ -123,7 +123,7 @@ func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
 	slices.Sort(damaged)
 	var losses []Loss
 	for _, p := range slices.Compact(damaged) {
-		loss, _, err := s.preview(ctx, p)
+		loss, err := s.preview(ctx, p)
 		if err != nil {
 			loss = Loss{Partition: p, Refusal: err.Error()}
 		}
@@ -132,19 +132,18 @@ func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
 	return losses, context.Cause(ctx)
 }
 
-func (s *Service) preview(ctx context.Context, p ring.PartitionID) (Loss, *survey, error) {
+func (s *Service) preview(ctx context.Context, p ring.PartitionID) (Loss, error) {
 	if p == ring.MetaPartition {
-		return Loss{}, nil, errors.New("the cluster's metadata cannot be given up; if no node repairs it, " + salvageAdvice)
+		return Loss{}, errors.New("the cluster's metadata cannot be given up; if no node repairs it, " + salvageAdvice)
 	}
 	v, err := s.survey(ctx, p)
 	if err != nil {
-		return Loss{}, nil, err
+		return Loss{}, err
 	}
 	if healthy := v.healthy(); healthy != 0 {
-		return Loss{}, nil, fmt.Errorf("%s has a healthy replica, from which the others are repaired; wait for that", s.name(healthy))
+		return Loss{}, fmt.Errorf("%s has a healthy replica, from which the others are repaired; wait for that", s.name(healthy))
 	}
-	loss, err := s.rebuildAt(ctx, p, v, 0)
-	return loss, v, err
+	return s.rebuildAt(ctx, p, v, 0)
 }
 
 const salvageAdvice = "salvage the data directories into a new cluster (docs/disaster.md)"
@@ -171,7 +170,11 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 		return Loss{}, fmt.Errorf(`%w: %q names no loss; take an id that "ringkv lost" shows`, ErrRefused, id)
 	}
 	p := ring.PartitionID(n)
-	loss, v, err := s.preview(ctx, p)
+	loss, err := s.preview(ctx, p)
+	var v *survey
+	if err == nil { // the preview may have taken long
+		v, err = s.survey(ctx, p)
+	}
 	if err != nil {
 		return Loss{}, fmt.Errorf("%w: partition %d: %v", ErrRefused, p, err)
 	}
@@ -184,8 +187,17 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 	return loss, nil
 }
 
+// stopAttempts is how often a leader is asked for the entry. A change of the leader may drop it. A state that is rebuilt for one entry also
+// gets past those of earlier attempts.
+const stopAttempts = 3
+
 func (s *Service) giveUp(ctx context.Context, p ring.PartitionID, v *survey) (Loss, error) {
 	stopped, err := s.call(ctx, v.leader, p, request{Step: stepStop})
+	for n := 1; err != nil && n < stopAttempts; n++ {
+		if v, err = s.survey(ctx, p); err == nil {
+			stopped, err = s.call(ctx, v.leader, p, request{Step: stepStop})
+		}
+	}
 	if err != nil {
 		return Loss{}, err
 	}

@@ -21,6 +21,7 @@ import (
 const (
 	pollPause = 50 * time.Millisecond
 	patience  = 30 * time.Second // with a group that makes no progress
+	election  = 5 * time.Second  // for how long a survey waits for a leader
 )
 
 // survey is how the replicas of a group stand.
@@ -32,6 +33,17 @@ type survey struct {
 // survey fails unless the group has a leader, and all its members have answered. It does not wait for a node that the operator removes:
 // a damaged group changes no members, so that node would stay one for ever.
 func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, error) {
+	for start := time.Now(); ; {
+		v, err := s.surveyOnce(ctx, p)
+		if !errors.Is(err, errNoLeader) || time.Since(start) > election || !routine.Sleep(ctx, pollPause) {
+			return v, err
+		}
+	}
+}
+
+var errNoLeader = errors.New("the partition has no leader; if it gets none, " + salvageAdvice)
+
+func (s *Service) surveyOnce(ctx context.Context, p ring.PartitionID) (*survey, error) {
 	answers := s.askAll(ctx, p, request{Step: stepStanding})
 	v := &survey{replicas: make(map[ring.NodeID]*worker.Standing)}
 	members, term := s.cfg.Router.ReplicaNodes(p), uint64(0)
@@ -55,7 +67,7 @@ func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, erro
 		return nil, fmt.Errorf(`no answer from %s, which may have the keys; start it, or if it is gone for good, run "ringkv remove %s --no-wait"`,
 			strings.Join(silent, ", "), silent[0])
 	case v.leader == 0:
-		return nil, errors.New("the partition has no leader; if it gets none, " + salvageAdvice)
+		return nil, errNoLeader
 	}
 	return v, nil
 }
@@ -137,6 +149,8 @@ func poll(ctx context.Context, try func() (progress uint64, err error)) error {
 func (s *Service) stop(ctx context.Context, p ring.PartitionID) (index uint64, err error) {
 	s.stopping.Lock()
 	defer s.stopping.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
 	before, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) *worker.Standing {
 		if st, ok := w.Standing(p); ok && w.ProposeGiveUp(p) {
 			return &st
@@ -146,18 +160,20 @@ func (s *Service) stop(ctx context.Context, p ring.PartitionID) (index uint64, e
 	if err != nil || before == nil {
 		return 0, errors.Join(err, errors.New("it does not lead the partition any more"))
 	}
-	next := before.Last + 1
-	err = poll(ctx, func() (_ uint64, err error) {
-		found, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) (found [2]uint64) {
-			found[0], found[1] = findGiveUp(w, p, next, before.Term)
-			return found
+	type found struct{ index, next uint64 }
+	for from := before.Last + 1; ; {
+		f, err := executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) (f found) {
+			f.index, f.next = findGiveUp(w, p, from, before.Term)
+			return f
 		})
-		if index, next = found[0], max(next, found[1]); index == 0 && err == nil {
-			err = errors.New("the group has not committed the entry")
+		if err != nil || f.index != 0 {
+			return f.index, err
 		}
-		return next, err
-	})
-	return index, err
+		if f.next == from && !routine.Sleep(ctx, pollPause) {
+			return 0, errors.New("the group has not committed the entry")
+		}
+		from = f.next
+	}
 }
 
 // findGiveUp looks at some committed entries from an index on. It returns that of a KindGiveUp of the term or 0, and where to go on.
