@@ -264,6 +264,44 @@ func TestGiveUpTakesOnlyCurrentKeysOfAHaltedReplica(t *testing.T) {
 	c.wantLedgerWithout(2, 3, 9)
 }
 
+// Each replica has lost half of the items, which take several pages, and the chunks of the other half. Together they have everything.
+func TestGiveUpJoinsReplicasThatHaveLostDifferentKeys(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas, cfg.Partitions = 2, 1 })
+	const count = 90
+	key := func(i int) []byte { return fmt.Appendf(nil, "k%02d", i) }
+	value := func(i int) []byte {
+		if i%10 == 0 {
+			return bytes.Repeat(key(i), 30_000)
+		}
+		return bytes.Repeat(key(i), 10_000)
+	}
+	for i := range count {
+		_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key(i), Value: value(i)})
+		c.must("put", err)
+	}
+	c.wantEqual(0)
+	half := func(b layout.Bucket, n int) engine.KeyRange {
+		prefix := layout.AppendPrefix(nil, 0, b)
+		return engine.KeyRange{Start: slices.Concat(prefix, key(n*count/2)), End: slices.Concat(prefix, key((n+1)*count/2))}
+	}
+	c.flush(0)
+	c.flush(1)
+	c.loseRanges(
+		[]engine.KeyRange{half(layout.BucketItem, 0), half(layout.BucketItemChunk, 1)},
+		[]engine.KeyRange{half(layout.BucketItem, 1), half(layout.BucketItemChunk, 0)})
+	if loss := c.giveUp(0, 0); loss.Keys != 0 || loss.KeptKeys != count {
+		t.Errorf("given up: %+v", loss)
+	}
+	c.wantEqual(0)
+	for i := range count {
+		if it, err := c.nodes[0].Get(t.Context(), key(i), false); err != nil || !bytes.Equal(it.Value, value(i)) {
+			t.Errorf("key %d: %d bytes, %v", i, len(it.Value), err)
+		}
+	}
+}
+
 // A command has stopped the partition and has then failed. Its repetition also applies an entry that had halted the replica before.
 func TestGiveUpCanBeRepeated(t *testing.T) {
 	tier.Long(t)

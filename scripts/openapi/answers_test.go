@@ -91,6 +91,8 @@ var exchanges = []exchange{
 	{operation: "POST /v1/admin/upgrade/hold", status: 204},
 	{operation: "DELETE /v1/admin/upgrade/hold", status: 204},
 	{operation: "POST /v1/admin/upgrade/finish", status: 204},
+	{operation: "GET /v1/admin/lost", status: 200},
+	{operation: "DELETE /v1/admin/lost/{id}", target: "/v1/admin/lost/0-000000000000", status: 409},
 	{operation: "POST /v1/admin/plan", body: `{"add":[{"name":"n3"}]}`, status: 200},
 	{operation: "PUT /v1/admin/replicas", body: `{"replicas":1}`, status: 200},
 	{operation: "PUT /v1/admin/replicas", body: `{"replicas":5}`, status: 409},
