@@ -129,7 +129,7 @@ func (c Config) withDefaults() Config {
 	if parts.FreeBytes != nil {
 		c.freeBytes = parts.FreeBytes
 	}
-	if network.SocketsOf(parts.Network) != nil {
+	if c.dial == nil && network.SocketsOf(parts.Network) != nil {
 		c.dial = network.Dialer(parts.Network, net.Dialer{})
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

@@ -39,6 +39,7 @@ func newSocketTransport(s network.Sockets, host string, port int) (*socketTransp
 	if t.tcp, err = s.Listen(t.addr.String()); err != nil {
 		return nil, err
 	}
+	t.addr = netip.MustParseAddrPort(t.tcp.Addr().String()) // port 0 has become a free one
 	if t.udp, err = s.ListenPacket(t.addr.String()); err != nil {
 		return nil, errors.Join(err, t.tcp.Close())
 	}

@@ -183,12 +183,17 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 	if h.state != running || other.state != running || l == nil || len(l.waiting) == backlog {
 		return nil, opError("dial", syscall.ECONNREFUSED)
 	}
-	n.lastPort++
-	from := netip.AddrPortFrom(h.ip, 1<<15|n.lastPort)
+	from := h.freeAddr()
 	near, far := newConn(h, from, to), newConn(other, to, from)
 	near.peer, far.peer = far, near
 	l.waiting <- far
 	return near, nil
+}
+
+// freeAddr returns an address with the next port from 32,768 up.
+func (h *Host) freeAddr() netip.AddrPort {
+	h.net.lastPort++
+	return netip.AddrPortFrom(h.ip, 1<<15|h.net.lastPort)
 }
 
 type listener struct {
@@ -198,7 +203,7 @@ type listener struct {
 	closed  chan struct{}
 }
 
-// Listen listens on the port of addr.
+// Listen listens on the port of addr. For port 0 it chooses one.
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -206,6 +211,9 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
+	if at.Port() == 0 {
+		at = h.freeAddr()
+	}
 	if h.listeners[at.Port()] != nil {
 		return nil, opError("listen", syscall.EADDRINUSE)
 	}
