@@ -21,46 +21,48 @@ import (
 func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[0]
-	errNoView := errors.New("the node has no view for this backup any more")
-	var fault atomic.Pointer[error] // views are closed in the background, also while the next backup begins
-	var met atomic.Bool
-	n.backups = backups.NewTaker(n.backupConfig(), func(ctx context.Context, to ring.NodeID, r backups.Request) ([]byte, error) {
-		if r.Step == "doubt" && to != c.nodes[0].ID() {
-			met.Store(true)
-			return nil, *fault.Load()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[0]
+		errNoView := errors.New("the node has no view for this backup any more")
+		var fault atomic.Pointer[error] // views are closed in the background, also while the next backup begins
+		var met atomic.Bool
+		n.backups = backups.NewTaker(n.backupConfig(), func(ctx context.Context, to ring.NodeID, r backups.Request) ([]byte, error) {
+			if r.Step == "doubt" && to != c.nodes[0].ID() {
+				met.Store(true)
+				return nil, *fault.Load()
+			}
+			return n.backupViews.Ask(ctx, to, r)
+		})
+		for _, tt := range []struct{ err, want error }{
+			{transport.ErrConnLost, ErrUnavailable},
+			{fmt.Errorf("relayed call: %w", transport.ErrUnreachable), ErrUnavailable},
+			{transport.ErrExpired, ErrUnavailable},
+			{transport.ErrClosed, ErrUnavailable},
+			{context.DeadlineExceeded, ErrUnavailable},
+			{replica.ErrDropped, ErrUnavailable},
+			{replica.ErrOutcomeUnknown, ErrUnavailable},
+			{&replica.NotLeaderError{}, ErrUnavailable},
+			{errNoView, ErrUnavailable},
+			{router.DecodeError(0, &transport.StatusError{Status: 8, Body: []byte(errNoView.Error())}), ErrUnavailable}, // of a node that was restarted
+			{transport.ErrOverloaded, ErrOverloaded},
+			{fmt.Errorf("%w: node n3 gave up the backup", ErrDiskFull), ErrDiskFull},
+			{router.ErrMalformed, ErrUpgradePending},
+		} {
+			fault.Store(&tt.err)
+			met.Store(false)
+			var err error
+			for !met.Load() { // a backup may end before that step
+				err = c.nodes[0].Backup(t.Context(), nil, func() io.Writer {
+					if met.Load() {
+						t.Errorf("%v: the backup began", tt.err)
+					}
+					return io.Discard
+				})
+			}
+			if !errors.Is(err, tt.want) || errors.Is(err, ErrUnknownOutcome) {
+				t.Errorf("%v: the backup ends with %v, want %v", tt.err, err, tt.want)
+			}
 		}
-		return n.backupViews.Ask(ctx, to, r)
 	})
-	for _, tt := range []struct{ err, want error }{
-		{transport.ErrConnLost, ErrUnavailable},
-		{fmt.Errorf("relayed call: %w", transport.ErrUnreachable), ErrUnavailable},
-		{transport.ErrExpired, ErrUnavailable},
-		{transport.ErrClosed, ErrUnavailable},
-		{context.DeadlineExceeded, ErrUnavailable},
-		{replica.ErrDropped, ErrUnavailable},
-		{replica.ErrOutcomeUnknown, ErrUnavailable},
-		{&replica.NotLeaderError{}, ErrUnavailable},
-		{errNoView, ErrUnavailable},
-		{router.DecodeError(0, &transport.StatusError{Status: 8, Body: []byte(errNoView.Error())}), ErrUnavailable}, // of a node that was restarted
-		{transport.ErrOverloaded, ErrOverloaded},
-		{fmt.Errorf("%w: node n3 gave up the backup", ErrDiskFull), ErrDiskFull},
-		{router.ErrMalformed, ErrUpgradePending},
-	} {
-		fault.Store(&tt.err)
-		met.Store(false)
-		var err error
-		for !met.Load() { // on a busy machine a backup may end before that step
-			err = c.nodes[0].Backup(t.Context(), nil, func() io.Writer {
-				if met.Load() {
-					t.Errorf("%v: the backup began", tt.err)
-				}
-				return io.Discard
-			})
-		}
-		if !errors.Is(err, tt.want) || errors.Is(err, ErrUnknownOutcome) {
-			t.Errorf("%v: the backup ends with %v, want %v", tt.err, err, tt.want)
-		}
-	}
 }

@@ -57,55 +57,61 @@ func (c *testCluster) interrupted(fault func(written []byte)) error {
 
 func TestBackupEndsWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	c.fillWithValues()
-	err := c.interrupted(func(written []byte) {
-		file, err := backupfile.NewReader(bytes.NewReader(written))
-		c.must("read the header", err)
-		defer file.Close()
-		c.fill(tight, 0)
-		c.wait("the node closes the view", func() bool {
-			_, err := c.nodes[0].backupViews.Ask(t.Context(), c.nodes[0].ID(), backups.Request{ID: file.Header.ID, Step: "doubt"})
-			return err != nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.fillWithValues()
+		err := c.interrupted(func(written []byte) {
+			file, err := backupfile.NewReader(bytes.NewReader(written))
+			c.must("read the header", err)
+			defer file.Close()
+			c.fill(tight, 0)
+			c.wait("the node closes the view", func() bool {
+				_, err := c.nodes[0].backupViews.Ask(t.Context(), c.nodes[0].ID(), backups.Request{ID: file.Header.ID, Step: "doubt"})
+				return err != nil
+			})
 		})
+		if !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "n1") {
+			t.Errorf("the backup ended with %v", err)
+		}
+		c.fill(plenty, 0)
+		c.backup("")
 	})
-	if !errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "n1") {
-		t.Errorf("the backup ended with %v", err)
-	}
-	c.fill(plenty, 0)
-	c.backup("")
 }
 
 func TestBackupEndsWhenNodeStops(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	c.fillWithValues()
-	err := c.interrupted(func([]byte) { c.must("close", c.nodes[2].Close()) })
-	if err == nil || !strings.Contains(err.Error(), "from node") {
-		t.Errorf("the backup ended with %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.fillWithValues()
+		err := c.interrupted(func([]byte) { c.must("close", c.nodes[2].Close()) })
+		if err == nil || !strings.Contains(err.Error(), "from node") {
+			t.Errorf("the backup ended with %v", err)
+		}
+	})
 }
 
 // A restore that finds no space can be given up while there is none.
 func TestRestoreIntoFullDisk(t *testing.T) {
 	t.Parallel()
-	from := newTestCluster(t, 1)
-	from.fillWithValues()
-	file := from.backup("")
-	c := newTestCluster(t, 1)
-	c.fill(tight, 0)
-	if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrDiskFull) {
-		t.Errorf("restore: %v", err)
-	}
-	if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("k"), []byte("l")); !errors.Is(err, ErrDiskFull) {
-		t.Errorf("import: %v", err)
-	}
-	c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
-	c.fill(plenty, 0)
-	_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
-	c.must("restore", err)
-	if got := c.count(); got != 64 {
-		t.Errorf("%d keys, want 64", got)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		from := newTestCluster(t, 1)
+		from.fillWithValues()
+		file := from.backup("")
+		c := newTestCluster(t, 1)
+		c.fill(tight, 0)
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrDiskFull) {
+			t.Errorf("restore: %v", err)
+		}
+		if _, err := c.nodes[0].Import(t.Context(), bytes.NewReader(file), []byte("k"), []byte("l")); !errors.Is(err, ErrDiskFull) {
+			t.Errorf("import: %v", err)
+		}
+		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
+		c.fill(plenty, 0)
+		_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
+		c.must("restore", err)
+		if got := c.count(); got != 64 {
+			t.Errorf("%d keys, want 64", got)
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -16,16 +15,16 @@ import (
 const batchKeys = 40 // they are in all partitions
 
 // batchOf returns a batch with a get of each of the keys, or a put if value is not "".
-func batchOf(prefix, value string) cluster.Batch {
-	b := cluster.Batch{ValueBytes: 1 << 20, TotalBytes: 1 << 20}
+func batchOf(prefix, value string) Batch {
+	b := Batch{ValueBytes: 1 << 20, TotalBytes: 1 << 20}
 	for i := range batchKeys {
-		b.Ops = append(b.Ops, cluster.BatchOp{Get: value == "", Write: cluster.Write{Key: fmt.Append(nil, prefix, i), Value: []byte(value)}})
+		b.Ops = append(b.Ops, BatchOp{Get: value == "", Write: Write{Key: fmt.Append(nil, prefix, i), Value: []byte(value)}})
 	}
 	return b
 }
 
 // runBatch checks that each operation ends once. It calls progress with the number of those that have.
-func runBatch(t *testing.T, n *cluster.Node, b cluster.Batch, progress func(ended int)) []cluster.BatchOp {
+func runBatch(t *testing.T, n *Node, b Batch, progress func(ended int)) []BatchOp {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -45,12 +44,12 @@ func runBatch(t *testing.T, n *cluster.Node, b cluster.Batch, progress func(ende
 }
 
 // sharingPair is two nodes that both lead partitions, and keep all operations in their batch: a prompt one defers none.
-func sharingPair(t *testing.T, replicas int) []*cluster.Node {
-	nodes := pair(t, func(c *cluster.Config) { c.Replicas = replicas })
+func sharingPair(t *testing.T, replicas int) []*Node {
+	nodes := pair(t, func(c *Config) { c.Replicas = replicas })
 	eventually(t, func() error {
 		places, _, err := nodes[0].Places()
 		moves, movesErr := nodes[0].Moves(t.Context())
-		if err != nil || movesErr != nil || len(moves) > 0 || !slices.ContainsFunc(places, func(p cluster.Place) bool { return p.Leader == "n2" }) {
+		if err != nil || movesErr != nil || len(moves) > 0 || !slices.ContainsFunc(places, func(p Place) bool { return p.Leader == "n2" }) {
 			return errors.New("the second node has not got its share")
 		}
 		for _, n := range nodes {
@@ -74,17 +73,19 @@ func TestBatches(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			t.Parallel()
-			nodes := sharingPair(t, replicas)
-			checkBatchResults(t, nodes)
-			checkPausedKeyInBatch(t, nodes[0])
-			for i, n := range nodes { // the key's leader is one of them
-				checkLockedKeyInBatch(t, n, uint64(i+1))
-			}
+			inVirtualTime(t, func(t *testing.T) {
+				nodes := sharingPair(t, replicas)
+				checkBatchResults(t, nodes)
+				checkPausedKeyInBatch(t, nodes[0])
+				for i, n := range nodes { // the key's leader is one of them
+					checkLockedKeyInBatch(t, n, uint64(i+1))
+				}
+			})
 		})
 	}
 }
 
-func checkBatchResults(t *testing.T, nodes []*cluster.Node) {
+func checkBatchResults(t *testing.T, nodes []*Node) {
 	written := runBatch(t, nodes[0], batchOf("k", "value"), nil)
 	again := batchOf("k", "other")
 	for i := range again.Ops {
@@ -92,53 +93,48 @@ func checkBatchResults(t *testing.T, nodes []*cluster.Node) {
 	}
 	refused, read, absent := runBatch(t, nodes[1], again, nil), runBatch(t, nodes[1], batchOf("k", ""), nil), runBatch(t, nodes[1], batchOf("none", ""), nil)
 	for i, w := range written {
-		failed, _ := errors.AsType[*cluster.ConditionError](refused[i].Err)
+		failed, _ := errors.AsType[*ConditionError](refused[i].Err)
 		if w.Err != nil || w.Status != command.StatusCreated || failed == nil || failed.Version != w.Item.Version {
 			t.Errorf("put %+v, and again: %v", w, refused[i].Err)
 		}
 		if r := read[i]; r.Err != nil || string(r.Item.Value) != "value" || r.Item.Version != w.Item.Version || r.Item.Partition != nodes[0].Ring().Partition(w.Key) {
 			t.Errorf("get %+v after put %+v", r, w)
 		}
-		if !errors.Is(absent[i].Err, cluster.ErrNotFound) {
+		if !errors.Is(absent[i].Err, ErrNotFound) {
 			t.Errorf("absent key: %v", absent[i].Err)
 		}
 	}
-	for prompt, beyond := range map[bool]error{false: cluster.ErrBatchFull, true: cluster.ErrDeferred} {
+	for prompt, beyond := range map[bool]error{false: ErrBatchFull, true: ErrDeferred} {
 		limited := batchOf("k", "")
 		limited.TotalBytes, limited.Prompt = 3*int64(len("value")), prompt
-		if got := slices.DeleteFunc(runBatch(t, nodes[0], limited, nil), func(op cluster.BatchOp) bool { return errors.Is(op.Err, beyond) }); len(got) != 3 {
+		if got := slices.DeleteFunc(runBatch(t, nodes[0], limited, nil), func(op BatchOp) bool { return errors.Is(op.Err, beyond) }); len(got) != 3 {
 			t.Errorf("room for 3 values, but all except %d gets have %v", len(got), beyond)
 		}
 	}
 }
 
-// checkPausedKeyInBatch: a write that a snapshot pauses leaves its batch. A pause ends by itself, so a busy machine may need more tries.
-func checkPausedKeyInBatch(t *testing.T, n *cluster.Node) {
-	id := uint64(0)
-	eventually(t, func() error {
-		id++
-		n.Pauses().Begin(id, rangeread.Range{Start: []byte("p0"), End: []byte("p1")})
-		defer n.Pauses().End(id)
-		b := batchOf("p", "v")
-		b.Prompt = true
-		if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, cluster.ErrDeferred) || ops[1].Err != nil {
-			return fmt.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err)
-		}
-		return nil
-	})
+// checkPausedKeyInBatch: a write that a snapshot pauses leaves its batch.
+func checkPausedKeyInBatch(t *testing.T, n *Node) {
+	n.Pauses().Begin(1, rangeread.Range{Start: []byte("p0"), End: []byte("p1")})
+	defer n.Pauses().End(1)
+	b := batchOf("p", "v")
+	b.Prompt = true
+	if ops := runBatch(t, n, b, nil); !errors.Is(ops[0].Err, ErrDeferred) || ops[1].Err != nil {
+		t.Errorf("the paused put: %v; another one: %v", ops[0].Err, ops[1].Err)
+	}
 }
 
 // checkLockedKeyInBatch: all other operations end while a put and a get of a locked key wait. A prompt batch defers these two.
-func checkLockedKeyInBatch(t *testing.T, n *cluster.Node, seq uint64) {
-	withLockedKey := func(prompt bool) cluster.Batch {
-		b, w := batchOf("free", "v"), cluster.Write{Key: []byte("locked"), Value: []byte("put")}
-		b.Prompt, b.Ops = prompt, append([]cluster.BatchOp{{Write: w}, {Get: true, Write: w}}, b.Ops...)
+func checkLockedKeyInBatch(t *testing.T, n *Node, seq uint64) {
+	withLockedKey := func(prompt bool) Batch {
+		b, w := batchOf("free", "v"), Write{Key: []byte("locked"), Value: []byte("put")}
+		b.Prompt, b.Ops = prompt, append([]BatchOp{{Write: w}, {Get: true, Write: w}}, b.Ops...)
 		return b
 	}
 	before := put(t, n, "locked", "old").Version
 	txn := prepare(t, n, seq, "locked", "txn")
 	for _, op := range runBatch(t, n, withLockedKey(true), nil)[:2] {
-		if !errors.Is(op.Err, cluster.ErrDeferred) {
+		if !errors.Is(op.Err, ErrDeferred) {
 			t.Errorf("in a prompt batch: %+v", op)
 		}
 	}

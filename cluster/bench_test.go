@@ -1,14 +1,12 @@
-package cluster_test
+package cluster
 
 import (
 	"fmt"
 	"testing"
-
-	"github.com/ringkv/ringkv/cluster"
 )
 
 // led returns a key whose partition the member called name leads, as n knows.
-func led(b *testing.B, n *cluster.Node, name string) (key []byte) {
+func led(b *testing.B, n *Node, name string) (key []byte) {
 	b.Helper()
 	eventually(b, func() error {
 		for i := range 100 {
@@ -23,22 +21,19 @@ func led(b *testing.B, n *cluster.Node, name string) (key []byte) {
 }
 
 // onBoth runs a benchmark with a key that the asked node leads, and with one that another node leads.
-func onBoth(b *testing.B, request func(n *cluster.Node, key []byte) error) {
-	c := config(b, "n1")
+func onBoth(b *testing.B, request func(n *Node, key []byte) error) {
+	tc := clusterOnSockets(b)
+	c := tc.config("n1")
 	c.Replicas = 1
 	n1 := start(b, c)
 	ready(b, n1)
-	d, err := n1.Describe()
-	if err != nil {
-		b.Fatal(err)
-	}
-	c = config(b, "n2")
-	c.Join = []string{d.Members[0].Gossip}
+	c = tc.config("n2")
+	c.Join = []string{n1.gossip.Addr()}
 	ready(b, start(b, c))
 	for name, leader := range map[string]string{"local": "n1", "forwarded": "n2"} {
 		b.Run(name, func(b *testing.B) {
 			key := led(b, n1, leader)
-			if _, _, err := n1.Write(b.Context(), cluster.Write{Key: key, Value: make([]byte, 100)}); err != nil {
+			if _, _, err := n1.Write(b.Context(), Write{Key: key, Value: make([]byte, 100)}); err != nil {
 				b.Fatal(err)
 			}
 			b.ReportAllocs()
@@ -52,7 +47,7 @@ func onBoth(b *testing.B, request func(n *cluster.Node, key []byte) error) {
 }
 
 func BenchmarkGet(b *testing.B) {
-	onBoth(b, func(n *cluster.Node, key []byte) error {
+	onBoth(b, func(n *Node, key []byte) error {
 		_, err := n.Get(b.Context(), key, false)
 		return err
 	})
@@ -60,8 +55,8 @@ func BenchmarkGet(b *testing.B) {
 
 func BenchmarkWrite(b *testing.B) {
 	value := make([]byte, 100)
-	onBoth(b, func(n *cluster.Node, key []byte) error {
-		_, _, err := n.Write(b.Context(), cluster.Write{Key: key, Value: value})
+	onBoth(b, func(n *Node, key []byte) error {
+		_, _, err := n.Write(b.Context(), Write{Key: key, Value: value})
 		return err
 	})
 }

@@ -136,12 +136,14 @@ func (c *testCluster) wantRepaired(p ring.PartitionID, nodes ...int) {
 func TestReadsOfADamagedLeaderAreRight(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	p := c.writeLedger()
-	leader := c.leaderIndex(p)
-	c.damageLedger(leader, 5)
-	c.wantLedger(leader, false)
-	c.wantRepaired(p, leader)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		p := c.writeLedger()
+		leader := c.leaderIndex(p)
+		c.damageLedger(leader, 5)
+		c.wantLedger(leader, false)
+		c.wantRepaired(p, leader)
+	})
 }
 
 // The write halts each replica that cannot read the key. They still store entries, so the healthy ones commit it.
@@ -159,19 +161,21 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newTestCluster(t, s.replicas, func(cfg *Config) { cfg.Replicas = s.replicas })
-			p := c.writeLedger()
-			var damaged []int
-			for _, d := range s.damaged {
-				damaged = append(damaged, (c.leaderIndex(p)+d)%s.replicas)
-				c.damageLedger(damaged[len(damaged)-1], 5)
-			}
-			create := Write{Key: ledgerKey(5), Value: []byte("wrong"), Cond: command.Condition{IfNoneMatchAny: true}}
-			_, _, err := c.nodes[0].Write(t.Context(), create)
-			if refused := new(ConditionError); !errors.As(err, &refused) && !errors.Is(err, ErrUnknownOutcome) {
-				t.Fatalf("creating a key that exists: %v", err)
-			}
-			c.wantRepaired(p, damaged...)
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, s.replicas, func(cfg *Config) { cfg.Replicas = s.replicas })
+				p := c.writeLedger()
+				var damaged []int
+				for _, d := range s.damaged {
+					damaged = append(damaged, (c.leaderIndex(p)+d)%s.replicas)
+					c.damageLedger(damaged[len(damaged)-1], 5)
+				}
+				create := Write{Key: ledgerKey(5), Value: []byte("wrong"), Cond: command.Condition{IfNoneMatchAny: true}}
+				_, _, err := c.nodes[0].Write(t.Context(), create)
+				if refused := new(ConditionError); !errors.As(err, &refused) && !errors.Is(err, ErrUnknownOutcome) {
+					t.Fatalf("creating a key that exists: %v", err)
+				}
+				c.wantRepaired(p, damaged...)
+			})
 		})
 	}
 }
@@ -180,23 +184,25 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 func TestDamageFoundAtTheStart(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	p := c.writeLedger()
-	c.restartAfter(2, func() {
-		tables, _ := filepath.Glob(filepath.Join(datadir.Engine(c.nodes[2].cfg.DataDir), "*.sst"))
-		for _, path := range tables {
-			b, err := os.ReadFile(path)
-			for i := 0; i < len(b); i += 50 {
-				b[i] ^= 1
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		p := c.writeLedger()
+		c.restartAfter(2, func() {
+			tables, _ := filepath.Glob(filepath.Join(datadir.Engine(c.nodes[2].cfg.DataDir), "*.sst"))
+			for _, path := range tables {
+				b, err := os.ReadFile(path)
+				for i := 0; i < len(b); i += 50 {
+					b[i] ^= 1
+				}
+				c.must("damage", errors.Join(err, os.WriteFile(path, b, 0o600)))
 			}
-			c.must("damage", errors.Join(err, os.WriteFile(path, b, 0o600)))
+		})
+		if _, err := c.nodes[2].AwaitIncarnation(t.Context()); err != nil || c.nodes[2].Ring() == nil {
+			t.Errorf("the coordinator of transactions would start without a ring: %v", err)
 		}
+		c.wantRepaired(p, 2)
+		c.wait("ready", func() bool { return c.nodes[2].Ready(t.Context()) == nil })
 	})
-	if _, err := c.nodes[2].AwaitIncarnation(t.Context()); err != nil || c.nodes[2].Ring() == nil {
-		t.Errorf("the coordinator of transactions would start without a ring: %v", err)
-	}
-	c.wantRepaired(p, 2)
-	c.wait("ready", func() bool { return c.nodes[2].Ready(t.Context()) == nil })
 }
 
 // Without a healthy copy the replicas are kept, also over a restart. Only the lost key fails.
@@ -206,36 +212,38 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			t.Parallel()
-			c := newTestCluster(t, replicas)
-			p := c.writeLedger()
-			for i := range c.nodes {
-				c.damageLedger(i, 5)
-			}
-			if replicas > 1 { // a sole voter also finds it by a write
-				for _, n := range c.nodes {
-					n.scrubber.Pass(t.Context())
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, replicas)
+				p := c.writeLedger()
+				for i := range c.nodes {
+					c.damageLedger(i, 5)
 				}
-			}
-			for _, restart := range []bool{false, true} {
-				if restart {
-					c.restartAfter(0, func() {})
+				if replicas > 1 { // a sole voter also finds it by a write
+					for _, n := range c.nodes {
+						n.scrubber.Pass(t.Context())
+					}
 				}
-				if err := c.put(0, string(ledgerKey(5))); !errors.Is(err, engine.ErrCorrupt) {
-					t.Errorf("put of the lost key: %v", err)
+				for _, restart := range []bool{false, true} {
+					if restart {
+						c.restartAfter(0, func() {})
+					}
+					if err := c.put(0, string(ledgerKey(5))); !errors.Is(err, engine.ErrCorrupt) {
+						t.Errorf("put of the lost key: %v", err)
+					}
+					c.must("put of another key", c.put(0, "{ledger}/other"))
+					c.wantLedger(0, false, 5)
+					c.wantLedger(0, true, 5)
+					if _, err := c.nodes[0].List(t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
+						t.Errorf("listing: %v", err)
+					}
+					if err := c.nodes[0].Backup(t.Context(), nil, func() io.Writer { return io.Discard }); err == nil {
+						t.Error("a backup succeeded")
+					}
+					if !c.nodes[0].executor.Damaged(p) || c.nodes[0].scrubber.Stats().Damaged == 0 {
+						t.Error("the replica is not reported as damaged")
+					}
 				}
-				c.must("put of another key", c.put(0, "{ledger}/other"))
-				c.wantLedger(0, false, 5)
-				c.wantLedger(0, true, 5)
-				if _, err := c.nodes[0].List(t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
-					t.Errorf("listing: %v", err)
-				}
-				if err := c.nodes[0].Backup(t.Context(), nil, func() io.Writer { return io.Discard }); err == nil {
-					t.Error("a backup succeeded")
-				}
-				if !c.nodes[0].executor.Damaged(p) || c.nodes[0].scrubber.Stats().Damaged == 0 {
-					t.Error("the replica is not reported as damaged")
-				}
-			}
+			})
 		})
 	}
 }
@@ -244,24 +252,26 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 func TestRepairUnderSteadyWrites(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		cfg.Partitions, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, MinRaftLogBytes, MinCopyRate
-	})
-	write := func(ctx context.Context, key string) error {
-		_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, 512<<10)})
-		return err
-	}
-	for i := range 8 {
-		c.must("put", write(t.Context(), fmt.Sprint("cold/", i)))
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer stop()
-	writer.Go(func() {
-		for pace := time.Tick(40 * time.Millisecond); ctx.Err() == nil; <-pace {
-			_ = write(ctx, "hot")
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			cfg.Partitions, cfg.RaftLogBytes, cfg.CopyBytesPerSecond = 1, MinRaftLogBytes, MinCopyRate
+		})
+		write := func(ctx context.Context, key string) error {
+			_, _, err := c.nodes[0].Write(ctx, Write{Key: []byte(key), Value: make([]byte, 512<<10)})
+			return err
 		}
+		for i := range 8 {
+			c.must("put", write(t.Context(), fmt.Sprint("cold/", i)))
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		defer stop()
+		writer.Go(func() {
+			for pace := time.Tick(40 * time.Millisecond); ctx.Err() == nil; <-pace {
+				_ = write(ctx, "hot")
+			}
+		})
+		c.must("the first attempt", c.nodes[(c.leaderIndex(0)+1)%3].repairer.Try(t.Context(), 0, nil))
 	})
-	c.must("the first attempt", c.nodes[(c.leaderIndex(0)+1)%3].repairer.Try(t.Context(), 0, nil))
 }

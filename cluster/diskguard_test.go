@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -66,27 +65,29 @@ func (c *testCluster) fill(free int64, nodes ...int) {
 func TestOneFullDisk(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	keys := c.keys()
-	for _, k := range keys {
-		c.must("put", c.put(0, k))
-	}
-	c.fill(none, 2)
-	c.wait("leadership transfers", func() bool { return !c.leads(2) })
-	for i := range c.nodes {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		keys := c.keys()
 		for _, k := range keys {
-			c.must("put beside a full disk", c.put(i, k))
-			c.must("put beside a full disk", c.put(i, "new/"+k))
-			c.must("get beside a full disk", c.get(i, "new/"+k, false))
+			c.must("put", c.put(0, k))
 		}
-	}
-	c.must("stale get at the full node", c.get(2, keys[0], true))
-	if err := c.get(2, "new/"+keys[0], true); !errors.Is(err, ErrNotFound) {
-		t.Errorf("the full node took a put: %v", err)
-	}
-	c.fill(plenty, 2)
-	c.wait("caught up", func() bool { return c.get(2, "new/"+keys[0], true) == nil })
-	c.wait("leaders where they belong", c.settled)
+		c.fill(none, 2)
+		c.wait("leadership transfers", func() bool { return !c.leads(2) })
+		for i := range c.nodes {
+			for _, k := range keys {
+				c.must("put beside a full disk", c.put(i, k))
+				c.must("put beside a full disk", c.put(i, "new/"+k))
+				c.must("get beside a full disk", c.get(i, "new/"+k, false))
+			}
+		}
+		c.must("stale get at the full node", c.get(2, keys[0], true))
+		if err := c.get(2, "new/"+keys[0], true); !errors.Is(err, ErrNotFound) {
+			t.Errorf("the full node took a put: %v", err)
+		}
+		c.fill(plenty, 2)
+		c.wait("caught up", func() bool { return c.get(2, "new/"+keys[0], true) == nil })
+		c.wait("leaders where they belong", c.settled)
+	})
 }
 
 // All disks are full: only puts are refused, at once, with ErrDiskFull.
@@ -95,30 +96,32 @@ func TestAllDisksFull(t *testing.T) {
 	t.Parallel()
 	for name, free := range map[string]int64{"low": low, "tight": tight} {
 		t.Run(name, func(t *testing.T) {
-			c := newTestCluster(t, 3)
-			keys := c.keys()
-			for _, k := range keys {
-				c.must("put", c.put(0, k))
-				c.must("put", c.put(0, "other/"+k))
-			}
-			c.fill(free, 0, 1, 2)
-			for i, n := range c.nodes {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, 3)
+				keys := c.keys()
 				for _, k := range keys {
-					if err := c.put(i, k); !errors.Is(err, ErrDiskFull) {
-						t.Errorf("put: %v", err)
+					c.must("put", c.put(0, k))
+					c.must("put", c.put(0, "other/"+k))
+				}
+				c.fill(free, 0, 1, 2)
+				for i, n := range c.nodes {
+					for _, k := range keys {
+						if err := c.put(i, k); !errors.Is(err, ErrDiskFull) {
+							t.Errorf("put: %v", err)
+						}
+						c.must("get", c.get(i, k, false))
 					}
-					c.must("get", c.get(i, k, false))
+					c.must("delete", c.delete(i, "other/"+keys[i]))
+					if err := c.get(i, "other/"+keys[i], false); !errors.Is(err, ErrNotFound) {
+						t.Errorf("get of what was deleted: %v", err)
+					}
+					c.must("running", n.Err())
 				}
-				c.must("delete", c.delete(i, "other/"+keys[i]))
-				if err := c.get(i, "other/"+keys[i], false); !errors.Is(err, ErrNotFound) {
-					t.Errorf("get of what was deleted: %v", err)
+				c.fill(plenty, 0, 1, 2)
+				for _, k := range keys {
+					c.must("put with room again", c.put(0, k))
 				}
-				c.must("running", n.Err())
-			}
-			c.fill(plenty, 0, 1, 2)
-			for _, k := range keys {
-				c.must("put with room again", c.put(0, k))
-			}
+			})
 		})
 	}
 }
@@ -127,75 +130,81 @@ func TestAllDisksFull(t *testing.T) {
 func TestNoSpaceAtAll(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	keys := c.keys()
-	for _, k := range keys {
-		c.must("put", c.put(0, k))
-	}
-	c.fill(none, 0, 1, 2)
-	if err := errors.Join(c.put(0, keys[0]), c.delete(0, keys[0])); !errors.Is(err, ErrDiskFull) {
-		t.Errorf("put and delete: %v", err)
-	}
-	c.close(2, c.nodes[2])
-	c.nodes = c.nodes[:2]
-	for i, n := range c.nodes {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		keys := c.keys()
 		for _, k := range keys {
-			c.must("get after the loss of a node", c.get(i, k, false))
+			c.must("put", c.put(0, k))
 		}
-		c.must("running", n.Err())
-	}
-	c.fill(plenty, 0, 1)
-	for _, k := range keys {
-		c.must("delete with room again", c.delete(0, k))
-		c.must("put with room again", c.put(0, k))
-	}
+		c.fill(none, 0, 1, 2)
+		if err := errors.Join(c.put(0, keys[0]), c.delete(0, keys[0])); !errors.Is(err, ErrDiskFull) {
+			t.Errorf("put and delete: %v", err)
+		}
+		c.close(2, c.nodes[2])
+		c.nodes = c.nodes[:2]
+		for i, n := range c.nodes {
+			for _, k := range keys {
+				c.must("get after the loss of a node", c.get(i, k, false))
+			}
+			c.must("running", n.Err())
+		}
+		c.fill(plenty, 0, 1)
+		for _, k := range keys {
+			c.must("delete with room again", c.delete(0, k))
+			c.must("put with room again", c.put(0, k))
+		}
+	})
 }
 
 // Two of three disks are full: soon no majority could commit a put, so puts are refused at once.
 func TestMajorityFull(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	keys := c.keys()
-	c.must("put", c.put(0, keys[0]))
-	c.fill(tight, 1, 2)
-	for i := range c.nodes {
-		if err := c.put(i, keys[0]); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("put: %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		keys := c.keys()
+		c.must("put", c.put(0, keys[0]))
+		c.fill(tight, 1, 2)
+		for i := range c.nodes {
+			if err := c.put(i, keys[0]); !errors.Is(err, ErrDiskFull) {
+				t.Errorf("put: %v", err)
+			}
 		}
-	}
-	c.must("delete", c.delete(1, keys[0]))
-	c.fill(none, 1, 2)
-	for i := range c.nodes {
-		if err := c.delete(i, keys[1]); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("delete that only one node would store: %v", err)
+		c.must("delete", c.delete(1, keys[0]))
+		c.fill(none, 1, 2)
+		for i := range c.nodes {
+			if err := c.delete(i, keys[1]); !errors.Is(err, ErrDiskFull) {
+				t.Errorf("delete that only one node would store: %v", err)
+			}
 		}
-	}
+	})
 }
 
 // A node does not start without the space that the engine needs, and the error says what to do.
 func TestNoStartOnAFullDisk(t *testing.T) {
-	cfg := Config{
-		Name: "n1", DataDir: filepath.Join(t.TempDir(), "data"), HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
-		freeBytes: func(string) (int64, error) { return 100 << 20, nil },
-	}
-	n, err := Start(cfg)
-	if !errors.Is(err, ErrDiskFull) {
-		if n != nil {
-			_ = n.Close()
+	inVirtualTime(t, func(t *testing.T) {
+		cfg := emptyCluster(t).config("n1")
+		cfg.MinFreeBytes, cfg.freeBytes = 0, func(string) (int64, error) { return 100 << 20, nil }
+		n, err := Start(cfg)
+		if !errors.Is(err, ErrDiskFull) {
+			if n != nil {
+				_ = n.Close()
+			}
+			t.Fatalf("started: %v", err)
 		}
-		t.Fatalf("started: %v", err)
-	}
-	t.Log(err)
+		t.Log(err)
+	})
 }
 
 // The cluster state can be changed however full the disks are.
 func TestMetadataOnFullDisks(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	c.fill(none, 0)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	_, err := c.nodes[0].clusterState.Change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
-	c.must("change the State", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.fill(none, 0)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := c.nodes[0].clusterState.Change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetDown(1, true) })
+		c.must("change the State", err)
+	})
 }

@@ -35,25 +35,27 @@ func (c *testCluster) transact(i int, kind command.Kind, seq uint64, key string)
 // are finished.
 func TestFullDisksRefuseTransactions(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	if reply := c.transact(0, command.KindPrepare, 1, "a"); reply.Kind != command.ReplyYes {
-		t.Fatalf("%+v", reply)
-	}
-	c.fill(tight, 0, 1, 2)
-	for i := range c.nodes {
-		if reply := c.transact(i, command.KindPrepare, 2, "b"); reply.Kind != command.ReplyNo || reply.Reason != command.ReasonDiskFull {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		if reply := c.transact(0, command.KindPrepare, 1, "a"); reply.Kind != command.ReplyYes {
 			t.Fatalf("%+v", reply)
 		}
-	}
-	if reply := c.transact(1, command.KindCommit, 1, "a"); reply.Kind != command.ReplyAck {
-		t.Fatalf("%+v", reply)
-	}
-	c.must("get of what was committed", c.get(2, "a", false))
-	c.fill(plenty, 0, 1, 2)
-	if reply := c.transact(0, command.KindPrepare, 2, "b"); reply.Kind != command.ReplyNo || reply.Reason != command.ReasonDiskFull {
-		t.Fatalf("the vote changed: %+v", reply)
-	}
-	if reply := c.transact(0, command.KindPrepare, 3, "b"); reply.Kind != command.ReplyYes {
-		t.Fatalf("with space again: %+v", reply)
-	}
+		c.fill(tight, 0, 1, 2)
+		for i := range c.nodes {
+			if reply := c.transact(i, command.KindPrepare, 2, "b"); reply.Kind != command.ReplyNo || reply.Reason != command.ReasonDiskFull {
+				t.Fatalf("%+v", reply)
+			}
+		}
+		if reply := c.transact(1, command.KindCommit, 1, "a"); reply.Kind != command.ReplyAck {
+			t.Fatalf("%+v", reply)
+		}
+		c.must("get of what was committed", c.get(2, "a", false))
+		c.fill(plenty, 0, 1, 2)
+		if reply := c.transact(0, command.KindPrepare, 2, "b"); reply.Kind != command.ReplyNo || reply.Reason != command.ReasonDiskFull {
+			t.Fatalf("the vote changed: %+v", reply)
+		}
+		if reply := c.transact(0, command.KindPrepare, 3, "b"); reply.Kind != command.ReplyYes {
+			t.Fatalf("with space again: %+v", reply)
+		}
+	})
 }

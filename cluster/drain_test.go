@@ -1,9 +1,9 @@
-package cluster_test
+package cluster
 
 import (
 	"testing"
+	"time"
 
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -11,32 +11,35 @@ import (
 func TestReadyDuringADrain(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	var nodes []*cluster.Node
-	for i, name := range []string{"n1", "n2", "n3"} {
-		c := config(t, name)
-		c.Replicas = 2
-		if i > 0 {
-			c.Join = []string{gossipAddr(t, nodes[0])}
-		}
-		nodes = append(nodes, start(t, c))
-		ready(t, nodes[i])
-	}
-	if _, err := nodes[0].Drain(t.Context(), nodes[2].ID()); err != nil {
-		t.Fatal(err)
-	}
-	for {
-		for _, n := range nodes {
-			if err := n.Ready(t.Context()); err != nil {
-				t.Fatalf("node %d while replicas move: %v", n.ID(), err)
+	inVirtualTime(t, func(t *testing.T) {
+		tc := emptyCluster(t)
+		var nodes []*Node
+		for i, name := range []string{"n1", "n2", "n3"} {
+			c := tc.config(name)
+			c.Replicas = 2
+			if i > 0 {
+				c.Join = []string{nodes[0].gossip.Addr()}
 			}
+			nodes = append(nodes, start(t, c))
+			ready(t, nodes[i])
 		}
-		d, err := nodes[0].Describe()
-		if err != nil {
+		if _, err := nodes[0].Drain(t.Context(), nodes[2].ID()); err != nil {
 			t.Fatal(err)
 		}
-		moves, err := nodes[0].Moves(t.Context())
-		if err == nil && len(moves) == 0 && d.Members[2].Replicas == 0 {
-			return
+		for ; ; time.Sleep(time.Millisecond) {
+			for _, n := range nodes {
+				if err := n.Ready(t.Context()); err != nil {
+					t.Fatalf("node %d while replicas move: %v", n.ID(), err)
+				}
+			}
+			d, err := nodes[0].Describe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			moves, err := nodes[0].Moves(t.Context())
+			if err == nil && len(moves) == 0 && d.Members[2].Replicas == 0 {
+				return
+			}
 		}
-	}
+	})
 }

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -47,12 +46,12 @@ func (w *cutNetwork) heal() {
 	w.healed = true
 }
 
-func (w *cutNetwork) dialer(from string) func(context.Context, string, string) (net.Conn, error) {
+func (w *cutNetwork) dialer(from string, dial network.DialFunc) network.DialFunc {
 	return func(ctx context.Context, network, to string) (net.Conn, error) {
 		if err := w.pass(from, to, false); err != nil {
 			return nil, err
 		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, to)
+		conn, err := dial(ctx, network, to)
 		return cutConn{conn, w, from, to}, err
 	}
 }
@@ -89,49 +88,39 @@ func TestSixNodesCutWhileForming(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%d nodes after %d writes", tt.left, tt.writes), func(t *testing.T) {
 			t.Parallel()
-			peers := freeport.ForTest(t, 6)
-			w := &cutNetwork{left: map[string]bool{}, writes: tt.writes, refused: make(chan struct{}, 1)}
-			for _, addr := range peers[:tt.left] {
-				w.left[addr] = true
-			}
-			nodes := startSix(t, peers, w)
-			for range 10 {
-				select {
-				case <-w.refused:
-				case <-time.After(time.Minute):
-					t.Fatal("nobody has tried to reach the other side for a minute")
+			inVirtualTime(t, func(t *testing.T) {
+				c := emptyCluster(t)
+				peers := c.addrs(6)
+				w := &cutNetwork{left: map[string]bool{}, writes: tt.writes, refused: make(chan struct{}, 1)}
+				for _, addr := range peers[:tt.left] {
+					w.left[addr] = true
 				}
-			}
-			if ids := clustersOf(nodes); len(ids) > 1 {
-				t.Errorf("while the network is cut: clusters %v", ids)
-			}
-			w.heal()
-			awaitReady(t, nodes)
-			if ids := clustersOf(nodes); len(ids) != 1 {
-				t.Errorf("in the end: clusters %v", ids)
-			}
+				nodes := c.startSix(peers, w)
+				for range 10 {
+					select {
+					case <-w.refused:
+					case <-time.After(time.Minute):
+						t.Fatal("nobody has tried to reach the other side for a minute")
+					}
+				}
+				if ids := clustersOf(nodes); len(ids) > 1 {
+					t.Errorf("while the network is cut: clusters %v", ids)
+				}
+				w.heal()
+				ready(t, nodes...)
+				if ids := clustersOf(nodes); len(ids) != 1 {
+					t.Errorf("in the end: clusters %v", ids)
+				}
+			})
 		})
 	}
 }
 
-func startSix(t *testing.T, peers []string, w *cutNetwork) (nodes []*Node) {
-	t.Helper()
-	gossips := freeport.ForTest(t, len(peers))
-	for i := range peers {
-		n, err := Start(Config{
-			Name: fmt.Sprint("n", i+1), DataDir: filepath.Join(t.TempDir(), "data"), HTTP: "127.0.0.1:1",
-			Peer: peers[i], Gossip: gossips[i], Join: gossips, Expect: 4,
-			Partitions: 2, Tick: 20 * time.Millisecond, dial: w.dialer(peers[i]),
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := n.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		nodes = append(nodes, n)
+func (c *testCluster) startSix(peers []string, w *cutNetwork) (nodes []*Node) {
+	c.t.Helper()
+	for i, cfg := range c.together(len(peers), 4) {
+		cfg.Peer, cfg.Partitions, cfg.dial = peers[i], 2, w.dialer(peers[i], cfg.dial)
+		nodes = append(nodes, start(c.t, cfg))
 	}
 	return nodes
 }
@@ -145,22 +134,4 @@ func clustersOf(nodes []*Node) map[string]int {
 		}
 	}
 	return ids
-}
-
-func awaitReady(t *testing.T, nodes []*Node) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	for _, n := range nodes {
-		for {
-			err := n.Ready(t.Context())
-			if err == nil {
-				break
-			}
-			select {
-			case <-deadline:
-				t.Fatalf("%s: %v", n.cfg.Name, err)
-			case <-time.After(10 * time.Millisecond):
-			}
-		}
-	}
 }

@@ -8,42 +8,37 @@ import (
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 // A node that stopped after the cluster was formed, and before it had begun as its member, goes on there.
 func TestStopAfterForming(t *testing.T) {
-	dir := t.TempDir()
-	id, err := datadir.Load(dir, "n1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := meta.Bootstrap("c", 2, 3, meta.Node{UUID: id.UUID, Name: "n1", Weight: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	record, err := json.Marshal(bootstrap.Record{State: s, Formed: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	stored, err := json.Marshal(map[string]any{"record": json.RawMessage(record), "crc32c": datadir.Checksum(record)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := datasync.ReplaceFile(filepath.Join(dir, "forming.json"), stored); err != nil {
-		t.Fatal(err)
-	}
-	addrs := freeport.ForTest(t, 3)
-	n, err := Start(Config{
-		Name: "n1", DataDir: dir, HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: addrs[0], Join: addrs, Expect: 3,
+	inVirtualTime(t, func(t *testing.T) {
+		cfg := emptyCluster(t).together(3, 3)[0]
+		dir := cfg.DataDir
+		id, err := datadir.Load(dir, "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := meta.Bootstrap("c", 2, 3, meta.Node{UUID: id.UUID, Name: "n1", Weight: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		record, err := json.Marshal(bootstrap.Record{State: s, Formed: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, err := json.Marshal(map[string]any{"record": json.RawMessage(record), "crc32c": datadir.Checksum(record)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := datasync.ReplaceFile(filepath.Join(dir, "forming.json"), stored); err != nil {
+			t.Fatal(err)
+		}
+		n := start(t, cfg)
+		ready(t, n)
+		if d, err := n.Describe(); err != nil || d.ClusterID != "c" {
+			t.Errorf("%+v, %v", d, err)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	awaitReady(t, []*Node{n})
-	if d, err := n.Describe(); err != nil || d.ClusterID != "c" {
-		t.Errorf("%+v, %v", d, err)
-	}
 }

@@ -1,34 +1,28 @@
-package cluster_test
+package cluster
 
 import (
-	"bytes"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // together are the configurations of nodes that expect each other.
-func together(t *testing.T, nodes, expect int) []cluster.Config {
-	t.Helper()
-	join := freeport.ForTest(t, nodes)
-	var out []cluster.Config
+func (c *testCluster) together(nodes, expect int) []Config {
+	join := c.addrs(nodes)
+	var out []Config
 	for i, addr := range join {
-		c := config(t, fmt.Sprintf("n%d", i+1))
-		c.Gossip, c.Join, c.Expect = addr, join, expect
-		out = append(out, c)
+		cfg := c.config(fmt.Sprintf("n%d", i+1))
+		cfg.Gossip, cfg.Join, cfg.Expect = addr, join, expect
+		out = append(out, cfg)
 	}
 	return out
 }
 
 // sameCluster waits until all nodes are ready, and returns the ID of the cluster that they have in common.
-func sameCluster(t *testing.T, nodes ...*cluster.Node) (id string) {
+func sameCluster(t *testing.T, nodes ...*Node) (id string) {
 	t.Helper()
 	for _, n := range nodes {
 		ready(t, n)
@@ -50,90 +44,79 @@ func sameCluster(t *testing.T, nodes ...*cluster.Node) (id string) {
 func TestFormTogetherOnce(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	configs := together(t, 3, 3)
-	first, err := cluster.Start(configs[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	second, third := start(t, configs[1]), start(t, configs[2])
-	id := sameCluster(t, first, second, third)
-	put(t, third, "k", "v")
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(configs[0].DataDir); err != nil {
-		t.Fatal(err)
-	}
-	first = start(t, configs[0])
-	if again := sameCluster(t, first, second, third); again != id {
-		t.Errorf("cluster %s became %s", id, again)
-	}
-	if it, err := first.Get(t.Context(), []byte("k"), false); err != nil || string(it.Value) != "v" {
-		t.Errorf("get: %q, %v", it.Value, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		configs := emptyCluster(t).together(3, 3)
+		first, err := Start(configs[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		second, third := start(t, configs[1]), start(t, configs[2])
+		id := sameCluster(t, first, second, third)
+		put(t, third, "k", "v")
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.RemoveAll(configs[0].DataDir); err != nil {
+			t.Fatal(err)
+		}
+		first = start(t, configs[0])
+		if again := sameCluster(t, first, second, third); again != id {
+			t.Errorf("cluster %s became %s", id, again)
+		}
+		if it, err := first.Get(t.Context(), []byte("k"), false); err != nil || string(it.Value) != "v" {
+			t.Errorf("get: %q, %v", it.Value, err)
+		}
+	})
 }
 
 // Nodes that were told to form a cluster join one that a single node has formed.
 func TestExpectingNodesJoinACluster(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	configs := together(t, 3, 2)
-	configs[0].Join, configs[0].Expect = nil, 0
-	one := start(t, configs[0])
-	ready(t, one)
-	sameCluster(t, one, start(t, configs[1]), start(t, configs[2]))
+	inVirtualTime(t, func(t *testing.T) {
+		configs := emptyCluster(t).together(3, 2)
+		configs[0].Join, configs[0].Expect = nil, 0
+		one := start(t, configs[0])
+		ready(t, one)
+		sameCluster(t, one, start(t, configs[1]), start(t, configs[2]))
+	})
 }
 
 // Nodes with different settings say which, and form no cluster; started with the same ones, they do.
 func TestDifferentSettings(t *testing.T) {
 	t.Parallel()
-	configs := together(t, 2, 2)
-	configs[1].Replicas = 5
-	log := &logBuffer{}
-	var nodes []*cluster.Node
-	for _, c := range configs {
-		c.Logger = slog.New(slog.NewTextHandler(log, nil))
-		n, err := cluster.Start(c)
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		configs := emptyCluster(t).together(2, 2)
+		configs[1].Replicas = 5
+		log := &nodeLog{}
+		var nodes []*Node
+		for _, c := range configs {
+			c.Logger = log.logger()
+			n, err := Start(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			nodes = append(nodes, n)
 		}
-		nodes = append(nodes, n)
-	}
-	eventually(t, func() error {
-		for _, want := range []string{"node=n1 setting=--replicas here=5 there=3", "node=n2 setting=--replicas here=3 there=5"} {
-			if !strings.Contains(log.String(), want) {
-				return fmt.Errorf("no %q in the log:\n%s", want, log)
+		eventually(t, func() error {
+			for _, want := range []string{"node=n1 setting=--replicas here=5 there=3", "node=n2 setting=--replicas here=3 there=5"} {
+				if !log.contains(want) {
+					return fmt.Errorf("no %q in the log:\n%s", want, log)
+				}
+			}
+			return nil
+		})
+		if log.contains("formed a new cluster") {
+			t.Error("a cluster was formed all the same")
+		}
+		for _, n := range nodes {
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
 			}
 		}
-		return nil
+		configs[1].Replicas = 0
+		sameCluster(t, start(t, configs[0]), start(t, configs[1]))
 	})
-	if strings.Contains(log.String(), "formed a new cluster") {
-		t.Error("a cluster was formed all the same")
-	}
-	for _, n := range nodes {
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	configs[1].Replicas = 0
-	sameCluster(t, start(t, configs[0]), start(t, configs[1]))
-}
-
-type logBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }
 
 func TestCheckExpect(t *testing.T) {
@@ -157,7 +140,7 @@ func TestCheckExpect(t *testing.T) {
 		{4, "a:1 b:1", "b:1", false},
 	}
 	for _, tt := range tests {
-		if err := cluster.CheckExpect(tt.expect, strings.Fields(tt.join), tt.own); (err == nil) != tt.ok {
+		if err := CheckExpect(tt.expect, strings.Fields(tt.join), tt.own); (err == nil) != tt.ok {
 			t.Errorf("expect %d of %q at %s: %v", tt.expect, tt.join, tt.own, err)
 		}
 	}

@@ -26,20 +26,21 @@ func (c *testCluster) interruptRestore(file []byte) {
 
 func TestHalfRestoredClusterServesNothing(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	c.interruptRestore(c.backup(""))
-	for _, n := range c.nodes { // a follower that is behind leaves its reads to the leader
-		for p := range ring.PartitionID(n.router.State().Partitions) {
-			c.wait("every replica has begun the restore", func() bool {
-				v := n.engine.View()
-				defer v.Close()
-				m, err := layout.ReadMeta(v, p)
-				return err == nil && m.Restore.Loading
-			})
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.interruptRestore(c.backup(""))
+		for _, n := range c.nodes { // a follower that is behind leaves its reads to the leader
+			for p := range ring.PartitionID(n.router.State().Partitions) {
+				c.wait("every replica has begun the restore", func() bool {
+					v := n.engine.View()
+					defer v.Close()
+					m, err := layout.ReadMeta(v, p)
+					return err == nil && m.Restore.Loading
+				})
+			}
 		}
-	}
 
-	t.Run("reads at leaders and followers", func(t *testing.T) {
+		// Reads at leaders and followers.
 		for i := range 120 {
 			n, key := c.nodes[i%3], fmt.Appendf(nil, "key/%d", i)
 			if _, err := n.Get(t.Context(), key, false); !errors.Is(err, ErrRestoring) {
@@ -50,16 +51,16 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 				t.Fatalf("read-only transaction at node %d: %v", n.ID(), err)
 			}
 		}
-	})
-	t.Run("backups", func(t *testing.T) {
+
+		// Backups.
 		for _, prefix := range []string{"", "key/"} {
 			err := c.nodes[1].Backup(t.Context(), []byte(prefix), func() io.Writer { return io.Discard })
 			if !errors.Is(err, ErrRestoring) {
 				t.Errorf("prefix %q: %v, want ErrRestoring", prefix, err)
 			}
 		}
-	})
-	t.Run("backups at a node that does not know of the restore", func(t *testing.T) {
+
+		// Backups at a node that does not know of the restore.
 		cfg := c.nodes[1].backupConfig()
 		cfg.Executor = new(executor.Executor)
 		unaware := backups.NewTaker(cfg, c.nodes[1].backupViews.Ask)

@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
@@ -14,7 +13,7 @@ import (
 )
 
 // hotAt waits until a node reports hot spots that satisfy is.
-func hotAt(t *testing.T, n *cluster.Node, is func(*monitor.Hot) bool) monitor.Hot {
+func hotAt(t *testing.T, n *Node, is func(*monitor.Hot) bool) monitor.Hot {
 	t.Helper()
 	var h monitor.Hot
 	eventually(t, func() (err error) {
@@ -28,14 +27,16 @@ func hotAt(t *testing.T, n *cluster.Node, is func(*monitor.Hot) bool) monitor.Ho
 
 func TestHotSpots(t *testing.T) {
 	tier.Long(t)
-	nodes := pair(t, nil)
-	t.Run("keys", func(t *testing.T) { testHotKeys(t, nodes) })
-	t.Run("transactions", func(t *testing.T) { testWaitingTransaction(t, nodes) })
-	t.Run("locks", func(t *testing.T) { testHeldLocks(t, nodes) })
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := pair(t)
+		testHotKeys(t, nodes)
+		testWaitingTransaction(t, nodes)
+		testHeldLocks(t, nodes)
+	})
 }
 
 // Both nodes name the key that gets most of the requests, whichever of them leads its partition.
-func testHotKeys(t *testing.T, nodes []*cluster.Node) {
+func testHotKeys(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, key := range []string{"hot1", "hot2", "hot3"} { // in several partitions
 		put(t, nodes[0], key, "v")
@@ -61,7 +62,7 @@ func testHotKeys(t *testing.T, nodes []*cluster.Node) {
 }
 
 // Both nodes name a transaction that waits for a key, the key, and the transaction that holds it. Afterwards they know of the wait.
-func testWaitingTransaction(t *testing.T, nodes []*cluster.Node) {
+func testWaitingTransaction(t *testing.T, nodes []*Node) {
 	t.Helper()
 	holder := prepare(t, nodes[0], 2, "acct", "v")
 	waiter := command.Txn{ID: command.TxnID{Node: nodes[1].ID(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: holder.p}
@@ -106,17 +107,17 @@ func testWaitingTransaction(t *testing.T, nodes []*cluster.Node) {
 }
 
 // Both nodes name all client locks that are held, those with waiting clients first.
-func testHeldLocks(t *testing.T, nodes []*cluster.Node) {
+func testHeldLocks(t *testing.T, nodes []*Node) {
 	t.Helper()
 	for _, name := range []string{"idle1", "idle2", "nightly"} {
-		if _, err := nodes[0].AcquireLock(t.Context(), cluster.LockRequest{Name: []byte(name), Owner: "o", TTL: time.Minute}); err != nil {
+		if _, err := nodes[0].AcquireLock(t.Context(), LockRequest{Name: []byte(name), Owner: "o", TTL: time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan error, 1)
 	go func() {
-		_, err := nodes[1].AcquireLock(ctx, cluster.LockRequest{Name: []byte("nightly"), Owner: "p", TTL: time.Minute, Wait: time.Minute})
+		_, err := nodes[1].AcquireLock(ctx, LockRequest{Name: []byte("nightly"), Owner: "p", TTL: time.Minute, Wait: time.Minute})
 		gone <- err
 	}()
 	for _, n := range nodes {

@@ -12,60 +12,63 @@ import (
 
 // TestImportBeside restores the keys of one prefix under another one, beside keys that clients use.
 func TestImportBeside(t *testing.T) {
-	c := newTestCluster(t, 1)
-	n := c.nodes[0]
-	write := func(w Write) {
-		t.Helper()
-		_, _, err := n.Write(t.Context(), w)
-		c.must("write", err)
-	}
-	for i := range 200 {
-		write(Write{Key: fmt.Appendf(nil, "old/%d", i), Value: []byte("old"), ContentType: "text/plain", TTL: time.Hour})
-	}
-	write(Write{Key: []byte("other"), Value: []byte("old")})
-	file := c.backup("")
-	write(Write{Key: []byte("new/7"), Value: []byte("mine")})
-	before, err := n.Get(t.Context(), []byte("new/7"), false)
-	c.must("get", err)
-
-	damaged := bytes.Clone(file)
-	damaged[len(damaged)-100] ^= 1
-	for what, bad := range map[string][]byte{"damaged": damaged, "cut off": file[:len(file)-1], "empty": nil} {
-		if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, ErrBadBackup) {
-			t.Errorf("%s: %v", what, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[0]
+		write := func(w Write) {
+			t.Helper()
+			_, _, err := n.Write(t.Context(), w)
+			c.must("write", err)
 		}
-	}
-	if _, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), bytes.Repeat([]byte("x"), 1024)); !errors.Is(err, ErrBadBackup) {
-		t.Errorf("keys that would be too long: %v", err)
-	}
-	if got := c.count(); got != 202 {
-		t.Fatalf("%d keys after refused imports, want 202", got)
-	}
-
-	for _, want := range []Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
-		done, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), []byte("new/"))
-		c.must("import", err)
-		if done.Keys != want.Keys || done.Skipped != want.Skipped {
-			t.Errorf("got %+v, want %+v", done, want)
+		for i := range 200 {
+			write(Write{Key: fmt.Appendf(nil, "old/%d", i), Value: []byte("old"), ContentType: "text/plain", TTL: time.Hour})
 		}
-	}
-	if got := c.count(); got != 401 {
-		t.Errorf("%d keys, want 401", got)
-	}
-	after, err := n.Get(t.Context(), []byte("new/7"), false)
-	c.must("get", err)
-	if string(after.Value) != "mine" || after.Version != before.Version {
-		t.Errorf("an existing key was changed to %q, version %d", after.Value, after.Version)
-	}
-	it, err := n.Get(t.Context(), []byte("new/8"), false)
-	c.must("get", err)
-	if string(it.Value) != "old" || it.ContentType != "text/plain" || it.TTL <= 0 || it.TTL > time.Hour {
-		t.Errorf("restored %q of type %q with a TTL of %v", it.Value, it.ContentType, it.TTL)
-	}
-	if left, err := filepath.Glob(filepath.Join(n.cfg.DataDir, "import-*")); err != nil || len(left) > 0 {
-		t.Errorf("files are left: %v, %v", left, err)
-	}
-	if _, err := os.Stat(n.cfg.DataDir); err != nil {
-		t.Error(err)
-	}
+		write(Write{Key: []byte("other"), Value: []byte("old")})
+		time.Sleep(time.Second) // the put and the import each round a TTL up
+		file := c.backup("")
+		write(Write{Key: []byte("new/7"), Value: []byte("mine")})
+		before, err := n.Get(t.Context(), []byte("new/7"), false)
+		c.must("get", err)
+
+		damaged := bytes.Clone(file)
+		damaged[len(damaged)-100] ^= 1
+		for what, bad := range map[string][]byte{"damaged": damaged, "cut off": file[:len(file)-1], "empty": nil} {
+			if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, ErrBadBackup) {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+		if _, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), bytes.Repeat([]byte("x"), 1024)); !errors.Is(err, ErrBadBackup) {
+			t.Errorf("keys that would be too long: %v", err)
+		}
+		if got := c.count(); got != 202 {
+			t.Fatalf("%d keys after refused imports, want 202", got)
+		}
+
+		for _, want := range []Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
+			done, err := n.Import(t.Context(), bytes.NewReader(file), []byte("old/"), []byte("new/"))
+			c.must("import", err)
+			if done.Keys != want.Keys || done.Skipped != want.Skipped {
+				t.Errorf("got %+v, want %+v", done, want)
+			}
+		}
+		if got := c.count(); got != 401 {
+			t.Errorf("%d keys, want 401", got)
+		}
+		after, err := n.Get(t.Context(), []byte("new/7"), false)
+		c.must("get", err)
+		if string(after.Value) != "mine" || after.Version != before.Version {
+			t.Errorf("an existing key was changed to %q, version %d", after.Value, after.Version)
+		}
+		it, err := n.Get(t.Context(), []byte("new/8"), false)
+		c.must("get", err)
+		if string(it.Value) != "old" || it.ContentType != "text/plain" || it.TTL <= 0 || it.TTL > time.Hour {
+			t.Errorf("restored %q of type %q with a TTL of %v", it.Value, it.ContentType, it.TTL)
+		}
+		if left, err := filepath.Glob(filepath.Join(n.cfg.DataDir, "import-*")); err != nil || len(left) > 0 {
+			t.Errorf("files are left: %v, %v", left, err)
+		}
+		if _, err := os.Stat(n.cfg.DataDir); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -12,28 +12,30 @@ import (
 // has no effect.
 func TestHigherIncarnation(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	n := c.nodes[0]
-	begin := func(run string) {
-		_, err := n.clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) {
-			next, _, err := s.StartIncarnation(1, run)
-			return next, err
-		})
-		c.must("begin", err)
-	}
-	if _, err := n.AwaitIncarnation(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	begin(n.proc.InstanceID)
-	c.must("put", c.put(0, "k"))
-	c.must("run", n.Err())
-	begin("another")
-	select {
-	case <-n.Done():
-	case <-time.After(10 * time.Second):
-		t.Fatal("it still runs")
-	}
-	if !errors.Is(n.Err(), ErrDuplicateNode) {
-		t.Errorf("stopped with %v", n.Err())
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n := c.nodes[0]
+		begin := func(run string) {
+			_, err := n.clusterState.Change(t.Context(), func(s *meta.State) (*meta.State, error) {
+				next, _, err := s.StartIncarnation(1, run)
+				return next, err
+			})
+			c.must("begin", err)
+		}
+		if _, err := n.AwaitIncarnation(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		begin(n.proc.InstanceID)
+		c.must("put", c.put(0, "k"))
+		c.must("run", n.Err())
+		begin("another")
+		select {
+		case <-n.Done():
+		case <-time.After(10 * time.Second):
+			t.Fatal("it still runs")
+		}
+		if !errors.Is(n.Err(), ErrDuplicateNode) {
+			t.Errorf("stopped with %v", n.Err())
+		}
+	})
 }

@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -22,7 +21,7 @@ import (
 func (r *roster) propose(i int, q bootstrap.Request, steps ...bootstrap.Step) {
 	r.t.Helper()
 	c := r.configs[i]
-	c.Join, c.Expect = []string{c.Gossip, freeport.ForTest(r.t, 1)[0]}, 2
+	c.Join, c.Expect = []string{c.Gossip, r.addrs(1)[0]}, 2
 	n := r.startWith(i, c)
 	mux := http.NewServeMux()
 	n.formation.Handle(mux.Handle)
@@ -72,27 +71,29 @@ func TestFounderThatMissedTheFormingCreatesItsReplicas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRoster(t, 3, func(_ int, c *Config) { c.Replicas = 2 })
-			s := r.firstState(3)
-			place(s, 0, 2, 3)
-			var others []int
-			for i := 1; i <= 3; i++ {
-				steps := []bootstrap.Step{bootstrap.Prepare, bootstrap.Accept}
-				if i != c.late {
-					steps, others = append(steps, bootstrap.Formed), append(others, i)
+			inVirtualTime(t, func(t *testing.T) {
+				r := newRoster(t, 3, func(_ int, c *Config) { c.Replicas = 2 })
+				s := r.firstState(3)
+				place(s, 0, 2, 3)
+				var others []int
+				for i := 1; i <= 3; i++ {
+					steps := []bootstrap.Step{bootstrap.Prepare, bootstrap.Accept}
+					if i != c.late {
+						steps, others = append(steps, bootstrap.Formed), append(others, i)
+					}
+					r.propose(i, bootstrap.Request{State: s}, steps...)
 				}
-				r.propose(i, bootstrap.Request{State: s}, steps...)
-			}
-			r.start(others...)
-			late := r.configs[c.late]
-			var left atomic.Int32
-			left.Store(c.lostQueries)
-			late.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-				return losesQueries{conn, &left}, err
-			}
-			r.startWith(c.late, late)
-			r.awaitLeaders(1)
+				r.start(others...)
+				late := r.configs[c.late]
+				var left atomic.Int32
+				left.Store(c.lostQueries)
+				late.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					conn, err := r.configs[c.late].dial(ctx, network, addr)
+					return losesQueries{conn, &left}, err
+				}
+				r.startWith(c.late, late)
+				r.awaitLeaders(1)
+			})
 		})
 	}
 }

@@ -44,38 +44,40 @@ func flipInIndex(t *testing.T, dir string, text []byte) {
 // A single node has no other replica to repair anything from.
 func TestDamagedKeyIndexIsRebuilt(t *testing.T) {
 	t.Parallel()
-	const keys = 40
-	c := newTestCluster(t, 1)
-	suffix := func(i int) string { return strings.Repeat(fmt.Sprintf("<%02d>", i), 200) }
-	for i := range keys {
-		c.must("put", c.put(0, fmt.Sprintf("%02d/%s", i, suffix(i))))
-	}
-	complete := func() bool {
-		v := c.nodes[0].engine.View()
-		defer v.Close()
-		items, _, err := storage.ScanIndex(v, storage.IndexScanOptions{Partitions: func(ring.PartitionID) bool { return true }})
-		if err == nil && len(items) != keys || err != nil && !errors.Is(err, storage.ErrNoIndex) {
-			t.Fatalf("the index gives %d of %d keys, %v", len(items), keys, err)
+	inVirtualTime(t, func(t *testing.T) {
+		const keys = 40
+		c := newTestCluster(t, 1)
+		suffix := func(i int) string { return strings.Repeat(fmt.Sprintf("<%02d>", i), 200) }
+		for i := range keys {
+			c.must("put", c.put(0, fmt.Sprintf("%02d/%s", i, suffix(i))))
 		}
-		return err == nil
-	}
-	damage := func() { flipInIndex(t, datadir.Engine(c.nodes[0].cfg.DataDir), []byte(suffix(keys/2))) }
-	for _, running := range []bool{true, false} {
-		c.flush(0)
-		c.must("compact", c.nodes[0].tables.Compact())
-		if !complete() {
-			t.Fatal("the index is incomplete")
+		complete := func() bool {
+			v := c.nodes[0].engine.View()
+			defer v.Close()
+			items, _, err := storage.ScanIndex(v, storage.IndexScanOptions{Partitions: func(ring.PartitionID) bool { return true }})
+			if err == nil && len(items) != keys || err != nil && !errors.Is(err, storage.ErrNoIndex) {
+				t.Fatalf("the index gives %d of %d keys, %v", len(items), keys, err)
+			}
+			return err == nil
 		}
-		if !running {
-			c.restartAfter(0, damage)
-		} else if damage(); complete() {
-			t.Fatal("the scan has not met the damage")
+		damage := func() { flipInIndex(t, datadir.Engine(c.nodes[0].cfg.DataDir), []byte(suffix(keys/2))) }
+		for _, running := range []bool{true, false} {
+			c.flush(0)
+			c.must("compact", c.nodes[0].tables.Compact())
+			if !complete() {
+				t.Fatal("the index is incomplete")
+			}
+			if !running {
+				c.restartAfter(0, damage)
+			} else if damage(); complete() {
+				t.Fatal("the scan has not met the damage")
+			}
+			n := c.nodes[0]
+			c.wait("the index", complete)
+			n.scrubber.Pass(t.Context())
+			if st := n.scrubber.Stats(); st.Damaged > 0 || st.Restored > 0 || len(n.tables.Lost()) > 0 || !complete() {
+				t.Fatalf("running %t: %+v, lost %v", running, st, n.tables.Lost())
+			}
 		}
-		n := c.nodes[0]
-		c.wait("the index", complete)
-		n.scrubber.Pass(t.Context())
-		if st := n.scrubber.Stats(); st.Damaged > 0 || st.Restored > 0 || len(n.tables.Lost()) > 0 || !complete() {
-			t.Fatalf("running %t: %+v, lost %v", running, st, n.tables.Lost())
-		}
-	}
+	})
 }

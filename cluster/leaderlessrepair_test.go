@@ -22,20 +22,22 @@ func (c *testCluster) loseKeys(i int, keys engine.KeyRange) {
 func TestRepairWithoutALeader(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
-	p := c.writeLedger()
-	everything := engine.KeyRange{Start: []byte{}}
-	c.restartAfter(2, func() {
-		c.wait("a write without the third node", func() bool { return c.put(0, "last") == nil })
-		c.wait("a token without the third node", func() bool {
-			_, err := c.nodes[0].CreateToken(t.Context(), [32]byte{1}, TokenRights{Name: "last"}, 0)
-			return err == nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Partitions = 1 })
+		p := c.writeLedger()
+		everything := engine.KeyRange{Start: []byte{}}
+		c.restartAfter(2, func() {
+			c.wait("a write without the third node", func() bool { return c.put(0, "last") == nil })
+			c.wait("a token without the third node", func() bool {
+				_, err := c.nodes[0].CreateToken(t.Context(), [32]byte{1}, TokenRights{Name: "last"}, 0)
+				return err == nil
+			})
+			c.restartAfter(1, func() {
+				c.restartAfter(0, func() { c.loseKeys(0, everything) })
+				c.loseKeys(1, everything)
+			})
 		})
-		c.restartAfter(1, func() {
-			c.restartAfter(0, func() { c.loseKeys(0, everything) })
-			c.loseKeys(1, everything)
-		})
+		c.wantRepaired(p, 0, 1)
+		c.must("get the last write", c.get(2, "last", false))
 	})
-	c.wantRepaired(p, 0, 1)
-	c.must("get the last write", c.get(2, "last", false))
 }

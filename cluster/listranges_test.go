@@ -117,21 +117,23 @@ func (c *listedCluster) checkAll() {
 func TestListingsWithMoreNodesThanReplicas(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newListedCluster(t, 3, 2)
-	c.fill()
-	c.checkAll()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newListedCluster(t, 3, 2)
+		c.fill()
+		c.checkAll()
 
-	l := prefixList("", 3)
-	l.Snapshot, l.Stream = true, new(SnapshotStream)
-	defer l.Stream.Close()
-	c.check(c.nodes[0], l, func() { // the stream keeps its moment, also at a node that has lost its replicas
-		c.store("b/13", "small")
-		c.store("c", "new")
-		c.must("delete", c.delete(1, "b/37"))
-		delete(c.stored, "b/37")
-		c.drain(2)
+		l := prefixList("", 3)
+		l.Snapshot, l.Stream = true, new(SnapshotStream)
+		defer l.Stream.Close()
+		c.check(c.nodes[0], l, func() { // the stream keeps its moment, also at a node that has lost its replicas
+			c.store("b/13", "small")
+			c.store("c", "new")
+			c.must("delete", c.delete(1, "b/37"))
+			delete(c.stored, "b/37")
+			c.drain(2)
+		})
+		c.checkAll()
 	})
-	c.checkAll()
 }
 
 // drain moves all replicas off a node.
@@ -147,145 +149,151 @@ func (c *listedCluster) drain(i int) {
 // The listings run while the worker stands still: they need no turn of it, and it cannot build the index again.
 func TestListingsReadTheIndexOnlyIfItIsComplete(t *testing.T) {
 	t.Parallel()
-	c := newListedCluster(t, 1, 1)
-	c.fill()
-	n := c.nodes[0]
-	stopWorker := func(change func(*worker.Worker)) (resume func()) {
-		changed, resumed := make(chan struct{}), make(chan struct{})
-		n.executor.Do(func(w *worker.Worker) {
-			change(w)
-			close(changed)
-			<-resumed
-		})
-		<-changed
-		resume = sync.OnceFunc(func() { close(resumed) })
-		t.Cleanup(resume)
-		return resume
-	}
-	resume := stopWorker(func(*worker.Worker) {
-		b := n.engine.Batch()
-		if err := errors.Join(b.Delete(layout.AppendItemKey(nil, layout.IndexPartition, []byte("a/00"))), b.Commit()); err != nil {
-			t.Error(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newListedCluster(t, 1, 1)
+		c.fill()
+		n := c.nodes[0]
+		stopWorker := func(change func(*worker.Worker)) (resume func()) {
+			changed, resumed := make(chan struct{}), make(chan struct{})
+			n.executor.Do(func(w *worker.Worker) {
+				change(w)
+				close(changed)
+				<-resumed
+			})
+			<-changed
+			resume = sync.OnceFunc(func() { close(resumed) })
+			t.Cleanup(resume)
+			return resume
 		}
+		resume := stopWorker(func(*worker.Worker) {
+			b := n.engine.Batch()
+			if err := errors.Join(b.Delete(layout.AppendItemKey(nil, layout.IndexPartition, []byte("a/00"))), b.Commit()); err != nil {
+				t.Error(err)
+			}
+		})
+		if page, err := n.List(t.Context(), prefixList("a/00", 1)); err != nil || len(page.Items) > 0 {
+			t.Errorf("finds %d keys that the index lacks: %v", len(page.Items), err)
+		}
+		resume()
+		defer stopWorker((*worker.Worker).RebuildIndex)()
+		c.checkAll()
 	})
-	if page, err := n.List(t.Context(), prefixList("a/00", 1)); err != nil || len(page.Items) > 0 {
-		t.Errorf("finds %d keys that the index lacks: %v", len(page.Items), err)
-	}
-	resume()
-	defer stopWorker((*worker.Worker).RebuildIndex)()
-	c.checkAll()
 }
 
 func TestSnapshotAndLocks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newListedCluster(t, 2, 2)
-	c.store("a", "1")
-	c.store("b", "2")
-	c.store("{t}1", "3")
-	for seq, op := range []command.TxnOp{
-		{Kind: command.OpPut, Key: []byte("c"), Value: []byte("4")},
-		{Kind: command.OpDeleteRange, Key: []byte("{t}"), Range: &command.Range{}},
-	} {
-		n, p := c.nodes[seq], c.nodes[0].Ring().Partition(op.Key)
-		txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: uint64(seq + 1)}, Attempt: 1, Primary: p}
-		send := func(kind command.Kind, txn command.Txn) {
-			_, err := n.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
-			c.must("transact", err)
-		}
-		prepare := txn
-		prepare.Prepare = &command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{p}, Partitions: 16, Then: []command.TxnOp{op}}
-		send(command.KindPrepare, prepare)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newListedCluster(t, 2, 2)
+		c.store("a", "1")
+		c.store("b", "2")
+		c.store("{t}1", "3")
+		for seq, op := range []command.TxnOp{
+			{Kind: command.OpPut, Key: []byte("c"), Value: []byte("4")},
+			{Kind: command.OpDeleteRange, Key: []byte("{t}"), Range: &command.Range{}},
+		} {
+			n, p := c.nodes[seq], c.nodes[0].Ring().Partition(op.Key)
+			txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: uint64(seq + 1)}, Attempt: 1, Primary: p}
+			send := func(kind command.Kind, txn command.Txn) {
+				_, err := n.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+				c.must("transact", err)
+			}
+			prepare := txn
+			prepare.Prepare = &command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{p}, Partitions: 16, Then: []command.TxnOp{op}}
+			send(command.KindPrepare, prepare)
 
-		l := prefixList("", 1)
-		l.Snapshot, l.KeysOnly = true, true
-		if page, err := n.List(t.Context(), l); err != nil || len(page.Items) != 1 {
-			t.Fatalf("a page before the lock: %d items, %v", len(page.Items), err)
+			l := prefixList("", 1)
+			l.Snapshot, l.KeysOnly = true, true
+			if page, err := n.List(t.Context(), l); err != nil || len(page.Items) != 1 {
+				t.Fatalf("a page before the lock: %d items, %v", len(page.Items), err)
+			}
+			l.Limit = 100
+			failed := make(chan error)
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() {
+				_, err := n.List(ctx, l)
+				failed <- err
+			}()
+			for _, other := range c.nodes {
+				c.wait("a pause", other.Pauses().Any)
+			}
+			if cancel(); !errors.Is(<-failed, ErrNoMoment) {
+				t.Error("a locked range has a moment")
+			}
+			txn.Decision = command.DecideThen
+			send(command.KindCommit, txn)
+			if page, err := n.List(t.Context(), l); err != nil || len(page.Items) != 4-seq {
+				t.Fatalf("after the commit: %d items, %v", len(page.Items), err)
+			}
 		}
-		l.Limit = 100
-		failed := make(chan error)
-		ctx, cancel := context.WithCancel(t.Context())
-		go func() {
-			_, err := n.List(ctx, l)
-			failed <- err
-		}()
-		for _, other := range c.nodes {
-			c.wait("a pause", other.Pauses().Any)
-		}
-		if cancel(); !errors.Is(<-failed, ErrNoMoment) {
-			t.Error("a locked range has a moment")
-		}
-		txn.Decision = command.DecideThen
-		send(command.KindCommit, txn)
-		if page, err := n.List(t.Context(), l); err != nil || len(page.Items) != 4-seq {
-			t.Fatalf("after the commit: %d items, %v", len(page.Items), err)
-		}
-	}
+	})
 }
 
 // A writer raises counters in descending order of their keys. So at any moment they ascend, by 1 at most.
 func TestSnapshotsWhileLeadersAndReplicasMove(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	const counters = 6
-	c := newListedCluster(t, 4, 3)
-	value := func(i, count int) []byte { return fmt.Appendf(nil, "%d%s", count, strings.Repeat(" ", i/5*300<<10)) }
-	for i := range counters {
-		c.store(fmt.Sprint("n", i), string(value(i, 0)))
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	running.Go(func() {
-		for step := counters; ctx.Err() == nil; {
-			i := counters - 1 - step%counters
-			key := fmt.Append(nil, "n", i)
-			it, err := c.nodes[1].Get(ctx, key, false)
-			if err == nil { // the condition keeps a write of unknown outcome from coming late
-				_, _, err = c.nodes[1].Write(ctx, Write{Key: key, Value: value(i, step/counters), Cond: command.Condition{IfMatch: []command.Version{it.Version}}})
+	inVirtualTime(t, func(t *testing.T) {
+		const counters = 6
+		c := newListedCluster(t, 4, 3)
+		value := func(i, count int) []byte { return fmt.Appendf(nil, "%d%s", count, strings.Repeat(" ", i/5*300<<10)) }
+		for i := range counters {
+			c.store(fmt.Sprint("n", i), string(value(i, 0)))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() {
+			for step := counters; ctx.Err() == nil; {
+				i := counters - 1 - step%counters
+				key := fmt.Append(nil, "n", i)
+				it, err := c.nodes[1].Get(ctx, key, false)
+				if err == nil { // the condition keeps a write of unknown outcome from coming late
+					_, _, err = c.nodes[1].Write(ctx, Write{Key: key, Value: value(i, step/counters), Cond: command.Condition{IfMatch: []command.Version{it.Version}}})
+				}
+				if err == nil {
+					step++
+				}
 			}
-			if err == nil {
-				step++
+		})
+		read := func(round int) {
+			l := prefixList("n", 100)
+			if l.Snapshot = true; round%2 == 1 {
+				l.Stream = new(SnapshotStream)
+				defer l.Stream.Close()
+			}
+			var counts []int
+			for l.Start != nil {
+				page, err := c.nodes[round%4].List(t.Context(), l)
+				c.must("snapshot", err)
+				for _, it := range page.Items {
+					count, _ := strconv.Atoi(string(bytes.TrimSpace(it.Value)))
+					counts = append(counts, count)
+				}
+				l.Start = page.Next
+			}
+			if len(counts) != counters || !slices.IsSorted(counts) || counts[counters-1] > counts[0]+1 {
+				t.Fatalf("round %d: %v", round, counts)
+			}
+			if page, err := c.nodes[round%4].List(t.Context(), prefixList("n", 100)); err != nil || len(page.Items) != counters && page.Next == nil {
+				t.Fatalf("round %d: a plain page has %d keys: %v", round, len(page.Items), err)
 			}
 		}
-	})
-	read := func(round int) {
-		l := prefixList("n", 100)
-		if l.Snapshot = true; round%2 == 1 {
-			l.Stream = new(SnapshotStream)
-			defer l.Stream.Close()
-		}
-		var counts []int
-		for l.Start != nil {
-			page, err := c.nodes[round%4].List(t.Context(), l)
-			c.must("snapshot", err)
-			for _, it := range page.Items {
-				count, _ := strconv.Atoi(string(bytes.TrimSpace(it.Value)))
-				counts = append(counts, count)
+		for round := range 40 {
+			if round%5 == 0 {
+				c.nodes[round%4].executor.Do(func(w *worker.Worker) { w.TransferLeaderships() })
 			}
-			l.Start = page.Next
+			read(round)
 		}
-		if len(counts) != counters || !slices.IsSorted(counts) || counts[counters-1] > counts[0]+1 {
-			t.Fatalf("round %d: %v", round, counts)
-		}
-		if page, err := c.nodes[round%4].List(t.Context(), prefixList("n", 100)); err != nil || len(page.Items) != counters && page.Next == nil {
-			t.Fatalf("round %d: a plain page has %d keys: %v", round, len(page.Items), err)
-		}
-	}
-	for round := range 40 {
-		if round%5 == 0 {
-			c.nodes[round%4].executor.Do(func(w *worker.Worker) { w.TransferLeaderships() })
-		}
-		read(round)
-	}
-	_, err := c.nodes[0].Drain(t.Context(), c.nodes[3].ID())
-	c.must("drain", err)
-	round := 0
-	c.wait("the moves", func() bool {
-		round++
-		read(round)
-		moves, err := c.nodes[0].Moves(t.Context())
-		return err == nil && len(moves) == 0
+		_, err := c.nodes[0].Drain(t.Context(), c.nodes[3].ID())
+		c.must("drain", err)
+		round := 0
+		c.wait("the moves", func() bool {
+			round++
+			read(round)
+			moves, err := c.nodes[0].Moves(t.Context())
+			return err == nil && len(moves) == 0
+		})
 	})
 }

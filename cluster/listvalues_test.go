@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"bytes"
@@ -9,15 +9,14 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
 
-const largeValue = 384 << 10 // more than a node sends before it is asked for
+const omittedValue = 384 << 10 // more than a node sends before it is asked for
 
 // putLarge puts one large value into every partition and returns the keys in order.
-func putLarge(t testing.TB, n *cluster.Node) (keys []string) {
+func putLarge(t testing.TB, n *Node) (keys []string) {
 	t.Helper()
 	seen := make(map[ring.PartitionID]bool)
 	for i := 0; len(seen) < n.Ring().Partitions(); i++ {
@@ -25,7 +24,7 @@ func putLarge(t testing.TB, n *cluster.Node) (keys []string) {
 		if p := n.Ring().Partition([]byte(key)); !seen[p] {
 			seen[p] = true
 			keys = append(keys, key)
-			if _, _, err := n.Write(t.Context(), cluster.Write{Key: []byte(key), Value: valueOf(key)}); err != nil {
+			if _, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: valueOf(key)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -33,9 +32,9 @@ func putLarge(t testing.TB, n *cluster.Node) (keys []string) {
 	return keys
 }
 
-func valueOf(key string) []byte { return bytes.Repeat([]byte(key[len(key)-4:]), largeValue/4) }
+func valueOf(key string) []byte { return bytes.Repeat([]byte(key[len(key)-4:]), omittedValue/4) }
 
-func list(t testing.TB, n *cluster.Node, l cluster.List) cluster.Page {
+func list(t testing.TB, n *Node, l List) Page {
 	t.Helper()
 	page, err := n.List(t.Context(), l)
 	if err != nil {
@@ -67,107 +66,113 @@ func allocated(calls ...func()) []uint64 {
 
 // A page of one item reads one value, not one of each partition.
 func TestListingsReadOnlyWhatTheySend(t *testing.T) {
-	n := start(t, config(t, "n1"))
-	ready(t, n)
-	keys := putLarge(t, n)
-	least := allocated(func() {
-		if _, err := n.Get(t.Context(), []byte(keys[0]), false); err != nil {
-			t.Fatal(err)
-		}
-	}, func() {
-		if page := list(t, n, cluster.List{Limit: 1, MaxBytes: 4 << 20}); len(page.Items) != 1 || string(page.Items[0].Key) != keys[0] {
-			t.Fatalf("%d items", len(page.Items))
+	inVirtualTime(t, func(t *testing.T) {
+		n := start(t, emptyCluster(t).config("n1"))
+		ready(t, n)
+		keys := putLarge(t, n)
+		least := allocated(func() {
+			if _, err := n.Get(t.Context(), []byte(keys[0]), false); err != nil {
+				t.Fatal(err)
+			}
+		}, func() {
+			if page := list(t, n, List{Limit: 1, MaxBytes: 4 << 20}); len(page.Items) != 1 || string(page.Items[0].Key) != keys[0] {
+				t.Fatalf("%d items", len(page.Items))
+			}
+		})
+		if one, page := least[0], least[1]; page > 3*one {
+			t.Fatalf("a listing of one value of %d allocates %d bytes, a get %d", len(keys), page, one)
 		}
 	})
-	if one, page := least[0], least[1]; page > 3*one {
-		t.Fatalf("a listing of one value of %d allocates %d bytes, a get %d", len(keys), page, one)
-	}
 }
 
 // A page has all keys of its range in order, also if one partition holds most of them.
 func TestListingsOfUnevenPartitions(t *testing.T) {
-	n := start(t, config(t, "n1"))
-	ready(t, n)
-	var want []string
-	for i := range 120 {
-		key := fmt.Sprintf("k%03d", i)
-		if i%4 > 0 {
-			key += "{same}"
-		}
-		want = append(want, key)
-		if _, _, err := n.Write(t.Context(), cluster.Write{Key: []byte(key), Value: []byte("v")}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, limit := range []int{1, 50, 119, 120, 1000} {
-		var got []string
-		for l := (cluster.List{Limit: limit, MaxBytes: 1 << 20}); ; {
-			page, err := n.List(t.Context(), l)
-			if err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		n := start(t, emptyCluster(t).config("n1"))
+		ready(t, n)
+		var want []string
+		for i := range 120 {
+			key := fmt.Sprintf("k%03d", i)
+			if i%4 > 0 {
+				key += "{same}"
+			}
+			want = append(want, key)
+			if _, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: []byte("v")}); err != nil {
 				t.Fatal(err)
 			}
-			for _, it := range page.Items {
-				got = append(got, string(it.Key))
+		}
+		for _, limit := range []int{1, 50, 119, 120, 1000} {
+			var got []string
+			for l := (List{Limit: limit, MaxBytes: 1 << 20}); ; {
+				page, err := n.List(t.Context(), l)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, it := range page.Items {
+					got = append(got, string(it.Key))
+				}
+				if l.Start = page.Next; l.Start == nil {
+					break
+				}
 			}
-			if l.Start = page.Next; l.Start == nil {
-				break
+			if !slices.Equal(got, want) {
+				t.Errorf("pages of %d: got %q, want %q", limit, got, want)
 			}
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("pages of %d: got %q, want %q", limit, got, want)
-		}
-	}
+	})
 }
 
 // Values that the leaders omit are in the page, also if many listings wait for memory.
 func TestListingsOfLargeValues(t *testing.T) {
 	tier.Long(t)
-	nodes := pair(t, nil)
-	keys := putLarge(t, nodes[0])
-	var wg sync.WaitGroup
-	for i := range 24 {
-		wg.Go(func() {
-			found, want := 0, keys
-			if i%4 > 1 {
-				want = slices.Clone(keys)
-				slices.Reverse(want)
-			}
-			for l := (cluster.List{Limit: []int{1, 3, 100}[i%3], MaxBytes: 16 << 20, Reverse: i%4 > 1}); ; {
-				page, err := nodes[i%2].List(t.Context(), l)
-				if err != nil {
-					t.Error(err)
-					return
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := pair(t)
+		keys := putLarge(t, nodes[0])
+		var wg sync.WaitGroup
+		for i := range 24 {
+			wg.Go(func() {
+				found, want := 0, keys
+				if i%4 > 1 {
+					want = slices.Clone(keys)
+					slices.Reverse(want)
 				}
-				for _, it := range page.Items {
-					if found >= len(keys) || string(it.Key) != want[found] || !bytes.Equal(it.Value, valueOf(want[found])) {
-						t.Errorf("item %d is %s with %d bytes", found, it.Key, len(it.Value))
+				for l := (List{Limit: []int{1, 3, 100}[i%3], MaxBytes: 16 << 20, Reverse: i%4 > 1}); ; {
+					page, err := nodes[i%2].List(t.Context(), l)
+					if err != nil {
+						t.Error(err)
 						return
 					}
-					found++
+					for _, it := range page.Items {
+						if found >= len(keys) || string(it.Key) != want[found] || !bytes.Equal(it.Value, valueOf(want[found])) {
+							t.Errorf("item %d is %s with %d bytes", found, it.Key, len(it.Value))
+							return
+						}
+						found++
+					}
+					if page.Next == nil {
+						break
+					}
+					if l.Reverse {
+						l.End = page.Next
+					} else {
+						l.Start = page.Next
+					}
 				}
-				if page.Next == nil {
-					break
+				if found != len(keys) {
+					t.Errorf("%d of %d keys", found, len(keys))
 				}
-				if l.Reverse {
-					l.End = page.Next
-				} else {
-					l.Start = page.Next
-				}
-			}
-			if found != len(keys) {
-				t.Errorf("%d of %d keys", found, len(keys))
-			}
-		})
-	}
-	wg.Wait()
+			})
+		}
+		wg.Wait()
+	})
 }
 
 func BenchmarkListOneLargeValue(b *testing.B) {
-	n := start(b, config(b, "n1"))
+	n := start(b, clusterOnSockets(b).config("n1"))
 	ready(b, n)
 	putLarge(b, n)
 	b.ReportAllocs()
 	for b.Loop() {
-		list(b, n, cluster.List{Limit: 1, MaxBytes: 4 << 20})
+		list(b, n, List{Limit: 1, MaxBytes: 4 << 20})
 	}
 }

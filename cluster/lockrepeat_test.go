@@ -35,26 +35,28 @@ func abandonGrant(t *testing.T, n *Node, r LockRequest) {
 // A request with an idempotency key and without a wait ends before it hears of its grant. The client repeats it, and is told. The
 // leader must not cancel that lock as abandoned.
 func TestRepeatedTryLockKeepsItsLock(t *testing.T) {
-	c := newTestCluster(t, 1)
-	n, ctx := c.nodes[0], t.Context()
-	request := func(name string, key byte) LockRequest {
-		return LockRequest{Name: []byte(name), Owner: "alice", TTL: time.Hour, Key: &command.IdempotencyKey{Hash: [16]byte{key}}}
-	}
-	repeated, notRepeated := request("{m}/repeated", 1), request("{m}/not repeated", 2)
-	_, err := n.AcquireLock(ctx, request("{m}/first", 3)) // waits for a leader
-	c.must("first request", err)
-	abandonGrant(t, n, repeated)
-	abandonGrant(t, n, notRepeated)
-	alice, err := n.AcquireLock(ctx, repeated)
-	c.must("repeated request", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		n, ctx := c.nodes[0], t.Context()
+		request := func(name string, key byte) LockRequest {
+			return LockRequest{Name: []byte(name), Owner: "alice", TTL: time.Hour, Key: &command.IdempotencyKey{Hash: [16]byte{key}}}
+		}
+		repeated, notRepeated := request("{m}/repeated", 1), request("{m}/not repeated", 2)
+		_, err := n.AcquireLock(ctx, request("{m}/first", 3)) // waits for a leader
+		c.must("first request", err)
+		abandonGrant(t, n, repeated)
+		abandonGrant(t, n, notRepeated)
+		alice, err := n.AcquireLock(ctx, repeated)
+		c.must("repeated request", err)
 
-	n.executor.Do(func(w *worker.Worker) { w.SetTime(10 * time.Minute) })
-	c.wait("the cancellation of the lock that nobody asked for", func() bool {
-		_, err := n.ReadLock(ctx, notRepeated.Name)
-		return errors.Is(err, ErrNotFound)
+		n.executor.Do(func(w *worker.Worker) { w.SetTime(10 * time.Minute) })
+		c.wait("the cancellation of the lock that nobody asked for", func() bool {
+			_, err := n.ReadLock(ctx, notRepeated.Name)
+			return errors.Is(err, ErrNotFound)
+		})
+		bob, err := n.AcquireLock(ctx, LockRequest{Name: repeated.Name, Owner: "bob", TTL: time.Hour})
+		if held := (*LockHeldError)(nil); !errors.As(err, &held) {
+			t.Fatalf("alice holds token %d; bob got token %d, %v", alice.Token, bob.Token, err)
+		}
 	})
-	bob, err := n.AcquireLock(ctx, LockRequest{Name: repeated.Name, Owner: "bob", TTL: time.Hour})
-	if held := (*LockHeldError)(nil); !errors.As(err, &held) {
-		t.Fatalf("alice holds token %d; bob got token %d, %v", alice.Token, bob.Token, err)
-	}
 }

@@ -51,71 +51,75 @@ func (c *testCluster) waiters(i int, name string, want int) {
 // disconnects leaves the queue.
 func TestLocksOverNodes(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	first := c.had("first", c.lockVia(ctx, 0, "m", "w0", time.Minute, 0))
-	var held *LockHeldError
-	if got := <-c.lockVia(ctx, 1, "m", "w1", time.Minute, 0); !errors.As(got.err, &held) || held.Owner != "w0" || held.TTL <= 0 {
-		t.Fatalf("%+v", got)
-	}
-	var line []<-chan locked
-	for i := range 6 {
-		line = append(line, c.lockVia(ctx, i%3, "m", fmt.Sprint("w", i+1), time.Minute, time.Minute))
-		c.waiters(2, "m", i+1)
-	}
-	hung, hang := context.WithCancel(ctx)
-	gone := c.lockVia(hung, 1, "m", "gone", time.Minute, time.Minute)
-	c.waiters(0, "m", 7)
-	hang()
-	if got := <-gone; got.err == nil {
-		t.Fatal("the disconnected client got the lock")
-	}
-	c.waiters(0, "m", 6)
-	token := first.Token
-	for i, next := range line {
-		c.must("release", c.nodes[(i+1)%3].ReleaseLock(ctx, []byte("m"), token))
-		l := c.had(fmt.Sprint("turn ", i), next)
-		if l.Owner != fmt.Sprint("w", i+1) || l.Token <= token {
-			t.Fatalf("%+v after token %d", l, token)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		first := c.had("first", c.lockVia(ctx, 0, "m", "w0", time.Minute, 0))
+		var held *LockHeldError
+		if got := <-c.lockVia(ctx, 1, "m", "w1", time.Minute, 0); !errors.As(got.err, &held) || held.Owner != "w0" || held.TTL <= 0 {
+			t.Fatalf("%+v", got)
 		}
-		token = l.Token
-	}
-	if _, err := c.nodes[0].RenewLock(ctx, []byte("m"), token-1, 0); !errors.Is(err, ErrLockLost) {
-		t.Fatalf("renewed with another's token: %v", err)
-	}
-	if l, err := c.nodes[1].RenewLock(ctx, []byte("m"), token, time.Hour); err != nil || l.TTL != time.Hour {
-		t.Fatalf("renewed: %+v, %v", l, err)
-	}
-	c.must("release", c.nodes[2].ReleaseLock(ctx, []byte("m"), token))
-	if err := c.nodes[2].ReleaseLock(ctx, []byte("m"), token); !errors.Is(err, ErrLockLost) {
-		t.Fatalf("released twice: %v", err)
-	}
-	if _, err := c.nodes[0].ReadLock(ctx, []byte("m")); !errors.Is(err, ErrNotFound) {
-		t.Fatalf("at the end: %v", err)
-	}
+		var line []<-chan locked
+		for i := range 6 {
+			line = append(line, c.lockVia(ctx, i%3, "m", fmt.Sprint("w", i+1), time.Minute, time.Minute))
+			c.waiters(2, "m", i+1)
+		}
+		hung, hang := context.WithCancel(ctx)
+		gone := c.lockVia(hung, 1, "m", "gone", time.Minute, time.Minute)
+		c.waiters(0, "m", 7)
+		hang()
+		if got := <-gone; got.err == nil {
+			t.Fatal("the disconnected client got the lock")
+		}
+		c.waiters(0, "m", 6)
+		token := first.Token
+		for i, next := range line {
+			c.must("release", c.nodes[(i+1)%3].ReleaseLock(ctx, []byte("m"), token))
+			l := c.had(fmt.Sprint("turn ", i), next)
+			if l.Owner != fmt.Sprint("w", i+1) || l.Token <= token {
+				t.Fatalf("%+v after token %d", l, token)
+			}
+			token = l.Token
+		}
+		if _, err := c.nodes[0].RenewLock(ctx, []byte("m"), token-1, 0); !errors.Is(err, ErrLockLost) {
+			t.Fatalf("renewed with another's token: %v", err)
+		}
+		if l, err := c.nodes[1].RenewLock(ctx, []byte("m"), token, time.Hour); err != nil || l.TTL != time.Hour {
+			t.Fatalf("renewed: %+v, %v", l, err)
+		}
+		c.must("release", c.nodes[2].ReleaseLock(ctx, []byte("m"), token))
+		if err := c.nodes[2].ReleaseLock(ctx, []byte("m"), token); !errors.Is(err, ErrLockLost) {
+			t.Fatalf("released twice: %v", err)
+		}
+		if _, err := c.nodes[0].ReadLock(ctx, []byte("m")); !errors.Is(err, ErrNotFound) {
+			t.Fatalf("at the end: %v", err)
+		}
+	})
 }
 
 // A change of leaders keeps the waiters and their order. A lock that its holder does not renew passes on when its TTL ends.
 func TestWaitersSurviveTheirLeader(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	p, err := c.nodes[0].router.Partition([]byte("m"))
-	c.must("partition", err)
-	leads := int(c.nodes[0].router.Leader(p)) - 1
-	a, b := (leads+1)%3, (leads+2)%3
-	first := c.had("first", c.lockVia(ctx, a, "m", "first", 5*time.Second, 0))
-	second := c.lockVia(ctx, a, "m", "second", 2*time.Second, time.Minute)
-	c.waiters(a, "m", 1)
-	third := c.lockVia(ctx, b, "m", "third", time.Minute, time.Minute)
-	c.waiters(a, "m", 2)
-	c.must("close the leader", c.nodes[leads].Close())
-	l2 := c.had("second", second)
-	l3 := c.had("third", third)
-	if first.Token >= l2.Token || l2.Token >= l3.Token || l2.Owner != "second" || l3.Owner != "third" {
-		t.Fatalf("%+v, %+v, %+v", first, l2, l3)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		p, err := c.nodes[0].router.Partition([]byte("m"))
+		c.must("partition", err)
+		leads := int(c.nodes[0].router.Leader(p)) - 1
+		a, b := (leads+1)%3, (leads+2)%3
+		first := c.had("first", c.lockVia(ctx, a, "m", "first", 5*time.Second, 0))
+		second := c.lockVia(ctx, a, "m", "second", 2*time.Second, time.Minute)
+		c.waiters(a, "m", 1)
+		third := c.lockVia(ctx, b, "m", "third", time.Minute, time.Minute)
+		c.waiters(a, "m", 2)
+		c.must("close the leader", c.nodes[leads].Close())
+		l2 := c.had("second", second)
+		l3 := c.had("third", third)
+		if first.Token >= l2.Token || l2.Token >= l3.Token || l2.Owner != "second" || l3.Owner != "third" {
+			t.Fatalf("%+v, %+v, %+v", first, l2, l3)
+		}
+	})
 }

@@ -37,25 +37,27 @@ func (r *roster) wantWaits(i int, log *nodeLog, texts ...string) {
 func TestEmptyNodesWaitWhileAPartitionNeedsTheirDisks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	r := newRoster(t, 5)
-	s := r.firstState(5)
-	place(s, 0, 1, 2, 4)
-	place(s, 1, 3, 4, 5)
-	r.found(s)
-	r.start(1, 2, 3, 4, 5)
-	r.awaitReady()
-	r.stop(4, 5)
-	four, five := r.startEmpty(4), r.startEmpty(5)
-	r.wantWaits(4, four, "partition 1 has no majority without it", "--force-replace "+s.Nodes[3].UUID)
-	r.wantWaits(5, five, "partition 1 has no majority without it", "--force-replace "+s.Nodes[4].UUID)
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 5)
+		s := r.firstState(5)
+		place(s, 0, 1, 2, 4)
+		place(s, 1, 3, 4, 5)
+		r.found(s)
+		r.start(1, 2, 3, 4, 5)
+		r.awaitReady()
+		r.stop(4, 5)
+		four, five := r.startEmpty(4), r.startEmpty(5)
+		r.wantWaits(4, four, "partition 1 has no majority without it", "--force-replace "+s.Nodes[3].UUID)
+		r.wantWaits(5, five, "partition 1 has no majority without it", "--force-replace "+s.Nodes[4].UUID)
 
-	r.stop(4, 5)
-	r.start(4, 5)
-	r.awaitReady()
-	r.awaitLeaders(4)
-	if now := r.state(1); len(now.Nodes) != 5 || len(now.Present()) != 5 {
-		t.Errorf("members: %+v", now.Nodes)
-	}
+		r.stop(4, 5)
+		r.start(4, 5)
+		r.awaitReady()
+		r.awaitLeaders(4)
+		if now := r.state(1); len(now.Nodes) != 5 || len(now.Present()) != 5 {
+			t.Errorf("members: %+v", now.Nodes)
+		}
+	})
 }
 
 // With one or two replicas every partition needs each of its nodes. Only the old node's UUID overrides that.
@@ -65,27 +67,29 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 	for name, nodes := range map[string][][]int{"one replica": {{3}, {1}}, "two replicas": {{3, 1}, {1, 2}}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRoster(t, 3, func(_ int, c *Config) { c.Replicas = len(nodes[0]) })
-			s := r.firstState(3)
-			place(s, 0, nodes[0]...)
-			place(s, 1, nodes[1]...)
-			r.found(s)
-			r.start(1, 2)
-			log := r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[1].UUID })
-			r.wantWaits(3, log, "partition 0 has no majority without it")
-			r.stop(3)
-			r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[2].UUID })
-			r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
-			if old, _ := r.state(1).Node(3); old.State != meta.Left {
-				t.Errorf("the old n3 is %s", old.State)
-			}
-			if len(nodes[0]) > 1 { // another replica knows the members of the group
-				r.wait("health says why the partition is unavailable", func() bool {
-					h, err := r.running[1].Health(t.Context())
-					return err == nil && len(h.Problems) == 1 &&
-						h.Summary == "1 of 2 partitions is unavailable because nodes with replicas were replaced."
-				})
-			}
+			inVirtualTime(t, func(t *testing.T) {
+				r := newRoster(t, 3, func(_ int, c *Config) { c.Replicas = len(nodes[0]) })
+				s := r.firstState(3)
+				place(s, 0, nodes[0]...)
+				place(s, 1, nodes[1]...)
+				r.found(s)
+				r.start(1, 2)
+				log := r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[1].UUID })
+				r.wantWaits(3, log, "partition 0 has no majority without it")
+				r.stop(3)
+				r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[2].UUID })
+				r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
+				if old, _ := r.state(1).Node(3); old.State != meta.Left {
+					t.Errorf("the old n3 is %s", old.State)
+				}
+				if len(nodes[0]) > 1 { // another replica knows the members of the group
+					r.wait("health says why the partition is unavailable", func() bool {
+						h, err := r.running[1].Health(t.Context())
+						return err == nil && len(h.Problems) == 1 &&
+							h.Summary == "1 of 2 partitions is unavailable because nodes with replicas were replaced."
+					})
+				}
+			})
 		})
 	}
 }
@@ -94,26 +98,30 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 func TestEmptyNodeSaysThatTheMetadataGroupNeedsItsDisk(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	r := newRoster(t, 2)
-	r.found(r.firstState(2))
-	r.start(1)
-	log := r.startEmpty(2)
-	r.wantWaits(2, log, "the metadata group and partitions 0, 1 have no majority without it", "ringkv salvage")
-	if log.contains("--force-replace") {
-		t.Error("the log offers --force-replace")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 2)
+		r.found(r.firstState(2))
+		r.start(1)
+		log := r.startEmpty(2)
+		r.wantWaits(2, log, "the metadata group and partitions 0, 1 have no majority without it", "ringkv salvage")
+		if log.contains("--force-replace") {
+			t.Error("the log offers --force-replace")
+		}
+	})
 }
 
 // Partition 1 has lost its majority, but has no replica on n3. So n3 is replaced.
 func TestLostDiskIsReplacedBesideAnotherOutage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	r := newRoster(t, 5)
-	s := r.firstState(5)
-	place(s, 0, 1, 2, 3)
-	place(s, 1, 1, 4, 5)
-	r.found(s)
-	r.start(1, 2)
-	r.startEmpty(3)
-	r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 5)
+		s := r.firstState(5)
+		place(s, 0, 1, 2, 3)
+		place(s, 1, 1, 4, 5)
+		r.found(s)
+		r.start(1, 2)
+		r.startEmpty(3)
+		r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
+	})
 }

@@ -126,64 +126,66 @@ func TestGiveUpLostKeys(t *testing.T) {
 	for _, lost := range [][][]int{{{5}}, {{1, 2, 5}, {2, 3, 5}, {1, 3, 5}}} {
 		t.Run(fmt.Sprint(len(lost), " replicas"), func(t *testing.T) {
 			t.Parallel()
-			c := newTestCluster(t, len(lost))
-			last := c.nodes[len(lost)-1]
-			p := c.writeLedger()
-			lock, err := last.AcquireLock(t.Context(), LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
-			c.must("lock", err)
-			watcher, err := last.Watch(t.Context(), []byte("{ledger}/"), "")
-			c.must("watch", err)
-			defer watcher.Close()
-			cursor := watcher.Cursor()
-			var ranges [][]engine.KeyRange
-			for i, keys := range lost {
-				c.wait("the lock", func() bool { return c.hasLock(i, p) })
-				c.flush(i)
-				start, end := layout.BucketRange(p, layout.BucketLease)
-				ranges = append(ranges, append(ledgerItems(p, keys...), engine.KeyRange{Start: start, End: end}))
-			}
-			c.loseRanges(ranges...)
-
-			shown := c.loss(0, p, "")
-			if shown.Keys != 1 || shown.KeptKeys != ledgerKeys-1 || len(shown.Ranges) != 1 || !bytes.Equal(shown.Ranges[0].Start, ledgerKey(5)) ||
-				!shown.Locks || shown.Transactions || shown.IdempotencyKeys {
-				t.Errorf("shown: %+v", shown)
-			}
-			for _, id := range []string{fmt.Sprint(p, "-000000000000"), "4-0", "x"} {
-				if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, ErrGiveUpRefused) {
-					t.Errorf("give up %s: %v", id, err)
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, len(lost))
+				last := c.nodes[len(lost)-1]
+				p := c.writeLedger()
+				lock, err := last.AcquireLock(t.Context(), LockRequest{Name: []byte("{ledger}/lock"), Owner: "first", TTL: time.Hour})
+				c.must("lock", err)
+				watcher, err := last.Watch(t.Context(), []byte("{ledger}/"), "")
+				c.must("watch", err)
+				defer watcher.Close()
+				cursor := watcher.Cursor()
+				var ranges [][]engine.KeyRange
+				for i, keys := range lost {
+					c.wait("the lock", func() bool { return c.hasLock(i, p) })
+					c.flush(i)
+					start, end := layout.BucketRange(p, layout.BucketLease)
+					ranges = append(ranges, append(ledgerItems(p, keys...), engine.KeyRange{Start: start, End: end}))
 				}
-			}
-			if err := c.get(0, string(ledgerKey(5)), false); !errors.Is(err, engine.ErrCorrupt) {
-				t.Errorf("after a preview and refusals: %v", err)
-			}
-			stop := c.createKeys("{ledger}~")
-			c.giveUp(len(lost)-1, p)
-			created := stop()
-			c.wantEqual(p)
-			for _, key := range created {
-				c.must("get of a key that was created meanwhile", c.get(0, key, false))
-			}
-			c.wantLedgerWithout(5)
+				c.loseRanges(ranges...)
 
-			if _, err := watcher.Next(t.Context(), time.Minute); !errors.Is(err, watch.ErrLagged) && !errors.Is(err, watch.ErrTooOld) {
-				t.Errorf("the watcher: %v", err)
-			}
-			for _, n := range c.nodes {
-				if w, err := n.Watch(t.Context(), []byte("{ledger}/"), cursor); !errors.Is(err, watch.ErrTooOld) {
-					t.Errorf("resuming at %s: %v, %v", n.cfg.Name, w, err)
+				shown := c.loss(0, p, "")
+				if shown.Keys != 1 || shown.KeptKeys != ledgerKeys-1 || len(shown.Ranges) != 1 || !bytes.Equal(shown.Ranges[0].Start, ledgerKey(5)) ||
+					!shown.Locks || shown.Transactions || shown.IdempotencyKeys {
+					t.Errorf("shown: %+v", shown)
 				}
-			}
-			next, err := last.AcquireLock(t.Context(), LockRequest{Name: lock.Name, Owner: "second", TTL: time.Hour})
-			if err != nil || next.Token <= lock.Token {
-				t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
-			}
-			c.must("backup", last.Backup(t.Context(), nil, func() io.Writer { return io.Discard }))
-			if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
-				t.Errorf("giving up again: %v", err)
-			}
-			c.restartAfter(0, func() {})
-			c.wait("a put of the key", func() bool { return c.put(0, string(ledgerKey(5))) == nil })
+				for _, id := range []string{fmt.Sprint(p, "-000000000000"), "4-0", "x"} {
+					if _, err := last.GiveUp(t.Context(), id); !errors.Is(err, ErrGiveUpRefused) {
+						t.Errorf("give up %s: %v", id, err)
+					}
+				}
+				if err := c.get(0, string(ledgerKey(5)), false); !errors.Is(err, engine.ErrCorrupt) {
+					t.Errorf("after a preview and refusals: %v", err)
+				}
+				stop := c.createKeys("{ledger}~")
+				c.giveUp(len(lost)-1, p)
+				created := stop()
+				c.wantEqual(p)
+				for _, key := range created {
+					c.must("get of a key that was created meanwhile", c.get(0, key, false))
+				}
+				c.wantLedgerWithout(5)
+
+				if _, err := watcher.Next(t.Context(), time.Minute); !errors.Is(err, watch.ErrLagged) && !errors.Is(err, watch.ErrTooOld) {
+					t.Errorf("the watcher: %v", err)
+				}
+				for _, n := range c.nodes {
+					if w, err := n.Watch(t.Context(), []byte("{ledger}/"), cursor); !errors.Is(err, watch.ErrTooOld) {
+						t.Errorf("resuming at %s: %v, %v", n.cfg.Name, w, err)
+					}
+				}
+				next, err := last.AcquireLock(t.Context(), LockRequest{Name: lock.Name, Owner: "second", TTL: time.Hour})
+				if err != nil || next.Token <= lock.Token {
+					t.Errorf("fencing token %d after %d: %v", next.Token, lock.Token, err)
+				}
+				c.must("backup", last.Backup(t.Context(), nil, func() io.Writer { return io.Discard }))
+				if _, err := last.GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+					t.Errorf("giving up again: %v", err)
+				}
+				c.restartAfter(0, func() {})
+				c.wait("a put of the key", func() bool { return c.put(0, string(ledgerKey(5))) == nil })
+			})
 		})
 	}
 }
@@ -220,107 +222,115 @@ func (c *testCluster) hasLock(i int, p ring.PartitionID) bool {
 func TestGiveUpWaitsForAReplicaThatIsDown(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	p := c.writeLedger()
-	c.loseRanges(ledgerItems(p, 3, 5), ledgerItems(p, 3, 5), ledgerItems(p, 5))
-	shown, down := c.loss(0, p, ""), c.nodes[2]
-	c.close(2, down)
-	c.nodes = c.nodes[:2]
-	c.loss(0, p, "no answer from n3")
-	if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
-		t.Fatalf("while a replica is down: %v", err)
-	}
-	c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
-	if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 {
-		t.Errorf("%d keys are lost with the third replica, and %d without it", shown.Keys, loss.Keys)
-	}
-	c.wantEqual(p)
-	c.wantLedgerWithout(3, 5)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		p := c.writeLedger()
+		c.loseRanges(ledgerItems(p, 3, 5), ledgerItems(p, 3, 5), ledgerItems(p, 5))
+		shown, down := c.loss(0, p, ""), c.nodes[2]
+		c.close(2, down)
+		c.nodes = c.nodes[:2]
+		c.loss(0, p, "no answer from n3")
+		if _, err := c.nodes[0].GiveUp(t.Context(), shown.ID); !errors.Is(err, ErrGiveUpRefused) {
+			t.Fatalf("while a replica is down: %v", err)
+		}
+		c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
+		if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 {
+			t.Errorf("%d keys are lost with the third replica, and %d without it", shown.Keys, loss.Keys)
+		}
+		c.wantEqual(p)
+		c.wantLedgerWithout(3, 5)
+	})
 }
 
 // The follower halts at a write of key 1. Then the leader overwrites key 2, deletes key 3, and loses both and key 4.
 func TestGiveUpTakesOnlyCurrentKeysOfAHaltedReplica(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
-	p := c.writeLedger()
-	c.loseRanges(ledgerItems(p, 7, 9), ledgerItems(p, 8, 9))
-	c.wait("a write", func() bool { return c.put(0, "{ledger}/other") == nil })
-	leader := c.leaderIndex(p)
-	only := func(i int, keys ...int) {
-		ranges := make([][]engine.KeyRange, 2)
-		ranges[i] = ledgerItems(p, keys...)
-		c.flush(i)
-		c.loseRanges(ranges...)
-	}
-	only(1-leader, 1)
-	_, _, err := c.nodes[leader].Write(t.Context(), Write{Key: ledgerKey(1), Value: ledgerValue(1, "new")})
-	c.must("writes", errors.Join(err, c.put(leader, string(ledgerKey(2))), c.delete(leader, string(ledgerKey(3)))))
-	only(leader, 2, 3, 4)
-	if loss := c.giveUp(1-leader, p); loss.Keys != 2 || len(loss.Outdated) > 0 {
-		t.Errorf("given up: %+v", loss)
-	}
-	c.wantEqual(p)
-	c.wantLedgerWithout(2, 3, 9)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
+		p := c.writeLedger()
+		c.loseRanges(ledgerItems(p, 7, 9), ledgerItems(p, 8, 9))
+		c.wait("a write", func() bool { return c.put(0, "{ledger}/other") == nil })
+		leader := c.leaderIndex(p)
+		only := func(i int, keys ...int) {
+			ranges := make([][]engine.KeyRange, 2)
+			ranges[i] = ledgerItems(p, keys...)
+			c.flush(i)
+			c.loseRanges(ranges...)
+		}
+		only(1-leader, 1)
+		_, _, err := c.nodes[leader].Write(t.Context(), Write{Key: ledgerKey(1), Value: ledgerValue(1, "new")})
+		c.must("writes", errors.Join(err, c.put(leader, string(ledgerKey(2))), c.delete(leader, string(ledgerKey(3)))))
+		only(leader, 2, 3, 4)
+		if loss := c.giveUp(1-leader, p); loss.Keys != 2 || len(loss.Outdated) > 0 {
+			t.Errorf("given up: %+v", loss)
+		}
+		c.wantEqual(p)
+		c.wantLedgerWithout(2, 3, 9)
+	})
 }
 
 // Each replica has lost half of the items, which take several pages, and the chunks of the other half. Together they have everything.
 func TestGiveUpJoinsReplicasThatHaveLostDifferentKeys(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas, cfg.Partitions = 2, 1 })
-	const count = 90
-	key := func(i int) []byte { return fmt.Appendf(nil, "k%02d", i) }
-	value := func(i int) []byte {
-		if i%10 == 0 {
-			return bytes.Repeat(key(i), 30_000)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas, cfg.Partitions = 2, 1 })
+		const count = 90
+		key := func(i int) []byte { return fmt.Appendf(nil, "k%02d", i) }
+		value := func(i int) []byte {
+			if i%10 == 0 {
+				return bytes.Repeat(key(i), 30_000)
+			}
+			return bytes.Repeat(key(i), 10_000)
 		}
-		return bytes.Repeat(key(i), 10_000)
-	}
-	for i := range count {
-		_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key(i), Value: value(i)})
-		c.must("put", err)
-	}
-	c.wantEqual(0)
-	half := func(b layout.Bucket, n int) engine.KeyRange {
-		prefix := layout.AppendPrefix(nil, 0, b)
-		return engine.KeyRange{Start: slices.Concat(prefix, key(n*count/2)), End: slices.Concat(prefix, key((n+1)*count/2))}
-	}
-	c.flush(0)
-	c.flush(1)
-	c.loseRanges(
-		[]engine.KeyRange{half(layout.BucketItem, 0), half(layout.BucketItemChunk, 1)},
-		[]engine.KeyRange{half(layout.BucketItem, 1), half(layout.BucketItemChunk, 0)})
-	if loss := c.giveUp(0, 0); loss.Keys != 0 || loss.KeptKeys != count {
-		t.Errorf("given up: %+v", loss)
-	}
-	c.wantEqual(0)
-	for i := range count {
-		if it, err := c.nodes[0].Get(t.Context(), key(i), false); err != nil || !bytes.Equal(it.Value, value(i)) {
-			t.Errorf("key %d: %d bytes, %v", i, len(it.Value), err)
+		for i := range count {
+			_, _, err := c.nodes[0].Write(t.Context(), Write{Key: key(i), Value: value(i)})
+			c.must("put", err)
 		}
-	}
+		c.wantEqual(0)
+		half := func(b layout.Bucket, n int) engine.KeyRange {
+			prefix := layout.AppendPrefix(nil, 0, b)
+			return engine.KeyRange{Start: slices.Concat(prefix, key(n*count/2)), End: slices.Concat(prefix, key((n+1)*count/2))}
+		}
+		c.flush(0)
+		c.flush(1)
+		c.loseRanges(
+			[]engine.KeyRange{half(layout.BucketItem, 0), half(layout.BucketItemChunk, 1)},
+			[]engine.KeyRange{half(layout.BucketItem, 1), half(layout.BucketItemChunk, 0)})
+		if loss := c.giveUp(0, 0); loss.Keys != 0 || loss.KeptKeys != count {
+			t.Errorf("given up: %+v", loss)
+		}
+		c.wantEqual(0)
+		for i := range count {
+			if it, err := c.nodes[0].Get(t.Context(), key(i), false); err != nil || !bytes.Equal(it.Value, value(i)) {
+				t.Errorf("key %d: %d bytes, %v", i, len(it.Value), err)
+			}
+		}
+	})
 }
 
 // A command has stopped the partition and has then failed. Its repetition also applies an entry that had halted the replica before.
 func TestGiveUpCanBeRepeated(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	p := c.writeLedger()
-	c.loseRanges(ledgerItems(p, 5))
-	put := command.Append(nil, &command.Command{Kind: command.KindPut, Key: ledgerKey(6), Value: []byte("committed")})
-	c.must("propose", c.nodes[0].executor.Wait(t.Context(), func(w *worker.Worker) {
-		w.Submit(&worker.Op{Kind: worker.Write, Group: p, Data: put, Done: func(*worker.Op) {}})
-		_ = c.nodes[0].tables.RecordLost(ledgerItems(p, 6)[0]) // after the leader has verified the key
-		c.nodes[0].engine.ResetCache()
-		w.ProposeGiveUp(p)
-	}))
-	c.wait("the halt", func() bool { return errors.Is(c.get(0, string(ledgerKey(0)), false), engine.ErrCorrupt) })
-	c.restartAfter(0, func() {})
-	c.giveUp(0, p)
-	c.wantEqual(p)
-	if it, err := c.nodes[0].Get(t.Context(), ledgerKey(6), false); err != nil || string(it.Value) != "committed" {
-		t.Errorf("the committed put: %.12q, %v", it.Value, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		p := c.writeLedger()
+		c.loseRanges(ledgerItems(p, 5))
+		put := command.Append(nil, &command.Command{Kind: command.KindPut, Key: ledgerKey(6), Value: []byte("committed")})
+		c.must("propose", c.nodes[0].executor.Wait(t.Context(), func(w *worker.Worker) {
+			w.Submit(&worker.Op{Kind: worker.Write, Group: p, Data: put, Done: func(*worker.Op) {}})
+			_ = c.nodes[0].tables.RecordLost(ledgerItems(p, 6)[0]) // after the leader has verified the key
+			c.nodes[0].engine.ResetCache()
+			w.ProposeGiveUp(p)
+		}))
+		c.wait("the halt", func() bool { return errors.Is(c.get(0, string(ledgerKey(0)), false), engine.ErrCorrupt) })
+		c.restartAfter(0, func() {})
+		c.giveUp(0, p)
+		c.wantEqual(p)
+		if it, err := c.nodes[0].Get(t.Context(), ledgerKey(6), false); err != nil || string(it.Value) != "committed" {
+			t.Errorf("the committed put: %.12q, %v", it.Value, err)
+		}
+	})
 }

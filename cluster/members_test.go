@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,14 +19,13 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // roster is a cluster whose nodes stop and return at the same addresses. Node i is called "ni", and has ID i if the nodes first start
 // in that order.
 type roster struct {
-	testCluster
+	*testCluster
 	configs map[int]Config
 	running map[int]*Node
 }
@@ -35,15 +33,12 @@ type roster struct {
 // newRoster configures size nodes, and starts none.
 func newRoster(t *testing.T, size int, changes ...func(i int, c *Config)) *roster {
 	t.Helper()
-	r := &roster{testCluster: testCluster{t: t}, configs: make(map[int]Config), running: make(map[int]*Node)}
-	addrs := freeport.ForTest(t, 2*size)
+	r := &roster{testCluster: emptyCluster(t), configs: make(map[int]Config), running: make(map[int]*Node)}
+	addrs := r.addrs(2 * size)
 	for i := 1; i <= size; i++ {
-		c := Config{
-			Name: fmt.Sprint("n", i), DataDir: filepath.Join(t.TempDir(), "data"),
-			HTTP: "127.0.0.1:1", Gossip: addrs[i-1], Peer: addrs[size+i-1], Join: addrs[:size],
-			Partitions: 2, Replicas: 3, Weight: 1, Tick: 20 * time.Millisecond,
-			freeBytes: func(string) (int64, error) { return plenty, nil }, MinFreeBytes: reserve,
-		}
+		c := r.config(fmt.Sprint("n", i))
+		c.Gossip, c.Peer, c.Join = addrs[i-1], addrs[size+i-1], addrs[:size]
+		c.Partitions, c.Replicas, c.Weight = 2, 3, 1
 		for _, change := range changes {
 			change(i, &c)
 		}
@@ -119,7 +114,7 @@ func (r *roster) stop(nodes ...int) {
 func (r *roster) awaitReady() {
 	r.t.Helper()
 	for _, n := range r.running {
-		r.wait(n.cfg.Name+" is ready", func() bool { return n.Ready(r.t.Context()) == nil })
+		ready(r.t, n)
 	}
 }
 
@@ -188,8 +183,10 @@ func (l *nodeLog) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-func (l *nodeLog) contains(text string) bool {
+func (l *nodeLog) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.text.String(), text)
+	return l.text.String()
 }
+
+func (l *nodeLog) contains(text string) bool { return strings.Contains(l.String(), text) }

@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"context"
@@ -11,66 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// memberlist does not wait for the end of a probe, which takes up to a second.
-func TestMain(m *testing.M) {
-	tier.Overlap(3)
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probe"))
-}
-
-func config(t testing.TB, name string) cluster.Config {
+func put(t *testing.T, n *Node, key, value string) command.Result {
 	t.Helper()
-	return cluster.Config{
-		Name: name, DataDir: filepath.Join(t.TempDir(), name), HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
-		Partitions: 8, Tick: 20 * time.Millisecond,
-	}
-}
-
-func start(t testing.TB, c cluster.Config) *cluster.Node {
-	t.Helper()
-	n, err := cluster.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := n.Close(); err != nil {
-			t.Errorf("close %s: %v", c.Name, err)
-		}
-	})
-	return n
-}
-
-// eventually repeats try until it succeeds, for up to 30 s.
-func eventually(t testing.TB, try func() error) {
-	t.Helper()
-	deadline := time.After(30 * time.Second)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		select {
-		case <-deadline:
-			t.Fatalf("after 30 s: %v", err)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-}
-
-func ready(t testing.TB, n *cluster.Node) {
-	t.Helper()
-	eventually(t, func() error { return n.Ready(t.Context()) })
-}
-
-func put(t *testing.T, n *cluster.Node, key, value string) command.Result {
-	t.Helper()
-	res, _, err := n.Write(t.Context(), cluster.Write{Key: []byte(key), Value: []byte(value)})
+	res, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: []byte(value)})
 	if err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
@@ -78,62 +25,67 @@ func put(t *testing.T, n *cluster.Node, key, value string) command.Result {
 }
 
 func TestOneNode(t *testing.T) {
-	c := config(t, "n1")
-	n := start(t, c)
-	ready(t, n)
-	if res := put(t, n, "k", "v"); res.Status != command.StatusCreated {
-		t.Errorf("first put: %v", res.Status)
-	}
-	it, err := n.Get(t.Context(), []byte("k"), false)
-	if err != nil || string(it.Value) != "v" {
-		t.Errorf("get: %q, %v", it.Value, err)
-	}
-	if _, err := n.Get(t.Context(), []byte("other"), false); !errors.Is(err, cluster.ErrNotFound) {
-		t.Errorf("get of an absent key: %v", err)
-	}
-	_, _, err = n.Write(t.Context(), cluster.Write{Key: []byte("k"), Cond: command.Condition{IfNoneMatchAny: true}})
-	if cond := new(cluster.ConditionError); !errors.As(err, &cond) || cond.Version != it.Version {
-		t.Errorf("put if absent: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		n := start(t, c)
+		ready(t, n)
+		if res := put(t, n, "k", "v"); res.Status != command.StatusCreated {
+			t.Errorf("first put: %v", res.Status)
+		}
+		it, err := n.Get(t.Context(), []byte("k"), false)
+		if err != nil || string(it.Value) != "v" {
+			t.Errorf("get: %q, %v", it.Value, err)
+		}
+		if _, err := n.Get(t.Context(), []byte("other"), false); !errors.Is(err, ErrNotFound) {
+			t.Errorf("get of an absent key: %v", err)
+		}
+		_, _, err = n.Write(t.Context(), Write{Key: []byte("k"), Cond: command.Condition{IfNoneMatchAny: true}})
+		if cond := new(ConditionError); !errors.As(err, &cond) || cond.Version != it.Version {
+			t.Errorf("put if absent: %v", err)
+		}
+	})
 }
 
 func TestRestartKeepsEverything(t *testing.T) {
-	c := config(t, "n1")
-	n, err := cluster.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ready(t, n)
-	for i := range 50 {
-		put(t, n, fmt.Sprintf("k%d", i), "v")
-	}
-	before, err := n.Describe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	n = start(t, c)
-	ready(t, n)
-	after, err := n.Describe()
-	if err != nil || after.ClusterID != before.ClusterID {
-		t.Errorf("cluster %s became %s, %v", before.ClusterID, after.ClusterID, err)
-	}
-	page, err := n.List(t.Context(), cluster.List{Limit: 1000, MaxBytes: 1 << 20})
-	if err != nil || len(page.Items) != 50 || page.Next != nil {
-		t.Errorf("%d items, next %q, %v", len(page.Items), page.Next, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		n, err := Start(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ready(t, n)
+		for i := range 50 {
+			put(t, n, fmt.Sprintf("k%d", i), "v")
+		}
+		before, err := n.Describe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n = start(t, c)
+		ready(t, n)
+		after, err := n.Describe()
+		if err != nil || after.ClusterID != before.ClusterID {
+			t.Errorf("cluster %s became %s, %v", before.ClusterID, after.ClusterID, err)
+		}
+		page, err := n.List(t.Context(), List{Limit: 1000, MaxBytes: 1 << 20})
+		if err != nil || len(page.Items) != 50 || page.Next != nil {
+			t.Errorf("%d items, next %q, %v", len(page.Items), page.Next, err)
+		}
+	})
 }
 
-// Any of three nodes answers all requests, whichever leads.
+// Any of three nodes answers all requests, whichever leads. This test has real sockets and real time.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
-	nodes := []*cluster.Node{start(t, config(t, "n1"))}
+	tc := clusterOnSockets(t)
+	nodes := []*Node{start(t, tc.config("n1"))}
 	ready(t, nodes[0])
 	for _, name := range []string{"n2", "n3"} {
-		c := config(t, name)
-		c.Join = []string{gossipAddr(t, nodes[0])}
+		c := tc.config(name)
+		c.Join = []string{nodes[0].gossip.Addr()}
 		nodes = append(nodes, start(t, c))
 	}
 	for _, n := range nodes {
@@ -144,7 +96,7 @@ func TestThreeNodes(t *testing.T) {
 	}
 	for _, n := range nodes {
 		var keys []string
-		l := cluster.List{Limit: 7, MaxBytes: 1 << 20}
+		l := List{Limit: 7, MaxBytes: 1 << 20}
 		for {
 			page, err := n.List(t.Context(), l)
 			if err != nil {
@@ -168,122 +120,114 @@ func TestThreeNodes(t *testing.T) {
 func TestReadyWithoutSomePartitions(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := config(t, "n1")
-	c.Replicas = 1
-	one, err := cluster.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ready(t, one)
-	other := config(t, "n2")
-	other.Join = []string{gossipAddr(t, one)}
-	two := start(t, other)
-	ready(t, two)
-	leaders := func() (n []int) { // by member
-		d, err := one.Describe()
+	inVirtualTime(t, func(t *testing.T) {
+		tc := emptyCluster(t)
+		c := tc.config("n1")
+		c.Replicas = 1
+		one, err := Start(c)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range d.Members {
-			n = append(n, m.Leaders)
+		ready(t, one)
+		other := tc.config("n2")
+		other.Join = []string{one.gossip.Addr()}
+		two := start(t, other)
+		ready(t, two)
+		leaders := func() (n []int) { // by member
+			d, err := one.Describe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range d.Members {
+				n = append(n, m.Leaders)
+			}
+			return n
 		}
-		return n
-	}
-	eventually(t, func() error {
-		if n := leaders(); n[1] < 4 {
-			return fmt.Errorf("the members lead %v partitions, n2 not yet its share", n)
+		eventually(t, func() error {
+			if n := leaders(); n[1] < 4 {
+				return fmt.Errorf("the members lead %v partitions, n2 not yet its share", n)
+			}
+			return nil
+		})
+		ready(t, one)
+		if err := two.Close(); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		i := 0
+		eventually(t, func() error { // it looks for a lost leader in vain
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			i++
+			_, _, _ = one.Write(ctx, Write{Key: fmt.Append(nil, i)}) // fails where the partition is lost
+			if n := leaders(); n[0]+n[1] == 8 {
+				return errors.New("all partitions seem to have a leader")
+			}
+			return nil
+		})
+		if err := one.Ready(t.Context()); err != nil {
+			t.Errorf("with half of the partitions: %v", err)
+		}
+		if err := one.Close(); err != nil {
+			t.Fatal(err)
+		}
+		ready(t, start(t, c))
 	})
-	ready(t, one)
-	if err := two.Close(); err != nil {
-		t.Fatal(err)
-	}
-	i := 0
-	eventually(t, func() error { // it looks for a lost leader in vain
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		i++
-		_, _, _ = one.Write(ctx, cluster.Write{Key: fmt.Append(nil, i)}) // fails where the partition is lost
-		if n := leaders(); n[0]+n[1] == 8 {
-			return errors.New("all partitions seem to have a leader")
-		}
-		return nil
-	})
-	if err := one.Ready(t.Context()); err != nil {
-		t.Errorf("with half of the partitions: %v", err)
-	}
-	if err := one.Close(); err != nil {
-		t.Fatal(err)
-	}
-	ready(t, start(t, c))
-}
-
-// gossipAddr returns the gossip address of a node whose port the system chose. The cluster state has it soon after the start.
-func gossipAddr(t *testing.T, n *cluster.Node) (addr string) {
-	t.Helper()
-	eventually(t, func() error {
-		d, err := n.Describe()
-		if err != nil {
-			return err
-		}
-		if addr = d.Members[0].Gossip; strings.HasSuffix(addr, ":0") {
-			return fmt.Errorf("its address is %s", addr)
-		}
-		return nil
-	})
-	return addr
 }
 
 // A node that is not admitted refuses all requests.
 func TestNotMember(t *testing.T) {
-	c := config(t, "n2")
-	c.Join = []string{"127.0.0.1:1"}
-	n := start(t, c)
-	if err := n.Ready(t.Context()); !errors.Is(err, cluster.ErrNotMember) {
-		t.Errorf("ready: %v", err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	if _, _, err := n.Write(ctx, cluster.Write{Key: []byte("k")}); !errors.Is(err, cluster.ErrNotMember) {
-		t.Errorf("write: %v", err)
-	}
-	if _, err := n.Get(ctx, []byte("k"), false); !errors.Is(err, cluster.ErrNotMember) {
-		t.Errorf("get: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n2")
+		c.Join = []string{"127.0.0.1:1"}
+		n := start(t, c)
+		if err := n.Ready(t.Context()); !errors.Is(err, ErrNotMember) {
+			t.Errorf("ready: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, _, err := n.Write(ctx, Write{Key: []byte("k")}); !errors.Is(err, ErrNotMember) {
+			t.Errorf("write: %v", err)
+		}
+		if _, err := n.Get(ctx, []byte("k"), false); !errors.Is(err, ErrNotMember) {
+			t.Errorf("get: %v", err)
+		}
+	})
 }
 
 func TestDataDirectory(t *testing.T) {
-	c := config(t, "n1")
-	n, err := cluster.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	refuses := func(t *testing.T, c cluster.Config, words string) {
-		t.Helper()
-		n, err := cluster.Start(c)
-		if err == nil {
-			_ = n.Close()
-			t.Fatal("started")
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		n, err := Start(c)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if !strings.Contains(err.Error(), words) {
-			t.Errorf("refused with %q, want a word of %q", err, words)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	t.Run("another name", func(t *testing.T) {
+		refuses := func(c Config, words string) {
+			t.Helper()
+			n, err := Start(c)
+			if err == nil {
+				_ = n.Close()
+				t.Fatal("started")
+			}
+			if !strings.Contains(err.Error(), words) {
+				t.Errorf("refused with %q, want a word of %q", err, words)
+			}
+		}
+
 		other := c
 		other.Name = "n9"
-		refuses(t, other, `belongs to node "n1"`)
-	})
-	t.Run("in use", func(t *testing.T) {
-		start(t, c)
-		refuses(t, c, "use")
-	})
-	identity := filepath.Join(c.DataDir, "node.json")
-	t.Run("damaged identity", func(t *testing.T) {
+		refuses(other, `belongs to node "n1"`)
+
+		n = start(t, c)
+		refuses(c, "use")
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+
+		identity := filepath.Join(c.DataDir, "node.json")
+
 		whole, err := os.ReadFile(identity)
 		if err != nil {
 			t.Fatal(err)
@@ -291,53 +235,54 @@ func TestDataDirectory(t *testing.T) {
 		if err := os.WriteFile(identity, whole[:10], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		refuses(t, c, "is damaged")
-	})
-	t.Run("no identity", func(t *testing.T) {
+		refuses(c, "is damaged")
+
 		if err := os.Remove(identity); err != nil {
 			t.Fatal(err)
 		}
-		refuses(t, c, "has no node.json")
+		refuses(c, "has no node.json")
 	})
 }
 
 // A raft log whose end was cut off lacks votes: the node never starts with it.
 func TestRefusesACutLog(t *testing.T) {
-	c := config(t, "n1")
-	n, err := cluster.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ready(t, n)
-	segments, err := filepath.Glob(filepath.Join(c.DataDir, "log", "*.seg"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	segment := slices.Max(segments) // the one that is written to
-	old, err := os.ReadFile(segment)
-	if err != nil {
-		t.Fatal(err)
-	}
-	put(t, n, "k", "v")
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(segment, old, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for range 3 {
-		n, err := cluster.Start(c)
-		if err == nil {
-			_ = n.Close()
-			t.Fatal("started")
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		n, err := Start(c)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if !strings.Contains(err.Error(), segment) || !strings.Contains(err.Error(), "move its data directory away") {
-			t.Errorf("refused with %q", err)
+		ready(t, n)
+		segments, err := filepath.Glob(filepath.Join(c.DataDir, "log", "*.seg"))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		segment := slices.Max(segments) // the one that is written to
+		old, err := os.ReadFile(segment)
+		if err != nil {
+			t.Fatal(err)
+		}
+		put(t, n, "k", "v")
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(segment, old, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			n, err := Start(c)
+			if err == nil {
+				_ = n.Close()
+				t.Fatal("started")
+			}
+			if !strings.Contains(err.Error(), segment) || !strings.Contains(err.Error(), "move its data directory away") {
+				t.Errorf("refused with %q", err)
+			}
+		}
+	})
 }
 
-func incarnation(t *testing.T, n *cluster.Node) uint64 {
+func incarnation(t *testing.T, n *Node) uint64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -350,31 +295,35 @@ func incarnation(t *testing.T, n *cluster.Node) uint64 {
 
 // Every start of a node has a number of its own, higher than those before.
 func TestIncarnationGrows(t *testing.T) {
-	c := config(t, "n1")
-	last := uint64(0)
-	for range 3 {
-		n, err := cluster.Start(c)
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		last := uint64(0)
+		for range 3 {
+			n, err := Start(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if number := incarnation(t, n); number <= last {
+				t.Errorf("incarnation %d after %d", number, last)
+			} else {
+				last = number
+			}
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if number := incarnation(t, n); number <= last {
-			t.Errorf("incarnation %d after %d", number, last)
-		} else {
-			last = number
-		}
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }
 
 func TestNoIncarnationBeforeAdmission(t *testing.T) {
-	c := config(t, "n2")
-	c.Join = []string{"127.0.0.1:1"}
-	n := start(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if number, err := n.AwaitIncarnation(ctx); !errors.Is(err, context.DeadlineExceeded) || number != 0 || n.Incarnation() != 0 {
-		t.Errorf("incarnation %d, %v", number, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n2")
+		c.Join = []string{"127.0.0.1:1"}
+		n := start(t, c)
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if number, err := n.AwaitIncarnation(ctx); !errors.Is(err, context.DeadlineExceeded) || number != 0 || n.Incarnation() != 0 {
+			t.Errorf("incarnation %d, %v", number, err)
+		}
+	})
 }

@@ -94,35 +94,39 @@ func (c *testCluster) salvageOf(dir string) (map[string]string, string) {
 func TestOneBitInTheNewestTableLosesOneKey(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
-	c.restartAfter(0, func() { flipInTables(t, datadir.Engine(dir), []byte(newestValue)) })
-	for key, value := range want {
-		if it, err := c.nodes[0].Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
-			t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, c.nodes[0].tables.Lost())
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
+		c.restartAfter(0, func() { flipInTables(t, datadir.Engine(dir), []byte(newestValue)) })
+		for key, value := range want {
+			if it, err := c.nodes[0].Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
+				t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, c.nodes[0].tables.Lost())
+			}
 		}
-	}
-	if err := c.get(0, "new", false); !errors.Is(err, engine.ErrCorrupt) {
-		t.Errorf("the damaged key: %v", err)
-	}
-	c.restartAfter(0, func() { // the node has replaced the table, and set it aside
-		want["new"] = newestValue
-		if got, report := c.salvageOf(dir); !maps.Equal(got, want) || !strings.Contains(report, `: "new".`) || strings.Contains(report, "SOME KEYS") {
-			t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+		if err := c.get(0, "new", false); !errors.Is(err, engine.ErrCorrupt) {
+			t.Errorf("the damaged key: %v", err)
 		}
+		c.restartAfter(0, func() { // the node has replaced the table, and set it aside
+			want["new"] = newestValue
+			if got, report := c.salvageOf(dir); !maps.Equal(got, want) || !strings.Contains(report, `: "new".`) || strings.Contains(report, "SOME KEYS") {
+				t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+			}
+		})
 	})
 }
 
 func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	c.oldKeysAndANewOne()
-	c.restartAfter(2, func() { flipInTables(t, datadir.Engine(c.nodes[2].cfg.DataDir), []byte(newestValue)) })
-	c.wait("the repair", func() bool { st := c.nodes[2].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
-	if n, lost := c.nodes[2].scrubber.Stats().Restored, c.nodes[2].tables.Lost(); n > 2 || len(lost) > 0 { // a scrub may report it once more
-		t.Errorf("%d replicas were copied; still lost: %q", n, lost)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.oldKeysAndANewOne()
+		c.restartAfter(2, func() { flipInTables(t, datadir.Engine(c.nodes[2].cfg.DataDir), []byte(newestValue)) })
+		c.wait("the repair", func() bool { st := c.nodes[2].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
+		if n, lost := c.nodes[2].scrubber.Stats().Restored, c.nodes[2].tables.Lost(); n > 2 || len(lost) > 0 { // a scrub may report it once more
+			t.Errorf("%d replicas were copied; still lost: %q", n, lost)
+		}
+	})
 }
 
 // TestSalvageWithEachFileDamaged flips one bit in each file of the only node in turn, and then removes each. The node was killed while
@@ -130,44 +134,46 @@ func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 func TestSalvageWithEachFileDamaged(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	want, live, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir, t.TempDir()
-	want["new"], want["logged"] = newestValue, "v"
-	c.must("create the file LOST", c.nodes[0].tables.RecordLost(layout.DamageMark(0)))
-	c.restartAfter(0, func() { c.must("copy", os.CopyFS(datadir.Engine(dir), os.DirFS(datadir.Engine(live)))) })
-	c.must("put", c.put(0, "logged"))
-	c.restartAfter(0, func() {
-		c.must("copy", errors.Join(os.CopyFS(datadir.RaftLog(dir), os.DirFS(datadir.RaftLog(live))),
-			os.CopyFS(datadir.Changes(dir), os.DirFS(datadir.Changes(live))), c.nodes[0].proc.Identity().Save(dir)))
-	})
-	rng, seen := rand.New(rand.NewPCG(1, 2)), make(map[string]bool)
-	c.must("walk", filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
-			return err
-		}
-		intact, err := os.ReadFile(path)
-		used := len(bytes.TrimRight(intact, "\x00"))
-		if err != nil || used == 0 {
-			return err
-		}
-		seen[e.Name()], seen[filepath.Ext(path)] = true, true
-		for _, at := range []int{0, rng.IntN(used), used - 1} {
-			flipped := bytes.Clone(intact)
-			flipped[at] ^= 1 << rng.IntN(8)
-			c.must("flip", os.WriteFile(path, flipped, 0o600))
-			if got, report := c.salvageOf(dir); !maps.Equal(got, want) {
-				t.Errorf("a bit of byte %d of %s: %d of %d keys:\n%s", at, path, len(got), len(want), report)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		want, live, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir, t.TempDir()
+		want["new"], want["logged"] = newestValue, "v"
+		c.must("create the file LOST", c.nodes[0].tables.RecordLost(layout.DamageMark(0)))
+		c.restartAfter(0, func() { c.must("copy", os.CopyFS(datadir.Engine(dir), os.DirFS(datadir.Engine(live)))) })
+		c.must("put", c.put(0, "logged"))
+		c.restartAfter(0, func() {
+			c.must("copy", errors.Join(os.CopyFS(datadir.RaftLog(dir), os.DirFS(datadir.RaftLog(live))),
+				os.CopyFS(datadir.Changes(dir), os.DirFS(datadir.Changes(live))), c.nodes[0].proc.Identity().Save(dir)))
+		})
+		rng, seen := rand.New(rand.NewPCG(1, 2)), make(map[string]bool)
+		c.must("walk", filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if err != nil || e.IsDir() {
+				return err
+			}
+			intact, err := os.ReadFile(path)
+			used := len(bytes.TrimRight(intact, "\x00"))
+			if err != nil || used == 0 {
+				return err
+			}
+			seen[e.Name()], seen[filepath.Ext(path)] = true, true
+			for _, at := range []int{0, rng.IntN(used), used - 1} {
+				flipped := bytes.Clone(intact)
+				flipped[at] ^= 1 << rng.IntN(8)
+				c.must("flip", os.WriteFile(path, flipped, 0o600))
+				if got, report := c.salvageOf(dir); !maps.Equal(got, want) {
+					t.Errorf("a bit of byte %d of %s: %d of %d keys:\n%s", at, path, len(got), len(want), report)
+				}
+			}
+			c.must("remove", os.Remove(path))
+			c.wantSavedOrExplained(dir, path, want)
+			return os.WriteFile(path, intact, 0o600)
+		}))
+		for _, kind := range []string{"node.json", "STATE", "MANIFEST", "LOST", ".sst", ".seg"} {
+			if !seen[kind] {
+				t.Errorf("the directory has no %s", kind)
 			}
 		}
-		c.must("remove", os.Remove(path))
-		c.wantSavedOrExplained(dir, path, want)
-		return os.WriteFile(path, intact, 0o600)
-	}))
-	for _, kind := range []string{"node.json", "STATE", "MANIFEST", "LOST", ".sst", ".seg"} {
-		if !seen[kind] {
-			t.Errorf("the directory has no %s", kind)
-		}
-	}
+	})
 }
 
 // wantSavedOrExplained checks the salvage of a directory that lacks a file. Only the raft log has the only copy of a key.

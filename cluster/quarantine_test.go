@@ -1,32 +1,11 @@
 package cluster
 
 import (
-	"bytes"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/tier"
 )
-
-// logText is what was logged.
-type logText struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logText) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logText) has(text string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
-}
 
 // moved stops a member of a testCluster and returns its configuration with other addresses, and nobody to join.
 func (c *testCluster) moved(i int) Config {
@@ -41,20 +20,22 @@ func (c *testCluster) moved(i int) Config {
 func TestMovedWithoutJoin(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	const joinRemedy = "if the nodes have new addresses, start it with --join naming the gossip address of any other node"
-	c := newTestCluster(t, 2)
-	cfg := c.moved(1)
-	c.must("close", c.nodes[0].Close())
-	log := &logText{}
-	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
-	n, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { c.must("close", n.Close()) }()
-	c.wait("the remedy in Ready", func() bool {
-		err := n.Ready(t.Context())
-		return err != nil && strings.Contains(err.Error(), joinRemedy)
+	inVirtualTime(t, func(t *testing.T) {
+		const joinRemedy = "if the nodes have new addresses, start it with --join naming the gossip address of any other node"
+		c := newTestCluster(t, 2)
+		cfg := c.moved(1)
+		c.must("close", c.nodes[0].Close())
+		log := &nodeLog{}
+		cfg.Logger = log.logger()
+		n, err := Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { c.must("close", n.Close()) }()
+		c.wait("the remedy in Ready", func() bool {
+			err := n.Ready(t.Context())
+			return err != nil && strings.Contains(err.Error(), joinRemedy)
+		})
+		c.wait("the remedy in the log", func() bool { return log.contains(joinRemedy) })
 	})
-	c.wait("the remedy in the log", func() bool { return log.has(joinRemedy) })
 }

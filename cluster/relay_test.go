@@ -29,9 +29,9 @@ func newCables() *cables {
 
 // plug has a node use the cables.
 func (c *cables) plug(cfg *Config) {
-	from := cfg.Name
+	from, dial := cfg.Name, cfg.dial
 	cfg.dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -90,21 +90,23 @@ func (c *testCluster) keyOf(prefix string, leader *Node) string {
 func TestRequestsAcrossACut(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c, _ := cutCluster(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, ends := range [][2]int{{0, 2}, {2, 0}} {
-		at, leader := c.nodes[ends[0]], c.nodes[ends[1]]
-		for kind, request := range requestKinds {
-			wg.Go(func() {
-				if err := request(ctx, at, c.keyOf(kind+"/", leader)); err != nil {
-					t.Errorf("%s at %s: %v", kind, at.cfg.Name, err)
-				}
-			})
+	inVirtualTime(t, func(t *testing.T) {
+		c, _ := cutCluster(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		var wg sync.WaitGroup
+		for _, ends := range [][2]int{{0, 2}, {2, 0}} {
+			at, leader := c.nodes[ends[0]], c.nodes[ends[1]]
+			for kind, request := range requestKinds {
+				wg.Go(func() {
+					if err := request(ctx, at, c.keyOf(kind+"/", leader)); err != nil {
+						t.Errorf("%s at %s: %v", kind, at.cfg.Name, err)
+					}
+				})
+			}
 		}
-	}
-	wg.Wait()
+		wg.Wait()
+	})
 }
 
 // requestKinds are requests of each kind, with a key that no other request uses.
@@ -212,16 +214,18 @@ func transactAcross(ctx context.Context, at *Node, key string) error {
 func TestLeadersYieldToWhoReachesMore(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c, net := cutCluster(t)
-	middle := c.nodes[1]
-	c.wait("the middle leads all", func() bool {
-		for p := range ring.PartitionID(4) {
-			if middle.router.Leader(p) != middle.ID() {
-				return false
+	inVirtualTime(t, func(t *testing.T) {
+		c, net := cutCluster(t)
+		middle := c.nodes[1]
+		c.wait("the middle leads all", func() bool {
+			for p := range ring.PartitionID(4) {
+				if middle.router.Leader(p) != middle.ID() {
+					return false
+				}
 			}
-		}
-		return true
+			return true
+		})
+		net.between(c.nodes[0], c.nodes[2], false)
+		c.wait("leaders where they belong", c.settled)
 	})
-	net.between(c.nodes[0], c.nodes[2], false)
-	c.wait("leaders where they belong", c.settled)
 }

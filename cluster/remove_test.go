@@ -16,45 +16,49 @@ import (
 func TestRunningNodeFindsItHasLeft(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[2]
-	c.leave(n)
-	c.wait("it stops", func() bool { return n.Err() != nil })
-	if err := n.Err(); !errors.Is(err, ErrLeft) {
-		t.Errorf("it stopped with: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[2]
+		c.leave(n)
+		c.wait("it stops", func() bool { return n.Err() != nil })
+		if err := n.Err(); !errors.Is(err, ErrLeft) {
+			t.Errorf("it stopped with: %v", err)
+		}
+	})
 }
 
 // So does a node that was admitted, and stopped before it had any cluster state.
 func TestNodeThatKnewNobodyFindsItHasLeft(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	var cfg Config
-	c := newTestCluster(t, 3, func(own *Config) { cfg = *own })
-	n := c.nodes[2]
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-	c.leave(n)
+	inVirtualTime(t, func(t *testing.T) {
+		var cfg Config
+		c := newTestCluster(t, 3, func(own *Config) { cfg = *own })
+		n := c.nodes[2]
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.leave(n)
 
-	cfg.DataDir, cfg.Join = filepath.Join(t.TempDir(), "data"), []string{"127.0.0.1:1"}
-	blank, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(blank.Close(), n.proc.Identity().Save(cfg.DataDir)); err != nil {
-		t.Fatal(err)
-	}
-	cfg.Join = []string{c.nodes[0].gossip.Addr()}
-	again, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = again.Close() }()
-	c.wait("it stops", func() bool { return again.Err() != nil })
-	if err := again.Err(); !errors.Is(err, ErrLeft) {
-		t.Errorf("it stopped with: %v", err)
-	}
+		cfg.DataDir, cfg.Join = filepath.Join(t.TempDir(), "data"), []string{"127.0.0.1:1"}
+		blank, err := Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(blank.Close(), n.proc.Identity().Save(cfg.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+		cfg.Join = []string{c.nodes[0].gossip.Addr()}
+		again, err := Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = again.Close() }()
+		c.wait("it stops", func() bool { return again.Err() != nil })
+		if err := again.Err(); !errors.Is(err, ErrLeft) {
+			t.Errorf("it stopped with: %v", err)
+		}
+	})
 }
 
 // leave ends n's membership at once.

@@ -10,21 +10,23 @@ import (
 
 // A restored cluster is lost before its next backup, and the same file is restored again.
 func TestSecondRestoreRepeatsNoVersionOrToken(t *testing.T) {
-	file := newTestCluster(t, 1).backup("")
-	var last command.Version
-	for range 2 {
-		c := newTestCluster(t, 1, func(c *Config) { c.Partitions = 1 })
-		n := c.nodes[0]
-		c.interruptRestore(file)
-		_, err := n.Restore(t.Context(), bytes.NewReader(file))
-		c.must("restore", err)
-		res, _, err := n.Write(t.Context(), Write{Key: []byte("k")})
-		c.must("put", err)
-		l, err := n.AcquireLock(t.Context(), LockRequest{Name: []byte("l"), Owner: "o", TTL: time.Minute})
-		c.must("lock", err)
-		if res.Version <= last || l.Token <= last {
-			t.Fatalf("version %d and fencing token %d after %d", res.Version, l.Token, last)
+	inVirtualTime(t, func(t *testing.T) {
+		file := newTestCluster(t, 1).backup("")
+		var last command.Version
+		for range 2 {
+			c := newTestCluster(t, 1, func(c *Config) { c.Partitions = 1 })
+			n := c.nodes[0]
+			c.interruptRestore(file)
+			_, err := n.Restore(t.Context(), bytes.NewReader(file))
+			c.must("restore", err)
+			res, _, err := n.Write(t.Context(), Write{Key: []byte("k")})
+			c.must("put", err)
+			l, err := n.AcquireLock(t.Context(), LockRequest{Name: []byte("l"), Owner: "o", TTL: time.Minute})
+			c.must("lock", err)
+			if res.Version <= last || l.Token <= last {
+				t.Fatalf("version %d and fencing token %d after %d", res.Version, l.Token, last)
+			}
+			last = max(res.Version, l.Token)
 		}
-		last = max(res.Version, l.Token)
-	}
+	})
 }

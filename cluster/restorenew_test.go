@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"bytes"
@@ -12,17 +12,20 @@ import (
 func TestRestoreAsSoonAsANewClusterIsReady(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	old := start(t, config(t, "old"))
-	ready(t, old)
-	put(t, old, "k", "v")
-	var file bytes.Buffer
-	if err := old.Backup(t.Context(), nil, func() io.Writer { return &file }); err != nil {
-		t.Fatal(err)
-	}
-	configs := together(t, 3, 3)
-	first := start(t, configs[0])
-	sameCluster(t, first, start(t, configs[1]), start(t, configs[2]))
-	if got, err := first.Restore(t.Context(), &file); err != nil || got.Keys != 1 {
-		t.Errorf("restored %+v, %v; want 1 key", got, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		tc := emptyCluster(t)
+		old := start(t, tc.config("old"))
+		ready(t, old)
+		put(t, old, "k", "v")
+		var file bytes.Buffer
+		if err := old.Backup(t.Context(), nil, func() io.Writer { return &file }); err != nil {
+			t.Fatal(err)
+		}
+		configs := tc.together(3, 3)
+		first := start(t, configs[0])
+		sameCluster(t, first, start(t, configs[1]), start(t, configs[2]))
+		if got, err := first.Restore(t.Context(), &file); err != nil || got.Keys != 1 {
+			t.Errorf("restored %+v, %v; want 1 key", got, err)
+		}
+	})
 }

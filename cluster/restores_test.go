@@ -31,115 +31,121 @@ func (c *testCluster) count() int {
 func TestRestoreElsewhere(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	from := newTestCluster(t, 3)
-	writes := []Write{
-		{Key: []byte("long"), Value: []byte(strings.Repeat("long value ", 100_000)), ContentType: "text/plain"},
-		{Key: []byte("temporary"), Value: []byte("x"), TTL: time.Hour},
-		{Key: []byte("empty")},
-	}
-	for i := range 3000 {
-		writes = append(writes, Write{Key: fmt.Appendf(nil, "key/%d", i), Value: fmt.Appendf(nil, "value %d", i)})
-	}
-	sem := make(chan error, len(writes))
-	for _, w := range writes {
-		go func() {
-			_, _, err := from.nodes[0].Write(t.Context(), w)
-			sem <- err
-		}()
-	}
-	for range writes {
-		from.must("write", <-sem)
-	}
-	_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, TokenRights{Name: "shop"}, 0)
-	from.must("create token", err)
-	file := from.backup("")
+	inVirtualTime(t, func(t *testing.T) {
+		from := newTestCluster(t, 3)
+		writes := []Write{
+			{Key: []byte("long"), Value: []byte(strings.Repeat("long value ", 100_000)), ContentType: "text/plain"},
+			{Key: []byte("temporary"), Value: []byte("x"), TTL: time.Hour},
+			{Key: []byte("empty")},
+		}
+		for i := range 3000 {
+			writes = append(writes, Write{Key: fmt.Appendf(nil, "key/%d", i), Value: fmt.Appendf(nil, "value %d", i)})
+		}
+		sem := make(chan error, len(writes))
+		for _, w := range writes {
+			go func() {
+				_, _, err := from.nodes[0].Write(t.Context(), w)
+				sem <- err
+			}()
+		}
+		for range writes {
+			from.must("write", <-sem)
+		}
+		_, err := from.nodes[0].CreateToken(t.Context(), [32]byte{7}, TokenRights{Name: "shop"}, 0)
+		from.must("create token", err)
+		file := from.backup("")
 
-	to := newTestCluster(t, 1, func(c *Config) { c.Partitions = 16 })
-	n := to.nodes[0]
-	_, err = n.Restore(t.Context(), bytes.NewReader(file[:len(file)-50]))
-	if !errors.Is(err, ErrBadBackup) || !strings.Contains(err.Error(), "DELETE /v1/admin/restore") {
-		t.Fatalf("a backup that was cut off: %v", err)
-	}
-	for what, err := range map[string]error{"get": to.get(0, "key/1", false), "stale get": to.get(0, "key/1", true), "put": to.put(0, "x")} {
-		if !errors.Is(err, ErrRestoring) {
-			t.Errorf("%s during a restore: %v", what, err)
+		to := newTestCluster(t, 1, func(c *Config) { c.Partitions = 16 })
+		n := to.nodes[0]
+		_, err = n.Restore(t.Context(), bytes.NewReader(file[:len(file)-50]))
+		if !errors.Is(err, ErrBadBackup) || !strings.Contains(err.Error(), "DELETE /v1/admin/restore") {
+			t.Fatalf("a backup that was cut off: %v", err)
 		}
-	}
-	if r, err := n.Health(t.Context()); err != nil || r.Summary != "A backup is being restored." {
-		t.Errorf("health during a restore: %+v, %v", r, err)
-	}
-	if _, err := n.Restore(t.Context(), bytes.NewReader(from.backup(""))); !errors.Is(err, ErrNotEmpty) {
-		t.Errorf("another backup: %v", err)
-	}
-	done, err := n.Restore(t.Context(), bytes.NewReader(file))
-	to.must("restore", err)
-	if int(done.Keys) != len(writes) || to.count() != len(writes) {
-		t.Fatalf("restored %d keys, found %d, want %d", done.Keys, to.count(), len(writes))
-	}
-	for _, w := range writes[:10] {
-		want, err := from.nodes[0].Get(t.Context(), w.Key, false)
-		from.must("get", err)
-		got, err := n.Get(t.Context(), w.Key, false)
-		to.must("get", err)
-		if !bytes.Equal(got.Value, want.Value) || got.Version != want.Version || got.ContentType != want.ContentType || (got.TTL > 0) != (want.TTL > 0) {
-			t.Errorf("%s: version %d, TTL %v; want version %d, TTL %v", w.Key, got.Version, got.TTL, want.Version, want.TTL)
+		for what, err := range map[string]error{"get": to.get(0, "key/1", false), "stale get": to.get(0, "key/1", true), "put": to.put(0, "x")} {
+			if !errors.Is(err, ErrRestoring) {
+				t.Errorf("%s during a restore: %v", what, err)
+			}
 		}
-	}
-	if _, err := n.FindToken(t.Context(), [32]byte{7}); err != nil {
-		t.Errorf("access token: %v", err)
-	}
-	if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
-		t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)
-	}
-	if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) {
-		t.Errorf("restored again: %v", err)
-	}
+		if r, err := n.Health(t.Context()); err != nil || r.Summary != "A backup is being restored." {
+			t.Errorf("health during a restore: %+v, %v", r, err)
+		}
+		if _, err := n.Restore(t.Context(), bytes.NewReader(from.backup(""))); !errors.Is(err, ErrNotEmpty) {
+			t.Errorf("another backup: %v", err)
+		}
+		done, err := n.Restore(t.Context(), bytes.NewReader(file))
+		to.must("restore", err)
+		if int(done.Keys) != len(writes) || to.count() != len(writes) {
+			t.Fatalf("restored %d keys, found %d, want %d", done.Keys, to.count(), len(writes))
+		}
+		for _, w := range writes[:10] {
+			want, err := from.nodes[0].Get(t.Context(), w.Key, false)
+			from.must("get", err)
+			got, err := n.Get(t.Context(), w.Key, false)
+			to.must("get", err)
+			if !bytes.Equal(got.Value, want.Value) || got.Version != want.Version || got.ContentType != want.ContentType || (got.TTL > 0) != (want.TTL > 0) {
+				t.Errorf("%s: version %d, TTL %v; want version %d, TTL %v", w.Key, got.Version, got.TTL, want.Version, want.TTL)
+			}
+		}
+		if _, err := n.FindToken(t.Context(), [32]byte{7}); err != nil {
+			t.Errorf("access token: %v", err)
+		}
+		if res, _, err := n.Write(t.Context(), Write{Key: []byte("new")}); err != nil || res.Version <= 1<<40 {
+			t.Errorf("a new key has version %d, %v; want more than %d", res.Version, err, 1<<40)
+		}
+		if _, err := n.Restore(t.Context(), bytes.NewReader(file)); !errors.Is(err, ErrNotEmpty) {
+			t.Errorf("restored again: %v", err)
+		}
+	})
 }
 
 func TestGiveUpRestore(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	for i := range 300 {
-		c.must("put", c.put(0, fmt.Sprintf("a/%d", i)))
-	}
-	file := c.backup("a/1")
-	for i := range 300 {
-		c.must("delete", c.delete(0, fmt.Sprintf("a/%d", i)))
-	}
-	for range 2 { // the second time with the same ID in the partitions
-		_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
-		c.must("restore", err)
-		if n := c.count(); n != 111 {
-			t.Fatalf("%d keys, want 111", n)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		for i := range 300 {
+			c.must("put", c.put(0, fmt.Sprintf("a/%d", i)))
 		}
-		page, err := c.nodes[0].List(t.Context(), List{Limit: 1000, MaxBytes: 1 << 20, KeysOnly: true})
-		c.must("list", err)
-		for _, it := range page.Items {
-			c.must("delete", c.delete(0, string(it.Key)))
+		file := c.backup("a/1")
+		for i := range 300 {
+			c.must("delete", c.delete(0, fmt.Sprintf("a/%d", i)))
 		}
-	}
-	if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
-		t.Fatalf("a backup that was cut off: %v", err)
-	}
-	c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
-	if n := c.count(); n != 0 {
-		t.Errorf("%d keys are left", n)
-	}
-	c.must("put", c.put(0, "x"))
+		for range 2 { // the second time with the same ID in the partitions
+			_, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file))
+			c.must("restore", err)
+			if n := c.count(); n != 111 {
+				t.Fatalf("%d keys, want 111", n)
+			}
+			page, err := c.nodes[0].List(t.Context(), List{Limit: 1000, MaxBytes: 1 << 20, KeysOnly: true})
+			c.must("list", err)
+			for _, it := range page.Items {
+				c.must("delete", c.delete(0, string(it.Key)))
+			}
+		}
+		if _, err := c.nodes[0].Restore(t.Context(), bytes.NewReader(file[:len(file)-1])); !errors.Is(err, ErrBadBackup) {
+			t.Fatalf("a backup that was cut off: %v", err)
+		}
+		c.must("give up", c.nodes[0].GiveUpRestore(t.Context()))
+		if n := c.count(); n != 0 {
+			t.Errorf("%d keys are left", n)
+		}
+		c.must("put", c.put(0, "x"))
+	})
 }
 
 // A cluster in which a partition has no leader says which one.
 func TestBackupNamesPartitionWithoutLeader(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	for _, n := range c.nodes[1:] {
-		c.must("close", n.Close())
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	err := c.nodes[0].Backup(ctx, nil, func() io.Writer { t.Error("the backup began"); return io.Discard })
-	if !errors.Is(err, ErrUnavailable) {
-		t.Errorf("got %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		for _, n := range c.nodes[1:] {
+			c.must("close", n.Close())
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		err := c.nodes[0].Backup(ctx, nil, func() io.Writer { t.Error("the backup began"); return io.Discard })
+		if !errors.Is(err, ErrUnavailable) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -43,42 +43,44 @@ func (c *testCluster) whole(i int) {
 func TestScrubRestores(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3) // the test starts each pass: a short ScrubInterval would let the comparison of replicas repair them first
-	keys := c.keys()
-	for _, k := range keys {
-		c.must("put", c.put(0, k))
-		c.must("put", c.put(0, fmt.Sprintf("%s/more", k)))
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	wrote := make(chan int)
-	go func() { wrote <- c.keepWriting(ctx, keys) }()
-	s := c.nodes[0].router.State()
-	first, last := s.Placement[1][0].Node(), s.Placement[1][2].Node()
-	for _, id := range []ring.NodeID{first, last} {
-		for i, n := range c.nodes {
-			if n.ID() == id {
-				c.lose(i, 1, keys[1])
-				n.scrubber.Pass(t.Context())
-				c.whole(i)
-				c.wait("the count of restored replicas", func() bool { return n.scrubber.Stats().Restored > 0 })
-				c.wait("the key", func() bool { return c.get(i, keys[1], true) == nil })
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3) // the test starts each pass: a short ScrubInterval would let the comparison of replicas repair them first
+		keys := c.keys()
+		for _, k := range keys {
+			c.must("put", c.put(0, k))
+			c.must("put", c.put(0, fmt.Sprintf("%s/more", k)))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		wrote := make(chan int)
+		go func() { wrote <- c.keepWriting(ctx, keys) }()
+		s := c.nodes[0].router.State()
+		first, last := s.Placement[1][0].Node(), s.Placement[1][2].Node()
+		for _, id := range []ring.NodeID{first, last} {
+			for i, n := range c.nodes {
+				if n.ID() == id {
+					c.lose(i, 1, keys[1])
+					n.scrubber.Pass(t.Context())
+					c.whole(i)
+					c.wait("the count of restored replicas", func() bool { return n.scrubber.Stats().Restored > 0 })
+					c.wait("the key", func() bool { return c.get(i, keys[1], true) == nil })
+				}
 			}
 		}
-	}
-	c.lose(2, ring.MetaPartition, "cluster")
-	c.nodes[2].scrubber.Pass(t.Context())
-	c.whole(2)
-	cancel()
-	if n := <-wrote; n == 0 {
-		t.Error("nothing was written meanwhile")
-	}
-	for i, n := range c.nodes {
-		for _, k := range keys {
-			c.must("get", c.get(i, k, false))
+		c.lose(2, ring.MetaPartition, "cluster")
+		c.nodes[2].scrubber.Pass(t.Context())
+		c.whole(2)
+		cancel()
+		if n := <-wrote; n == 0 {
+			t.Error("nothing was written meanwhile")
 		}
-		c.must("run", n.Err())
-	}
+		for i, n := range c.nodes {
+			for _, k := range keys {
+				c.must("get", c.get(i, k, false))
+			}
+			c.must("run", n.Err())
+		}
+	})
 }
 
 func (c *testCluster) keepWriting(ctx context.Context, keys []string) int {
@@ -94,67 +96,76 @@ func (c *testCluster) keepWriting(ctx context.Context, keys []string) int {
 	return n
 }
 
+// everywhere waits until all nodes have n numbered keys. The last key says nothing of those in other partitions.
+func (c *testCluster) everywhere(format string, n int) {
+	c.t.Helper()
+	for k := range n {
+		for i := range c.nodes {
+			eventually(c.t, func() error { return c.get(i, fmt.Sprintf(format, k), true) })
+		}
+	}
+}
+
 // A read that finds damage has the replica restored at once. A pass replaces the damaged table.
 func TestDamagedTableIsReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[2]
-	value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
-	written := make(map[string]string)
-	for i := range 50 {
-		key := fmt.Sprint("key/", i)
-		_, _, err := n.Write(t.Context(), Write{Key: []byte(key), Value: value})
-		c.must("put", err)
-		written[key] = string(value)
-	}
-	for i := range c.nodes { // any of them may answer a stale read
-		c.wait("all of them at each node", func() bool { return c.storedAt(i, written) == len(written) })
-	}
-	n.compactor.Compact()
-	flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
-	for i := range 50 {
-		c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
-	}
-	c.wait("a replica restored because of a read", func() bool { return n.scrubber.Stats().Restored > 0 })
-	n.scrubber.Pass(t.Context())
-	if err := n.tables.Scrub(t.Context(), nil); err != nil {
-		t.Errorf("after a pass: %v", err)
-	}
-	c.whole(2)
-	for i := range 50 {
-		it, err := n.Get(t.Context(), fmt.Appendf(nil, "key/%d", i), true)
-		if err != nil || !bytes.Equal(it.Value, value) {
-			t.Errorf("key/%d: %d bytes, %v", i, len(it.Value), err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[2]
+		value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
+		for i := range 50 {
+			_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "key/%d", i), Value: value})
+			c.must("put", err)
 		}
-	}
+		c.everywhere("key/%d", 50)
+		n.compactor.Compact()
+		flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
+		for i := range 50 {
+			c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
+		}
+		c.wait("a replica restored because of a read", func() bool { return n.scrubber.Stats().Restored > 0 })
+		n.scrubber.Pass(t.Context())
+		if err := n.tables.Scrub(t.Context(), nil); err != nil {
+			t.Errorf("after a pass: %v", err)
+		}
+		c.whole(2)
+		for i := range 50 {
+			it, err := n.Get(t.Context(), fmt.Appendf(nil, "key/%d", i), true)
+			if err != nil || !bytes.Equal(it.Value, value) {
+				t.Errorf("key/%d: %d bytes, %v", i, len(it.Value), err)
+			}
+		}
+	})
 }
 
 // A compaction that meets a damaged key has the node repair itself, without a read or a scheduled pass.
 func TestCompactionFindsDamage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[2]
-	for i := range 50 {
-		c.must("put", c.put(2, fmt.Sprintf("%d/unmistakable", i)))
-	}
-	c.wait("all of them here", func() bool { return c.get(2, "49/unmistakable", true) == nil })
-	n.compactor.Compact()
-	flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
-	c.must("put", c.put(2, "another"))
-	c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
-	n.compactor.Compact()
-	c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
-	c.whole(2)
-	c.must("scrub", n.tables.Scrub(t.Context(), nil))
-	for i := range 50 {
-		c.must("get", c.get(2, fmt.Sprintf("%d/unmistakable", i), true))
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[2]
+		for i := range 50 {
+			c.must("put", c.put(2, fmt.Sprintf("%d/unmistakable", i)))
+		}
+		c.everywhere("%d/unmistakable", 50)
+		n.compactor.Compact()
+		flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
+		c.must("put", c.put(2, "another"))
+		c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
+		n.compactor.Compact()
+		c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
+		c.whole(2)
+		c.must("scrub", n.tables.Scrub(t.Context(), nil))
+		for i := range 50 {
+			c.must("get", c.get(2, fmt.Sprintf("%d/unmistakable", i), true))
+		}
+	})
 }
 
 // flipInTables flips a bit in the first occurrence of text in each table.
-func flipInTables(t *testing.T, dir string, text []byte) {
+func flipInTables(t testing.TB, dir string, text []byte) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
 	if err != nil {

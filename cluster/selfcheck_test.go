@@ -77,36 +77,38 @@ func (c *testCluster) compare(p ring.PartitionID) (r replicacheck.Result) {
 func TestUnequalReplicasAreReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	keys := c.keys()
-	for i, k := range keys {
-		c.must("put", c.put(0, k))
-		c.wait("the key everywhere", func() bool { return c.get(i%3, k, true) == nil && c.get(2, k, true) == nil })
-	}
-	cfg := c.nodes[2].cfg
-	c.must("stop", c.nodes[2].Close())
-	c.must("alter", alterOffline(cfg.DataDir, 0, keys[0]))
-	back, err := Start(cfg)
-	c.must("restart", err)
-	t.Cleanup(func() { c.close(2, back) })
-	c.nodes[2] = back
-	c.wait("ready", func() bool { return back.Ready(t.Context()) == nil })
-	c.checkReplaced(back, 0, keys[0])
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		keys := c.keys()
+		for i, k := range keys {
+			c.must("put", c.put(0, k))
+			c.wait("the key everywhere", func() bool { return c.get(i%3, k, true) == nil && c.get(2, k, true) == nil })
+		}
+		cfg := c.nodes[2].cfg
+		c.must("stop", c.nodes[2].Close())
+		c.must("alter", alterOffline(cfg.DataDir, 0, keys[0]))
+		back, err := Start(cfg)
+		c.must("restart", err)
+		t.Cleanup(func() { c.close(2, back) })
+		c.nodes[2] = back
+		c.wait("ready", func() bool { return back.Ready(t.Context()) == nil })
+		c.checkReplaced(back, 0, keys[0])
 
-	leader := c.nodes[0]
-	c.wait("a leader of partition 1", func() bool { return leader.router.Leader(1) != 0 })
-	for _, n := range c.nodes {
-		if n.ID() == leader.router.Leader(1) {
-			leader = n
+		leader := c.nodes[0]
+		c.wait("a leader of partition 1", func() bool { return leader.router.Leader(1) != 0 })
+		for _, n := range c.nodes {
+			if n.ID() == leader.router.Leader(1) {
+				leader = n
+			}
 		}
-	}
-	c.alter(leader, 1, keys[1])
-	c.checkReplaced(leader, 1, keys[1])
-	for _, p := range []ring.PartitionID{2, 3} {
-		if r := c.compare(p); r.Unequal != nil {
-			t.Errorf("partition %d was not altered: %+v", p, r)
+		c.alter(leader, 1, keys[1])
+		c.checkReplaced(leader, 1, keys[1])
+		for _, p := range []ring.PartitionID{2, 3} {
+			if r := c.compare(p); r.Unequal != nil {
+				t.Errorf("partition %d was not altered: %+v", p, r)
+			}
 		}
-	}
+	})
 }
 
 // checkReplaced compares the replicas of p, of which that of node bad has an altered key.
@@ -139,26 +141,28 @@ func (c *testCluster) checkReplaced(bad *Node, p ring.PartitionID, key string) {
 func TestTwoUnequalReplicasStay(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
-	keys := c.keys()
-	c.must("put", c.put(0, keys[0]))
-	c.wait("the key on node 2", func() bool { return c.get(1, keys[0], true) == nil })
-	c.alter(c.nodes[1], 0, keys[0])
-	if r := c.compare(0); len(r.Unequal) != 2 || r.Majority != nil || r.Replace {
-		t.Errorf("%+v", r)
-	}
-	c.wait("the warning", func() bool {
-		r, err := c.nodes[0].monitor.Health(t.Context())
-		return err == nil && slices.ContainsFunc(r.Problems, func(p health.Problem) bool { return p.Code == "unequal_replicas" })
-	})
-	if unequal := c.unequal(); len(unequal) != 1 || unequal[0] != 2 {
-		t.Errorf("reported: %v", unequal)
-	}
-	for _, n := range c.nodes {
-		if n.checker.Stats().Replaced > 0 {
-			t.Errorf("%s has replaced its replica", n.cfg.Name)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas = 2 })
+		keys := c.keys()
+		c.must("put", c.put(0, keys[0]))
+		c.wait("the key on node 2", func() bool { return c.get(1, keys[0], true) == nil })
+		c.alter(c.nodes[1], 0, keys[0])
+		if r := c.compare(0); len(r.Unequal) != 2 || r.Majority != nil || r.Replace {
+			t.Errorf("%+v", r)
 		}
-	}
+		c.wait("the warning", func() bool {
+			r, err := c.nodes[0].monitor.Health(t.Context())
+			return err == nil && slices.ContainsFunc(r.Problems, func(p health.Problem) bool { return p.Code == "unequal_replicas" })
+		})
+		if unequal := c.unequal(); len(unequal) != 1 || unequal[0] != 2 {
+			t.Errorf("reported: %v", unequal)
+		}
+		for _, n := range c.nodes {
+			if n.checker.Stats().Replaced > 0 {
+				t.Errorf("%s has replaced its replica", n.cfg.Name)
+			}
+		}
+	})
 }
 
 // unequal returns what the leaders report of partitions whose replicas differ.
@@ -178,17 +182,19 @@ func (c *testCluster) unequal() map[ring.PartitionID]int {
 func TestReplicasAreComparedRegularly(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.ScrubInterval = 300 * time.Millisecond })
-	keys := c.keys()
-	c.must("put", c.put(0, keys[3]))
-	c.wait("the key on node 2", func() bool { return c.get(1, keys[3], true) == nil })
-	c.alter(c.nodes[1], 3, keys[3])
-	c.wait("the replica to be replaced", func() bool { return c.nodes[1].checker.Stats().Replaced == 1 })
-	c.wait("equal replicas everywhere", func() bool {
-		compared := 0
-		for _, n := range c.nodes {
-			compared += len(n.checker.Stats().Unequal)
-		}
-		return compared == len(keys)+1 && len(c.unequal()) == 0
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.ScrubInterval = 300 * time.Millisecond })
+		keys := c.keys()
+		c.must("put", c.put(0, keys[3]))
+		c.wait("the key on node 2", func() bool { return c.get(1, keys[3], true) == nil })
+		c.alter(c.nodes[1], 3, keys[3])
+		c.wait("the replica to be replaced", func() bool { return c.nodes[1].checker.Stats().Replaced == 1 })
+		c.wait("equal replicas everywhere", func() bool {
+			compared := 0
+			for _, n := range c.nodes {
+				compared += len(n.checker.Stats().Unequal)
+			}
+			return compared == len(keys)+1 && len(c.unequal()) == 0
+		})
 	})
 }

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
@@ -35,12 +34,14 @@ type slowLink struct {
 	cuts int
 }
 
-func (l *slowLink) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-	if err != nil {
-		return nil, err
+func (l *slowLink) dialer(dial network.DialFunc) network.DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &slowConn{Conn: conn, link: l}, nil
 	}
-	return &slowConn{Conn: conn, link: l}, nil
 }
 
 // cut reports whether a connection breaks after so many bytes.
@@ -96,23 +97,18 @@ const (
 // slowPair is a node with one large partition, and one that joins it over a slow link and gets a replica of everything.
 func slowPair(t *testing.T, link *slowLink) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t}
+	c := emptyCluster(t)
 	for i := range 2 {
-		cfg := Config{
-			Name: fmt.Sprintf("n%d", i+1), DataDir: filepath.Join(t.TempDir(), "data"),
-			HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
-			Partitions: 1, Tick: 20 * time.Millisecond,
-			dial: link.dial, stallTimeout: 300 * time.Millisecond, // a copy takes several times as long
-		}
+		cfg := c.config(fmt.Sprint("n", i+1))
+		cfg.Partitions, cfg.dial = 1, link.dialer(cfg.dial)
+		cfg.stallTimeout = 300 * time.Millisecond // a copy takes several times as long
 		if i > 0 {
 			cfg.Join = []string{c.nodes[0].gossip.Addr()}
 		}
-		n, err := Start(cfg)
-		c.must("start", err)
-		t.Cleanup(func() { c.must("close", n.Close()) })
+		n := start(t, cfg)
 		c.nodes = append(c.nodes, n)
 		if i == 0 {
-			c.wait("ready", func() bool { return n.Ready(t.Context()) == nil })
+			ready(t, n)
 			for k := range largeValues {
 				_, _, err := n.Write(t.Context(), Write{Key: fmt.Appendf(nil, "large/%d", k), Value: make([]byte, largeValue)})
 				c.must("put", err)
@@ -137,27 +133,31 @@ func (c *testCluster) copied() {
 func TestLargePartitionOverASlowLink(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	link := &slowLink{rate: 2 << 20}
-	slowPair(t, link).copied()
-	if moved := link.moved.Load(); moved > largeBytes*3/2 {
-		t.Errorf("%d bytes were sent for a partition of %d", moved, largeBytes)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		link := &slowLink{rate: 2 << 20}
+		slowPair(t, link).copied()
+		if moved := link.moved.Load(); moved > largeBytes*3/2 {
+			t.Errorf("%d bytes were sent for a partition of %d", moved, largeBytes)
+		}
+	})
 }
 
 // After a broken connection the copy continues: little is sent twice.
 func TestCopyContinuesAfterACut(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	const cuts = 4 // at most: a busy machine begins more connections, and some of those never get so far
-	link := &slowLink{rate: 8 << 20, cutAfter: largeBytes / 8, cuts: cuts}
-	slowPair(t, link).copied()
-	if link.mu.Lock(); link.cuts == cuts {
-		t.Error("no connection was cut")
-	}
-	link.mu.Unlock()
-	if moved := link.moved.Load(); moved > largeBytes*3/2 {
-		t.Errorf("%d bytes were sent for a partition of %d", moved, largeBytes)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		const cuts = 4 // at most
+		link := &slowLink{rate: 8 << 20, cutAfter: largeBytes / 8, cuts: cuts}
+		slowPair(t, link).copied()
+		if link.mu.Lock(); link.cuts == cuts {
+			t.Error("no connection was cut")
+		}
+		link.mu.Unlock()
+		if moved := link.moved.Load(); moved > largeBytes*3/2 {
+			t.Errorf("%d bytes were sent for a partition of %d", moved, largeBytes)
+		}
+	})
 }
 
 // oldPeer is the peer port of a node of the first release, which copies in one request.
@@ -182,35 +182,40 @@ func (o *oldPeer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Nodes of the first release copy in one request.
 func TestCopiesWithTheFirstRelease(t *testing.T) {
 	t.Parallel()
-	old := &oldPeer{got: make(chan int, 1)}
-	server := httptest.NewServer(old)
-	defer server.Close()
-	c := newTestCluster(t, 1, func(cfg *Config) {
-		cfg.dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, network, server.Listener.Addr().String())
+	inVirtualTime(t, func(t *testing.T) {
+		old := &oldPeer{got: make(chan int, 1)}
+		const oldAddr = "127.0.0.1:7000"
+		c := newTestCluster(t, 1, func(cfg *Config) {
+			dial := cfg.dial
+			cfg.dial = func(ctx context.Context, network, _ string) (net.Conn, error) { return dial(ctx, network, oldAddr) }
+		})
+		ln, err := network.Listen(c.network, oldAddr)
+		c.must("listen", err)
+		server := &http.Server{Handler: old}
+		defer server.Close()
+		go server.Serve(ln)
+		n := c.nodes[0]
+		c.must("put", c.put(0, c.keys()[0]))
+		var state bytes.Buffer
+		v := n.engine.View()
+		c.must("snapshot", snapshot.Write(v, 0, &state))
+		v.Close()
+		old.state = state.Bytes()
+		f, m, err := n.snapshots.Fetch(t.Context(), 0, 1)
+		c.must("fetch", err)
+		f.Remove()
+		if m.Applied == 0 {
+			t.Error("fetched an empty state")
+		}
+		to := replica.MakeID(1, 1)
+		msg := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), To: new(uint64(to))}
+		sent := make(chan bool, 1)
+		n.snapshots.Send(worker.OutgoingSnapshot{Group: 0, Message: msg, View: n.engine.View()}, func(_ replica.ID, ok bool) { sent <- ok })
+		if !<-sent {
+			t.Fatal("not sent")
+		}
+		if got := <-old.got; got != state.Len() {
+			t.Errorf("sent %d bytes of %d", got, state.Len())
 		}
 	})
-	n := c.nodes[0]
-	c.must("put", c.put(0, c.keys()[0]))
-	var state bytes.Buffer
-	v := n.engine.View()
-	c.must("snapshot", snapshot.Write(v, 0, &state))
-	v.Close()
-	old.state = state.Bytes()
-	f, m, err := n.snapshots.Fetch(t.Context(), 0, 1)
-	c.must("fetch", err)
-	f.Remove()
-	if m.Applied == 0 {
-		t.Error("fetched an empty state")
-	}
-	to := replica.MakeID(1, 1)
-	msg := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), To: new(uint64(to))}
-	sent := make(chan bool, 1)
-	n.snapshots.Send(worker.OutgoingSnapshot{Group: 0, Message: msg, View: n.engine.View()}, func(_ replica.ID, ok bool) { sent <- ok })
-	if !<-sent {
-		t.Fatal("not sent")
-	}
-	if got := <-old.got; got != state.Len() {
-		t.Errorf("sent %d bytes of %d", got, state.Len())
-	}
 }

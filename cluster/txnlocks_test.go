@@ -1,4 +1,4 @@
-package cluster_test
+package cluster
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -17,13 +16,13 @@ import (
 // prepared is a transaction that put its key in one partition and has not been decided.
 type prepared struct {
 	t *testing.T
-	n *cluster.Node
+	n *Node
 	p ring.PartitionID
 	c command.Txn
 }
 
 // prepare has key's partition vote for a put of value, or a delete if value is empty.
-func prepare(t *testing.T, n *cluster.Node, seq uint64, key, value string) prepared {
+func prepare(t *testing.T, n *Node, seq uint64, key, value string) prepared {
 	t.Helper()
 	p := n.Ring().Partition([]byte(key))
 	op := command.TxnOp{Kind: command.OpPut, Key: []byte(key), Value: []byte(value)}
@@ -56,7 +55,7 @@ func (p prepared) commit() {
 	}
 }
 
-func (p prepared) state(n *cluster.Node) command.TxnStatus {
+func (p prepared) state(n *Node) command.TxnStatus {
 	p.t.Helper()
 	st, err := n.TxnState(p.t.Context(), p.p, p.c.ID)
 	if err != nil {
@@ -65,7 +64,7 @@ func (p prepared) state(n *cluster.Node) command.TxnStatus {
 	return st
 }
 
-// soon is a context that ends after a while; its last eighth must be enough for an answer on a busy machine.
+// soon is a context that ends after a while; its last eighth is left for the answer.
 func soon(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	t.Cleanup(cancel)
@@ -76,34 +75,36 @@ func soon(t *testing.T) context.Context {
 func TestLockedKeys(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	nodes := pair(t, nil)
-	for i, n := range nodes {
-		key := fmt.Sprintf("k%d", i)
-		put(t, n, key, "old")
-		p := prepare(t, n, uint64(i+1), key, "new")
-		if st := p.state(nodes[1-i]); st.State != command.TxnYes || st.InDoubt == nil || st.InDoubt.ID != p.c.ID {
-			t.Fatalf("state %+v", st)
-		}
-		refused(t, nodes, key, p.p)
-		p.commit()
-		if st := p.state(nodes[1-i]); st.State != command.TxnCommitted || st.Decision != command.DecideThen {
-			t.Fatalf("state %+v", st)
-		}
-		for _, n := range nodes {
-			if it, err := n.Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != "new" {
-				t.Errorf("get: %q, %v", it.Value, err)
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := pair(t)
+		for i, n := range nodes {
+			key := fmt.Sprintf("k%d", i)
+			put(t, n, key, "old")
+			p := prepare(t, n, uint64(i+1), key, "new")
+			if st := p.state(nodes[1-i]); st.State != command.TxnYes || st.InDoubt == nil || st.InDoubt.ID != p.c.ID {
+				t.Fatalf("state %+v", st)
+			}
+			refused(t, nodes, key, p.p)
+			p.commit()
+			if st := p.state(nodes[1-i]); st.State != command.TxnCommitted || st.Decision != command.DecideThen {
+				t.Fatalf("state %+v", st)
+			}
+			for _, n := range nodes {
+				if it, err := n.Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != "new" {
+					t.Errorf("get: %q, %v", it.Value, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // refused sends every request that a locked key blocks to each node, all at once, since each waits until its deadline.
-func refused(t *testing.T, nodes []*cluster.Node, key string, p ring.PartitionID) {
+func refused(t *testing.T, nodes []*Node, key string, p ring.PartitionID) {
 	t.Helper()
 	var wg sync.WaitGroup
 	locked := func(what string, try func() error) {
 		wg.Go(func() {
-			if err := try(); !errors.Is(err, cluster.ErrLocked) || errors.Is(err, cluster.ErrUnknownOutcome) {
+			if err := try(); !errors.Is(err, ErrLocked) || errors.Is(err, ErrUnknownOutcome) {
 				t.Errorf("%s: %v", what, err)
 			}
 		})
@@ -114,7 +115,7 @@ func refused(t *testing.T, nodes []*cluster.Node, key string, p ring.PartitionID
 			return err
 		})
 		locked("put", func() error {
-			_, _, err := n.Write(soon(t), cluster.Write{Key: []byte(key), Value: []byte("mine")})
+			_, _, err := n.Write(soon(t), Write{Key: []byte(key), Value: []byte("mine")})
 			return err
 		})
 		locked("read keys", func() error {
@@ -122,7 +123,7 @@ func refused(t *testing.T, nodes []*cluster.Node, key string, p ring.PartitionID
 			return err
 		})
 		locked("list", func() error {
-			_, err := n.List(soon(t), cluster.List{Start: []byte(key), Limit: 9, MaxBytes: 1 << 20})
+			_, err := n.List(soon(t), List{Start: []byte(key), Limit: 9, MaxBytes: 1 << 20})
 			return err
 		})
 	}
@@ -135,7 +136,7 @@ func refused(t *testing.T, nodes []*cluster.Node, key string, p ring.PartitionID
 }
 
 // waiting waits until at least so many requests wait for locks.
-func waiting(t *testing.T, nodes []*cluster.Node, want int) {
+func waiting(t *testing.T, nodes []*Node, want int) {
 	t.Helper()
 	eventually(t, func() error {
 		got := 0
@@ -153,142 +154,150 @@ func waiting(t *testing.T, nodes []*cluster.Node, want int) {
 
 func TestWaitersGoOn(t *testing.T) {
 	t.Parallel()
-	nodes := pair(t, nil)
-	p := prepare(t, nodes[0], 1, "k", "txn")
-	type answer struct {
-		value string
-		err   error
-	}
-	got, written := make(chan answer, 2), make(chan error, 1)
-	for _, n := range nodes {
-		go func() {
-			it, err := n.Get(t.Context(), []byte("k"), false)
-			got <- answer{string(it.Value), err}
-		}()
-	}
-	waiting(t, nodes, 2)
-	go func() {
-		_, _, err := nodes[1].Write(t.Context(), cluster.Write{Key: []byte("k"), Cond: command.Condition{IfMatchAny: true}, Value: []byte("put")})
-		written <- err
-	}()
-	waiting(t, nodes, 3)
-	p.commit()
-	for range nodes {
-		if a := <-got; a.err != nil || a.value != "txn" && a.value != "put" {
-			t.Errorf("%q, %v", a.value, a.err)
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := pair(t)
+		p := prepare(t, nodes[0], 1, "k", "txn")
+		type answer struct {
+			value string
+			err   error
 		}
-	}
-	if err := <-written; err != nil {
-		t.Error(err)
-	}
+		got, written := make(chan answer, 2), make(chan error, 1)
+		for _, n := range nodes {
+			go func() {
+				it, err := n.Get(t.Context(), []byte("k"), false)
+				got <- answer{string(it.Value), err}
+			}()
+		}
+		waiting(t, nodes, 2)
+		go func() {
+			_, _, err := nodes[1].Write(t.Context(), Write{Key: []byte("k"), Cond: command.Condition{IfMatchAny: true}, Value: []byte("put")})
+			written <- err
+		}()
+		waiting(t, nodes, 3)
+		p.commit()
+		for range nodes {
+			if a := <-got; a.err != nil || a.value != "txn" && a.value != "put" {
+				t.Errorf("%q, %v", a.value, a.err)
+			}
+		}
+		if err := <-written; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A listing is a GET of each item: it waits for keys that transactions hold, whether those create, change or delete them.
 func TestListWaitsForLockedKeys(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	nodes := pair(t, nil)
-	want := make(map[string]string)
-	var open []prepared
-	for i := range 30 {
-		key := fmt.Sprintf("k%02d", i)
-		if i%3 > 0 { // 0: absent before
-			put(t, nodes[0], key, "old")
-			want[key] = "old"
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := pair(t)
+		want := make(map[string]string)
+		var open []prepared
+		for i := range 30 {
+			key := fmt.Sprintf("k%02d", i)
+			if i%3 > 0 { // 0: absent before
+				put(t, nodes[0], key, "old")
+				want[key] = "old"
+			}
+			switch i % 6 {
+			case 0, 1:
+				open = append(open, prepare(t, nodes[i/15], uint64(i+1), key, "new"))
+				want[key] = "new"
+			case 2:
+				open = append(open, prepare(t, nodes[i/15], uint64(i+1), key, ""))
+				delete(want, key)
+			}
 		}
-		switch i % 6 {
-		case 0, 1:
-			open = append(open, prepare(t, nodes[i/15], uint64(i+1), key, "new"))
-			want[key] = "new"
-		case 2:
-			open = append(open, prepare(t, nodes[i/15], uint64(i+1), key, ""))
-			delete(want, key)
+		pages := make(chan Page, 2)
+		for i, n := range nodes {
+			go func() {
+				page, err := n.List(t.Context(), List{Start: []byte("k"), Limit: 100, MaxBytes: 1 << 20, KeysOnly: i == 1})
+				if err != nil {
+					t.Error(err)
+				}
+				pages <- page
+			}()
 		}
-	}
-	pages := make(chan cluster.Page, 2)
-	for i, n := range nodes {
+		waiting(t, nodes, 2)
+		for _, p := range open {
+			p.commit()
+		}
+		for range nodes {
+			page := <-pages
+			got := make(map[string]string)
+			for _, it := range page.Items {
+				got[string(it.Key)] = string(it.Value)
+			}
+			for key, value := range want {
+				if v, ok := got[key]; !ok || v != value && v != "" {
+					t.Errorf("%s is %q, listed %v", key, v, ok)
+				}
+			}
+			if len(got) != len(want) {
+				t.Errorf("%d items, want %d", len(got), len(want))
+			}
+		}
+	})
+}
+
+// A page whose items are all deleted during the listing does not end it.
+func TestListGoesOnBehindDeletedItems(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyCluster(t).config("n1")
+		c.Partitions = 1
+		n := start(t, c)
+		ready(t, n)
+		var open []prepared
+		for i := range 6 {
+			key := fmt.Sprintf("k%d", i)
+			put(t, n, key, "v")
+			if i < 4 {
+				op := command.TxnOp{Kind: command.OpDelete, Key: []byte(key)}
+				cmd := command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, Attempt: 1}
+				p := prepared{t, n, 0, cmd}
+				cmd.Prepare = &command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{0}, Partitions: 1, Then: []command.TxnOp{op}}
+				if reply := p.send(command.KindPrepare, cmd); reply.Kind != command.ReplyYes {
+					t.Fatalf("%+v", reply)
+				}
+				open = append(open, p)
+			}
+		}
+		pages := make(chan Page)
 		go func() {
-			page, err := n.List(t.Context(), cluster.List{Start: []byte("k"), Limit: 100, MaxBytes: 1 << 20, KeysOnly: i == 1})
+			page, err := n.List(t.Context(), List{Start: []byte("k"), Limit: 2, MaxBytes: 1 << 20})
 			if err != nil {
 				t.Error(err)
 			}
 			pages <- page
 		}()
-	}
-	waiting(t, nodes, 2)
-	for _, p := range open {
-		p.commit()
-	}
-	for range nodes {
-		page := <-pages
-		got := make(map[string]string)
-		for _, it := range page.Items {
-			got[string(it.Key)] = string(it.Value)
+		waiting(t, []*Node{n}, 2)
+		for _, p := range open {
+			p.commit()
 		}
-		for key, value := range want {
-			if v, ok := got[key]; !ok || v != value && v != "" {
-				t.Errorf("%s is %q, listed %v", key, v, ok)
-			}
+		if page := <-pages; len(page.Items) != 2 || string(page.Items[0].Key) != "k4" || page.Next != nil {
+			t.Errorf("%d items, next %q", len(page.Items), page.Next)
 		}
-		if len(got) != len(want) {
-			t.Errorf("%d items, want %d", len(got), len(want))
-		}
-	}
-}
-
-// A page whose items are all deleted during the listing does not end it.
-func TestListGoesOnBehindDeletedItems(t *testing.T) {
-	c := config(t, "n1")
-	c.Partitions = 1
-	n := start(t, c)
-	ready(t, n)
-	var open []prepared
-	for i := range 6 {
-		key := fmt.Sprintf("k%d", i)
-		put(t, n, key, "v")
-		if i < 4 {
-			op := command.TxnOp{Kind: command.OpDelete, Key: []byte(key)}
-			cmd := command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, Attempt: 1}
-			p := prepared{t, n, 0, cmd}
-			cmd.Prepare = &command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{0}, Partitions: 1, Then: []command.TxnOp{op}}
-			if reply := p.send(command.KindPrepare, cmd); reply.Kind != command.ReplyYes {
-				t.Fatalf("%+v", reply)
-			}
-			open = append(open, p)
-		}
-	}
-	pages := make(chan cluster.Page)
-	go func() {
-		page, err := n.List(t.Context(), cluster.List{Start: []byte("k"), Limit: 2, MaxBytes: 1 << 20})
-		if err != nil {
-			t.Error(err)
-		}
-		pages <- page
-	}()
-	waiting(t, []*cluster.Node{n}, 2)
-	for _, p := range open {
-		p.commit()
-	}
-	if page := <-pages; len(page.Items) != 2 || string(page.Items[0].Key) != "k4" || page.Next != nil {
-		t.Errorf("%d items, next %q", len(page.Items), page.Next)
-	}
+	})
 }
 
 func TestOnStuckReachesTheNode(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	reported := make(chan command.InDoubtTxn, 100)
-	nodes := pair(t, func(c *cluster.Config) {
-		c.OnStuck = func(_ ring.PartitionID, o command.InDoubtTxn) {
-			select {
-			case reported <- o:
-			default:
+	inVirtualTime(t, func(t *testing.T) {
+		reported := make(chan command.InDoubtTxn, 100)
+		nodes := pair(t, func(c *Config) {
+			c.OnStuck = func(_ ring.PartitionID, o command.InDoubtTxn) {
+				select {
+				case reported <- o:
+				default:
+				}
 			}
+		})
+		p := prepare(t, nodes[0], 1, "k", "v")
+		if o := <-reported; o.ID != p.c.ID || o.Attempt != 1 {
+			t.Errorf("reported %+v", o)
 		}
+		p.commit()
 	})
-	p := prepare(t, nodes[0], 1, "k", "v")
-	if o := <-reported; o.ID != p.c.ID || o.Attempt != 1 {
-		t.Errorf("reported %+v", o)
-	}
-	p.commit()
 }

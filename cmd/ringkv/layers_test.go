@@ -264,7 +264,7 @@ var layers = []layer{
 			"cluster/internal/upkeep", "cluster/internal/rangeread", "cluster/internal/lostkeys",
 		},
 		tests: []string{
-			"internal/freeport", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
+			"internal/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
 			"cluster/offline",
 		},
 	},
