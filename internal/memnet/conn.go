@@ -28,6 +28,7 @@ type conn struct {
 
 	in     []segment
 	unread int // bytes of in
+	sent   int // bytes
 
 	readDeadline, writeDeadline time.Time
 	closed, writeClosed, reset  bool
@@ -197,6 +198,19 @@ func (c *conn) send(data []byte) {
 	}
 	c.peer.in = append(c.peer.in, segment{data, time.Now().Add(d), n.links[r].Cut})
 	c.peer.unread += len(data)
+	c.sent += len(data)
+}
+
+// Sent returns how many bytes the host has written to the streams that are open.
+func (h *Host) Sent() (sent int) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	for c := range h.net.conns {
+		if c.host == h {
+			sent += c.sent
+		}
+	}
+	return sent
 }
 
 // CloseWrite ends the stream to the other end.

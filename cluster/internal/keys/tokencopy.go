@@ -12,7 +12,7 @@ import (
 )
 
 // A node can serve requests while its replica of the metadata group stands still: calls are relayed and wait for no local disk, but raft
-// messages are not relayed, and entries wait for the disk. So each node asks the leader for its revision every second. If the replica is
+// messages are not relayed, and entries wait for the disk. So each node asks the leader for its revision every second. If the replica stays
 // behind that, the node copies the leader's tokens into memory. Requests use the newer of the two, and wait for neither.
 
 const (
@@ -20,6 +20,10 @@ const (
 	refreshInterval = time.Second
 	// revisionTimeout ends a question to a leader that has become silent, so that the next one reaches its successor in time.
 	revisionTimeout = 2 * time.Second
+	// catchUpTime is how long a replica may take to reach the leader's revision before the node copies the tokens. Each one is behind for a
+	// moment after a change, and the leader must not send all tokens to all nodes for that.
+	catchUpTime = 500 * time.Millisecond
+	catchUpPoll = 20 * time.Millisecond
 )
 
 // tokenCopy is the records of all tokens, with every change up to a revision of the metadata group. It is immutable.
@@ -106,7 +110,7 @@ func (t *Tokens) refresh(ctx context.Context) error {
 	}
 	local := t.localRevision()
 	t.lag.await(revision, local)
-	if c := t.lag.newerThan(local); local >= revision || c != nil && c.revision >= revision {
+	if c := t.lag.newerThan(local); c == nil && t.catchesUp(ctx, revision) || c != nil && c.revision >= revision {
 		return nil
 	}
 	items, err := t.AtLeader(ctx)
@@ -119,6 +123,16 @@ func (t *Tokens) refresh(ctx context.Context) error {
 	}
 	t.lag.keep(c)
 	return nil
+}
+
+// catchesUp reports whether the replica has a revision, or gets it within catchUpTime.
+func (t *Tokens) catchesUp(ctx context.Context, revision command.Version) bool {
+	for until := time.Now().Add(catchUpTime); t.localRevision() < revision; {
+		if time.Now().After(until) || !routine.Sleep(ctx, catchUpPoll) {
+			return false
+		}
+	}
+	return true
 }
 
 // leaderRevision reads no keys at the leader: every build answers that with the partition's revision.

@@ -197,7 +197,7 @@ func (t *Tokens) inReplica() ([]storedToken, error) {
 // tokenRange asks for the first page of the records whose hashes begin with prefix.
 func tokenRange(prefix string) List {
 	start := meta.TokenPrefix + prefix
-	return List{Start: []byte(start), End: []byte(start + "g"), Limit: 1000, MaxBytes: 1 << 20} // g follows the digits of hex
+	return List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
 }
 
 // Revoke deletes the token with this ID. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
