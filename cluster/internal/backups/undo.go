@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
@@ -23,16 +24,24 @@ func (r *Restorer) GiveUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var ended []command.Version // restores that released builds began at once can share the partitions
 	for i := range states {
-		if states[i].Count&command.RestoreLoading != 0 {
-			return r.giveUp(ctx, uint64(states[i].Version), states)
+		if id := states[i].Version; states[i].Count&command.RestoreLoading != 0 && !slices.Contains(ended, id) {
+			if err := r.giveUp(ctx, uint64(id), s.Partitions); err != nil {
+				return err
+			}
+			ended = append(ended, id)
 		}
 	}
 	return nil
 }
 
-// giveUp undoes the restore with an ID in all partitions, also in those where it has yet to begin.
-func (r *Restorer) giveUp(ctx context.Context, id uint64, states []command.Result) error {
+// giveUp undoes the restore with an ID, also in partitions where it has yet to begin. It leaves out those that another restore has.
+func (r *Restorer) giveUp(ctx context.Context, id uint64, partitions int) error {
+	states, err := r.states(ctx, partitions)
+	if err != nil {
+		return err
+	}
 	for i := range states {
 		if uint64(states[i].Version) == id && states[i].Count&(command.RestoreLoading|command.RestoreGivenUp) == 0 {
 			return errTooLateToUndo
@@ -41,6 +50,9 @@ func (r *Restorer) giveUp(ctx context.Context, id uint64, states []command.Resul
 	return r.eachAfterDecider(ctx, len(states), func(ctx context.Context, p ring.PartitionID) error {
 		undo := command.Restore{Step: command.RestoreUndo, ID: id}
 		if before := uint64(states[p].Version); before != id { // with its own ID, the step would take a finished partition for an untouched one
+			if states[p].Count&command.RestoreLoading != 0 {
+				return nil
+			}
 			undo.After = before
 		}
 		for {
@@ -53,11 +65,7 @@ func (r *Restorer) giveUp(ctx context.Context, id uint64, states []command.Resul
 
 // takeBack undoes a restore that some partitions have begun and another one has refused. It returns the refusal.
 func (r *Restorer) takeBack(ctx context.Context, id uint64, partitions int, refusal error) error {
-	states, err := r.states(ctx, partitions)
-	if err == nil {
-		err = r.giveUp(ctx, id, states)
-	}
-	if err != nil {
+	if err := r.giveUp(ctx, id, partitions); err != nil {
 		return fmt.Errorf("%w: a partition has refused the restore, and others have begun it; end it with %s: %v", router.ErrUnavailable, undoCommand, err)
 	}
 	return refusal
