@@ -11,8 +11,8 @@ import (
 // the backup's keys.
 func (p *Partition) Restoring() bool { return p.meta.Restore.Loading }
 
-// restore applies a step of a restore. A step that was applied before succeeds again; Result.Count of a begin is 1 if this backup
-// was restored completely. StatusConditionFailed: the partition is not empty, another backup is being restored, the
+// restore applies a step of a restore. A step that was applied before succeeds again; Result.Count of a begin is 1 if this restore
+// is sealed or finished. StatusConditionFailed: the partition is not empty, another backup is being restored, the
 // restore is given up, or an undo comes after the seal or the finish.
 func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result, error) {
 	r := c.Restore
@@ -37,7 +37,7 @@ func (p *Partition) restore(b engine.Batch, c *command.Command) (command.Result,
 	case state.ID == r.ID && state.GivenUp && !state.Loading:
 		return done, nil
 	case r.Step == command.RestoreBegin && state.ID == r.ID:
-		if !state.Loading {
+		if !state.Loading || state.Sealed {
 			done.Count = 1
 		}
 		return done, nil

@@ -18,8 +18,8 @@ import (
 // loader passes the records of a backup to their partitions.
 type loader struct {
 	*Restorer
-	id       uint64
-	finished []bool // partitions that clients use already, after an interruption at the end
+	id     uint64
+	loaded []bool // partitions that have all their records, after an interruption at the end
 }
 
 // loads collects records, and passes them to send in the size of log entries.
@@ -64,8 +64,10 @@ func (l *loader) begin(ctx context.Context, states []command.Result) error {
 	decided := false
 	err := l.eachAfterDecider(ctx, len(states), func(ctx context.Context, p ring.PartitionID) error {
 		res, err := l.step(ctx, p, command.Restore{Step: command.RestoreBegin, ID: l.id, After: uint64(states[p].Version)})
-		if l.finished[p] = res.Count != 0; p == decider {
+		if l.loaded[p] = res.Count != 0; p == decider {
 			decided = err == nil
+		} else if l.loaded[decider] && uint64(states[p].Version) == l.id && l.cfg.Level() >= feature.ExclusiveRestores {
+			l.loaded[p] = true // the seal follows all loads. It forbids an undo, so the rest must not need disk space
 		}
 		return err
 	})
@@ -95,7 +97,7 @@ func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
 	if err := l.restoreTokens(ctx, file.Manifest.Tokens); err != nil {
 		return err
 	}
-	return l.eachAfterDecider(ctx, len(l.finished), func(ctx context.Context, p ring.PartitionID) error {
+	return l.eachAfterDecider(ctx, len(l.loaded), func(ctx context.Context, p ring.PartitionID) error {
 		_, err := l.step(ctx, p, command.Restore{Step: command.RestoreFinish, ID: l.id, Revision: floor})
 		return err
 	})
@@ -105,8 +107,8 @@ func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 	g, loadCtx := errgroup.WithContext(ctx)
 	g.SetLimit(maxLoads)
 	rg := l.cfg.Router.Ring()
-	entries := newLoads(len(l.finished), func(p ring.PartitionID, records []byte) {
-		if l.finished[p] {
+	entries := newLoads(len(l.loaded), func(p ring.PartitionID, records []byte) {
+		if l.loaded[p] {
 			return
 		}
 		g.Go(func() error {

@@ -106,7 +106,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err != nil {
 		return Restored{}, err
 	}
-	l := loader{Restorer: r, id: id, finished: make([]bool, s.Partitions)}
+	l := loader{Restorer: r, id: id, loaded: make([]bool, s.Partitions)}
 	if err := l.begin(ctx, states); err != nil {
 		return Restored{}, err
 	}
