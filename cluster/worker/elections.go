@@ -19,7 +19,7 @@ const (
 // elections decides when the replicas of a node campaign before their election timeout, and to whom its leaders hand over. It only
 // chooses among what raft allows, so safety does not depend on it.
 type elections struct {
-	*moment
+	*workerTime
 	node                          ring.NodeID
 	electionTicks, heartbeatTicks int
 	placement                     *placement

@@ -2,8 +2,8 @@ package worker
 
 import "time"
 
-// moment is the present time of a worker. Its parts only read it.
-type moment struct {
+// workerTime is the present time of a worker. Its parts only read it.
+type workerTime struct {
 	now   time.Duration // on the caller's monotonic clock
 	ticks int
 }
@@ -11,7 +11,7 @@ type moment struct {
 // host is what the groups of a worker share: its time, its configuration, the placement, and the lists in which they
 // leave work for it.
 type host struct {
-	moment
+	workerTime
 	cfg       Config
 	placement placement
 

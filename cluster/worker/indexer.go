@@ -19,7 +19,7 @@ const (
 
 // indexer builds the node's key index whenever the engine has no complete one. The engine has all of its progress.
 type indexer struct {
-	*moment
+	*workerTime
 	disk *durability
 
 	building bool

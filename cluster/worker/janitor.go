@@ -9,7 +9,7 @@ import (
 // janitor has the leaders on a node propose the removal of what is over: expired keys and client locks, and records of finished
 // transactions.
 type janitor struct {
-	*moment
+	*workerTime
 	expireAgain []*group // groups whose last expire command left keys or locks that are due
 	expired     uint64   // keys that expired in groups led by this node
 	purger      purger

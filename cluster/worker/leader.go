@@ -13,7 +13,7 @@ import (
 // leader is what the leader of a group keeps in memory for one term. Losing it is safe: its requests fail, and clients repeat them
 // at the next leader. Proposed entries are not part of it, since the next leader may commit them.
 type leader struct {
-	*moment
+	*workerTime
 	g      *group
 	shared *leaderShared
 
@@ -39,7 +39,7 @@ type leaderShared struct {
 
 func newLeader(g *group, shared *leaderShared) *leader {
 	return &leader{
-		moment: &g.host.moment, g: g, shared: shared,
+		workerTime: &g.host.workerTime, g: g, shared: shared,
 		lockQueue: *lockqueue.New(lockqueue.Limits{}), inDoubt: make(inDoubtTxns), retained: make(retainedIndexes),
 		expiring: make(map[expiringName]struct{}),
 		acquires: pendingAcquires{waiting: make(map[command.WaiterID]*Op), abandoned: make(map[command.WaiterID]abandonedWaiter)},

@@ -43,15 +43,15 @@ type Worker struct {
 // Open starts the replicas that the log and the engine hold, and finishes what a crash interrupted.
 func Open(cfg Config, now time.Duration) (*Worker, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	w := &Worker{host: host{moment: moment{now: now}, cfg: cfg}, groupCommit: groupCommit{delay: cfg.GroupCommitDelay}}
+	w := &Worker{host: host{workerTime: workerTime{now: now}, cfg: cfg}, groupCommit: groupCommit{delay: cfg.GroupCommitDelay}}
 	w.disk = durability{log: cfg.Log, engine: cfg.Engine, logger: cfg.Logger, retention: logRetention{
 		log: cfg.Log, keepEntries: cmp.Or(cfg.KeepEntries, keepEntries), budget: cmp.Or(cfg.LogBytes, defaultLogBytes),
 	}}
 	w.replicas = replicaSet{host: &w.host, disk: &w.disk, onRemove: w.forget, groups: make(map[ring.PartitionID]*group)}
-	w.elections = elections{moment: &w.moment, placement: &w.placement, logger: cfg.Logger,
+	w.elections = elections{workerTime: &w.workerTime, placement: &w.placement, logger: cfg.Logger,
 		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
-	w.janitor.moment = &w.moment
-	w.indexer = indexer{moment: &w.moment, disk: &w.disk}
+	w.janitor.workerTime = &w.workerTime
+	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk}
 	w.applier = applier{batch: storage.NewBatch(cfg.Engine), changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)
