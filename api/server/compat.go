@@ -18,7 +18,7 @@ import (
 // The requests that a cluster refuses below a feature level, as errors name them.
 const (
 	needsReverse       = "a listing with reverse=true"         // feature.ReversedListings
-	needsSnapshot      = "a listing with consistency=snapshot" // feature.Ranges
+	needsSnapshot      = "a listing with consistency=snapshot" // feature.Snapshots
 	needsBackup        = "a backup"                            // feature.Restores
 	needsReplicaChange = "changing the number of replicas"     // feature.ReplicaChanges
 )

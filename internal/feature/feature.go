@@ -30,6 +30,8 @@ const (
 	NarrowWatches     Level = 7 // cursors of one partition for a prefix with a tag
 	Batches           Level = 7 // many gets and writes in one call between nodes
 	Ranges            Level = 7 // count, list and delete over ranges in transactions
+	Snapshots         Level = 7 // listings as of one moment
+	WatchStarts       Level = 7 // one request asks a node for the applied indexes of all partitions that it leads
 	PartReads         Level = 7 // one request reads the keys of a transaction in all partitions that a node leads
 	KeyIndex          Level = 7 // each node indexes its keys; an older build would leave the index stale
 	FullDiskWrites    Level = 8 // renewals, and transactions that only delete, say so in the log; nearly full disks take them

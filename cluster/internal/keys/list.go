@@ -30,7 +30,7 @@ type List struct {
 	Prefix []byte
 	// Continued marks the later pages of a listing that reads many keys. They cost less for each key, and more for each partition.
 	Continued bool
-	// Snapshot reads the page as of one moment. It needs feature.Ranges, and excludes a Delimiter.
+	// Snapshot reads the page as of one moment. It needs feature.Snapshots, and excludes a Delimiter.
 	Snapshot bool
 	// Stream, beside Snapshot, gives all pages the moment of the first one. Their ranges must lie within the first one's.
 	Stream *SnapshotStream

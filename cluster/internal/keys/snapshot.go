@@ -37,7 +37,7 @@ func (s *SnapshotStream) Close() {
 // snapshot is List for a page with Snapshot.
 func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l List) (page Page, err error) {
 	switch {
-	case r.cfg.Level() < feature.Ranges:
+	case r.cfg.Level() < feature.Snapshots:
 		return Page{}, ErrUpgradePending
 	case l.Delimiter != "":
 		return Page{}, errors.New("a snapshot has no folders")

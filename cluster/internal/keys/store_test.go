@@ -208,7 +208,7 @@ func TestEveryReadReportsDamage(t *testing.T) {
 
 // Older builds know no step of a snapshot, and would not pause.
 func TestSnapshotNeedsItsLevel(t *testing.T) {
-	r := &Lister{cfg: Config{Level: func() feature.Level { return feature.Ranges - 1 }}}
+	r := &Lister{cfg: Config{Level: func() feature.Level { return feature.Snapshots - 1 }}}
 	if _, err := r.snapshot(t.Context(), nil, List{Limit: 1, Snapshot: true}); !errors.Is(err, ErrUpgradePending) {
 		t.Error(err)
 	}

@@ -20,7 +20,7 @@ func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 	}
 	_ = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
 		node, partitions := shares[i].Node, shares[i].Partitions
-		if node == 0 || !s.cfg.knows(node, feature.KeyIndex) {
+		if node == 0 || !s.cfg.knows(node, feature.WatchStarts) {
 			return nil
 		}
 		if got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions); err == nil && len(got) == len(partitions) {
