@@ -12,8 +12,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/wholenode"
 	"github.com/ringkv/ringkv/txn"
-	"github.com/ringkv/ringkv/txn/service"
 )
 
 // serveTxns runs a single node with transactions.
@@ -25,27 +25,23 @@ func serveTxns(t *testing.T) *server.Server {
 
 func nodeWithTxns(t *testing.T) (*server.Server, *cluster.Node) {
 	t.Helper()
-	hooks := &service.Hooks{}
-	n, err := cluster.Start(cluster.Config{
+	n, err := wholenode.Start(cluster.Config{
 		Name: "n1", DataDir: t.TempDir(), HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Partitions: 4,
-		OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	txns := service.ForNode(n, hooks, nil)
 	t.Cleanup(func() {
-		txns.Close()
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	eventually(t, "ready", func() bool { return n.Ready(t.Context()) == nil })
-	s := newServer(t, server.Config{}, server.ForNode(n), server.WithTransactor(txns))
+	s := newServer(t, server.Config{}, server.ForNode(n.Node), server.WithTransactor(n.Txns))
 	eventually(t, "transactions", func() bool {
 		return do(t, s, call{method: "POST", target: "/v1/txn", body: `{"then":[{"op":"get","key":"x"}]}`}).Code == http.StatusOK
 	})
-	return s, n
+	return s, n.Node
 }
 
 // TestWatchAfterTransaction shows that a watch has nothing that was acknowledged before it began, although a transaction is

@@ -271,7 +271,7 @@ var layers = []layer{
 	{
 		pkg:   "txn/service",
 		deps:  []string{"internal/metric", "internal/budget", "internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
-		tests: []string{"storage/memdb"},
+		tests: []string{"storage/memdb", "internal/wholenode"},
 	},
 	{
 		pkg: "cluster/sim",
@@ -304,7 +304,7 @@ var layers = []layer{
 			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
-		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service"},
+		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service", "internal/wholenode"},
 	},
 	{
 		pkg: "api/client/clienttest", // the server over one state machine in memory
@@ -315,6 +315,7 @@ var layers = []layer{
 		tests: []string{"api/client"},
 	},
 
+	{pkg: "internal/wholenode", deps: []string{"cluster", "txn/service", "api/server"}},
 	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output"},
 	{pkg: "cmd/ringkv/internal/sysmem"},
@@ -327,17 +328,17 @@ var layers = []layer{
 	{
 		pkg: "cmd/ringkv",
 		deps: []string{
-			"internal/routine", "internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "txn/service", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
+			"internal/routine", "internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "internal/wholenode", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
 			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "internal/textfile",
 			"internal/budget", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
 	{
-		pkg: "internal/wholetest", // puts nodes together as cmd/ringkv does
+		pkg: "internal/wholetest",
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
-			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "txn/service",
+			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/wholenode",
 			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature", "internal/budget",
 		},
 	},

@@ -14,7 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/txn/service"
+	"github.com/ringkv/ringkv/internal/wholenode"
 )
 
 // Limits and defaults of a node. Other files use these constants, because only this file may import packages that do not compile for
@@ -37,7 +37,7 @@ func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingL
 
 // clusterNode is a cluster node with its transaction service and its HTTP server.
 type clusterNode struct {
-	*cluster.Node
+	*wholenode.Node
 	server *server.Server
 	log    *slog.Logger
 	served chan error // receives the result of Serve
@@ -64,13 +64,12 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 			err = errors.Join(err, ln.Close(), c.close())
 		}
 	}()
-	hooks := &service.Hooks{}
 	clusterConfig := cluster.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir,
 		HTTP: ln.Addr().String(), Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
 		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
 		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
-		MemoryBytes: cfg.MemoryBytes, OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn, Version: readVersion().Version,
+		MemoryBytes: cfg.MemoryBytes, Version: readVersion().Version,
 		Logger: log,
 	}
 	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have
@@ -95,24 +94,16 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 		return nil, err
 	}
 	clusterConfig.CertificateExpiry = serverConfig.CertificateExpiry
-	n, err := cluster.Start(clusterConfig)
-	if err != nil {
+	if c.Node, err = wholenode.Start(clusterConfig); err != nil {
 		return nil, err
 	}
-	txns := service.ForNode(n, hooks, log)
-	c.Node, c.stops = n, append(c.stops, txns.Close)
-	s, err := server.New(serverConfig, server.ForNode(n),
-		server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)), server.WithTokens(server.TokensOf(n)),
-		server.WithMonitor(server.MonitorOf(n)), server.WithBackups(server.BackupsOf(n)),
-		server.WithDiagnostics(cfg.diagnostics()))
-	if err != nil {
+	if c.server, err = c.NewServer(serverConfig, server.WithDiagnostics(cfg.diagnostics())); err != nil {
 		return nil, err
 	}
-	c.server = s
 	if keys != nil {
-		c.start(func(ctx context.Context) { followSecrets(ctx, keys, cfg.SecretFile, n, log) })
+		c.start(func(ctx context.Context) { followSecrets(ctx, keys, cfg.SecretFile, c.Node.Node, log) })
 	}
-	go func() { c.served <- s.Serve(ln) }() // joined by Stop
+	go func() { c.served <- c.server.Serve(ln) }() // joined by Stop
 	return c, nil
 }
 

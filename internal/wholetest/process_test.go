@@ -20,7 +20,7 @@ import (
 	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
-	"github.com/ringkv/ringkv/txn/service"
+	"github.com/ringkv/ringkv/internal/wholenode"
 )
 
 const (
@@ -83,17 +83,12 @@ func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg serve
 		return err
 	}
 	defer ln.Close()
-	hooks := &service.Hooks{}
-	cfg.OnStuck, cfg.OnTxn = hooks.OnStuck, hooks.OnTxn
-	n, err := cluster.Start(cfg)
+	n, err := wholenode.Start(cfg)
 	if err != nil {
 		return err
 	}
-	p.node.Store(n)
-	txns := service.ForNode(n, hooks, cfg.Logger)
-	err = p.serveHTTP(ctx, ln, n, txns, serverCfg)
-	txns.Close()
-	return errors.Join(err, n.Close())
+	p.node.Store(n.Node)
+	return errors.Join(p.serveHTTP(ctx, ln, n, serverCfg), n.Close())
 }
 
 // checkMemory fails the test if a node that has stopped has not got all its memory back.
@@ -123,13 +118,11 @@ func (p *process) countBatches(s *server.Server) {
 	p.trace.add(countBatched, n)
 }
 
-func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *cluster.Node, txns *service.Service, cfg server.Config) error {
+func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *wholenode.Node, cfg server.Config) error {
 	if isOperator := cfg.Authenticate; isOperator != nil {
 		cfg.Authenticate = func(credential string) bool { return credential == scraper || isOperator(credential) }
 	}
-	s, err := server.New(cfg, server.ForNode(n),
-		server.WithTransactor(txns), server.WithWatches(server.WatchesOf(n)), server.WithTokens(server.TokensOf(n)),
-		server.WithMonitor(server.MonitorOf(n)), server.WithBackups(server.BackupsOf(n)))
+	s, err := n.NewServer(cfg)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/wholenode"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/service"
@@ -32,17 +33,14 @@ func TestStatusOfAFutureIDWritesNothing(t *testing.T) {
 
 // Every token can read the cluster's id, and the numbers in the ID of its own transaction.
 func TestIDsCannotBeGuessed(t *testing.T) {
-	hooks := &service.Hooks{}
-	n, err := cluster.Start(cluster.Config{
+	n, err := wholenode.Start(cluster.Config{
 		Name: "n1", DataDir: t.TempDir(), HTTP: "127.0.0.1:1", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Partitions: 1,
-		OnStuck: hooks.OnStuck, OnTxn: hooks.OnTxn,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	s := service.ForNode(n, hooks, nil)
-	defer s.Close()
+	s := n.Txns
 	var o *txn.Outcome
 	newGroups(t).eventually("no transaction commits at the newest level", func() bool {
 		newest := n.Level() == feature.Newest

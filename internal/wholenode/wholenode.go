@@ -1,0 +1,39 @@
+// Package wholenode puts a node together: the member of the cluster, its coordinator of transactions, and its HTTP server. The binary and
+// the tests use it, so that both run the same node.
+package wholenode
+
+import (
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/txn/service"
+)
+
+// Node is a member of a cluster that coordinates transactions.
+type Node struct {
+	*cluster.Node
+	Txns *service.Service
+}
+
+// Start starts a node. It sets the hooks of cfg.
+func Start(cfg cluster.Config) (*Node, error) {
+	hooks := &service.Hooks{}
+	cfg.OnStuck, cfg.OnTxn = hooks.OnStuck, hooks.OnTxn
+	n, err := cluster.Start(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Node{n, service.ForNode(n, hooks, cfg.Logger)}, nil
+}
+
+// NewServer returns a server with all routes. The caller shuts it down before Close.
+func (n *Node) NewServer(cfg server.Config, more ...server.Option) (*server.Server, error) {
+	c := n.Node
+	return server.New(cfg, server.ForNode(c), append(more, server.WithTransactor(n.Txns), server.WithWatches(server.WatchesOf(c)),
+		server.WithTokens(server.TokensOf(c)), server.WithMonitor(server.MonitorOf(c)), server.WithBackups(server.BackupsOf(c)))...)
+}
+
+// Close lets running transactions end, and then stops the node.
+func (n *Node) Close() error {
+	n.Txns.Close()
+	return n.Node.Close()
+}
