@@ -9,10 +9,12 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
@@ -75,35 +77,23 @@ func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method
 	return resp, router.ReadError(err)
 }
 
-// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned. The
-// first call runs on the caller's goroutine, whose stack has grown already: of router.Shares, that is this node's own.
+// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned.
 //
 // A lack of memory cancels nothing. The other nodes answer in any case, and their answers tell the claim how much the next run needs.
 func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	if n == 1 {
 		return fn(ctx, 0)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var others sync.WaitGroup
-	var first struct {
-		sync.Once
-		err error
-	}
-	call := func(i int) {
-		if err := fn(ctx, i); err != nil {
-			first.Do(func() { first.err = err })
-			if !errors.Is(err, budget.ErrExhausted) {
-				cancel()
+	calls, ctx := errgroup.WithContext(ctx)
+	exhausted := make([]error, n)
+	for i := range n {
+		calls.Go(func() error {
+			err := fn(ctx, i)
+			if errors.Is(err, budget.ErrExhausted) {
+				exhausted[i], err = err, nil
 			}
-		}
+			return err
+		})
 	}
-	for i := 1; i < n; i++ {
-		others.Go(func() { call(i) })
-	}
-	if n > 0 {
-		call(0)
-	}
-	others.Wait()
-	return first.err
+	return cmp.Or(calls.Wait(), cmp.Or(exhausted...))
 }
