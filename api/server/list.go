@@ -24,6 +24,7 @@ type listing struct {
 	timeout time.Duration  // of the whole request; 0 for the default, which applies to each page
 	until   time.Time      // when timeout is over
 	memory  budget.Context // of the current page
+	needed  int64          // the memory that the previous page took
 
 	continued bool                    // the stream has sent a page
 	views     *cluster.SnapshotStream // of a stream with snapshot
@@ -133,7 +134,7 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	res, err := listPage(&l.memory, h.store, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.views,
-	})
+	}, &l.needed)
 	if err != nil {
 		return ListResult{}, err
 	}
@@ -148,15 +149,24 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 }
 
 // listPage reads a page, which takes the memory that it needs from the claim of ctx. After an error the claim has none.
-func listPage(ctx *budget.Context, store Store, q ListQuery) (res ListResult, err error) {
+//
+// needed is what the previous page of a stream took, and becomes what this one takes. The page waits for a little more than that first:
+// a run that ends for lack of memory has cost every node a scan.
+func listPage(ctx *budget.Context, store Store, q ListQuery, needed *int64) (res ListResult, err error) {
+	if ctx.Claim.Wait(ctx, *needed+*needed/8) != nil {
+		return ListResult{}, errNoMemory
+	}
+	ctx.Claim.Reuse(0)
 	err = readWithMemory(ctx, func() (err error) {
 		res, err = store.List(ctx, q)
 		return err
 	})
 	if err != nil {
 		ctx.Claim.Release()
+		return ListResult{}, err
 	}
-	return res, err
+	*needed = ctx.Claim.Bytes()
+	return res, nil
 }
 
 // advances reports whether the page at next leaves out something of the page for [low, high).

@@ -216,3 +216,46 @@ func TestPromptBatchDoesNotWaitForMemory(t *testing.T) {
 		})
 	}
 }
+
+// The streams need more than the pool has, and take turns. Only a first page may be read in vain: each run costs all nodes a scan.
+func TestStreamsThatTakeTurnsReadLaterPagesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const streams, pages = 6, 5
+		store := newFakeStore()
+		for i := range 4 * pages {
+			key := fmt.Sprint("k", 100+i)
+			store.items[key] = server.Item{Key: []byte(key), Value: make([]byte, 100<<10), Version: 1}
+		}
+		store.pageSize = 4
+		s := newServer(t, server.Config{}, slowPages{store})
+		defer leaveMemory(t, s, mib)()
+		var wg sync.WaitGroup
+		for range streams {
+			wg.Go(func() {
+				w := do(t, s, call{method: "GET", target: "/v1/kv", header: []string{"Accept: " + api.TypeNDJSON}})
+				if end := fmt.Sprintf(`"count":%d}`, 4*pages); !strings.Contains(w.Body.String(), end) {
+					t.Errorf("status %d, and the stream has no end", w.Code)
+				}
+			})
+		}
+		wg.Wait()
+		later := 0
+		for _, q := range store.lists {
+			if q.Continued {
+				later++
+			}
+		}
+		if want := streams * (pages - 1); later != want || s.Memory().Clients.Stats().Waits < streams {
+			t.Errorf("%d runs for %d later pages; %+v", later, want, s.Memory().Clients.Stats())
+		}
+	})
+}
+
+// slowPages keeps the memory of each page for a moment.
+type slowPages struct{ *fakeStore }
+
+func (s slowPages) List(ctx context.Context, q server.ListQuery) (server.ListResult, error) {
+	res, err := s.fakeStore.List(ctx, q)
+	<-time.After(time.Millisecond)
+	return res, err
+}

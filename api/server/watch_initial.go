@@ -21,6 +21,7 @@ type initialState struct {
 	exact  bool // prefix is a single key
 
 	next    []byte       // where the listing continues; nil before the first page
+	needed  int64        // the memory that the previous page took
 	changes []byte       // the chunk with changes that are not sent yet
 	sentAt  time.Time    // of the last chunk
 	pace    *budget.Pace // while a page that holds memory is sent
@@ -117,7 +118,7 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (Li
 	if s.next != nil {
 		q.Start, q.Continued = s.next, true
 	}
-	page, err := listPage(memory, h.store, q)
+	page, err := listPage(memory, h.store, q, &s.needed)
 	switch {
 	case err != nil || page.Next == nil:
 	case !advances(page.Next, q.Start, q.End, false):
