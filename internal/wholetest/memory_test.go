@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/memnet"
 )
@@ -108,10 +109,21 @@ func TestWaitingListingHoldsNoMemory(t *testing.T) {
 				t.Errorf("%d items, %v", n, err)
 			}
 		})
+		granted := budget.NewContext(ctx, budget.NewPool(64<<20)) // as the later page of a stream, which then finds nothing
+		w.must(granted.Claim.Wait(ctx, 1<<20))
+		granted.Claim.Reuse(0)
+		listing.Go(func() {
+			if _, err := at.process.node.Load().List(granted, cluster.List{Start: []byte("x"), End: []byte("y"), Limit: 1, MaxBytes: 1}); err != nil {
+				t.Error(err)
+			}
+		})
 		w.pass(50 * time.Millisecond)
 		first := pool.Used()
 		if w.pass(500 * time.Millisecond); first == 0 || pool.Used() > 0 {
 			w.fail("the listing had %d bytes after its first attempts, and has %d while it waits", first, pool.Used())
+		}
+		if held := granted.Claim.Pool.Used(); held > 0 {
+			w.fail("a listing that waits keeps %d bytes that it has not used", held)
 		}
 		w.makeWhole()
 		listing.Wait()

@@ -145,6 +145,9 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 			claim.Set(before)
 		default:
 			parts, open = append(parts, got...), rest
+			if pause == router.MaxPause {
+				claim.Set(claim.Bytes()) // gives back what it was granted in advance
+			}
 		}
 		if err := r.cfg.Router.CheckMajority(begin, rest); err != nil {
 			return Page{}, err
@@ -237,6 +240,7 @@ func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResp
 
 func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {
 	if to == r.cfg.Router.Self() {
+		req.local = true
 		return r.scanLocal(ctx, req)
 	}
 	b, err := r.sendScan(ctx, to, &req)

@@ -3,13 +3,14 @@ package keys
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // A listing takes its memory from the claim of its context: item by item while it scans, and for each answer of another node when that
-// arrives. It never waits for memory itself. It returns budget.ErrExhausted, and Claim.Run repeats it with more.
+// arrives. On its own node it never waits for memory. It returns budget.ErrExhausted, and Claim.Run repeats it with more.
 
 // itemOverhead is about how many bytes an item takes beside its key, value and content type: the Item, and its copies in merges.
 const itemOverhead = 256
@@ -27,6 +28,23 @@ func takeForPage(ctx context.Context, partitions []ring.PartitionID, n int) erro
 // admitItems returns the storage.ScanOptions.Admit for a scan of some partitions.
 func admitItems(ctx context.Context, partitions ...ring.PartitionID) func(int) error {
 	return func(n int) error { return takeForPage(ctx, partitions, n+itemOverhead) }
+}
+
+// withMemory calls scan. For another node's request it repeats scan until that gets its memory. A scan that ends early does not learn how
+// much it needs, so its next run gets enough for a full page and the encoding.
+func (r *scanRequest) withMemory(ctx context.Context, scan func() error) error {
+	if r.local {
+		return scan()
+	}
+	claim := budget.Of(ctx)
+	return claim.Run(ctx, func() error {
+		err := scan()
+		if errors.Is(err, budget.ErrExhausted) && !r.KeysOnly {
+			page := min(int64(r.MaxBytes), claim.Limit()/4)
+			claim.Reuse(max(claim.Bytes(), page+page/8)) // Run doubles it
+		}
+		return err
+	})
 }
 
 // memory is about how many bytes the items take, without the omitted values.

@@ -26,6 +26,8 @@ type scanRequest struct {
 	sizes bool
 	// entries is how many entries of its index the node may read; 0 if it must scan each partition. Builds below level 7 refuse it.
 	entries int
+	// local is set if the request has not left its node. Its claim is then that of the whole listing, and its answer is not encoded.
+	local bool
 }
 
 // scanResponse is a node's page, and the partitions that it does not lead with the nodes to ask instead (0: unknown).
@@ -47,15 +49,19 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	if err != nil {
 		return scanResponse{}, err
 	}
-	v := r.cfg.Engine.View()
-	defer v.Close()
-	if err := keyread.NotRestoring(r.cfg.Executor, req.partitions...); err != nil {
-		return scanResponse{}, err
-	}
-	if req.entries > 0 && !led.Intact() { // the scan of each partition finds out which one is gone
-		req.entries = 0
-	}
-	err = r.scanView(ctx, v, locked, req, &resp)
+	refused := resp
+	err = req.withMemory(ctx, func() error { // the confirmation holds for any later view
+		v := r.cfg.Engine.View()
+		defer v.Close()
+		if err := keyread.NotRestoring(r.cfg.Executor, req.partitions...); err != nil {
+			return err
+		}
+		if req.entries > 0 && !led.Intact() { // the scan of each partition finds out which one is gone
+			req.entries = 0
+		}
+		resp = refused
+		return r.scanView(ctx, v, locked, req, &resp)
+	})
 	return resp, err
 }
 
@@ -110,9 +116,11 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 	if req.omit {
 		limit = scanValueBytes
 	}
-	// The values that are still to be read, and the encoding of the page.
-	values := min(omittedBytes(resp.Items), limit)
-	if err := takeForPage(ctx, req.partitions, 2*values+resp.carriedBytes()); err != nil {
+	more := min(omittedBytes(resp.Items), limit) // the values that are still to be read
+	if !req.local {
+		more = 2*more + resp.carriedBytes() // and the encoding of the page
+	}
+	if err := takeForPage(ctx, req.partitions, more); err != nil {
 		return err
 	}
 	return r.readOmitted(v, resp.Items, limit)

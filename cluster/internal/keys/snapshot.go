@@ -102,8 +102,9 @@ func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
 
 // callSnapshot has a node execute a step, and takes the memory for the items of another node's answer.
 func (r *Lister) callSnapshot(ctx context.Context, to ring.NodeID, req snapshotRequest) (snapshotResponse, error) {
+	req.local = to == r.cfg.Router.Self()
 	resp, err := router.CallNode(ctx, r.cfg.Router, to, &r.snapshotStep, req.partitions[0], req)
-	if err == nil && to != r.cfg.Router.Self() {
+	if err == nil && !req.local {
 		err = takeForPage(ctx, req.partitions, resp.memory())
 	}
 	return resp, err

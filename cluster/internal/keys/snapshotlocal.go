@@ -46,6 +46,15 @@ func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snap
 	if req.step == stepVerify {
 		return r.verifyLocal(ctx, &req)
 	}
+	err = req.withMemory(ctx, func() (err error) {
+		resp, err = r.viewLocal(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
+// viewLocal executes a step that opens or reads a view.
+func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snapshotResponse, err error) {
 	if req.step == stepPage {
 		err = r.views.use(req.id, func(v engine.View) error { return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse) })
 		if err == nil && len(resp.notLed) > 0 { // openMarked has seen all replicas in this view
