@@ -30,12 +30,28 @@ func (g group) signal(s syscall.Signal) {
 func (g group) ended() bool { return errors.Is(syscall.Kill(-int(g), 0), syscall.ESRCH) }
 
 // family is the command's group and its strays. Only the watchdog finds the strays.
-type family struct{ group group }
+type family struct {
+	group group // its ID is that of the command's process
+	gone  bool  // the group has ended
+}
+
+// hasGroup reports whether the group has not ended. Strays may outlive it, and a stranger may get its ID meanwhile.
+func (f *family) hasGroup() bool {
+	f.gone = f.gone || f.group.ended()
+	return !f.gone
+}
+
+// signalGroup is group.signal, unless the group has ended.
+func (f *family) signalGroup(s syscall.Signal) {
+	if f.hasGroup() {
+		f.group.signal(s)
+	}
+}
 
 // signal sends s to all processes, and continues those that are stopped.
-func (f family) signal(s syscall.Signal) {
+func (f *family) signal(s syscall.Signal) {
 	others := strays(f.group) // first, because a parent that ends during the search hides its children
-	f.group.signal(s)
+	f.signalGroup(s)
 	for _, pid := range others {
 		_ = syscall.Kill(pid, s) // fails if the process has ended
 		_ = syscall.Kill(pid, syscall.SIGCONT)
@@ -43,9 +59,9 @@ func (f family) signal(s syscall.Signal) {
 }
 
 // ended reports whether all processes have ended. It searches twice, because one search misses a process whose parent ends meanwhile.
-func (f family) ended() bool {
+func (f *family) ended() bool {
 	for range 2 {
-		if !f.group.ended() || len(strays(f.group)) > 0 {
+		if f.hasGroup() || len(strays(f.group)) > 0 {
 			return false
 		}
 	}

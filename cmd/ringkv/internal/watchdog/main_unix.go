@@ -39,10 +39,10 @@ func Main(args []string) error {
 		return nil //nolint:nilerr // ringkv prints the report
 	}
 	send(link, report{Group: pid})
-	w := &watchdog{link: link, group: group(pid), term: first.Term, kill: first.Kill}
+	w := &watchdog{link: link, all: &family{group: group(pid)}, term: first.Term, kill: first.Kill}
 	result := w.watch(orders)
 	signal.Ignore(syscall.SIGTTOU)
-	openTerminal().giveBack(w.group, group(job))
+	openTerminal().giveBack(w.all.group, group(job))
 	send(link, report{Ended: &result})
 	return nil
 }
@@ -61,7 +61,7 @@ func openLink(args []string) (*os.File, error) {
 // watchdog keeps the deadline of a command that runs.
 type watchdog struct {
 	link       *os.File
-	group      group // its ID is that of the command's process
+	all        *family
 	term, kill instant
 	ending     bool // the group has got SIGTERM
 	exited     bool // the command's own process has ended
@@ -72,14 +72,13 @@ type watchdog struct {
 func (w *watchdog) watch(orders <-chan order) Result {
 	exit := make(chan unix.WaitStatus, 1)
 	go w.reap(exit)
-	all := family{w.group}
-	for !w.exited || !all.ended() {
+	for !w.exited || !w.all.ended() {
 		if w.term.left() <= 0 && !w.ending {
 			w.result.Lost = true
 			w.terminate()
 		}
 		if w.kill.left() <= 0 {
-			w.result.Survivors = !kill(all)
+			w.result.Survivors = !kill(w.all)
 			break
 		}
 		select {
@@ -110,7 +109,7 @@ func (w *watchdog) pause() time.Duration {
 func (w *watchdog) obey(o order) {
 	switch {
 	case o.Signal != 0:
-		w.group.signal(o.Signal)
+		w.all.signalGroup(o.Signal)
 	case w.ending:
 		w.kill = min(w.kill, o.Kill)
 	default:
@@ -122,7 +121,7 @@ func (w *watchdog) obey(o order) {
 func (w *watchdog) terminate() {
 	if !w.ending {
 		w.ending, w.kill = true, min(w.kill, now()+instant(MaxGrace))
-		family{w.group}.signal(syscall.SIGTERM)
+		w.all.signal(syscall.SIGTERM)
 	}
 }
 
@@ -141,7 +140,7 @@ func (w *watchdog) reap(exit chan<- unix.WaitStatus) {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
 		switch {
-		case errors.Is(err, unix.EINTR), err == nil && pid != int(w.group):
+		case errors.Is(err, unix.EINTR), err == nil && pid != int(w.all.group):
 		case err != nil:
 			return // there are no children
 		case status.Exited(), status.Signaled():
