@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -38,6 +40,9 @@ func (v durationValue) Set(text string) error {
 	return v.Value.Set(d.String())
 }
 
+// inBits matches the end of a rate as it is written for networks: 100Mb/s.
+var inBits = regexp.MustCompile(`[KMGT]b$`)
+
 type sizeValue struct {
 	pflag.Value
 	rate bool // it may end in /s
@@ -47,6 +52,9 @@ type sizeValue struct {
 func (v sizeValue) Set(text string) error {
 	if v.rate {
 		text = strings.TrimSuffix(text, "/s")
+		if inBits.MatchString(text) {
+			return errors.New("a small b may mean bits: write the rate in bytes, with a capital B. 100 Mbit/s are 12.5MB/s")
+		}
 	}
 	n, err := units.Bytes(text)
 	if err == nil {
