@@ -2,7 +2,6 @@ package server_test
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -65,33 +64,6 @@ func TestEveryRouteNeedsACredential(t *testing.T) {
 			t.Errorf("%q is refused", authorization)
 		}
 	}
-}
-
-// TestEveryRouteNeedsARight asks for every operation of openapi.yaml with a token that has no right to any key asked for. Operations that
-// are open to every token are listed here, so that a new one is not open by mistake.
-func TestEveryRouteNeedsARight(t *testing.T) {
-	open := []string{
-		"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self", "GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui", "GET /",
-	}
-	bodies := map[string]string{
-		"POST /v1/batch": `{"ops":[{"op":"get","key":"a"}]}`,
-		"POST /v1/txn":   `{"then":[{"op":"get","key":"a"}]}`, "POST /v1/locks/{name}": `{"owner":"a"}`, "PUT /v1/locks/{name}": `{"ttl":"1s"}`,
-	}
-	weak := sha256.Sum256([]byte("weak"))
-	s := newServer(t, server.Config{Authenticate: func(string) bool { return false }}, newFakeStore(), server.WithTransactor(&fakeTxns{}),
-		server.WithTokens(&memoryTokens{byKey: map[[32]byte]api.Token{weak: {ID: "1", Name: "weak", Read: []string{"weak/"}, Write: []string{"weak/"}}}}))
-	operations(t, document(t), func(name string, _ object) {
-		method, path, _ := strings.Cut(name, " ")
-		target := strings.NewReplacer("{", "", "}", "").Replace(path)
-		if strings.HasSuffix(path, "/locks/{name}") && method != "POST" {
-			target += "?token=1"
-		}
-		w := do(t, s, call{method: method, target: target, body: bodies[name], header: []string{"Authorization: Bearer weak"}})
-		refused := w.Code == http.StatusForbidden || path == api.PathBatch && strings.HasPrefix(w.Body.String(), `{"results":[{"status":403,`)
-		if refused == slices.Contains(open, strings.Replace(name, "HEAD", "GET", 1)) {
-			t.Errorf("%s: status %d %s", name, w.Code, w.Body)
-		}
-	})
 }
 
 // memoryTokens is a Tokens in memory.

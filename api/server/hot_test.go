@@ -11,7 +11,8 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 )
 
-// TestHotSpotsOfNode shows that GET /v1/cluster/hot names a busy key and a held lock, also if their names are no text.
+// TestHotSpotsOfNode shows that GET /v1/cluster/hot names a busy key and a held lock, also if their names are no text. It names
+// none to a token that may not read them.
 func TestHotSpotsOfNode(t *testing.T) {
 	n := startNode(t, cluster.Config{Partitions: 4})
 	s := newServer(t, server.Config{}, server.ForNode(n), server.WithMonitor(server.MonitorOf(n)))
@@ -45,5 +46,11 @@ func TestHotSpotsOfNode(t *testing.T) {
 	}
 	if !strings.Contains(w.Body.String(), `"transactions":[]`) {
 		t.Errorf("transactions: %s", w.Body)
+	}
+
+	secured := newServer(t, knowsOperator(), server.ForNode(n), server.WithMonitor(server.MonitorOf(n)), withTokensOfAllKinds())
+	w = do(t, secured, call{method: "GET", target: api.PathHot, header: []string{"Authorization: Bearer monitor"}})
+	if err := json.Unmarshal(w.Body.Bytes(), &h); err != nil || w.Code != http.StatusOK || len(h.Keys)+len(h.Locks) > 0 {
+		t.Errorf("for a token without keys: %d %s: %v", w.Code, w.Body, err)
 	}
 }

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -94,4 +95,62 @@ func TestShutdownEndsLongRequests(t *testing.T) {
 			}, server.WithBackups(newFakeBackups()))
 		})
 	}
+}
+
+// lateRestores ends a restore with err, after the node has begun to stop or the token was revoked. It does not look at its context, and
+// reads the body only then.
+type lateRestores struct {
+	*fakeBackups
+	err  error
+	read *int64
+}
+
+func (b lateRestores) Restore(_ context.Context, backup io.Reader) (api.Restored, error) {
+	time.Sleep(2500 * time.Millisecond) // on synctest's clock
+	*b.read, _ = io.Copy(io.Discard, backup)
+	return api.Restored{}, b.err
+}
+
+func TestInterruptedRestoreReadsNoMoreAndKeepsItsOutcome(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		err  error
+		want int
+	}{
+		{"revoked", nil, http.StatusOK},
+		{"stopped", nil, http.StatusOK},
+		{"stopped", api.ErrUnknownOutcome, http.StatusGatewayTimeout},
+	} {
+		tokens := &memoryTokens{byKey: map[[32]byte]api.Token{sha256.Sum256([]byte("admin")): {ID: "1", Name: "admin", Admin: true}}}
+		var read int64
+		bubble(t, knowsOperator(), newFakeStore(), func(t *testing.T, s *server.Server, l *pipeListener) {
+			conn := l.dial()
+			defer conn.Close()
+			_, _ = io.WriteString(conn, "POST /v1/admin/restore HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer admin\r\nContent-Length: 6\r\n\r\nringkv")
+			synctest.Wait()
+			if c.name == "revoked" {
+				_ = tokens.RevokeToken(t.Context(), "1")
+			} else {
+				go func() { _ = s.Shutdown(t.Context()) }()
+			}
+			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			if err != nil {
+				t.Fatalf("%s, %v: %v", c.name, c.err, err)
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode != c.want || read > 0 {
+				t.Errorf("%s, %v: status %d after %d bytes, want %d", c.name, c.err, resp.StatusCode, read, c.want)
+			}
+		}, server.WithBackups(lateRestores{newFakeBackups(), c.err, &read}), server.WithTokens(tokens))
+	}
+}
+
+// A program may keep its token while the cluster has no secret.
+func TestTokenEndsNoLongRequestWithoutAccessControl(t *testing.T) {
+	bubble(t, server.Config{}, lateLocks{newFakeStore()}, func(t *testing.T, s *server.Server, _ *pipeListener) {
+		w := do(t, s, call{method: "POST", target: "/v1/locks/a", body: `{"owner":"a","wait":"3s"}`, header: []string{"Authorization: Bearer old"}})
+		if w.Code != http.StatusCreated {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	})
 }

@@ -75,19 +75,30 @@ func TestLoopbackAnswersToItsOwnNamesOnly(t *testing.T) {
 	}
 }
 
+// Pages of any site can send the origin "null".
+func TestOnlyAnOriginCanBeAllowed(t *testing.T) {
+	if _, err := server.New(server.Config{AllowedOrigins: []string{"null"}}, newFakeStore()); err == nil {
+		t.Error("null is allowed")
+	}
+}
+
 func TestAllowedOriginsMayReadAnswers(t *testing.T) {
 	const shop = "https://shop.example"
 	s := newServer(t, server.Config{AllowedOrigins: []string{shop}}, newFakeStore())
 	w := fromPage(t, s, "OPTIONS", "/v1/kv/k", "db:8080", "Origin", shop,
 		"Access-Control-Request-Method", "PUT", "Access-Control-Request-Headers", "if-match")
 	h := w.Header()
-	if w.Code != http.StatusNoContent || h.Get("Access-Control-Allow-Origin") != shop ||
+	if w.Code != http.StatusNoContent || w.Body.Len() > 0 || h.Get("Access-Control-Allow-Origin") != shop ||
 		!strings.Contains(h.Get("Access-Control-Allow-Methods"), "PUT") || h.Get("Access-Control-Allow-Headers") != "if-match" {
 		t.Errorf("preflight: %d %v", w.Code, h)
 	}
 	w = fromPage(t, s, "PUT", "/v1/kv/k", "db:8080", "Origin", shop, "Sec-Fetch-Site", "cross-site")
 	if h := w.Header(); h.Get("Access-Control-Allow-Origin") != shop || !strings.Contains(h.Get("Access-Control-Expose-Headers"), "ETag") {
 		t.Errorf("answer: %d %v", w.Code, h)
+	}
+	w = fromPage(t, s, "DELETE", "/v1/kv/k", "db:8080", "Origin", shop, "Access-Control-Request-Method", "DELETE")
+	if w.Header().Get("Ringkv-Existed") != "true" {
+		t.Errorf("a delete was taken for a preflight: %d %v", w.Code, w.Header())
 	}
 	w = fromPage(t, s, "OPTIONS", "/v1/kv/k", "db:8080", "Origin", "http://evil.example", "Access-Control-Request-Method", "PUT")
 	if h := w.Header(); h.Get("Access-Control-Allow-Origin") != "" {

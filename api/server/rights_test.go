@@ -1,0 +1,228 @@
+package server_test
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server"
+)
+
+// The names of the tokens that have a right. All requests of the table are for keys that begin with a/.
+const (
+	anyToken  = "other read write both monitor admin"
+	readers   = "read both admin"
+	writers   = "write both admin"
+	readWrite = "both admin"
+	monitors  = "monitor admin"
+	admins    = "admin"
+)
+
+// withTokensOfAllKinds gives a server the tokens of anyToken. The text of each is its name.
+func withTokensOfAllKinds() server.Option {
+	own, other := []string{"a/"}, []string{"a/z", "b/"}
+	stored := &memoryTokens{byKey: make(map[[32]byte]api.Token)}
+	for name, token := range map[string]api.Token{
+		"other": {Read: other, Write: other}, "read": {Read: own}, "write": {Write: own}, "both": {Read: own, Write: own},
+		"monitor": {Monitor: true}, "admin": {Admin: true},
+	} {
+		token.ID, token.Name = name, name
+		stored.byKey[sha256.Sum256([]byte(name))] = token
+	}
+	return server.WithTokens(stored)
+}
+
+func knowsOperator() server.Config {
+	return server.Config{Authenticate: func(c string) bool { return c == "operator" }}
+}
+
+// rightsRow is a request for an operation of openapi.yaml, and who may send it. A row for GET stands for HEAD too.
+type rightsRow struct{ may, operation, query, header, body string }
+
+func (r *rightsRow) call(method, token string) call {
+	_, path, _ := strings.Cut(r.operation, " ")
+	c := call{method: method, body: r.body, header: []string{"Authorization: Bearer " + token}}
+	c.target = strings.NewReplacer("{key}", "a/1", "{name}", "a/1", "{id}", "1", "{file}", "file").Replace(path) + r.query
+	if r.header != "" {
+		c.header = append(c.header, r.header)
+	}
+	return c
+}
+
+func rightsOfKeys() []rightsRow {
+	batch := func(may, op string) rightsRow {
+		return rightsRow{may: may, operation: "POST /v1/batch", body: `{"ops":[` + op + `]}`}
+	}
+	txn := func(may, members string) rightsRow {
+		return rightsRow{may: may, operation: "POST /v1/txn", body: "{" + members + "}"}
+	}
+	const get, put = `{"op":"get","key":"a/1"}`, `{"op":"put","key":"a/1","value":""}`
+	return []rightsRow{
+		{may: readers, operation: "GET /v1/kv/{key}"},
+		{may: writers, operation: "PUT /v1/kv/{key}"},
+		{may: readWrite, operation: "PUT /v1/kv/{key}", header: `If-Match: "1"`},
+		{may: readWrite, operation: "PUT /v1/kv/{key}", header: "If-None-Match: *"},
+		{may: writers, operation: "DELETE /v1/kv/{key}"},
+		{may: readWrite, operation: "DELETE /v1/kv/{key}", header: `If-Match: "1"`},
+		{may: readers, operation: "GET /v1/kv", query: "?prefix=a/"},
+		{may: readers, operation: "GET /v1/kv", query: "?prefix=a/", header: "Accept: " + api.TypeNDJSON},
+		{may: admins, operation: "GET /v1/kv", query: "?start=a/"},
+		{may: readers, operation: "GET /v1/watch", query: "?prefix=a/"},
+		{may: readers, operation: "GET /v1/watch", query: "?key=a/1"},
+		{may: admins, operation: "GET /v1/watch", query: "?prefix=a"},
+		{may: readers, operation: "GET /v1/locks/{name}"},
+		{may: writers, operation: "POST /v1/locks/{name}", body: `{"owner":"a"}`},
+		{may: writers, operation: "PUT /v1/locks/{name}", query: "?token=1", body: "{}"},
+		{may: writers, operation: "DELETE /v1/locks/{name}", query: "?token=1"},
+		batch(readers, get),
+		batch(writers, put),
+		batch(writers, `{"op":"delete","key":"a/1"}`),
+		batch(readWrite, `{"op":"delete","key":"a/1","if_version":1}`),
+		txn(readers, `"then":[`+get+`]`),
+		txn(writers, `"then":[`+put+`]`),
+		txn(writers, `"then":[{"op":"delete","key":"a/1"}]`),
+		txn(writers, `"then":[{"op":"touch","key":"a/1"}]`),
+		txn(readWrite, `"then":[{"op":"add","key":"a/1","by":1}]`),
+		txn(readWrite, `"if":[{"key":"a/1","exists":true}],"then":[`+put+`]`),
+		txn(readWrite, `"if":[{"lock":"a/1","token":1}],"then":[`+put+`]`),
+		txn(readWrite, `"if":[{"prefix":"a/{t}","count":{"max":1}}],"then":[`+put+`]`),
+		txn(readWrite, `"if":[{"key":"a/1","exists":true}],"then":[`+get+`],"else":[`+put+`]`),
+		txn(readers, `"then":[{"op":"list","prefix":"a/{t}","limit":1}]`),
+		txn(readWrite, `"then":[{"op":"delete","prefix":"a/{t}"}]`),
+	}
+}
+
+func rightsOfOtherOperations() (rows []rightsRow) {
+	for may, operations := range map[string][]string{
+		anyToken: {
+			"GET /healthz", "GET /readyz", "GET /openapi.yaml", "GET /v1/cluster", "GET /v1/ring", "GET /v1/ring/locate", "GET /v1/auth/self",
+			"GET /v1/txn/{id}", "GET /ui/{file}", "GET /ui", "GET /",
+		},
+		monitors: {
+			"GET " + api.PathMoves, "GET " + api.PathProblems, "GET " + api.PathStats, "GET " + api.PathHot, "POST " + api.PathPlan, "GET /metrics",
+		},
+		admins: {
+			"POST /v1/admin/nodes/{id}/drain", "DELETE /v1/admin/nodes/{id}/drain", "POST /v1/admin/nodes/{id}/remove", "PUT " + api.PathReplicas,
+			"POST /v1/admin/upgrade/hold", "DELETE /v1/admin/upgrade/hold", "POST /v1/admin/upgrade/finish",
+			"GET /v1/admin/lost", "DELETE /v1/admin/lost/{id}", "GET /v1/auth/tokens", "POST /v1/auth/tokens", "DELETE /v1/auth/tokens/{id}",
+			"POST /v1/admin/backup", "POST /v1/admin/restore", "DELETE /v1/admin/restore", "GET " + api.PathDiagnostics, "GET " + api.PathProfile,
+		},
+	} {
+		for _, operation := range operations {
+			rows = append(rows, rightsRow{may: may, operation: operation})
+		}
+	}
+	return rows
+}
+
+// TestEveryRouteNeedsItsRight sends every operation of openapi.yaml with a token of each kind. A new operation needs a row.
+func TestEveryRouteNeedsItsRight(t *testing.T) {
+	s := newServer(t, knowsOperator(), newFakeStore(), server.WithTransactor(&fakeTxns{}), withTokensOfAllKinds())
+	rows := append(rightsOfKeys(), rightsOfOtherOperations()...)
+	operations(t, document(t), func(name string, _ object) {
+		method, _, _ := strings.Cut(name, " ")
+		found := false
+		for _, row := range rows {
+			if row.operation != strings.Replace(name, "HEAD", "GET", 1) {
+				continue
+			}
+			found = true
+			for token := range strings.FieldsSeq(anyToken) {
+				w := do(t, s, row.call(method, token))
+				refused := w.Code == http.StatusForbidden || strings.HasPrefix(w.Body.String(), `{"results":[{"status":403,`)
+				if w.Code == http.StatusUnauthorized || refused == slices.Contains(strings.Fields(row.may), token) {
+					t.Errorf("%s, %+v with the token %q: status %d %.200s", method, row, token, w.Code, w.Body)
+				}
+			}
+		}
+		if !found {
+			t.Errorf("%s has no row", name)
+		}
+	})
+}
+
+type restoringBackups struct{ server.Backups }
+
+func (restoringBackups) Restoring() bool { return true }
+
+func TestNoRouteOfKeysServesDuringARestore(t *testing.T) {
+	s := newServer(t, server.Config{}, newFakeStore(), server.WithTransactor(&fakeTxns{}), server.WithBackups(restoringBackups{}))
+	for _, row := range rightsOfKeys() {
+		method, _, _ := strings.Cut(row.operation, " ")
+		if w := do(t, s, row.call(method, "")); !strings.Contains(w.Body.String(), `"code":"`+string(api.CodeOf(api.ErrRestoring))+`"`) {
+			t.Errorf("%+v: status %d %s", row, w.Code, w.Body)
+		}
+	}
+}
+
+func TestOnlyBearerAndBasicCarryAToken(t *testing.T) {
+	s := newServer(t, knowsOperator(), newFakeStore())
+	if w := do(t, s, call{method: "GET", target: api.PathCluster, header: []string{"Authorization: Digest operator"}}); w.Code != http.StatusUnauthorized {
+		t.Errorf("status %d", w.Code)
+	}
+}
+
+// Otherwise a token would get the stored results of another one, and its own write would be left out.
+func TestTokensShareNoIdempotencyKeys(t *testing.T) {
+	txns := &fakeTxns{}
+	s := newServer(t, knowsOperator(), newFakeStore(), server.WithTransactor(txns), withTokensOfAllKinds())
+	for _, row := range []rightsRow{
+		{operation: "POST /v1/txn", body: `{"then":[{"op":"delete","key":"a/1"}]}`},
+		{operation: "DELETE /v1/kv/{key}"},
+		{operation: "POST /v1/locks/{name}", body: `{"owner":"a"}`},
+	} {
+		row.header = api.HeaderIdempotencyKey + ": same"
+		method, _, _ := strings.Cut(row.operation, " ")
+		senders := make(map[string]string)
+		for _, token := range []string{"operator", "admin", "both"} {
+			before := txns.count()
+			if w := do(t, s, row.call(method, token)); txns.count() == before {
+				t.Fatalf("%s with the token %q ran no transaction: %d %s", row.operation, token, w.Code, w.Body)
+			}
+			hash := fmt.Sprint(txns.last().IdempotencyKey.Hash)
+			if other, ok := senders[hash]; ok {
+				t.Errorf("%s: the tokens %q and %q share a key", row.operation, other, token)
+			}
+			senders[hash] = token
+		}
+	}
+}
+
+// failingTokens stores no token.
+type failingTokens struct{ *memoryTokens }
+
+func (failingTokens) CreateToken(context.Context, [32]byte, api.Token, time.Duration) (api.Token, error) {
+	return api.Token{}, api.ErrUnavailable
+}
+
+func TestTokenIsCreatedAsAskedForOrNotAtAll(t *testing.T) {
+	s := newServer(t, knowsOperator(), newFakeStore(), server.WithTokens(failingTokens{}))
+	create := func(body string) *httptest.ResponseRecorder {
+		return do(t, s, call{method: "POST", target: api.PathTokens, body: body, header: []string{"Authorization: Bearer operator"}})
+	}
+	for _, c := range []struct {
+		body string
+		want int // 0: 400
+	}{
+		{`{"name":"x","admin":true}`, http.StatusServiceUnavailable},
+		{`{"name":"x","admin":true,"ttl":60}`, 0},
+		{`{"name":"x","admin":true,"expires":"1h"}`, 0},
+		{`{"name":"x","admin":true}{"ttl":"1h"}`, 0},
+		{`{"admin":true}`, 0},
+		{`{"name":"` + strings.Repeat("x", api.MaxTokenNameBytes+1) + `","admin":true}`, 0},
+		{`{"name":"x","read":[` + strings.Repeat(`"a",`, api.MaxTokenPrefixes) + `"a"]}`, 0},
+		{`{"name":"x","write":["` + strings.Repeat("a", api.MaxKeyBytes+1) + `"]}`, http.StatusRequestEntityTooLarge},
+	} {
+		if w := create(c.body); w.Code != cmp.Or(c.want, http.StatusBadRequest) {
+			t.Errorf("%.60s: %d %s", c.body, w.Code, w.Body)
+		}
+	}
+}
