@@ -16,8 +16,8 @@ type GetManyResult struct {
 // GetMany reads any number of keys with few requests. It returns their results in the order of keys. Each key is read as by Get, at a
 // moment of its own; a transaction reads several at one moment.
 //
-// Keys that fail are asked for again together, so Config.MaxAttempts counts for the whole call, and no key uses up the time of the others.
-// The error is the first one in the results, other than ErrNotFound.
+// Keys that fail are asked for again together, so Config.MaxAttempts counts for the whole call. A key that waits at its node, for a
+// transaction or a new leader, delays the later requests to that node. The error is the first one in the results, other than ErrNotFound.
 func (c *Client) GetMany(ctx context.Context, keys []string, opts ...GetOption) ([]GetManyResult, error) {
 	calls, results := make([]*call, len(keys)), make([]GetManyResult, len(keys))
 	for i, key := range keys {
