@@ -172,6 +172,34 @@ func TestHTTPClientTakesNoResponseOfAnotherCluster(t *testing.T) {
 	}
 }
 
+// A proxy at the learned address closes each connection after one response. Then it loses the answer to a write, and then it is gone.
+func TestLearnedAddressBehindAFailingProxy(t *testing.T) {
+	transports(t, func(t *testing.T, hc *http.Client) {
+		learned := newTunnel(t, nil)
+		own, named := advertising(t, "own", learned.addr)
+		var lost atomic.Int32
+		learned.reconnect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == api.PathKV+"/lost" {
+				lost.Add(1)
+				hangUp(w, r)
+			}
+			w.Header().Set("Connection", "close")
+			own.ServeHTTP(w, r)
+		}))
+		given := newTunnel(t, own)
+		c := newClient(t, client.Config{Nodes: []string{given.addr()}, HTTPClient: hc, Backoff: time.Millisecond})
+		putUntil(t, c, "the learned address is used", func() bool { return named.Load() > 0 })
+		given.Close()
+		if _, err := c.Put(t.Context(), "lost", nil); !errors.Is(err, client.ErrUnknownOutcome) || lost.Load() != 1 {
+			t.Errorf("after %d requests: %v", lost.Load(), err)
+		}
+		learned.Close()
+		if _, err := c.Get(t.Context(), "k0"); !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("without a node: %v", err)
+		}
+	})
+}
+
 // Behind a proxy, the address leads to another cluster on the same connection. The rings of both clusters have the same tag.
 func TestClientFollowsARebuiltCluster(t *testing.T) {
 	for _, httpClient := range []*http.Client{nil, {Transport: &http.Transport{}}} {

@@ -211,10 +211,11 @@ func TestCallsThatGoAlone(t *testing.T) {
 			r.put(ctx, "zip", client.ContentEncoding("gzip")), r.put(ctx, "bad", client.TTL(-1)),
 			func() error { _, err := r.Put(ctx, "large", make([]byte, 16<<10+1)); return err },
 			func() error { _, err := r.Get(ctx, "stale", client.Stale()); return err },
-			r.get("only"),
+			r.get("only"), r.put(ctx, "both", client.IfAbsent(), client.IfMatch(1)),
 		)
-		r.saw("batch a b", "PUT once", "PUT exists", "PUT two", "PUT zip", "PUT bad", "PUT large", "GET stale", "GET only")
-		r.want(errs, nil, nil, nil, client.ErrConditionFailed, client.ErrConditionFailed, nil, client.ErrInvalid, nil, client.ErrNotFound, client.ErrNotFound)
+		r.saw("batch a b", "PUT once", "PUT exists", "PUT two", "PUT zip", "PUT bad", "PUT large", "GET stale", "GET only", "PUT both")
+		failed, absent := client.ErrConditionFailed, client.ErrNotFound
+		r.want(errs, nil, nil, nil, failed, failed, nil, client.ErrInvalid, nil, absent, absent, failed)
 	})
 	withRig(t, client.Config{NoMerge: true}, func(t *testing.T, r *rig) {
 		r.want(r.together(r.put(t.Context(), "a"), r.put(t.Context(), "b")), nil, nil)
@@ -256,7 +257,13 @@ func TestBrokenAnswerToSharedRequest(t *testing.T) {
 		"without its end":    {func(w http.ResponseWriter) { stream(w, done(0)) }, nil},
 		"ends early":         {func(w http.ResponseWriter) { stream(w, done(0)); _, _ = w.Write(batchwire.AppendEnd(nil)) }, nil},
 		"has a result twice": {func(w http.ResponseWriter) { stream(w, done(0), done(0), done(1)) }, nil},
-		"stalls":             {func(w http.ResponseWriter) { stream(w, done(0)); time.Sleep(16 * time.Second) }, nil},
+		"has another result": {func(w http.ResponseWriter) { stream(w, done(0), done(2), done(1)) }, nil},
+		"has another type": {func(w http.ResponseWriter) {
+			w.Header().Set("Content-Type", "text/html")
+			w.WriteHeader(http.StatusOK)
+			stream(w, done(0), done(1))
+		}, unknown},
+		"stalls": {func(w http.ResponseWriter) { stream(w, done(0)); time.Sleep(16 * time.Second) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, client.Config{}, func(t *testing.T, r *rig) {

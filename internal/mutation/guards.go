@@ -36,7 +36,7 @@ func areas() []area {
 			[]string{"cluster/internal/keyread", "cluster/executor", "cluster/internal/keys", "cluster"},
 		},
 		{"access", in("api/server", "access dispatch origin plain token longrequest"), []string{"api/server"}},
-		{"repeats", in("api/client", "attempt outcome transact merge many batch learned credential update"), []string{"api/client"}},
+		{"repeats", in("api/client", "attempt outcome transact merge many* batch learned credential update"), []string{"api/client"}},
 		{
 			"damage",
 			slices.Concat(in("cluster/worker", "damage* losses repair"), in("storage/badgerdb", "block cursor index large lost* salvage table view scrub")),
