@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import http.client
 import json
 import os
 import shutil
@@ -18,6 +19,7 @@ from unittest import mock
 
 import ringkv
 import test_ringkv
+from test_renewals import FAILOVER, TTL
 from testcluster import PATIENCE, eventually, in_threads
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -173,16 +175,30 @@ class TestWaits(test_ringkv.NodesTest):
         self.assertEqual(values, [b"small", b"x" * 200_000])
 
 
+def count_keys(address: str, prefix: str) -> Optional[int]:
+    """Returns None unless the leaders of all partitions answer promptly. It does not use the client, whose faults must excuse no loss."""
+    connection = http.client.HTTPConnection(address, timeout=0.5)
+    try:
+        connection.request("GET", "/v1/kv?prefix=" + prefix)
+        response = connection.getresponse()
+        return len(json.load(response)["items"]) if response.status == 200 else None
+    except OSError:
+        return None
+    finally:
+        connection.close()
+
+
 class TestFrozenNode(test_ringkv.NodesTest):
-    SERVICES, TTL = 30, 10  # as in the recipes
-    FAILOVER = 4.5  # seconds; a leader is replaced after at most 3 s, unless the machine is too busy
+    """test_renewals.py checks the client's part on any machine. This adds real nodes, which a busy machine may slow down."""
+
+    SERVICES = 30
 
     def test_services_and_locks_outlive_it(self) -> None:
         """A loss is the client's fault only if the other nodes have taken over in time. Otherwise the trial is repeated."""
         for trial in range(3):
             with contextlib.ExitStack() as stack:
                 lost = self.trial(stack, f"{self.at}{trial}/")
-            if not lost or self.failover < self.FAILOVER:
+            if not lost or self.failover < FAILOVER:
                 return self.assertEqual(lost, [])
         self.skipTest(f"the machine is too busy: the other nodes took over only after {self.failover:.1f} s")
 
@@ -190,25 +206,25 @@ class TestFrozenNode(test_ringkv.NodesTest):
         """Returns what was lost, and sets self.failover."""
         frozen, *others = self.cluster.nodes
         assert frozen.process
-        observer = stack.enter_context(ringkv.Client(*(n.http for n in others), direct=True, timeout=PATIENCE)).with_prefix(prefix)
         held: List[Any] = []
         for i in range(self.SERVICES):
             kv = stack.enter_context(ringkv.Client(frozen.http, timeout=PATIENCE)).with_prefix(prefix)  # each has to find another node
-            held += [kv.put_ephemeral(f"svc/{i}", "", ttl=self.TTL), kv.lock(f"leader/{i}", ttl=self.TTL)]
+            held += [kv.put_ephemeral(f"svc/{i}", "", ttl=TTL), kv.lock(f"leader/{i}", ttl=TTL)]
             stack.callback(held[-1].close)
             self.assertTrue(held[-1].acquire(0))
-            time.sleep(self.TTL / 3 / self.SERVICES)  # so the node freezes at every point between two renewals
+            time.sleep(TTL / 3 / self.SERVICES)  # so the node freezes at every point between two renewals
 
         frozen.process.send_signal(signal.SIGSTOP)
         stack.callback(self.cluster.wait_ready)
         stack.callback(frozen.process.send_signal, signal.SIGCONT)
-        began = time.monotonic()
-        self.failover = 0.0
-        while time.monotonic() < began + self.TTL + 1:  # all that was not renewed has expired then
-            asked = time.monotonic()
-            time.sleep(0.2)
-            registered = observer.count("svc/")  # needs the leaders of all partitions
-            self.failover = max(self.failover, time.monotonic() - asked)
+        began = served = time.monotonic()
+        self.failover, registered = 0.0, None
+        while registered is None or served < began + TTL + 1:  # all that was not renewed has expired then
+            self.assertLess(time.monotonic(), began + PATIENCE, "the other nodes do not take over")
+            time.sleep(0.1)
+            registered = count_keys(others[0].http, prefix + "svc/")
+            if registered is not None:
+                self.failover, served = max(self.failover, time.monotonic() - served), time.monotonic()
         lost = [] if registered == self.SERVICES else [f"{registered} services are registered"]
         for each in held:
             try:
