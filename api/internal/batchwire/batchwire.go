@@ -1,5 +1,5 @@
-// Package batchwire encodes batches and their results in the media type api.TypeBatch. docs/http-api.md specifies the format. It costs
-// a fraction of the CPU time of JSON, and carries any bytes without base64.
+// Package batchwire encodes batches and their results in the media type api.TypeBatch. docs/writing-a-client.md specifies the format.
+// It costs a fraction of the CPU time of JSON, and carries any bytes without base64.
 //
 // Numbers are unsigned varints of the shortest form, and byte strings have their length before them.
 package batchwire
