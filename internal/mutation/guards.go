@@ -39,7 +39,8 @@ func areas() []area {
 		{"repeats", in("api/client", "attempt outcome transact merge many* batch learned credential update"), []string{"api/client"}},
 		{
 			"damage",
-			slices.Concat(in("cluster/worker", "damage* losses repair"), in("storage/badgerdb", "block cursor index large lost* salvage table view scrub")),
+			slices.Concat(in("storage/badgerdb", "aside block cursor index large lost* mend rebuild remains salvage table view scrub"),
+				in("cluster/worker", "damage* giveup haltedlog losses repair")),
 			[]string{"storage/badgerdb", "cluster/worker", "cluster"},
 		},
 	}
