@@ -28,6 +28,7 @@ type Batch struct {
 	journal journal
 	parts   []*Partition
 	entries []batchEntry
+	known   knownTotal // of all partitions that it has had
 }
 
 // batchEntry is what it takes to repeat an entry, or only its writes.
@@ -122,6 +123,7 @@ func (b *Batch) add(e batchEntry) (res command.Result, err error) {
 	} else {
 		res, err = p.Apply(&b.journal, e.index, e.term, e.data)
 	}
+	b.known.count(p.known)
 	e.writes = b.journal.writes[from:]
 	b.entries = append(b.entries, e)
 	return res, err

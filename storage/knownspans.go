@@ -12,6 +12,8 @@ import (
 const (
 	// maxKnownBytes limits the memory of a partition's knownSpans. It holds the 1,001 keys of a count if they have up to 80 bytes.
 	maxKnownBytes = 128 << 10
+	// maxKnownTotal limits that of all partitions of a Batch, which are those of a node.
+	maxKnownTotal = 8 << 20
 	// The memory of a key and of a span, beside their strings. That of a span is set high, so that there are few of them.
 	knownKeyBytes  = 48
 	knownSpanBytes = 512
@@ -21,8 +23,28 @@ const (
 // Later ranges take these spans from memory. It is a cache, and replicas differ in it, so it must never change a result: each write of an
 // item updates it.
 type knownSpans struct {
-	spans []knownSpan // sorted and disjoint
-	uses  uint64
+	spans   []knownSpan // sorted and disjoint
+	uses    uint64
+	bytes   int // memory of spans, or more
+	counted int // the part of a knownTotal
+}
+
+// knownTotal limits the memory of the knownSpans of several partitions.
+type knownTotal struct {
+	all   []*knownSpans // by the time of their first span; also those of partitions that were closed since
+	bytes int
+}
+
+// count takes over the size of k, and empties the oldest knownSpans until the rest fits. None of them may be in use by a scan.
+func (t *knownTotal) count(k *knownSpans) {
+	if k.counted == 0 && k.bytes > 0 {
+		t.all = append(t.all, k)
+	}
+	t.bytes, k.counted = t.bytes+k.bytes-k.counted, k.bytes
+	for ; t.bytes > maxKnownTotal; t.all = t.all[1:] {
+		t.bytes -= t.all[0].counted
+		*t.all[0] = knownSpans{}
+	}
 }
 
 // knownSpan has every stored key in [start, end) that has not expired. It may have expired ones too.
@@ -140,6 +162,7 @@ func (k *knownSpans) shrink() {
 		}
 		switch s := &k.spans[oldest]; {
 		case size <= maxKnownBytes:
+			k.bytes = size
 			return
 		case len(k.spans) > 1:
 			k.spans = slices.Delete(k.spans, oldest, oldest+1)

@@ -37,7 +37,7 @@ type Partition struct {
 	unlocked      []string            // those of deferred that the current command has unlocked
 	expirations   uint64              // keys that expired since the partition was opened
 
-	known knownSpans // of ranges
+	known *knownSpans // of ranges; a knownTotal may keep it for longer than the partition
 
 	txns                  txnIndex
 	locks                 locktable.Table
@@ -87,7 +87,7 @@ func OpenPartition(r engine.Reader, id ring.PartitionID) (*Partition, error) {
 
 // load reads everything but the Meta that is kept in memory.
 func (p *Partition) load(r engine.Reader) (err error) {
-	p.known = knownSpans{}
+	p.known = new(knownSpans)
 	if p.nextExpiry, err = p.firstExpiry(r); err != nil {
 		return err
 	}

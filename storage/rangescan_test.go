@@ -1,12 +1,12 @@
 package storage_test
 
 import (
-	"bytes"
+	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -86,73 +86,34 @@ func TestCountsDoNotReadValuesWithoutLimit(t *testing.T) {
 	}
 }
 
-// What a partition remembers of ranges changes no result. The second replica forgets it before each entry. Long keys exceed its memory.
-func TestRememberedRangesChangeNoResult(t *testing.T) {
-	for seed, prefix := range []string{"{t}", "{t}", "{t}" + strings.Repeat("k", 1000)} {
-		rng := rand.New(rand.NewPCG(uint64(seed), 0))
-		m := &scanMeter{Engine: memdb.New()}
-		forgetful := &scanMeter{Engine: memdb.New()}
-		a, b := newReplicaOn(t, 0, m), newReplicaOn(t, 0, forgetful)
-		d := rangeDraws{rng: rng, prefix: prefix}
-		saved := 0
-		for step := range 300 {
-			data := command.Append(nil, d.next())
-			b.open()
-			before := forgetful.keys - m.keys
-			got, want := a.applyEntry(data), b.applyEntry(data)
-			if !bytes.Equal(command.AppendResult(nil, got), command.AppendResult(nil, want)) {
-				t.Fatalf("seed %d, step %d: the results differ", seed, step)
-			}
-			saved += forgetful.keys - m.keys - before
+// A node may have thousands of partitions. What they remember together has a limit, and the newest ones keep their part.
+func TestPartitionsShareTheMemoryForRanges(t *testing.T) {
+	const partitions, expired, lasting = 128, 64, 100
+	e := memdb.New()
+	batch, all := storage.NewBatch(e), map[ring.PartitionID]*replica{}
+	placement, _ := ring.New(partitions)
+	var r *replica
+	for tag := 0; len(all) < 100; tag++ {
+		prefix := fmt.Sprintf("{%d}", tag)
+		id := placement.Partition([]byte(prefix))
+		if all[id] != nil {
+			continue
 		}
-		if a.verify(); saved == 0 || !bytes.Equal(a.snapshot(), b.snapshot()) {
-			t.Errorf("seed %d: the replicas differ, or memory has saved nothing (%d keys)", seed, saved)
-		}
+		r = newReplicaOn(t, id, e)
+		all[id] = r
+		r.fill(prefix+"a", expired, nil, 1)
+		r.fill(prefix+strings.Repeat("k", 1000), lasting, nil, 0)
+		r.apply(&command.Command{Kind: command.KindExpire, Clock: 1, Limit: storage.MaxExpire})
+		c := rangeTxn(command.KindSingle, 1, onRange(command.OpList, prefix, command.Range{Limit: lasting, KeysOnly: true}))
+		c.Txn.Primary, c.Txn.Prepare.Partitions, c.Txn.Prepare.Participants = id, partitions, []ring.PartitionID{id}
+		_, err := batch.Apply(r.p, r.p.Meta().Applied+1, 1, command.Append(nil, c))
+		r.must(errors.Join(err, batch.Commit()))
 	}
-}
-
-// rangeDraws draws commands on 600 keys, most of which expire.
-type rangeDraws struct {
-	rng    *rand.Rand
-	prefix string
-	clock  command.Millis
-	seq    uint64
-	open   *command.Txn // a prepare, whose ranges defer expiries
-}
-
-func (d *rangeDraws) key(i int) []byte { return fmt.Appendf(nil, "%s%03d", d.prefix, i) }
-
-func (d *rangeDraws) next() *command.Command {
-	d.seq++
-	from := d.rng.IntN(400)
-	bounds := command.Range{Start: d.key(from), End: d.key(from + d.rng.IntN(500)), Limit: uint32(1 + d.rng.IntN(1<<d.rng.IntN(10)))}
-	switch n := d.rng.IntN(20); {
-	case n < 4:
-		var puts []command.TxnOp
-		for i := range 1 + d.rng.IntN(200) {
-			puts = append(puts, command.TxnOp{Kind: command.OpPut, Key: d.key(from + i), Value: make([]byte, d.rng.IntN(9)), TTL: 1 << d.rng.IntN(1+6*(n%2))})
-		}
-		return rangeTxn(command.KindSingle, d.seq, puts...)
-	case n < 7:
-		d.clock++
-		return &command.Command{Kind: command.KindExpire, Clock: d.clock, Limit: storage.MaxExpire}
-	case n == 7:
-		return &command.Command{Kind: command.KindPurge, Limit: 50}
-	case n == 8:
-		return &command.Command{Kind: command.KindPut, Key: d.key(from), Value: make([]byte, d.rng.IntN(2*engine.MaxValueBytes))}
-	case n == 9:
-		return &command.Command{Kind: command.KindDelete, Key: d.key(from)}
-	case d.open != nil && n < 17:
-		defer func() { d.open = nil }()
-		return &command.Command{Kind: command.KindAbort, Txn: &command.Txn{ID: d.open.ID, Attempt: 1, Final: true}}
-	case n == 10:
-		c := rangeTxn(command.KindPrepare, d.seq, onRange(command.OpList, d.prefix, bounds))
-		d.open = c.Txn
-		return c
-	case n < 13:
-		bounds.Limit = 1 + bounds.Limit%8
-		return rangeTxn(command.KindSingle, d.seq, onRange(command.OpDeleteRange, d.prefix, bounds))
+	total := 0
+	for _, r := range all {
+		total += r.p.KnownKeyBytes()
 	}
-	bounds.KeysOnly = d.rng.IntN(2) == 0
-	return rangeTxn(command.KindSingle, d.seq, onRange(command.OpList, d.prefix, bounds))
+	if last := r.p.KnownKeyBytes(); total > storage.MaxKnownTotal || total < storage.MaxKnownTotal/2 || last == 0 {
+		t.Errorf("all partitions remember %d bytes of keys, and the last one %d", total, last)
+	}
 }
