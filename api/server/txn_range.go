@@ -101,11 +101,15 @@ func strayBound(prefix []byte, r *command.Range) (field, reason string) {
 	return field, fmt.Sprintf("a bound is a whole key, and begins with the prefix; did you mean %q?", slices.Concat(prefix, bound))
 }
 
-// isOpenEnd reports whether end is a usual way to say "all keys with the prefix". "~" is none for a prefix that sorts after it.
+// isOpenEnd reports whether end is a usual way to say "all keys with the prefix". A client with a prefix of its own puts that before "~" or
+// 0xff. These are no open ends for a prefix that sorts after them.
 func isOpenEnd(prefix, end []byte) bool {
 	successor := new(command.Range).Span(prefix).End
-	above := bytes.Compare(end, successor) >= 0
-	return len(end) == 0 || bytes.Equal(end, successor) || above && (string(end) == "~" || string(end) == "\xff")
+	if len(end) == 0 || bytes.Equal(end, successor) {
+		return true
+	}
+	own, last := end[:len(end)-1], end[len(end)-1]
+	return (last == '~' || last == 0xff) && bytes.HasPrefix(prefix, own) && bytes.Compare(end, successor) > 0
 }
 
 // mayUse returns an api.ErrForbidden unless sender has a right for a key, or, if r is not nil, for all keys of the range with that

@@ -80,6 +80,10 @@ func TestBoundsOutsideThePrefix(t *testing.T) {
 		{`"prefix":"{room7}/","start":"{room7}/","end":"{room7}0"`, "", ""},
 		{`"prefix":"{room7}/","start":"{ro","end":"~"`, "", ""},
 		{`"prefix":"é{room7}/","start":"","end_b64":"/w=="`, "", ""},
+		{`"prefix":"app/{room7}/","end":"app/~"`, "", ""}, // what a client with the prefix app/ makes of the two
+		{`"prefix":"app/{room7}/","end_b64":"YXBwL/8="`, "", ""},
+		{`"prefix":"app/é{room7}/","end":"app/~"`, "end", "whole key"},
+		{`"prefix":"app/{room7}/","end":"b/~"`, "end", "whole key"},
 		{`"prefix":"{room7}/","start":"{room7}/\u0000","end":"{room7}/09\u0000"`, "", ""}, // as the clients send them
 		{`"prefix":"{room7}/","start":"{room7}/11","end":"{room7}/09"`, "start", "above end"},
 	} {
