@@ -153,3 +153,26 @@ func TestFullClusterTakesRenewalsThatDoNotGrow(t *testing.T) {
 		expect("a delete at fullness 2", c.Delete(w.within(patience), "session"), nil)
 	})
 }
+
+// With one node down, each write needs both others. So one at fullness 2 must keep its space for deletes, and get no put that blocks them.
+func TestNodeThatIsDownHasNoRoom(t *testing.T) {
+	for name, free := range map[string]int64{"beside a node at fullness 0": plenty, "beside a node at fullness 1": freeWhenLow} {
+		t.Run(name, func(t *testing.T) {
+			script(t, func(w *world) {
+				c := w.nodes[0].admin
+				renew := func() error { _, err := c.Put(w.within(patience), "session", nil, client.TTL(time.Hour)); return err }
+				w.must(renew())
+				w.nodes[0].disk.free.Store(free)
+				w.nodes[1].disk.free.Store(freeWhenTight)
+				w.kill(w.nodes[2], false)
+				w.pass(30 * time.Second)
+				if err := renew(); !errors.Is(err, client.ErrDiskFull) {
+					t.Errorf("a renewal: got %v, want 507", err)
+				}
+				if err := c.Delete(w.within(patience), "session"); err != nil {
+					t.Errorf("a delete: %v", err)
+				}
+			})
+		})
+	}
+}

@@ -62,7 +62,7 @@ func (d *DiskGuard) Watch() {
 			return
 		}
 		before := d.scarce.Swap(d.findScarce())
-		if usage, low := d.Usage(), d.LowDiskNodes(); usage != published || !slices.Equal(low, before[worker.Low]) {
+		if usage, low := d.Usage(), d.LowDiskNodes(); usage != published || !slices.Equal(low, before.from[worker.Low]) {
 			published = usage
 			d.executor.Do(func(w *worker.Worker) { w.SetDiskUsage(usage, low) })
 		}
@@ -99,13 +99,16 @@ func consequence(s worker.DiskUsage) string {
 	return "there is room for everything"
 }
 
-// scarceDisks lists the nodes whose disks have at least each usage, in order.
-type scarceDisks [worker.Full + 1][]ring.NodeID
+// scarceDisks lists the nodes that may not store a command.
+type scarceDisks struct {
+	from [worker.Full + 1][]ring.NodeID // those whose disks have at least each usage, in order
+	down []ring.NodeID
+}
 
 func (s *scarceDisks) add(node ring.NodeID, usage worker.DiskUsage) {
 	for u := worker.Low; u <= usage && node != 0; u++ {
-		at, _ := slices.BinarySearch(s[u], node)
-		s[u] = slices.Insert(s[u], at, node)
+		at, _ := slices.BinarySearch(s.from[u], node)
+		s.from[u] = slices.Insert(s.from[u], at, node)
 	}
 }
 
@@ -114,9 +117,14 @@ func (d *DiskGuard) findScarce() *scarceDisks {
 	var s scarceDisks
 	self := d.proc.ID()
 	s.add(self, d.Usage())
-	for _, m := range d.gossip.Members() {
+	members := d.gossip.Members()
+	for _, m := range members {
 		switch {
-		case !m.Alive || m.Node == self:
+		case m.Node == self:
+		case !m.Alive:
+			if !slices.ContainsFunc(members, func(o gossip.Member) bool { return o.Alive && o.Node == m.Node }) {
+				s.down = append(s.down, m.Node)
+			}
 		case m.FullDisk:
 			s.add(m.Node, worker.Full)
 		case m.TightDisk:
@@ -129,10 +137,10 @@ func (d *DiskGuard) findScarce() *scarceDisks {
 }
 
 // LowDiskNodes are the nodes whose disks are nearly full, in order.
-func (d *DiskGuard) LowDiskNodes() []ring.NodeID { return d.scarce.Load()[worker.Low] }
+func (d *DiskGuard) LowDiskNodes() []ring.NodeID { return d.scarce.Load().from[worker.Low] }
 
 // FullDiskNodes are those among LowDiskNodes that store nothing.
-func (d *DiskGuard) FullDiskNodes() []ring.NodeID { return d.scarce.Load()[worker.Full] }
+func (d *DiskGuard) FullDiskNodes() []ring.NodeID { return d.scarce.Load().from[worker.Full] }
 
 // readOnly reports whether this node takes no commands at all.
 func (d *DiskGuard) readOnly() bool { return d.Usage() == worker.Full }
@@ -142,10 +150,10 @@ func (d *DiskGuard) readOnly() bool { return d.Usage() == worker.Full }
 func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
 	switch space := command.SpaceOf(cmd); {
 	case p == ring.MetaPartition:
-	case space == command.SpaceRenewal && d.lacksMajority(p, d.scarce.Load()[worker.Tight]):
+	case space != command.SpaceNone && d.lacksMajority(p, worker.Tight):
 		return diskspace.ErrFull
 	case space != command.SpaceNew && !d.readOnly():
-	case d.lacksMajority(p, d.LowDiskNodes()):
+	case d.lacksMajority(p, worker.Low):
 		return diskspace.ErrFull
 	case d.Usage() >= worker.Tight:
 		return replica.ErrDropped
@@ -156,24 +164,29 @@ func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
 // AdmitWrite is Admit for puts, deletes and prepares. It also refuses a delete that no majority of the replicas would
 // store: its outcome would be unknown.
 func (d *DiskGuard) AdmitWrite(p ring.PartitionID, cmd []byte) error {
-	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, d.FullDiskNodes()) {
+	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, worker.Full) {
 		return diskspace.ErrFull
 	}
 	return d.Admit(p, cmd)
 }
 
-// lacksMajority reports whether no majority of a partition's replicas is outside of these nodes. Otherwise writes could be admitted that
-// no majority can store.
-func (d *DiskGuard) lacksMajority(p ring.PartitionID, without []ring.NodeID) bool {
-	if len(without) == 0 {
+// lacksMajority reports whether disks with this usage or more leave a partition without a majority. Otherwise writes could be admitted that
+// no majority can store. Beside a tight disk, a node that is down has no room either: an entry that needs that disk would block the deletes
+// behind it, or take their space.
+func (d *DiskGuard) lacksMajority(p ring.PartitionID, usage worker.DiskUsage) bool {
+	s := d.scarce.Load()
+	if len(s.from[usage]) == 0 {
 		return false
 	}
 	nodes := d.router.ReplicaNodes(p)
-	room := 0
+	scarce, down := 0, 0
 	for _, id := range nodes {
-		if !slices.Contains(without, id) {
-			room++
+		switch {
+		case slices.Contains(s.from[usage], id):
+			scarce++
+		case usage >= worker.Tight && slices.Contains(s.down, id):
+			down++
 		}
 	}
-	return room <= len(nodes)/2
+	return scarce > 0 && len(nodes)-scarce-down <= len(nodes)/2
 }
