@@ -292,6 +292,9 @@ func TestWriteOnceNeedsNewNodes(t *testing.T) {
 	if err := c.Delete(t.Context(), "k", client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
 		t.Error(err)
 	}
+	if _, err := c.PutMany(t.Context(), []client.KeyValue{{Key: "k"}}, client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
+		t.Error(err)
+	}
 }
 
 func TestListInReverse(t *testing.T) {

@@ -93,3 +93,13 @@ func TestPutManyPrefersAnUnknownOutcome(t *testing.T) {
 		}
 	})
 }
+
+// The outcome of each put would be unknown.
+func TestPutManySendsNothingToAFrozenNode(t *testing.T) {
+	withRig(t, client.Config{}, func(t *testing.T, r *rig) {
+		r.node = http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() })
+		_, err := r.PutMany(t.Context(), []client.KeyValue{{Key: "a"}, {Key: "b"}})
+		r.want([]error{err}, client.ErrUnavailable)
+		r.saw()
+	})
+}
