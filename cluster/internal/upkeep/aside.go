@@ -35,13 +35,14 @@ func releaseDamaged(dir string, tables *badgerdb.Engine) (removed []string, err 
 	return removed, nil
 }
 
-// installing reports whether the tables may have a replica of which only a part is installed.
+// installing reports whether the tables may have a replica of which only a part is installed. An installation that is given up leaves the
+// marker of a deletion.
 func installing(tables *badgerdb.Engine) bool {
 	v := tables.View()
 	defer v.Close()
 	ids, err := layout.Partitions(v)
 	for _, p := range ids {
-		if marker, err := layout.ReadMarker(v, p); err != nil || marker.Kind == layout.InstallMarker {
+		if marker, err := layout.ReadMarker(v, p); err != nil || marker.Kind != layout.NoMarker {
 			return true
 		}
 	}

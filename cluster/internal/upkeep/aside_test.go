@@ -29,7 +29,10 @@ func TestDamagedTableIsKeptUntilItsReplicaIsWhole(t *testing.T) {
 			begin := engine.Write{Key: marker, Value: layout.Marker{Kind: layout.InstallMarker}.Encode()}
 			return errors.Join(e.WriteAll([]engine.Write{begin}), e.ForgetLost(layout.PartitionRange(3)))
 		}, true},
-		{"it is installed", func() error { return e.WriteAll([]engine.Write{{Key: marker, Deleted: true}}) }, false},
+		{"that is given up", func() error {
+			return e.WriteAll([]engine.Write{{Key: marker, Value: layout.Marker{Kind: layout.DropMarker}.Encode()}})
+		}, true},
+		{"another copy is installed", func() error { return e.WriteAll([]engine.Write{{Key: marker, Deleted: true}}) }, false},
 	} {
 		if err := step.do(); err != nil {
 			t.Fatal(err)
