@@ -242,3 +242,21 @@ func TestOnlyARebuiltStateGetsPastAGiveUp(t *testing.T) {
 		t.Errorf("revision %d and last removal %d after revision %d", m.Revision, m.LastRemoval, old.Revision)
 	}
 }
+
+// A vote that counts keys stays unless keys of its own range are lost. Dropping it tears its transaction.
+func TestRebuildKeepsAVoteThatCountsIntactKeys(t *testing.T) {
+	for lost, votes := range map[string]int{"{a}/1": 0, "{b}/1": 1} {
+		r := newReplica(t, 0)
+		r.apply(&command.Command{Kind: command.KindPut, Key: []byte("{a}/1")})
+		r.apply(&command.Command{Kind: command.KindPut, Key: []byte("{b}/1")})
+		r.apply(txnCommand(command.KindPrepare, 1, &command.Prepare{
+			If:   []command.TxnCondition{{Test: command.TestCount, Key: []byte("{a}/"), Range: &command.Range{Min: 1, Max: 1}}},
+			Then: []command.TxnOp{{Kind: command.OpPut, Key: []byte("{a}/2")}},
+		}))
+		key := layout.AppendItemKey(nil, 0, []byte(lost))
+		n, rebuilt := rebuild(r, engine.KeyRange{Start: key, End: append(bytes.Clone(key), 0)}, r.p.Meta().Applied+1)
+		if len(n.p.InDoubt()) != votes || rebuilt.Transactions != (votes == 0) {
+			t.Errorf("without %s: %d votes, reported: %t", lost, len(n.p.InDoubt()), rebuilt.Transactions)
+		}
+	}
+}

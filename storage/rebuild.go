@@ -249,8 +249,12 @@ func (b *rebuilder) readCondition(c *command.TxnCondition) (err error) {
 	case command.LeaseSpace:
 		_, err = lease.FencingToken(b.r, b.p.id, c.Key)
 	case command.RangeSpace:
-		if b.lost(layout.BucketItem, layout.BucketItemChunk) {
-			err = engine.Corruptf("a condition counts keys, and some are lost")
+		keys := new(command.Range).Span(c.Key) // without the bounds, which the keys of chunks may exceed
+		for _, bucket := range [...]layout.Bucket{layout.BucketItem, layout.BucketItemChunk} {
+			prefix := layout.AppendPrefix(nil, b.p.id, bucket)
+			if b.r.Lost(engine.KeyRange{Start: slices.Concat(prefix, keys.Start), End: slices.Concat(prefix, keys.End)}) {
+				err = engine.Corruptf("a condition counts keys, and some are lost")
+			}
 		}
 	default:
 		if _, err = Get(b.r, b.p.id, c.Key); errors.Is(err, engine.ErrNotFound) {
