@@ -24,7 +24,8 @@ type Loss struct {
 	Locks           bool `json:"locks,omitempty"`            // held locks may become free, and waits for them end
 	IdempotencyKeys bool `json:"idempotency_keys,omitempty"` // a repeated request may be executed again
 	Transactions    bool `json:"transactions,omitempty"`     // those under way may take effect in other partitions only
-	// Outdated are the names of nodes whose replicas are not used, because nothing shows which of their keys are current.
+	// Outdated are the names of nodes whose replicas are not used, because nothing shows which of their keys are current, or they
+	// are being removed and do not answer.
 	Outdated []string `json:"outdated,omitempty"`
 }
 

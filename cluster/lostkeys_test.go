@@ -234,8 +234,8 @@ func TestGiveUpWaitsForAReplicaThatIsDown(t *testing.T) {
 			t.Fatalf("while a replica is down: %v", err)
 		}
 		c.wait("the removal", func() bool { _, err := c.nodes[0].Remove(t.Context(), down.ID()); return err == nil })
-		if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 {
-			t.Errorf("%d keys are lost with the third replica, and %d without it", shown.Keys, loss.Keys)
+		if loss := c.giveUp(0, p); shown.Keys != 1 || loss.Keys != 2 || !slices.Equal(loss.Outdated, []string{"n3"}) {
+			t.Errorf("%d keys are lost with the third replica; without it: %+v", shown.Keys, loss)
 		}
 		c.wantEqual(p)
 		c.wantLedgerWithout(3, 5)

@@ -18,6 +18,7 @@ import (
 // Standing is how far a replica is with its state and its log.
 type Standing struct {
 	Condition           replica.Condition
+	Installing          bool        // a snapshot replaces the state
 	Meta                layout.Meta // of the state; zero if that has none, or is being replaced
 	First, Commit, Last uint64      // indexes of the log
 	Term                uint64
@@ -31,11 +32,12 @@ func (w *Worker) Standing(p ring.PartitionID) (s Standing, ok bool) {
 		return Standing{}, false
 	}
 	s = Standing{
-		Condition: g.rep.Condition(), Term: g.rep.Term(), First: w.cfg.Log.FirstIndex(p), Last: w.cfg.Log.LastIndex(p),
+		Condition: g.rep.Condition(), Installing: g.installing(), Term: g.rep.Term(),
+		First: w.cfg.Log.FirstIndex(p), Last: w.cfg.Log.LastIndex(p),
 	}
 	s.Commit = min(g.rep.Status().Commit, s.Last)
 	switch {
-	case g.installing():
+	case s.Installing:
 	case g.halted():
 		s.Meta = g.storedMeta()
 	default:

@@ -113,7 +113,7 @@ func describeLoss(l *api.Loss, verb string) string {
 		{l.Locks, "locks may be lost: they become free while their holders go on; new fencing tokens are larger"},
 		{l.IdempotencyKeys, "idempotency keys may be lost: a repeated request may be executed again"},
 		{l.Transactions, "records of transactions may be lost: one under way may take effect in other partitions only"},
-		{len(l.Outdated) > 0, "not used, since its keys may be outdated: the replica on " + strings.Join(l.Outdated, ", ")},
+		{len(l.Outdated) > 0, "not used, since it is outdated or being removed: the replica on " + strings.Join(l.Outdated, ", ")},
 	} {
 		if note.applies {
 			lines = append(lines, note.text)

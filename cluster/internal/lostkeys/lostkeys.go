@@ -5,14 +5,15 @@
 //  1. Survey. Every member of the group must answer, unless the operator removes its node. The base is the replica that has applied most.
 //  2. The base reads its state, asks the others for what it has lost, and counts what stays lost. It must be what the operator has seen.
 //  3. The leader proposes command.KindGiveUp. Every replica halts at it, so no state changes any more. Survey again.
-//  4. The base reads as in step 2, writes a snapshot of the result (storage.Rebuild), and installs it like that of a repair.
+//  4. The base reads and compares as in step 2, writes a snapshot of the result (storage.Rebuild), and installs it like that of a repair.
 //  5. The base applies its log from there. Only a state that was rebuilt for the entry gets past it. The other replicas are repaired from
 //     the base, so all are equal.
 //
 // After a failure behind step 3 the partition serves nothing, and no replica has lost anything. The operator repeats the command.
 //
 // No older value returns. An engine answers a Get only if no newer version can be lost. A replica that has halted before the base gives only
-// keys that no entry since may have written, by its own log. If it has compacted those entries, it gives nothing.
+// keys that no entry since may have written, by its own log. If it has compacted those entries, it gives nothing. A halted base
+// is refused if an entry that it has yet to apply names a newer version than it has (checkUnapplied).
 package lostkeys
 
 import (
@@ -85,7 +86,8 @@ type Loss struct {
 	MoreRanges bool
 	// Records of these kinds may be lost.
 	Locks, IdempotencyKeys, Transactions bool
-	// Outdated are the nodes whose replicas are not used, because nothing shows which of their keys are current.
+	// Outdated are the nodes whose replicas are not used, because nothing shows which of their keys are current, or they are being
+	// removed and do not answer.
 	Outdated []string
 }
 
@@ -143,18 +145,18 @@ func (s *Service) preview(ctx context.Context, p ring.PartitionID) (Loss, error)
 	if healthy := v.healthy(); healthy != 0 {
 		return Loss{}, fmt.Errorf("%s has a healthy replica, from which the others are repaired; wait for that", s.name(healthy))
 	}
-	return s.rebuildAt(ctx, p, v, 0)
+	return s.rebuildAt(ctx, p, v, 0, "")
 }
 
 const salvageAdvice = "salvage the data directories into a new cluster (docs/disaster.md)"
 
-func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, through uint64) (Loss, error) {
+func (s *Service) rebuildAt(ctx context.Context, p ring.PartitionID, v *survey, through uint64, shown string) (Loss, error) {
 	base := v.base()
 	if base == 0 {
 		return Loss{}, errors.New("no replica has the partition's bookkeeping and the log that follows it; " + salvageAdvice)
 	}
-	sources, behind := v.others(base)
-	a, err := s.call(ctx, base, p, request{Step: stepRebuild, Through: through, Sources: sources, Behind: behind})
+	sources, unused := v.others(base)
+	a, err := s.call(ctx, base, p, request{Step: stepRebuild, Through: through, Sources: sources, Unused: unused, Shown: shown})
 	return a.Loss, err
 }
 
@@ -171,9 +173,8 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 	}
 	p := ring.PartitionID(n)
 	loss, err := s.preview(ctx, p)
-	var v *survey
 	if err == nil { // the preview may have taken long
-		v, err = s.survey(ctx, p)
+		_, err = s.survey(ctx, p)
 	}
 	if err != nil {
 		return Loss{}, fmt.Errorf("%w: partition %d: %v", ErrRefused, p, err)
@@ -181,30 +182,31 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 	if loss.ID != id {
 		return Loss{}, fmt.Errorf(`%w: partition %d has lost something else than was shown; run "ringkv lost" again`, ErrRefused, p)
 	}
-	if loss, err = s.giveUp(s.cfg.Process.Context(), p, v); err != nil {
+	if loss, err = s.giveUp(s.cfg.Process.Context(), p, id); err != nil {
 		return Loss{}, fmt.Errorf(`%w: partition %d may serve nothing until "ringkv lost --yes" is repeated: %v`, router.ErrUnknownOutcome, p, err)
 	}
 	return loss, nil
 }
 
-// stopAttempts is how often a leader is asked for the entry. A change of the leader may drop it. A state that is rebuilt for one entry also
-// gets past those of earlier attempts.
-const stopAttempts = 3
-
-func (s *Service) giveUp(ctx context.Context, p ring.PartitionID, v *survey) (Loss, error) {
-	stopped, err := s.call(ctx, v.leader, p, request{Step: stepStop})
-	for n := 1; err != nil && n < stopAttempts; n++ {
-		if v, err = s.survey(ctx, p); err == nil {
+// giveUp asks for the entry until a leader has committed it: a leader drops proposals while it transfers the leadership. A state that is
+// rebuilt for one entry also gets past those of earlier attempts.
+func (s *Service) giveUp(ctx context.Context, p ring.PartitionID, shown string) (Loss, error) {
+	var stopped response
+	err := poll(ctx, func() (uint64, error) {
+		v, err := s.survey(ctx, p)
+		if err == nil {
 			stopped, err = s.call(ctx, v.leader, p, request{Step: stepStop})
 		}
-	}
+		return 0, err
+	})
 	if err != nil {
 		return Loss{}, err
 	}
-	if v, err = s.awaitHalted(ctx, p, stopped.Index); err != nil {
+	v, err := s.awaitHalted(ctx, p, stopped.Index)
+	if err != nil {
 		return Loss{}, err
 	}
-	return s.rebuildAt(ctx, p, v, stopped.Index)
+	return s.rebuildAt(ctx, p, v, stopped.Index, shown)
 }
 
 func (s *Service) name(id ring.NodeID) string {

@@ -31,7 +31,8 @@ type request struct {
 	Step    string
 	Through uint64          `json:",omitempty"` // rebuild, read: the index of the KindGiveUp; 0 for a preview
 	Sources []ring.NodeID   `json:",omitempty"` // rebuild: the other replicas
-	Behind  []ring.NodeID   `json:",omitempty"` // rebuild: those that do not get the log
+	Unused  []ring.NodeID   `json:",omitempty"` // rebuild: those that do not get the log, or are removed and have not answered
+	Shown   string          `json:",omitempty"` // rebuild with Through: the ID of the loss that the operator gives up
 	First   bool            `json:",omitempty"` // read: the first request, which asks for no records
 	AsOf    uint64          `json:",omitempty"` // read: the base's applied index
 	Keys    engine.KeyRange `json:",omitzero"`  // read

@@ -3,6 +3,7 @@ package lostkeys
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -39,11 +41,30 @@ func (s *Service) rebuild(ctx context.Context, p ring.PartitionID, r *request) (
 	if err != nil || r.Through == 0 {
 		return loss, err
 	}
+	// The installation deletes the old state first, and the worker deletes a file that it cannot install. So the file gets a second name.
+	kept := filepath.Join(datadir.Replaced(s.cfg.Process.DataDir), file.Name())
+	if err := link(filepath.Join(datadir.Snapshots(s.cfg.Process.DataDir), file.Name()), kept); err != nil {
+		s.cfg.Process.Logger.Warn("the rebuilt state is not kept if its installation fails", "partition", p, "err", err)
+	}
 	if err := s.install(ctx, p, file, meta); err != nil {
+		_ = os.Remove(kept) // the old state is untouched, or the next start installs the file
 		return Loss{}, err
 	}
 	s.cfg.Process.Logger.Warn("lost keys are given up", "partition", p, "keys", loss.Keys, "kept_keys", loss.KeptKeys, "index", r.Through)
-	return loss, s.awaitApplied(ctx, p, r.Through)
+	if err := s.awaitApplied(ctx, p, r.Through); err != nil {
+		return Loss{}, fmt.Errorf("%w; its state is kept in %s", err, kept)
+	}
+	_ = os.Remove(kept)
+	return loss, nil
+}
+
+// link gives a file another name, durably.
+func link(file, name string) error {
+	dir := filepath.Dir(name)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(os.Link(file, name), datasync.SyncDir(dir), datasync.SyncDir(filepath.Dir(dir)))
 }
 
 // build reads the partition once to count, since a snapshot begins with its counts. With r.Through it reads it again to write the snapshot.
@@ -55,6 +76,9 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 	defer base.close()
 	if base.Meta.Applied == 0 || r.Through != 0 && (base.Condition != replica.Halted || base.Meta.Applied >= r.Through) {
 		return loss, file, meta, errReplaced
+	}
+	if err := s.checkUnapplied(ctx, base, r.Through); err != nil {
+		return loss, file, meta, err
 	}
 	m, outdated, err := s.merge(ctx, base, r)
 	if err != nil {
@@ -68,6 +92,9 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 	if err == nil && s.cfg.Disk.FreeBytes()-s.cfg.Disk.Reserve() < 2*size { // for the file and for the tables
 		err = fmt.Errorf("%w: rebuilding the partition needs %d MiB beyond --min-free-bytes; free that much", diskspace.ErrFull, 2*size>>20+1)
 	}
+	if loss = describe(m, &rebuilt, outdated); err == nil && r.Through != 0 && loss.ID != r.Shown {
+		err = errors.New("the partition has lost something else than was shown")
+	}
 	if err == nil && r.Through != 0 {
 		file, err = s.write(rebuiltState{m, rebuilt.Meta, r.Through})
 	}
@@ -80,7 +107,30 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 		}
 		return loss, file, meta, errMoreDamage
 	}
-	return describe(m, &rebuilt, outdated), file, rebuilt.Meta, nil
+	return loss, file, rebuilt.Meta, nil
+}
+
+// checkUnapplied fails if a condition in the entries that a halted base has yet to apply names a newer version than it has. A replica that
+// is gone has then applied some of them. They get other versions in the rebuilt state, so an acknowledged write would be undone.
+func (s *Service) checkUnapplied(ctx context.Context, base *replicaView, through uint64) error {
+	if base.Condition != replica.Halted {
+		return nil
+	}
+	newer := func(v command.Version) bool { return v > base.Meta.Revision }
+	return s.eachCommand(ctx, base, cmp.Or(through, base.Commit), func(data []byte) error {
+		c, _ := command.Decode(data) // a malformed one changes nothing
+		named := slices.Concat(c.Cond.IfMatch, c.Cond.IfNoneMatch)
+		if c.Txn != nil && c.Txn.Prepare != nil {
+			for _, cond := range c.Txn.Prepare.If {
+				named = append(append(named, cond.Want), cond.OneOf...)
+			}
+		}
+		if slices.ContainsFunc(named, newer) {
+			return errors.New("it depends on a write that no replica has applied any more, so an older value could return; " +
+				"start the nodes that are down, or " + salvageAdvice)
+		}
+		return nil
+	})
 }
 
 // recordOverhead is about what a table and the key index need for a record beside its key and value.
@@ -95,7 +145,7 @@ func equalRanges(a, b engine.KeyRange) bool {
 // merge asks the other replicas what they have lost. It also returns the names of those that give nothing.
 func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *merged, outdated []string, err error) {
 	m = &merged{ctx: ctx, base: base, lost: base.lost}
-	for _, id := range r.Behind {
+	for _, id := range r.Unused {
 		outdated = append(outdated, s.name(id))
 	}
 	for _, id := range r.Sources {

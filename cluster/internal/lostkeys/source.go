@@ -178,7 +178,7 @@ func (s *Service) writtenSince(ctx context.Context, v *replicaView, through uint
 		p: v.p, after: v.Meta.Applied, through: through, seed: maphash.MakeSeed(),
 		hashes: make(map[uint64]struct{}), prefixes: make(map[string]struct{}), prepared: make(map[command.TxnID]struct{}),
 	}
-	switch err := s.readLog(ctx, v, w); {
+	switch err := s.eachCommand(ctx, v, through, func(data []byte) error { return w.add(v.view, data) }); {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, errUnknownKeys), errors.Is(err, engine.ErrCorrupt), errors.Is(err, raftlog.ErrCompacted), errors.Is(err, errBehind):
@@ -202,17 +202,18 @@ func (s *Service) writtenSince(ctx context.Context, v *replicaView, through uint
 
 var errBehind = errors.New("the replica does not get the entries")
 
-func (s *Service) readLog(ctx context.Context, v *replicaView, keys *writtenKeys) error {
+// eachCommand calls fn for the commands that a replica has not applied, up to an index.
+func (s *Service) eachCommand(ctx context.Context, v *replicaView, through uint64, fn func(data []byte) error) error {
 	type result struct {
 		entries []raftlog.Entry
 		err     error
 	}
-	for next := keys.after + 1; next <= keys.through; {
+	for next := v.Meta.Applied + 1; next <= through; {
 		var r result
 		err := poll(ctx, func() (_ uint64, err error) { // a follower learns a little later that an entry is committed
 			r, err = executor.Ask(ctx, s.cfg.Executor, func(w *worker.Worker) (r result) {
 				if st, _ := w.Standing(v.p); st.Commit >= next {
-					r.entries, r.err = w.LogEntries(v.p, next, min(st.Commit, keys.through)+1, logBytes)
+					r.entries, r.err = w.LogEntries(v.p, next, min(st.Commit, through)+1, logBytes)
 				}
 				return r
 			})
@@ -226,7 +227,7 @@ func (s *Service) readLog(ctx context.Context, v *replicaView, keys *writtenKeys
 		}
 		for _, e := range r.entries {
 			if next = e.Index + 1; e.Type == normalEntry {
-				if err := keys.add(v.view, e.Data); err != nil {
+				if err := fn(e.Data); err != nil {
 					return fmt.Errorf("entry %d: %w", e.Index, err)
 				}
 			}

@@ -28,10 +28,11 @@ const (
 type survey struct {
 	leader   ring.NodeID
 	replicas map[ring.NodeID]*worker.Standing
+	removed  []ring.NodeID // members that have not answered, and whose nodes the operator removes
 }
 
-// survey fails unless the group has a leader, and all its members have answered. It does not wait for a node that the operator removes:
-// a damaged group changes no members, so that node would stay one for ever.
+// survey fails unless the group has a leader, all its members have answered, and none installs a snapshot. It does not wait for a node that
+// the operator removes: a damaged group changes no members, so that node would stay one for ever.
 func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, error) {
 	for start := time.Now(); ; {
 		v, err := s.surveyOnce(ctx, p)
@@ -56,9 +57,14 @@ func (s *Service) surveyOnce(ctx context.Context, p ring.PartitionID) (*survey, 
 	for _, id := range members {
 		n, known := s.cfg.Router.State().Node(id)
 		switch a, answered := answers[id]; {
+		case a.Standing != nil && a.Standing.Installing:
+			return nil, fmt.Errorf("%s installs a copy of the partition, which may have the keys; wait for that", s.name(id))
 		case a.Standing != nil:
 			v.replicas[id] = a.Standing
-		case !answered && !(known && (n.Removing || n.State == meta.Left)):
+		case answered:
+		case known && (n.Removing || n.State == meta.Left):
+			v.removed = append(v.removed, id)
+		default:
 			silent = append(silent, s.name(id))
 		}
 	}
@@ -102,17 +108,18 @@ func (v *survey) base() (base ring.NodeID) {
 }
 
 // others returns the replicas besides base that have ever had a state.
-func (v *survey) others(base ring.NodeID) (following, behind []ring.NodeID) {
+func (v *survey) others(base ring.NodeID) (following, unused []ring.NodeID) {
+	unused = slices.Clone(v.removed)
 	for _, id := range v.nodes() {
 		switch {
 		case id == base || v.replicas[id].Last == 0:
 		case v.follows(id):
 			following = append(following, id)
 		default:
-			behind = append(behind, id)
+			unused = append(unused, id)
 		}
 	}
-	return following, behind
+	return following, unused
 }
 
 // awaitHalted returns a survey once all replicas that follow know that an index is committed, and are halted.
