@@ -67,13 +67,14 @@ func (w *Worker) ProposeGiveUp(p ring.PartitionID) bool {
 		g.lead.proposeData(command.Append(nil, &command.Command{Kind: command.KindGiveUp, Level: feature.LostKeys}))
 }
 
-// installsOnlyCopy reports whether the replica is restored from a file that no other node could give again, such as a rebuilt state.
+// installsOnlyCopy reports whether the replica is restored from a file that perhaps no other node can give again: a rebuilt state, or
+// any while no other node leads.
 func (g *group) installsOnlyCopy() bool {
 	if g.restore == nil {
 		return false
 	}
 	file, ok := g.restore.file.(interface{ OnlyCopy() bool })
-	return ok && file.OnlyCopy()
+	return ok && file.OnlyCopy() || g.rep.Leader() == 0 || g.rep.Leading()
 }
 
 func isGiveUp(e *raftpb.Entry) bool {

@@ -112,7 +112,7 @@ func (in *install) close() {
 var errNoSpace = fmt.Errorf("%w: the disk is full", errGivenUp)
 
 // giveUpForSpace gives up the installations on a full disk, since their files may be what fills it. That of the metadata group is small,
-// and waits, as does one whose file is the only copy. All wait without Config.OnDamage: nobody would fetch another copy.
+// and waits, as does one whose file may be the only copy. All wait without Config.OnDamage: nobody would fetch another copy.
 func (s *replicaSet) giveUpForSpace() error {
 	for s.cfg.OnDamage != nil {
 		i := slices.IndexFunc(s.sorted, func(g *group) bool { return g.installing() && g.id != ring.MetaPartition && !g.installsOnlyCopy() })

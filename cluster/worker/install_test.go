@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -209,4 +210,20 @@ func TestInstallationIsGivenUpOnAFullDisk(t *testing.T) {
 	}
 	n.worker.SetDiskUsage(worker.Normal, nil)
 	n.wantInstalled()
+}
+
+// Without a leader nobody may be left to give another copy.
+func TestRepairWaitsOnAFullDiskWhileNoOtherNodeLeads(t *testing.T) {
+	n := newInstaller(t)
+	n.start()
+	md, file := n.snapshot("copy", 20, 3, leader, follower, other)
+	n.must(n.worker.Restore(0, file, layout.Meta{Applied: 20, AppliedTerm: 3, Conf: replica.EncodeConf(md.GetConfState())}))
+	n.must(n.turn())
+	n.worker.SetDiskUsage(worker.Full, []ring.NodeID{2})
+	if n.run(); len(n.snapshots) != 1 || !n.worker.Restoring(0) {
+		t.Fatal("the copy is deleted")
+	}
+	n.worker.Deliver(0, appendFrom(4, 20, 3, 0, 20))
+	n.run()
+	n.wantGivenUp()
 }
