@@ -2618,7 +2618,7 @@ components:
         locks: {type: boolean, description: Held locks may become free.}
         idempotency_keys: {type: boolean, description: A repeated request may be executed again.}
         transactions: {type: boolean, description: Transactions under way may take effect in other partitions only.}
-        outdated: {type: array, items: {type: string}, description: "Nodes whose replicas are not used, since their keys may be outdated."}
+        outdated: {type: array, items: {type: string}, description: "Nodes whose replicas are not used, since they are outdated or being removed."}
     PlanRequest:
       type: object
       description: Nodes are given by name. It needs a list that is not empty, or `replicas`.
