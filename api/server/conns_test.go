@@ -251,3 +251,15 @@ func TestDeletedSecretEndsConnections(t *testing.T) {
 		t.Error("the connection would stay open")
 	}
 }
+
+func TestConnectionTakesOnePlaceForAllItsRequests(t *testing.T) {
+	bubble(t, server.Config{MaxConns: 16}, newFakeStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+		conn := l.dial()
+		defer conn.Close()
+		for i := range 32 {
+			if got := status(t, conn, accepted); got != http.StatusNotFound {
+				t.Fatalf("request %d: status %d", i, got)
+			}
+		}
+	})
+}
