@@ -23,7 +23,20 @@ const (
 	opLock   memfs.Op = "lock"
 )
 
-// disk is a fileSystem with one directory. memfs has the contents of the files. The names are kept here, since memfs cannot rename, and
+// asideDir is the second directory of a disk. All other paths are in the first one.
+const asideDir = "damaged"
+
+// nameOf returns the name under which a disk keeps a file.
+func nameOf(path string) string {
+	if filepath.Dir(path) == asideDir {
+		return path
+	}
+	return filepath.Base(path)
+}
+
+func inDir(name, dir string) bool { return (filepath.Dir(name) == asideDir) == (dir == asideDir) }
+
+// disk is a fileSystem with two directories. memfs has the contents of the files. The names are kept here, since memfs cannot rename, and
 // since the tests choose which changes of names a power cut keeps. A disk must be used by one goroutine at a time.
 type disk struct {
 	// before, if set, is called before each call. If it returns an error, the call fails with it.
@@ -82,7 +95,7 @@ func (d *disk) change(c directory) {
 
 // find returns the path in memfs of the file that a call needs.
 func (d *disk) find(op memfs.Op, path string) (string, error) {
-	found, ok := d.names[filepath.Base(path)]
+	found, ok := d.names[nameOf(path)]
 	if err := d.call(op, path); err != nil || ok {
 		return found, err
 	}
@@ -102,11 +115,11 @@ func (d *disk) List(dir string) ([]string, error) {
 	if err := d.call(memfs.OpList, dir); err != nil {
 		return nil, err
 	}
-	return slices.Sorted(maps.Keys(d.names)), nil
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.names)), func(name string) bool { return !inDir(name, dir) }), nil
 }
 
 func (d *disk) Create(path string) (raftlog.File, error) {
-	name := filepath.Base(path)
+	name := nameOf(path)
 	if d.names[name] != "" {
 		return nil, &os.PathError{Op: "create", Path: path, Err: os.ErrExist}
 	}
@@ -151,7 +164,7 @@ func (d *disk) Unmap(data []byte) { clear(data) }
 func (d *disk) Remove(path string) error {
 	_, err := d.find(memfs.OpRemove, path)
 	if err == nil {
-		d.change(directory{filepath.Base(path): ""})
+		d.change(directory{nameOf(path): ""})
 	}
 	return err
 }
@@ -159,25 +172,34 @@ func (d *disk) Remove(path string) error {
 func (d *disk) Rename(from, to string) error {
 	found, err := d.find(opRename, from)
 	if err == nil {
-		d.change(directory{filepath.Base(from): "", filepath.Base(to): found})
+		d.change(directory{nameOf(from): "", nameOf(to): found})
 	}
 	return err
 }
 
 func (d *disk) Link(from, to string) error {
 	found, err := d.find(opLink, from)
+	if err == nil && d.names[nameOf(to)] != "" {
+		return &os.PathError{Op: "link", Path: to, Err: os.ErrExist}
+	}
 	if err == nil {
-		d.change(directory{filepath.Base(to): found})
+		d.change(directory{nameOf(to): found})
 	}
 	return err
 }
 
 func (d *disk) SyncDir(dir string) error {
-	err := d.call(memfs.OpSyncDir, dir)
-	if err == nil {
-		d.synced, d.unsynced = maps.Clone(d.names), nil
+	if err := d.call(memfs.OpSyncDir, dir); err != nil {
+		return err
 	}
-	return err
+	d.unsynced = slices.DeleteFunc(d.unsynced, func(c directory) bool {
+		synced := inDir(slices.Collect(maps.Keys(c))[0], dir)
+		if synced {
+			d.synced.apply(c)
+		}
+		return synced
+	})
+	return nil
 }
 
 // diskFile is a file whose Close can fail.

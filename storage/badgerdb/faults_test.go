@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -102,6 +103,8 @@ type trial struct {
 	allowed []picture // a crash leaves one of them
 	synced  uint64    // the state file names at least this commit
 	damaged bool      // Open may have to salvage
+	aside   []byte    // the damaged table, which must be in asideDir once it is replaced
+	noLinks bool      // it has to be copied there
 }
 
 func (tr *trial) must(err error) {
@@ -120,9 +123,13 @@ func (tr *trial) on(d *disk, fault string) *trial {
 // open opens an engine that merges only in Compact, so that the calls of the disk have a fixed order.
 func (tr *trial) open() (err error) {
 	c := quiet(diskDir)
-	c.Salvage = tr.damaged
+	c.Salvage, c.Aside = tr.damaged, asideDir
+	var fs fileSystem = tr.disk
+	if tr.noLinks {
+		fs = noLinks{fs}
+	}
 	p := policy{tableBytes: 1500, levelZeroTables: 100, levelZeroBytes: 1 << 20, baseLevelBytes: 1 << 20}
-	tr.Engine, err = open(c, tr.disk, p, func(string) (int64, error) { return 1 << 40, nil })
+	tr.Engine, err = open(c, fs, p, func(string) (int64, error) { return 1 << 40, nil })
 	if err == nil {
 		tr.tree.builders.Return(z.NewAllocator(32<<10, "")) // most of the tests' time would go into clearing a builder's 8 MiB
 	}
@@ -157,7 +164,25 @@ func (tr *trial) damage() {
 	_, err = f.WriteAt(table.data, 0)
 	tr.must(errors.Join(err, f.Sync(), f.Close()))
 	table.markDamaged()
-	tr.damaged, tr.allowed = true, []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
+	tr.damaged, tr.aside, tr.allowed = true, bytes.Clone(table.data), []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
+}
+
+func (tr *trial) damageWithoutLinks() {
+	tr.noLinks = true
+	tr.must(errors.Join(tr.close(), tr.open()))
+	tr.damage()
+}
+
+// expectSetAside checks that the damaged table, if there was one, is set aside.
+func (tr *trial) expectSetAside() {
+	for name, path := range tr.disk.names {
+		if inDir(name, asideDir) && strings.HasSuffix(name, tableSuffix) && bytes.Equal(tr.disk.contents.Content(path), tr.aside) {
+			return
+		}
+	}
+	if tr.aside != nil {
+		tr.t.Fatalf("%s: the damaged table is gone: %v", tr.story, tr.disk.names)
+	}
 }
 
 // look returns what the open engine shows.
@@ -203,6 +228,7 @@ func (tr *trial) cutPower(when string) {
 		if !known {
 			after.disk = newDisk(files)
 			after.must(after.open())
+			after.expectSetAside()
 			got = after.look()
 			after.must(after.close())
 			tr.checked[h.Sum64()] = got
@@ -327,6 +353,7 @@ func lossOperations() []operation {
 		{name: "ForgetLost of all", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, effect: forgotten},
 		{name: "ForgetLost that is given up", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, undo: record, effect: forgotten},
 		{name: "Salvage", prepare: (*trial).damage, run: func(tr *trial) error { return tr.Salvage() }},
+		{name: "Salvage that copies the table", prepare: (*trial).damageWithoutLinks, run: func(tr *trial) error { return tr.Salvage() }},
 	}
 }
 
@@ -407,7 +434,8 @@ func failCall(base *trial, op *operation, n int) (failed bool) {
 			return nil
 		}
 		tr.story += fmt.Sprintf("; call %d fails: %s of %s", n, call, name)
-		mustReport = call != memfs.OpOpen && call != memfs.OpRead && call != opClose // reads of tables are repeated
+		// Reads of tables are repeated, and a copy replaces a link.
+		mustReport = !slices.Contains([]memfs.Op{memfs.OpOpen, memfs.OpRead, opClose, opLink}, call)
 		return errInjected
 	}
 	err := op.run(tr)
