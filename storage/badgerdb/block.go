@@ -84,11 +84,18 @@ func (b *block) entry(dst []byte, i int) (key []byte, value y.ValueStruct, ok bo
 	if shared > len(first) || own+2 > len(e) || shared+own <= timestampBytes {
 		return dst, value, false
 	}
-	_, n := binary.Uvarint(e[own+2:]) // Badger's expiry time, which the engine does not use
+	expiresAt, n := binary.Uvarint(e[own+2:]) // the engine sets neither that nor UserMeta
 	if n <= 0 {
 		return dst, value, false
 	}
-	return append(append(dst, first[:shared]...), e[:own]...), y.ValueStruct{Meta: e[own], Value: e[own+2+n:]}, true
+	value = y.ValueStruct{Meta: e[own], UserMeta: e[own+1], ExpiresAt: expiresAt, Value: e[own+2+n:]}
+	return append(append(dst, first[:shared]...), e[:own]...), value, true
+}
+
+// startsWith reports whether the block's first entry has a key with a version. That tells it from a block of another table, which a disk
+// can return in its place.
+func (b *block) startsWith(versioned []byte) bool {
+	return len(b.entries) >= entryHeaderBytes && bytes.HasPrefix(b.entries[entryHeaderBytes:], versioned)
 }
 
 // each calls fn for all entries in order. The key is valid during the call. It returns false if a length is impossible.

@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -158,6 +159,9 @@ func (c *cursor) loadBlock(inRun, inTable int) (ok bool) {
 	}
 	if c.block, ok = parseBlock(c.buffer); !ok {
 		return c.fail(corrupt(t.path, int64(at), "checksum of a block"))
+	}
+	if first := c.index.firstKey(inTable); c.index.err != nil || !c.block.startsWith(first) {
+		return c.fail(cmp.Or(c.index.err, corrupt(t.path, int64(at), "a block is not the one that the index names")))
 	}
 	return true
 }

@@ -13,14 +13,8 @@ import (
 // This file finds out which keys a damaged block had. Without that, all keys between its first one and that of the next block are lost,
 // and on level 0 that can be nearly all keys of the engine. DESIGN.md says why the results can be trusted.
 
-const (
-	// An entry up to these sizes is kept with its bit corrected. Nodes keep the bookkeeping of a replica in such entries, and all keys of
-	// the replica depend on it.
-	correctedKeyBytes   = 4
-	correctedValueBytes = 256
-	// groupBytes is the length of the prefix by which keys are grouped. Between two keys of one group, a lost range is not split.
-	groupBytes = 3
-)
+// groupBytes is the length of the prefix by which keys are grouped. Between two keys of one group, a lost range is not split.
+const groupBytes = 3
 
 // mend gives a remnant the block that differs from data in one bit, if there is one and all else confirms it. index is that of its table.
 func (r *remnant) mend(data []byte, index *indexReader) {
@@ -34,7 +28,7 @@ func (r *remnant) mend(data []byte, index *indexReader) {
 		if int(binary.NativeEndian.Uint32(b.offsets[i*lengthBytes:])) > at {
 			continue
 		}
-		if key, value, _ := b.entry(nil, i); len(y.ParseKey(key)) > correctedKeyBytes || len(value.Value) > correctedValueBytes {
+		if key, _, _ := b.entry(nil, i); string(y.ParseKey(key)) != commitKey { // Open needs that one, and verifies it
 			r.doubted = key
 		}
 		return
@@ -70,14 +64,15 @@ func (t *tableFile) loadIndexOfCopy() bool {
 }
 
 // confirmed reports whether a corrected block agrees with the checksums of its values, and with the first key, the newest version and the
-// Bloom filter in the index. Other damage passes for one bit in one of 100,000 blocks.
+// Bloom filter in the index, and has no flag that no build sets. Other damage passes for one bit in one of 100,000 blocks.
 func confirmed(b *block, first []byte, index *indexReader) bool {
 	var last []byte
 	ok := true
 	b.each(func(key []byte, value y.ValueStruct) {
 		inOrder := last == nil && bytes.Equal(key, first) || last != nil && y.CompareKeys(last, key) < 0
 		deletion := value.Meta&metaDelete != 0 && len(value.Value) == 0
-		ok = ok && inOrder && (deletion || hasOwnChecksum(key, value)) &&
+		plain := value.Meta&^(metaDelete|metaInTxn) == 0 && value.UserMeta == 0 && value.ExpiresAt == 0
+		ok = ok && inOrder && plain && (deletion || hasOwnChecksum(key, value)) &&
 			y.ParseTs(key) <= index.table.maxVersion && index.mayHave(y.Hash(y.ParseKey(key)))
 		last = append(last[:0], key...)
 	})
@@ -109,6 +104,8 @@ func (r *remnant) eachVerified(fn func(versioned []byte, value y.ValueStruct)) {
 
 // emptyGaps returns wide ranges in which a damaged block had no key: those between two adjacent entries that can be verified, and the one
 // after its last entry. All keys of the block are before end, unless that is nil.
+//
+// A sector of another table has such entries too. So it returns none unless all have the table's newest version, as in that of a commit.
 func (r *remnant) emptyGaps(end []byte) (gaps []engine.KeyRange) {
 	var last []byte
 	upTo := func(next []byte) {
@@ -116,13 +113,18 @@ func (r *remnant) emptyGaps(end []byte) (gaps []engine.KeyRange) {
 			gaps = append(gaps, engine.KeyRange{Start: keyAfter(last), End: next})
 		}
 	}
+	own := true
 	r.eachVerified(func(versioned []byte, _ y.ValueStruct) {
 		key := y.ParseKey(versioned)
 		if key != nil {
 			upTo(key)
+			own = own && y.ParseTs(versioned) == r.tableVersion
 		}
 		last = key
 	})
+	if !own {
+		return nil
+	}
 	upTo(end)
 	return gaps
 }

@@ -176,7 +176,9 @@ func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
 		if index.err != nil {
 			return nil, false
 		}
-		if r.block, _, _ = intactBlock(image[at : at+size]); r.block == nil {
+		if b, _, _ := intactBlock(image[at : at+size]); b != nil && b.startsWith(r.first) {
+			r.block = b
+		} else {
 			r.mend(image[at:at+size], &index)
 		}
 		remnants = append(remnants, r)
