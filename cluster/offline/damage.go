@@ -175,6 +175,11 @@ func (m *member) hasItems() (found bool) {
 	return found || err != nil
 }
 
+// tableView is a view of badgerdb.
+type tableView interface {
+	WrittenTogether(keys [][]byte) (bool, error)
+}
+
 // value returns the value of an item. It returns engine.ErrCorrupt if a lost range may have had a newer version of only some of its records.
 func (m *member) value(r engine.Reader, itemKey []byte, item *layout.Item) ([]byte, error) {
 	key, records := itemKey[layout.PrefixBytes:], [][]byte{itemKey}
@@ -188,8 +193,8 @@ func (m *member) value(r engine.Reader, itemKey []byte, item *layout.Item) ([]by
 	if !slices.ContainsFunc(records, func(k []byte) bool { return !m.sure(k) }) {
 		return value, nil
 	}
-	if e, ok := m.node.Engine.(*badgerdb.Engine); ok {
-		if together, err := e.WrittenTogether(records); together || err != nil {
+	if v, ok := r.(tableView); ok {
+		if together, err := v.WrittenTogether(records); together || err != nil {
 			return value, err
 		}
 	}

@@ -101,21 +101,3 @@ func (ls losses) onlyOf(key []byte, version uint64) bool {
 	})
 	return len(near) == 1 && near[0].version == version && slices.Equal(near[0].Start, key) && slices.Equal(near[0].End, keyAfter(key))
 }
-
-// WrittenTogether reports whether one commit has written the newest versions that are left of all keys, also in lost ranges.
-func (e *Engine) WrittenTogether(keys [][]byte) (bool, error) {
-	l, err := e.tree.acquire()
-	if err != nil {
-		return false, err
-	}
-	defer l.release()
-	var commit uint64
-	for i, key := range keys {
-		found, err := l.getOutside(nil, key, e.tree.lastCommit())
-		if err != nil || found.Version == 0 || i > 0 && found.Version != commit {
-			return false, err
-		}
-		commit = found.Version
-	}
-	return true, nil
-}

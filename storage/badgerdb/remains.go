@@ -37,3 +37,21 @@ func (v *view) ScanRemains(r engine.KeyRange, fn func(key []byte) (bool, error))
 	}
 	return *it.err
 }
+
+// WrittenTogether reports whether one commit has written the newest versions that are left of all keys, also in lost ranges.
+func (v *view) WrittenTogether(keys [][]byte) (bool, error) {
+	l, err := v.acquire()
+	if err != nil {
+		return false, err
+	}
+	defer l.release()
+	var commit uint64
+	for i, key := range keys {
+		found, err := l.getOutside(nil, key, v.commit)
+		if err != nil || found.Version == 0 || i > 0 && found.Version != commit {
+			return false, err
+		}
+		commit = found.Version
+	}
+	return true, nil
+}
