@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/offline"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -127,6 +129,49 @@ func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 			t.Errorf("%d replicas were copied; still lost: %q", n, lost)
 		}
 	})
+}
+
+// A node does not use a Meta with a corrected bit. With peers it gets a copy of the replica. Without, salvage saves all keys.
+func TestOneBitInBookkeeping(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for _, nodes := range []int{1, 3} {
+		c := newTestCluster(t, nodes)
+		want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
+		want["new"] = newestValue
+		p, _ := c.nodes[0].router.Partition([]byte("new"))
+		c.restartAfter(0, func() { c.flipInNewestMeta(dir, p) })
+		if nodes > 1 {
+			c.wait("the repair", func() bool { st := c.nodes[0].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
+			c.wait("all keys", func() bool { return c.storedAt(0, want) == len(want) })
+			continue
+		}
+		c.restartAfter(0, func() {
+			got, report := c.salvageOf(dir)
+			if !maps.Equal(got, want) || !strings.Contains(report, "The bookkeeping of a replica on n1") || strings.Contains(report, "started again") {
+				t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+			}
+		})
+	}
+}
+
+// flipInNewestMeta flips a bit in the Meta of p, in the newest table that has it.
+func (c *testCluster) flipInNewestMeta(dir string, p ring.PartitionID) {
+	c.t.Helper()
+	const toValue = 3 + 8 + 3 // the key's first byte is shared with that of the table; version; flags
+	key := append(layout.MetaKey(p, layout.MetaRecord)[1:], 0xff, 0xff, 0xff, 0xff)
+	tables, err := filepath.Glob(filepath.Join(datadir.Engine(dir), "*.sst"))
+	c.must("list the tables", err)
+	for _, path := range slices.Backward(tables) {
+		b, err := os.ReadFile(path)
+		c.must("read a table", err)
+		if at := bytes.Index(b, key); at >= 0 {
+			b[at+toValue+1] ^= 1
+			c.must("flip", os.WriteFile(path, b, 0o600))
+			return
+		}
+	}
+	c.t.Fatalf("no table has the Meta of partition %d", p)
 }
 
 // TestSalvageWithEachFileDamaged flips one bit in each file of the only node in turn, and then removes each. The node was killed while

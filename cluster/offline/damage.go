@@ -39,6 +39,9 @@ func (n *Node) uncover() (*losses, error) {
 		}
 		l.corrected = append(l.corrected, keys...)
 	}
+	n.metaCorrected = slices.ContainsFunc(l.corrected, func(key []byte) bool {
+		return len(key) > layout.PrefixBytes && layout.Bucket(key[layout.PrefixBytes-1]) == layout.BucketMeta
+	})
 	l.strict = e.View()
 	return l, e.ForgetLost(engine.KeyRange{})
 }
@@ -113,8 +116,8 @@ func (n *Node) openRemains(id ring.PartitionID, all *losses) (*member, error) {
 	switch lost := len(d.ranges) > 0 || d.metaLost; {
 	case errors.Is(err, errNoReplica) && !d.metaLost:
 		return nil, err
-	case err == nil && !lost && (n.unlisted || inAny(all.ranges, layout.DamageMark(id).Start)):
-		err = m.verify() // the damage, if any, has no known place
+	case err == nil && !lost && (n.unlisted || len(lostIn(all.ranges, id)) > 0):
+		err = m.verify() // the damage, if any, has no known place, or is in a Meta with a corrected bit
 	}
 	if err != nil && !errors.Is(err, errNoReplica) && (len(d.ranges) == 0 && !d.metaLost || errors.Is(err, errInstalling)) {
 		d.losses, d.cause = losses{ranges: []engine.KeyRange{state}}, err

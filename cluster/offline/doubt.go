@@ -98,6 +98,9 @@ func (r *Report) guesses(nodes []*Node) (lines []string) {
 		if n.logCorrected != nil && n.Log != nil {
 			lines = append(lines, fmt.Sprintf("The raft log of %s: %v.", n.Name, n.logCorrected))
 		}
+		if n.metaCorrected {
+			lines = append(lines, fmt.Sprintf("The bookkeeping of a replica on %s.", n.Name))
+		}
 	}
 	for i := range r.doubts {
 		if d := &r.doubts[i]; len(d.guessed) > 0 {

@@ -49,8 +49,9 @@ type Node struct {
 	// engineDamage says why a node refuses the engine's directory. Engine then has the tables that were found.
 	engineDamage error
 	// logCorrected names the first flipped bit of the raft log, which is corrected in the copy.
-	logCorrected error
-	unlisted     bool // the manifest is lost, so the tables may contradict each other
+	logCorrected  error
+	metaCorrected bool // the bookkeeping of a replica was read from a damaged table, with one bit corrected
+	unlisted      bool // the manifest is lost, so the tables may contradict each other
 
 	temp  string
 	locks []io.Closer

@@ -22,7 +22,9 @@ func (r *Report) Text(nodes []*Node, now time.Time) string {
 	if len(missing) == 0 {
 		b.WriteString("Nothing is missing.\n")
 	}
-	intact := len(r.Missing)+len(r.Damaged) == 0 && !slices.ContainsFunc(nodes, func(n *Node) bool { return cmp.Or(n.engineDamage, n.logCorrected) != nil })
+	intact := len(r.Missing)+len(r.Damaged) == 0 && !slices.ContainsFunc(nodes, func(n *Node) bool {
+		return cmp.Or(n.engineDamage, n.logCorrected) != nil || n.metaCorrected
+	})
 	if intact && !slices.ContainsFunc(r.Taken, func(t Taken) bool { return !t.Whole || t.Node.IdentityDamage != nil }) {
 		b.WriteString("Most replicas of every partition were found, so the nodes can also be started again.\n")
 	}
