@@ -140,7 +140,7 @@ func TestOneBitInBookkeeping(t *testing.T) {
 		want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
 		want["new"] = newestValue
 		p, _ := c.nodes[0].router.Partition([]byte("new"))
-		c.restartAfter(0, func() { c.flipInNewestMeta(dir, p) })
+		c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(p, layout.MetaRecord)) })
 		if nodes > 1 {
 			c.wait("the repair", func() bool { st := c.nodes[0].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
 			c.wait("all keys", func() bool { return c.storedAt(0, want) == len(want) })
@@ -155,23 +155,36 @@ func TestOneBitInBookkeeping(t *testing.T) {
 	}
 }
 
-// flipInNewestMeta flips a bit in the Meta of p, in the newest table that has it.
-func (c *testCluster) flipInNewestMeta(dir string, p ring.PartitionID) {
+func TestOneBitInThePositionOfTheLogDamagesNoReplica(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	c := newTestCluster(t, 1)
+	c.oldKeysAndANewOne()
+	dir := c.nodes[0].cfg.DataDir
+	c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(ring.MetaPartition, 'l')) })
+	if lost, st := c.nodes[0].tables.Lost(), c.nodes[0].scrubber.Stats(); len(lost) > 0 || st.Damaged > 0 {
+		t.Errorf("%d replicas are damaged; lost: %q", st.Damaged, lost)
+	}
+}
+
+// flipInNewest flips a bit in the value of a key of layout.BucketMeta, in the newest table that has it.
+func (c *testCluster) flipInNewest(dir string, key []byte) {
 	c.t.Helper()
-	const toValue = 3 + 8 + 3 // the key's first byte is shared with that of the table; version; flags
-	key := append(layout.MetaKey(p, layout.MetaRecord)[1:], 0xff, 0xff, 0xff, 0xff)
+	const toValue = 3 + 8 + 3 // the rest of the key, version, flags
+	// The first byte may be shared with the table's first key. A version is stored inverted.
+	text := slices.Concat(key[1:], []byte("\xff\xff\xff\xff"))
 	tables, err := filepath.Glob(filepath.Join(datadir.Engine(dir), "*.sst"))
 	c.must("list the tables", err)
 	for _, path := range slices.Backward(tables) {
 		b, err := os.ReadFile(path)
 		c.must("read a table", err)
-		if at := bytes.Index(b, key); at >= 0 {
+		if at := bytes.Index(b, text); at >= 0 {
 			b[at+toValue+1] ^= 1
 			c.must("flip", os.WriteFile(path, b, 0o600))
 			return
 		}
 	}
-	c.t.Fatalf("no table has the Meta of partition %d", p)
+	c.t.Fatalf("no table has %q", key)
 }
 
 // TestSalvageWithEachFileDamaged flips one bit in each file of the only node in turn, and then removes each. The node was killed while

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ func (w *Worker) MarkLosses() {
 	if w.cfg.Losses == nil || len(w.cfg.Losses.Lost()) == 0 {
 		return
 	}
+	w.replicas.forgetLogPosition()
 	unused := engine.KeyRange{Start: []byte{}} // by any replica that this node has ever had
 	stored := append(w.cfg.Log.Groups(), layout.IndexPartition)
 	slices.Sort(stored)
@@ -52,6 +54,20 @@ func (w *Worker) MarkLosses() {
 	}
 	if unused.Start != nil {
 		w.replicas.forgetUnused(unused)
+	}
+}
+
+// forgetLogPosition forgets a loss of nothing but layout.DurableLogRecord. That is a lower bound, so an older one will do. The loss would
+// mark the replica of the metadata, which a sole node can neither repair nor give up.
+func (s *replicaSet) forgetLogPosition() {
+	if s.cfg.Losses == nil {
+		return
+	}
+	start, end := layout.PartitionRange(ring.MetaPartition).Start, layout.MetaKey(ring.MetaPartition, layout.MetaRecord)
+	for _, r := range s.cfg.Losses.Lost() {
+		if bytes.Compare(r.Start, start) >= 0 && r.End != nil && bytes.Compare(r.End, end) <= 0 {
+			s.forgetUnused(r)
+		}
 	}
 }
 

@@ -56,6 +56,7 @@ func Open(cfg Config, now time.Duration) (*Worker, error) {
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache
 		return nil, fmt.Errorf("sync state machines: %w", err)
 	}
+	w.replicas.forgetLogPosition()
 	for _, id := range cfg.Log.Groups() {
 		if err := w.replicas.openGroup(id); err != nil {
 			return nil, err
