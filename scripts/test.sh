@@ -1,55 +1,60 @@
 #!/usr/bin/env bash
 # Runs both tiers of tests and go vet, with the race detector wherever it can find something. Prints a line for each package and each
 # slow test, and then a summary with the skipped tests. Arguments replace the package list: scripts/test.sh ./ring ./storage/...
-# If TEST_SUMMARY names a file, the summary goes there.
+#
+# If TEST_EVENTS names a directory, the events of go test go there, and no summary is printed. If that has quick.json, the events of the
+# quick tier, a test that has passed there runs again only with the race detector or at a larger size.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export LONG_TESTS=1
+export GORACE=atexit_sleep_ms=0 # otherwise each program that the tests run waits a second before it exits
 
 if [ $# -eq 0 ]; then
 	set -- ./cmd/ringkv/systemtest ./cluster ./... # the longest first: the others run beside them
 fi
 packages=$(go list "$@")
 module=$(go list -m)
-raced=() plain=() sequential=()
+raced=() sequential=() whole=()
 for package in $packages; do
 	case ${package#"$module"/} in
-	cluster/sim | cluster/bootstrap | cluster/replica | ring | txn) # one goroutine, and no real time
+	# These packages and their tests share no data between goroutines, and have no real time.
+	cluster/sim | cluster/bootstrap | cluster/replica | cluster/meta | cluster/wire | cluster/readindex | ring | txn | \
+		storage/command | storage/layout | internal/codec | api/internal/batchwire | api/internal/strictjson)
 		sequential+=("$package") ;;
-	internal/wholetest) # it runs fewer seeds with the race detector
-		raced+=("$package") plain+=("$package") ;;
+	internal/wholetest) raced+=("$package") whole+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac
 done
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+events=${TEST_EVENTS:-$work}
 go -C scripts/tools build -o "$work/testreport" ./testreport
 
-# run NAME NICENESS ARGUMENT...: go test. -vet=all does what go vet does, with the packages that the tests are built of.
+# run NICENESS ARGUMENT...: go test. -vet=all does what go vet does, with the packages that the tests are built of.
 run() {
-	nice -n "$2" go test -json -vet=all -count=1 -timeout "${TEST_TIMEOUT:-40m}" "${@:3}" </dev/null |
-		tee "$work/$1.json" | "$work/testreport"
+	nice -n "$1" go test -json -vet=all -count=1 -timeout "${TEST_TIMEOUT:-40m}" "${@:2}" </dev/null |
+		tee "$(mktemp "$events/long.XXXXXX")" | "$work/testreport"
 }
 
-run_sequential() { [ ${#sequential[@]} -eq 0 ] || run sequential 19 -p 1 "${sequential[@]}"; }
+run_raced() { [ ${#raced[@]} -eq 0 ] || run 0 -race -p "${TEST_LANES:-$(($(getconf _NPROCESSORS_ONLN) + 1))}" "${raced[@]}"; }
 
-run_others() {
-	local status=0
-	local -r lanes=$(($(getconf _NPROCESSORS_ONLN) + 1)) # the system tests take one from the start to the end, and mostly wait
-	[ ${#plain[@]} -eq 0 ] || run plain 0 "${plain[@]}" || status=1
-	[ ${#raced[@]} -eq 0 ] || run raced 0 -race -p "$lanes" "${raced[@]}" || status=1
+run_plain() {
+	local status=0 complete=
+	if [ ${#sequential[@]} -gt 0 ]; then
+		[ ! -f "$events/quick.json" ] || complete=$("$work/testreport" -complete "${sequential[@]}" <"$events/quick.json")
+		run 5 -p 1 -skip "$complete" "${sequential[@]}" || status=1
+	fi
+	# The race detector multiplies the time of a seed, so it gets only the first one, and all other tests of that package.
+	[ ${#whole[@]} -eq 0 ] || run 5 -run '^TestWholeNodes$' -skip '^TestWholeNodes$/^crashes_and_cuts$' "${whole[@]}" || status=1
 	return $status
 }
 
-# The sequential tests get the processor time that the others leave. A pipeline runs both at once, and lets Ctrl-C reach both.
+# The tests without real time yield to the others. A pipeline runs both at once, and lets Ctrl-C reach both.
 status=0
-{ run_sequential >&3 | run_others; } 3>&1 || status=1
-summarize() { cat "$work"/*.json | "$work/testreport" -summary; }
-if [ -n "${TEST_SUMMARY:-}" ]; then
-	summarize >"$TEST_SUMMARY"
-else
+{ run_plain >&3 | run_raced; } 3>&1 || status=1
+if [ -z "${TEST_EVENTS:-}" ]; then
 	printf '\nSummary:\n'
-	summarize
+	cat "$events"/long.* | "$work/testreport" -summary
 fi
 exit $status

@@ -140,7 +140,7 @@ func TestTokensThatMayBeRevokedAreLeftOut(t *testing.T) {
 // has a value that it once had. It has its last one, unless the report doubts it.
 func TestPatchedReplicasKeepPromises(t *testing.T) {
 	doubted, exact := 0, 0
-	for seed := range uint64(tier.Pick(15, 30)) {
+	for seed := range uint64(tier.Pick(t, 15, 30)) {
 		w, _ := written(t)
 		w.rng = newWorld(t, seed).rng
 		last, ever := w.overwrite(w.groups[1])
@@ -174,7 +174,7 @@ func TestPatchedReplicasKeepPromises(t *testing.T) {
 
 // The records of running transactions are lost. The keys that no transaction writes are salvaged, and the report has a warning.
 func TestLostTransactionRecordsCostNoOtherKeys(t *testing.T) {
-	for seed := range uint64(tier.Pick(5, 15)) {
+	for seed := range uint64(tier.Pick(t, 5, 15)) {
 		w := newWorld(t, seed)
 		for range 300 {
 			w.step()

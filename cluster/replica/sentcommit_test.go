@@ -12,7 +12,7 @@ import (
 
 // peer.checkSentCommit checks every Ready of all tests. This test adds late, duplicate and lost messages and changes of leader.
 func TestSentCommitCoversAllMessages(t *testing.T) {
-	for seed := range tier.Pick[uint64](10, 50) {
+	for seed := range tier.Pick[uint64](t, 10, 50) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		ps := members(t, 3)
 		elect(t, ps...)

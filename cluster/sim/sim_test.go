@@ -92,7 +92,7 @@ func TestSim(t *testing.T) {
 	for _, cfg := range regressions() {
 		run(cfg)
 	}
-	if !tier.IsLong() && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
+	if !tier.IsLong(t) && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
 		return
 	}
 	first, more := rand.Uint64()>>16, budget(t)
@@ -214,7 +214,7 @@ func TestRestore(t *testing.T) {
 
 // TestSameSeedSameRun checks that runs are deterministic.
 func TestSameSeedSameRun(t *testing.T) {
-	for seed := uint64(1); seed <= tier.Pick[uint64](1, 2); seed++ {
+	for seed := uint64(1); seed <= tier.Pick[uint64](t, 1, 2); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := sim.Config{Seed: seed, LockClients: 6, Ranges: seed == 1}
 			a, b := sim.Run(cfg), sim.Run(cfg)

@@ -434,7 +434,7 @@ func TestClose(t *testing.T) {
 // Watchers are resumed again and again on three nodes that lag, fail, and lose and regain replicas, while keys change. Each
 // sequence of watchers sees every change under its prefix once, in order.
 func TestExactlyOnce(t *testing.T) {
-	for seed := range tier.Pick[uint64](15, 60) {
+	for seed := range tier.Pick[uint64](t, 15, 60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { wander(t, rand.New(rand.NewPCG(seed, 1))) })
 		})

@@ -16,20 +16,26 @@ import (
 // would take it for a setting.
 const variable = "LONG_TESTS"
 
-// IsLong reports whether the long tier runs.
-func IsLong() bool { return os.Getenv(variable) != "" }
+func long() bool { return os.Getenv(variable) != "" }
+
+// IsLong reports whether the long tier runs. It marks the test as one whose size depends on the tier: CI leaves other tests out of the
+// long tier, if they have passed in the quick one and need no race detector.
+func IsLong(t testing.TB) bool {
+	t.Attr("size-by-tier", "true") // for scripts/tools/testreport
+	return long()
+}
 
 // Long skips the test unless the long tier runs, or the flag -run has selected the test.
 func Long(t testing.TB) {
 	t.Helper()
-	if run := flag.Lookup("test.run"); !IsLong() && (run == nil || run.Value.String() == "") {
+	if run := flag.Lookup("test.run"); !long() && (run == nil || run.Value.String() == "") {
 		t.Skipf("a long test: %s=1 runs it, and so does -run with its name", variable)
 	}
 }
 
 // Pick returns the size of a test, such as a number of runs, for the tier that runs.
-func Pick[T any](quick, long T) T {
-	if IsLong() {
+func Pick[T any](t testing.TB, quick, long T) T {
+	if IsLong(t) {
 		return long
 	}
 	return quick

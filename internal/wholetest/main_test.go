@@ -70,7 +70,7 @@ func TestWholeNodes(t *testing.T) {
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
 		runs := fixedRuns
-		if !tier.IsLong() || detectsRaces() {
+		if !tier.IsLong(t) || detectsRaces() {
 			runs = runs[:1]
 		}
 		for _, r := range runs {

@@ -2,7 +2,8 @@
 //
 // By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
 // the result of several runs together: the slowest tests, the failed ones with their last messages, those that no run executed with their
-// reasons, and the counts.
+// reasons, and the counts. With -complete and packages it prints a pattern for the flag -skip of go test: the tests of these packages
+// that have passed, and to which the long tier adds nothing.
 package main
 
 import (
@@ -20,12 +21,20 @@ import (
 type event struct {
 	Time                          time.Time
 	Action, Package, Test, Output string
+	Key                           string // of the action "attr"
 }
 
 func main() {
 	summary := flag.Bool("summary", false, "print a summary at the end, and no progress")
+	complete := flag.Bool("complete", false, "print a pattern of the tests of the given packages to which the long tier adds nothing")
 	flag.Parse()
-	if err := run(os.Stdin, os.Stdout, *summary); err != nil {
+	var err error
+	if *complete {
+		err = printComplete(os.Stdin, os.Stdout, flag.Args())
+	} else {
+		err = run(os.Stdin, os.Stdout, *summary)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "testreport:", err)
 		os.Exit(1)
 	}
@@ -37,13 +46,18 @@ func run(in io.Reader, out io.Writer, summary bool) error {
 		r.progress = io.Discard
 		defer r.summarize(out)
 	}
+	return readEvents(in, r.progress, r.add)
+}
+
+// readEvents calls add for each event, and copies all other lines to text.
+func readEvents(in io.Reader, text io.Writer, add func(event)) error {
 	for lines := bufio.NewReader(in); ; {
 		line, err := lines.ReadBytes('\n')
 		var e event
 		if json.Unmarshal(line, &e) == nil {
-			r.add(e)
+			add(e)
 		} else {
-			fmt.Fprintf(r.progress, "%s", line)
+			fmt.Fprintf(text, "%s", line)
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
