@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/watchcheck"
 )
 
 // watchReader watches a prefix, and continues at another node again and again. It keeps only the cursor.
@@ -29,7 +30,7 @@ type watchReader struct {
 
 	mu     sync.Mutex // guards the fields below
 	node   int        // node of the last stream; -1 before the first
-	events map[string][]watchEvent
+	events watchcheck.Events
 	count  int
 	last   error // why the last stream ended or could not start
 	err    error // why it gave up
@@ -37,7 +38,7 @@ type watchReader struct {
 
 func newWatchReader(f *fleet, id int, prefix string) *watchReader {
 	f.t.Helper()
-	fo := &watchReader{prefix: prefix, rng: rand.New(rand.NewPCG(uint64(id), 4)), node: -1, events: make(map[string][]watchEvent)}
+	fo := &watchReader{prefix: prefix, rng: rand.New(rand.NewPCG(uint64(id), 4)), node: -1, events: watchcheck.Events{}}
 	for _, p := range f.nodes {
 		c, err := p.connect(client.Config{Direct: true, MaxAttempts: 1, DialTimeout: 500 * time.Millisecond})
 		if err != nil {
@@ -121,12 +122,9 @@ func (fo *watchReader) read(ctx context.Context, w *client.Watcher) error {
 }
 
 func (fo *watchReader) add(e *client.Event) {
-	value := strings.TrimRight(string(e.Value), " ")
 	fo.mu.Lock()
 	defer fo.mu.Unlock()
-	fo.events[e.Key] = append(fo.events[e.Key], watchEvent{
-		kind: e.Kind, version: uint64(e.Version), value: value, large: e.Kind == client.EventPut && e.Value == nil, txn: e.Txn,
-	})
+	fo.events.Add(*e)
 	fo.count++
 }
 
@@ -138,10 +136,10 @@ func (fo *watchReader) failure() error {
 }
 
 // check compares the events so far with the writes.
-func (fo *watchReader) check(ds *watchedWrites) error {
+func (fo *watchReader) check(h *watchcheck.History) error {
 	fo.mu.Lock()
 	defer fo.mu.Unlock()
-	err := ds.check(fo.prefix, fo.events)
+	err := h.Check(fo.prefix, fo.events)
 	switch {
 	case fo.err != nil:
 		return fmt.Errorf("%w; so far: %v", fo.err, err)
@@ -152,7 +150,7 @@ func (fo *watchReader) check(ds *watchedWrites) error {
 }
 
 // record returns the events so far.
-func (fo *watchReader) record() map[string][]watchEvent {
+func (fo *watchReader) record() watchcheck.Events {
 	fo.mu.Lock()
 	defer fo.mu.Unlock()
 	return maps.Clone(fo.events)

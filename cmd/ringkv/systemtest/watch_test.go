@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/internal/watchcheck"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -32,14 +34,13 @@ const (
 
 // watchTest is the state of TestWatch.
 type watchTest struct {
-	t             *testing.T
-	f             *fleet
-	watchedWrites watchedWrites
-	counts        writeCounts
-	readers       []*watchReader
-	observer      *observer
-	breaks        int // number of nodes killed, paused or emptied
-	begun         time.Time
+	t        *testing.T
+	f        *fleet
+	writes   watchcheck.History
+	readers  []*watchReader
+	observer *observer
+	breaks   int // number of nodes killed, paused or emptied
+	begun    time.Time
 }
 
 // TestWatch shows that watchers receive every change exactly once, in the order of the versions, and with the id of
@@ -104,21 +105,41 @@ func (w *watchTest) startReaders() {
 }
 
 // write runs writers while nodes fail, until enough has happened.
-func (w *watchTest) write() []*watchWriter {
+func (w *watchTest) write() []*watchcheck.Writer {
 	writing, stop := context.WithCancel(w.t.Context())
 	defer stop()
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer stop()
-	var all []*watchWriter
+	var all []*watchcheck.Writer
 	for i := range 6 {
-		s := newWatchWriter(w.f, i, &w.watchedWrites, &w.counts)
-		w.t.Cleanup(func() { _ = s.c.Close() })
+		s := w.newWriter(i)
 		all = append(all, s)
-		writers.Go(func() { s.run(writing) })
+		writers.Go(func() {
+			for writing.Err() == nil {
+				s.Step(writing)
+			}
+		})
 	}
 	w.breakNodes()
 	return all
+}
+
+func (w *watchTest) newWriter(id int) *watchcheck.Writer {
+	var nodes []string
+	for _, p := range w.f.nodes {
+		nodes = append(nodes, p.http)
+	}
+	c, err := w.f.nodes[0].connect(client.Config{Nodes: nodes, WriteTimeout: 6 * time.Second})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { _ = c.Close() })
+	s := w.writes.NewWriter(c, fmt.Sprintf("w/%d/", id), rand.New(rand.NewPCG(uint64(id), 3)))
+	if id == 0 {
+		s.Timeout = 150 * time.Millisecond
+	}
+	return s
 }
 
 // breakNodes adds a fourth node, and then makes one node after the other fail.
@@ -186,26 +207,26 @@ func (w *watchTest) hops() (n int) {
 
 func (w *watchTest) enough() bool {
 	leaderChanges, moves := w.observer.counts()
-	c := &w.counts
+	c := &w.writes
 	return w.hops() >= wantHops && leaderChanges >= wantLeaderChanges && moves >= wantMoves && w.breaks >= wantBreaks &&
-		c.applied.Load() >= wantWrites && c.expiring.Load() >= wantExpiring && c.txns.Load() >= wantTxns
+		c.Applied.Load() >= wantWrites && c.Expiring.Load() >= wantExpiring && c.Txns.Load() >= wantTxns
 }
 
 func (w *watchTest) summary() string {
 	leaderChanges, moves := w.observer.counts()
 	return fmt.Sprintf("%d resumes at another node, %d leader changes, %d moves, %d nodes broken; %d writes applied, %d aborted, %d with unknown outcome; "+
 		"%d with a TTL, %d transactions", w.hops(), leaderChanges, moves, w.breaks,
-		w.counts.applied.Load(), w.counts.aborted.Load(), w.counts.unknown.Load(), w.counts.expiring.Load(), w.counts.txns.Load())
+		w.writes.Applied.Load(), w.writes.Aborted.Load(), w.writes.Unknown.Load(), w.writes.Expiring.Load(), w.writes.Txns.Load())
 }
 
 // writeToAllPartitions makes s write a last key to each partition.
-func (w *watchTest) writeToAllPartitions(s *watchWriter) {
+func (w *watchTest) writeToAllPartitions(s *watchcheck.Writer) {
 	w.t.Helper()
 	r, err := ring.New(64)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := s.writeToAllPartitions(w.t.Context(), r); err != nil {
+	if err := s.WriteToAllPartitions(w.t.Context(), r, patience); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -243,7 +264,7 @@ func (w *watchTest) compare(c *client.Client) {
 			return false
 		}
 		for _, fo := range w.readers[:2] {
-			if last = checkStored(fo.record(), stored); last != nil {
+			if last = watchcheck.CheckStored(fo.record(), stored); last != nil {
 				return false
 			}
 		}
@@ -266,9 +287,9 @@ func (w *watchTest) stored(c *client.Client) (map[string]uint64, error) {
 // checkAll checks the events of all readers. A wrong event ends the test; missing events are returned as an error.
 func (w *watchTest) checkAll() error {
 	for _, fo := range w.readers {
-		err := fo.check(&w.watchedWrites)
+		err := fo.check(&w.writes)
 		switch {
-		case errors.Is(err, errMissing):
+		case errors.Is(err, watchcheck.ErrMissing):
 			return err
 		case err != nil:
 			w.t.Fatal(err)
@@ -282,14 +303,14 @@ func (w *watchTest) report() {
 	w.t.Helper()
 	first := w.readers[0]
 	for _, fo := range w.readers {
-		if err := fo.check(&w.watchedWrites); err != nil {
+		if err := fo.check(&w.writes); err != nil {
 			w.t.Error(err)
 		}
-		if err := checkSameEvents(fo.prefix, first.record(), fo.record()); err != nil {
+		if err := watchcheck.CheckSame(fo.prefix, first.record(), fo.record()); err != nil {
 			w.t.Error(err)
 		}
 	}
-	doneAfterAll, expired := w.watchedWrites.countUnknownApplied(first.record())
+	doneAfterAll, expired := w.writes.CountUnknownApplied(first.record())
 	w.t.Logf("%s; %d events for the first reader; %d puts of unknown outcome were applied, %d of them expired",
 		w.summary(), first.count, doneAfterAll, expired)
 	if !w.enough() {

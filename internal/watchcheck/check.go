@@ -1,4 +1,9 @@
-package systemtest
+// Package watchcheck compares the events that a watcher received with the writes that caused them. Only tests import it.
+//
+// Each key has only one Writer, which sends one write at a time, and never uses the key again after a write with unknown outcome. So the
+// writes of a key determine its events, except for two questions: whether the key expired before the next write, and whether the last
+// write was applied.
+package watchcheck
 
 import (
 	"errors"
@@ -11,10 +16,6 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-// TestWatch compares the writes of each key with the events that a watcher received. Each key has only one writer, which sends
-// one write at a time, and never uses the key again after a write with unknown outcome. So the writes of a key determine its events,
-// except for two questions: whether the key expired before the next write, and whether the last write was applied.
-
 // writeResult is the outcome of a write.
 type writeResult uint8
 
@@ -26,8 +27,8 @@ const (
 
 func (r writeResult) String() string { return [...]string{"applied", "aborted", "unknown"}[r] }
 
-// watchedWrite is a put or delete of one key.
-type watchedWrite struct {
+// write is a put or delete of one key.
+type write struct {
 	remove  bool
 	value   string
 	large   bool // nodes may send its event without the value
@@ -43,14 +44,14 @@ type watchedWrite struct {
 type presence uint8
 
 const (
-	notReported presence = iota //
+	notReported presence = iota
 	absent
 	present
 )
 
 func (p presence) String() string { return [...]string{"not reported", "absent", "present"}[p] }
 
-func (d *watchedWrite) String() string {
+func (d *write) String() string {
 	what := "put " + d.value
 	if d.remove {
 		what = "delete"
@@ -67,8 +68,8 @@ type transaction struct {
 	puts []string
 }
 
-// watchEvent is an event that a watcher received.
-type watchEvent struct {
+// event is an event that a watcher received.
+type event struct {
 	kind    client.EventKind
 	version uint64
 	value   string
@@ -76,41 +77,55 @@ type watchEvent struct {
 	txn     string
 }
 
-func (e watchEvent) String() string {
+func (e event) String() string {
 	return fmt.Sprintf("%s %d %s%s", e.kind, e.version, e.value, e.by())
 }
 
-func (e watchEvent) by() string {
+func (e event) by() string {
 	if e.txn == "" {
 		return ""
 	}
 	return fmt.Sprintf(" by transaction %q", e.txn)
 }
 
-// watchedWrites holds the writes of all writers.
-type watchedWrites struct {
-	mu  sync.Mutex
-	all map[string][]*watchedWrite // by key, in order
+// Events are those that one watcher received, by key and in order.
+type Events map[string][]event
+
+// Add adds the next event.
+func (es Events) Add(e client.Event) {
+	es[e.Key] = append(es[e.Key], event{
+		kind: e.Kind, version: uint64(e.Version), txn: e.Txn,
+		value: strings.TrimRight(string(e.Value), " "), large: e.Kind == client.EventPut && e.Value == nil,
+	})
+}
+
+// History holds the writes of all writers. The zero value is empty.
+type History struct {
+	Counts
+
+	mu      sync.Mutex          // guards what follows
+	unclear error               // of a write that did not say what became of it
+	all     map[string][]*write // by key, in order
 }
 
 // add adds a write with its final result.
-func (ds *watchedWrites) add(key string, d *watchedWrite) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	if ds.all == nil {
-		ds.all = make(map[string][]*watchedWrite)
+func (h *History) add(key string, d *write) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.all == nil {
+		h.all = make(map[string][]*write)
 	}
-	ds.all[key] = append(ds.all[key], d)
+	h.all[key] = append(h.all[key], d)
 }
 
-// countUnknownApplied counts the puts of unknown outcome that were applied according to the events, and how many of
+// CountUnknownApplied counts the puts of unknown outcome that were applied according to the events, and how many of
 // those keys expired.
-func (ds *watchedWrites) countUnknownApplied(events map[string][]watchEvent) (done, expired int) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	for key, writes := range ds.all {
+func (h *History) CountUnknownApplied(events Events) (done, expired int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for key, writes := range h.all {
 		last := writes[len(writes)-1]
-		i := slices.IndexFunc(events[key], func(e watchEvent) bool { return !last.remove && e.value == last.value })
+		i := slices.IndexFunc(events[key], func(e event) bool { return !last.remove && e.value == last.value })
 		if last.result != unknown || i < 0 {
 			continue
 		}
@@ -122,31 +137,34 @@ func (ds *watchedWrites) countUnknownApplied(events map[string][]watchEvent) (do
 	return done, expired
 }
 
-// errMissing means that events are missing, which may still arrive. All events so far are correct.
-var errMissing = errors.New("not received")
+// ErrMissing means that events are missing, which may still arrive. All events so far are correct.
+var ErrMissing = errors.New("not received")
 
-// check compares the events that a watcher of prefix received with the writes. It returns errMissing only if no event
+// Check compares the events that a watcher of prefix received with the writes. It returns ErrMissing only if no event
 // is wrong.
-func (ds *watchedWrites) check(prefix string, events map[string][]watchEvent) error {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
+func (h *History) Check(prefix string, events Events) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.unclear != nil {
+		return h.unclear
+	}
 	ids := make(transactionIDs)
 	var checkAll error
 	for _, key := range slices.Sorted(maps.Keys(events)) {
-		if len(ds.all[key]) == 0 || !strings.HasPrefix(key, prefix) {
+		if len(h.all[key]) == 0 || !strings.HasPrefix(key, prefix) {
 			return fmt.Errorf("key %s: %v: no write matches this under %q", key, events[key], prefix)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(ds.all)) {
+	for _, key := range slices.Sorted(maps.Keys(h.all)) {
 		if !strings.HasPrefix(key, prefix) {
 			continue
 		}
-		err := checkKey(ds.all[key], events[key], ids)
+		err := checkKey(h.all[key], events[key], ids)
 		switch {
-		case errors.Is(err, errMissing):
-			checkAll = withWrites(key, err, ds.all[key], events[key])
+		case errors.Is(err, ErrMissing):
+			checkAll = withWrites(key, err, h.all[key], events[key])
 		case err != nil:
-			return withWrites(key, err, ds.all[key], events[key])
+			return withWrites(key, err, h.all[key], events[key])
 		}
 	}
 	if checkAll != nil {
@@ -155,7 +173,7 @@ func (ds *watchedWrites) check(prefix string, events map[string][]watchEvent) er
 	return ids.check(prefix)
 }
 
-func withWrites(key string, err error, writes []*watchedWrite, events []watchEvent) error {
+func withWrites(key string, err error, writes []*write, events []event) error {
 	var b strings.Builder
 	for _, d := range writes {
 		fmt.Fprintf(&b, "\n  write %v", d)
@@ -167,7 +185,7 @@ func withWrites(key string, err error, writes []*watchedWrite, events []watchEve
 }
 
 // checkKey compares the writes and the events of one key, in order.
-func checkKey(writes []*watchedWrite, events []watchEvent, ids transactionIDs) error {
+func checkKey(writes []*write, events []event, ids transactionIDs) error {
 	for i := 1; i < len(events); i++ {
 		if events[i].version <= events[i-1].version {
 			return fmt.Errorf("event %d, %v: not after %v", i, events[i], events[i-1])
@@ -185,14 +203,14 @@ func checkKey(writes []*watchedWrite, events []watchEvent, ids transactionIDs) e
 	case w.at < len(events):
 		return fmt.Errorf("event %d, %v: no write matches it", w.at, events[w.at])
 	case w.state == present && w.mortal:
-		return fmt.Errorf("the expiry: %w", errMissing)
+		return fmt.Errorf("the expiry: %w", ErrMissing)
 	}
 	return nil
 }
 
 // keyChecker holds the position in the events of a key, and the state of the key after the events before it.
 type keyChecker struct {
-	events []watchEvent
+	events []event
 	ids    transactionIDs
 	at     int
 	state  presence
@@ -209,20 +227,20 @@ func (w *keyChecker) expire() {
 }
 
 // step skips the event of d, if d must have one.
-func (w *keyChecker) step(d *watchedWrite) error {
+func (w *keyChecker) step(d *write) error {
 	switch {
 	case d.result == aborted:
 		return nil
 	case d.result == applied && d.found != notReported && d.found != w.state:
 		if w.at == len(w.events) {
-			return fmt.Errorf("%v: an event before it: %w", d, errMissing)
+			return fmt.Errorf("%v: an event before it: %w", d, ErrMissing)
 		}
 		return fmt.Errorf("%v: the events before say that the key was %v: next was %v", d, w.state, w.events[w.at])
 	case d.remove && w.state == absent:
 		return nil // deleting an absent key has no event
 	case w.at == len(w.events):
 		if d.result == applied {
-			return fmt.Errorf("%v: %w", d, errMissing)
+			return fmt.Errorf("%v: %w", d, ErrMissing)
 		}
 		return nil
 	}
@@ -247,7 +265,7 @@ func (w *keyChecker) step(d *watchedWrite) error {
 }
 
 // mismatch returns how e differs from the event of d.
-func (d *watchedWrite) mismatch(e watchEvent) error {
+func (d *write) mismatch(e event) error {
 	switch {
 	case d.remove != (e.kind == client.EventDelete) || e.kind == client.EventExpire:
 		return errors.New("another kind")
@@ -269,7 +287,7 @@ type transactionID struct {
 	events int
 }
 
-func (ids transactionIDs) note(d *watchedWrite, id string) error {
+func (ids transactionIDs) note(d *write, id string) error {
 	known := ids[d.txn]
 	if known == nil {
 		known = &transactionID{id: d.txn.id}
@@ -304,26 +322,26 @@ func (ids transactionIDs) check(prefix string) error {
 			}
 		}
 		if known.events != want {
-			return fmt.Errorf("transaction %q: %d of the puts of %v: the others %w", known.id, known.events, t.puts, errMissing)
+			return fmt.Errorf("transaction %q: %d of the puts of %v: the others %w", known.id, known.events, t.puts, ErrMissing)
 		}
 	}
 	return nil
 }
 
-// checkSameEvents finds a key for which two watchers received different events. It compares only keys with prefix.
-func checkSameEvents(prefix string, a, b map[string][]watchEvent) error {
+// CheckSame finds a key for which two watchers received different events. It compares only keys with prefix.
+func CheckSame(prefix string, a, b Events) error {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		if strings.HasPrefix(key, prefix) && !slices.EqualFunc(a[key], b[key], watchEvent.sameChange) {
+		if strings.HasPrefix(key, prefix) && !slices.EqualFunc(a[key], b[key], event.sameChange) {
 			return fmt.Errorf("key %s: one watcher received %v, another %v", key, a[key], b[key])
 		}
 	}
 	return nil
 }
 
-// checkStored compares the last event of each key with the versions that are stored.
-func checkStored(events map[string][]watchEvent, stored map[string]uint64) error {
+// CheckStored compares the last event of each key with the versions that are stored.
+func CheckStored(events Events, stored map[string]uint64) error {
 	left := maps.Clone(stored)
 	for key, es := range events {
 		last := es[len(es)-1]
@@ -339,7 +357,7 @@ func checkStored(events map[string][]watchEvent, stored map[string]uint64) error
 }
 
 // sameChange reports whether both events describe the same change. One of them may lack a large value.
-func (e watchEvent) sameChange(other watchEvent) bool {
+func (e event) sameChange(other event) bool {
 	return e.kind == other.kind && e.version == other.version && e.txn == other.txn &&
 		(e.value == other.value || e.large || other.large)
 }
