@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"math/big"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -110,6 +111,12 @@ func TestRenewTLS(t *testing.T) {
 	eventually(t, func() bool { return renewed(0, 2) && renewed(1, 1) })
 	close(release)
 	long.Wait() // its stream has the old certificate
+	// A stream ends at once if a certificate of either end is withdrawn. Replaced streams may still have calls, and a handshake during a
+	// step may have paired an old certificate with a new one.
+	onlyNext := func(at int, from ring.NodeID) bool {
+		return slices.EqualFunc(nodes[at].InboundCertificates(from), []*x509.Certificate{next.Leaf}, (*x509.Certificate).Equal)
+	}
+	eventually(t, func() bool { return onlyNext(0, 2) && onlyNext(1, 1) })
 	if code, _, err := get(t, nodes[2], "http://"+addrs[1]+"/x"); err != nil || code != http.StatusNotFound {
 		t.Errorf("request of the third node before its certificate is refused: %d, %v", code, err)
 	}
