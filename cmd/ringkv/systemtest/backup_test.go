@@ -50,7 +50,11 @@ func testDisasterDrill(t *testing.T) {
 	for id := range 8 {
 		wg.Go(func() { b.work(ctx, id) })
 	}
-	wg.Go(func() { b.killSome(ctx) })
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			b.killOne()
+		}
+	})
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
 	for n := range *backupsFlag {
 		old.eventually("a backup", func() bool {

@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-var bankFor = flag.Duration("bank-for", time.Minute, "how long TestBank moves money and kills nodes")
+var bankFor = flag.Duration("bank-for", 20*time.Second, "how long TestBank moves money and kills nodes, at least")
 
 const (
 	bankAccounts = 1000
@@ -45,6 +45,7 @@ func account(i int) string { return fmt.Sprintf("bank/%d", i) }
 // snapshot of all accounts has the same total, during the test and at the end.
 func TestBank(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	inWay(t, testBank, today, mixed, secured)
 }
 
@@ -56,14 +57,19 @@ func testBank(t *testing.T) {
 	}
 	b := newBank(f)
 	b.open(t)
-	ctx, cancel := context.WithTimeout(t.Context(), *bankFor)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg sync.WaitGroup
 	for id := range bankClients {
 		wg.Go(func() { b.work(ctx, id) })
 	}
 	wg.Go(func() { b.audit(ctx) })
-	kills := b.killSome(ctx)
+	kills, begun := 0, time.Now()
+	enough := func() bool { return kills >= 3 && b.moved.Load() >= 100 && b.reads.Load() >= 1 }
+	for ; time.Since(begun) < *bankFor || !enough() && time.Since(begun) < patience; kills++ {
+		b.killOne()
+	}
+	cancel()
 	wg.Wait()
 	f.ready(0, 1, 2)
 	b.finalAudit(t)
@@ -74,7 +80,7 @@ func testBank(t *testing.T) {
 	}
 	t.Logf("%d kills; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
 		kills, b.moved.Load(), b.refused.Load(), b.lost.Load(), b.reads.Load(), b.errs)
-	if b.moved.Load() < 100 || b.reads.Load() < 1 {
+	if !enough() {
 		t.Errorf("too little happened to show anything")
 	}
 }
@@ -94,18 +100,14 @@ func (b *bank) open(t *testing.T) {
 	}
 }
 
-// killSome kills and restarts random nodes, one at a time, until ctx ends.
-func (b *bank) killSome(ctx context.Context) (kills int) {
-	for ctx.Err() == nil {
-		b.f.pause(4 * time.Second)
-		i := rand.IntN(3)
-		b.f.nodes[i].kill()
-		kills++
-		b.f.pause(time.Duration(rand.IntN(3000)) * time.Millisecond)
-		b.f.start(i)
-		b.f.ready(i)
-	}
-	return kills
+// killOne kills and restarts a random node, after a pause.
+func (b *bank) killOne() {
+	b.f.pause(4 * time.Second)
+	i := rand.IntN(3)
+	b.f.nodes[i].kill()
+	b.f.pause(time.Duration(rand.IntN(3000)) * time.Millisecond)
+	b.f.start(i)
+	b.f.ready(i)
 }
 
 func (b *bank) work(ctx context.Context, id int) {

@@ -15,6 +15,7 @@ import (
 // TestDashboard uses the dashboard of real nodes in a real browser, while other clients write and a node restarts.
 func TestDashboard(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	inWay(t, testDashboard, secured, today)
 }
 

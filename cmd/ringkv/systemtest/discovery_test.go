@@ -12,6 +12,7 @@ import (
 // TestDiscovery registers a service in Python and finds it from Go, and the other way round.
 func TestDiscovery(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	inWay(t, testDiscovery, mixed, today)
 }
 

@@ -4,8 +4,8 @@
 //
 // TestMain builds the program. To run one test: go test ./cmd/ringkv/systemtest -run TestKill -v
 //
-// Tests whose only time limits are long ones run in parallel after the others. The others allow no request to fail, or need the
-// processors for themselves.
+// Tests whose only time limits are long ones run after the others, three at a time. The others allow no request to fail, or must
+// get something done in a fixed time.
 //
 // Most tests can run in several ways, and have a usual one: see inWay. Add -secured to run them with TLS and credentials.
 package systemtest

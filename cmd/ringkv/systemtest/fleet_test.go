@@ -21,6 +21,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/testlog"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // binary is the path of the ringkv program under test. TestMain builds it, with the race detector if the tests use
@@ -28,6 +29,7 @@ import (
 var binary string
 
 func TestMain(m *testing.M) {
+	tier.Overlap(3)
 	os.Exit(run(m))
 }
 
@@ -145,7 +147,7 @@ func (p *process) serve(extra ...string) *exec.Cmd {
 		args = append(args, "--secret-file", secretFile())
 	}
 	cmd := exec.Command(p.binary, append(args, extra...)...)
-	cmd.Env = append(os.Environ(), "GORACE=halt_on_error=1")
+	cmd.Env = append(os.Environ(), "GORACE=halt_on_error=1 atexit_sleep_ms=0")
 	return cmd
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-var killFor = flag.Duration("kill-for", 60*time.Second, "how long TestKill kills nodes")
+var killFor = flag.Duration("kill-for", 20*time.Second, "how long TestKill kills nodes, at least")
 
 // TestKill shows that no acknowledged write is lost and that the history of every key is linearizable, while nodes
 // are killed with SIGKILL and restarted, one at a time and all at once.
@@ -29,12 +29,12 @@ func testKill(t *testing.T) {
 	f.ready(0, 1, 2)
 
 	l := newLoad(f, 60, 3*time.Second)
-	ctx, cancel := context.WithTimeout(t.Context(), *killFor)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg sync.WaitGroup
 	wg.Go(func() { l.run(ctx, 8) })
 	kills := 0
-	for round := 0; ctx.Err() == nil; round++ {
+	for round, begun := 0, time.Now(); round < 4 || time.Since(begun) < *killFor; round++ { // four rounds have each kind of kill
 		f.pause(time.Second)
 		if round%4 == 3 {
 			restartAll(f)
@@ -48,15 +48,14 @@ func testKill(t *testing.T) {
 		f.start(i)
 		f.ready(i)
 	}
+	f.eventually("100 writes are acknowledged", func() bool { return l.acked.Load() >= 100 })
+	cancel()
 	wg.Wait()
 	f.ready(0, 1, 2)
 	if err := l.readAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("%d kills; %d writes acknowledged, %d unknown, %d requests refused %v", kills, l.acked.Load(), l.unknown.Load(), l.refused.Load(), l.errs)
-	if l.acked.Load() < 100 {
-		t.Errorf("only %d writes were acknowledged", l.acked.Load())
-	}
 	l.history.check(t)
 }
 

@@ -18,6 +18,7 @@ import (
 // as many as the new number tolerates. It shows that the total holds, and that no acknowledged write is lost.
 func TestChangeReplicas(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	f := newFleet(t, 5)
 	f.extra = []string{"--replicas", "1", "--partitions", "16"}
 	f.start(0)

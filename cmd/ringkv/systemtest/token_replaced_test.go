@@ -19,6 +19,7 @@ import (
 // TestTokenIsReplacedUnderCommands revokes the token of a watch, of the holder of a lock, and of a command that waits for that lock.
 func TestTokenIsReplacedUnderCommands(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	f := newSecuredFleet(t, 1)
 	c := f.startAll()
 	file, ca := filepath.Join(t.TempDir(), "token"), filepath.Join(t.TempDir(), "ca.pem")
@@ -78,6 +79,7 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 // TestGivingUpOnALock shows what the caller and the node make of a wait for a lock that is canceled.
 func TestGivingUpOnALock(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	f := newFleet(t, 1)
 	c := f.startAll()
 	if _, err := c.Lock(t.Context(), "m"); err != nil {

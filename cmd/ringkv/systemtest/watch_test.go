@@ -48,6 +48,7 @@ type watchTest struct {
 // again and again with its cursor.
 func TestWatch(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	inWay(t, testWatch, secured, today, mixed)
 }
 
