@@ -6,64 +6,86 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/txn/serial"
+	"github.com/ringkv/ringkv/internal/watchcheck"
 )
 
-// watch is what one call of Client.Watch has delivered.
+// watchWriters is the number of goroutines that write the watched keys.
+const watchWriters = 2
+
+// watch is what one call of Client.Watch has delivered. Nobody has written to its prefix before that call.
 type watch struct {
-	began  time.Duration
-	events map[string][]client.Event // by key; without values
+	prefix  string
+	events  watchcheck.Events
+	writes  watchcheck.History
+	writers [watchWriters]*watchcheck.Writer
 }
 
-// watcher checks that a watch of the registers has no gaps, repetitions or inventions. It begins anew if its cursor is too old.
+// watcher checks that a watch has exactly the events of the writes. It begins anew, with other keys, if its cursor is too old.
 type watcher struct {
-	*registers
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	*trace
+	shape                 shape
+	stopWrites, stopReads context.CancelFunc
+	writing, reading      sync.WaitGroup
 
-	guard   sync.Mutex // guards what follows
+	guard   sync.Mutex // guards what follows, and the events
 	watches []*watch
-	open    bool // the last one
-	values  []sighting
+	open    *watch // the last one, or nil
 }
 
-type sighting struct {
-	key   string
-	value uint64
-	at    time.Duration
-}
-
-func startWatcher(ctx context.Context, r *registers, c *worker) *watcher {
-	w := &watcher{registers: r}
-	ctx, w.cancel = context.WithCancel(ctx)
-	w.running.Go(func() {
-		for ctx.Err() == nil {
-			w.follow(ctx, c)
+func startWatcher(ctx context.Context, t *trace, s shape, c *worker) *watcher {
+	writing, stopWrites := context.WithCancel(ctx)
+	reading, stopReads := context.WithCancel(ctx)
+	w := &watcher{trace: t, shape: s, stopWrites: stopWrites, stopReads: stopReads}
+	for i := range watchWriters {
+		w.writing.Go(func() { w.write(writing, i) })
+	}
+	w.reading.Go(func() {
+		for n := 0; reading.Err() == nil; n++ {
+			w.follow(reading, c, fmt.Sprintf("watched/%d/", n))
 			time.Sleep(time.Second)
 		}
 	})
 	return w
 }
 
-func (w *watcher) stop() {
-	w.cancel()
-	w.running.Wait()
+// write sends bursts of writes to the keys of the open watch. Some get too little time, so that their outcome is unknown.
+func (w *watcher) write(ctx context.Context, i int) {
+	s, rng := w.shape, rand.New(rand.NewPCG(w.shape.seed, uint64(3000+i)))
+	for ctx.Err() == nil {
+		time.Sleep(between(rng, 0, 4*s.pause))
+		w.guard.Lock()
+		open := w.open
+		w.guard.Unlock()
+		for n := 0; n < 3 && open != nil && ctx.Err() == nil; n++ {
+			open.writers[i].Timeout = pick(rng, between(rng, time.Microsecond, 8*s.latency+2*s.fsync), time.Second, 3*time.Second, 3*time.Second)
+			open.writers[i].Step(ctx)
+		}
+	}
 }
 
-func (w *watcher) follow(ctx context.Context, c *worker) {
-	stream, err := c.Watch(ctx, registerPrefix)
+// endWrites waits for the last writes.
+func (w *watcher) endWrites() {
+	w.stopWrites()
+	w.writing.Wait()
+}
+
+func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
+	stream, err := c.Watch(ctx, prefix)
 	if err != nil {
 		return
 	}
-	current := &watch{began: w.now(), events: map[string][]client.Event{}}
-	w.line("watch begins")
+	current := &watch{prefix: prefix, events: watchcheck.Events{}}
+	for i := range current.writers {
+		current.writers[i] = current.writes.NewWriter(c.Client, fmt.Sprint(prefix, i, "/"), rand.New(rand.NewPCG(c.rng.Uint64(), 0)))
+	}
+	w.line("watch of %s begins", prefix)
 	w.guard.Lock()
-	w.watches, w.open = append(w.watches, current), true
+	w.watches, w.open = append(w.watches, current), current
 	w.guard.Unlock()
 	for err == nil {
 		var e client.Event
@@ -71,13 +93,13 @@ func (w *watcher) follow(ctx context.Context, c *worker) {
 			w.saw(current, e)
 		}
 		if err == nil && c.rng.IntN(10) == 0 {
-			stream, err = w.resume(ctx, c, stream)
+			stream, err = w.resume(ctx, c, prefix, stream)
 		}
 	}
 	stream.Close()
 	w.line("watch ends: %v", err)
 	w.guard.Lock()
-	w.open = false
+	w.open = nil
 	w.guard.Unlock()
 	if errors.Is(err, client.ErrCursorTooOld) {
 		w.add("watches whose cursor was too old", 1)
@@ -87,11 +109,11 @@ func (w *watcher) follow(ctx context.Context, c *worker) {
 }
 
 // resume closes a stream, and continues at its cursor after a pause, as a program does that restarts. With an error it returns old.
-func (w *watcher) resume(ctx context.Context, c *worker, old *client.Watcher) (*client.Watcher, error) {
+func (w *watcher) resume(ctx context.Context, c *worker, prefix string, old *client.Watcher) (*client.Watcher, error) {
 	old.Close()
 	for {
 		time.Sleep(between(c.rng, 0, time.Second))
-		stream, err := c.Watch(ctx, registerPrefix, client.WatchFrom(old.Cursor()))
+		stream, err := c.Watch(ctx, prefix, client.WatchFrom(old.Cursor()))
 		switch {
 		case err == nil:
 			w.add("watches resumed at a cursor", 1)
@@ -107,52 +129,26 @@ func (w *watcher) saw(current *watch, e client.Event) {
 	w.add("events of watches", 1)
 	w.guard.Lock()
 	defer w.guard.Unlock()
-	if e.Kind == client.EventPut && e.Value != nil {
-		w.values = append(w.values, sighting{e.Key, w.read(e.Key, e.Value), w.now()})
-	}
-	before := current.events[e.Key]
-	if len(before) > 0 && before[len(before)-1].Version >= e.Version {
-		w.fail("the watch delivers version %d of %s after version %d", e.Version, e.Key, before[len(before)-1].Version)
-	}
-	e.Value = nil
-	current.events[e.Key] = append(before, e)
+	current.events.Add(e)
 }
 
-// missing returns an error for an acknowledged put that a watch lacks. Unless all is set, only puts before its last event of a key count.
-func (w *watcher) missing(in *watch, all bool) error {
-	for key, ops := range w.history() {
-		events := in.events[key]
-		for _, op := range ops {
-			due := all || len(events) > 0 && op.version < events[len(events)-1].Version
-			if due && op.isPut() && op.outcome == serial.Committed && op.began > in.began &&
-				!slices.ContainsFunc(events, func(e client.Event) bool { return e.Version == op.version && e.Kind == client.EventPut }) {
-				return fmt.Errorf("the watch since %v lacks: %s", in.began, op.line)
-			}
-		}
-	}
-	return nil
-}
-
-// caughtUp returns an error unless a watch is open and has every acknowledged put.
+// caughtUp returns an error unless a watch is open and has all its events. The writes must have ended.
 func (w *watcher) caughtUp() error {
 	w.guard.Lock()
 	defer w.guard.Unlock()
-	if !w.open {
+	if w.open == nil {
 		return errors.New("no watch can be opened")
 	}
-	return w.missing(w.watches[len(w.watches)-1], true)
+	return w.open.writes.Check(w.open.prefix, w.open.events)
 }
 
+// check ends the watch, and judges all. Their last events may be missing: that is for caughtUp to find.
 func (w *watcher) check() {
+	w.stopReads()
+	w.reading.Wait()
 	for _, in := range w.watches {
-		if err := w.missing(in, false); err != nil {
-			w.fail("%v", err)
-		}
-	}
-	history := w.history()
-	for _, s := range w.values {
-		if !written(history[s.key], s.value, s.at) {
-			w.fail("the watch delivered value %d of %s, whose write had not begun or was reported as failed", s.value, s.key)
+		if err := in.writes.Check(in.prefix, in.events); err != nil && !errors.Is(err, watchcheck.ErrMissing) {
+			w.fail("the watch of %s: %v", in.prefix, err)
 		}
 	}
 }

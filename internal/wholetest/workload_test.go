@@ -70,10 +70,9 @@ func (w *world) newWorker(id int) *worker {
 func (c *worker) direct() bool { return c.id%2 == 0 && c.id <= workers }
 
 func (w *world) startWorkload() *workload {
-	regs := newRegisters(w.trace, w.shape.largestValue)
 	l := &workload{w: w, parts: []part{
-		regs, newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace}, newReceipts(w.trace, w.shape),
-		newRanges(w.trace, w.shape),
+		newRegisters(w.trace, w.shape.largestValue), newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace},
+		newReceipts(w.trace, w.shape), newRanges(w.trace, w.shape),
 	}}
 	first := w.newWorker(workers + 1)
 	for _, p := range l.parts {
@@ -83,7 +82,7 @@ func (w *world) startWorkload() *workload {
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	l.cancel = cancel
-	l.watcher = startWatcher(w.t.Context(), regs, first)
+	l.watcher = startWatcher(w.t.Context(), w.trace, w.shape, first)
 	l.copies = startCopies(w.t.Context(), w.trace, w.shape, first)
 	for id := 1; id <= workers; id++ {
 		c := w.newWorker(id)
@@ -122,6 +121,7 @@ func (l *workload) stop() {
 	l.cancel()
 	l.running.Wait()
 	l.copies.endWrites()
+	l.watcher.endWrites()
 }
 
 // readEverything reads all data once more. That must succeed if the cluster is whole.
@@ -156,7 +156,6 @@ func (l *workload) sawSnapshot(values map[string][]byte, began, end time.Duratio
 }
 
 func (l *workload) check() {
-	l.watcher.stop()
 	l.watcher.check()
 	l.copies.check()
 	for _, p := range l.parts {
