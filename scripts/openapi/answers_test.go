@@ -75,6 +75,7 @@ var exchanges = []exchange{
 	{operation: "GET /readyz", status: 200},
 	{operation: "GET /metrics", status: 200},
 	{operation: "GET /openapi.yaml", status: 200},
+	{operation: "GET /", status: 302},
 	{operation: "GET /ui", status: 308},
 	{operation: "GET /ui/{file}", target: "/ui/", status: 200},
 	{operation: "GET /v1/cluster", status: 200},

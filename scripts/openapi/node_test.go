@@ -1,17 +1,20 @@
 package openapi
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // cluster is two secured nodes, n1 and n2. Requests go to n1.
@@ -27,68 +30,62 @@ func startCluster(t *testing.T) *cluster {
 	dir := t.TempDir()
 	c := &cluster{t: t, binary: filepath.Join(dir, "ringkv"), secret: filepath.Join(dir, "cluster.secret")}
 	c.output("go", "-C", "../..", "build", "-o", c.binary, "./cmd/ringkv")
-	c.output(c.binary, "secret", c.secret)
+	port := freePorts(t, 6)
+	c.addr = fmt.Sprint("127.0.0.1:", port)
+	c.dev("--secure", "--nodes=2", "--dir", dir, "--ready-within=4m",
+		fmt.Sprint("--http-port=", port), fmt.Sprint("--peer-port=", port+2), fmt.Sprint("--gossip-port=", port+4))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(c.output(c.binary, "ca", "--secret-file", c.secret)))
 	c.client = &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	addrs := freeAddresses(t, 6)
-	c.addr = addrs[0]
-	for i := range 2 {
-		name, own := fmt.Sprint("n", i+1), addrs[3*i:]
-		c.serve("--name", name, "--data-dir", filepath.Join(dir, name), "--http", own[0], "--peer", own[1], "--gossip", own[2],
-			"--secret-file", c.secret, "--expect", "2", "--join", addrs[2]+","+addrs[5], "--partitions", "4", "--replicas", "1")
-	}
-	c.awaitReady(addrs[0])
-	c.awaitReady(addrs[3])
 	return c
 }
 
-// freeAddresses returns addresses on loopback with ports that nobody listens on.
-func freeAddresses(t *testing.T, n int) (addrs []string) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
+// freePorts returns the first of n ports in a row that nobody listens on. They lie below those of outgoing connections, and below
+// those that the tests of the main module choose.
+func freePorts(t *testing.T, n int) int {
+	for port, free := 9000+rand.IntN(900), 0; port < 10_000; port++ {
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err != nil || l.Close() != nil {
+			free = 0
+		} else if free++; free == n {
+			return port + 1 - n
 		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
 	}
-	return addrs
+	t.Fatal("no free ports")
+	return 0
 }
 
-func (c *cluster) serve(args ...string) {
+// dev runs "ringkv dev" until the end of the test. It returns when the cluster is up.
+func (c *cluster) dev(args ...string) {
 	var log bytes.Buffer
-	node := exec.CommandContext(c.t.Context(), c.binary, append([]string{"serve"}, args...)...)
-	node.Stdout, node.Stderr = &log, &log
-	if err := node.Start(); err != nil {
+	dev := exec.CommandContext(c.t.Context(), c.binary, append([]string{"dev"}, args...)...)
+	dev.Cancel = func() error { return dev.Process.Signal(os.Interrupt) }
+	out, err := dev.StdoutPipe()
+	if dev.Stderr = dev.Stdout; err == nil {
+		err = dev.Start()
+	}
+	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.t.Cleanup(func() {
-		_ = node.Wait() // the end of the test's context has killed it
-		if c.t.Failed() {
-			c.t.Logf("%v:\n%s", args[:2], &log)
-		}
-	})
-}
-
-func (c *cluster) awaitReady(addr string) {
-	deadline := time.After(2 * time.Minute)
-	for {
-		resp, err := c.client.Get("https://" + addr + "/readyz")
-		if err == nil {
-			_ = resp.Body.Close()
-			if resp.StatusCode == http.StatusOK {
-				return
+	up := make(chan bool)
+	go func() {
+		defer close(up)
+		for lines := bufio.NewScanner(io.TeeReader(out, &log)); lines.Scan(); {
+			if lines.Text() == "The cluster is up." {
+				up <- true
 			}
 		}
-		select {
-		case <-deadline:
-			c.t.Fatalf("%s is not ready: %v", addr, err)
-		case <-time.After(50 * time.Millisecond):
+	}()
+	c.t.Cleanup(func() {
+		<-up // the end of the test's context has interrupted it
+		if _ = dev.Wait(); c.t.Failed() {
+			c.t.Log(&log)
 		}
+	})
+	if !<-up {
+		c.t.Fatal("ringkv dev has ended")
 	}
 }
 
