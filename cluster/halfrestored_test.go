@@ -29,19 +29,21 @@ func (c *testCluster) interruptRestore(file []byte) {
 // Released builds begin a restore in all partitions at once. So two restores of different backups can each get some partitions.
 func TestUndoEndsTwoRestoresThatSharedThePartitions(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Partitions = 4 })
-	n := c.nodes[0]
-	for p := range ring.PartitionID(4) {
-		begin := command.Restore{Step: command.RestoreBegin, ID: 1000 << (p % 2)}
-		cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Restores, Restore: &begin})
-		c.wait("the begin", func() bool {
-			res, err := n.store.ApplyLocal(t.Context(), p, bytes.Clone(cmd))
-			return err == nil && res.Status == command.StatusRestored
-		})
-	}
-	if err := n.GiveUpRestore(t.Context()); err != nil || n.Restoring() {
-		t.Errorf("the undo: %v; clients still wait: %t", err, n.Restoring())
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Partitions = 4 })
+		n := c.nodes[0]
+		for p := range ring.PartitionID(4) {
+			begin := command.Restore{Step: command.RestoreBegin, ID: 1000 << (p % 2)}
+			cmd := command.Append(nil, &command.Command{Kind: command.KindRestore, Level: feature.Restores, Restore: &begin})
+			c.wait("the begin", func() bool {
+				res, err := n.store.ApplyLocal(t.Context(), p, bytes.Clone(cmd))
+				return err == nil && res.Status == command.StatusRestored
+			})
+		}
+		if err := n.GiveUpRestore(t.Context()); err != nil || n.Restoring() {
+			t.Errorf("the undo: %v; clients still wait: %t", err, n.Restoring())
+		}
+	})
 }
 
 func TestHalfRestoredClusterServesNothing(t *testing.T) {
