@@ -334,12 +334,14 @@ var layers = []layer{
 		},
 		tests: []string{"api/client/clienttest"},
 	},
+	{pkg: "internal/watchcheck", deps: []string{"ring", "api", "api/client"}}, // for tests
 	{
 		pkg: "internal/wholetest",
 		tests: []string{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/wholenode",
 			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature", "internal/budget",
+			"internal/watchcheck",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
@@ -352,7 +354,7 @@ var layers = []layer{
 	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
