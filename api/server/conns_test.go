@@ -256,9 +256,10 @@ func TestConnectionTakesOnePlaceForAllItsRequests(t *testing.T) {
 	bubble(t, server.Config{MaxConns: 16}, newFakeStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
 		conn := l.dial()
 		defer conn.Close()
+		began := time.Now()
 		for i := range 32 {
-			if got := status(t, conn, accepted); got != http.StatusNotFound {
-				t.Fatalf("request %d: status %d", i, got)
+			if got := status(t, conn, accepted); got != http.StatusNotFound || time.Since(began) > 0 { // on synctest's clock
+				t.Fatalf("request %d: status %d after %v", i, got, time.Since(began))
 			}
 		}
 	})
