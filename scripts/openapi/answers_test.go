@@ -95,7 +95,7 @@ var exchanges = []exchange{
 	{operation: "GET /v1/admin/lost", status: 200},
 	{operation: "DELETE /v1/admin/lost/{id}", target: "/v1/admin/lost/0-000000000000", status: 409},
 	{operation: "POST /v1/admin/plan", body: `{"add":[{"name":"n3"}]}`, status: 200},
-	{operation: "PUT /v1/admin/replicas", body: `{"replicas":1}`, status: 200},
+	{operation: "PUT /v1/admin/replicas", body: `{"replicas":3}`, status: 200},
 	{operation: "PUT /v1/admin/replicas", body: `{"replicas":5}`, status: 409},
 	{operation: "POST /v1/admin/nodes/{id}/remove", target: "/v1/admin/nodes/9/remove", status: 404},
 	{operation: "POST /v1/admin/nodes/{id}/drain", target: "/v1/admin/nodes/n2/drain", status: 200},
@@ -109,6 +109,7 @@ var exchanges = []exchange{
 func TestAnswersOfASecuredNode(t *testing.T) {
 	v := &validator{cluster: startCluster(t), doc: load(t), fields: make(map[string]string), asked: make(map[*openapi3.Operation]bool)}
 	admin, weak := v.token("admin", "--admin"), v.token("weak", "--read", "nothing/")
+	v.awaitMoves(admin)
 	forbidden := 0
 	for _, e := range exchanges {
 		for _, e := range v.withHead(e) {

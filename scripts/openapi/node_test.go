@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -15,6 +17,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // cluster is two secured nodes, n1 and n2. Requests go to n1.
@@ -86,6 +89,28 @@ func (c *cluster) dev(args ...string) {
 	})
 	if !<-up {
 		c.t.Fatal("ringkv dev has ended")
+	}
+}
+
+// awaitMoves waits until n2 has its replicas. A backup may fail while they move.
+func (c *cluster) awaitMoves(token string) {
+	req, err := http.NewRequest(http.MethodGet, "https://"+c.addr+"/v1/cluster/moves", nil)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		var answer struct{ Moves []any }
+		resp, err := c.client.Do(req)
+		if err == nil {
+			err = errors.Join(json.NewDecoder(resp.Body).Decode(&answer), resp.Body.Close())
+		}
+		if err == nil && resp.StatusCode == http.StatusOK && len(answer.Moves) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			c.t.Fatalf("replicas still move: %v, %v", answer.Moves, err)
+		}
 	}
 }
 
