@@ -271,7 +271,9 @@ func contentsOf(t *testing.T, file io.Reader) (map[string]string, backupfile.Man
 		}
 		if err == nil {
 			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				values[string(r.Item.Key)] = string(r.Item.Value)
+				if r.Item != nil {
+					values[string(r.Item.Key)] = string(r.Item.Value)
+				}
 				return nil
 			})
 		}

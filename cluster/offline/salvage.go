@@ -33,6 +33,8 @@ type Report struct {
 	doubts  []doubt                      // by partition
 	patched map[*Node][]ring.PartitionID // whose lost ranges the node's replicas have filled, or whose newest entries its log had
 	tokens  int                          // that were left out, since they may have been revoked
+
+	unfinished []string // see settler
 }
 
 // Taken is the replica from which a partition was taken.
@@ -97,6 +99,7 @@ func Salvage(ctx context.Context, nodes []*Node, w io.Writer) (*Report, error) {
 		return nil, err
 	}
 	s.report.Txns, s.report.Damaged = s.reported(), append(s.report.Damaged, s.unsettled...)
+	s.report.unfinished = s.unfinished
 	return &s.report, s.export(ctx, w, nodes)
 }
 

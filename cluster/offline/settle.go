@@ -31,6 +31,8 @@ type settler struct {
 	txns    map[command.TxnID]*Txn       // to report
 	// unsettled are the damaged replicas that could not finish their transactions.
 	unsettled []Damage
+	// unfinished has a line for each transaction that a participant could not commit.
+	unfinished []string
 }
 
 func (s *settler) formatID(t command.TxnID, primary ring.PartitionID) string {
@@ -46,7 +48,8 @@ func (s *settler) settle(nodes []ring.NodeID) error {
 	for _, p := range slices.Sorted(maps.Keys(s.members)) {
 		for _, node := range nodes {
 			reply, err := s.members[p].execute(command.KindClose, &command.Txn{ID: command.TxnID{Node: node, Incarnation: lastIncarnation}})
-			if err != nil && s.blame(p, err) {
+			if m := s.members[p]; err != nil && m.damage != nil {
+				s.unsettled = append(s.unsettled, Damage{p, m.node, err})
 				delete(s.members, p)
 				break
 			}
@@ -62,38 +65,32 @@ func (s *settler) settle(nodes []ring.NodeID) error {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(open), command.TxnID.Compare) {
 		o := open[id]
-		err := s.finish(o)
-		if err == nil {
-			continue
-		}
-		err, blamed := fmt.Errorf("transaction %s may be there in part: %w", s.formatID(id, o.Primary), err), false
-		for _, p := range o.Participants {
-			blamed = s.blame(p, err) || blamed
-		}
-		if !blamed {
-			return err
+		if err := s.finish(o); err != nil { // one transaction must not cost the whole backup
+			s.unfinished = append(s.unfinished, fmt.Sprintf("Transaction %s may be there in part: %v.", s.formatID(id, o.Primary), err))
+			for _, p := range o.Participants {
+				s.reopen(p)
+			}
 		}
 	}
 	return nil
 }
 
-// blame reports whether the replica of p is damaged, and so may have caused an error. Then it reports that, and opens the replica again.
-func (s *settler) blame(p ring.PartitionID, cause error) bool {
+// reopen reads the state machine of p again after an error. A replica that cannot be read takes no further part.
+func (s *settler) reopen(p ring.PartitionID) {
 	m := s.members[p]
-	if m == nil || m.damage == nil {
-		return false
+	if m == nil {
+		return
 	}
-	s.unsettled = append(s.unsettled, Damage{p, m.node, cause})
 	if part, err := m.openPartition(); err == nil {
 		m.part = part
 	} else {
 		delete(s.members, p)
 	}
-	return true
 }
 
 // survey is what the replicas know of a transaction.
 type survey struct {
+	attempt   command.Attempt    // the last one with a vote; an older replica may have stopped at an earlier one
 	decision  command.Decision   // of a participant that has committed
 	yes       []ring.PartitionID // voted
 	written   []ring.PartitionID // committed
@@ -104,29 +101,39 @@ type survey struct {
 }
 
 func (s *settler) survey(id command.TxnID, participants []ring.PartitionID) (v survey, err error) {
+	found := make(map[ring.PartitionID]command.TxnStatus)
 	for _, p := range participants {
 		m := s.members[p]
 		if m == nil {
-			v.lost = append(v.lost, p)
 			continue
 		}
 		view := m.node.Engine.View()
 		st, err := storage.ReadTxn(view, p, id)
-		view.Close()
-		if err != nil && m.damage == nil {
+		switch view.Close(); {
+		case err != nil && m.damage == nil:
 			return v, err
-		}
-		list := &v.refused
-		switch {
 		case err != nil:
+			continue
+		case st.State == command.TxnYes || st.State == command.TxnCommitted:
+			v.attempt = max(v.attempt, st.Attempt)
+		}
+		found[p] = st
+	}
+	for _, p := range participants {
+		st, readable := found[p]
+		list, behind := &v.refused, st.State != command.TxnForgotten && st.Attempt < v.attempt
+		switch {
+		case s.members[p] == nil:
+			list = &v.lost
+		case !readable:
 			list = &v.unknown
 		case st.Decision.Commits():
 			v.decision, list = st.Decision, &v.written
-		case st.State == command.TxnYes:
+		case st.State == command.TxnYes && !behind:
 			list = &v.yes
 		case st.State == command.TxnForgotten && st.Decision == command.Undecided:
 			list = &v.forgotten
-		case !s.whole[p] && (st.State == command.TxnAbsent || st.Reason == command.ReasonClosed):
+		case !s.whole[p] && (behind || st.State == command.TxnAbsent || st.Reason == command.ReasonClosed):
 			list = &v.unknown
 		}
 		*list = append(*list, p)
@@ -140,6 +147,8 @@ func (s *settler) finish(o *command.InDoubtTxn) error {
 	if err != nil {
 		return err
 	}
+	last := *o
+	last.Attempt, o = max(o.Attempt, v.attempt), &last
 	lacking := slices.Concat(v.unknown, v.lost)
 	switch {
 	case v.decision != command.Undecided:
@@ -186,6 +195,9 @@ func (s *settler) ask(o *command.InDoubtTxn, voted []ring.PartitionID) (b ballot
 		r, err := s.members[p].execute(command.KindInquire, &command.Txn{ID: o.ID, Attempt: o.Attempt, Primary: o.Primary, Ballot: above})
 		if err != nil {
 			return b, err
+		}
+		if r.Kind == command.ReplyForgotten { // it has committed, and keeps only the decision
+			continue
 		}
 		if r.Vote == nil {
 			return b, fmt.Errorf("partition %d has lost its vote", p)

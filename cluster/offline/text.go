@@ -99,6 +99,7 @@ func (r *Report) missing(nodes []*Node) (lines []string) {
 			add("Transaction %s is there in part: in %s, but not in %s.%s", t.ID, partitions(t.Written), partitions(t.Lacking), t.keys())
 		}
 	}
+	lines = append(lines, r.unfinished...)
 	if r.NoResponse > 0 {
 		add("Answers for %d idempotency keys: if a client repeats such a request, it is executed again.", r.NoResponse)
 	}
