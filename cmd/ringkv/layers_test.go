@@ -62,7 +62,7 @@ var layers = []layer{
 	{
 		pkg:   "storage/badgerdb",
 		deps:  []string{"internal/codec", "internal/bitflip", "storage/engine", "storage/datasync", "storage/raftlog"},
-		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
+		tests: []string{"internal/feature", "ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
 	},
 	{
 		pkg:   "storage/writeback",
@@ -384,7 +384,7 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sync", []string{"internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
