@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -153,6 +154,6 @@ func (l *loop) submitAll(requests []*request) (refused []*request, err error) {
 		}
 	}
 	l.mu.Unlock()
-	signal(l.wake)
+	routine.Signal(l.wake)
 	return refused, router.ErrOverloaded
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -130,7 +131,7 @@ func (l *loop) run(ctx context.Context) (err error) {
 
 func (l *loop) resume() {
 	l.paused.Store(false)
-	signal(l.wake)
+	routine.Signal(l.wake)
 }
 
 // end syncs the worker if the node was closed. A node that has failed must not write to its disk.
@@ -185,14 +186,6 @@ func (l *loop) close() {
 	l.worker.Close()
 }
 
-// signal puts a token into a channel of capacity 1 unless there is one. It does not block.
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
-
 // submit hands an op to the worker. After an error it will not be executed.
 func (l *loop) submit(op *worker.Op) error {
 	l.mu.Lock()
@@ -206,7 +199,7 @@ func (l *loop) submit(op *worker.Op) error {
 	}
 	l.in.ops = append(l.in.ops, op)
 	l.mu.Unlock()
-	signal(l.wake)
+	routine.Signal(l.wake)
 	return nil
 }
 
@@ -240,7 +233,7 @@ func (l *loop) deliver(batch []wire.RaftMessage) {
 	l.in.messages = append(l.in.messages, batch...)
 	l.in.bytes += size
 	l.mu.Unlock()
-	signal(l.wake)
+	routine.Signal(l.wake)
 }
 
 // entryBytes is the size of the entries that a message appends. The one that a heartbeat or a response names does not count.
@@ -263,7 +256,7 @@ func (l *loop) do(fn func(*worker.Worker)) bool {
 	}
 	l.in.funcs = append(l.in.funcs, fn)
 	l.mu.Unlock()
-	signal(l.wake)
+	routine.Signal(l.wake)
 	return true
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -284,7 +285,7 @@ func (r *reads) start(add func() error) error {
 func (r *reads) startTicking() {
 	if !r.ticking {
 		r.ticking = true
-		signal(r.wake)
+		routine.Signal(r.wake)
 	}
 }
 

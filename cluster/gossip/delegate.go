@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // delegate implements memberlist's callbacks. memberlist holds its own locks during a callback, so they only lock g.mu for a short time
@@ -41,7 +43,7 @@ func (g *Gossip) observe(n *memberlist.Node, alive bool) {
 		next.Since = old.Since
 	}
 	g.members[n.Name] = next
-	signal(g.changed)
+	routine.Signal(g.changed)
 }
 
 var errForeign = errors.New("node belongs to another cluster")

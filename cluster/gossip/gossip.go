@@ -25,6 +25,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // ErrMetaTooLarge is returned when an encoded Meta exceeds memberlist's limit of 512 bytes.
@@ -170,8 +172,8 @@ func (g *Gossip) UpdateMeta() error {
 	if err := g.loadMeta(); err != nil {
 		return err
 	}
-	signal(g.update)
-	signal(g.changed)
+	routine.Signal(g.update)
+	routine.Signal(g.changed)
 	return nil
 }
 
@@ -221,14 +223,6 @@ func (g *Gossip) notify() {
 			// An error means that the update was not sent within updateWait. It stays queued.
 			_ = g.list.UpdateNode(updateWait)
 		}
-	}
-}
-
-// signal puts a token into c if c is empty.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

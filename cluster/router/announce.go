@@ -16,7 +16,7 @@ const (
 )
 
 // AnnounceSoon has Announce tell the other nodes within milliseconds.
-func (r *Router) AnnounceSoon() { wake(r.changed) }
+func (r *Router) AnnounceSoon() { routine.Signal(r.changed) }
 
 // Announce tells the other nodes which groups this node leads, on every change and every 2 s, until ctx ends.
 func (r *Router) Announce(ctx context.Context, leading func() []wire.Leader) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -36,15 +37,7 @@ func (r *reach) load() worker.Reachability {
 	return nil
 }
 
-func (r *reach) refresh() { wake(r.stale) }
-
-// wake puts a token into a channel of capacity 1 unless there is one.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (r *reach) refresh() { routine.Signal(r.stale) }
 
 // StreamChanged must be called when a stream to a node is up or gone.
 func (r *Router) StreamChanged() { r.reach.refresh() }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -37,12 +38,10 @@ func (l *rateLimiter) wait(bytes int) error {
 	}
 	pause := time.Duration(float64(l.pending) / l.rate * float64(time.Second))
 	l.pending = 0
-	select {
-	case <-l.ctx.Done():
+	if !routine.Sleep(l.ctx, pause) {
 		return context.Cause(l.ctx)
-	case <-time.After(pause):
-		return nil
 	}
+	return nil
 }
 
 // Limit returns a reader that reads r at the rate of a pass until ctx ends.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -48,7 +49,7 @@ func (s *Scrubber) Report(p ring.PartitionID, err error) {
 		return
 	}
 	s.cfg.Logger.Error("a replica is damaged on disk; repairing it from its group's leader", "partition", p, "err", err)
-	signal(s.reported)
+	routine.Signal(s.reported)
 }
 
 // repairAll repairs the damaged replicas until ctx ends. Each gets one attempt in a round, so one without a healthy copy delays no other.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -120,14 +121,6 @@ func New(c Config) *Scrubber {
 	}
 }
 
-// signal puts a token into a channel that has none.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Stats returns the present numbers.
 func (s *Scrubber) Stats() Stats {
 	s.mu.Lock()
@@ -185,13 +178,10 @@ func (s *Scrubber) salvageFound(ctx context.Context) {
 		case <-s.failed:
 		}
 		if s.salvage(ctx) {
-			signal(s.suspect)
+			routine.Signal(s.suspect)
 			continue
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(salvagePause):
-		}
+		routine.Sleep(ctx, salvagePause)
 	}
 }
 
@@ -241,7 +231,7 @@ func (s *Scrubber) salvage(ctx context.Context) bool {
 	err := salvager.Salvage()
 	if err != nil {
 		s.cfg.Logger.Error("a damaged file of the storage could not be replaced", "data_dir", s.cfg.DataDir, "err", err)
-		signal(s.failed)
+		routine.Signal(s.failed)
 	}
 	_ = s.cfg.Replicas.MarkLosses(ctx) // fails only when the node stops; it marks them at its next start
 	s.update(func() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/wire"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // maxSpare is the largest buffer that an idle outbox keeps for the next frame, in bytes.
@@ -77,7 +78,7 @@ func (o *outbox) add(it item, encode func(dst []byte) []byte) (frame uint64, err
 	if it.lazy {
 		o.unflushed.Store(true)
 	} else {
-		o.signal()
+		routine.Signal(o.wake)
 	}
 	return frame, nil
 }
@@ -147,7 +148,7 @@ func (o *outbox) tail(size int) *[]byte {
 // not take at once.
 func (o *outbox) flush() {
 	if o.unflushed.Load() && o.unflushed.Swap(false) && !o.writeNow() {
-		o.signal()
+		routine.Signal(o.wake)
 	}
 }
 
@@ -192,14 +193,7 @@ func (o *outbox) addFirst(encode func(dst []byte) []byte) {
 		o.urgent = first
 	}
 	o.mu.Unlock()
-	o.signal()
-}
-
-func (o *outbox) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	routine.Signal(o.wake)
 }
 
 // close stops the writer and refuses further adds. It returns the number of dequeued frames: those may have been sent, later

@@ -198,12 +198,7 @@ func (p *peer) pause(backoff time.Duration) bool {
 }
 
 // skipBackoff is called when the peer has connected to this node: it is reachable again.
-func (p *peer) skipBackoff() {
-	select {
-	case p.retry <- struct{}{}:
-	default:
-	}
-}
+func (p *peer) skipBackoff() { routine.Signal(p.retry) }
 
 func (p *peer) setConnected(connected bool) {
 	p.mu.Lock()

@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -17,12 +18,7 @@ type poller struct {
 // pollBytes is the approximate limit of one read.
 const pollBytes = 1 << 20
 
-func (po *poller) restartRead() {
-	select {
-	case po.interrupt <- struct{}{}:
-	default:
-	}
-}
+func (po *poller) restartRead() { routine.Signal(po.interrupt) }
 
 func (po *poller) run() {
 	for po.feed.ctx.Err() == nil {
@@ -106,6 +102,6 @@ func (po *poller) handle(wants []Want, answers []Answer, err error) {
 		}
 	}
 	for w := range f.hub.filling {
-		w.signal()
+		routine.Signal(w.wake)
 	}
 }

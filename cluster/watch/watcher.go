@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Watcher returns the changes of a key, or under a prefix. One goroutine may use it at a time. Close may be called from any goroutine after the
@@ -54,7 +56,7 @@ func (w *Watcher) push(e *Event) {
 	w.queue = append(w.queue, e)
 	w.bytes += e.Size()
 	e.hold()
-	w.signal()
+	routine.Signal(w.wake)
 }
 
 // full reports whether the queue has no room for e. The changes of one log entry are always queued together.
@@ -68,13 +70,6 @@ func (w *Watcher) full(e *Event) bool {
 		return false
 	}
 	return n >= c.QueueEvents || w.bytes >= c.QueueBytes || exhausted
-}
-
-func (w *Watcher) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
 }
 
 // closeWith makes Next return err, unless the watcher is closed already.
@@ -94,7 +89,7 @@ func (w *Watcher) fail(err error) {
 	}
 	release(w.queue...)
 	w.queue, w.bytes = nil, 0
-	w.signal()
+	routine.Signal(w.wake)
 }
 
 func (w *Watcher) closeErr() error {

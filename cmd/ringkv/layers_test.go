@@ -71,7 +71,7 @@ var layers = []layer{
 	},
 	{
 		pkg:   "storage/changelog",
-		deps:  []string{"internal/codec", "ring", "storage/change", "storage/datasync"},
+		deps:  []string{"internal/routine", "internal/codec", "ring", "storage/change", "storage/datasync"},
 		tests: []string{"storage/command", "storage", "storage/memdb"},
 	},
 	{pkg: "storage/raftlog/memfs", deps: []string{"storage/filelock", "storage/raftlog"}},
@@ -89,7 +89,7 @@ var layers = []layer{
 	},
 	{pkg: "cluster/bootstrap", deps: []string{"internal/feature", "cluster/meta"}},
 	{pkg: "cluster/readindex", deps: []string{"ring", "cluster/replica"}},
-	{pkg: "cluster/watch", deps: []string{"internal/feature", "internal/metric", "internal/budget", "internal/codec", "ring", "storage/change", "storage/command"}},
+	{pkg: "cluster/watch", deps: []string{"internal/routine", "internal/feature", "internal/metric", "internal/budget", "internal/codec", "ring", "storage/change", "storage/command"}},
 	{pkg: "cluster/worker/lockqueue", deps: []string{"storage/command"}},
 	{pkg: "cluster/hotkeys"},
 	{pkg: "cluster/internal/leaders", deps: []string{"ring"}},
@@ -127,7 +127,7 @@ var layers = []layer{
 	{pkg: "cluster/replicacheck", deps: []string{"ring", "storage"}},
 	{
 		pkg:   "cluster/scrub",
-		deps:  []string{"ring", "storage/engine", "storage/layout", "storage"},
+		deps:  []string{"internal/routine", "ring", "storage/engine", "storage/layout", "storage"},
 		tests: []string{"storage/memdb", "storage/writeback"},
 	},
 	{
@@ -156,7 +156,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/executor",
 		deps: []string{
-			"cluster/internal/keyread",
+			"internal/routine", "cluster/internal/keyread",
 			"internal/budget", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable", "storage/lease",
 			"storage", "cluster/wire", "cluster/replica", "cluster/readindex", "cluster/hotkeys", "cluster/worker", "cluster/router",
 		},
@@ -292,7 +292,7 @@ var layers = []layer{
 	{pkg: "api/internal/batchwire", deps: []string{"internal/codec", "api/internal/mediatype", "api"}},
 	{pkg: "api/client", deps: []string{"api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/memnet", "api/client/clienttest"}},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
-	{pkg: "api/server/internal/conns", deps: []string{"internal/metric"}},
+	{pkg: "api/server/internal/conns", deps: []string{"internal/routine", "internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
 	{pkg: "api/python", tests: []string{"internal/freeport"}},            // a Go test that runs those in Python
 	{
@@ -317,7 +317,7 @@ var layers = []layer{
 
 	{pkg: "internal/wholenode", deps: []string{"cluster", "txn/service", "api/server"}},
 	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},
-	{pkg: "cmd/ringkv/output"},
+	{pkg: "cmd/ringkv/output", deps: []string{"internal/routine"}},
 	{pkg: "cmd/ringkv/internal/sysmem"},
 	{pkg: "cmd/ringkv/internal/units"},
 	{pkg: "cmd/ringkv/process"},

@@ -19,6 +19,14 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// Signal puts a token into a channel of capacity 1, unless there is one. It does not block.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 // Ticks yields the time at every interval, until ctx ends. It drops ticks for a slow caller, as time.Ticker does.
 func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {

@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/datasync"
 )
@@ -159,9 +160,6 @@ func (l *Log) Publish() {
 	clear(l.staged)
 	l.staged = l.staged[:0]
 	for li := range l.listeners {
-		select {
-		case li.C <- struct{}{}:
-		default:
-		}
+		routine.Signal(li.C)
 	}
 }

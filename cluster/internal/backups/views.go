@@ -132,7 +132,7 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 	if v == nil {
 		return nil, errNoView
 	}
-	v.touch()
+	routine.Signal(v.used)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.err != nil {
@@ -250,13 +250,6 @@ func (b *Views) close(id uint64) {
 		v.closing(errNoView)
 	}
 	b.cfg.Executor.Do(func(w *worker.Worker) { w.Release(id) })
-}
-
-func (v *backupView) touch() {
-	select {
-	case v.used <- struct{}{}:
-	default:
-	}
 }
 
 // describe refuses a view with a part of a restored backup: a backup of it would be valid, and lack keys.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -86,12 +87,7 @@ func (in *inbox) applied(op int, res command.Result, err error) {
 // confirmed posts the end of a confirmation.
 func (in *inbox) confirmed(g *executor.GroupRead) { in.post(event{source: fromReadIndex, group: g}) }
 
-func (in *inbox) signal() {
-	select {
-	case in.wake <- struct{}{}:
-	default:
-	}
-}
+func (in *inbox) signal() { routine.Signal(in.wake) }
 
 // take removes all events.
 func (in *inbox) take() (events []event) {

@@ -4,6 +4,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // maxQueued is the size limit for the lines that wait in a Queue, in bytes.
@@ -53,7 +55,7 @@ func (q *Queue) Write(p []byte) (int, error) {
 	q.lines = append(q.lines, queuedLine{append([]byte(nil), p...), q.dropped})
 	q.size += len(p)
 	q.dropped = 0
-	q.signal()
+	routine.Signal(q.wake)
 	return len(p), nil
 }
 
@@ -65,13 +67,6 @@ func (q *Queue) fits(size int) bool {
 		limit /= 2
 	}
 	return q.size == 0 || q.size+size <= limit
-}
-
-func (q *Queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Dropped returns the number of lines that were dropped since the start.
@@ -157,7 +152,7 @@ func (q *Queue) Flush(d time.Duration) bool {
 	}
 	idle := q.idle
 	q.mu.Unlock()
-	q.signal()
+	routine.Signal(q.wake)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

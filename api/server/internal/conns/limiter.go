@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/metric"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Limiter limits the open connections, because each needs a file, and a node whose storage cannot open a file has to stop. Clients and
@@ -126,10 +127,7 @@ func (l *Limiter) removeStranger(c *Open) {
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
-	select {
-	case l.left <- struct{}{}:
-	default:
-	}
+	routine.Signal(l.left)
 }
 
 // addClient gives c a place. mu is held.
