@@ -103,12 +103,7 @@ func (d *decoder) batchOpKind() (TxnOpKind, error) {
 // checkBatchOp checks that a put has one value, and that no operation has a member that does not apply to it.
 func (d *decoder) checkBatchOp(op *BatchOp, seen strictjson.Members) error {
 	if op.Kind == OpPut {
-		err := cmp.Or(d.exactlyOne(seen, "value", "value_b64", "json"),
-			d.exclude(seen, "content_type", "json"), d.exclude(seen, "content_type_b64", "content_type", "json"))
-		if err == nil && op.KeepTTL {
-			return d.exclude(seen, "keepttl", "ttl")
-		}
-		return err
+		return d.checkPut(seen, op.KeepTTL)
 	}
 	foreign := seen.First(func(name string) bool {
 		return name != "op" && name != "key" && name != "key_b64" && (name != "if_version" || op.Kind == OpGet)

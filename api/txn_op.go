@@ -192,9 +192,14 @@ func (d *decoder) checkOp(op *TxnOp, syntax *opSyntax, seen strictjson.Members) 
 	case op.Kind != OpPut:
 		return nil
 	}
+	return d.checkPut(seen, op.KeepTTL)
+}
+
+// checkPut checks that a put has one value, and no members that contradict each other.
+func (d *decoder) checkPut(seen strictjson.Members, keepTTL bool) error {
 	err := cmp.Or(d.exactlyOne(seen, "value", "value_b64", "json"),
 		d.exclude(seen, "content_type", "json"), d.exclude(seen, "content_type_b64", "content_type", "json"))
-	if err == nil && op.KeepTTL {
+	if err == nil && keepTTL {
 		return d.exclude(seen, "keepttl", "ttl")
 	}
 	return err

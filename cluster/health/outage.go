@@ -8,12 +8,7 @@ import (
 // Unavailable tells clients which requests fail because nodes are down, and what helps. It is "" if all partitions have a majority. It needs
 // the nodes and partitions of f, and no figures.
 func Unavailable(f *Facts) string {
-	var lost []*Partition
-	for i := range f.Partitions {
-		if p := &f.Partitions[i]; f.LostMajority(p) {
-			lost = append(lost, p)
-		}
-	}
+	lost := f.partitionsWhere(f.LostMajority)
 	if len(lost) > 0 {
 		p := f.noQuorum(lost)
 		return join(p.Summary, p.Steps[0].Text, salvage(len(f.downVoters(lost))))

@@ -86,10 +86,12 @@ type State struct {
 const Key = "cluster"
 
 // Encode returns the stored form.
-func (s *State) Encode() ([]byte, error) {
-	b, err := json.Marshal(s)
+func (s *State) Encode() ([]byte, error) { return encode(s, "cluster state") }
+
+func encode(v any, what string) ([]byte, error) {
+	b, err := json.Marshal(v)
 	if err != nil {
-		return nil, fmt.Errorf("encode cluster state: %w", err)
+		return nil, fmt.Errorf("encode %s: %w", what, err)
 	}
 	return b, nil
 }

@@ -19,13 +19,7 @@ type Token struct {
 }
 
 // Encode returns the stored form of a token that has no end by the wall clock.
-func (t *Token) Encode() ([]byte, error) {
-	b, err := json.Marshal(t)
-	if err != nil {
-		return nil, fmt.Errorf("encode access token: %w", err)
-	}
-	return b, nil
-}
+func (t *Token) Encode() ([]byte, error) { return encode(t, "access token") }
 
 // DecodeToken decodes the stored form. It ignores the end by the wall clock, so the token may have expired.
 func DecodeToken(b []byte) (*Token, error) {

@@ -34,13 +34,7 @@ type Build struct {
 }
 
 // Encode returns the stored form.
-func (u *Upgrade) Encode() ([]byte, error) {
-	b, err := json.Marshal(u)
-	if err != nil {
-		return nil, fmt.Errorf("encode upgrade state: %w", err)
-	}
-	return b, nil
-}
+func (u *Upgrade) Encode() ([]byte, error) { return encode(u, "upgrade state") }
 
 // DecodeUpgrade decodes the stored form. Empty input is level 0.
 func DecodeUpgrade(b []byte) (*Upgrade, error) {

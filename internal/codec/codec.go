@@ -153,14 +153,7 @@ func (d *Decoder) Next(n int) []byte {
 
 // Bytes reads a byte string written by AppendBytes. The result aliases the input and has no spare capacity.
 func (d *Decoder) Bytes() []byte {
-	n := d.Uvarint()
-	if n > uint64(len(d.Rest)) {
-		d.Fail(errShort)
-		return nil
-	}
-	v := d.Rest[:n:n]
-	d.Rest = d.Rest[n:]
-	return v
+	return d.Next(int(min(d.Uvarint(), math.MaxInt)))
 }
 
 // NonEmpty reads a byte string that must not be empty, since an empty one is omitted.

@@ -160,15 +160,16 @@ func conditionBits(c *Condition) byte {
 
 func appendCondition(dst []byte, c *Condition) []byte {
 	if c.IfMatch != nil {
-		dst = appendVersions(dst, c.IfMatch)
+		dst = appendNumbers(dst, c.IfMatch)
 	}
 	if c.IfNoneMatch != nil {
-		dst = appendVersions(dst, c.IfNoneMatch)
+		dst = appendNumbers(dst, c.IfNoneMatch)
 	}
 	return dst
 }
 
-func appendVersions(dst []byte, vs []Version) []byte {
+// appendNumbers appends the length of a list, and its numbers.
+func appendNumbers[T ~uint16 | ~uint32 | ~uint64](dst []byte, vs []T) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(vs)))
 	for _, v := range vs {
 		dst = binary.AppendUvarint(dst, uint64(v))

@@ -26,7 +26,7 @@ func appendTxnCondition(dst []byte, c *TxnCondition) []byte {
 	case TestValue:
 		dst = codec.AppendBytes(dst, c.Value)
 	case TestVersionIn, TestVersionNotIn:
-		dst = appendVersions(dst, c.OneOf)
+		dst = appendNumbers(dst, c.OneOf)
 	case TestCount:
 		dst = appendCount(dst, c.Range)
 	}

@@ -116,7 +116,7 @@ func AppendInDoubtTxn(dst []byte, o *InDoubtTxn) []byte {
 	dst = binary.AppendUvarint(dst, uint64(o.Attempt))
 	dst = binary.AppendUvarint(dst, uint64(o.Primary))
 	dst = binary.AppendUvarint(dst, uint64(o.StartTS))
-	return appendParticipants(dst, o.Participants)
+	return appendNumbers(dst, o.Participants)
 }
 
 // InDoubtTxn reads what AppendInDoubtTxn wrote.

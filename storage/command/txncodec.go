@@ -147,7 +147,7 @@ func AppendPrepare(dst []byte, p *Prepare) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(p.StartTS))
 	dst = binary.AppendUvarint(dst, uint64(p.Partitions))
-	dst = appendParticipants(dst, p.Participants)
+	dst = appendNumbers(dst, p.Participants)
 	if p.IdempotencyKey != nil {
 		dst = append(append(dst, p.IdempotencyKey.Hash[:]...), p.IdempotencyKey.BodyHash[:]...)
 	}
@@ -213,14 +213,6 @@ func DecodePrepare(b []byte) (*Prepare, error) {
 	p := new(Prepare)
 	d.prepare(p)
 	return p, d.Finish()
-}
-
-func appendParticipants(dst []byte, ps []ring.PartitionID) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(ps)))
-	for _, p := range ps {
-		dst = binary.AppendUvarint(dst, uint64(p))
-	}
-	return dst
 }
 
 // participants decodes a list into the given memory if it suffices.
