@@ -13,7 +13,6 @@ import (
 
 // segment is one file. The log's mutex guards readers and removed.
 type segment struct {
-	number  uint64
 	path    string
 	file    *os.File
 	size    int64
@@ -33,7 +32,7 @@ func createSegment(dir string, number uint64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &segment{number: number, path: path, file: f}, nil
+	return &segment{path: path, file: f}, nil
 }
 
 // segmentNumbers lists the segments in a directory, oldest first. It ignores other files.
@@ -63,7 +62,7 @@ func openSegment(dir string, number uint64, visit func(*segment, int64, int, *ch
 	if err != nil {
 		return nil, err
 	}
-	s := &segment{number: number, path: path, file: f}
+	s := &segment{path: path, file: f}
 	for {
 		c, size, err := decodeRecord(b[s.size:])
 		if err != nil {

@@ -52,21 +52,15 @@ func (g *group) checkpoint() checkpoint {
 
 // index locates the entries of all groups, and counts the live entries of each segment.
 type index struct {
-	groups  []*group // in order of creation
-	slots   []*group // the same by slotOf, or nil. raft looks up its group several times for each message.
-	usage   map[uint32]*segmentUsage
-	entries int
-	bytes   int64
-}
-
-// segmentUsage counts the entries of a segment that can still be read.
-type segmentUsage struct {
+	groups  []*group       // in order of creation
+	slots   []*group       // the same by slotOf, or nil. raft looks up its group several times for each message.
+	usage   map[uint32]int // by segment, the entries that can still be read
 	entries int
 	bytes   int64
 }
 
 func newIndex() *index {
-	return &index{usage: make(map[uint32]*segmentUsage)}
+	return &index{usage: make(map[uint32]int)}
 }
 
 // slotOf returns the position of a group in index.slots. The metadata group has the highest ID, which wraps to 0, so the slice stays short.
@@ -104,13 +98,7 @@ func (x *index) count(g *group, l location, sign int) {
 	if l.segment == 0 {
 		return
 	}
-	u := x.usage[l.segment]
-	if u == nil {
-		u = &segmentUsage{}
-		x.usage[l.segment] = u
-	}
-	u.entries += sign
-	u.bytes += int64(sign) * l.bytes()
+	x.usage[l.segment] += sign
 	x.entries += sign
 	x.bytes += int64(sign) * l.bytes()
 	g.bytes += int64(sign) * l.bytes()

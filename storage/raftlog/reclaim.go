@@ -88,12 +88,7 @@ func (c *mover) advance(oldest, active uint32) {
 	}
 }
 
-func (l *Log) liveEntries(s *segment) int {
-	if u := l.index.usage[s.info.number]; u != nil {
-		return u.entries
-	}
-	return 0
-}
+func (l *Log) liveEntries(s *segment) int { return l.index.usage[s.info.number] }
 
 func (l *Log) putTrim(oldest uint32) error {
 	l.ownBatch.Clear()
