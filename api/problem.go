@@ -86,10 +86,7 @@ func (p *Problem) fill(err error) {
 }
 
 func (p *Problem) Error() string {
-	text := p.Detail
-	if text == "" {
-		text = p.Title
-	}
+	text := cmp.Or(p.Detail, p.Title)
 	if p.Where != "" && p.Code == CodeInvalid {
 		text = (&InvalidError{Where: p.Where, Detail: p.predicate()}).Error()
 	}

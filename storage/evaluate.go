@@ -89,12 +89,7 @@ func (e *evaluation) evalConditions() error {
 
 // allHold reports whether all conditions are true.
 func (e *evaluation) allHold() bool {
-	for i := range e.vote.If {
-		if !e.vote.If[i].Holds {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(e.vote.If, func(c command.ConditionResult) bool { return !c.Holds })
 }
 
 // evalBoth evaluates both branches of a prepare, as only all participants together decide which one is executed.
@@ -174,13 +169,7 @@ func (e *evaluation) writes(d command.Decision) []pendingWrite {
 
 // changesKeys reports whether decision d writes a key, even if with the same value.
 func (e *evaluation) changesKeys(d command.Decision) bool {
-	writes := e.writes(d)
-	for i := range writes {
-		if writes[i].written {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(e.writes(d), func(w pendingWrite) bool { return w.written })
 }
 
 // memory is approximately what e occupies in memory, for a Prepare of the given length.

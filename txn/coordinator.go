@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -91,9 +92,7 @@ type progress struct {
 
 // NewCoordinator returns a coordinator that waits for Start.
 func NewCoordinator(cfg Config) *Coordinator {
-	if cfg.Grace == 0 {
-		cfg.Grace = DefaultGrace
-	}
+	cfg.Grace = cmp.Or(cfg.Grace, DefaultGrace)
 	c := &Coordinator{
 		cfg:          cfg,
 		lastAgent:    -1,
@@ -182,12 +181,7 @@ func (c *Coordinator) canAbort() bool {
 	if p := c.protocol(); p == command.TwoPhase || p == command.ThreePhase {
 		return true
 	}
-	for i := range c.progress {
-		if c.progress[i].sent == c.progress[i].notProposed {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.progress, func(p progress) bool { return p.sent == p.notProposed })
 }
 
 // timeoutError returns why the transaction did not commit in time.

@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -230,10 +232,5 @@ func (c *Coordinator) needsResults() bool {
 
 // idempotencyPart returns the index of the group that has the record of the idempotency key, or -1.
 func (c *Coordinator) idempotencyPart() int {
-	for i := range c.plan.Parts {
-		if c.plan.Parts[i].Prepare.IdempotencyKey != nil {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(c.plan.Parts, func(p Part) bool { return p.Prepare.IdempotencyKey != nil })
 }

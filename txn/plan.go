@@ -28,12 +28,7 @@ func (r *Request) ReadOnly() bool {
 }
 
 func onlyGets(ops []command.TxnOp) bool {
-	for i := range ops {
-		if ops[i].Kind != command.OpGet {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(ops, func(op command.TxnOp) bool { return op.Kind != command.OpGet })
 }
 
 // Level returns the lowest feature level whose builds can execute r.

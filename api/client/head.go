@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
@@ -151,20 +152,10 @@ func parseDigits(b []byte) (n int, ok bool) {
 
 // isToken reports whether b consists of letters, digits and hyphens, as common header names do.
 func isToken(b []byte) bool {
-	for _, c := range b {
-		if (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && c != '-' {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b, func(c byte) bool { return (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && c != '-' })
 }
 
 // plainText reports whether b is printable ASCII.
 func plainText(b []byte) bool {
-	for _, c := range b {
-		if c < ' ' || c > '~' {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b, func(c byte) bool { return c < ' ' || c > '~' })
 }

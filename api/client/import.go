@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/mediatype"
@@ -116,11 +117,6 @@ func withoutFailed(batch []bulkItem, err error) (left []bulkItem, absent int) {
 			absent++
 		}
 	}
-	left = make([]bulkItem, 0, len(batch))
-	for _, it := range batch {
-		if !out[string(it.op.Key)] {
-			left = append(left, it)
-		}
-	}
+	left = slices.DeleteFunc(slices.Clone(batch), func(it bulkItem) bool { return out[string(it.op.Key)] })
 	return left, absent
 }

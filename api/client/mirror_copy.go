@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,12 +42,8 @@ func (m *Mirror) run(complete chan<- error) {
 
 // passing reports whether following may work again after err.
 func passing(err error) bool {
-	for _, lasting := range []error{ErrUnauthorized, ErrForbidden, ErrInvalid, ErrTooLarge, ErrNoRoute, ErrMethod} {
-		if errors.Is(err, lasting) {
-			return false
-		}
-	}
-	return true
+	lasting := []error{ErrUnauthorized, ErrForbidden, ErrInvalid, ErrTooLarge, ErrNoRoute, ErrMethod}
+	return !slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) })
 }
 
 // follow keeps the copy until an error. It shows a new copy to readers whenever the watch has sent a complete state.

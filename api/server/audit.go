@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 	"sync"
@@ -69,11 +70,8 @@ func (s *Server) audit(c echo.Context, m *routeMetrics, status int) {
 	text := func(key string) string { value, _ := c.Get(key).(string); return value }
 	net := clientNet(r.RemoteAddr)
 	e := auditEntry{
-		Time: time.Now().UTC(), Msg: "audit", Action: s.action(c, m), Client: clientAddr(r.RemoteAddr), Status: status, Result: text(auditCode),
-		Subject: text(auditSubject), SubjectName: text(auditSubjectName),
-	}
-	if e.Result == "" {
-		e.Result = "ok"
+		Time: time.Now().UTC(), Msg: "audit", Action: s.action(c, m), Client: clientAddr(r.RemoteAddr), Status: status,
+		Result: cmp.Or(text(auditCode), "ok"), Subject: text(auditSubject), SubjectName: text(auditSubjectName),
 	}
 	if sender := senderOf(r); sender != nil {
 		e.TokenID, e.TokenName = sender.ID, sender.Name

@@ -2,6 +2,7 @@ package readindex
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -77,11 +78,7 @@ func (t *Tracker) noteLag(g *ledGroup, lags bool) {
 }
 
 func (t *Tracker) newCover() *cover {
-	groups := make([]*ledGroup, 0, len(t.groups))
-	for _, g := range t.groups {
-		groups = append(groups, g)
-	}
-	slices.SortFunc(groups, func(a, b *ledGroup) int { return cmp.Compare(a.Group, b.Group) })
+	groups := slices.SortedFunc(maps.Values(t.groups), func(a, b *ledGroup) int { return cmp.Compare(a.Group, b.Group) })
 	c := &cover{}
 	for _, g := range groups {
 		before := len(c.witnesses)

@@ -30,12 +30,7 @@ type Result struct {
 
 // Compare compares the answers of a group with so many voters. It ignores hashes of another format than this build's.
 func Compare(voters int, answers []Answer) Result {
-	var hashed []Answer
-	for _, a := range answers {
-		if len(a.Hash) > 0 && a.Format == storage.HashFormat {
-			hashed = append(hashed, a)
-		}
-	}
+	hashed := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return len(a.Hash) == 0 || a.Format != storage.HashFormat })
 	r := Result{Compared: len(hashed)}
 	sameBuild := true
 	for _, a := range hashed {

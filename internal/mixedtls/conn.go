@@ -2,7 +2,9 @@
 package mixedtls
 
 import (
+	"bytes"
 	"crypto/tls"
+	"io"
 	"net"
 	"sync/atomic"
 )
@@ -53,7 +55,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if b[0] != recordHandshake {
 		return n, err
 	}
-	s := tls.Server(&replay{c.Conn, append([]byte(nil), b[:n]...)}, c.config)
+	s := tls.Server(&replay{c.Conn, io.MultiReader(bytes.NewReader(bytes.Clone(b[:n])), c.Conn)}, c.config)
 	c.secured.Store(s)
 	return s.Read(b)
 }
@@ -86,17 +88,8 @@ func (c *Conn) Secured() bool { return c.secured.Load() != nil }
 // replay is a socket whose first bytes were already read.
 type replay struct {
 	net.Conn
-	read []byte
+	all io.Reader // those bytes, then the socket
 }
 
 // Read implements net.Conn.
-func (r *replay) Read(b []byte) (int, error) {
-	if len(r.read) == 0 {
-		return r.Conn.Read(b)
-	}
-	n := copy(b, r.read)
-	if r.read = r.read[n:]; len(r.read) == 0 {
-		r.read = nil // frees the buffer
-	}
-	return n, nil
-}
+func (r *replay) Read(b []byte) (int, error) { return r.all.Read(b) }

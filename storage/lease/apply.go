@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"cmp"
+
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -153,9 +155,7 @@ func (o *operation) renew() (command.Result, error) {
 		return result(&command.LeaseReply{Kind: command.LeaseLost}, nil)
 	}
 	rec := o.rec
-	if o.cmd.TTL != 0 {
-		rec.ttl = o.cmd.TTL
-	}
+	rec.ttl = cmp.Or(o.cmd.TTL, rec.ttl)
 	rec.expiresAt = o.t.meta.Clock + rec.ttl + 1
 	return result(&command.LeaseReply{Kind: command.LeaseGranted, FencingToken: rec.token, TTL: rec.ttl, Owner: string(rec.owner)},
 		o.t.write(o.b, o.cmd.Name, &o.rec, &rec))

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,10 +31,7 @@ type coordination struct {
 // transaction that has started continues, and the error is ErrUnknownOutcome.
 func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
 	arrived := s.sched.Now()
-	timeout := r.Timeout
-	if timeout == 0 {
-		timeout = defaultTimeout
-	}
+	timeout := cmp.Or(r.Timeout, defaultTimeout)
 	deadline := arrived.Add(timeout)
 	id := s.currentIdentity()
 	if id == nil {

@@ -168,12 +168,8 @@ type keyQueue struct {
 
 // New returns an empty queue.
 func New(limits Limits) *Queue {
-	if limits.Requests == 0 {
-		limits.Requests = 1024
-	}
-	if limits.Bytes == 0 {
-		limits.Bytes = 4 << 20
-	}
+	limits.Requests = cmp.Or(limits.Requests, 1024)
+	limits.Bytes = cmp.Or(limits.Bytes, 4<<20)
 	return &Queue{limits: limits, queues: make(map[lockName]*keyQueue), prepares: make(map[command.TxnID]*Request),
 		committing: make(map[command.TxnID]struct{}), mayWait: cannotDeadlock}
 }
