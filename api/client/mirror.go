@@ -141,8 +141,7 @@ const recheckAfter = 250 * time.Millisecond
 //
 // Errors: *Error, with the error of ctx, or with that of Err if the Mirror has ended.
 func (m *Mirror) Wait(ctx context.Context, key string, version api.Version) error {
-	recheck := time.NewTicker(recheckAfter) // changes of other keys must not postpone it
-	defer recheck.Stop()
+	recheck := time.Tick(recheckAfter) // changes of other keys must not postpone it
 	for {
 		changed := m.Changed()
 		item, exists := m.Get(key)
@@ -151,7 +150,7 @@ func (m *Mirror) Wait(ctx context.Context, key string, version api.Version) erro
 		}
 		select {
 		case <-changed:
-		case <-recheck.C:
+		case <-recheck:
 			if exists {
 				break
 			}

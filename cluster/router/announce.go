@@ -20,13 +20,12 @@ func (r *Router) AnnounceSoon() { routine.Signal(r.changed) }
 
 // Announce tells the other nodes which groups this node leads, on every change and every 2 s, until ctx ends.
 func (r *Router) Announce(ctx context.Context, leading func() []wire.Leader) {
-	ticker := time.NewTicker(announceInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(announceInterval)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-ticks:
 		case <-r.changed:
 			if !routine.Sleep(ctx, announceDelay) {
 				return

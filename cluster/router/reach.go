@@ -44,13 +44,12 @@ func (r *Router) StreamChanged() { r.reach.refresh() }
 
 // WatchReach asks the other nodes every second which nodes they reach, until ctx ends. It reports changes.
 func (r *Router) WatchReach(ctx context.Context, changed func(worker.Reachability)) {
-	ticker := time.NewTicker(reachInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(reachInterval)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-ticks:
 		case <-r.reach.stale:
 		}
 		if r.self() == 0 {

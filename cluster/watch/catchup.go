@@ -47,12 +47,10 @@ func (w *Watcher) startCatchUp(ctx context.Context) error {
 }
 
 func (h *Hub) takeSlot(ctx context.Context) error {
-	timer := time.NewTimer(h.cfg.SlotWait)
-	defer timer.Stop()
 	select {
 	case h.slots <- struct{}{}:
 		return nil
-	case <-timer.C:
+	case <-time.After(h.cfg.SlotWait):
 		return &LimitError{What: "watches catching up on this node", Limit: h.cfg.MaxCatchUps}
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -147,10 +145,8 @@ func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, searches
 }
 
 func (w *Watcher) pause(ctx context.Context) error {
-	timer := time.NewTimer(w.hub.cfg.Retry)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(w.hub.cfg.Retry):
 		return w.closeErr()
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -29,8 +29,7 @@ const (
 // manageSources chooses sources until the feed is closed. It closes the feed if it is idle, and the watchers that are cut off.
 func (f *feed) manageSources() {
 	defer f.cancel()
-	tick := time.NewTicker(f.hub.cfg.Retry)
-	defer tick.Stop()
+	ticks := time.Tick(f.hub.cfg.Retry)
 	for round := 0; ; round++ {
 		if f.chooseSources(round%reviewInterval == 0) {
 			return
@@ -38,7 +37,7 @@ func (f *feed) manageSources() {
 		select {
 		case <-f.ctx.Done():
 			return
-		case <-tick.C:
+		case <-ticks:
 		}
 	}
 }

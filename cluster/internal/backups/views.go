@@ -215,15 +215,14 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 
 // watch closes a view at its end, if nobody reads it, or if the disk fills up: the engine cannot reclaim what a view shows.
 func (b *Views) watch(ctx context.Context, id uint64, v *backupView) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
+	ticks := time.Tick(time.Second)
 	why := errNoView
 	for used := time.Now(); ctx.Err() == nil && errors.Is(why, errNoView); {
 		select {
 		case <-ctx.Done():
 		case <-v.used:
 			used = time.Now()
-		case <-ticker.C:
+		case <-ticks:
 			switch {
 			case time.Since(used) > maxViewIdle:
 				why = errors.New("the backup was not read for too long")

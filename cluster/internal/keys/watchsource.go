@@ -176,15 +176,14 @@ func (s *WatchSource) historyLocal(ctx context.Context, _ ring.PartitionID, q wa
 	s.watched.note(&q, s.Partitions(), s.cfg.Executor.Now())
 	listener := s.changes.Listen()
 	defer listener.Close()
-	timer := time.NewTimer(q.Wait)
-	defer timer.Stop()
+	waited := time.After(q.Wait)
 	for {
 		if answers, err := s.answerAll(q); len(answers) > 0 || err != nil || q.Wait == 0 {
 			return answers, err
 		}
 		select {
 		case <-listener.C:
-		case <-timer.C:
+		case <-waited:
 			return nil, nil
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)

@@ -144,13 +144,12 @@ func (d *Duplicates) CheckGossip(g *gossip.Gossip) error {
 func (d *Duplicates) awaitGossip(g *gossip.Gossip) {
 	start := time.Now()
 	answered := time.Duration(0)
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
+	ticks := time.Tick(10 * time.Millisecond)
 	for waited := time.Duration(0); waited < gossipLimit; waited = time.Since(start) {
 		select {
 		case <-g.Searched():
 			return
-		case <-ticker.C:
+		case <-ticks:
 		}
 		switch {
 		case !findsMembers(d.proc.Identity(), g):

@@ -48,19 +48,17 @@ func NewCompactor(
 
 // Run compacts until the node stops.
 func (c *Compactor) Run() {
-	ticker := time.NewTicker(compactInterval)
-	defer ticker.Stop()
-	shrink := time.NewTicker(shrinkInterval)
-	defer shrink.Stop()
+	ticks := time.Tick(compactInterval)
+	shrink := time.Tick(shrinkInterval)
 	stored := uint64(math.MaxUint64) // bytes at the last compaction
 	for {
 		select {
 		case <-c.proc.Context().Done():
 			return
-		case <-shrink.C:
+		case <-shrink:
 			c.shrinkChanges()
 			continue
-		case <-ticker.C:
+		case <-ticks:
 			c.removeDamaged()
 		}
 		switch usage := c.disk.Usage(); {

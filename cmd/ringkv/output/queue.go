@@ -153,14 +153,12 @@ func (q *Queue) Flush(d time.Duration) bool {
 	idle := q.idle
 	q.mu.Unlock()
 	routine.Signal(q.wake)
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-idle:
 		return true
 	case <-q.done:
 		return true
-	case <-timer.C:
+	case <-time.After(d):
 		return false
 	}
 }

@@ -207,14 +207,13 @@ const idleCheckInterval = 250 * time.Millisecond
 func (l *Limiter) await(ctx context.Context, c *Open, closeIdle func() bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, placeTimeout, ErrFull)
 	defer cancel()
-	ticker := time.NewTicker(idleCheckInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(idleCheckInterval)
 	for {
 		closeIdle()
 		select {
 		case <-c.place:
 			return nil
-		case <-ticker.C:
+		case <-ticks:
 		case <-ctx.Done():
 			if l.giveUp(c) {
 				return context.Cause(ctx)
