@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -51,15 +52,10 @@ func (c *groupCommit) expectsPrepares(pass []groupReady, groups map[ring.Partiti
 			txn, c.participants = id, participants
 		}
 	}
-	if txn.IsZero() {
-		return false
-	}
-	for _, p := range c.participants {
-		if g := groups[p]; g != nil && g.install == nil && !g.inPass && !endsWith(g.rep, txn) {
-			return true
-		}
-	}
-	return false
+	return !txn.IsZero() && slices.ContainsFunc(c.participants, func(p ring.PartitionID) bool {
+		g := groups[p]
+		return g != nil && g.install == nil && !g.inPass && !endsWith(g.rep, txn)
+	})
 }
 
 // endsWith reports whether the last entry in a replica's log is a prepare of txn.

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"sync"
@@ -47,12 +48,7 @@ func NewPool(size int64) *Pool { return &Pool{size: size} }
 func (p *Pool) Share() *Pool { return &Pool{size: p.size / 4, parent: p} }
 
 // whole returns the pool of a share, or else p.
-func (p *Pool) whole() *Pool {
-	if p.parent != nil {
-		return p.parent
-	}
-	return p
-}
+func (p *Pool) whole() *Pool { return cmp.Or(p.parent, p) }
 
 // Size returns the size in bytes.
 func (p *Pool) Size() int64 { return p.size }

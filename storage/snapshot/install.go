@@ -68,13 +68,10 @@ func (in *Installer) Meta() layout.Meta { return in.src.meta }
 // Step commits one batch and reports whether it was the last. No other batch of the engine may be open. After an error start
 // again with a new Installer, or delete the partition.
 func (in *Installer) Step() (done bool, err error) {
-	next, err := step(in.engine, in.state, in.advance)
-	if err != nil {
-		in.state = stateFailed
+	if in.state, err = step(in.engine, in.state, in.advance); err != nil {
 		return false, fmt.Errorf("install partition %d: %w", in.id, err)
 	}
-	in.state = next
-	return next == stateDone, nil
+	return in.state == stateDone, nil
 }
 
 func (in *Installer) advance(b engine.Batch) (installState, error) {
@@ -135,13 +132,10 @@ func NewDropper(e engine.Engine, id ring.PartitionID) *Dropper {
 
 // Step commits one batch and reports whether it was the last. No other batch of the engine may be open.
 func (dr *Dropper) Step() (done bool, err error) {
-	next, err := step(dr.engine, dr.state, dr.advance)
-	if err != nil {
-		dr.state = stateFailed
+	if dr.state, err = step(dr.engine, dr.state, dr.advance); err != nil {
 		return false, fmt.Errorf("drop partition %d: %w", dr.id, err)
 	}
-	dr.state = next
-	return next == stateDone, nil
+	return dr.state == stateDone, nil
 }
 
 func (dr *Dropper) advance(b engine.Batch) (installState, error) {
@@ -161,18 +155,21 @@ func (dr *Dropper) advance(b engine.Batch) (installState, error) {
 // errEnded is returned by a Step after the last one, or after one that failed.
 var errEnded = errors.New("no step left")
 
-// step runs advance in a batch and commits it.
+// step runs advance in a batch and commits it. With every error it returns stateFailed.
 func step(e engine.Engine, s installState, advance func(engine.Batch) (installState, error)) (installState, error) {
 	if s == stateDone || s == stateFailed {
-		return s, fmt.Errorf("%w: state %v", errEnded, s)
+		return stateFailed, fmt.Errorf("%w: state %v", errEnded, s)
 	}
 	b := e.Batch()
 	defer b.Discard()
 	next, err := advance(b)
+	if err == nil {
+		err = b.Commit()
+	}
 	if err != nil {
 		return stateFailed, err
 	}
-	return next, b.Commit()
+	return next, nil
 }
 
 // mark makes a partition unreadable: it writes the marker and deletes the Meta in one batch.

@@ -52,11 +52,7 @@ func IsValid(s string) bool {
 
 // IsCodingList reports whether s can be a list of codings. Such a list needs no escapes in a quoted string.
 func IsCodingList(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		if (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && strings.IndexByte("-!#$%&'*+.^_`|~, \t", c) < 0 {
-			return false
-		}
-	}
-	return s != ""
+	return s != "" && !strings.ContainsFunc(s, func(c rune) bool {
+		return (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && !strings.ContainsRune("-!#$%&'*+.^_`|~, \t", c)
+	})
 }

@@ -132,11 +132,8 @@ func (d *delivery) check(data snapshot, workers []*worker) []Check {
 
 // shelves returns the hubs that have the i-th parcel on their shelves.
 func (d *delivery) shelves(data snapshot, i int) []string {
-	var hubs []string
-	for _, hub := range d.hubs {
-		if _, ok := data[d.shelf(hub, i)]; ok {
-			hubs = append(hubs, hub)
-		}
-	}
-	return hubs
+	return slices.DeleteFunc(slices.Clone(d.hubs), func(hub string) bool {
+		_, there := data[d.shelf(hub, i)]
+		return !there
+	})
 }
