@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keyread"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -48,6 +49,7 @@ type Config struct {
 
 // Executor executes requests on this node's replicas. executor.Executor documents the methods.
 type Executor interface {
+	keyread.Restore
 	Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error)
 	ApplyAsync(p ring.PartitionID, cmd []byte, within time.Duration, done func(command.Result, error)) error
 	ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []byte, waiter command.WaiterID) (command.Result, error)
@@ -63,7 +65,6 @@ type Executor interface {
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	HurryPurges()
-	ClientsWait() bool
 	Started() bool
 	Stalled() bool
 	ViewAll(ctx context.Context, reads []executor.KeysRead, begun func()) engine.View
