@@ -28,7 +28,7 @@ var stopsWith = map[string]string{
 // One bit flips in each file of one of three nodes in turn. Each turn begins with the same three disks.
 func TestOneFlippedBitInEachFile(t *testing.T) {
 	tier.Long(t)
-	runScript(t, shape{nodes: 3, replicas: 3, partitions: 2}, func(w *world) {
+	runScript(t, quick(shape{nodes: 3, replicas: 3, partitions: 2}), func(w *world) {
 		if w.form(); !w.makeWhole() {
 			return
 		}

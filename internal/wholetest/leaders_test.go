@@ -24,14 +24,11 @@ import (
 // leaderScript plays a scenario on a whole cluster whose leaders are where the placement wants them.
 func leaderScript(t *testing.T, nodes, partitions int, play func(*world)) {
 	tier.Long(t)
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
 	s := shape{
 		seed: 1, nodes: nodes, replicas: 3, partitions: partitions, expect: true, threads: 1,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: 2 * time.Millisecond,
 	}
-	runHere(t, s, func(w *world) {
+	runScript(t, s, func(w *world) {
 		if w.form(); w.makeWhole() {
 			w.pass(5 * time.Second)
 			play(w)

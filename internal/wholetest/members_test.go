@@ -18,18 +18,15 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// runScript is runHere for a script, with quick disks and links. s has the numbers of nodes, replicas and partitions.
-func runScript(t *testing.T, s shape, play func(*world)) {
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
+// quick gives a shape quick disks and links. s has the numbers of nodes, replicas and partitions.
+func quick(s shape) shape {
 	s.expect, s.threads, s.deadAfter, s.scrubInterval, s.latency, s.fsync = true, 1, time.Hour, 24*time.Hour, time.Millisecond, time.Millisecond
-	runHere(t, s, play)
+	return s
 }
 
 // scriptOn is script for another shape of cluster.
 func scriptOn(t *testing.T, s shape, faults func(*world)) {
-	runScript(t, s, func(w *world) {
+	runScript(t, quick(s), func(w *world) {
 		if w.form(); w.makeWhole() {
 			faults(w)
 			w.makeWhole()
@@ -80,7 +77,7 @@ func (w *world) wantReadyAtNewestLevel(nodes []*node, within time.Duration) {
 // Three nodes form the cluster while 17 others ask to join. One of those dies right after its admission.
 func TestNewClusterBeginsAtTheNewestLevelWhileManyJoin(t *testing.T) {
 	tier.Long(t)
-	runScript(t, shape{nodes: 3, replicas: 3, partitions: 4}, func(w *world) {
+	runScript(t, quick(shape{nodes: 3, replicas: 3, partitions: 4}), func(w *world) {
 		w.form()
 		founders := w.gossipAddrs()
 		for range 17 {
@@ -99,7 +96,7 @@ func TestNewClusterBeginsAtTheNewestLevelWhileManyJoin(t *testing.T) {
 
 // A founder can be ready before gossip has told it the numbers of the others.
 func TestReadyFounderTakesNoOtherForDown(t *testing.T) {
-	runScript(t, shape{nodes: 5, replicas: 3, partitions: 2}, func(w *world) {
+	runScript(t, quick(shape{nodes: 5, replicas: 3, partitions: 2}), func(w *world) {
 		w.form()
 		var ready *node
 		for end := time.Now().Add(bound); ready == nil && time.Now().Before(end); w.pass(time.Millisecond) {
@@ -113,7 +110,7 @@ func TestReadyFounderTakesNoOtherForDown(t *testing.T) {
 
 // A founder dies before it has recorded its build.
 func TestNewClusterDoesNotWaitForADeadFounder(t *testing.T) {
-	runScript(t, shape{nodes: 3, replicas: 3, partitions: 2}, func(w *world) {
+	runScript(t, quick(shape{nodes: 3, replicas: 3, partitions: 2}), func(w *world) {
 		w.form()
 		var first *node
 		for end := time.Now().Add(bound); first == nil && time.Now().Before(end); w.pass(time.Millisecond) {

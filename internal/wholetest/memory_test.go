@@ -23,14 +23,11 @@ import (
 
 // withLeastMemory plays a script on a whole cluster whose nodes have 512 MiB.
 func withLeastMemory(t *testing.T, nodes, replicas int, play func(*world)) {
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
 	s := shape{
 		seed: 1, nodes: nodes, replicas: replicas, partitions: 8, expect: true, threads: 1, memory: budget.MinBytes,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: time.Millisecond,
 	}
-	runHere(t, s, func(w *world) {
+	runScript(t, s, func(w *world) {
 		if w.form(); w.makeWhole() {
 			play(w)
 		}

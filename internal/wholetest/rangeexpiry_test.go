@@ -80,14 +80,11 @@ func (w *world) popAll(c *client.Client, r client.Range, want []string) {
 
 // scriptWithPartitions runs play on a whole cluster of three nodes and 16 partitions. The client does not repeat requests.
 func scriptWithPartitions(t *testing.T, replicas int, play func(w *world, c *client.Client)) {
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
 	s := shape{
 		nodes: 3, replicas: replicas, partitions: 16, expect: true, threads: 1,
 		deadAfter: 5 * time.Minute, scrubInterval: 24 * time.Hour, latency: 500 * time.Microsecond, fsync: time.Millisecond,
 	}
-	runHere(t, s, func(w *world) {
+	runScript(t, s, func(w *world) {
 		if w.form(); !w.makeWhole() {
 			return
 		}

@@ -17,12 +17,9 @@ import (
 // has freed anything. The raft log is in memory here; cluster/worker tests it.
 func TestDeletedSpaceComesBack(t *testing.T) {
 	tier.Long(t)
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
 	const values, valueBytes = 800, 60 << 10 // short enough for the change log
 	s := shape{nodes: 1, replicas: 1, partitions: 2, threads: 1, deadAfter: 5 * time.Minute, scrubInterval: 24 * time.Hour}
-	runHere(t, s, func(w *world) {
+	runScript(t, s, func(w *world) {
 		if w.form(); !w.makeWhole() {
 			return
 		}

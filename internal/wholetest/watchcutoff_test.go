@@ -69,16 +69,3 @@ func (w *world) cutBetween(a, b []*node) {
 	w.setLinks(a, b, memnet.Link{Cut: true})
 	w.setLinks(b, a, memnet.Link{Cut: true})
 }
-
-// playScript plays fixed faults, without a workload, on a whole cluster of a shape.
-func playScript(t *testing.T, s shape, play func(*world)) {
-	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
-		t.Skip("the flags ask for random runs")
-	}
-	runHere(t, s, func(w *world) {
-		if w.form(); w.makeWhole() {
-			w.pass(5 * time.Second)
-			play(w)
-		}
-	})
-}
