@@ -34,6 +34,9 @@ func commands() []command.Command {
 	}
 }
 
+// halts reports whether c is meant to fail on a replica that was not rebuilt for it.
+func halts(c command.Command) bool { return c.Kind == command.KindGiveUp }
+
 func TestCommandRoundTrip(t *testing.T) {
 	for _, c := range append(commands(), leaseCommands()...) {
 		b := command.Append([]byte("before"), &c)
@@ -99,7 +102,7 @@ func TestLeaseResultRoundTrip(t *testing.T) {
 	}
 }
 
-// FuzzCommand checks that each command has one encoding, and that applying any data does not fail.
+// FuzzCommand checks that each command has one encoding, and that applying any data does not fail, unless it is meant to.
 func FuzzCommand(f *testing.F) {
 	for _, c := range slices.Concat(commands(), txnCommands(), leaseCommands()) {
 		f.Add(command.Append(nil, &c))
@@ -115,7 +118,9 @@ func FuzzCommand(f *testing.F) {
 		} else {
 			checkKeys(t, &c, b)
 		}
-		applyFuzzed(t, b)
+		if err != nil || !halts(c) {
+			applyFuzzed(t, b)
+		}
 	})
 }
 
@@ -147,8 +152,8 @@ func FuzzResult(f *testing.F) {
 func FuzzSnapshot(f *testing.F) {
 	r := newReplica(f, 3)
 	f.Add(r.snapshot())
-	for i := range commands() {
-		r.apply(&commands()[i])
+	for _, c := range slices.DeleteFunc(commands(), halts) {
+		r.apply(&c)
 	}
 	f.Add(r.snapshot())
 	f.Fuzz(func(t *testing.T, b []byte) {

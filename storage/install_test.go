@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/ringkv/ringkv/ring"
@@ -244,8 +245,8 @@ func TestLastPartition(t *testing.T) {
 // TestDamagedSnapshot flips bits and truncates a snapshot everywhere. It is never accepted, and its install stays pending.
 func TestDamagedSnapshot(t *testing.T) {
 	r := newReplica(t, 3)
-	for i := range commands() {
-		r.apply(&commands()[i])
+	for _, c := range slices.DeleteFunc(commands(), halts) {
+		r.apply(&c)
 	}
 	r.apply(&command.Command{Kind: command.KindPut, Key: []byte("other"), Value: []byte("value"), TTL: 1 << 50})
 	good := r.snapshot()
