@@ -21,6 +21,7 @@ const (
 	held      = "held"      // a test fails without it
 	survived  = "survived"  // it takes effect in tests, but those that were run pass without it
 	unreached = "unreached" // its condition is true in no test
+	unsure    = "unsure"    // a test has failed without it, but then also with it, as on a busy machine
 )
 
 const (
@@ -102,7 +103,8 @@ func huntArea(ctx context.Context, o options, dir string, a area, out io.Writer)
 			fmt.Fprintf(out, "%-9s %s:%d %s: %s\n", fates[i], g.file, g.line, g.function, g.condition)
 		}
 	}
-	fmt.Fprintf(out, "%s: %d guards, %d held, %d survived, %d unreached\n\n", a.name, len(guards), count[held], count[survived], count[unreached])
+	fmt.Fprintf(out, "%s: %d guards, %d held, %d survived, %d unreached, %d unsure\n\n",
+		a.name, len(guards), count[held], count[survived], count[unreached], count[unsure])
 	return nil
 }
 
@@ -151,17 +153,21 @@ func (h *hunt) try(ctx context.Context, n int) string {
 	if len(tests) == 0 {
 		return unreached
 	}
-	var spent time.Duration
+	fate, spent := survived, time.Duration(0)
 	for i, t := range tests {
 		if spent += t.cost(); i >= 3 && spent > cmp.Or(h.cpu, guardCPU) {
 			break
 		}
 		limit := 10*time.Second + 4*t.wall
-		if h.runTest(ctx, t, offVariable+"="+strconv.Itoa(n), limit).failed && !h.runTest(ctx, t, offVariable+"=0", limit).failed {
+		if !h.runTest(ctx, t, offVariable+"="+strconv.Itoa(n), limit).failed {
+			continue
+		}
+		if !h.runTest(ctx, t, offVariable+"=0", limit).failed {
 			return held
 		}
+		fate = unsure
 	}
-	return survived
+	return fate
 }
 
 // runTest runs one test, long or not. It limits the memory, since a loop without its guard may allocate for ever.

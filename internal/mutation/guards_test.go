@@ -56,7 +56,7 @@ func TestBroken(t *testing.T) { Valid(13); t.Fail() }`,
 	const want = `left out: p TestBroken fails with all guards on
 unreached p/p.go:3 Valid: n == 13
 survived  p/p.go:7 Valid: n == 0
-p: 3 guards, 1 held, 1 survived, 1 unreached
+p: 3 guards, 1 held, 1 survived, 1 unreached, 0 unsure
 
 `
 	if err != nil || out.String() != want {
