@@ -2,6 +2,7 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -112,6 +113,9 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 		return err
 	}
 	resp.Page = merge(parts, req.List)
+	if err := r.getLockedValues(ctx, locked, &resp.Page); err != nil {
+		return err
+	}
 	limit := math.MaxInt
 	if req.omit {
 		limit = scanValueBytes
@@ -283,17 +287,43 @@ func (r *Lister) reread(ctx context.Context, all [][]byte, owner func(key []byte
 			p.Items = slices.Insert(p.Items, i, Item{Item: storage.Item{Key: k}})
 		}
 	}
-	locked := func(it *Item) bool {
-		_, found := slices.BinarySearchFunc(keys, it.Key, bytes.Compare)
-		return found
-	}
+	locked := func(it *Item) bool { return hasKey(keys, it.Key) }
 	return p.getAgain(ctx, maxRereads, locked, func(ctx context.Context, it *Item) (Item, error) {
-		item, err := r.store.getLocal(ctx, owner(it.Key), getRequest{key: it.Key})
-		if item.Key = it.Key; l.KeysOnly || l.folders().Of(it.Key) != nil {
-			item.Size, item.Value = len(item.Value), nil
-		}
-		return item, err
+		return r.scanKey(ctx, owner(it.Key), it.Key, l.KeysOnly || l.folders().Of(it.Key) != nil)
 	})
+}
+
+// scanKey waits until no transaction holds a key, and reads it as a scan does: without a large value, which the page may not need.
+func (r *Lister) scanKey(ctx context.Context, p ring.PartitionID, key []byte, keysOnly bool) (Item, error) {
+	v, err := r.cfg.Executor.View(ctx, p, [][]byte{key}, nil)
+	if err != nil {
+		return Item{}, err
+	}
+	defer v.Close()
+	found, _, err := storage.Scan(v, p, r.scanOptions(&List{Start: key, End: append(slices.Clip(key), 0), KeysOnly: keysOnly}, nil, admitItems(ctx, p)))
+	if len(found) == 0 {
+		return Item{}, cmp.Or(r.cfg.reported(p, err), engine.ErrNotFound)
+	}
+	return r.cfg.leaderItem(v, &found[0], p), nil
+}
+
+// getLockedValues gets the large values of a page that scanKey has omitted. The view of the scan may have older ones.
+func (r *Lister) getLockedValues(ctx context.Context, locked []executor.LockedPartition, page *Page) error {
+	if len(locked) == 0 {
+		return nil
+	}
+	omitted := func(it *Item) bool {
+		return it.Omitted > 0 && slices.ContainsFunc(locked, func(l executor.LockedPartition) bool { return hasKey(l.Keys, it.Key) })
+	}
+	return page.getAgain(ctx, maxValueReads, omitted, func(ctx context.Context, it *Item) (Item, error) {
+		return r.store.getLocal(ctx, it.Partition, getRequest{key: it.Key})
+	})
+}
+
+// hasKey reports whether key is among the ascending keys.
+func hasKey(keys [][]byte, key []byte) bool {
+	_, found := slices.BinarySearchFunc(keys, key, bytes.Compare)
+	return found
 }
 
 // confirmedRead is a partition that this node was confirmed to lead.
