@@ -42,15 +42,14 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 	case l.Delimiter != "":
 		return Page{}, errors.New("a snapshot has no folders")
 	}
-	s := &snapshotRead{lister: r, partitions: partitions, list: l, begin: time.Now(), claim: budget.Of(ctx)}
+	s := &snapshotRead{lister: r, partitions: partitions, list: l, claim: budget.Of(ctx)}
 	s.before = s.claim.Bytes()
-	reader, keys := rangeread.Reader{Scheduler: sched.System{}, Cluster: s}, rangeread.Range{Start: l.Start, End: l.End}
-	if stream := l.Stream; stream == nil {
-		var read rangeread.Page[Item]
-		read, err = rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
-		page = Page(read)
-	} else if err = stream.open(ctx, reader, s, keys); err == nil {
-		page, err = stream.page(ctx, l)
+	for page, err = s.run(ctx); errors.Is(err, errElection); page, err = s.run(ctx) {
+		s.claim.Set(s.before)
+		noKeys := List{End: []byte{0}, Limit: 1, MaxBytes: 1, KeysOnly: true}
+		if _, err = r.scanAll(ctx, partitions, noKeys, noKeys.entries()); err != nil { // waits until each partition has a leader
+			break
+		}
 	}
 	switch {
 	case err == nil:
@@ -59,6 +58,25 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 		return Page{}, err
 	}
 	return Page{}, router.ReadError(err)
+}
+
+// errElection ends the attempts of a snapshot if a partition has no leader for longer than a transfer of the leadership takes. An election
+// takes seconds, and others may need the memory meanwhile.
+var errElection = errors.New("a partition has no leader")
+
+// run reads the page, with as many attempts as it takes.
+func (s *snapshotRead) run(ctx context.Context) (Page, error) {
+	l := s.list
+	s.begin = time.Now()
+	reader, keys := rangeread.Reader{Scheduler: sched.System{}, Cluster: s}, rangeread.Range{Start: l.Start, End: l.End}
+	if l.Stream == nil {
+		page, err := rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
+		return Page(page), err
+	}
+	if err := l.Stream.open(ctx, reader, s, keys); err != nil {
+		return Page{}, err
+	}
+	return l.Stream.page(ctx, l)
 }
 
 // open opens the views unless they are open.
@@ -115,10 +133,10 @@ type snapshotRead struct {
 	lister     *Lister
 	partitions []ring.PartitionID // nil for all
 	list       List
-	nodes      int // that the present attempt asks
-	begin      time.Time
+	nodes      int       // that the present attempt asks
+	begin      time.Time // of run
 	claim      *budget.Claim
-	before     int64 // what claim had at begin
+	before     int64 // what claim had before the request
 
 	mu     sync.Mutex // guards damage
 	damage router.DamageRetries
@@ -154,10 +172,10 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 	return resp, err
 }
 
-// noLeader returns the error of an attempt that has found no leader for partitions: ErrMoved, unless too few replicas of one run.
+// noLeader returns the error of an attempt that has found no leader for partitions: ErrMoved at first, and then errElection.
 func (s *snapshotRead) noLeader(partitions []ring.PartitionID) error {
-	if err := s.lister.cfg.Router.CheckMajority(s.begin, partitions); err != nil {
-		return err
+	if time.Since(s.begin) > router.MaxPause {
+		return errElection
 	}
 	return fmt.Errorf("%w: partition %d: %w", rangeread.ErrMoved, partitions[0], router.ErrNoLeader)
 }
