@@ -37,3 +37,21 @@ func FuzzParts(f *testing.F) {
 		}
 	})
 }
+
+// A part of a message must not pass for one with fewer keys or items.
+func TestCutPartsAreRefused(t *testing.T) {
+	request := encodeParts(0, []PartKeys{{258, [][]byte{[]byte("a"), []byte("b")}}})[2:]
+	for n := 1; n < len(request); n++ {
+		if parts, err := decodeParts(request[:n]); err == nil {
+			t.Errorf("%x is decoded as %v", request[:n], parts)
+		}
+	}
+	answer := encodeSets([]*command.ReadSet{{Revision: 5, Items: []command.ReadItem{{Version: 4, Value: []byte("v")}}}})
+	for n := 2; n < len(answer); n++ {
+		for _, cut := range [][]byte{answer[:n], append([]byte{byte(n - 1)}, answer[1:n]...)} { // the message, and the set within it
+			if sets, err := decodeSets(cut); err == nil {
+				t.Errorf("%x is decoded as %v", cut, sets)
+			}
+		}
+	}
+}

@@ -213,3 +213,33 @@ func TestSnapshotNeedsItsLevel(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A damaged replica may show overwritten values. It answers only if no other node leads, and for the tokens of its own node.
+func TestStaleReadsOfADamagedReplica(t *testing.T) {
+	n := newListedNode(t, nil, nil)
+	for i, c := range []struct {
+		p                ring.PartitionID
+		leader           ring.NodeID
+		damaged, refused bool
+	}{{0, 2, true, true}, {0, 2, false, false}, {0, 1, true, false}, {ring.MetaPartition, 2, true, false}} {
+		n.damaged = c.damaged
+		n.lister.cfg.Router.Learn(c.p, c.leader, uint64(i+2))
+		if _, err := n.lister.store.getStale(t.Context(), c.p, []byte("absent")); errors.Is(err, replica.ErrDropped) != c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+// The router repeats Transact, so that must take no command that may be applied only once.
+func TestTransactTakesOnlyCommandsOfTransactions(t *testing.T) {
+	n := newListedNode(t, nil, nil) // it applies nothing
+	x := &Txns{cfg: n.lister.cfg}
+	prepare := command.Append(nil, &command.Command{Kind: command.KindPrepare, Txn: &command.Txn{Prepare: &command.Prepare{}}})
+	for _, cmd := range [][]byte{
+		prepare[:1], (&Write{Key: []byte("k")}).command(), command.Append(nil, &command.Command{Kind: command.KindPurge, Limit: 1}),
+	} {
+		if _, err := x.transactLocal(t.Context(), 0, cmd); !errors.Is(err, router.ErrMalformed) {
+			t.Errorf("%x: %v", cmd, err)
+		}
+	}
+}
