@@ -204,6 +204,34 @@ func TestMessagesOfFollowersRoundTrip(t *testing.T) {
 	})
 }
 
+// A part of a message must not pass for a whole one: that could confirm a read with a wrong index.
+func TestCutMessagesOfFollowersAreRefused(t *testing.T) {
+	request := readindex.AppendFollowerRequest(nil, &readindex.Request{Number: 2, Reads: []readindex.Claim{{1, 2, 3}, {4, 5, 6}}})
+	for n := range request {
+		if q, err := readindex.DecodeFollowerRequest(request[:n:n]); err == nil {
+			t.Errorf("%d of %d bytes give %+v", n, len(request), q)
+		}
+	}
+	response := readindex.AppendFollowerResponse(nil, &readindex.Response{Number: 2, Reads: []readindex.LeaderState{{1, 2}, {3, 4}}})
+	for n := range response {
+		if a, err := readindex.DecodeFollowerResponse(response[:n:n]); err == nil {
+			t.Errorf("%d of %d bytes give %+v", n, len(response), a)
+		}
+	}
+}
+
+func TestFollowerAsksOnlyALeaderWithWhichItIsAMajority(t *testing.T) {
+	s := newFixture(t)
+	s.update(following(1, 1, 1, 2, 3, 4, 5))
+	s.update(following(2, 3, 1, 2, 3))
+	if s.reads.ReadAsFollower(1, "two of five") {
+		t.Error("a read is accepted in a group of five")
+	}
+	if s.reads.Leader(2) != 3 || s.reads.Leader(3) != 0 || s.reads.Late(3) {
+		t.Errorf("leader %d; of an unknown group: leader %d, late %t", s.reads.Leader(2), s.reads.Leader(3), s.reads.Late(3))
+	}
+}
+
 func FuzzFollowerMessages(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(readindex.AppendFollowerRequest(nil, &readindex.Request{Number: 2, Reads: []readindex.Claim{{1, 2, 3}}, Claims: []readindex.Claim{{4, 5, 6}}}))
