@@ -144,7 +144,7 @@ func (n *Node) serve() error {
 	if err := n.files.Clear(); err != nil { // the worker has installed the pending ones
 		return err
 	}
-	n.executor.Start(w, n.engine)
+	n.executor.Start(w, n.cfg.readEngine(n.engine))
 	n.tasks.Go(func() {
 		if err := n.executor.Run(n.ctx); err != nil {
 			n.proc.Fail(n.addDataDir(err))

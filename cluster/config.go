@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/formation"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/internal/machine"
@@ -107,6 +108,8 @@ type Config struct {
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// stallTimeout is transport.Config.StallTimeout. Default 30 s.
 	stallTimeout time.Duration
+	// readEngine wraps the engine for readers of keys. Tests let something happen just before a view opens. Default: no wrapper.
+	readEngine func(executor.Engine) executor.Engine
 }
 
 func (c Config) withDefaults() Config {
@@ -131,6 +134,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.dial == nil && network.SocketsOf(parts.Network) != nil {
 		c.dial = network.Dialer(parts.Network, net.Dialer{})
+	}
+	if c.readEngine == nil {
+		c.readEngine = func(e executor.Engine) executor.Engine { return e }
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c

@@ -42,8 +42,9 @@ func (n *Node) buildParts() (err error) {
 	n.formation.Handle(n.peers.Handle)
 	n.buildUpkeep()
 	data := keys.Config{
-		Router: n.router, Executor: n.executor, Engine: n.engine, Changes: n.changes, Level: n.peers.ClusterLevel, Context: n.ctx, Go: n.tasks.Go,
+		Router: n.router, Executor: n.executor, Engine: n.cfg.readEngine(n.engine), Changes: n.changes, Level: n.peers.ClusterLevel,
 		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report, Views: n.memory.Views,
+		Context: n.ctx, Go: n.tasks.Go,
 	}
 	n.store = keys.NewStore(data)
 	n.lister = keys.NewLister(n.store)
