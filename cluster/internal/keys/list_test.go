@@ -240,7 +240,7 @@ func unevenKeys() (before, after map[string]string) {
 }
 
 // forEachListing calls test with each way to list, at a node with unevenKeys.
-func forEachListing(t *testing.T, test func(n *listedNode, l List)) {
+func forEachListing(t *testing.T, limits []int, test func(n *listedNode, l List)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		before, after := unevenKeys()
@@ -253,8 +253,8 @@ func forEachListing(t *testing.T, test func(n *listedNode, l List)) {
 			if l.Snapshot { // a locked range has no moment
 				n = free
 			}
-			for i, limit := range []int{9, 9, 55, 55} {
-				l.Limit, l.MaxBytes, l.Reverse = limit, 1<<20, i%2 == 1
+			for i := range 2 * len(limits) {
+				l.Limit, l.MaxBytes, l.Reverse = limits[i/2], 1<<20, i%2 == 1
 				test(n, l)
 			}
 		}
@@ -262,7 +262,7 @@ func forEachListing(t *testing.T, test func(n *listedNode, l List)) {
 }
 
 func TestListingWaitsForEveryPartition(t *testing.T) {
-	forEachListing(t, func(n *listedNode, l List) {
+	forEachListing(t, []int{1, 45, 66}, func(n *listedNode, l List) {
 		elected := time.Now().Add(time.Second)
 		n.refuses = func(p ring.PartitionID) bool { return time.Now().Before(elected) && p%2 == 1 }
 		if err := n.listAll(n.t.Context(), l); err != nil || time.Now().Before(elected) {
@@ -281,7 +281,7 @@ func TestListingWaitsForEveryPartition(t *testing.T) {
 // One call of the executor or the engine fails: each of the first ones in turn, and then some of the later ones.
 func TestListingIsCompleteOrFails(t *testing.T) {
 	errDisk := errors.New("the disk does not answer")
-	forEachListing(t, func(n *listedNode, l List) {
+	forEachListing(t, []int{9, 45}, func(n *listedNode, l List) {
 		for n.failing = 1; ; n.failing += 1 + n.failing/8 {
 			n.calls.Store(0)
 			n.executorFault, n.engineFault = &replica.NotLeaderError{}, engine.ErrCorrupt
@@ -297,6 +297,18 @@ func TestListingIsCompleteOrFails(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A page whose only key was deleted goes on to the next key, and one whose only key could not be read must not.
+func TestListingOfOneLockedKeyAtATime(t *testing.T) {
+	n := newListedNode(t, map[string]string{"a": "old", "b": "old", "c": "old"}, map[string]string{"a": "new", "b": "old"})
+	n.executorFault = worker.ErrLocked
+	for n.failing = range int64(40) {
+		n.calls.Store(0)
+		if err := n.listAll(t.Context(), List{Limit: 1, MaxBytes: 1 << 20}); err != nil && !errors.Is(err, worker.ErrLocked) {
+			t.Errorf("call %d: %v", n.failing, err)
+		}
+	}
 }
 
 // The locked values are four times the pool. A page needs few of them, or none.
