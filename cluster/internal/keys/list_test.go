@@ -263,6 +263,11 @@ func forEachListing(t *testing.T, limits []int, test func(n *listedNode, l List)
 
 func TestListingWaitsForEveryPartition(t *testing.T) {
 	forEachListing(t, []int{1, 45, 66}, func(n *listedNode, l List) {
+		n.refuses = func(ring.PartitionID) bool { return false }
+		if err := n.listAll(n.t.Context(), l); err != nil {
+			n.t.Fatalf("%+v: %v", l, err)
+		}
+
 		elected := time.Now().Add(time.Second)
 		n.refuses = func(p ring.PartitionID) bool { return time.Now().Before(elected) && p%2 == 1 }
 		if err := n.listAll(n.t.Context(), l); err != nil || time.Now().Before(elected) {
