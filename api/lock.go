@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
 
-// HeaderHeartbeat, with the value "true", asks for heartbeats while a request waits for a lock, so that no proxy cuts it as idle. If the
+// HeaderHeartbeat with the value "true" asks for heartbeats while a request waits for a lock, so that no proxy cuts it as idle. If the
 // request has waited for LockHeartbeat, the node answers 202, and sends a line feed at that interval. The body then ends with the lock, or
 // with a problem, which has the status. Older builds ignore the header.
 const HeaderHeartbeat = "Ringkv-Heartbeat"

@@ -129,7 +129,7 @@ func (h *listHandler) page(r *http.Request, l *listing, limit int) (ListResult, 
 	}
 	ctx, cancel := context.WithDeadline(r.Context(), cmp.Or(l.until, time.Now().Add(h.cfg.RequestTimeout)))
 	defer cancel()
-	l.memory.Context = ctx
+	l.memory.Context = ctx //nolint:fatcontext // it replaces that of the last page, and derives from the request's
 	l.memory.Claim.Release()
 	res, err := listPage(&l.memory, h.store, ListQuery{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,

@@ -85,7 +85,7 @@ func (n node) GiveUp(ctx context.Context, id string) (api.Loss, error) {
 
 func nodeLoss(l *cluster.Loss) api.Loss {
 	out := api.Loss{
-		Partition: api.PartitionID(l.Partition), Refusal: l.Refusal, ID: l.ID, Keys: l.Keys, KeptKeys: l.KeptKeys, MoreRanges: l.MoreRanges,
+		Partition: l.Partition, Refusal: l.Refusal, ID: l.ID, Keys: l.Keys, KeptKeys: l.KeptKeys, MoreRanges: l.MoreRanges,
 		Locks: l.Locks, IdempotencyKeys: l.IdempotencyKeys, Transactions: l.Transactions, Outdated: l.Outdated,
 	}
 	for _, r := range l.Ranges {

@@ -34,7 +34,7 @@ func Check(ctx context.Context, n *Node) (*Findings, error) {
 		}
 	}
 	if n.engineDamage != nil {
-		return f, nil // the rest would be its consequences
+		return f, nil //nolint:nilerr // the damage is a finding, and the rest would be its consequences
 	}
 	if n.tableDamage != nil {
 		f.Replicas = append(f.Replicas, n.tableDamage)

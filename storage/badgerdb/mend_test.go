@@ -44,7 +44,9 @@ func salvaged(image []byte) (kept map[string]string, lost []engine.KeyRange) {
 	kept, remnants := make(map[string]string), new(tableFile).remnants(image)
 	for _, r := range remnants {
 		if r.block != nil {
-			r.block.each(func(key []byte, value y.ValueStruct) { kept[string(key)] = fmt.Sprint(value.Meta, value.Value) })
+			r.block.each(func(key []byte, value y.ValueStruct) {
+				kept[string(key)] = fmt.Sprintf("%d %v", value.Meta, value.Value)
+			})
 			delete(kept, string(r.doubted))
 		}
 	}

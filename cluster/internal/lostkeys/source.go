@@ -257,7 +257,7 @@ func (w *writtenKeys) add(state engine.Reader, data []byte) error {
 			}
 		})
 	}
-	return nil
+	return nil //nolint:nilerr // a malformed command writes no key
 }
 
 func (w *writtenKeys) addKey(key []byte, prefix bool) {
