@@ -135,36 +135,40 @@ func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 func TestOneBitInBookkeeping(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	for _, nodes := range []int{1, 3} {
-		c := newTestCluster(t, nodes)
-		want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
-		want["new"] = newestValue
-		p, _ := c.nodes[0].router.Partition([]byte("new"))
-		c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(p, layout.MetaRecord)) })
-		if nodes > 1 {
-			c.wait("the repair", func() bool { st := c.nodes[0].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
-			c.wait("all keys", func() bool { return c.storedAt(0, want) == len(want) })
-			continue
-		}
-		c.restartAfter(0, func() {
-			got, report := c.salvageOf(dir)
-			if !maps.Equal(got, want) || !strings.Contains(report, "The bookkeeping of a replica on n1") || strings.Contains(report, "started again") {
-				t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+	inVirtualTime(t, func(t *testing.T) {
+		for _, nodes := range []int{1, 3} {
+			c := newTestCluster(t, nodes)
+			want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
+			want["new"] = newestValue
+			p, _ := c.nodes[0].router.Partition([]byte("new"))
+			c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(p, layout.MetaRecord)) })
+			if nodes > 1 {
+				c.wait("the repair", func() bool { st := c.nodes[0].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
+				c.wait("all keys", func() bool { return c.storedAt(0, want) == len(want) })
+				continue
 			}
-		})
-	}
+			c.restartAfter(0, func() {
+				got, report := c.salvageOf(dir)
+				if !maps.Equal(got, want) || !strings.Contains(report, "The bookkeeping of a replica on n1") || strings.Contains(report, "started again") {
+					t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+				}
+			})
+		}
+	})
 }
 
 func TestOneBitInThePositionOfTheLogDamagesNoReplica(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	c := newTestCluster(t, 1)
-	c.oldKeysAndANewOne()
-	dir := c.nodes[0].cfg.DataDir
-	c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(ring.MetaPartition, 'l')) })
-	if lost, st := c.nodes[0].tables.Lost(), c.nodes[0].scrubber.Stats(); len(lost) > 0 || st.Damaged > 0 {
-		t.Errorf("%d replicas are damaged; lost: %q", st.Damaged, lost)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.oldKeysAndANewOne()
+		dir := c.nodes[0].cfg.DataDir
+		c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(ring.MetaPartition, 'l')) })
+		if lost, st := c.nodes[0].tables.Lost(), c.nodes[0].scrubber.Stats(); len(lost) > 0 || st.Damaged > 0 {
+			t.Errorf("%d replicas are damaged; lost: %q", st.Damaged, lost)
+		}
+	})
 }
 
 // flipInNewest flips a bit in the value of a key of layout.BucketMeta, in the newest table that has it.
