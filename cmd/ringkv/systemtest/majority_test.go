@@ -59,17 +59,19 @@ func TestLostMajority(t *testing.T) {
 	}
 	want := []string{"n2 and n3 are down", "Start n2 or n3", "ringkv salvage"}
 	f.eventually("the remaining node names the others", func() bool { return missing(get(), append(want, "503 ")) == "" })
-	f.everyClient(c, want)
+	f.everyClient(c, want, want)
 	if item, err := one.Get(t.Context(), "fill/0", client.Stale()); err != nil || string(item.Value) != "value 0" {
 		t.Errorf("stale read: %q, %v", item.Value, err)
 	}
 
 	f.nodes[0].kill()
-	f.everyClient(c, []string{f.nodes[0].http, f.nodes[1].http, f.nodes[2].http, "Start ", "again", "ringkv salvage"})
+	// Only a client that has reached the cluster knows that the addresses are right.
+	addrs := []string{f.nodes[0].http, f.nodes[1].http, f.nodes[2].http}
+	f.everyClient(c, append([]string{"Start ", "again", "ringkv salvage"}, addrs...), append([]string{"Check the addresses", "ringkv dev"}, addrs...))
 }
 
-// everyClient has each client read a key, and expects all of want in its error.
-func (f *fleet) everyClient(c *client.Client, want []string) {
+// everyClient has each client read a key, and expects texts in its error: ofOld in that of c, and ofNew in those of new processes.
+func (f *fleet) everyClient(c *client.Client, ofOld, ofNew []string) {
 	f.t.Helper()
 	var addrs []string
 	for _, p := range f.nodes {
@@ -100,7 +102,10 @@ func (f *fleet) everyClient(c *client.Client, want []string) {
 		},
 	} {
 		clients.Go(func() {
-			text := read()
+			text, want := read(), ofNew
+			if name == "Go SDK" {
+				want = ofOld
+			}
 			if lacks := missing(text, want); lacks != "" {
 				f.t.Errorf("%s: %q is missing in: %s", name, lacks, text)
 			}
