@@ -14,13 +14,14 @@ if [ $# -eq 0 ]; then
 fi
 packages=$(go list "$@")
 module=$(go list -m)
-raced=() sequential=() whole=()
+raced=() sequential=() whole=() few=()
 for package in $packages; do
 	case ${package#"$module"/} in
 	# These packages and their tests share no data between goroutines, and have no real time.
 	cluster/sim | cluster/bootstrap | cluster/replica | cluster/meta | cluster/wire | cluster/readindex | ring | txn | \
-		storage/command | storage/layout | internal/codec | api/internal/batchwire | api/internal/strictjson)
+		storage/command | storage/layout | internal/codec | api | api/internal/batchwire | api/internal/strictjson | cmd/ringkv/importfile)
 		sequential+=("$package") ;;
+	storage) sequential+=("$package") few+=("$package") ;; # only its tests named ...Concurrently have goroutines
 	internal/wholetest) raced+=("$package") whole+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac
@@ -45,6 +46,7 @@ run_plain() {
 		[ ! -f "$events/quick.json" ] || complete=$("$work/testreport" -complete "${sequential[@]}" <"$events/quick.json")
 		run 5 -p 1 -skip "$complete" "${sequential[@]}" || status=1
 	fi
+	[ ${#few[@]} -eq 0 ] || run 5 -race -run 'Concurrently$' "${few[@]}" || status=1
 	# The race detector multiplies the time of a seed, so it gets only the first one, and all other tests of that package.
 	[ ${#whole[@]} -eq 0 ] || run 5 -run '^TestWholeNodes$' -skip '^TestWholeNodes$/^crashes_and_cuts$' "${whole[@]}" || status=1
 	return $status
