@@ -264,6 +264,7 @@ var layers = []layer{
 			"cluster/internal/upkeep", "cluster/internal/rangeread", "cluster/internal/lostkeys",
 		},
 		tests: []string{
+			"cluster/internal/keyread",
 			"internal/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
 			"cluster/offline",
 		},
