@@ -60,6 +60,7 @@ func TestMirror(t *testing.T) {
 	for _, n := range cluster.Nodes {
 		n.CloseClientConnections()
 	}
+	c = afterCut(t, cluster)
 	mustPut(t, c, "acct/3", "y")
 	if res, err = c.Put(t.Context(), "acct/3", []byte("z")); err != nil {
 		t.Fatal(err)

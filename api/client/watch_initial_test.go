@@ -66,7 +66,7 @@ func TestWatchInitial(t *testing.T) {
 	wantNext(t, w, ready)
 	cursor := w.Cursor()
 	cluster.Nodes[0].CloseClientConnections()
-	mustPut(t, c, "acct/1", "x")
+	mustPut(t, afterCut(t, cluster), "acct/1", "x")
 	wantNext(t, w, "put 1=x v3 ")
 	wantNext(t, watchWith(t, c, "acct/", client.WatchInitial(), client.WatchFrom(cursor)), ready, "put acct/1=x v3 ")
 	cluster.ForgetChanges()

@@ -50,6 +50,12 @@ func mustPut(t *testing.T, c *client.Client, key, value string) {
 	}
 }
 
+// afterCut returns a client for the writes that follow CloseClientConnections. A client with old connections may take one before its end
+// has arrived, and then rightly reports an unknown outcome.
+func afterCut(t *testing.T, cluster *clienttest.Cluster) *client.Client {
+	return newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+}
+
 func TestWatch(t *testing.T) {
 	_, c, w := watched(t, 1)
 	mustPut(t, c, "a\xff", "x")
@@ -98,6 +104,7 @@ func TestWatchGoesOnElsewhere(t *testing.T) {
 		})
 		n.CloseClientConnections()
 	}
+	c = afterCut(t, cluster)
 	for i := range 60 {
 		mustPut(t, c, fmt.Sprint("a", i), "x")
 	}
