@@ -84,7 +84,7 @@ func TestWatch(t *testing.T) {
 // TestWatchGoesOnElsewhere shows that each change arrives exactly once, although nodes close the stream after any byte, respond
 // with status 503, or do not respond.
 func TestWatchGoesOnElsewhere(t *testing.T) {
-	cluster, c, w := watched(t, 3)
+	cluster, _, w := watched(t, 3)
 	var cut atomic.Int64
 	for _, n := range cluster.Nodes {
 		n.Intercept(func(rw http.ResponseWriter, r *http.Request) bool {
@@ -104,7 +104,7 @@ func TestWatchGoesOnElsewhere(t *testing.T) {
 		})
 		n.CloseClientConnections()
 	}
-	c = afterCut(t, cluster)
+	c := afterCut(t, cluster)
 	for i := range 60 {
 		mustPut(t, c, fmt.Sprint("a", i), "x")
 	}
