@@ -120,7 +120,7 @@ func finishUpgrade(t *testing.T, f *fleet, old string) {
 	if err := c.FinishUpgrade(t.Context()); err != nil { // right after the last node is ready
 		t.Fatal(err)
 	}
-	f.eventually("every node is at feature level 8", func() bool { return f.atLevel(8) })
+	f.eventually("every node is at feature level 9", func() bool { return f.atLevel(9) })
 	if _, err := c.Put(t.Context(), "after", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
