@@ -78,10 +78,12 @@ func (r *Router) askReach(ctx context.Context) worker.Reachability {
 			continue
 		}
 		wg.Go(func() {
+			sent := time.Now()
 			resp, err := r.peers.Call(ctx, id, uint8(NumberReach), AppendPartition(nil, 0))
 			if err != nil {
 				return
 			}
+			r.NoteRoundTrip(id, time.Since(sent))
 			mu.Lock()
 			defer mu.Unlock()
 			found[id] = decodeNodes(resp)

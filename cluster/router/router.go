@@ -41,6 +41,7 @@ type Router struct {
 	shares        atomic.Pointer[allShares]
 
 	reach       reach
+	roundTrips  roundTrips
 	hasMajority func(ring.PartitionID) bool // see SetMajority; nil: every partition has one
 	handlers    [maxNumber + 1]Handler
 	async       [maxNumber + 1]AsyncHandler

@@ -165,6 +165,7 @@ func (b *Balancer) probe(id ring.NodeID) {
 		switch {
 		case answered:
 			b.meter.Answered(id, now, now-sent)
+			b.cfg.Router.NoteRoundTrip(id, now-sent)
 			b.heard[id] = heard{r, sent}
 			b.adopt(r.Plan)
 		case err != nil && !transport.Unsent(err):
