@@ -51,6 +51,8 @@ const (
 	CodeRestoring Code = "restoring"
 	CodeNotEmpty  Code = "not_empty"
 
+	CodeOtherHistory Code = "other_history"
+
 	CodeCursorTooOld    Code = "cursor_too_old"
 	CodeTooManyRequests Code = "too_many_requests"
 )
@@ -97,6 +99,7 @@ var codeTable = [...]codeInfo{
 	{CodeUpgradePending, http.StatusConflict, "Upgrade not finished", false, Aborted, ErrUpgradePending},
 	{CodeRestoring, http.StatusServiceUnavailable, "Restoring a backup", true, Aborted, ErrRestoring},
 	{CodeNotEmpty, http.StatusConflict, "Cluster not empty", false, Aborted, ErrNotEmpty},
+	{CodeOtherHistory, http.StatusConflict, "Another history", false, Aborted, ErrOtherHistory},
 	{CodeCursorTooOld, http.StatusGone, "Cursor too old", false, Aborted, ErrCursorTooOld},
 	{CodeTooManyRequests, http.StatusTooManyRequests, "Too many requests", true, Aborted, ErrTooManyRequests},
 	{CodeNotFound, http.StatusNotFound, "Key not found", false, Aborted, ErrNotFound},

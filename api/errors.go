@@ -63,6 +63,9 @@ var (
 	ErrRestoring = errors.New("a backup is being restored")
 	// ErrNotEmpty is returned for a restore if the cluster has keys, or if another backup is being restored.
 	ErrNotEmpty = errors.New("the cluster is not empty")
+	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past: it is of another cluster, or the
+	// cluster was restored or put back to old copies of its disks.
+	ErrOtherHistory = errors.New("the position belongs to another history")
 	// ErrTooLarge is returned if a part of the request exceeds its limit, such as a key, a value or a header.
 	ErrTooLarge = errors.New("too large")
 	// ErrCursorTooOld is returned for a watch if the changes since its cursor are no longer available. Read the keys

@@ -22,7 +22,9 @@ const (
 	PathNodes      = "/v1/admin/nodes"   // a node's id or name and an operation follow, as in /v1/admin/nodes/4/drain
 	PathBackup     = "/v1/admin/backup"
 	PathRestore    = "/v1/admin/restore"
-	PathTokens     = "/v1/auth/tokens" // a slash and a token's id follow
+	PathChanges    = "/v1/admin/changes"
+	PathArchives   = "/v1/admin/archives" // a slash and an archive's name follow
+	PathTokens     = "/v1/auth/tokens"    // a slash and a token's id follow
 	PathSelf       = "/v1/auth/self"
 	PathHealth     = "/healthz"
 	PathReady      = "/readyz"

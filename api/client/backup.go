@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -62,7 +63,16 @@ func (c *Client) GiveUpRestore(ctx context.Context) error {
 	return resp.Body.Close()
 }
 
-// stream sends a request without a time limit to a node that responds. With a body, which may be a pipe, it is not repeated.
+// jsonBody is the body of a request that may be repeated.
+type jsonBody struct{ *bytes.Reader }
+
+// readOnce reports whether a request has a body that cannot be sent again.
+func readOnce(body io.Reader) bool {
+	_, isJSON := body.(jsonBody)
+	return body != nil && !isJSON
+}
+
+// stream sends a request without a time limit to a node that responds. With a body that may be a pipe, it is not repeated.
 func (c *Client) stream(ctx context.Context, op, method, target string, body io.Reader) (*http.Response, error) {
 	if err := c.space.permits(target); err != nil {
 		return nil, &Error{Op: op, Err: err}
@@ -77,7 +87,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		}
 		resp, err := c.streamWith(ctx, e, method, target, body)
 		_, isUnsent := errors.AsType[*unreachableError](err)
-		if errors.Is(err, ErrUnavailable) && (body == nil || isUnsent) && !last && ctx.Err() == nil {
+		if errors.Is(err, ErrUnavailable) && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
 			if isAnswer(err) {
 				answered = &Error{Op: op, Node: e.addr, Err: err}
 			}
@@ -86,7 +96,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		}
 		if errors.Is(err, ErrUnavailable) {
 			e.markFailed()
-			if body != nil && !isUnsent {
+			if readOnce(body) && !isUnsent {
 				err = fmt.Errorf("%w: %s", ErrUnknownOutcome, err.Error()) // the node may have taken some of it
 			}
 			if answered != nil && !isAnswer(err) {
@@ -124,7 +134,7 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target str
 		end()
 		unsent := source.withdraw() && !sent
 		switch {
-		case canceled(ctx) && body != nil && !unsent:
+		case canceled(ctx) && readOnce(body) && !unsent:
 			return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, endOf(ctx))
 		case unsent && !canceled(ctx):
 			return nil, &unreachableError{err}
@@ -151,7 +161,9 @@ func (c *Client) refusal(resp *http.Response) attemptResult {
 
 func newStreamRequest(ctx context.Context, method, target string, source *callersBody) (*http.Request, error) {
 	var body io.Reader
-	if source.r != nil {
+	if j, ok := source.r.(jsonBody); ok {
+		body = io.NewSectionReader(j, 0, j.Size())
+	} else if source.r != nil {
 		body = source
 	}
 	req, err := http.NewRequestWithContext(ctx, method, target, body)
@@ -162,9 +174,11 @@ func newStreamRequest(ctx context.Context, method, target string, source *caller
 	switch {
 	case method == http.MethodGet: // an export
 		req.Header.Set(api.HeaderAccept, api.TypeNDJSON)
-	case body != nil:
+	case readOnce(source.r):
 		req.Header.Set(api.HeaderContentType, api.TypeBackup)
 		req.Header.Set("Expect", "100-continue") // a refusal would be lost if the node closed the connection while the body is sent
+	case body != nil:
+		req.Header.Set(api.HeaderContentType, api.TypeJSON)
 	}
 	return req, nil
 }

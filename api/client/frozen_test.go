@@ -153,6 +153,16 @@ var steps = map[string]step{
 		_, err := c.Plan(ctx, api.PlanRequest{Drain: []string{"n1"}})
 		return expect(err, api.ErrLastNode)
 	}},
+	"Changes": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Changes(ctx, []byte{1})
+		return expect(err, api.ErrNoRoute)
+	}},
+	"ReportArchive": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ReportArchive(ctx, "a", 0, time.Minute), api.ErrNoRoute)
+	}},
+	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
+	}},
 	"Losses": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Losses(ctx); return err }},
 	"GiveUpLoss": {call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.GiveUpLoss(ctx, "0-0")

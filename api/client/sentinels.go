@@ -17,6 +17,8 @@ var (
 	ErrRestoring = api.ErrRestoring
 	// ErrNotEmpty is returned by Restore when the cluster has keys, or when another backup is being restored.
 	ErrNotEmpty = api.ErrNotEmpty
+	// ErrOtherHistory is returned by Changes for a position of another cluster, or from before a restore.
+	ErrOtherHistory = api.ErrOtherHistory
 	// ErrNameTaken is returned by a plan that adds a node with the name of a member that is alive.
 	ErrNameTaken = api.ErrNameTaken
 	// ErrConflict is returned when conflicts with other writers of the same keys continued until the deadline.

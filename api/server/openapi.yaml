@@ -2972,6 +2972,7 @@ components:
             - wrong_cluster
             - restoring
             - not_empty
+            - other_history
             - cursor_too_old
             - too_many_requests
         retryable: {type: boolean, description: "The same request can safely be repeated, and may then succeed."}

@@ -34,6 +34,7 @@ var layers = []layer{
 
 	{pkg: "storage/engine"},
 	{pkg: "storage/command", deps: []string{"internal/codec", "internal/feature", "ring"}},
+	{pkg: "internal/position", deps: []string{"internal/codec", "storage/command"}},
 	{pkg: "storage/layout", deps: []string{"internal/codec", "ring", "storage/engine", "storage/command"}},
 	{pkg: "storage/locktable", deps: []string{"internal/codec", "storage/command"}},
 	{pkg: "storage/change", deps: []string{"internal/codec", "ring", "storage/command"}},

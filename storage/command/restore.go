@@ -55,6 +55,7 @@ type RestoredResponse struct {
 const (
 	recordItem     = 1
 	recordResponse = 2
+	recordDeletion = 3 // only in files of changes, never in a log entry
 )
 
 // AppendRestoredItem appends a key to the records of a Restore, or of a backup.
@@ -71,15 +72,30 @@ func AppendRestoredResponse(dst []byte, r *RestoredResponse) []byte {
 	return codec.AppendBytes(binary.AppendUvarint(dst, uint64(r.TTL)), r.Response)
 }
 
-// RestoredRecord is one record: either Item or Response is set. Their byte slices alias the records.
+// AppendDeletedKey appends the deletion of a key to the records of a file of changes.
+func AppendDeletedKey(dst, key []byte) []byte {
+	return codec.AppendBytes(append(dst, recordDeletion), key)
+}
+
+// RestoredRecord is one record: one of Item, Response and Deleted is set. Their byte slices alias the records.
 type RestoredRecord struct {
 	Encoded  []byte
 	Item     *RestoredItem
 	Response *RestoredResponse
+	Deleted  []byte // a key; only VisitChanged sets it
 }
 
 // VisitRestored calls fn for each record. Anything but valid records is ErrMalformed.
 func VisitRestored(records []byte, fn func(r *RestoredRecord) error) error {
+	return visitRecords(records, false, fn)
+}
+
+// VisitChanged is VisitRestored for the records of a file of changes, which may be deletions too.
+func VisitChanged(records []byte, fn func(r *RestoredRecord) error) error {
+	return visitRecords(records, true, fn)
+}
+
+func visitRecords(records []byte, deletions bool, fn func(r *RestoredRecord) error) error {
 	for d := NewDecoder(records); len(d.Rest) > 0; {
 		r, start := RestoredRecord{}, d.Rest
 		switch d.Byte() {
@@ -100,6 +116,10 @@ func VisitRestored(records []byte, fn func(r *RestoredRecord) error) error {
 				d.Fail(errors.New("a response that is out of bounds"))
 			}
 			r.Response = x
+		case recordDeletion:
+			if r.Deleted = d.Bytes(); !deletions || !validKey(r.Deleted) {
+				d.Fail(errKind)
+			}
 		default:
 			d.Fail(errKind)
 		}

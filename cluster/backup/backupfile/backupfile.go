@@ -17,8 +17,13 @@ import (
 	"github.com/ringkv/ringkv/internal/codec"
 )
 
-// Version is the version of the format that this build writes. It reads this and all lower ones.
-const Version = 1
+// The versions of the format.
+const (
+	// Version is that of backups. NewReader reads it and all lower ones.
+	Version = 1
+	// ChangesVersion is that of the changes since a backup. No restore takes it, because it lacks the keys that did not change.
+	ChangesVersion = 2
+)
 
 // magic begins every backup, whatever its version.
 const magic = "ringkv backup\n"
@@ -47,13 +52,14 @@ var (
 	ErrCut     = errors.New("the backup is incomplete: it was interrupted, or the copy of the file was; copy it again or use another backup")
 	ErrFailed  = errors.New("the cluster ended the backup early: take another one")
 	ErrDamaged = errors.New("the backup is damaged: copy the file again, or use another backup")
+	ErrChanges = errors.New(`this file has only the changes since a backup: restore its archive with "ringkv restore TARGET --at TIME"`)
 )
 
 // NewerError is returned for a backup of a format that this build does not know.
 type NewerError struct{ Version int }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("the backup has format %d, and this build reads up to %d: use a newer build of ringkv", e.Version, Version)
+	return fmt.Sprintf("the backup has format %d, and this build reads up to %d: use a newer build of ringkv", e.Version, ChangesVersion)
 }
 
 // Header says what a backup will contain.
@@ -65,6 +71,14 @@ type Header struct {
 	Prefix  []byte    `json:"prefix_b64,omitempty"` // only keys with this prefix
 	Keys    uint64    `json:"keys"`                 // about
 	Bytes   uint64    `json:"bytes"`                // about, of keys and values
+
+	// Position and Number are absent with a Prefix, in salvaged backups, and below feature level 9.
+	Position []byte `json:"position_b64,omitempty"` // package position decodes it
+	Number   uint64 `json:"number,omitempty"`       // of Position
+
+	// Only in changes:
+	After uint64   `json:"after,omitempty"` // the number of the position since which they are
+	Whole []uint32 `json:"whole,omitempty"` // partitions of which the file has all keys and idempotency keys, in ascending order
 }
 
 // Manifest ends a complete backup.
@@ -75,6 +89,10 @@ type Manifest struct {
 	Tokens         []Token `json:"tokens,omitempty"`
 	HighestVersion uint64  `json:"highest_version"` // of a key, and of a fencing token
 	SHA256         string  `json:"sha256"`          // of everything before the manifest
+
+	// Only in changes: what a backup of the same moment would have as Keys and Bytes.
+	ClusterKeys  uint64 `json:"cluster_keys,omitempty"`
+	ClusterBytes uint64 `json:"cluster_bytes,omitempty"`
 }
 
 // Token is an access token: the hash of the token itself, and its rights as the cluster stores them.
@@ -109,15 +127,25 @@ type Writer struct {
 	manifest Manifest
 }
 
-// NewWriter writes the header.
+// NewWriter writes the header of a backup.
 func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	h.Format = Version
+	return newWriter(w, &h)
+}
+
+// NewChangesWriter writes the header of a file of changes. Its Writer is closed by CloseChanges.
+func NewChangesWriter(w io.Writer, h Header) (*Writer, error) {
+	h.Format = ChangesVersion
+	return newWriter(w, &h)
+}
+
+func newWriter(w io.Writer, h *Header) (*Writer, error) {
 	sum := sha256.New()
 	b := &Writer{w: io.MultiWriter(w, sum), sum: sum}
 	if _, err := io.WriteString(b.w, magic); err != nil {
 		return nil, err
 	}
-	return b, b.json(blockHeader, &h)
+	return b, b.json(blockHeader, h)
 }
 
 // Write writes a block of records.
@@ -136,6 +164,12 @@ func (w *Writer) Close(highestVersion uint64, tokens []Token) error {
 	w.manifest.HighestVersion, w.manifest.Tokens = highestVersion, tokens
 	w.manifest.SHA256 = hex.EncodeToString(w.sum.Sum(nil))
 	return w.json(blockManifest, &w.manifest)
+}
+
+// CloseChanges is Close for a file of changes. keys and bytes are those of the whole cluster.
+func (w *Writer) CloseChanges(highestVersion uint64, tokens []Token, keys, bytes uint64) error {
+	w.manifest.ClusterKeys, w.manifest.ClusterBytes = keys, bytes
+	return w.Close(highestVersion, tokens)
 }
 
 func (w *Writer) json(kind blockKind, v any) error {
@@ -166,8 +200,18 @@ type Reader struct {
 	Manifest *Manifest // set at the end
 }
 
-// NewReader reads the header.
+// NewReader reads the header of a backup. For a file of changes it returns ErrChanges.
 func NewReader(r io.Reader) (*Reader, error) {
+	b, err := NewArchiveReader(r)
+	if err == nil && b.Header.Format == ChangesVersion {
+		b.Close()
+		return nil, ErrChanges
+	}
+	return b, err
+}
+
+// NewArchiveReader reads the header of a backup or of a file of changes. Header.Format tells which.
+func NewArchiveReader(r io.Reader) (*Reader, error) {
 	start := make([]byte, len(magic))
 	switch n, err := io.ReadFull(r, start); {
 	case n == 0 && errors.Is(err, io.EOF):
@@ -187,7 +231,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err == nil && (kind != blockHeader || json.Unmarshal(payload, &b.Header) != nil || b.Header.ID == 0) {
 		err = ErrDamaged
 	}
-	if err == nil && b.Header.Format > Version {
+	if err == nil && b.Header.Format > ChangesVersion {
 		err = &NewerError{b.Header.Format}
 	}
 	if err != nil {

@@ -95,9 +95,28 @@ func TestRefuses(t *testing.T) {
 	}
 }
 
+func TestChangesAreNoBackup(t *testing.T) {
+	var file bytes.Buffer
+	w, err := backupfile.NewChangesWriter(&file, backupfile.Header{ID: 7, Number: 9, After: 4, Whole: []uint32{3}})
+	if err := errors.Join(err, w.CloseChanges(99, nil, 5, 50)); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := verify(bytes.NewReader(file.Bytes())); !errors.Is(err, backupfile.ErrChanges) {
+		t.Errorf("read as a backup: %v", err)
+	}
+	r, err := backupfile.NewArchiveReader(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if _, err := r.Next(); !errors.Is(err, io.EOF) || r.Header.After != 4 || len(r.Header.Whole) != 1 || r.Manifest.ClusterBytes != 50 {
+		t.Errorf("got %+v and %+v, %v", r.Header, r.Manifest, err)
+	}
+}
+
 // newerBackup returns the start of a backup of the next format: its name, and the block of its header.
 func newerBackup() []byte {
-	header := fmt.Appendf(nil, `{"format":%d,"id":7}`, backupfile.Version+1)
+	header := fmt.Appendf(nil, `{"format":%d,"id":7}`, backupfile.ChangesVersion+1)
 	block := binary.BigEndian.AppendUint32([]byte{1}, uint32(len(header)))
 	block = binary.BigEndian.AppendUint32(block, codec.Checksum(append(bytes.Clone(block), header...)))
 	return slices.Concat([]byte("ringkv backup\n"), block, header)

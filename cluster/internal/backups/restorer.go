@@ -151,7 +151,7 @@ func eachRecord(file *backupfile.Reader, fn func(*command.RestoredRecord) error)
 
 // badBackup keeps errors of the connection apart from those of the backup.
 func badBackup(err error) error {
-	for _, known := range []error{backupfile.ErrEmpty, backupfile.ErrForeign, backupfile.ErrCut, backupfile.ErrFailed, backupfile.ErrDamaged, command.ErrMalformed} {
+	for _, known := range []error{backupfile.ErrEmpty, backupfile.ErrForeign, backupfile.ErrCut, backupfile.ErrFailed, backupfile.ErrDamaged, backupfile.ErrChanges, command.ErrMalformed} {
 		if errors.Is(err, known) {
 			return fmt.Errorf("%w: %w", ErrBadBackup, err)
 		}

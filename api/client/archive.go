@@ -1,0 +1,43 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// Changes backs up the keys that have changed since a position: position_b64 in the header of an earlier backup, or of earlier changes.
+// The stream is like that of Backup, in format 2. The call waits as long as it takes to keep writers running 98% of the time. It needs
+// the right admin. Errors: *Error, with ErrCursorTooOld if only a full backup helps, ErrOtherHistory, ErrUpgradePending.
+func (c *Client) Changes(ctx context.Context, since []byte) (io.ReadCloser, error) {
+	body, err := json.Marshal(api.ChangesRequest{Since: since})
+	if err != nil {
+		return nil, &Error{Op: "changes", Err: err}
+	}
+	resp, err := c.stream(ctx, "changes", http.MethodPost, api.PathChanges, jsonBody{bytes.NewReader(body)})
+	if err != nil {
+		return nil, err
+	}
+	return resp.Body, nil
+}
+
+// ReportArchive records that the last moment which an archive can restore is lag ago. The lag then grows with time, and beyond maxLag
+// the cluster warns, until the next report or ForgetArchive. It needs the right admin. Errors: *Error.
+func (c *Client) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
+	body, err := json.Marshal(api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds()})
+	if err != nil {
+		return &Error{Op: "report archive", Err: err}
+	}
+	return c.change(ctx, "report archive", http.MethodPut, api.PathArchives+"/"+url.PathEscape(name), body)
+}
+
+// ForgetArchive ends the warnings and the metric of an archive. It needs the right admin. Errors: *Error, with ErrNotFound.
+func (c *Client) ForgetArchive(ctx context.Context, name string) error {
+	return c.change(ctx, "forget archive", http.MethodDelete, api.PathArchives+"/"+url.PathEscape(name), nil)
+}
