@@ -104,10 +104,10 @@ func (c *compactor) compactAll() error {
 	c.merging.Lock()
 	defer c.merging.Unlock()
 	defer c.pacer.idle()
-	commit, lastID, oldestView := c.tree.lastCommit(), c.tree.lastID.Load(), c.tree.oldestView()
+	commit, lastID := c.tree.lastCommit(), c.tree.lastID.Load()
 	rewrite := func(t *tableFile) bool {
 		// A merge may have kept versions for a view that is closed now.
-		return t.id <= lastID && t.maxVersion <= oldestView && t.staleBytes > 0
+		return t.id <= lastID && t.staleBytes > 0
 	}
 	for {
 		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit, rewrite) })
@@ -174,7 +174,7 @@ func (c *compactor) mergeOnce(next func(l *levels, room int64) (merge, bool)) (m
 		return false, err
 	}
 	c.pacer.begin()
-	steps := merger{merge: m, tree: c.tree, outputBytes: outputBytes, oldestView: c.tree.oldestView(), pacer: c.pacer, checkSpace: c.checkSpace}
+	steps := merger{merge: m, tree: c.tree, outputBytes: outputBytes, readers: c.tree.readers(), pacer: c.pacer, checkSpace: c.checkSpace}
 	err = steps.run()
 	return err == nil, err
 }

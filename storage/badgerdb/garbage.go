@@ -58,7 +58,7 @@ func (s *sweeper) begin(l *levels) {
 	busy := float64(s.written.Swap(0)) > busyBytesPerSecond*time.Since(s.began).Seconds()
 	before := s.seen
 	s.began, s.sampling = time.Now(), 0
-	s.seen = treeState{s.tree.lastID.Load(), min(s.tree.oldestView(), l.lastCommit())} // l may lack the last commit
+	s.seen = treeState{s.tree.lastID.Load(), min(s.tree.readers().oldest(), l.lastCommit())} // l may lack the last commit
 	if s.settled && s.seen == before {
 		return
 	}
@@ -92,38 +92,38 @@ func (s *sweeper) next(l *levels, room int64) (merge, bool) {
 
 func (s *sweeper) worthRewriting(l *levels, t *tableFile) bool {
 	least := max(s.share, minGarbage*float64(s.policy.tableBytes)/float64(t.size()))
-	rewrite := &step{levels: l, losses: s.tree.currentLosses(), inputs: []*tableFile{t}}
-	oldestView := s.tree.oldestView()
-	return least <= 1 && rewrite.garbageShare(firstSamples, oldestView) > 0 && rewrite.garbageShare(moreSamples, oldestView) >= least
+	rewrite := &step{levels: l, losses: s.tree.currentLosses(), readers: s.tree.readers(), inputs: []*tableFile{t}}
+	return least <= 1 && rewrite.garbageShare(firstSamples) > 0 && rewrite.garbageShare(moreSamples) >= least
 }
 
 // garbageShare estimates what share of its one table the step would drop. It takes a random byte from each of n equal parts, and judges
 // the entry there as copyKey does. It returns 0 if the table is damaged.
-func (s *step) garbageShare(n int, oldestView uint64) float64 {
+func (s *step) garbageShare(n int) float64 {
 	var err error
 	t, garbage := s.inputs[0], 0
 	c := newCursor(s.inputs, false, &err)
 	defer c.release()
-	rng := rand.New(rand.NewPCG(t.id, oldestView))
+	rng := rand.New(rand.NewPCG(t.id, s.readers.oldest()))
 	for i := range n {
 		if !c.seekByte(int((float64(i) + rng.Float64()) / float64(n) * float64(t.index.at))) {
 			return 0
 		}
 		key, commit := y.ParseKey(c.key), y.ParseTs(c.key)
-		if s.superseded(key, commit, oldestView) || c.value.Meta&metaDelete != 0 && commit <= oldestView && !s.needsDeletion(key, commit) {
+		if s.superseded(key, commit) || c.value.Meta&metaDelete != 0 && !s.needsDeletion(key, commit) {
 			garbage++
 		}
 	}
 	return float64(garbage) / float64(n)
 }
 
-// superseded reports whether a verified read finds a newer version that all views see. The commit key is exempt: each table of level 0
-// must keep it.
-func (s *step) superseded(key []byte, commit, oldestView uint64) bool {
-	if commit >= oldestView || string(key) == commitKey {
+// superseded reports whether a verified read finds a newer version that hides this one from all views. The commit key is exempt: each
+// table of level 0 must keep it.
+func (s *step) superseded(key []byte, commit uint64) bool {
+	first := s.readers.first(commit)
+	if commit == first || string(key) == commitKey {
 		return false
 	}
-	newer, err := s.levels.getBetween(nil, nil, key, commit, oldestView)
+	newer, err := s.levels.getBetween(nil, nil, key, commit, first)
 	return err == nil && newer.Version > commit
 }
 

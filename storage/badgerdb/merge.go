@@ -19,7 +19,7 @@ type merger struct {
 	merge
 	tree        *tree
 	outputBytes int64 // of a new table
-	oldestView  uint64
+	readers     readers
 	pacer       *pacer
 	checkSpace  func(bytes int64) error // is called before a table is written
 	readErr     error                   // of all its iterators; nothing is installed after one
@@ -63,6 +63,7 @@ func (m *merger) admit(tables []*tableFile) error {
 type step struct {
 	levels     *levels
 	losses     losses
+	readers    readers
 	start, end []byte
 	replaced   []*tableFile // the tables of the target level in that range
 	inputs     []*tableFile // those and the merge's tables
@@ -78,7 +79,8 @@ func (m *merger) nextStep(l *levels, start []byte) *step {
 	for n < min(stepTables, len(below)) && m.hasKeysIn(below[n], start) {
 		n++
 	}
-	s := &step{levels: l, losses: m.tree.currentLosses(), start: start, replaced: below[:n], inputs: slices.Concat(below[:n], m.tables)}
+	s := &step{levels: l, losses: m.tree.currentLosses(), readers: m.readers, start: start, replaced: below[:n]}
+	s.inputs = slices.Concat(s.replaced, m.tables)
 	if n < len(below) {
 		s.end = below[n].firstKey()
 	}
@@ -177,22 +179,21 @@ func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 
 // copyKey copies the versions of the iterator's key that a view may read, and moves on to the next key. It returns the bytes of all versions.
 func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size int) {
-	hidden := false // by a newer version, for all views
-	for newest := true; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
+	newer := uint64(math.MaxUint64) // the version before this one
+	for copied := false; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
 		commit, value := y.ParseTs(it.Key()), it.Value()
 		size += len(it.Key()) + len(value.Value)
-		if hidden = hidden || m.sweep && s.superseded(key, commit, m.oldestView); hidden {
-			continue
-		}
-		hidden = commit <= m.oldestView
+		hidden := newer <= s.readers.first(commit) || m.sweep && s.superseded(key, commit)
+		newer = commit
 		switch deleted := value.Meta&metaDelete != 0; {
-		case deleted && hidden && !s.needsDeletion(key, commit):
-		case deleted || !newest:
+		case hidden, deleted && !s.needsDeletion(key, commit):
+			continue
+		case deleted || copied:
 			b.addStale(it.Key(), value)
 		default:
 			b.add(it.Key(), value)
 		}
-		newest = false
+		copied = true
 	}
 	return size
 }
@@ -202,6 +203,11 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 func (s *step) needsDeletion(key []byte, commit uint64) bool {
 	if s.losses.hiding(key, 0) != nil {
 		return true
+	}
+	if view := s.readers.before(commit); view > 0 {
+		if kept, err := s.levels.getOutside(nil, key, view); err != nil || kept.Version > 0 {
+			return true
+		}
 	}
 	if outside, err := s.levels.getOutside(s.inputs, key, commit); err != nil || outside.Version > 0 {
 		return true

@@ -50,7 +50,7 @@ func addTable(t *testing.T, tr *tree, level int, versions ...version) *tableFile
 }
 
 func newMerger(tr *tree, level int, tables ...*tableFile) *merger {
-	return &merger{merge: merge{tables: tables, level: level}, tree: tr, outputBytes: 1 << 20, oldestView: tr.oldestView(), pacer: newPacer(),
+	return &merger{merge: merge{tables: tables, level: level}, tree: tr, outputBytes: 1 << 20, readers: tr.readers(), pacer: newPacer(),
 		checkSpace: func(int64) error { return nil }}
 }
 

@@ -150,33 +150,6 @@ func (t *tree) lastCommit() uint64 {
 	return t.commit
 }
 
-// openView returns a view of the last commit. Compactions keep what it sees until closeView.
-func (t *tree) openView() *view {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.views[t.commit]++
-	return &view{tree: t, commit: t.commit, era: t.era}
-}
-
-func (t *tree) closeView(commit uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.views[commit]--; t.views[commit] == 0 {
-		delete(t.views, commit)
-	}
-}
-
-// oldestView returns the oldest commit that a view reads or will read.
-func (t *tree) oldestView() uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	oldest := t.commit
-	for commit := range t.views {
-		oldest = min(oldest, commit)
-	}
-	return oldest
-}
-
 // fail refuses all later writes. It returns the first cause, as an error that matches engine.ErrFailed.
 func (t *tree) fail(cause error) error {
 	t.mu.Lock()
