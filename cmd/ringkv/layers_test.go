@@ -293,6 +293,7 @@ var layers = []layer{
 	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/internal/batchwire", deps: []string{"internal/codec", "api/internal/mediatype", "api"}},
 	{pkg: "api/client", deps: []string{"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/memnet", "api/client/clienttest"}},
+	{pkg: "api/internal/redis/resp"},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/routine", "internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
