@@ -35,7 +35,7 @@ const (
 // more than two thirds of the ring. Until it reaches its limit, eviction also keeps heads that were not read.
 type cache struct {
 	generation uint64 // newest generation
-	index      index
+	index      *index
 	blocks     [][]byte
 	current    int // the block to which entries are appended
 	maxBlocks  int
@@ -81,22 +81,23 @@ func (c *cache) at(r ref) entry {
 	return c.blocks[r>>blockBits&(1<<(31-blockBits)-1)][r&(blockBytes-1):]
 }
 
-// find returns the slot of key in the index, or a free slot if key is not in the cache.
+// find returns the slot of key in its shard of the index, or a free slot if key is not in the cache.
 func (c *cache) find(t tag, key []byte) int {
-	at := c.index.start(t)
+	x := c.index.of(t)
+	at := x.start(t)
 	for {
-		s := &c.index.slots[at]
+		s := &x.slots[at]
 		r := s.load()
 		if r == 0 || s.tag == t && bytes.Equal(c.at(r).key(), key) {
 			return at
 		}
-		at = c.index.next(at)
+		at = x.next(at)
 	}
 }
 
 // get returns the version of key in a generation, or false if the cache does not have it. Several readers may call it at once.
 func (c *cache) get(t tag, key []byte, generation uint64) (version, bool) {
-	s := &c.index.slots[c.find(t, key)]
+	s := c.index.slot(t, c.find(t, key))
 	r := s.load()
 	if r == 0 || c.at(r).commit() > generation {
 		return version{}, false
@@ -125,7 +126,7 @@ func (v version) head() version {
 
 // add adds a version that was read from the newest generation.
 func (c *cache) add(t tag, key []byte, v version) {
-	r := c.index.slots[c.find(t, key)].entry
+	r := c.index.slot(t, c.find(t, key)).entry
 	if r == 0 || v.omitted < c.version(r).omitted {
 		c.put(t, key, v)
 	}
@@ -134,7 +135,7 @@ func (c *cache) add(t tag, key []byte, v version) {
 // update adds a flushed version, or replaces the entry of its key. It keeps only the head of the value if that is too long, or if room is
 // scarce and the full value was never read.
 func (c *cache) update(e entry) {
-	r := c.index.slots[c.find(e.tag(), e.key())].entry
+	r := c.index.slot(e.tag(), c.find(e.tag(), e.key())).entry
 	if r == 0 && e.deleted() {
 		return
 	}
@@ -158,16 +159,17 @@ func (c *cache) put(t tag, key []byte, v version) {
 		c.nextBlock(full)
 	}
 	at := c.find(t, key)
-	if c.index.slots[at].entry == 0 && c.index.used >= c.maxEntries {
+	old := c.index.slot(t, at).entry
+	if old == 0 && c.index.used >= c.maxEntries {
 		return // the evicted block had no valid entries; the next put evicts the next block
 	}
-	if old := c.index.slots[at].entry; old != 0 {
+	if old != 0 {
 		c.headBytes -= headSize(c.at(old))
 	}
 	v.commit, v.created = c.generation, false
 	block := c.blocks[c.current]
 	c.blocks[c.current] = appendEntry(block, 0, t, keyNumber(v.omitted), key, v)
-	c.index.set(at, t, ref(c.current<<blockBits|len(block)))
+	c.index.set(t, at, ref(c.current<<blockBits|len(block)))
 	c.headBytes += headSize(c.blocks[c.current][len(block):])
 }
 
@@ -198,16 +200,19 @@ func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
 		e = e[:e.end()]
 		r := ref(c.current<<blockBits | from)
 		from += len(e)
-		at := c.index.findRef(e.tag(), r)
+		at := c.index.of(e.tag()).findRef(e.tag(), r)
+		if at < 0 {
+			continue
+		}
+		s := c.index.slot(e.tag(), at)
 		switch to := ref(c.current<<blockBits | len(block)); {
-		case at < 0:
-		case c.index.slots[at].entry&referenced != 0 && len(block)+len(e) <= keep:
-			c.index.slots[at].entry, block = to, append(block, e...)
+		case s.entry&referenced != 0 && len(block)+len(e) <= keep:
+			s.entry, block = to, append(block, e...)
 		case len(c.blocks) < c.growTo && !e.deleted() && len(block)+headSize(e) <= keep:
 			v := c.version(r).head()
-			c.index.slots[at].entry, block = to, appendEntry(block, 0, e.tag(), keyNumber(v.omitted), e.key(), v)
+			s.entry, block = to, appendEntry(block, 0, e.tag(), keyNumber(v.omitted), e.key(), v)
 		default:
-			c.index.remove(at)
+			c.index.remove(e.tag(), at)
 			c.headBytes -= headSize(e)
 		}
 	}

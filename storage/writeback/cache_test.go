@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -114,7 +115,8 @@ func TestCacheGrowsForHeads(t *testing.T) {
 		}
 		missed, headBytes := 0, 0
 		for i := range c.keys {
-			if r := cache.index.slots[cache.find(key(i))].entry; r == 0 {
+			tag, key := key(i)
+			if r := cache.index.slot(tag, cache.find(tag, key)).entry; r == 0 {
 				missed++
 			} else {
 				headBytes += headSize(cache.at(r))
@@ -399,26 +401,68 @@ func TestIndex(t *testing.T) {
 			r := refs[at]
 			refs[at] = refs[len(refs)-1]
 			refs = refs[:len(refs)-1]
-			x.remove(x.findRef(want[r], r))
+			x.remove(want[r], x.of(want[r]).findRef(want[r], r))
 			delete(want, r)
 			continue
 		}
-		of := tag(rng.Uint32())
+		of := tag(rng.Uint32()) &^ (indexShards - 4) // four shards
 		if i%3 == 0 {
 			of |= 0xfff << 20 // the last slots, from where searches wrap around
 		}
-		at := x.start(of)
-		for x.slots[at].load() != 0 {
-			at = x.next(at)
-		}
 		r := ref(i + 1)
-		x.set(at, of, r)
+		addToIndex(x, of, r)
 		refs, want[r] = append(refs, r), of
 		if i%500 == 0 {
-			compareIndex(t, &x, want)
+			compareIndex(t, x, want)
 		}
 	}
-	compareIndex(t, &x, want)
+	compareIndex(t, x, want)
+}
+
+func addToIndex(x *index, of tag, r ref) {
+	at := x.of(of).start(of)
+	for x.slot(of, at).load() != 0 {
+		at = x.of(of).next(at)
+	}
+	x.set(of, at, r)
+}
+
+// No new entry moves more than a small part of the others, and a full cache has no more slots than its memory allows.
+func TestIndexGrowsInSteps(t *testing.T) {
+	rng, x, moved, slots := rand.New(rand.NewPCG(1, 2)), newIndex(), 0, 0
+	for i := range cacheEntries {
+		of := tag(rng.Uint32())
+		before := len(x.of(of).slots)
+		if addToIndex(x, of, ref(i+1)); len(x.of(of).slots) != before {
+			moved = max(moved, x.of(of).used)
+		}
+	}
+	for _, s := range x.shards {
+		slots += len(s.slots)
+	}
+	if moved > cacheEntries/200 || slots*slotBytes > 8<<20 {
+		t.Errorf("%d of %d entries moved at once; the index has %d slots", moved, cacheEntries, slots)
+	}
+}
+
+// BenchmarkIndexGrowth reports the longest time that a new entry takes, up to the size of the largest cache.
+func BenchmarkIndexGrowth(b *testing.B) {
+	var longest time.Duration
+	for b.Loop() {
+		c := newCache()
+		c.allowGrowth(maxGrown)
+		for i := range c.maxEntries {
+			of := tag(rand.Uint32())
+			if s := c.index.of(of); s.used < len(s.slots)*11/16 {
+				addToIndex(c.index, of, ref(i+1))
+				continue
+			}
+			start := time.Now()
+			addToIndex(c.index, of, ref(i+1))
+			longest = max(longest, time.Since(start))
+		}
+	}
+	b.ReportMetric(longest.Seconds()*1e3, "longest-ms")
 }
 
 func compareIndex(t *testing.T, x *index, want map[ref]tag) {
@@ -427,7 +471,7 @@ func compareIndex(t *testing.T, x *index, want map[ref]tag) {
 		t.Fatalf("%d slots are used, want %d", x.used, len(want))
 	}
 	for r, of := range want {
-		if at := x.findRef(of, r); at < 0 || x.slots[at].tag != of {
+		if at := x.of(of).findRef(of, r); at < 0 || x.slot(of, at).tag != of {
 			t.Fatalf("entry %d with tag %x is not found", r, of)
 		}
 	}
@@ -444,7 +488,7 @@ func TestSameTag(t *testing.T) {
 	}
 	m.put(shared, keys[1], version{value: keys[0]}, 0, false)
 	c.update(m.arena.at(m.find(shared, keys[1], newest)))
-	c.index.remove(c.find(shared, keys[0]))
+	c.index.remove(shared, c.find(shared, keys[0]))
 	for i, want := range [][]byte{keys[0], keys[0], keys[2]} {
 		if v, ok := m.get(shared, keys[i], newest); !ok || !bytes.Equal(v.value, want) {
 			t.Errorf("%s in the memtable is %q, %t, want %q", keys[i], v.value, ok, want)

@@ -88,7 +88,7 @@ func (e *Engine) writeInner(m *memTable) error {
 }
 
 // updatedAtOnce is the number of cache entries that are updated while readers and the writer wait for the lock. That takes some
-// microseconds, except when the index of the cache doubles.
+// microseconds, or about a millisecond if a shard of a large index doubles.
 const updatedAtOnce = 32
 
 // updateCache updates the cache and the filter to the new contents of the inner engine. The new generation keeps readers from adding
