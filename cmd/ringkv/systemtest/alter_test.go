@@ -13,13 +13,19 @@ import (
 
 func keyOfEachPartition(t *testing.T, partitions int) []string {
 	t.Helper()
+	return keysWithPrefix(t, "key/", partitions)
+}
+
+// keysWithPrefix returns one key of each partition.
+func keysWithPrefix(t *testing.T, prefix string, partitions int) []string {
+	t.Helper()
 	r, err := ring.New(partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
 	keys := make([]string, partitions)
 	for i, missing := 0, partitions; missing > 0; i++ {
-		key := fmt.Sprintf("key/%d", i)
+		key := fmt.Sprint(prefix, i)
 		if p := r.Partition([]byte(key)); keys[p] == "" {
 			keys[p] = key
 			missing--

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -81,15 +82,37 @@ func buildCommit(commit, path string) error {
 	if out, err := exec.Command("tar", "-x", "-C", src, "-f", archive).CombinedOutput(); err != nil {
 		return fmt.Errorf("unpack: %w: %s", err, out)
 	}
-	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in. Without the race detector
-	// they are those that scripts/lint.sh has compiled.
-	return build(src, path, "-trimpath", "-race=false")
+	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in.
+	return build(src, path, "-trimpath")
 }
 
-// build builds the ringkv in dir, with the race detector if the tests use that and flags do not turn it off.
+var raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
+
+// withRaceDetector reports whether a node of a test runs with the race detector, which makes it five to ten times as slow. A data race
+// lies within one process, and all nodes run the same code. So with go test -race one node has it, in the tests with the most concurrency.
+// Packages cluster and internal/wholetest run whole nodes with it too.
+func withRaceDetector(t *testing.T, node int) bool {
+	test, _, _ := strings.Cut(t.Name(), "/")
+	return *raceNodes || raceEnabled && node == 1 && slices.Contains([]string{
+		"TestBank", "TestKill", "TestWatch", "TestRanges", "TestLocksUnderFaults", "TestDisasterDrill", "TestReplaceSecret",
+	}, test)
+}
+
+var buildRaced = sync.OnceValue(func() error { return build("", binary+"-race", "-race") })
+
+// racedBuild returns the path of today's build with the race detector.
+func racedBuild(t *testing.T) string {
+	t.Helper()
+	if err := buildRaced(); err != nil {
+		t.Fatalf("build ringkv with the race detector: %v", err)
+	}
+	return binary + "-race"
+}
+
+// build builds the ringkv in dir. It leaves out the data for debuggers, which takes half the time of the linker.
 func build(dir, path string, flags ...string) error {
 	// Git refuses to describe a checkout of another user, which would fail the build.
-	args := append([]string{"build", "-buildvcs=false", "-o", path, fmt.Sprint("-race=", raceEnabled)}, flags...)
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "github.com/ringkv/ringkv/cmd/ringkv")...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

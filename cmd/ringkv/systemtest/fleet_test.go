@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,8 +25,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// binary is the path of the ringkv program under test. TestMain builds it, with the race detector if the tests use
-// that.
+// binary is the path of the ringkv program under test. TestMain builds it, without the race detector: see withRaceDetector.
 var binary string
 
 func TestMain(m *testing.M) {
@@ -103,6 +103,11 @@ func newFleet(t *testing.T, n int) *fleet {
 			p.join = f.nodes[0].gossip
 		}
 		f.nodes = append(f.nodes, p)
+	}
+	for i, p := range f.nodes {
+		if withRaceDetector(t, i) {
+			p.binary = racedBuild(t)
+		}
 	}
 	if runs == mixed {
 		f.use(released(t), 0) // it forms the cluster, so the feature level stays 0
@@ -220,11 +225,22 @@ func (f *fleet) ready(nodes ...int) {
 			}
 			last = reason
 			if time.Now().After(deadline) {
-				f.t.Fatalf("%s is not ready: %s", f.nodes[i].name, last)
+				f.t.Fatalf("%s is not ready; its last warning: %s; /readyz: %s", f.nodes[i].name, f.nodes[i].lastWarning(), last)
 			}
 			f.pause(50 * time.Millisecond)
 		}
 	}
+}
+
+// lastWarning suits a message of one line, which is all that the summary of CI shows of a failure.
+func (p *process) lastWarning() string {
+	log := p.log.String()
+	i := strings.LastIndex(log, "level=WARN")
+	if i < 0 {
+		return "none"
+	}
+	line, _, _ := strings.Cut(log[i:], "\n")
+	return line
 }
 
 func (p *process) isReady() (ok bool, reason string) {
@@ -274,16 +290,39 @@ func (f *fleet) client() *client.Client {
 func (f *fleet) settled(c *client.Client, n int) {
 	f.t.Helper()
 	deadline := time.Now().Add(patience)
-	for {
+	for round := 1; ; round++ {
 		state, ok := describe(f.t.Context(), c, n)
-		if ok {
-			return
+		if ok || round%100 == 0 {
+			if err := f.endJointConfigurations(c); err != nil {
+				state = err.Error()
+			} else if ok {
+				return
+			}
 		}
 		if time.Now().After(deadline) {
 			f.t.Fatalf("cluster does not settle on %d nodes: %s", n, state)
 		}
 		f.pause(100 * time.Millisecond)
 	}
+}
+
+// endJointConfigurations works around a bug of the first release, in a cluster with such a node. After a failed leadership transfer its
+// leaders stay in a joint configuration until they apply another entry. Such a group needs its old voters too, and does not reconfigure.
+// The first round of deletions, of keys that do not exist, ends that. The second is committed behind the entry that ends it.
+func (f *fleet) endJointConfigurations(c *client.Client) error {
+	if wayOf(f.t) != mixed {
+		return nil
+	}
+	cl, err := c.Cluster(f.t.Context())
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Repeat(keysWithPrefix(f.t, "absent/", cl.Partitions), 2) {
+		if err := c.Delete(f.t.Context(), key); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func describe(ctx context.Context, c *client.Client, n int) (string, bool) {
