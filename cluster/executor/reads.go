@@ -34,6 +34,7 @@ type reads struct {
 	asking   bool    // a goroutine is about to send the questions of all new reads
 	ticking  bool    // run ticks
 	closed   bool
+	updateAt time.Duration // see updateRoundTrips
 
 	termsMu sync.Mutex // guards terms
 	terms   *readindex.TermTable
@@ -262,6 +263,9 @@ func (r *reads) start(add func() error) error {
 	case r.index.Pending() >= maxWaitingOps:
 		err = router.ErrOverloaded
 	default:
+		if !r.ticking {
+			r.updateRoundTrips()
+		}
 		err = add()
 	}
 	if err != nil {
@@ -289,6 +293,14 @@ func (r *reads) startTicking() {
 	}
 }
 
+// updateRoundTrips tells the index how far the other nodes are, once a second. The caller must hold mu.
+func (r *reads) updateRoundTrips() {
+	if now := r.loop.now(); now >= r.updateAt {
+		r.updateAt = now + time.Second
+		r.index.SetRoundTrips(r.router.RoundTrips(), readTick)
+	}
+}
+
 // run repeats unanswered questions until ctx ends. It does not tick while there are no reads.
 func (r *reads) run(ctx context.Context) {
 	ticker := time.NewTicker(readTick)
@@ -305,6 +317,7 @@ func (r *reads) run(ctx context.Context) {
 			if ticks%forgetTicks == 0 {
 				r.index.Cancel(isAbandoned)
 			}
+			r.updateRoundTrips()
 			if idle++; r.index.Pending() > 0 {
 				idle = 0
 			}

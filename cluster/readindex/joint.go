@@ -96,12 +96,14 @@ func (t *Tracker) addWitnesses(c *cover, g *ledGroup, voters []uint64) bool {
 		need--
 	}
 	var others, reserves []witness
+	near := t.nearLimit(g, voters, need)
 	for _, id := range g.otherVoters {
 		p := t.peer(id.Node())
 		switch w := (witness{p, p.version}); {
 		case p.stalled() || !slices.Contains(voters, uint64(id)) || !g.isCurrent(id, p):
 		case slices.Contains(c.witnesses, w):
 			need--
+		case p.roundTrip > near: // rather a Read of the group, which renews the claims at near nodes
 		case p.askLast || p.slow:
 			reserves = append(reserves, w)
 		default:

@@ -2,6 +2,7 @@ package readindex
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/ring"
 )
@@ -14,6 +15,9 @@ type peer struct {
 	awaiting bool // the response
 	elapsed  int  // ticks since the last request
 	timeout  int  // in ticks
+
+	roundTrip time.Duration // see SetRoundTrips
+	travel    int           // the same in whole ticks
 
 	askLast      bool        // see AskLast
 	slow         bool        // the last request was not answered in time: other nodes are preferred
@@ -28,7 +32,7 @@ type peer struct {
 }
 
 // Limits of the timeout of a request, in ticks. It adapts to the response times of the node. After slowAfter ticks, others are
-// asked in any case.
+// asked in any case. The node's round trip is added to minTimeout and slowAfter.
 const (
 	minTimeout = 2
 	slowAfter  = 16
@@ -55,22 +59,22 @@ func (t *Tracker) SendRequests() {
 	t.targets = t.targets[:0]
 }
 
-// selectVoters selects the nodes to ask about a group: as few as make a majority of voters, and the same ones for all groups if
-// possible. Nodes that get a request anyway come first. Nodes that did not answer in time do not count for the majority, but are
-// all asked if the others do not suffice.
+// selectVoters selects the nodes to ask about a group: as few as make a majority of voters, the nearest ones, and the same ones for
+// all groups if possible. Among near nodes, those that get a request anyway come first. Nodes that did not answer in time do not count for
+// the majority, but are all asked if the others do not suffice.
 func (t *Tracker) selectVoters(g *ledGroup, voters []uint64) {
 	need := len(voters)/2 + 1
 	if slices.Contains(voters, uint64(g.Replica)) {
 		need--
 	}
-	last := g.unconfirmed[len(g.unconfirmed)-1].after
-	for _, rank := range [...]rank{targeted, prompt, reserve, silent} {
+	last, near := g.unconfirmed[len(g.unconfirmed)-1].after, t.nearLimit(g, voters, need)
+	for _, rank := range [...]rank{targeted, prompt, distant, reserve, silent} {
 		for _, id := range g.otherVoters {
 			if need <= 0 {
 				return
 			}
 			v, p := g.findAck(id), t.peer(id.Node())
-			if t.rank(p, last) != rank || !slices.Contains(voters, uint64(id)) || v != nil && v.denied {
+			if t.rank(p, last, near) != rank || !slices.Contains(voters, uint64(id)) || v != nil && v.denied {
 				continue
 			}
 			answered := v != nil && v.number > last
@@ -90,7 +94,8 @@ type rank uint8
 const (
 	targeted rank = iota // it gets or has a request that covers the reads
 	prompt               // it answered in time
-	reserve              // it did too, but is known to lose messages
+	distant              // it did too, but nearer nodes are a majority
+	reserve              // it answered in time, but is known to lose messages
 	silent
 )
 
@@ -105,13 +110,15 @@ func (t *Tracker) AskLast(nodes []ring.NodeID) {
 	}
 }
 
-// rank returns the rank of a node for reads that began after request number last.
-func (t *Tracker) rank(p *peer, last uint64) rank {
+// rank returns the rank of a node for reads that began after request number last. near is the nearLimit of their group.
+func (t *Tracker) rank(p *peer, last uint64, near time.Duration) rank {
 	switch {
 	case p.slow:
 		return silent
 	case p.askLast:
 		return reserve
+	case p.roundTrip > near:
+		return distant
 	case p.awaiting && p.number > last, slices.Contains(t.targets, p):
 		return targeted
 	}
@@ -167,9 +174,9 @@ func (t *Tracker) HandleResponse(from ring.NodeID, resp *Response) {
 // checkClaims processes the response to the last request of a node.
 func (t *Tracker) checkClaims(p *peer, resp *Response) {
 	if p.awaiting {
-		p.timeout = min(max(minTimeout, 2*p.elapsed), maxTimeout)
+		p.timeout = min(max(minTimeout+p.travel, 2*p.elapsed), maxTimeout)
 	}
-	if len(p.claims) > 0 || p.stalled() { // it may cover more groups now
+	if len(p.claims) > 0 || p.stalled() || p.slow && t.uneven { // it may cover more groups now, or replace a distant node
 		t.cover = nil
 	}
 	p.awaiting, p.slow, p.slowTicks, p.unreachable = false, false, 0, false
@@ -199,7 +206,7 @@ func (t *Tracker) Tick() {
 	for _, p := range t.allPeers {
 		p.unreachable = false
 		p.elapsed, p.lateFor = p.elapsed+1, max(p.lateFor-1, 0)
-		if p.awaiting && p.elapsed >= min(p.timeout, slowAfter) {
+		if p.awaiting && p.elapsed >= min(p.timeout, slowAfter+p.travel) {
 			p.slow, p.lateFor = true, lateTicks
 			t.failReads(p)
 		}

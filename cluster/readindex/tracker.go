@@ -69,6 +69,7 @@ type Tracker struct {
 	peers       map[ring.NodeID]*peer
 	allPeers    []*peer // the same peers, in the order of their creation
 	targets     []*peer // reused memory of SendRequests
+	uneven      bool    // some peers are farther away than others
 	effects     Effects
 
 	joint   []jointRead

@@ -57,3 +57,20 @@ func (r *Router) LongestRoundTrip() (longest time.Duration) {
 	}
 	return longest
 }
+
+// Allow returns the time limit of a step that takes up to base besides so many round trips to any nodes. It is at most
+// base + roundTrips × MaxRoundTrip.
+func (r *Router) Allow(base time.Duration, roundTrips int) time.Duration {
+	return base + time.Duration(roundTrips)*r.LongestRoundTrip()
+}
+
+// RoundTrips returns the RoundTrip to each node that has ever answered. It takes no lock of the transport.
+func (r *Router) RoundTrips() map[ring.NodeID]time.Duration {
+	r.roundTrips.mu.Lock()
+	defer r.roundTrips.mu.Unlock()
+	all := make(map[ring.NodeID]time.Duration, len(r.roundTrips.samples))
+	for id, s := range r.roundTrips.samples {
+		all[id] = slices.Min(s)
+	}
+	return all
+}
