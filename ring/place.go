@@ -80,7 +80,10 @@ func (s *task) replicas(preferences [][]uint16) *allocation {
 	return a
 }
 
-// leaders chooses a leader for each partition among its replicas.
+// lightRatio is how many times the weight of a light replica another replica of its partition has.
+const lightRatio = 100
+
+// leaders chooses a leader for each partition among its replicas that are not light.
 func (s *task) leaders(all [][]uint16, replicas *allocation) *allocation {
 	preferences := make([][]uint16, s.q)
 	table := make([]uint16, 0, s.q*s.degree)
@@ -91,7 +94,7 @@ func (s *task) leaders(all [][]uint16, replicas *allocation) *allocation {
 				table = append(table, v)
 			}
 		}
-		preferences[p] = table[begin:len(table):len(table)]
+		preferences[p] = s.withoutLight(table[begin:len(table):len(table)])
 	}
 	a := newAllocation(rules{
 		degree:      1,
@@ -103,7 +106,7 @@ func (s *task) leaders(all [][]uint16, replicas *allocation) *allocation {
 	})
 	for p := range preferences {
 		leader := s.previous.Leader(PartitionID(p))
-		if v, ok := s.eligible.index[leader]; ok && replicas.held[v].has(p) {
+		if v, ok := s.eligible.index[leader]; ok && slices.Contains(preferences[p], uint16(v)) {
 			a.addPrevious(p, uint16(v))
 		}
 	}
@@ -111,7 +114,17 @@ func (s *task) leaders(all [][]uint16, replicas *allocation) *allocation {
 	return a
 }
 
-// assemble lists the leader of each partition first, then the previous replicas in their old order, then new ones by preference.
+// withoutLight deletes the light ones among the replicas of a partition.
+func (s *task) withoutLight(replicas []uint16) []uint16 {
+	var heaviest uint32
+	for _, v := range replicas {
+		heaviest = max(heaviest, s.eligible.nodes[v].Weight)
+	}
+	return slices.DeleteFunc(replicas, func(v uint16) bool { return s.eligible.nodes[v].Weight <= heaviest/lightRatio })
+}
+
+// assemble lists the leader of each partition first, then the previous replicas in their old order, then new ones by preference. Light
+// replicas come last.
 func (s *task) assemble(replicas, leaders *allocation) Placement {
 	rows := make([][]NodeID, s.q)
 	table := make([]NodeID, 0, s.q*s.degree)
@@ -125,12 +138,15 @@ func (s *task) assemble(replicas, leaders *allocation) Placement {
 		}
 		add(int(leaders.holders[p][0]))
 		for _, id := range s.previous.replicas(PartitionID(p)) {
-			if v, ok := s.eligible.index[id]; ok {
+			if v, ok := s.eligible.index[id]; ok && slices.Contains(leaders.preferences[p], uint16(v)) {
 				add(v)
 			}
 		}
 		for _, v := range leaders.preferences[p] {
 			add(int(v))
+		}
+		for i := 0; len(table)-begin < s.degree; i++ {
+			add(int(replicas.preferences[p][i]))
 		}
 		rows[p] = table[begin:len(table):len(table)]
 	}

@@ -63,7 +63,7 @@ func (w *Worker) loadState() error {
 			return err
 		}
 	}
-	w.placement.state = s
+	w.placement.setState(s)
 	if w.cfg.OnState != nil {
 		w.cfg.OnState(s)
 	}
@@ -86,6 +86,15 @@ type placement struct {
 	state   *meta.State   // nil before the first
 	lowDisk []ring.NodeID // nodes whose disks are nearly full
 	advice  leaders.Advice
+	weights leaders.Weights
+}
+
+func (pl *placement) setState(s *meta.State) {
+	weights := make(leaders.Weights, len(s.Nodes))
+	for _, n := range s.Present() {
+		weights[n.ID] = n.Weight
+	}
+	pl.state, pl.weights = s, weights.IfUneven()
 }
 
 func (pl *placement) target(p ring.PartitionID) replica.Target {

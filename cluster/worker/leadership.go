@@ -3,6 +3,7 @@ package worker
 import (
 	"slices"
 
+	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -48,9 +49,10 @@ func (w *Worker) TransferLeadership(p ring.PartitionID) bool {
 	return true
 }
 
-// transferAway starts to transfer a leadership to any voter, if possible to one that is not sick. It reports whether it did.
+// transferAway starts to transfer a leadership to any voter, if possible to one that is neither sick nor light. It
+// reports whether it did.
 func (e *elections) transferAway(g *group) bool {
-	if len(e.placement.advice.Sick) > 0 && g.rep.Leading() {
+	if (len(e.placement.advice.Sick) > 0 || e.placement.weights != nil) && g.rep.Leading() {
 		for _, id := range e.placement.rankedTarget(g.id).Voters {
 			if id != g.rep.ID() && !e.placement.advice.IsSick(id.Node()) && g.rep.TransferLeadershipTo(id) {
 				return true
@@ -147,6 +149,9 @@ func (e *elections) transferToReachable(g *group) bool {
 // and a node that restarts behind the partition would have no leader that it reaches.
 func (e *elections) leadTarget(g *group) replica.Target {
 	t := e.placement.rankedTarget(g.id)
+	if light := e.lightLeaders(t); light != nil {
+		t.Avoid = slices.Concat(t.Avoid, light)
+	}
 	if e.reach == nil || len(t.Voters) == 0 {
 		return t
 	}
@@ -154,7 +159,7 @@ func (e *elections) leadTarget(g *group) replica.Target {
 	reachesFewer := func(id replica.ID) bool {
 		return e.reach.score(id.Node(), a) < e.reach.score(e.node, a)
 	}
-	if e.placement.advice.IsSick(e.node) {
+	if slices.Contains(t.Avoid, e.node) {
 		for _, id := range t.Voters {
 			if reachesFewer(id) { // it would hand the leadership back
 				t.Avoid = append(slices.Clip(t.Avoid), id.Node())
@@ -170,4 +175,14 @@ func (e *elections) leadTarget(g *group) replica.Target {
 	}
 	t.AnyLeader = cut || e.ticks < g.preferNext
 	return t
+}
+
+// lightLeaders returns the light voters of a target if this node is one of them, and should hand its leadership to any other. It keeps one
+// for which it is preferred, as in a placement of an older build: the others would hand that back. A sick node yields to light ones too.
+func (e *elections) lightLeaders(t replica.Target) []ring.NodeID {
+	light := leaders.Light(e.placement.weights, t.Voters)
+	if !slices.Contains(light, e.node) || e.placement.advice.IsSick(e.node) || !t.AnyLeader && t.Voters[0].Node() == e.node {
+		return nil
+	}
+	return light
 }
