@@ -20,6 +20,9 @@ type IncarnationGC struct {
 	dead         command.TxnID // Node, and the lowest Incarnation that stays
 	participants participants  // all groups
 	groups       []gcGroup     // by index in participants
+	clean        int           // groups that are
+	forgotten    int           // groups that have
+	wake         time.Time     // no command is to be repeated before
 	started      bool
 	finished     bool
 	recovering   map[txnAttempt]bool // the owner was asked to recover these
@@ -53,26 +56,46 @@ func NewIncarnationGC(node ring.NodeID, first uint32, groups []ring.PartitionID)
 func (s *IncarnationGC) Step(now time.Time, ev Event) *Effects {
 	s.now = now
 	s.effects.reset()
+	changed, wasClean := -1, s.allClean()
 	switch ev := ev.(type) {
 	case Start:
 		s.started = true
 	case *Reply:
-		s.handleReply(ev)
+		changed = s.find(ev.From)
+		s.handleReply(changed, ev)
 	case Failed:
-		if i := s.participants.find(ev.From); i >= 0 {
-			s.participants[i].sendFailed(ev.Command, now)
+		if changed = s.find(ev.From); changed >= 0 {
+			s.participants[changed].sendFailed(ev.Command, now)
 		}
 	case Recovered:
 		s.handleRecovered(txnAttempt{ev.ID, ev.Attempt})
 	}
-	if s.started && !s.finished {
-		s.sendCommands()
+	switch {
+	case !s.started || s.finished:
+		return &s.effects
+	case changed >= 0 && wasClean == s.allClean() && now.Before(s.wake): // looking at all groups for each reply would take quadratic time
+		s.sendCommand(changed)
+	default:
+		s.wake = time.Time{}
+		for i := range s.participants {
+			s.sendCommand(i)
+		}
 	}
+	s.effects.Wake = s.wake
 	return &s.effects
 }
 
-func (s *IncarnationGC) handleReply(ev *Reply) {
-	i := s.participants.find(ev.From)
+// find returns the index of a group, or -1. That is usually its number.
+func (s *IncarnationGC) find(p ring.PartitionID) int {
+	if int(p) < len(s.participants) && s.participants[p].id == p {
+		return int(p)
+	}
+	return s.participants.find(p)
+}
+
+func (s *IncarnationGC) allClean() bool { return s.clean == len(s.groups) }
+
+func (s *IncarnationGC) handleReply(i int, ev *Reply) {
 	if i < 0 || ev.Reply == nil || !s.started || s.finished {
 		return
 	}
@@ -80,9 +103,10 @@ func (s *IncarnationGC) handleReply(ev *Reply) {
 	switch r := ev.Reply; {
 	case r.Kind == command.ReplyInDoubt: // of Close, or of a Forget that a group cannot execute yet
 		s.handleOpen(i, r.InDoubt)
-	case r.Kind == command.ReplyAck && ev.Command.Kind == command.KindForget:
+	case r.Kind == command.ReplyAck && ev.Command.Kind == command.KindForget && !s.groups[i].forgotten:
 		s.groups[i].forgotten = true
-		s.finished = s.all(func(g *gcGroup) bool { return g.forgotten })
+		s.forgotten++
+		s.finished = s.forgotten == len(s.groups)
 		s.effects.Finished = s.finished
 	}
 }
@@ -90,7 +114,12 @@ func (s *IncarnationGC) handleReply(ev *Reply) {
 // handleOpen has the open transactions of a group recovered. An empty list is final: a closed incarnation prepares nothing.
 func (s *IncarnationGC) handleOpen(i int, open []*command.InDoubtTxn) {
 	g := &s.groups[i]
-	g.clean = len(open) == 0
+	if g.clean {
+		s.clean--
+	}
+	if g.clean = len(open) == 0; g.clean {
+		s.clean++
+	}
 	s.participants[i].resendAt = s.now.Add(recheckInterval)
 	g.open = g.open[:0]
 	for _, o := range open {
@@ -113,21 +142,19 @@ func (s *IncarnationGC) handleRecovered(a txnAttempt) {
 	}
 }
 
-func (s *IncarnationGC) sendCommands() {
-	allClean := s.all(func(g *gcGroup) bool { return g.clean })
-	for i := range s.participants {
-		p := &s.participants[i]
-		if id := s.groups[i].nextCommand(allClean); p.schedule(id, s.now) {
-			s.effects.Commands = append(s.effects.Commands, Command{
-				To:       p.id,
-				ID:       id,
-				Kind:     id.Kind,
-				Txn:      command.Txn{ID: s.dead},
-				Deadline: s.now.Add(commandTimeout),
-			})
-		}
+// sendCommand sends a group its next command, if that is due.
+func (s *IncarnationGC) sendCommand(i int) {
+	p := &s.participants[i]
+	if id := s.groups[i].nextCommand(s.allClean()); p.schedule(id, s.now) {
+		s.effects.Commands = append(s.effects.Commands, Command{
+			To:       p.id,
+			ID:       id,
+			Kind:     id.Kind,
+			Txn:      command.Txn{ID: s.dead},
+			Deadline: s.now.Add(commandTimeout),
+		})
 	}
-	s.effects.Wake = s.participants.nextResend(time.Time{})
+	s.wake = s.participants[i : i+1].nextResend(s.wake)
 }
 
 func (g *gcGroup) nextCommand(allClean bool) CommandID {
@@ -138,13 +165,4 @@ func (g *gcGroup) nextCommand(allClean bool) CommandID {
 		return CommandID{Kind: command.KindForget}
 	}
 	return CommandID{}
-}
-
-func (s *IncarnationGC) all(is func(g *gcGroup) bool) bool {
-	for i := range s.groups {
-		if !is(&s.groups[i]) {
-			return false
-		}
-	}
-	return true
 }

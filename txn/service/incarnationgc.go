@@ -9,21 +9,29 @@ import (
 	"github.com/ringkv/ringkv/txn"
 )
 
+// maxClosedGroups limits the groups of the collections that start at one tick. A collection costs two log entries in
+// every group, and after a restart of the cluster each node needs one.
+const maxClosedGroups = 4096
+
 // removeDeadIncarnations works on the node that leads the metadata group: it removes dead incarnations from all groups (R11).
 // If the node dies, the next leader starts again.
 func (s *Service) removeDeadIncarnations(ctx context.Context) {
 	for sched.Sleep(ctx, s.sched, incarnationGCInterval) {
+		groups := 0
 		for _, dead := range s.cfg.Groups.DeadIncarnations() {
-			s.startIncarnationGC(dead)
+			if groups < maxClosedGroups {
+				groups += s.startIncarnationGC(dead)
+			}
 		}
 	}
 }
 
-func (s *Service) startIncarnationGC(dead DeadIncarnations) {
+// startIncarnationGC starts a collection unless it runs, and returns the number of its groups.
+func (s *Service) startIncarnationGC(dead DeadIncarnations) int {
 	s.mu.Lock()
 	if s.identity == nil || s.collecting[dead.Node] >= dead.First || s.ctx.Err() != nil {
 		s.mu.Unlock()
-		return
+		return 0
 	}
 	s.collecting[dead.Node] = dead.First
 	groups := make([]ring.PartitionID, s.identity.Ring.Partitions())
@@ -42,6 +50,7 @@ func (s *Service) startIncarnationGC(dead DeadIncarnations) {
 		}
 	})
 	t.step(txn.Start{})
+	return len(groups)
 }
 
 // recoverFor recovers an open transaction that gc has found, and reports the end to gc.
