@@ -94,6 +94,26 @@ func TestForceReplaceGivesUpTheOldDisk(t *testing.T) {
 	}
 }
 
+// Partition 0 is lost for good with the old n3. It never had a replica on n4, so n4 can still be removed.
+func TestRemovalEndsBesideALostPartition(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 4, func(_ int, c *Config) { c.Replicas = 2 })
+		s := r.firstState(4)
+		place(s, 0, 3, 1)
+		place(s, 1, 2, 4)
+		r.found(s)
+		r.start(1, 2, 4)
+		r.startEmpty(3, func(c *Config) { c.ForceReplace = s.Nodes[2].UUID })
+		r.wait("the new n3 is admitted", r.running[3].proc.IsMember)
+		r.change(1, func(s *meta.State) (*meta.State, error) { return s.Remove(4) })
+		r.wait("n4 stops", func() bool { return r.running[4].proc.Done().Err() != nil })
+		r.stop(4)
+		r.wait("n4 has left", func() bool { n4, _ := r.state(1).Node(4); return n4.State == meta.Left })
+	})
+}
+
 // Nothing can be overridden if the metadata group needs the old disk, and the log does not offer it.
 func TestEmptyNodeSaysThatTheMetadataGroupNeedsItsDisk(t *testing.T) {
 	tier.Long(t)

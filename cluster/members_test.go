@@ -129,8 +129,7 @@ func (r *roster) awaitLeaders(via int) {
 		r.wait(fmt.Sprint("a leader of group ", p), func() bool {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Second)
 			defer cancel()
-			_, err := r.running[via].groups.Members(ctx, p)
-			return err == nil
+			return len(r.running[via].groups.Members(ctx, []ring.PartitionID{p})) == 1
 		})
 	}
 }

@@ -64,7 +64,7 @@ func (n *Node) buildParts() (err error) {
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
 		ReadState: n.clusterState.ReadState, AppliedIndex: n.watches.AppliedIndex, NotMember: n.joiner.NotMember,
-		Quarantine: n.duplicates.QuarantineError,
+		Quarantine: n.duplicates.QuarantineError, LeaderIndexes: n.watches.LeaderIndexes,
 	})
 	return nil
 }
@@ -111,7 +111,7 @@ func (n *Node) buildMonitor() {
 }
 
 func (n *Node) buildMembership() {
-	n.clusterState = membership.NewClusterState(n.proc, n.store)
+	n.clusterState = membership.NewClusterState(n.proc, n.router, n.store, n.peers.ClusterLevel)
 	n.addresses = membership.NewAddresses(n.proc, n.router, n.peers, n.gossip, n.duplicates)
 	n.incarnation = membership.NewIncarnation(n.proc, n.router, n.executor, n.clusterState, n.liveness, n.duplicates, n.joinRequest)
 	n.upgrades = membership.NewUpgrades(n.proc, n.router, n.executor, n.clusterState, n.peers, n.duplicates)

@@ -58,11 +58,12 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// Close waits at most so long for each of its steps.
+// Close waits at most so long for each of its steps. The last two also get stopRoundTrips each.
 const (
 	leaveTimeout    = 500 * time.Millisecond
 	transferTimeout = time.Second
 	finishTimeout   = time.Second
+	stopRoundTrips  = 3
 	transferPoll    = 10 * time.Millisecond
 )
 
@@ -71,7 +72,7 @@ func (n *Node) transferLeaderships() {
 	if !n.proc.IsMember() || n.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.router.Allow(transferTimeout, stopRoundTrips))
 	defer cancel()
 	for left := 1; left > 0; {
 		if n.executor.Wait(ctx, func(w *worker.Worker) { left = w.TransferLeaderships() }) != nil || !routine.Sleep(ctx, transferPoll) {
@@ -86,7 +87,7 @@ func (n *Node) finishRequests() {
 	if !n.proc.IsMember() || n.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, finishTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.router.Allow(finishTimeout, stopRoundTrips))
 	defer cancel()
 	n.peers.Drain(ctx)
 }

@@ -58,6 +58,9 @@ const (
 	NumberBatch     Number = 32 // unused partition, gets and writes → the results that are known, and a ticket for the others; since level 7
 	NumberBatchRest Number = 33 // unused partition, ticket → as NumberBatch
 
+	NumberGroups Number = 34 // unused partition, groups → the members of those that the node leads, both JSON; since level 9
+	NumberStart  Number = 35 // unused partition, what a start changes in the metadata group as JSON → nothing; since level 9
+
 	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
 
 	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8

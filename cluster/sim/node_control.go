@@ -46,9 +46,19 @@ func (c controlledNode) ChangeState(ctx context.Context, fn func(*meta.State) (*
 }
 
 // Members implements control.Node.
-func (c controlledNode) Members(ctx context.Context, p ring.PartitionID) (worker.Members, error) {
-	rep, err := c.n.sched.call(ctx, &request{kind: readMembers, group: p})
-	return rep.members, err
+func (c controlledNode) Members(ctx context.Context, groups []ring.PartitionID) map[ring.PartitionID]worker.Members {
+	found := make(map[ring.PartitionID]worker.Members)
+	for _, p := range groups {
+		if rep, err := c.n.sched.call(ctx, &request{kind: readMembers, group: p}); err == nil {
+			found[p] = rep.members
+		}
+	}
+	return found
+}
+
+// Lost implements control.Node. No simulated group loses a majority for good.
+func (controlledNode) Lost(context.Context, *meta.State, ring.NodeID, []ring.PartitionID) []ring.PartitionID {
+	return nil
 }
 
 // OnWorker implements control.Node.

@@ -45,7 +45,7 @@ func (w *world) startProcess(n *node) *process {
 	var abandoned io.Closer
 	log := w.logger(n.name, &p.killed)
 	cfg := cluster.Config{
-		Name: n.name, DataDir: p.disk.dir, Zone: n.zone, Join: n.join, Expect: n.expect,
+		Name: n.name, DataDir: p.disk.dir, Zone: n.zone, Weight: w.shape.weights[n.name], Join: n.join, Expect: n.expect,
 		HTTP: n.http(), Peer: n.addr("7947"), Gossip: n.gossip(),
 		Partitions: w.shape.partitions, Replicas: w.shape.replicas,
 		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,

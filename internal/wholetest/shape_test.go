@@ -21,7 +21,8 @@ type shape struct {
 	pause                              time.Duration // mean, between two requests of a client
 	reckless                           bool          // faults may destroy a majority
 	threads                            int
-	memory                             int64 // of each node; 0 for the default
+	memory                             int64             // of each node; 0 for the default
+	weights                            map[string]uint32 // by name; the default for the others
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }

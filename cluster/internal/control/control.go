@@ -24,6 +24,9 @@ const ChangeTimeout = 5 * time.Second
 // gcRounds is the number of rounds between two searches for replicas to destroy.
 const gcRounds = 5
 
+// removalWarnAfter is how long a removal may wait for the answer of a leader before a warning.
+const removalWarnAfter = 30 * time.Second
+
 // Node is the member on which a Controller runs.
 type Node interface {
 	UUID() string
@@ -34,8 +37,10 @@ type Node interface {
 	ReadState(context.Context) (*meta.State, error)
 	// ChangeState changes the cluster state by compare-and-set.
 	ChangeState(context.Context, func(*meta.State) (*meta.State, error)) error
-	// Members asks the leader of a group which replicas it has.
-	Members(context.Context, ring.PartitionID) (worker.Members, error)
+	// Members asks the leaders of groups which replicas these have. Groups whose leaders do not answer in time are missing.
+	Members(context.Context, []ring.PartitionID) map[ring.PartitionID]worker.Members
+	// Lost returns those among the partitions that can never elect a leader again, even if a dead member returns.
+	Lost(ctx context.Context, s *meta.State, dead ring.NodeID, partitions []ring.PartitionID) []ring.PartitionID
 	// OnWorker runs fn on the worker's goroutine and waits for it. After an error fn may run later, or never.
 	OnWorker(ctx context.Context, fn func(*worker.Worker)) error
 	// DestroyReplica deletes a replica of this node, without waiting.
@@ -54,6 +59,15 @@ type Controller struct {
 
 	rounds    int
 	goneSince map[ring.NodeID]time.Time // members that are not alive
+	removals  map[ring.NodeID]*removal  // removed members that are not alive
+}
+
+// removal is the progress of FinishRemove for one member. It is void once the member runs, or the cluster state changes.
+type removal struct {
+	epoch       uint32
+	open        []ring.PartitionID // that may still have a replica on the member
+	silentSince time.Time          // since when the leader of one of them has not answered
+	warned      bool
 }
 
 // Round does what is due. s is the newest state that the node has applied.
@@ -64,6 +78,7 @@ func (c *Controller) Round(ctx context.Context, s *meta.State) {
 		c.spreadMetaVoters(ctx, s)
 	} else {
 		clear(c.goneSince) // the metadata group's leader counts
+		clear(c.removals)
 	}
 	if c.rounds%gcRounds == 0 {
 		c.gcReplicas(ctx)
@@ -130,6 +145,7 @@ func (c *Controller) watchMembers(ctx context.Context, s *meta.State) {
 	for _, m := range s.Present() {
 		if c.Node.Alive(m.ID) {
 			delete(c.goneSince, m.ID)
+			delete(c.removals, m.ID)
 			if m.Down {
 				c.setDown(ctx, m, false)
 			}
@@ -167,14 +183,50 @@ func (c *Controller) FinishRemove(ctx context.Context, s *meta.State, m meta.Nod
 	if c.mayVoteOnMetadata(limited, m.ID) {
 		return
 	}
-	for p := range s.Placement {
-		members, err := c.Node.Members(limited, ring.PartitionID(p))
-		if err != nil || members.HasNode(m.ID) {
-			return // the next round asks again
+	r := c.removalOf(s, m.ID)
+	var silent []ring.PartitionID
+	found := c.Node.Members(limited, r.open)
+	r.open = slices.DeleteFunc(r.open, func(p ring.PartitionID) bool {
+		members, answered := found[p]
+		if !answered {
+			silent = append(silent, p)
 		}
+		return answered && !members.HasNode(m.ID)
+	})
+	if len(r.open) > len(silent) || len(silent) > 0 && len(c.Node.Lost(limited, s, m.ID, silent)) < len(silent) {
+		c.warnOfSilence(r, m, silent)
+		return // the next round asks again
 	}
+	delete(c.removals, m.ID)
 	c.Logger.Info("node has left", "node", m.Name)
 	c.change(ctx, "remove node", func(s *meta.State) (*meta.State, error) { return s.Leave(m.ID) })
+}
+
+// removalOf returns the progress of earlier rounds, if it still holds.
+func (c *Controller) removalOf(s *meta.State, id ring.NodeID) *removal {
+	if r := c.removals[id]; r != nil && r.epoch == s.Epoch {
+		return r
+	}
+	r := &removal{epoch: s.Epoch, silentSince: c.Scheduler.Now()}
+	for p := range s.Placement {
+		r.open = append(r.open, ring.PartitionID(p))
+	}
+	if c.removals == nil {
+		c.removals = make(map[ring.NodeID]*removal)
+	}
+	c.removals[id] = r
+	return r
+}
+
+func (c *Controller) warnOfSilence(r *removal, m meta.Node, silent []ring.PartitionID) {
+	switch now := c.Scheduler.Now(); {
+	case len(silent) == 0:
+		r.silentSince, r.warned = now, false
+	case !r.warned && now.Sub(r.silentSince) > removalWarnAfter:
+		r.warned = true
+		c.Logger.Warn("a removed node stays a member: partitions whose leaders do not answer may need it",
+			"node", m.Name, "partitions", len(silent), "first", silent[0])
+	}
 }
 
 // mayVoteOnMetadata reports false if this node leads the metadata group, and id has no vote there. The group's replica on id says
@@ -189,16 +241,23 @@ func (c *Controller) mayVoteOnMetadata(ctx context.Context, id ring.NodeID) bool
 // confirmed that the group does not need it. Replica IDs are never reused, so that answer stays true.
 func (c *Controller) gcReplicas(ctx context.Context) {
 	candidates := ask(ctx, c.Node, (*worker.Worker).GCCandidates)
+	if len(candidates) == 0 {
+		return
+	}
 	ctx, cancel := sched.WithTimeout(ctx, c.Scheduler, ChangeTimeout) // for all of them: the next run does the rest
 	defer cancel()
+	partitions := make([]ring.PartitionID, len(candidates))
+	for i, r := range candidates {
+		partitions[i] = r.Partition
+	}
+	found := c.Node.Members(ctx, partitions)
 	for _, r := range candidates {
-		members, err := c.Node.Members(ctx, r.Partition)
-		if err != nil {
-			c.Logger.Debug("ask for a group's members", "partition", r.Partition, "err", err)
-			continue
-		}
-		if !members.Has(r.Replica) {
+		if members, answered := found[r.Partition]; answered && !members.Has(r.Replica) {
 			c.Node.DestroyReplica(r)
+			// Each takes an fsync on the worker's goroutine. Waiting for it lets requests in between.
+			if c.Node.OnWorker(ctx, func(*worker.Worker) {}) != nil {
+				return
+			}
 		}
 	}
 }

@@ -14,22 +14,10 @@ import (
 
 // AppliedIndexes implements watch.Cluster. It asks each leading node once (L2), and then one by one for the partitions that are left.
 func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
-	indexes, shares := make([]uint64, s.Partitions()), s.cfg.Router.Shares(nil, 0)
+	indexes := s.LeaderIndexes(ctx, nil)
 	if len(indexes) == 0 {
 		return nil, nil
 	}
-	_ = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
-		node, partitions := shares[i].Node, shares[i].Partitions
-		if node == 0 || !s.cfg.knows(node, feature.WatchStarts) {
-			return nil
-		}
-		if got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions); err == nil && len(got) == len(partitions) {
-			for j, p := range partitions {
-				indexes[p] = got[j]
-			}
-		}
-		return nil
-	})
 	var left []ring.PartitionID
 	for p, index := range indexes {
 		if index == 0 {
@@ -44,6 +32,29 @@ func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 		return nil, router.ReadError(err)
 	}
 	return indexes, nil
+}
+
+// LeaderIndexes asks each node that leads some of the partitions once for their AppliedIndex; nil stands for all. The result is by partition,
+// and has 0 for those without an answer.
+func (s *WatchSource) LeaderIndexes(ctx context.Context, asked []ring.PartitionID) []uint64 {
+	indexes := make([]uint64, s.Partitions())
+	if len(indexes) == 0 {
+		return nil
+	}
+	shares := s.cfg.Router.Shares(asked, 0)
+	_ = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
+		node, partitions := shares[i].Node, shares[i].Partitions
+		if node == 0 || !s.cfg.knows(node, feature.WatchStarts) {
+			return nil
+		}
+		if got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions); err == nil && len(got) == len(partitions) {
+			for j, p := range partitions {
+				indexes[p] = got[j]
+			}
+		}
+		return nil
+	})
+	return indexes
 }
 
 // PartitionIndex is AppliedIndexes for a watch of one partition.

@@ -38,11 +38,11 @@ func (d *Admitter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), d.router.Allow(joinTimeout, joinRoundTrips))
 	defer cancel()
 	resp, err := d.admit(ctx, a, r.URL.Query().Get(forceParameter))
 	switch {
-	case errors.As(err, new(*diskNeededError)), errors.As(err, new(*copyNeededError)):
+	case errors.As(err, new(*diskNeededError)), errors.As(err, new(*copyNeededError)), errors.As(err, new(*unconfirmedError)):
 		http.Error(w, err.Error(), http.StatusLocked)
 	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
 		http.Error(w, err.Error(), http.StatusConflict)

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -18,8 +22,14 @@ import (
 // ClusterState reads and changes what the metadata group stores: members and placement (meta.State), and the state of an upgrade
 // (meta.Upgrade). Any node may change them, by compare-and-set.
 type ClusterState struct {
-	proc  *local.Process
-	store Store
+	proc   *local.Process
+	router *router.Router
+	store  Store
+	level  func() feature.Level // that this node has adopted
+
+	states   *combiner[meta.State]
+	upgrades *combiner[meta.Upgrade]
+	start    router.Method[startChange, struct{}]
 }
 
 // Store reads and writes the keys of the metadata group.
@@ -29,8 +39,16 @@ type Store interface {
 	WriteMeta(ctx context.Context, w keys.Write) (command.Result, error)
 }
 
-// NewClusterState returns a ClusterState.
-func NewClusterState(p *local.Process, s Store) *ClusterState { return &ClusterState{p, s} }
+// NewClusterState returns a ClusterState, and has the router answer other nodes. level returns the one that this node has adopted.
+func NewClusterState(p *local.Process, r *router.Router, s Store, level func() feature.Level) *ClusterState {
+	c := &ClusterState{proc: p, router: r, store: s, level: level}
+	c.states = newCombiner(c.Change)
+	c.upgrades = newCombiner(func(ctx context.Context, fn func(*meta.Upgrade) (*meta.Upgrade, error)) (*meta.Upgrade, error) {
+		return update(ctx, c.readUpgrade, fn, c.writeUpgrade)
+	})
+	c.start = router.RegisterJSON(r, router.NumberStart, c.applyStart)
+	return c
+}
 
 // ReadState returns the State as it is now. The one that this node has applied may be older.
 func (c *ClusterState) ReadState(ctx context.Context) (*meta.State, error) {
@@ -77,7 +95,7 @@ func (c *ClusterState) Change(ctx context.Context, fn func(*meta.State) (*meta.S
 
 // SetForgotten records that all incarnations of a node below first are forgotten in every group.
 func (c *ClusterState) SetForgotten(ctx context.Context, id ring.NodeID, first uint64) error {
-	_, err := c.Change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetForgotten(id, first) })
+	err := c.states.change(ctx, func(s *meta.State) (*meta.State, error) { return s.SetForgotten(id, first) })
 	if err != nil {
 		return fmt.Errorf("record forgotten incarnations of node %d: %w", id, err)
 	}
@@ -112,12 +130,16 @@ func (c *ClusterState) writeUpgrade(ctx context.Context, u *meta.Upgrade, versio
 	return c.replace(ctx, "upgrade state", meta.UpgradeKey, u.Encode, version)
 }
 
-// update reads, changes and writes a record until no other change has come between the read and the write.
+// maxConflictPause limits the pause of update.
+const maxConflictPause = time.Second
+
+// update reads, changes and writes a record until no other change has come between the read and the write. After a conflict it pauses for
+// a random part of the time that it has taken so far. So many nodes that change the record at once spread out, at any distance.
 func update[T any](
 	ctx context.Context, read func(context.Context) (*T, command.Version, error), change func(*T) (*T, error),
 	write func(context.Context, *T, command.Version) (done bool, err error),
 ) (*T, error) {
-	for {
+	for begin := time.Now(); ; {
 		now, version, err := read(ctx)
 		if err != nil {
 			return nil, err
@@ -135,6 +157,7 @@ func update[T any](
 		case done:
 			return next, nil
 		}
+		routine.Sleep(ctx, rand.N(min(time.Since(begin), maxConflictPause)+1)) // if ctx ends, the next read fails
 	}
 }
 

@@ -1,8 +1,11 @@
 package membership
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -80,25 +83,39 @@ func (u *Upgrades) requireReplicaChanges(ctx context.Context) error {
 // unreportedMoves asks the leaders of partitions of which the monitor has no report whether they match the placement of s. These leaders
 // run a build without router.NumberReport, which no level announces, or were not elected yet.
 func (g *Groups) unreportedMoves(ctx context.Context, s *meta.State, partitions []ring.PartitionID) (moves []monitor.Move, err error) {
-	all := make([]worker.Members, len(partitions))
-	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(maxMembersCalls)
-	for i, p := range partitions {
-		calls.Go(func() (err error) {
-			all[i], err = g.Members(ctx, p)
-			return err
-		})
+	all, missing := g.awaitMembers(ctx, partitions)
+	if len(missing) > 0 {
+		unanswered := fmt.Errorf("%w: no answer for %s", router.ErrNoLeader, groupNames(missing))
+		return nil, router.ReadError(cmp.Or(g.router.CheckMajority(time.Time{}, missing), unanswered))
 	}
-	if err := calls.Wait(); err != nil {
-		return nil, router.ReadError(err)
-	}
-	for i, p := range partitions {
+	for _, p := range partitions {
 		target := s.Placement[p]
-		if m := &all[i]; !m.AtTarget || !slices.Equal(m.Target, target) { // its leader may not have heard of the change yet
+		if m := all[p]; !m.AtTarget || !slices.Equal(m.Target, target) { // its leader may not have heard of the change yet
 			moves = append(moves, monitor.Move{Partition: p, From: sortedNames(s, m.Current), To: sortedNames(s, target)})
 		}
 	}
 	return moves, nil
+}
+
+// askForEach is askLeader for a node below feature.GroupQueries.
+func (g *Groups) askForEach(ctx context.Context, share router.Share) map[ring.PartitionID]worker.Members {
+	led := make(map[ring.PartitionID]worker.Members)
+	var mu sync.Mutex // guards led
+	var calls errgroup.Group
+	calls.SetLimit(maxMembersCalls)
+	for _, p := range share.Partitions {
+		calls.Go(func() error {
+			m, err := router.CallNode(ctx, g.router, share.Node, &g.method, p, struct{}{})
+			if err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				led[p] = m
+			}
+			return err
+		})
+	}
+	_ = calls.Wait() // a group whose call has failed is missing
+	return led
 }
 
 func sortedNames(s *meta.State, ids []replica.ID) []string {

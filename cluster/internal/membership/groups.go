@@ -21,18 +21,17 @@ type Groups struct {
 	router   *router.Router
 	executor *executor.Executor
 	monitor  *monitor.Monitor
-	method   router.Method[struct{}, worker.Members]
+	method   router.Method[struct{}, worker.Members] // for one group
+	query    router.Method[groupsQuery, groupsAnswer]
 }
 
 // NewGroups returns Groups, and has the router answer other nodes.
 func NewGroups(r *router.Router, e *executor.Executor, m *monitor.Monitor) *Groups {
 	g := &Groups{router: r, executor: e, monitor: m}
 	g.method = router.Register(r, router.NumberMembers, router.EncodeNothing, router.DecodeNothing, encodeMembers, decodeMembers, g.membersLocal)
+	g.query = router.RegisterJSON(r, router.NumberGroups, g.answer)
 	return g
 }
-
-// maxMembersCalls is how many leaders are asked at a time.
-const maxMembersCalls = 16
 
 // movesTo returns the partitions whose groups do not match the placement of s.
 func (g *Groups) movesTo(ctx context.Context, s *meta.State) ([]monitor.Move, error) {
@@ -44,11 +43,6 @@ func (g *Groups) movesTo(ctx context.Context, s *meta.State) ([]monitor.Move, er
 	moves = append(moves, more...)
 	slices.SortFunc(moves, func(a, b monitor.Move) int { return int(a.Partition) - int(b.Partition) })
 	return moves, nil
-}
-
-// Members asks the leader of a group which replicas it has.
-func (g *Groups) Members(ctx context.Context, p ring.PartitionID) (worker.Members, error) {
-	return router.Call(ctx, g.router, &g.method, p, router.Options{Repeatable: true}, struct{}{})
 }
 
 func (g *Groups) membersLocal(ctx context.Context, p ring.PartitionID, _ struct{}) (worker.Members, error) {

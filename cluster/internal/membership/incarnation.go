@@ -77,7 +77,7 @@ func (i *Incarnation) Renew(ctx context.Context) (uint64, error) {
 const incarnationRetry = 100 * time.Millisecond
 
 // Begin gets the number of this start. An attempt of unknown outcome may have used one up. It cannot take effect after a later one,
-// because each is conditional on the State that it read.
+// because each is conditional on the node's entry as it has read it.
 func (i *Incarnation) Begin() {
 	for {
 		number, err := i.next()
@@ -110,7 +110,7 @@ func (i *Incarnation) next() (number uint64, err error) {
 	defer cancel()
 	a := i.request()
 	asked := "" // an address that does not answer takes a second, in which others change the State: do not ask it in each attempt
-	state, err := i.state.Change(ctx, func(s *meta.State) (*meta.State, error) {
+	state, err := i.state.changeOwnEntry(ctx, func(s *meta.State) (*meta.State, error) {
 		if me, _ := s.Member(a.UUID); me.Peer != asked {
 			if err := i.duplicates.checkFormerAddress(ctx, s); err != nil {
 				return nil, err

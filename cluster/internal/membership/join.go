@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	joinPath    = "/peer/v1/join"
-	joinTimeout = 5 * time.Second
-	joinPause   = 500 * time.Millisecond
+	joinPath  = "/peer/v1/join"
+	joinPause = 500 * time.Millisecond
+	// A member takes at most joinTimeout and joinRoundTrips to admit a node. The node has measured no round trip, so it allows for the longest.
+	joinTimeout    = 5 * time.Second
+	joinRoundTrips = 10
 	// joinWarnAfter is for how long joining may take before a warning, joinWarnInterval the time between two warnings.
 	joinWarnAfter    = 3 * time.Second
 	joinWarnInterval = 15 * time.Second
@@ -125,7 +127,7 @@ func (j *Joiner) warn(err error, last *joinWarning) {
 	var denied *denial
 	switch due := time.Since(last.at) > joinWarnInterval; {
 	case errors.As(err, &denied) && denied.postponed && (due || last.reason != denied.reason):
-		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster needs its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
+		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster may need its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
 	case due && (j.cfg.Expect == 0 || j.cfg.Formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
 		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
 			"join", j.cfg.Join, "reason", err)
@@ -143,7 +145,7 @@ func (j *Joiner) NotMember() error {
 	return fmt.Errorf("%w: waiting to be admitted (--join %v)", router.ErrNotMember, j.cfg.Join)
 }
 
-// denial is a member's decision not to admit this node: for good, or while the cluster needs its former disk (diskNeededError).
+// denial is a member's decision not to admit this node: for good, or while the cluster may need its former disk.
 type denial struct {
 	reason    string
 	postponed bool
@@ -168,7 +170,7 @@ func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
 }
 
 func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout+joinRoundTrips*router.MaxRoundTrip)
 	defer cancel()
 	body, err := json.Marshal(j.cfg.Request())
 	if err != nil {

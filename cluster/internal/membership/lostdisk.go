@@ -6,9 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -19,9 +16,6 @@ import (
 // A node with an empty data directory and the name of a dead member replaces that member, which can then never return. But its disk
 // may be intact: a volume was not mounted, or --data-dir is wrong. So it is replaced only if each of its groups has a majority
 // of healthy replicas without it.
-
-// confirmTimeout is how long the leaders of all groups of a dead member may take to confirm their majorities.
-const confirmTimeout = 2 * time.Second
 
 // diskNeededError is why a dead member is not replaced.
 type diskNeededError struct {
@@ -54,6 +48,17 @@ func (e *copyNeededError) Error() string {
 		"node with --force-replace %s", e.member.Name, groupNames(e.groups), e.member.UUID)
 }
 
+// unconfirmedError is why a dead member is not replaced yet: leaders have not answered in time. That says nothing about their majorities.
+type unconfirmedError struct {
+	member meta.Node
+	groups []ring.PartitionID // as in diskNeededError
+}
+
+func (e *unconfirmedError) Error() string {
+	return fmt.Sprintf("member %s is down, and no leader has yet confirmed a majority without it for %s. This node asks again. If that "+
+		"lasts, see \"ringkv status\"", e.member.Name, groupNames(e.groups))
+}
+
 // groupNames returns "the metadata group and partitions 1, 2".
 func groupNames(groups []ring.PartitionID) string {
 	var names, numbers []string
@@ -73,7 +78,7 @@ func groupNames(groups []ring.PartitionID) string {
 	return strings.Join(names, " and ")
 }
 
-// checkReplacement returns a *diskNeededError or a *copyNeededError if a new node has the name of a member that a group needs, unless
+// checkReplacement returns one of the three errors above if a new node has the name of a member that a group may need, unless
 // force is that member's UUID. The caller has found that the member does not run.
 func (d *Admitter) checkReplacement(ctx context.Context, s *meta.State, a meta.JoinRequest, force string) error {
 	present := s.Present()
@@ -91,16 +96,13 @@ func (d *Admitter) checkReplacement(ctx context.Context, s *meta.State, a meta.J
 	if force == old.UUID && !slices.Contains(needing, ring.MetaPartition) {
 		return nil
 	}
-	if len(needing) == 0 {
-		if damaged := withoutHealthyMajority(unconfirmed, reported, others); len(damaged) > 0 {
-			return &copyNeededError{old, damaged}
-		}
-		needing = d.withoutLeader(ctx, unconfirmed)
-	}
 	if len(needing) > 0 {
 		return &diskNeededError{old, needing}
 	}
-	return nil
+	if damaged := withoutHealthyMajority(unconfirmed, reported, others); len(damaged) > 0 {
+		return &copyNeededError{old, damaged}
+	}
+	return d.confirmMajorities(ctx, old, unconfirmed)
 }
 
 // groupsOf divides the groups in which a node may vote into those of which no majority runs, and the others. reported is what replicas
@@ -117,8 +119,11 @@ func groupsOf(
 		case !votes(&target, id) && !slices.ContainsFunc(reports, func(g worker.GroupMembers) bool { return votes(&g, id) }):
 			return
 		}
-		// A report does not have all voters of the outgoing half of a joint configuration, which is left within moments.
-		if slices.ContainsFunc(reports, func(g worker.GroupMembers) bool { return g.Joint || !replica.HasQuorum(g.Voters, runs) }) {
+		// A report does not have all voters of the outgoing half of a joint configuration. The leader's confirmation needs both halves,
+		// but does not tell whether the replicas that give it are healthy.
+		if slices.ContainsFunc(reports, func(g worker.GroupMembers) bool {
+			return g.Joint && len(g.Damaged) > 0 || !replica.HasQuorum(g.Voters, runs)
+		}) {
 			needing = append(needing, p)
 		} else {
 			others = append(others, p)
@@ -155,25 +160,13 @@ func votes(g *worker.GroupMembers, id ring.NodeID) bool {
 	return slices.Contains(g.Voters, id) || slices.Contains(g.Outgoing, id)
 }
 
-// withoutLeader returns the groups whose leaders do not confirm now that a majority follows them. A node counts as alive for some
-// seconds after it has stopped, so two nodes that stop together could otherwise be replaced on the strength of each other.
-func (d *Admitter) withoutLeader(ctx context.Context, groups []ring.PartitionID) (out []ring.PartitionID) {
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+// confirmMajorities returns an *unconfirmedError unless the leaders of all groups confirm now that a majority follows them. A node counts
+// as alive for some seconds after it has stopped, so two nodes that stop together could otherwise be replaced on the strength of each other.
+func (d *Admitter) confirmMajorities(ctx context.Context, old meta.Node, groups []ring.PartitionID) error {
+	ctx, cancel := context.WithTimeout(ctx, d.router.Allow(answerTime, answerRoundTrips))
 	defer cancel()
-	errs := make([]error, len(groups))
-	var calls errgroup.Group
-	calls.SetLimit(maxMembersCalls)
-	for i, p := range groups {
-		calls.Go(func() error {
-			_, errs[i] = d.groups.Members(ctx, p)
-			return nil
-		})
+	if _, missing := d.groups.awaitMembers(ctx, groups); len(missing) > 0 {
+		return &unconfirmedError{old, missing}
 	}
-	_ = calls.Wait() // no call returns an error
-	for i, p := range groups {
-		if errs[i] != nil {
-			out = append(out, p)
-		}
-	}
-	return out
+	return nil
 }

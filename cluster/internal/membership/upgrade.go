@@ -88,8 +88,12 @@ func (u *Upgrades) Status(ctx context.Context) (Upgrade, error) {
 // withAdopted returns stored with the level that this node has adopted, if that is higher. The founders of a cluster adopt its first level
 // before the metadata group stores it, which happens with the first build that is recorded.
 func (u *Upgrades) withAdopted(stored *meta.Upgrade) *meta.Upgrade {
+	return withLevel(stored, u.peers.ClusterLevel())
+}
+
+func withLevel(stored *meta.Upgrade, adopted feature.Level) *meta.Upgrade {
 	c := *stored
-	c.Level = max(c.Level, u.peers.ClusterLevel())
+	c.Level = max(c.Level, adopted)
 	return &c
 }
 
@@ -131,7 +135,7 @@ func (u *Upgrades) recordBuild(incarnation uint64, version string) error {
 	ctx, cancel := context.WithTimeout(u.proc.Context(), changeTimeout)
 	defer cancel()
 	build := meta.Build{Node: u.proc.ID(), Incarnation: incarnation, Version: version, Newest: feature.Newest}
-	return u.state.changeUpgrade(ctx, func(stored *meta.Upgrade) (*meta.Upgrade, error) { return u.withAdopted(stored).Record(build) })
+	return u.state.sendStart(ctx, startChange{Build: build})
 }
 
 // advance raises the feature level step by step. Only the leader of the metadata group calls it; if two nodes believe to be that,

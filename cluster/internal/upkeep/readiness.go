@@ -23,9 +23,11 @@ import (
 
 const (
 	leaderlessTimeout = 5 * time.Second // for a partition without a leader; then it is not waited for
-	minIndexTimeout   = 500 * time.Millisecond
-	catchUpPoll       = 20 * time.Millisecond
-	maxCatchUps       = 64 // partitions whose leaders are asked at a time
+	// A leader has at least minIndexTimeout and indexRoundTrips to name its index.
+	minIndexTimeout = 500 * time.Millisecond
+	indexRoundTrips = 4
+	catchUpPoll     = 20 * time.Millisecond
+	maxCatchUps     = 64 // partitions that are waited for at a time
 )
 
 // ReadinessConfig is what Readiness needs. All fields are required.
@@ -37,10 +39,11 @@ type ReadinessConfig struct {
 	Incarnation interface {
 		Wait(context.Context) (uint64, error)
 	}
-	ReadState    func(context.Context) (*meta.State, error)              // as it is now
-	AppliedIndex func(context.Context, ring.PartitionID) (uint64, error) // of the leader
-	NotMember    func() error                                            // what a node without a cluster waits for
-	Quarantine   func() error                                            // why a quarantined node waits; nil if it does not
+	ReadState     func(context.Context) (*meta.State, error)              // as it is now
+	AppliedIndex  func(context.Context, ring.PartitionID) (uint64, error) // of the leader
+	LeaderIndexes func(context.Context, []ring.PartitionID) []uint64      // the same for many, by partition; 0 without an answer
+	NotMember     func() error                                            // what a node without a cluster waits for
+	Quarantine    func() error                                            // why a quarantined node waits; nil if it does not
 }
 
 // Readiness is whether this node has caught up since its start: whether each replica that was placed on it then has applied
@@ -97,7 +100,8 @@ func (r *Readiness) reachesLeader(s *meta.State) bool {
 	return false
 }
 
-// CatchUp waits until this node has caught up with the leaders of its replicas. It asks each leader once for its index.
+// CatchUp waits until this node has caught up with the leaders of its replicas. It asks each leading node once for its indexes, and
+// then one by one for those that are missing.
 func (r *Readiness) CatchUp() {
 	s, current := r.firstState()
 	if s == nil {
@@ -109,11 +113,12 @@ func (r *Readiness) CatchUp() {
 			own = append(own, ring.PartitionID(p))
 		}
 	}
+	deadline := time.Now().Add(leaderlessTimeout)
+	indexes := r.askLeaders(own)
 	if current {
 		own = append(own, ring.MetaPartition)
 	}
 	r.behind.Store(int64(len(own)))
-	deadline := time.Now().Add(leaderlessTimeout)
 	var g errgroup.Group
 	g.SetLimit(maxCatchUps)
 	for _, p := range own {
@@ -121,7 +126,7 @@ func (r *Readiness) CatchUp() {
 			if p == ring.MetaPartition {
 				r.catchUpWithMetadata(s.Epoch, deadline)
 			} else {
-				r.catchUpWith(p, deadline)
+				r.catchUpWith(p, indexes[p], deadline)
 			}
 			r.behind.Add(-1)
 			return nil
@@ -132,6 +137,25 @@ func (r *Readiness) CatchUp() {
 		r.caughtUp.Store(true)
 		r.Process.Logger.Info("caught up with the leaders", "replicas", len(own))
 	}
+}
+
+// askLeaders returns the indexes that the leaders of the partitions name at once.
+func (r *Readiness) askLeaders(partitions []ring.PartitionID) map[ring.PartitionID]uint64 {
+	if len(partitions) == 0 {
+		return nil
+	}
+	ctx, cancel := r.until(time.Time{})
+	defer cancel()
+	indexes := make(map[ring.PartitionID]uint64)
+	for p, index := range r.LeaderIndexes(ctx, partitions) {
+		indexes[ring.PartitionID(p)] = index
+	}
+	return indexes
+}
+
+// until returns a context that ends at deadline, but leaves time for the answer of a leader.
+func (r *Readiness) until(deadline time.Time) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(r.Process.Context(), max(time.Until(deadline), r.Router.Allow(minIndexTimeout, indexRoundTrips)))
 }
 
 // firstState returns the cluster state as it is now. If the metadata group has no leader, but partitions have, it returns the
@@ -152,15 +176,17 @@ func (r *Readiness) firstState() (s *meta.State, current bool) {
 	return nil, false
 }
 
-// catchUpWith waits until this node's replica of p is a voter and has applied what its leader has committed now. If no leader
-// answers until deadline, it does not wait for the replica.
-func (r *Readiness) catchUpWith(p ring.PartitionID, deadline time.Time) {
-	ctx, cancel := context.WithTimeout(r.Process.Context(), max(time.Until(deadline), minIndexTimeout))
-	index, err := r.AppliedIndex(ctx, p)
-	cancel()
-	if err != nil {
-		r.Process.Logger.Debug("partition without a leader", "partition", p, "err", err)
-		return
+// catchUpWith waits until this node's replica of p is a voter and has applied an index of its leader. If that is 0, it asks for one. If no
+// leader answers until deadline, it does not wait for the replica.
+func (r *Readiness) catchUpWith(p ring.PartitionID, index uint64, deadline time.Time) {
+	if index == 0 {
+		ctx, cancel := r.until(deadline)
+		defer cancel()
+		var err error
+		if index, err = r.AppliedIndex(ctx, p); err != nil {
+			r.Process.Logger.Debug("no answer from the leader of a partition", "partition", p, "err", err)
+			return
+		}
 	}
 	r.await(func() bool {
 		s := r.Router.State()
@@ -171,7 +197,7 @@ func (r *Readiness) catchUpWith(p ring.PartitionID, deadline time.Time) {
 // catchUpWithMetadata waits until this node has applied the State of an epoch, and the one that gave it its incarnation: that entry
 // follows all that were committed before this start. If the node gets no incarnation until deadline, the epoch is enough.
 func (r *Readiness) catchUpWithMetadata(epoch uint32, deadline time.Time) {
-	ctx, cancel := context.WithTimeout(r.Process.Context(), max(time.Until(deadline), minIndexTimeout))
+	ctx, cancel := r.until(deadline)
 	number, _ := r.Incarnation.Wait(ctx) // 0 after an error
 	cancel()
 	r.await(func() bool {
