@@ -4,11 +4,12 @@
 // Badger's package table builds the tables. This package reads them, and decides when they are written: each commit writes one table,
 // and one goroutine compacts. It runs a badger.DB only to replay the logs that older builds wrote.
 //
-// Damage is never served. Open checks every file, every read verifies the bytes that it uses, and the keys of blocks that are lost stay
+// Damage is never served. Every read verifies the bytes that it uses, and the keys of blocks that are lost stay
 // unreadable until the caller has replaced them. DESIGN.md has the reasons, the details and the remaining risks.
 package badgerdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -42,7 +43,14 @@ type Config struct {
 	// Aside is a directory outside Dir that gets each damaged table before it is replaced. It is created if needed, and the engine removes
 	// nothing from it. Default: damaged tables are not kept.
 	Aside string
+	// CheckBytes limits how much of the tables Open verifies, the newest first. Reads and Scrub find damage in the others. With Salvage, the
+	// caller must then call Engine.Started. Default: Open verifies all tables.
+	CheckBytes int64
+	// IndexBytes limits the memory for parts of the tables' indexes. Default: 16 MiB.
+	IndexBytes int64
 }
+
+func (c *Config) logger() *slog.Logger { return cmp.Or(c.Logger, slog.Default()) }
 
 // Engine implements engine.Engine.
 type Engine struct {
@@ -64,17 +72,16 @@ type Engine struct {
 var _ engine.BulkWriter = (*Engine)(nil)
 
 // Open checks every file of the directory and opens the engine. If a file is damaged or missing, it changes nothing and returns a
-// *CorruptError, which matches engine.ErrCorrupt; but see Config.Salvage. It returns filelock.ErrLocked if another Engine has the directory open.
-// It refuses tables that another program has compressed or encrypted, changes nothing, and returns errors.ErrUnsupported.
+// *CorruptError, which matches engine.ErrCorrupt; but see Config.Salvage and Config.CheckBytes. It returns filelock.ErrLocked if another
+// Engine has the directory open. It refuses tables that another program has encrypted, or has compressed other than Upgrade allows. It then
+// changes nothing, and returns errors.ErrUnsupported.
 //
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
 func Open(c Config) (*Engine, error) { return open(c, newOSFS(), defaultPolicy(), datasync.FreeBytes) }
 
 func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error)) (*Engine, error) {
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = c.logger()
 	if err := fs.MkdirAll(c.Dir); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
@@ -87,21 +94,26 @@ func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), e.closeFiles())
 	}
 	e.compactor = startCompactor(e.tree, p, free, c.Logger)
+	if salvage := e.compactor.salvageAll; e.tree.salvageForRead.Load() != nil {
+		e.tree.salvageForRead.Store(&salvage)
+	}
 	return e, nil
 }
 
 func (e *Engine) openFiles(c Config) error {
-	found, err := checkAndRepair(e.fs, e.dir)
-	if c.Salvage && errors.Is(err, engine.ErrCorrupt) {
-		if err = salvageDir(e.fs, c); err == nil {
-			found, err = checkAndRepair(e.fs, e.dir)
+	found, err := checkAndRepair(e.fs, c)
+	// A salvage changes which tables are the newest, so the next check may find more.
+	for n, more := 0, c.Salvage; more && n < maxSalvages && errors.Is(err, engine.ErrCorrupt); n++ {
+		if more, err = salvageDir(e.fs, c); err != nil {
+			return err
 		}
+		found, err = checkAndRepair(e.fs, c)
 	}
 	if err != nil {
 		return err
 	}
 	e.lastCommit, e.syncedCommit = found.lastCommit, found.lastCommit
-	if e.state, err = openStateFile(e.fs, e.dir, state{phase: found.phase, commit: found.lastCommit}); err != nil {
+	if e.state, err = openStateFile(e.fs, e.dir, state{found.phase, found.lastCommit, found.upgraded}); err != nil {
 		return err
 	}
 	if found.hasLogs {
@@ -109,10 +121,12 @@ func (e *Engine) openFiles(c Config) error {
 			return err
 		}
 	}
-	if e.tree, err = openTree(e.fs, e.dir); err != nil {
+	if e.tree, err = openTree(e.fs, c, found); err != nil {
 		return err
 	}
-	e.tree.aside = c.Aside
+	if salvage := func() error { return e.tree.salvageMarked(nil) }; c.Salvage && c.CheckBytes > 0 {
+		e.tree.salvageForRead.Store(&salvage)
+	}
 	if err := e.checkCommit(found.lastCommit); err != nil {
 		return err
 	}
@@ -136,6 +150,20 @@ func (e *Engine) checkCommit(want uint64) error {
 	return nil
 }
 
+// Upgrade lets the engine append to the manifest, keep summaries of the tables there, and compress tables. First it marks the directory,
+// durably and for good, so that all older builds refuse it untouched. After an error the engine has failed. Upgrade may run concurrently
+// with everything but Close.
+func (e *Engine) Upgrade() error {
+	if err := e.usable(); err != nil || e.tree.upgraded.Load() {
+		return err
+	}
+	if err := e.state.upgrade(); err != nil {
+		return e.tree.fail(fmt.Errorf("upgrade: %w", err))
+	}
+	e.tree.upgraded.Store(true)
+	return nil
+}
+
 // View implements engine.Engine.
 func (e *Engine) View() engine.View { return e.view() }
 
@@ -153,7 +181,10 @@ func (e *Engine) Batch() engine.Batch {
 func (e *Engine) MaxBatchBytes() int { return maxBatchBytes }
 
 // DiskBytes implements engine.Engine. It may be called from any goroutine.
-func (e *Engine) DiskBytes() int64 { return totalBytes(e.tables()) }
+func (e *Engine) DiskBytes() int64 {
+	stats, _ := e.Stats() // a closed engine has none
+	return stats.TableBytes
+}
 
 // Sync implements engine.Engine. Commits are durable when they return. Sync names the last one in the state file, so that Open
 // reports its loss.

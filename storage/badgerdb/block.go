@@ -60,12 +60,15 @@ func cutSized(b []byte) (before, last []byte, ok bool) {
 // hasChecksum reports whether message is the checksum of b as Badger writes it: a protobuf message with the CRC-32C as field 2.
 // Fields that are 0 are omitted, as field 1, the algorithm, always is.
 func hasChecksum(b, message []byte) bool {
-	sum := codec.Checksum(b)
+	var want [maxChecksumBytes]byte
+	return bytes.Equal(message, appendChecksum(want[:0], codec.Checksum(b)))
+}
+
+func appendChecksum(dst []byte, sum uint32) []byte {
 	if sum == 0 {
-		return len(message) == 0
+		return dst
 	}
-	want := [maxChecksumBytes]byte{checksumTag}
-	return bytes.Equal(message, want[:1+binary.PutUvarint(want[1:], uint64(sum))])
+	return binary.AppendUvarint(append(dst, checksumTag), uint64(sum))
 }
 
 func (b *block) len() int { return len(b.offsets) / lengthBytes }

@@ -21,9 +21,10 @@ const (
 
 // builder builds one table in memory.
 type builder struct {
-	tree  *tree
-	table *table.Builder
-	bytes int64 // of the keys and values
+	tree     *tree
+	table    *table.Builder
+	bytes    int64 // of the keys and values
+	compress bool  // if that saves space
 }
 
 func (t *tree) newBuilder() *builder {
@@ -54,19 +55,23 @@ func (b *builder) makeRoom(versioned []byte, value y.ValueStruct) {
 func (b *builder) write() (*tableFile, error) {
 	id := b.tree.lastID.Add(1)
 	path := tablePath(b.tree.dir, id)
-	buf, ok := b.tree.buffers.Get().(*[]byte)
-	if !ok {
-		buf = new([]byte)
-	}
+	buf := b.tree.buffer()
 	defer b.tree.buffers.Put(buf)
 	built := b.table.Done()
 	*buf = slices.Grow((*buf)[:0], built.Size)[:built.Size]
 	built.Copy(*buf)
+	if b.compress {
+		smaller, ok := b.tree.buffer(), false
+		defer b.tree.buffers.Put(smaller)
+		if *smaller, ok = compressTable((*smaller)[:0], *buf); ok {
+			buf = smaller
+		}
+	}
 	// Badger would write through a mapping. That takes a page fault for every 4 KiB, and kills the process if the disk is full.
 	if err := writeFile(b.tree.fs, path, *buf); err != nil {
 		return nil, fmt.Errorf("write table: %w", err)
 	}
-	t, err := b.tree.openTable(id, *buf)
+	t, err := b.tree.writtenTable(id, *buf)
 	if err != nil {
 		return nil, errors.Join(err, b.tree.fs.Remove(path))
 	}
@@ -74,3 +79,11 @@ func (b *builder) write() (*tableFile, error) {
 }
 
 func (b *builder) close() { b.table.Close() }
+
+// buffer returns memory for the contents of a file. The caller must put it back into t.buffers.
+func (t *tree) buffer() *[]byte {
+	if buf, ok := t.buffers.Get().(*[]byte); ok {
+		return buf
+	}
+	return new([]byte)
+}

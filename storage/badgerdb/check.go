@@ -19,7 +19,7 @@ type dirFiles struct {
 	dir      string
 	manifest bool
 	logs     []uint64 // numbers of the log files, ascending
-	tables   []uint64 // numbers of the tables
+	tables   []uint64 // numbers of the tables, ascending
 	unused   []string // names of files that only a badger.DB uses, which creates them again
 }
 
@@ -28,13 +28,15 @@ type contents struct {
 	lastCommit uint64 // it is durable
 	phase      phase  // phaseLarge: a large write has to be finished
 	hasLogs    bool   // an older build has left log files
+	upgraded   bool
+	tables     map[uint64]listing // with complete summaries
 }
 
-// checkAndRepair checks every file of the directory. It
-// changes nothing before all checks have succeeded. Then it cuts off the torn end of the log, removes files that do not count
+// checkAndRepair checks the files of the directory. It changes nothing before all checks have succeeded.
+// Then it cuts off the torn end of the log, removes files that do not count
 // or that Badger refuses to open, and syncs the others.
-func checkAndRepair(fs fileSystem, dir string) (contents, error) {
-	found := contents{phase: phaseOpen}
+func checkAndRepair(fs fileSystem, c Config) (contents, error) {
+	found, dir := contents{phase: phaseOpen}, c.Dir
 	files, err := listFiles(fs, dir)
 	if err != nil {
 		return found, err
@@ -43,6 +45,7 @@ func checkAndRepair(fs fileSystem, dir string) (contents, error) {
 	if err != nil {
 		return found, err
 	}
+	found.upgraded = st.upgraded
 	isNew, err := files.isNew(st, known)
 	if err != nil {
 		return found, err
@@ -53,7 +56,11 @@ func checkAndRepair(fs fileSystem, dir string) (contents, error) {
 	if _, err := readLosses(fs, dir); err != nil {
 		return found, err
 	}
-	tables, err := checkTables(fs, dir)
+	m, err := readManifest(fs, dir, st)
+	if err != nil {
+		return found, err
+	}
+	tables, err := files.checkTables(m.listed, c)
 	if err != nil {
 		return found, err
 	}
@@ -67,7 +74,12 @@ func checkAndRepair(fs fileSystem, dir string) (contents, error) {
 	if st.phase == phaseLarge {
 		found.phase = phaseLarge
 	}
-	found.lastCommit, found.hasLogs = logs.lastCommit, len(logs.keep) > 0
+	found.lastCommit, found.hasLogs, found.tables = logs.lastCommit, len(logs.keep) > 0, m.listed
+	if st.upgraded && st.phase != phaseClosed { // the last record may be torn, or only in the page cache, even after another sync
+		if err := replaceFile(fs, filepath.Join(dir, manifestName), m.intact); err != nil {
+			return found, err
+		}
+	}
 	return found, files.repair(&logs)
 }
 
@@ -90,6 +102,7 @@ func listFiles(fs fileSystem, dir string) (*dirFiles, error) {
 		}
 	}
 	slices.Sort(files.logs)
+	slices.Sort(files.tables)
 	return files, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"syscall"
@@ -13,23 +14,54 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// checkTables checks the manifest and all tables in it. It returns the number of the last commit in the tables.
-func checkTables(fs fileSystem, dir string) (uint64, error) {
-	listed, err := readManifest(fs, dir)
-	if err != nil {
-		return 0, err
-	}
-	var last uint64
-	files := fileReader{fs: fs}
-	defer files.close()
-	for _, id := range slices.Sorted(maps.Keys(listed)) {
-		t, err := files.check(tablePath(dir, id))
-		if err != nil {
-			return 0, err
+// checkTables checks the listed tables as Config.CheckBytes says, and completes their summaries. It returns the last commit in them.
+func (files *dirFiles) checkTables(listed map[uint64]listing, c Config) (last uint64, err error) {
+	c.IndexBytes = 1 // no page is read twice
+	err = files.inspect(newStore(files.fs, c), listed, c.CheckBytes, func(t *tableFile, _ bool, damage error) error {
+		defer t.release()
+		listed[t.id], last = listing{t.level, t.summary}, max(last, t.maxVersion)
+		return damage
+	})
+	return last, err
+}
+
+// inspect passes the listed tables to visit, which must release them. It verifies the newest checkBytes of them, or all if that is 0. Of the
+// others it reads the index and the last block, and only if the manifest has no summary.
+func (files *dirFiles) inspect(
+	s *store, listed map[uint64]listing, checkBytes int64, visit func(t *tableFile, indexed bool, damage error) error,
+) error {
+	disk := fileReader{fs: files.fs}
+	defer disk.close()
+	left := cmp.Or(checkBytes, math.MaxInt64)
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(listed))) {
+		if _, found := slices.BinarySearch(files.tables, id); !found {
+			return corrupt(tablePath(files.dir, id), 0, "the file is missing")
 		}
-		last = max(last, t.maxVersion)
+		t := s.newTable(id, listed[id])
+		indexed, damage := true, error(nil)
+		if left > 0 || !t.complete() && t.load() != nil {
+			indexed, damage = t.describe(&disk)
+			left -= t.size()
+		}
+		if err := visit(t, indexed, damage); err != nil {
+			return err
+		}
 	}
-	return last, nil
+	return nil
+}
+
+// describe checks the file of a table that no other goroutine uses, and sets those parts of an incomplete summary that can be verified.
+func (t *tableFile) describe(disk *fileReader) (indexed bool, damage error) {
+	found, damage := disk.check(t)
+	if t.complete() {
+		return true, damage
+	}
+	err := found.load()
+	if indexed = err == nil || found.smallest != nil; !indexed {
+		found.describeLeadingBlocks()
+	}
+	t.summary = found.summary
+	return indexed, cmp.Or(damage, err)
 }
 
 const (
@@ -52,17 +84,23 @@ func (r *fileReader) close() {
 	r.buffer = nil
 }
 
-// check verifies every checksum of a table. The contents of the result are valid until r is used again.
-func (r *fileReader) check(path string) (*tableFile, error) {
-	data, err := r.read(path)
-	t := &tableFile{path: path, data: data}
-	if err == nil {
-		err = t.loadIndex()
+// check verifies every checksum in the file of a table. It returns a private copy, which is valid until r is used again.
+func (r *fileReader) check(t *tableFile) (*tableFile, error) {
+	data, err := r.read(t.path)
+	found := privateTable(t.path, data)
+	if found.compressed = t.compressed; err == nil {
+		err = found.loadIndex()
 	}
 	if err == nil {
-		err = t.verifyBlocks()
+		err = t.expect(&found.summary)
 	}
-	return t, err
+	if err == nil && t.complete() && found.size() != t.size() {
+		err = corrupt(t.path, 0, "the file has %d bytes, the manifest says %d", found.size(), t.size())
+	}
+	if err == nil {
+		err = found.verifyBlocks()
+	}
+	return found, err
 }
 
 // read returns the contents of a file, which are valid until r is used again. If sectors are unreadable, it returns zeros for them, and a
@@ -79,9 +117,6 @@ func (r *fileReader) read(path string) ([]byte, error) {
 
 func (r *fileReader) readWith(path string, direct bool) ([]byte, error) {
 	f, err := r.fs.OpenReader(path, direct)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, corrupt(path, 0, "the file is missing")
-	}
 	if err != nil {
 		return nil, asDamage(path, 0, err)
 	}
@@ -129,6 +164,9 @@ func readParts(f io.ReaderAt, path string, buffer []byte, from, to, part int) (d
 
 // asDamage turns the errors with which a disk or a file system reports lost data into a *CorruptError.
 func asDamage(path string, at int, err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return corrupt(path, 0, "the file is missing")
+	}
 	if isDiskError(err) {
 		return &CorruptError{Path: path, Offset: int64(at), Reason: "the disk cannot read it", Err: err}
 	}

@@ -122,25 +122,7 @@ func (c *compactor) salvageAll() error {
 	defer c.pacer.hurry()()
 	c.merging.Lock()
 	defer c.merging.Unlock()
-	l, err := c.tree.acquire()
-	if err != nil {
-		return err
-	}
-	defer l.release()
-	for level, tables := range l.tables {
-		for _, t := range tables {
-			if !t.damaged.Load() {
-				continue
-			}
-			if err := c.checkSpace(2 * t.size()); err != nil { // it may have to be copied aside
-				return err
-			}
-			if err := c.tree.salvage(t, level, t.end(level, tables)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return c.tree.salvageMarked(c.checkSpace)
 }
 
 // checkSpace returns an error if writing so many bytes would leave less than spareBytes. Others use the disk too, and scans keep the

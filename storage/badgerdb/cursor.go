@@ -2,24 +2,34 @@ package badgerdb
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sort"
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
+
+// maxReadAhead limits what a cursor reads beyond the block that it needs. It reads ahead by half of what it has passed.
+const maxReadAhead = 128 << 10
 
 // cursor reads a run of tables, which are sorted and do not overlap. It copies each block and verifies the copy. If it meets damage, it
 // marks the table, stores the error and ends. It implements y.Iterator, for Badger's merging iterator.
 type cursor struct {
-	run     []*tableFile
-	reverse bool
-	err     *error
-	findErr error // what err points to during find
+	run        []*tableFile
+	reverse    bool
+	background bool // its reads leave the page cache as it is
+	err        *error
+	findErr    error // what err points to during find
 
-	index  indexReader
-	buffer []byte // of block
-	block  block
+	index    indexReader
+	buffer   []byte // unverified bytes of the table of index
+	bufferAt int    // their place in the file
+	passed   int    // bytes of the blocks since the last seek
+	plain    []byte // the block, if the table is compressed
+	block    block
 
 	inRun, inTable, inBlock int // the position: numbers of the table, the block and the entry
 	valid                   bool
@@ -30,8 +40,8 @@ type cursor struct {
 // newCursor returns a cursor without a position. The caller must release or close it.
 func newCursor(run []*tableFile, reverse bool, err *error) *cursor {
 	var c *cursor
-	if len(run) > 0 && run[0].cursors != nil {
-		c, _ = run[0].cursors.Get().(*cursor)
+	if len(run) > 0 && run[0].store != nil {
+		c, _ = run[0].store.cursors.Get().(*cursor)
 	}
 	if c == nil {
 		c = new(cursor)
@@ -42,10 +52,9 @@ func newCursor(run []*tableFile, reverse bool, err *error) *cursor {
 
 // release keeps the cursor's buffers for another one.
 func (c *cursor) release() {
-	if len(c.run) > 0 && c.run[0].cursors != nil {
-		pool := c.run[0].cursors
-		c.run, c.err, c.valid = nil, nil, false
-		c.index.reset(nil)
+	if len(c.run) > 0 && c.run[0].store != nil {
+		pool := &c.run[0].store.cursors
+		*c = cursor{buffer: c.buffer[:0], plain: c.plain, key: c.key}
 		pool.Put(c)
 	}
 }
@@ -70,7 +79,7 @@ func (c *cursor) Rewind() {
 
 // Seek moves to the first entry, in the cursor's direction, that is not before a key with a version.
 func (c *cursor) Seek(versioned []byte) {
-	c.valid = false
+	c.valid, c.passed = false, 0
 	if len(c.run) == 0 {
 		return
 	}
@@ -79,8 +88,7 @@ func (c *cursor) Seek(versioned []byte) {
 		c.enterTable(n + 1)
 		return
 	}
-	c.useTable(n)
-	if !c.loadBlock(n, c.index.search(versioned)) {
+	if !c.useTable(n) || !c.loadBlock(n, c.index.search(versioned)) {
 		return
 	}
 	intact := true
@@ -129,35 +137,70 @@ func (c *cursor) moveTo(entry int) {
 }
 
 func (c *cursor) enterTable(n int) {
-	if c.valid = false; n >= 0 && n < len(c.run) {
+	if c.valid = false; n >= 0 && n < len(c.run) && c.useTable(n) {
 		c.enterBlock(n, c.first(c.run[n].index.blocks))
 	}
 }
 
 func (c *cursor) enterBlock(inRun, inTable int) {
 	if c.loadBlock(inRun, inTable) {
+		c.passed = min(c.passed+len(c.block.entries), 2*maxReadAhead)
 		c.loadEntry(c.first(c.block.len()))
 	}
 }
 
-func (c *cursor) useTable(n int) {
+// useTable moves to a table of the run, and loads its index.
+func (c *cursor) useTable(n int) (ok bool) {
 	if c.inRun = n; c.index.table != c.run[n] {
-		c.index.reset(c.run[n])
+		c.index.reset(c.run[n], c.background)
+		c.buffer = c.buffer[:0]
 	}
+	return c.index.err == nil || c.fail(c.index.err)
+}
+
+// fetch returns bytes of the table, which are valid until the next call.
+func (c *cursor) fetch(at, size int) ([]byte, error) {
+	if at >= c.bufferAt && at+size <= c.bufferAt+len(c.buffer) {
+		return c.buffer[at-c.bufferAt:][:size], nil
+	}
+	t := c.run[c.inRun]
+	start, end := at, min(at+size+c.passed/2, t.index.at)
+	if c.reverse {
+		start, end = max(at-c.passed/2, 0), at+size
+	}
+	c.bufferAt, c.buffer = start, slices.Grow(c.buffer[:0], end-start)[:end-start]
+	err := t.read(c.buffer, start, c.background)
+	if err == nil {
+		return c.buffer[at-start:][:size], nil
+	}
+	if c.buffer = c.buffer[:0]; end-start == size {
+		return nil, err
+	}
+	c.passed = 0 // the fault may be in a block that is not needed
+	return c.fetch(at, size)
 }
 
 func (c *cursor) loadBlock(inRun, inTable int) (ok bool) {
-	c.useTable(inRun)
+	if !c.useTable(inRun) {
+		return false
+	}
 	t := c.run[inRun]
 	at, size := c.index.place(inTable)
 	if c.index.err != nil {
 		return c.fail(c.index.err)
 	}
-	c.inTable, c.buffer = inTable, slices.Grow(c.buffer[:0], size)[:size]
-	if err := t.read(c.buffer, at); err != nil {
+	c.inTable = inTable
+	data, err := c.fetch(at, size)
+	if err != nil {
 		return c.fail(err)
 	}
-	if c.block, ok = parseBlock(c.buffer); !ok {
+	if t.compressed {
+		if c.plain, ok = decompress(c.plain, data); !ok {
+			return c.fail(corrupt(t.path, int64(at), "a block cannot be decompressed"))
+		}
+		data = c.plain
+	}
+	if c.block, ok = parseBlock(data); !ok {
 		return c.fail(corrupt(t.path, int64(at), "checksum of a block"))
 	}
 	if first := c.index.firstKey(inTable); c.index.err != nil || !c.block.startsWith(first) {
@@ -176,7 +219,9 @@ func (c *cursor) loadEntry(n int) bool {
 
 // fail ends the cursor, and returns false.
 func (c *cursor) fail(err error) bool {
-	c.run[c.inRun].markDamaged()
+	if errors.Is(err, engine.ErrCorrupt) {
+		c.run[c.inRun].markDamaged()
+	}
 	if c.valid = false; *c.err == nil {
 		*c.err = err
 	}
@@ -187,7 +232,9 @@ func (c *cursor) fail(err error) bool {
 // key.
 func (c *cursor) find(run []*tableFile, versioned []byte, hash uint32) (found bool, err error) {
 	c.run, c.err, c.findErr, c.valid = run, &c.findErr, nil, false
-	c.useTable(0)
+	if !c.useTable(0) {
+		return false, c.findErr
+	}
 	switch mayHave := c.index.mayHave(hash); {
 	case c.index.err != nil:
 		c.fail(c.index.err)
@@ -206,12 +253,18 @@ type iterator struct {
 
 // mergeRuns returns an iterator that stores its first error in err. It must be closed before the tables are released.
 func mergeRuns(runs [][]*tableFile, reverse bool, err *error) iterator {
+	return newIterator(runs, reverse, false, err)
+}
+
+// newIterator is mergeRuns. In the background it leaves the page cache as it is.
+func newIterator(runs [][]*tableFile, reverse, background bool, err *error) iterator {
 	if len(runs) == 0 {
 		return iterator{newCursor(nil, reverse, err), err}
 	}
 	cursors := make([]y.Iterator, len(runs))
 	for i, run := range runs {
-		cursors[i] = newCursor(run, reverse, err)
+		c := newCursor(run, reverse, err)
+		c.background, cursors[i] = background, c
 	}
 	return iterator{table.NewMergeIterator(cursors, reverse), err}
 }

@@ -40,7 +40,7 @@ func newOverwritten(t *testing.T, want []engine.Write, between ...[]engine.Write
 // expectNotServed changes the newest table. Each get must return the newest value or fail: at once, and after a start that salvages.
 func (o *overwritten) expectNotServed(t *testing.T, damage func(table []byte)) {
 	t.Helper()
-	table := bytes.Clone(o.tables()[0].data)
+	table := o.tables()[0].contents()
 	damage(table)
 	f, err := os.OpenFile(o.tables()[0].path, os.O_WRONLY, 0)
 	must(t, err)
@@ -146,7 +146,7 @@ func TestSectorsOfAnotherTableAreNotServed(t *testing.T) {
 	for name, size := range map[string]int{"a part of a block": 1024, "a whole block": blockBytes} {
 		t.Run(name, func(t *testing.T) {
 			o := newOverwritten(t, commit(1, "n"), commit(2, "e"))
-			o.expectNotServed(t, func(table []byte) { copy(table[:size], o.tables()[1].data) })
+			o.expectNotServed(t, func(table []byte) { copy(table[:size], o.tables()[1].contents()) })
 		})
 	}
 }

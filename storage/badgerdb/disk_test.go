@@ -156,11 +156,6 @@ func (d *disk) ReadFile(path string) ([]byte, error) {
 	return d.contents.Content(found), nil
 }
 
-func (d *disk) Map(path string) ([]byte, error) { return d.ReadFile(path) }
-
-// Unmap makes later reads of the mapping fail.
-func (d *disk) Unmap(data []byte) { clear(data) }
-
 func (d *disk) Remove(path string) error {
 	_, err := d.find(memfs.OpRemove, path)
 	if err == nil {

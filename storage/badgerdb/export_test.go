@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"log/slog"
@@ -21,6 +22,23 @@ func (e *Engine) Commits() uint64 { return e.lastCommit }
 func (e *Engine) Freeze() (thaw func()) {
 	e.tree.installing.Lock()
 	return e.tree.installing.Unlock
+}
+
+// upgradeAndCompress upgrades the engine, and has it compress however little data it has.
+func (e *Engine) upgradeAndCompress() error {
+	e.compactor.merging.Lock()
+	defer e.compactor.merging.Unlock()
+	e.tree.compressFrom = 0
+	return e.Upgrade()
+}
+
+// contents returns the bytes of a table's file.
+func (t *tableFile) contents() []byte {
+	b, err := t.store.fs.ReadFile(t.path)
+	if err != nil {
+		panic(err)
+	}
+	return bytes.Clone(b)
 }
 
 // smallPolicy fills several levels with some 100 KB.
@@ -46,7 +64,7 @@ func OpenOld(dir string) (*OldEngine, error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, lockName), nil, 0o600)); err != nil {
 		return nil, err
 	}
-	found, err := checkAndRepair(newOSFS(), dir)
+	found, err := checkAndRepair(newOSFS(), Config{Dir: dir})
 	if err != nil {
 		return nil, err
 	}

@@ -104,6 +104,7 @@ type trial struct {
 	synced  uint64    // the state file names at least this commit
 	damaged bool      // Open may have to salvage
 	aside   []byte    // the damaged table, which must be in asideDir once it is replaced
+	upgrade bool      // the engine is upgraded after Open, compresses, and verifies only its newest table at Open
 	noLinks bool      // it has to be copied there
 }
 
@@ -124,6 +125,9 @@ func (tr *trial) on(d *disk, fault string) *trial {
 func (tr *trial) open() (err error) {
 	c := quiet(diskDir)
 	c.Salvage, c.Aside = tr.damaged, asideDir
+	if tr.upgrade {
+		c.CheckBytes = 1
+	}
 	var fs fileSystem = tr.disk
 	if tr.noLinks {
 		fs = noLinks{fs}
@@ -132,6 +136,10 @@ func (tr *trial) open() (err error) {
 	tr.Engine, err = open(c, fs, p, func(string) (int64, error) { return 1 << 40, nil })
 	if err == nil {
 		tr.tree.builders.Return(z.NewAllocator(32<<10, "")) // most of the tests' time would go into clearing a builder's 8 MiB
+		tr.Started()
+	}
+	if err == nil && tr.upgrade {
+		err = tr.upgradeAndCompress()
 	}
 	return err
 }
@@ -154,17 +162,24 @@ func (tr *trial) recordLost(start, end int) {
 	tr.allowed = []picture{tr.allowed[0].lose(start, end)}
 }
 
-// damage overwrites all keys, and flips two bits in the second block of their table, on the disk and in the mapping.
+// damage overwrites all keys, and flips two bits in the second block of their table.
 func (tr *trial) damage() {
 	tr.write(0, lossKeys, 'd')
 	table := tr.tables()[0]
-	table.data[blockBytes+100] ^= 3
+	contents := tr.change(table, func(b []byte) { b[blockBytes+100] ^= 3 })
+	table.markDamaged()
+	tr.damaged, tr.aside, tr.allowed = true, contents, []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
+}
+
+// change overwrites the file of a table, and returns its new contents.
+func (tr *trial) change(table *tableFile, edit func(b []byte)) []byte {
+	contents := table.contents()
+	edit(contents)
 	f, err := tr.disk.Open(table.path)
 	tr.must(err)
-	_, err = f.WriteAt(table.data, 0)
+	_, err = f.WriteAt(contents, 0)
 	tr.must(errors.Join(err, f.Sync(), f.Close()))
-	table.markDamaged()
-	tr.damaged, tr.aside, tr.allowed = true, bytes.Clone(table.data), []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
+	return contents
 }
 
 func (tr *trial) damageWithoutLinks() {
@@ -299,7 +314,19 @@ func (tr *trial) commitNumber() uint64 {
 // forEachOperation runs test for each operation. The disk of the trial has tables on the last level, and two on level 0 that overwrite and
 // delete some of their keys.
 func forEachOperation(t *testing.T, test func(*trial, *operation)) {
-	base := trial{t: t, disk: newDisk(nil), seed: maphash.MakeSeed(), allowed: []picture{picture{}.with(0, lossKeys, absent)}}
+	t.Run("first format", func(t *testing.T) {
+		runOperations(t, false, test, slices.Concat(writerOperations(), lossOperations(), openOperations()))
+	})
+	t.Run("upgraded", func(t *testing.T) {
+		// The others do not touch the manifest.
+		names := []string{"commit", "Close", "merge", "Salvage", "Open after a crash", "Open that salvages"}
+		all := slices.Concat(writerOperations(), lossOperations(), openOperations())
+		runOperations(t, true, test, slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) }))
+	})
+}
+
+func runOperations(t *testing.T, upgrade bool, test func(*trial, *operation), operations []operation) {
+	base := trial{t: t, disk: newDisk(nil), seed: maphash.MakeSeed(), allowed: []picture{picture{}.with(0, lossKeys, absent)}, upgrade: upgrade}
 	base.must(base.open())
 	base.write(0, lossKeys, 'a')
 	base.must(base.Compact())
@@ -309,7 +336,7 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 	base.write(2, 9, 'b')
 	base.write(7, 22, absent)
 	base.must(base.close())
-	for _, op := range slices.Concat(writerOperations(), lossOperations(), openOperations()) {
+	for _, op := range operations {
 		t.Run(op.name, func(t *testing.T) {
 			tr := base
 			tr.t, tr.rng, tr.checked, tr.story = t, rand.New(rand.NewPCG(1, 2)), make(map[uint64]picture), "start"
@@ -322,9 +349,18 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 func writerOperations() []operation {
 	commit := func(tr *trial) { tr.write(20, 26, 'c') }
 	return []operation{{
-		name:   "commit",
-		run:    func(tr *trial) error { return tr.WriteAll(append(writesOf(5, 12, 'c'), writesOf(24, 28, absent)...)) },
-		effect: func(p picture) picture { return p.with(5, 12, 'c').with(24, 28, absent) },
+		name:    "commit",
+		prepare: commit, // the first one after Open rewrites the manifest
+		run:     func(tr *trial) error { return tr.WriteAll(append(writesOf(5, 12, 'c'), writesOf(24, 28, absent)...)) },
+		effect:  func(p picture) picture { return p.with(5, 12, 'c').with(24, 28, absent) },
+	}, {
+		name: "Upgrade", run: func(tr *trial) error {
+			if err := tr.Upgrade(); err != nil {
+				return err
+			}
+			return tr.WriteAll(writesOf(5, 12, 'u'))
+		},
+		effect: func(p picture) picture { return p.with(5, 12, 'u') },
 	}, {
 		name: "Sync", prepare: commit, run: func(tr *trial) error { return tr.Sync() }, syncs: true,
 	}, {
@@ -434,8 +470,9 @@ func failCall(base *trial, op *operation, n int) (failed bool) {
 			return nil
 		}
 		tr.story += fmt.Sprintf("; call %d fails: %s of %s", n, call, name)
-		// Reads of tables are repeated, and a copy replaces a link.
-		mustReport = !slices.Contains([]memfs.Op{memfs.OpOpen, memfs.OpRead, opClose, opLink}, call)
+		// Reads of tables are repeated, a copy replaces a link, and the next Open removes a replaced table.
+		mustReport = !slices.Contains([]memfs.Op{memfs.OpOpen, memfs.OpRead, opClose, opLink}, call) &&
+			(call != memfs.OpRemove || !strings.HasSuffix(name, tableSuffix))
 		return errInjected
 	}
 	err := op.run(tr)

@@ -43,8 +43,16 @@ type layered struct {
 
 func newLayered(t *testing.T, valueBytes int) *layered {
 	t.Helper()
+	return newLayeredIn(t, valueBytes, false)
+}
+
+// newLayeredIn is newLayered in one of the formats. With upgraded, the table of the last level is compressed.
+func newLayeredIn(t *testing.T, valueBytes int, upgraded bool) *layered {
+	t.Helper()
 	e, err := Open(quiet(t.TempDir()))
-	must(t, err)
+	if must(t, err); upgraded {
+		must(t, e.upgradeAndCompress())
+	}
 	l := &layered{Engine: e, want: make([]string, 10_000/(valueBytes+30)+80)}
 	t.Cleanup(func() { must(t, l.Close()) })
 	for n := range l.want {
@@ -66,6 +74,9 @@ func newLayered(t *testing.T, valueBytes int) *layered {
 		if must(t, e.WriteAll(writes)); layer == 0 {
 			must(t, e.Compact())
 		}
+	}
+	if l.tables()[2].compressed != upgraded {
+		t.Fatalf("upgraded: %t; the last level is compressed: %t", upgraded, !upgraded)
 	}
 	return l
 }
@@ -184,12 +195,18 @@ func (l *layered) restore(t *testing.T) {
 
 // TestFlipCensus flips random bits of open tables, one at a time, and reads everything after each.
 func TestFlipCensus(t *testing.T) {
-	for _, valueBytes := range []int{8, 256} {
-		l, rng := newLayered(t, valueBytes), rand.New(rand.NewPCG(1, 2))
+	for i, valueBytes := range []int{8, 256, 8, 256} {
+		l, rng := newLayeredIn(t, valueBytes, i >= 2), rand.New(rand.NewPCG(1, 2))
 		refused := 0
-		for n := range *flips / 2 {
+		for n := range *flips / 4 {
 			table, bit := l.randomBit(rng, n%4 == 0)
 			flipBit(t, table.path, bit)
+			l.tree.pages.drop(table.id, len(table.index.sums))
+			if n%8 == 0 { // as after a start
+				l.compactor.merging.Lock()
+				table.indexed.Store(false)
+				l.compactor.merging.Unlock()
+			}
 			unreadable, scans := l.read(t)
 			flipBit(t, table.path, bit)
 			failed := len(unreadable)+scans > 0
@@ -201,7 +218,8 @@ func TestFlipCensus(t *testing.T) {
 			}
 		}
 		l.expectWhole(t)
-		t.Logf("values of %d bytes, %d flips: no wrong answer, no panic, %d ErrCorrupt, %d without effect", valueBytes, *flips/2, refused, *flips/2-refused)
+		t.Logf("values of %d bytes, upgraded: %t, %d flips: no wrong answer, no panic, %d ErrCorrupt, %d without effect",
+			valueBytes, i >= 2, *flips/4, refused, *flips/4-refused)
 		if refused == 0 {
 			t.Error("no flip had an effect")
 		}
@@ -212,7 +230,7 @@ func TestFlipCensus(t *testing.T) {
 func TestFlipsDuringReads(t *testing.T) {
 	l, rng := newLayered(t, 8), rand.New(rand.NewPCG(3, 4))
 	table := l.tables()[0]
-	intact := bytes.Clone(table.data)
+	intact := table.contents()
 	f, err := os.OpenFile(table.path, os.O_RDWR, 0)
 	must(t, err)
 	defer f.Close()
@@ -245,7 +263,7 @@ func TestFlipsThenRepair(t *testing.T) {
 	rng, lossy := rand.New(rand.NewPCG(5, 6)), 0
 	for round := range *flips / 100 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			l := newLayered(t, []int{8, 256}[rng.IntN(2)])
+			l := newLayeredIn(t, []int{8, 256}[rng.IntN(2)], round%4 >= 2)
 			table, bit := l.randomBit(rng, round%3 == 0)
 			flipBit(t, table.path, bit)
 			if round%2 == 0 {
@@ -279,7 +297,6 @@ func TestFlipsThenRepair(t *testing.T) {
 	}
 }
 
-// Reading a mapped page beyond the end of its file faults, as reading a bad sector does.
 func TestTruncatedTable(t *testing.T) {
 	for _, size := range []int64{0, 100, 2 * alignment} {
 		for _, atOpen := range []bool{false, true} {
@@ -314,7 +331,7 @@ func TestFlippedFilterDropsNoDeletion(t *testing.T) {
 	x := below.index
 	bit := int64(x.at+x.filter)*8 + int64(y.Hash([]byte(modelKey(1)))%x.filterBits)
 	flipBit(t, below.path, bit)
-	if y.Filter(below.data[x.at+x.filter:][:x.filterBits/8+1]).MayContainKey([]byte(modelKey(1))) {
+	if y.Filter(below.contents()[x.at+x.filter:][:x.filterBits/8+1]).MayContainKey([]byte(modelKey(1))) {
 		t.Fatal("the filter still has the key")
 	}
 	must(t, newMerger(tr, 5, upper).run())

@@ -2,7 +2,6 @@ package badgerdb
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -20,11 +19,9 @@ type fileSystem interface {
 	// Link gives the file from a second name. Before SyncDir, a crash may undo that.
 	Link(from, to string) error
 	ReadFile(path string) ([]byte, error)
-	// OpenReader opens a file for reading. With direct, reads bypass the page cache, and must be aligned.
+	// OpenReader opens a file for reading. With direct, reads bypass the page cache, and must be aligned. The kernel reads no
+	// more than is asked for.
 	OpenReader(path string, direct bool) (reader, error)
-	// Map maps a whole file for reading. The mapping outlives the file's name, and ends with Unmap.
-	Map(path string) ([]byte, error)
-	Unmap(data []byte)
 }
 
 // reader is an open file. ReadAt may return fewer bytes than asked for without an error.
@@ -91,27 +88,9 @@ func (osFS) OpenReader(path string, direct bool) (reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	noReadAhead(f)
 	return osReader{f}, nil
 }
-
-func (osFS) Map(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	size, err := osReader{f}.Size()
-	if err != nil {
-		return nil, err
-	}
-	data, err := mapFile(f, int(size))
-	if err != nil {
-		return nil, fmt.Errorf("map %s: %w", path, err)
-	}
-	return data, nil
-}
-
-func (osFS) Unmap(data []byte) { unmap(data) }
 
 type osReader struct{ *os.File }
 

@@ -105,7 +105,7 @@ func (s *step) garbageShare(n int) float64 {
 	defer c.release()
 	rng := rand.New(rand.NewPCG(t.id, s.readers.oldest()))
 	for i := range n {
-		if !c.seekByte(int((float64(i) + rng.Float64()) / float64(n) * float64(t.index.at))) {
+		if !c.useTable(0) || !c.seekByte(int((float64(i)+rng.Float64())/float64(n)*float64(t.index.at))) {
 			return 0
 		}
 		key, commit := y.ParseKey(c.key), y.ParseTs(c.key)
@@ -128,8 +128,8 @@ func (s *step) superseded(key []byte, commit uint64) bool {
 }
 
 // seekByte moves to the entry at an offset in the file of the cursor's first table, or to the last one before it.
+// In a compressed block it goes by the share of the block's bytes. The caller must have called useTable.
 func (c *cursor) seekByte(offset int) bool {
-	c.useTable(0)
 	block := sort.Search(c.run[0].index.blocks-1, func(i int) bool {
 		next, _ := c.index.place(i + 1)
 		return next > offset
@@ -137,7 +137,10 @@ func (c *cursor) seekByte(offset int) bool {
 	if !c.loadBlock(0, block) {
 		return false
 	}
-	start, _ := c.index.place(block)
+	start, size := c.index.place(block)
+	if c.run[0].compressed {
+		offset = start + int(int64(offset-start)*int64(len(c.plain))/int64(size))
+	}
 	return c.loadEntry(sort.Search(c.block.len()-1, func(i int) bool {
 		return int64(binary.NativeEndian.Uint32(c.block.offsets[(i+1)*lengthBytes:])) > int64(offset-start)
 	}))

@@ -77,7 +77,7 @@ func TestBlockWithAnImpossibleEntryIsLost(t *testing.T) {
 
 // countEntries opens a table, searches for a key, and counts the entries from the start.
 func countEntries(image []byte) (entries int, err error) {
-	t := &tableFile{data: image}
+	t := privateTable("", image)
 	if err := t.load(); err != nil {
 		return 0, err
 	}
@@ -203,7 +203,7 @@ func TestTableOutOfReachIsNotReplaced(t *testing.T) {
 // Rebuild meets each kind of damage, and each call of the file system fails in turn. It must report that, or have the same result.
 func TestRebuildHidesNoLoss(t *testing.T) {
 	tr := newTrial(t)
-	merged := bytes.Clone(tr.tables()[0].data)
+	merged := tr.tables()[0].contents()
 	tr.write(0, 10, absent)
 	tr.must(tr.Compact())
 	tr.write(12, 16, 'b')
@@ -397,8 +397,7 @@ func TestLossEndsWithItsTable(t *testing.T) {
 				want = want.lose(n, n+1)
 			}
 		}
-		clear(table.data[:table.index.at])
-		tr.replaceFiles(image{filepath.Base(table.path): table.data})
+		tr.change(table, func(b []byte) { clear(b[:table.index.at]) })
 		if table.markDamaged(); atOpen {
 			tr.damaged = true
 			tr.must(errors.Join(tr.close(), tr.open()))
@@ -411,42 +410,28 @@ func TestLossEndsWithItsTable(t *testing.T) {
 	}
 }
 
-// badMapping is a file system whose page cache damages the index of a table after Open has checked the file.
-type badMapping struct {
-	fileSystem
-	path string
+// badCache is a disk whose page cache damages the index of a table. Direct reads find it intact.
+type badCache struct {
+	*disk
+	table *tableFile
 }
 
-func (fs badMapping) Map(path string) ([]byte, error) {
-	data, err := fs.fileSystem.Map(path)
-	if path == fs.path {
-		at, _, _, _ := locateIndex(data, len(data))
-		data[at] ^= 1
+func (fs badCache) OpenReader(path string, direct bool) (reader, error) {
+	if direct || path != fs.table.path {
+		return fs.disk.OpenReader(path, direct)
 	}
-	return data, err
-}
-
-func TestOpenRefusesATableThatChangesAfterItsCheck(t *testing.T) {
-	tr := newTrial(t)
-	fs := badMapping{tr.disk, tr.tables()[0].path}
-	tr.write(0, 1, 'b')
-	tr.must(tr.close())
-	e, err := open(quiet(diskDir), fs, defaultPolicy(), func(string) (int64, error) { return 1 << 40, nil })
-	if err == nil {
-		defer e.Close()
-	}
-	if !errors.Is(err, engine.ErrCorrupt) {
-		t.Errorf("open: %v", err)
-	}
+	contents := fs.table.contents()
+	contents[fs.table.index.at] ^= 1
+	return newDisk(image{nameOf(path): contents}).Open(path)
 }
 
 func TestScrubReportsDamageThatIsNotOnTheDisk(t *testing.T) {
-	for name, damage := range map[string]func(*tableFile){
-		"index in the page cache": func(table *tableFile) { table.data[table.index.at] ^= 1 },
-		"met by a read, and gone": (*tableFile).markDamaged,
+	for name, damage := range map[string]func(*trial, *tableFile){
+		"index in the page cache": func(tr *trial, table *tableFile) { tr.tree.files.fs = badCache{tr.disk, table} },
+		"met by a read, and gone": func(_ *trial, table *tableFile) { table.markDamaged() },
 	} {
 		tr := newTrial(t)
-		damage(tr.tables()[0])
+		damage(tr, tr.tables()[0])
 		if err := tr.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"sort"
@@ -16,6 +17,8 @@ const (
 	rootBlocks     = 0
 	rootFilter     = 1
 	rootMaxVersion = 2
+	rootKeys       = 3
+	rootPlainBytes = 4 // of the blocks
 	rootStaleBytes = 6
 
 	recordFirstKey = 0
@@ -23,14 +26,15 @@ const (
 	recordLength   = 2
 )
 
-// pieceBytes is the size of the parts of an index that are verified separately. The file has only one checksum for the whole index,
-// which is too much to verify for each read, and copies of all indexes would take 2 % of the data's size in memory.
-const pieceBytes = 128
+// indexPageBytes is the size of the parts of an index that are read, verified and cached separately. They begin at multiples of it in the
+// file. The file has only one checksum for the whole index, and copies of all indexes would take 2 % of the data's size in memory.
+const indexPageBytes = 4 << 10
 
 // index is what stays in memory of a table's index. Positions count from its start.
 type index struct {
 	at, size int      // in the file; the blocks end where it starts
-	sums     []uint32 // CRC-32C of each piece
+	sums     []uint32 // CRC-32C of each page; nil for a private copy
+	whole    []byte   // of a private copy
 
 	blocks       int // their number
 	blockList    int // position of the references to their records
@@ -39,28 +43,80 @@ type index struct {
 	filterProbes int // 0 if there is no filter
 }
 
-// loadIndex verifies the index of t.data and notes what reads need of it.
-func (t *tableFile) loadIndex() error {
-	tail := make([]byte, min(len(t.data), 2*lengthBytes+maxChecksumBytes))
-	if err := t.read(tail, len(t.data)-len(tail)); err != nil {
-		return err
+// page returns the place of a page in the index.
+func (x *index) page(number int) (at, end int) {
+	at = number*indexPageBytes - x.at%indexPageBytes
+	return max(at, 0), min(at+indexPageBytes, x.size)
+}
+
+func (x *index) pageOf(at int) int { return (x.at%indexPageBytes + at) / indexPageBytes }
+
+// readIndex reads and verifies the whole index. It returns a table that has only that, and the summary without the last key.
+func (t *tableFile) readIndex(background bool) (*tableFile, error) {
+	fileSize := int(t.fileBytes)
+	tail := make([]byte, min(fileSize, 2*lengthBytes+maxChecksumBytes))
+	if err := t.read(tail, fileSize-len(tail), background); err != nil {
+		return nil, err
 	}
-	at, size, sum, ok := locateIndex(tail, len(t.data))
+	at, size, sum, ok := locateIndex(tail, fileSize)
 	if !ok {
-		return corrupt(t.path, 0, "the lengths at the end of the file are impossible")
+		return nil, corrupt(t.path, 0, "the lengths at the end of the file are impossible")
 	}
 	whole := make([]byte, size)
-	if err := t.read(whole, at); err != nil {
-		return err
+	if err := t.read(whole, at, background); err != nil {
+		return nil, err
 	}
 	if !hasChecksum(whole, sum) {
-		return corrupt(t.path, int64(at), "checksum of the index")
+		return nil, corrupt(t.path, int64(at), "checksum of the index")
 	}
-	t.index = index{at: at, size: size, sums: make([]uint32, 0, (size+pieceBytes-1)/pieceBytes)}
-	for piece := range slices.Chunk(whole, pieceBytes) {
-		t.index.sums = append(t.index.sums, codec.Checksum(piece))
+	found := &tableFile{path: t.path, summary: summary{fileBytes: t.fileBytes}, index: index{at: at, size: size, whole: whole}}
+	found.indexed.Store(true)
+	return found, found.loadRoot()
+}
+
+// loadIndex sets the index, and the summary without the last key. No other goroutine may use the table.
+func (t *tableFile) loadIndex() error {
+	found, err := t.readIndex(false)
+	if err == nil {
+		found.compressed = found.compressed || t.compressed
+		t.summary = found.summary
+		t.setIndex(found.index)
 	}
-	return t.loadRoot()
+	return err
+}
+
+// needIndex loads the index of a table with a complete summary, when the first read needs it.
+func (t *tableFile) needIndex(background bool) error {
+	if t.indexed.Load() {
+		return nil
+	}
+	t.indexing.Lock()
+	defer t.indexing.Unlock()
+	if t.indexed.Load() {
+		return nil
+	}
+	found, err := t.readIndex(background)
+	if err == nil {
+		err = t.expect(&found.summary)
+	}
+	if err == nil {
+		t.setIndex(found.index)
+	}
+	return err
+}
+
+// setIndex takes a whole, verified index. Only a private copy keeps its bytes.
+func (t *tableFile) setIndex(x index) {
+	if t.store != nil {
+		x.sums = make([]uint32, x.pageOf(x.size-1)+1)
+		for n := range x.sums {
+			at, end := x.page(n)
+			x.sums[n] = codec.Checksum(x.whole[at:end])
+		}
+		x.whole = nil
+	}
+	t.index = x
+	t.indexed.Store(true)
 }
 
 // locateIndex returns the place and the checksum of the index, from the last bytes of a file.
@@ -89,33 +145,35 @@ func (t *tableFile) loadRoot() error {
 	if at := r.field(root, rootMaxVersion); at > 0 {
 		t.maxVersion = binary.LittleEndian.Uint64(r.bytes(&r.records, at, 8))
 	}
-	t.staleBytes = r.number(root, rootStaleBytes)
-	if x.blocks == 0 {
+	t.keys, t.staleBytes = r.number(root, rootKeys), r.number(root, rootStaleBytes)
+	plain := cmp.Or(r.number(root, rootPlainBytes), x.at)
+	t.compressed, t.plainBytes = plain != x.at, t.fileBytes+int64(plain-x.at)
+	if x.blocks <= 0 {
 		r.impossible()
 	}
 	t.smallest = slices.Clone(r.firstKey(0))
 	return r.err
 }
 
-// indexReader reads the index of a table through private copies of its pieces, which it verifies. After an error its methods return
-// arbitrary results, so the caller must check err before it uses one.
+// indexReader reads the index of a table through verified copies of its pages. After an error its methods return arbitrary results, so
+// the caller must check err before it uses one.
 type indexReader struct {
-	table *tableFile
-	err   error
+	table      *tableFile
+	background bool
+	err        error
 	// A search alternates between these parts of the index.
 	list, layouts, records window
 }
 
-// window is a verified copy of some pieces.
+// window is a verified part of the index, which must not be changed.
 type window struct {
 	at   int
 	data []byte
 }
 
-// reset starts to read another table.
-func (r *indexReader) reset(t *tableFile) {
-	r.table, r.err = t, nil
-	r.list.data, r.layouts.data, r.records.data = r.list.data[:0], r.layouts.data[:0], r.records.data[:0]
+// reset starts to read another table, whose index is loaded unless err is set afterwards.
+func (r *indexReader) reset(t *tableFile, background bool) {
+	*r = indexReader{table: t, background: background, err: t.needIndex(background)}
 }
 
 func (r *indexReader) impossible() {
@@ -134,25 +192,45 @@ func (r *indexReader) bytes(w *window, at, n int) []byte {
 
 func (r *indexReader) load(w *window, at, n int) bool {
 	x := &r.table.index
-	if at < 0 || n < 0 || n > x.size-at {
+	if r.err == nil && (at < 0 || n <= 0 || n > x.size-at) {
 		r.impossible()
 	}
-	if r.err != nil {
+	switch {
+	case r.err != nil:
 		return false
+	case x.whole != nil:
+		*w = window{data: x.whole}
+		return true
 	}
-	w.at = at / pieceBytes * pieceBytes
-	size := min((at+n+pieceBytes-1)/pieceBytes*pieceBytes, x.size) - w.at
-	w.data = slices.Grow(w.data[:0], size)[:size]
-	r.err = r.table.read(w.data, x.at+w.at)
-	for i := 0; i < size && r.err == nil; i += pieceBytes {
-		if codec.Checksum(w.data[i:min(i+pieceBytes, size)]) != x.sums[(w.at+i)/pieceBytes] {
-			r.err = corrupt(r.table.path, int64(x.at+w.at+i), "checksum of a part of the index")
+	first := x.pageOf(at)
+	w.at, _ = x.page(first)
+	if w.data = r.page(first); r.err == nil && at+n > w.at+len(w.data) {
+		w.at, w.data = at, slices.Clone(w.data[at-w.at:])
+		for next := first + 1; len(w.data) < n && r.err == nil; next++ {
+			page := r.page(next)
+			w.data = append(w.data, page[:min(len(page), n-len(w.data))]...)
 		}
 	}
-	if r.err != nil {
-		w.data = w.data[:0]
-	}
 	return r.err == nil
+}
+
+// page returns a page from the cache or the file, or nil after an error.
+func (r *indexReader) page(number int) []byte {
+	t := r.table
+	if data := t.store.pages.get(t.id, number); data != nil {
+		return data
+	}
+	at, end := t.index.page(number)
+	data := make([]byte, end-at)
+	if r.err = t.read(data, t.index.at+at, r.background); r.err != nil {
+		return nil
+	}
+	if codec.Checksum(data) != t.index.sums[number] {
+		r.err = corrupt(t.path, int64(t.index.at+at), "checksum of a part of the index")
+		return nil
+	}
+	t.store.pages.add(&indexPage{table: t.id, number: number, data: data})
+	return data
 }
 
 func (r *indexReader) int32(w *window, at int) int {

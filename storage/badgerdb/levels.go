@@ -8,61 +8,107 @@ import (
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // lastLevel has most of the data. Badger knows no higher one.
 const lastLevel = 6
 
-// levels are the tables of the engine at one moment. They are never changed.
+// levels are the tables of the engine at one moment. They are never changed, and share the lists that an edit has not touched.
+//
+// They hold their successor. So a table is released when all levels that have it are, without a count for each table.
 type levels struct {
 	// Level 0 has the newest table first. The tables of each other level do not overlap, and are sorted by key.
-	tables [lastLevel + 1][]*tableFile
-	users  atomic.Int32
+	tables     [lastLevel + 1][]*tableFile
+	plainBytes [lastLevel + 1]int64 // of each level, without compression
+	diskBytes  int64
+	commit     uint64 // the newest one
+
+	users atomic.Int32
+	// These are set before the tree releases the levels.
+	next *levels
+	ends []*tableFile // are released with the levels
 }
 
-// edit replaces tables.
+// edit replaces tables. A table that it removes and adds changes its level.
 type edit struct {
 	remove []*tableFile
 	add    []*tableFile
 	level  int // of the added tables
 }
 
-// newLevels sorts the tables. The caller must release the result.
-func newLevels(tables [lastLevel + 1][]*tableFile) *levels {
-	slices.SortFunc(tables[0], func(a, b *tableFile) int { return cmp.Compare(b.maxVersion, a.maxVersion) })
-	for _, level := range tables[1:] {
-		slices.SortFunc(level, func(a, b *tableFile) int { return bytes.Compare(a.firstKey(), b.firstKey()) })
+// order returns the order of the tables of a level.
+func order(level int) func(a, b *tableFile) int {
+	if level == 0 {
+		return func(a, b *tableFile) int { return cmp.Compare(b.maxVersion, a.maxVersion) }
 	}
-	return hold(tables)
+	return func(a, b *tableFile) int { return bytes.Compare(a.firstKey(), b.firstKey()) }
 }
 
-// hold returns levels of sorted tables, which stay mapped until they are released.
-func hold(tables [lastLevel + 1][]*tableFile) *levels {
+// newLevels sorts the tables. The caller must release the result.
+func newLevels(tables [lastLevel + 1][]*tableFile) *levels {
 	l := &levels{tables: tables}
 	l.users.Store(1)
-	for _, t := range l.all() {
-		t.users.Add(1)
+	for level := range tables {
+		slices.SortStableFunc(tables[level], order(level))
+		for _, t := range tables[level] {
+			t.level = level
+			l.count(t, level, 1)
+		}
 	}
 	return l
 }
 
+// count adds a table to the sums, or subtracts it.
+func (l *levels) count(t *tableFile, level int, sign int64) {
+	l.plainBytes[level] += sign * t.plainBytes
+	l.diskBytes += sign * t.size()
+	l.commit = max(l.commit, t.maxVersion)
+}
+
 // with returns the levels after an edit. The caller must release them.
 func (l *levels) with(e edit) *levels {
-	var tables [lastLevel + 1][]*tableFile
-	for i, level := range l.tables {
-		tables[i] = slices.DeleteFunc(slices.Clone(level), func(t *tableFile) bool { return slices.Contains(e.remove, t) })
+	next := &levels{tables: l.tables, plainBytes: l.plainBytes, diskBytes: l.diskBytes, commit: l.commit}
+	next.users.Store(1)
+	var copied [lastLevel + 1]bool
+	// place returns a private list of a level, and where a table belongs in it.
+	place := func(t *tableFile, level int) ([]*tableFile, int) {
+		tables := next.tables[level]
+		if !copied[level] {
+			tables, copied[level] = append(make([]*tableFile, 0, len(tables)+len(e.add)), tables...), true
+		}
+		i, _ := slices.BinarySearchFunc(tables, t, order(level))
+		return tables, i
 	}
-	tables[e.level] = append(tables[e.level], e.add...)
-	return newLevels(tables)
+	for _, t := range e.remove {
+		tables, i := place(t, t.level)
+		i += slices.Index(tables[i:], t)
+		next.tables[t.level] = slices.Delete(tables, i, i+1)
+		next.count(t, t.level, -1)
+	}
+	for _, t := range e.add {
+		tables, i := place(t, e.level)
+		next.tables[e.level] = slices.Insert(tables, i, t)
+		next.count(t, e.level, 1)
+	}
+	return next
 }
 
 func (l *levels) release() {
-	if l.users.Add(-1) > 0 {
-		return
+	for ; l != nil && l.users.Add(-1) == 0; l = l.next {
+		for _, t := range l.ends {
+			t.release()
+		}
 	}
-	for _, t := range l.all() {
-		t.release()
+}
+
+// len returns the number of tables.
+func (l *levels) len() (n int) {
+	for _, tables := range l.tables {
+		n += len(tables)
 	}
+	return n
 }
 
 func (l *levels) all() []*tableFile { return slices.Concat(l.tables[:]...) }
@@ -77,12 +123,7 @@ func (l *levels) has(t *tableFile, level int) bool {
 }
 
 // lastCommit returns the number of the newest commit in the tables.
-func (l *levels) lastCommit() (last uint64) {
-	for _, t := range l.all() {
-		last = max(last, t.maxVersion)
-	}
-	return last
-}
+func (l *levels) lastCommit() uint64 { return l.commit }
 
 // getOutside returns the newest version of key up to a commit, with a copy of its value, without some tables. Its Version is 0 if there
 // is none. It does not rely on newer versions being on lower levels: Badger's compactions within level 0 can mix old and new ones.
@@ -92,7 +133,12 @@ func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (y.
 
 // getBetween is getOutside for the versions after a commit. If there is none, the result has that commit as its Version. The copy
 // is in room if it fits.
-func (l *levels) getBetween(room []byte, without []*tableFile, key []byte, after, commit uint64) (newest y.ValueStruct, err error) {
+func (l *levels) getBetween(room []byte, without []*tableFile, key []byte, after, commit uint64) (y.ValueStruct, error) {
+	return l.get(room, without, key, after, commit, false)
+}
+
+// get is getBetween. In the background it leaves the page cache as it is.
+func (l *levels) get(room []byte, without []*tableFile, key []byte, after, commit uint64, background bool) (newest y.ValueStruct, err error) {
 	newest.Version = after
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
 	var (
@@ -106,6 +152,7 @@ func (l *levels) getBetween(room []byte, without []*tableFile, key []byte, after
 		}
 		if c == nil {
 			c = newCursor(run, false, nil)
+			c.background = background
 		}
 		found, failed := c.find(run, versioned, hash)
 		switch {
@@ -137,6 +184,32 @@ func from(level []*tableFile, key []byte) []*tableFile {
 	return level[sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].lastKey(), key) >= 0 }):]
 }
 
+// scanTables is how many tables of a level a scan holds at once.
+const scanTables = 16
+
+// leading returns the part of a range that a scan reads first: up to scanTables tables of each level. It reports whether more is left.
+func (l *levels) leading(r engine.KeyRange, reverse bool) (part engine.KeyRange, more bool) {
+	for _, level := range l.tables[1:] {
+		if len(level) <= scanTables {
+			continue
+		}
+		switch tables := overlapping(level, r.Start, r.End); {
+		case len(tables) <= scanTables:
+		case reverse:
+			r.Start, more = tables[len(tables)-scanTables].firstKey(), true
+		default:
+			r.End, more = tables[scanTables].firstKey(), true
+		}
+	}
+	return r, more
+}
+
+// overlapping returns the tables of a level after 0 that overlap [start, end).
+func overlapping(level []*tableFile, start, end []byte) []*tableFile {
+	level = from(level, start)
+	return level[:sort.Search(len(level), func(i int) bool { return !level[i].overlaps(start, end) })]
+}
+
 // within returns the tables that overlap [start, end). The caller must release them.
 func (l *levels) within(start, end []byte) *levels {
 	var tables [lastLevel + 1][]*tableFile
@@ -146,19 +219,28 @@ func (l *levels) within(start, end []byte) *levels {
 		}
 	}
 	for i := 1; i <= lastLevel; i++ {
-		level := from(l.tables[i], start)
-		tables[i] = level[:sort.Search(len(level), func(i int) bool { return !level[i].overlaps(start, end) })]
+		tables[i] = overlapping(l.tables[i], start, end)
 	}
-	return hold(tables)
+	part := &levels{tables: tables}
+	part.users.Store(1)
+	part.ends = part.all()
+	for _, t := range part.ends {
+		t.users.Add(1)
+	}
+	return part
 }
 
 // iterator returns all versions in the tables. It must be closed before the levels are released.
 func (l *levels) iterator(reverse bool, err *error) iterator {
+	return mergeRuns(l.runs(), reverse, err)
+}
+
+func (l *levels) runs() [][]*tableFile {
 	runs := slices.Collect(slices.Chunk(l.tables[0], 1))
 	for _, level := range l.tables[1:] {
 		if len(level) > 0 {
 			runs = append(runs, level)
 		}
 	}
-	return mergeRuns(runs, reverse, err)
+	return runs
 }

@@ -189,19 +189,20 @@ func TestSalvageLosesOneBlock(t *testing.T) {
 // If only the disk or only the page cache is damaged, Scrub finds that, and Salvage takes the other one.
 func TestOneIntactCopyLosesNothing(t *testing.T) {
 	for name, damage := range map[string]func(table *tableFile, flipped []byte){
-		"disk": func(table *tableFile, flipped []byte) { // the mapping keeps the old file
+		"disk": func(table *tableFile, flipped []byte) { // the engine keeps the old file open
 			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, flipped, 0o600)))
 		},
 		"removed": func(table *tableFile, _ []byte) { must(t, os.Remove(table.path)) },
 		"page cache": func(table *tableFile, _ []byte) {
-			intact := bytes.Clone(table.data)
+			intact := table.contents()
 			flipBit(t, table.path, 800)
 			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, intact, 0o600)))
 		},
 	} {
 		l := newLayered(t, 256)
+		l.expectWhole(t) // opens the files
 		table := l.tables()[0]
-		flipped := bytes.Clone(table.data)
+		flipped := table.contents()
 		flipped[100] ^= 1
 		damage(table, flipped)
 		if err := l.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {

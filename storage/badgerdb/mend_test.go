@@ -36,7 +36,7 @@ func sparseTable(t *testing.T) []byte {
 		{Key: []byte("\x00\x09\x10other"), Value: []byte("another value")},
 		{Key: []byte("\xff\xff\x00l"), Value: []byte("12345678")},
 	}))
-	return bytes.Clone(e.tables()[0].data)
+	return e.tables()[0].contents()
 }
 
 // salvaged returns the entries that Open would keep of a table, and the ranges that it would lose.
@@ -126,7 +126,7 @@ func TestDamagedTableIsSetAside(t *testing.T) {
 				l, free := newLayered(t, 256), int64(spareBytes)
 				table := l.tables()[2]
 				key := slices.IndexFunc(l.want, func(value string) bool { return value != "" && value[0] == '0' })
-				at := bytes.Index(table.data, []byte(l.want[key]))
+				at := bytes.Index(table.contents(), []byte(l.want[key]))
 				must(t, l.Close())
 				c := quiet(l.dir)
 				c.Salvage, c.Aside = true, filepath.Join(t.TempDir(), "damaged")

@@ -73,7 +73,9 @@ type step struct {
 func (m *merger) nextStep(l *levels, start []byte) *step {
 	var below []*tableFile
 	if m.level > 0 {
-		below = slices.DeleteFunc(slices.Clone(from(l.tables[m.level], start)), func(t *tableFile) bool { return slices.Contains(m.tables, t) })
+		below = from(l.tables[m.level], start)
+		below = slices.Clone(below[:min(len(below), stepTables+len(m.tables)+1)])
+		below = slices.DeleteFunc(below, func(t *tableFile) bool { return slices.Contains(m.tables, t) })
 	}
 	n := 0
 	for n < min(stepTables, len(below)) && m.hasKeysIn(below[n], start) {
@@ -160,6 +162,7 @@ func (s *step) contains(it y.Iterator) bool {
 func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 	b := m.tree.newBuilder()
 	defer b.close()
+	b.compress = m.tree.compresses(s.levels, m.level)
 	m.pacer.resume()
 	var key []byte
 	for s.contains(it) && (b.bytes < m.outputBytes || m.level == 0) {

@@ -26,7 +26,7 @@ type version struct {
 
 func newTree(t *testing.T) *tree {
 	t.Helper()
-	tr, err := openTree(newOSFS(), t.TempDir())
+	tr, err := openTree(newOSFS(), Config{Dir: t.TempDir()}, contents{})
 	must(t, err)
 	t.Cleanup(tr.close)
 	return tr

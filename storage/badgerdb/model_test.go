@@ -132,7 +132,9 @@ func TestMergesKeepContents(t *testing.T) {
 	mostLevels := 0
 	for life := range 6 {
 		e, err := OpenSmall(dir)
-		must(t, err)
+		if must(t, err); life >= 2 {
+			must(t, e.upgradeAndCompress())
+		}
 		var views []oldView
 		for range 40 {
 			must(t, e.WriteAll(randomWrites(rng, want)))

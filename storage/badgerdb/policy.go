@@ -3,6 +3,7 @@ package badgerdb
 import (
 	"bytes"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -26,7 +27,7 @@ const (
 	levelRatio = 6
 	// smallTables is the least number of small tables on level 0 that are merged into one.
 	smallTables = 4
-	// With more than manyTables, new tables are larger, up to maxTableGrowth times. A process can map only some 65,000 files.
+	// With more than manyTables, new tables are larger, up to maxTableGrowth times. Each table takes memory, and time at a start.
 	manyTables     = 8192
 	maxTableGrowth = 4
 )
@@ -40,7 +41,7 @@ type merge struct {
 
 // outputBytes returns the size of the tables that a merge writes.
 func (p *policy) outputBytes(l *levels) int64 {
-	return min(max(p.tableBytes, totalBytes(l.tables[lastLevel])/manyTables), maxTableGrowth*p.tableBytes)
+	return min(max(p.tableBytes, l.plainBytes[lastLevel]/manyTables), maxTableGrowth*p.tableBytes)
 }
 
 // backlog returns how full level 0 is. At 1 it is merged.
@@ -54,10 +55,10 @@ func (p *policy) next(l *levels, room int64) (merge, bool) {
 		return merge{tables: small}, true
 	}
 	worst, score := 0, p.backlog(l)
-	target := totalBytes(l.tables[lastLevel])
+	target := l.plainBytes[lastLevel]
 	for level := lastLevel - 1; level > 0; level-- {
 		target /= levelRatio
-		if s := float64(totalBytes(l.tables[level])) / float64(max(target, 1)); s > score {
+		if s := float64(l.plainBytes[level]) / float64(max(target, 1)); s > score {
 			worst, score = level, s
 		}
 	}
@@ -112,7 +113,7 @@ func (p *policy) mergeLevelZero(l *levels, room int64) merge {
 // baseLevel returns the level into which level 0 is merged. The levels between the two are empty.
 func (p *policy) baseLevel(l *levels) int {
 	base := lastLevel
-	for target := totalBytes(l.tables[lastLevel]); target > p.baseLevelBytes && base > 1; target /= levelRatio {
+	for target := l.plainBytes[lastLevel]; target > p.baseLevelBytes && base > 1; target /= levelRatio {
 		base--
 	}
 	for level := 1; level < base; level++ {
@@ -126,7 +127,7 @@ func (p *policy) baseLevel(l *levels) int {
 // mergeLevel takes one table of a level. It goes round the keys, so that it takes the range that has collected versions for longest.
 func (p *policy) mergeLevel(l *levels, level int) merge {
 	tables := l.tables[level]
-	i := max(0, slices.IndexFunc(tables, func(t *tableFile) bool { return bytes.Compare(t.firstKey(), p.lastMerged[level]) > 0 }))
+	i := sort.Search(len(tables), func(i int) bool { return bytes.Compare(tables[i].firstKey(), p.lastMerged[level]) > 0 }) % len(tables)
 	p.lastMerged[level] = tables[i].lastKey()
 	return merge{tables: tables[i : i+1], level: level + 1}
 }

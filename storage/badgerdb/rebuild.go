@@ -28,7 +28,7 @@ func Rebuild(dir string) (unlisted bool, err error) {
 
 type rebuilder struct {
 	*dirFiles
-	listed    map[uint64]int // nil without a manifest
+	listed    map[uint64]listing // nil without a manifest
 	allLost   bool
 	last      uint64 // commit that was found
 	unindexed bool   // some table has lost its index
@@ -39,7 +39,7 @@ func (r *rebuilder) run() error {
 	if err != nil {
 		return err
 	}
-	t, err := newEmptyTree(r.dirFiles)
+	t, err := newEmptyTree(r.dirFiles, Config{Dir: r.dir}, st.upgraded)
 	if err != nil {
 		return err
 	}
@@ -66,18 +66,22 @@ func (r *rebuilder) run() error {
 	if err := t.install(e); err != nil {
 		return err
 	}
-	return replaceFile(r.fs, filepath.Join(r.dir, stateName), state{phase: phaseOpen}.encode())
+	return replaceFile(r.fs, filepath.Join(r.dir, stateName), state{phase: phaseOpen, upgraded: t.upgraded.Load()}.encode())
 }
 
 // readLists reads those of the three files that are intact.
 func (r *rebuilder) readLists() (st state, err error) {
+	st, known, err := readState(r.fs, r.dir)
+	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
+		return st, err
+	}
+	st.upgraded = st.upgraded || !known // tables may be compressed
 	if r.manifest {
-		if r.listed, err = readManifest(r.fs, r.dir); err != nil && !errors.Is(err, engine.ErrCorrupt) {
+		// A last record that looks torn may be the damage.
+		m, err := readManifest(r.fs, r.dir, state{phase: phaseClosed, upgraded: st.upgraded})
+		if r.listed = m.listed; err != nil && !errors.Is(err, engine.ErrCorrupt) {
 			return st, err
 		}
-	}
-	if st, _, err = readState(r.fs, r.dir); err != nil && !errors.Is(err, engine.ErrCorrupt) {
-		return st, err
 	}
 	if _, err = readLosses(r.fs, r.dir); errors.Is(err, engine.ErrCorrupt) {
 		r.allLost, err = true, r.fs.Remove(filepath.Join(r.dir, lostName))
@@ -92,16 +96,17 @@ func (r *rebuilder) findTables(t *tree) error {
 	var tables [lastLevel + 1][]*tableFile
 	found := 0
 	for _, id := range r.tables {
-		level, ok := r.listed[id]
+		l, ok := r.listed[id]
 		if !ok && r.listed != nil {
 			continue
 		}
-		table := t.newTable(id)
+		table := t.newTable(id, l)
 		indexed, damage := table.describe(&disk)
 		if damage != nil && !errors.Is(damage, engine.ErrCorrupt) {
 			return damage
 		}
-		tables[level], found = append(tables[level], table), found+1
+		tables[l.level], found = append(tables[l.level], table), found+1
+		t.upgraded.Store(t.upgraded.Load() || table.compressed)
 		r.last, r.unindexed = max(r.last, table.maxVersion), r.unindexed || !indexed
 	}
 	if r.allLost = r.allLost || found < len(r.listed); r.listed == nil {

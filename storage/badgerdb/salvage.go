@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -38,6 +36,7 @@ func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 	remnants := damaged.remnants(image)
 	b := t.newBuilder()
 	defer b.close()
+	b.compress = damaged.compressed && t.upgraded.Load()
 	if first := remnants[0]; first.block == nil && (first.first == nil || level == 0 || string(y.ParseKey(first.first)) == commitKey) {
 		b.addCommit(damaged.maxVersion) // Open needs the number of the last commit, and that may have been here
 		if first.first == nil {
@@ -121,25 +120,31 @@ var rereadPauses = [...]time.Duration{100 * time.Millisecond, 500 * time.Millise
 // image returns a private copy of a damaged table, which is valid until disk is used again. It comes from the disk if only the page cache
 // is damaged, and the other way round.
 func (t *tableFile) image(disk *fileReader) ([]byte, error) {
-	onDisk, err := disk.check(t.path)
+	onDisk, err := disk.check(t)
 	for _, pause := range rereadPauses {
 		if !isDiskError(err) {
 			break
 		}
 		time.Sleep(pause)
-		onDisk, err = disk.check(t.path)
+		onDisk, err = disk.check(t)
 	}
 	switch {
 	case err == nil:
 		return onDisk.data, nil
-	case !errors.Is(err, engine.ErrCorrupt), isDiskError(err) && onDisk.data == nil && t.data == nil:
+	case !errors.Is(err, engine.ErrCorrupt), isDiskError(err) && onDisk.data == nil && !t.store.files.has(t):
 		return nil, err // a file that cannot even be opened may be whole
-	case t.data == nil:
+	case !t.complete():
 		return onDisk.data, nil
 	}
-	image := make([]byte, len(t.data))
+	image, page := make([]byte, t.size()), make([]byte, alignment)
+	copy(image, onDisk.data)
 	for at := 0; at < len(image); at += alignment {
-		_ = t.read(image[at:min(at+alignment, len(image))], at) // the checksums show what is missing
+		page = page[:min(alignment, len(image)-at)]
+		if err := t.read(page, at, false); err == nil { // the checksums show what is missing
+			copy(image[at:], page)
+		} else if !errors.Is(err, engine.ErrCorrupt) {
+			return nil, err
+		}
 	}
 	return image, nil
 }
@@ -147,12 +152,15 @@ func (t *tableFile) image(disk *fileReader) ([]byte, error) {
 // remnants returns the blocks in the image of a damaged table in order, at least one.
 func (t *tableFile) remnants(image []byte) []remnant {
 	if remnants, ok := indexedBlocks(image); ok {
+		if t.expect(&summary{smallest: remnants[0].first, maxVersion: remnants[0].tableVersion}) != nil {
+			return []remnant{{first: t.smallest}}
+		}
 		return remnants
 	}
 	remnants, last, end := leadingBlocks(image)
-	indexAt := t.index.at
-	if indexAt == 0 {
-		indexAt, _, _, _ = locateIndex(image, len(image))
+	indexAt, _, _, _ := locateIndex(image, len(image))
+	if t.indexed.Load() {
+		indexAt = t.index.at
 	}
 	switch {
 	case end == 0:
@@ -165,7 +173,7 @@ func (t *tableFile) remnants(image []byte) []remnant {
 
 // indexedBlocks returns the blocks in a private copy of a table, or false if its index is damaged.
 func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
-	t := &tableFile{data: image}
+	t := privateTable("", image)
 	if !t.loadIndexOfCopy() {
 		return nil, false
 	}
@@ -176,10 +184,14 @@ func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
 		if index.err != nil {
 			return nil, false
 		}
-		if b, _, _ := intactBlock(image[at : at+size]); b != nil && b.startsWith(r.first) {
+		data, readable := image[at:at+size], true
+		if t.compressed {
+			data, readable = decompress(nil, data)
+		}
+		if b, _, _ := intactBlock(data); b != nil && b.startsWith(r.first) {
 			r.block = b
-		} else {
-			r.mend(image[at:at+size], &index)
+		} else if readable {
+			r.mend(data, &index)
 		}
 		remnants = append(remnants, r)
 	}
@@ -200,7 +212,9 @@ func intactBlock(data []byte) (_ *block, first, last []byte) {
 // leadingBlocks finds blocks without the index, up to the first damaged one: a block ends where its checksum follows. It also returns
 // their last key, and where they end.
 func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
-	const longestBlock = 1<<20 + 64<<10 // Badger keeps no longer entry in a table
+	if remnants, last, start = leadingCompressedBlocks(image); start > 0 {
+		return remnants, last, start
+	}
 	for end := lengthBytes; end <= min(len(image), start+longestBlock); end++ {
 		n := binary.BigEndian.Uint32(image[end-lengthBytes:])
 		if n == 0 || n > maxChecksumBytes || end-lengthBytes-int(n) < start || image[end-lengthBytes-int(n)] != checksumTag {
@@ -213,35 +227,63 @@ func leadingBlocks(image []byte) (remnants []remnant, last []byte, start int) {
 	return remnants, last, start
 }
 
-// salvageDir salvages the tables of a directory that Open has refused. It changes nothing if a table is missing, or if the manifest, the
-// state file or the list of losses is damaged.
-func salvageDir(fs fileSystem, c Config) error {
+// leadingCompressedBlocks is leadingBlocks for a compressed table.
+func leadingCompressedBlocks(image []byte) (remnants []remnant, last []byte, start int) {
+	for {
+		size := snappyLength(image[start:])
+		data, _ := decompress(nil, image[start:][:size])
+		b, first, lastOfBlock := intactBlock(data)
+		if b == nil {
+			return remnants, last, start
+		}
+		remnants, last, start = append(remnants, remnant{first: first, block: b}), lastOfBlock, start+size
+	}
+}
+
+// salvageDir salvages the tables of a directory that Open has refused, and reports whether there were any. It changes nothing if a table is
+// missing, or if the manifest, the state file or the list of losses is damaged.
+func salvageDir(fs fileSystem, c Config) (salvaged bool, err error) {
 	files, err := listFiles(fs, c.Dir)
 	if err != nil {
-		return err
+		return false, err
 	}
 	st, known, err := readState(fs, c.Dir)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if isNew, err := files.isNew(st, known); err != nil || isNew {
-		return err
+		return false, err
 	}
-	t, err := newEmptyTree(files)
+	t, err := newEmptyTree(files, c, st.upgraded)
+	if err != nil {
+		return false, err
+	}
+	defer t.close()
+	if err := t.openDamaged(files, st, c.CheckBytes); err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(t.current.all(), func(table *tableFile) bool { return table.damaged.Load() }), t.salvageMarked(nil)
+}
+
+// salvageMarked replaces the tables that are known to be damaged. No merge may run meanwhile. checkSpace may be nil.
+func (t *tree) salvageMarked(checkSpace func(bytes int64) error) error {
+	l, err := t.acquire()
 	if err != nil {
 		return err
 	}
-	defer t.close()
-	t.aside = c.Aside
-	if err := t.openDamaged(files, st.commit, c.Logger); err != nil {
-		return err
-	}
-	for level, tables := range t.current.tables {
+	defer l.release()
+	for level, tables := range l.tables {
 		for _, table := range tables {
 			if !table.damaged.Load() {
 				continue
 			}
-			if err := t.salvage(table, level, table.end(level, tables)); err != nil {
+			if checkSpace != nil {
+				err = checkSpace(2 * table.size()) // it may have to be copied aside
+			}
+			if err == nil {
+				err = t.salvage(table, level, table.end(level, tables))
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -260,51 +302,35 @@ func (t *tableFile) end(level int, all []*tableFile) []byte {
 	return nil
 }
 
-// openDamaged gives an empty tree the tables in the manifest. The damaged ones are marked and not mapped, and have only those bounds that
-// can be verified. So the tree serves only to salvage them. synced is the commit in the state file.
-func (t *tree) openDamaged(files *dirFiles, synced uint64, logger *slog.Logger) error {
-	listed, err := readManifest(t.fs, t.dir)
+// openDamaged gives an empty tree the tables in the manifest. The damaged ones are marked, and may have only those bounds that can be
+// verified. So the tree serves only to salvage them.
+func (t *tree) openDamaged(files *dirFiles, st state, checkBytes int64) error {
+	m, err := readManifest(t.fs, t.dir, st)
 	if err != nil {
 		return err
 	}
 	var (
 		tables    [lastLevel + 1][]*tableFile
 		unindexed []*tableFile
-		disk      = fileReader{fs: t.fs}
 	)
-	defer disk.close()
-	newest := synced
-	for _, id := range slices.Sorted(maps.Keys(listed)) {
-		table := t.newTable(id)
-		indexed, damage := table.describe(&disk)
+	newest := st.commit
+	err = files.inspect(t.store, m.listed, checkBytes, func(table *tableFile, indexed bool, damage error) error {
+		tables[table.level], newest = append(tables[table.level], table), max(newest, table.maxVersion)
 		// Without the index it is not known where the commits in the tables end, and those in the logs of an older build must begin.
-		if damage != nil && (!errors.Is(damage, engine.ErrCorrupt) || !slices.Contains(files.tables, id) || !indexed && len(files.logs) > 0) {
+		if damage == nil || !errors.Is(damage, engine.ErrCorrupt) || !indexed && len(files.logs) > 0 {
 			return damage
 		}
-		if damage != nil {
-			logger.Error("a table is damaged; setting it aside, and keeping its intact entries", "err", damage)
-		}
-		if !indexed {
+		t.logger.Error("a table is damaged; setting it aside, and keeping its intact entries", "err", damage)
+		if table.damaged.Store(true); !indexed {
 			unindexed = append(unindexed, table)
 		}
-		table.damaged.Store(damage != nil)
-		tables[listed[id]], newest = append(tables[listed[id]], table), max(newest, table.maxVersion)
-	}
+		return nil
+	})
 	for _, table := range unindexed {
 		table.maxVersion = newest
 	}
 	t.current = newLevels(tables)
-	return nil
-}
-
-// describe checks the file of a table that is not mapped, and sets those of its bounds that can be verified.
-func (t *tableFile) describe(disk *fileReader) (indexed bool, damage error) {
-	found, damage := disk.check(t.path)
-	if indexed = found.load() == nil || found.smallest != nil; !indexed {
-		found.describeLeadingBlocks()
-	}
-	t.smallest, t.biggest, t.maxVersion = found.smallest, found.biggest, found.maxVersion
-	return indexed, damage
+	return err
 }
 
 // describeLeadingBlocks sets the first key and the newest version of a table without an index, as far as its blocks show them.

@@ -1,18 +1,18 @@
 package badgerdb
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Scrub verifies every table on the disk and in the page cache. It marks the damaged ones for Salvage, and returns a *CorruptError for the
-// first. It does not report lost ranges. After each table Scrub calls pace, if it is not nil, with the table's size, and returns its
-// error. Scrub may be called from any goroutine.
+// Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks the damaged ones
+// for Salvage, and returns a *CorruptError for the first. It does not report lost ranges. After each table Scrub calls pace, if it is not
+// nil, with the table's size, and returns its error. Scrub may be called from any goroutine.
 func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {
 	for _, t := range e.tables() {
 		if err := ctx.Err(); err != nil {
@@ -20,7 +20,7 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 		}
 		err := e.scrubTable(t)
 		switch {
-		case err == nil, !slices.Contains(e.tables(), t): // a compaction has removed it
+		case err == nil, t.retired.Load(): // a compaction has removed it
 		case errors.Is(err, engine.ErrCorrupt):
 			t.damaged.Store(true)
 			first = cmp.Or(first, err)
@@ -37,23 +37,41 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 }
 
 func (e *Engine) scrubTable(t *tableFile) error {
-	l, err := e.tree.acquire()
+	if e.closed.Load() {
+		return engine.ErrClosed
+	}
+	if t.retired.Load() || !t.tryHold() {
+		return nil
+	}
+	defer t.release()
+	disk := fileReader{fs: e.fs, direct: true}
+	defer disk.close()
+	onDisk, err := disk.check(t)
 	if err != nil {
 		return err
 	}
-	defer l.release()
-	if !slices.Contains(l.all(), t) {
-		return nil
-	}
-	disk := fileReader{fs: e.fs, direct: true}
-	defer disk.close()
-	if _, err := disk.check(t.path); err != nil {
-		return err
-	}
-	if err := t.verify(); err != nil {
+	if err := t.store.files.use(t, func(f reader) error { return compareCached(f, t.path, onDisk.data) }); err != nil {
 		return err
 	}
 	return t.usable() // a read may have met damage that is gone; merges refuse the table until Salvage has replaced it
+}
+
+// compareCached returns an error if a page of a file in the page cache differs from the verified contents.
+func compareCached(f reader, path string, contents []byte) error {
+	cached, _ := splitCached(f, span{size: len(contents)})
+	buffer := make([]byte, min(len(contents), readBytes))
+	for _, s := range cached {
+		for at, end := s.at, min(s.at+s.size, len(contents)); at < end; at += len(buffer) {
+			part := buffer[:min(len(buffer), end-at)]
+			if err := readAt(f, path, part, at); err != nil {
+				return err
+			}
+			if !bytes.Equal(part, contents[at:][:len(part)]) {
+				return corrupt(path, int64(at), "the page cache differs from the disk")
+			}
+		}
+	}
+	return nil
 }
 
 // DamageFound holds a token after a read or a compaction has met a damaged table. Compactions that need the table fail until Salvage has
@@ -69,7 +87,7 @@ func (e *Engine) Salvage() error {
 	return nil
 }
 
-// tables returns the current tables. Their contents must not be read: a compaction may unmap them.
+// tables returns the current tables. A compaction may remove their files, unless the caller holds them.
 func (e *Engine) tables() []*tableFile {
 	l, err := e.tree.acquire()
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/storage/raftlog"
@@ -29,21 +30,30 @@ const (
 	phaseLarge  phase = 3 // as phaseOpen, and the file LARGE is being written; builds that do not know it refuse the directory
 )
 
+// upgradedFlag is added to the phase after Engine.Upgrade. To all older builds that is an unknown phase, so they refuse the directory
+// before they change anything.
+const upgradedFlag = 0x10
+
 // state is the content of the state file: [magic][phase u8][commit u64 BE][CRC-32C u32 BE].
 type state struct {
-	phase  phase
-	commit uint64
+	phase    phase
+	commit   uint64
+	upgraded bool
 }
 
 func (s state) encode() []byte {
-	b := append([]byte(stateMagic), byte(s.phase))
+	b := append([]byte(stateMagic), byte(s.phase)|codec.BoolByte(s.upgraded)*upgradedFlag)
 	b = binary.BigEndian.AppendUint64(b, s.commit)
 	return binary.BigEndian.AppendUint32(b, codec.Checksum(b))
 }
 
 // stateFile is the open state file. It is overwritten in place: it fits one disk sector, which a power loss leaves old or new.
 // It is synced about once a second, and replacing the file would need a journal commit of the file system each time.
-type stateFile struct{ file raftlog.File }
+type stateFile struct {
+	file raftlog.File
+	mu   sync.Mutex // guards last, and is held during a write
+	last state
+}
 
 // openStateFile opens the state file, which it creates if needed, and writes s durably.
 func openStateFile(fs fileSystem, dir string, s state) (*stateFile, error) {
@@ -58,16 +68,32 @@ func openStateFile(fs fileSystem, dir string, s state) (*stateFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	sf := &stateFile{f}
+	sf := &stateFile{file: f}
 	if err := sf.write(s); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return sf, nil
 }
 
-// write writes s durably.
+// write writes s durably. The directory stays upgraded.
 func (f *stateFile) write(s state) error {
-	if _, err := f.file.WriteAt(s.encode(), 0); err != nil {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s.upgraded = s.upgraded || f.last.upgraded
+	f.last = s
+	return f.writeLast()
+}
+
+// upgrade marks the directory as upgraded, durably.
+func (f *stateFile) upgrade() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last.upgraded = true
+	return f.writeLast()
+}
+
+func (f *stateFile) writeLast() error {
+	if _, err := f.file.WriteAt(f.last.encode(), 0); err != nil {
 		return fmt.Errorf("write %s: %w", stateName, err)
 	}
 	return f.file.Sync()
@@ -88,7 +114,8 @@ func readState(fs fileSystem, dir string) (state, bool, error) {
 	if len(b) != stateBytes || codec.Checksum(b[:stateBytes-4]) != binary.BigEndian.Uint32(b[stateBytes-4:]) {
 		return state{}, false, corrupt(path, 0, "wrong checksum")
 	}
-	s := state{phase: phase(b[len(stateMagic)]), commit: binary.BigEndian.Uint64(b[len(stateMagic)+1:])}
+	flags := b[len(stateMagic)]
+	s := state{phase: phase(flags &^ upgradedFlag), upgraded: flags&upgradedFlag != 0, commit: binary.BigEndian.Uint64(b[len(stateMagic)+1:])}
 	if s.phase < phaseOpen || s.phase > phaseLarge {
 		return state{}, false, corrupt(path, 0, "unknown phase %d", s.phase)
 	}

@@ -16,6 +16,5 @@ func (e *Engine) Stats() (Stats, error) {
 		return Stats{}, err
 	}
 	defer l.release()
-	all := l.all()
-	return Stats{TableBytes: totalBytes(all), Tables: len(all), Level0Tables: len(l.tables[0])}, nil
+	return Stats{TableBytes: l.diskBytes, Tables: l.len(), Level0Tables: len(l.tables[0])}, nil
 }

@@ -3,62 +3,104 @@ package badgerdb
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// tableFile is a table whose file is mapped for reading. It takes no file descriptor.
+// summary is what the engine knows of a table without reading it.
+type summary struct {
+	smallest, biggest []byte // keys with their versions
+	maxVersion        uint64
+	fileBytes         int64
+	plainBytes        int64 // what fileBytes would be without compression
+	staleBytes        int   // of deletions and overwritten versions, without compression
+	keys              int   // number of entries
+	compressed        bool
+}
+
+// complete reports whether all fields are known. Otherwise the table has not been read yet, or is damaged.
+func (s *summary) complete() bool { return s.biggest != nil }
+
+// tableFile is a table: a file, or a private copy of one. The bytes of a file may change or become unreadable at any time. So callers
+// verify what read has copied.
 type tableFile struct {
 	id   uint64
 	path string
-	// data is the file. Its bytes may change or become unreadable at any time. So only read touches them, and callers verify their copy.
-	data  []byte
-	index index
+	summary
+	level int    // tree.installing guards it
+	store *store // nil for a private copy
+	data  []byte // of a private copy
 
-	smallest, biggest []byte // keys with their versions
-	maxVersion        uint64
-	staleBytes        int // of deletions and overwritten versions
+	indexing sync.Mutex  // held while index is loaded
+	indexed  atomic.Bool // index is valid, and changes no more
+	index    index
 
-	users       atomic.Int32    // the levels that have it; the last one unmaps it
-	damaged     atomic.Bool     // see markDamaged
-	damageFound chan<- struct{} // of the tree; nil for a private copy
-	cursors     *sync.Pool      // likewise
-	fs          fileSystem      // likewise
+	fileMu sync.RWMutex // guards file, and is held for reading while that is used
+	file   reader       // nil unless store.files keeps it open
+
+	users   atomic.Int32 // the tree, and the scans that have it
+	retired atomic.Bool  // the manifest lists it no more; the last user removes the file
+	damaged atomic.Bool  // see markDamaged
+}
+
+// store is what the tables of a directory share.
+type store struct {
+	fs          fileSystem
+	dir         string
+	logger      *slog.Logger
+	files       *openFiles
+	pages       *indexCache
+	cursors     sync.Pool     // of *cursor
+	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
+}
+
+func newStore(fs fileSystem, c Config) *store {
+	return &store{
+		fs: fs, dir: c.Dir, logger: c.logger(), files: newOpenFiles(fs), pages: newIndexCache(c.IndexBytes), damageFound: make(chan struct{}, 1),
+	}
 }
 
 func tablePath(dir string, id uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%06d%s", id, tableSuffix))
 }
 
-// newTable returns a table of the tree without contents.
-func (t *tree) newTable(id uint64) *tableFile {
-	return &tableFile{id: id, path: tablePath(t.dir, id), damageFound: t.damageFound, cursors: &t.cursors, fs: t.fs}
+// newTable returns a table without reading it. The caller must release it.
+func (s *store) newTable(id uint64, l listing) *tableFile {
+	t := &tableFile{id: id, path: tablePath(s.dir, id), summary: l.summary, level: l.level, store: s}
+	t.users.Store(1)
+	return t
 }
 
-// openTable maps a table. written is the contents of a file that has just been written, or nil.
-func (t *tree) openTable(id uint64, written []byte) (*tableFile, error) {
-	table := t.newTable(id)
-	mapped, err := t.fs.Map(table.path)
-	if err != nil {
+// writtenTable is newTable for a file that has just been written with these contents.
+func (s *store) writtenTable(id uint64, contents []byte) (*tableFile, error) {
+	private := privateTable(tablePath(s.dir, id), contents)
+	if err := private.load(); err != nil {
 		return nil, err
 	}
-	if table.data = written; written == nil {
-		table.data = mapped
-	}
-	if err := table.load(); err != nil {
-		t.fs.Unmap(mapped)
-		return nil, err
-	}
-	table.data = mapped
-	return table, nil
+	t := s.newTable(id, listing{summary: private.summary})
+	t.setIndex(private.index)
+	return t, nil
 }
 
-// load reads the index and the last key from t.data.
+func privateTable(path string, contents []byte) *tableFile {
+	return &tableFile{path: path, data: contents, summary: summary{fileBytes: int64(len(contents))}}
+}
+
+// load completes the summary from the index and the last block. No other goroutine may use the table.
 func (t *tableFile) load() (err error) {
+	if t.store != nil {
+		err = t.store.files.use(t, func(f reader) (err error) {
+			t.fileBytes, err = f.Size()
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
 	if err := t.loadIndex(); err != nil {
 		return err
 	}
@@ -70,26 +112,18 @@ func (t *tableFile) load() (err error) {
 	return err
 }
 
-// read copies bytes of the file to dst. The kernel answers an access to a page that it cannot read, or that is no longer in the file, with
-// SIGBUS.
-func (t *tableFile) read(dst []byte, at int) (err error) {
-	old := debug.SetPanicOnFault(true)
-	defer func() {
-		if debug.SetPanicOnFault(old); recover() != nil {
-			err = corrupt(t.path, int64(at), "the disk cannot read this part, or the file is truncated")
-		}
-	}()
-	copy(dst, t.data[at:at+len(dst)])
-	return nil
-}
-
-// verify checks all checksums of t.data.
-func (t *tableFile) verify() error {
-	again := &tableFile{path: t.path, data: t.data}
-	if err := again.loadIndex(); err != nil {
-		return err
+// read copies bytes of the table to dst. In the background it leaves the page cache as it is.
+func (t *tableFile) read(dst []byte, at int, background bool) error {
+	if t.store == nil {
+		copy(dst, t.data[at:][:len(dst)])
+		return nil
 	}
-	return again.verifyBlocks()
+	return t.store.files.use(t, func(f reader) error {
+		if background {
+			return readInBackground(f, t.path, dst, at)
+		}
+		return readAt(f, t.path, dst, at)
+	})
 }
 
 func (t *tableFile) verifyBlocks() (err error) {
@@ -99,6 +133,14 @@ func (t *tableFile) verifyBlocks() (err error) {
 		c.loadBlock(0, n)
 	}
 	return err
+}
+
+// expect returns an error if an intact index is that of another table.
+func (t *tableFile) expect(found *summary) error {
+	if t.complete() && (found.maxVersion != t.maxVersion || !bytes.Equal(found.smallest, t.smallest)) {
+		return corrupt(t.path, 0, "the file is not the table that the manifest describes")
+	}
+	return nil
 }
 
 // usable returns an error if the table is marked as damaged.
@@ -111,22 +153,40 @@ func (t *tableFile) usable() error {
 
 // markDamaged has Salvage replace the table, and tells the owner of the engine.
 func (t *tableFile) markDamaged() {
-	t.damaged.Store(true)
+	if t.damaged.Store(true); t.store == nil {
+		return
+	}
 	select {
-	case t.damageFound <- struct{}{}:
+	case t.store.damageFound <- struct{}{}:
 	default:
 	}
 }
 
+// tryHold adds a user, unless the last one has released the table.
+func (t *tableFile) tryHold() bool {
+	for n := t.users.Load(); n > 0; n = t.users.Load() {
+		if t.users.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
+}
+
 func (t *tableFile) release() {
-	if t.users.Add(-1) == 0 {
-		t.unmap()
+	if t.users.Add(-1) > 0 {
+		return
+	}
+	t.store.files.close(t)
+	t.store.pages.drop(t.id, len(t.index.sums))
+	if !t.retired.Load() {
+		return
+	}
+	if err := removeIfThere(t.store.fs, t.path); err != nil {
+		t.store.logger.Warn("a replaced table could not be removed; the next start removes it", "err", err)
 	}
 }
 
-func (t *tableFile) unmap() { t.fs.Unmap(t.data) }
-
-func (t *tableFile) size() int64      { return int64(len(t.data)) }
+func (t *tableFile) size() int64      { return t.fileBytes }
 func (t *tableFile) firstKey() []byte { return y.ParseKey(t.smallest) }
 func (t *tableFile) lastKey() []byte  { return y.ParseKey(t.biggest) }
 

@@ -14,17 +14,19 @@ import (
 
 // tree has the current levels, stores their changes, and knows the open views. Its methods may be called from any goroutine.
 type tree struct {
-	fs       fileSystem
-	dir      string
+	*store
 	aside    string           // Config.Aside
 	lastID   atomic.Uint64    // of a table
 	builders *z.AllocatorPool // memory of two builders: the writer's and the compactor's
 	buffers  sync.Pool        // of *[]byte, for the contents of files
-	cursors  sync.Pool        // of *cursor
 
-	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
+	upgraded     atomic.Bool // see Engine.Upgrade
+	compressFrom int64       // compressFromBytes, but for tests
+	// salvageForRead, unless it is nil, replaces the damaged tables when a read has met one; see starting.go.
+	salvageForRead atomic.Pointer[func() error]
 
-	installing sync.Mutex // held from reading current to replacing it; locked before mu
+	installing sync.Mutex // held from reading current to replacing it; guards manifest; locked before mu
+	manifest   *manifestWriter
 	recording  sync.Mutex // held from reading losses to replacing them; locked before mu
 
 	// lossesInDoubt is set if the last write of the file LOST has failed, so that it may differ from losses. recording guards it.
@@ -40,48 +42,53 @@ type tree struct {
 }
 
 // newEmptyTree returns a tree with the losses of a directory, and without its tables.
-func newEmptyTree(files *dirFiles) (*tree, error) {
+func newEmptyTree(files *dirFiles, c Config, upgraded bool) (*tree, error) {
 	lost, err := readLosses(files.fs, files.dir)
 	if err != nil {
 		return nil, err
 	}
 	t := &tree{
-		fs: files.fs, dir: files.dir, builders: z.NewAllocatorPool(2), damageFound: make(chan struct{}, 1),
-		current: newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
+		store: newStore(files.fs, c), aside: c.Aside, builders: z.NewAllocatorPool(2), compressFrom: compressFromBytes,
+		manifest: newManifestWriter(files.fs, files.dir),
+		current:  newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
 	}
+	t.upgraded.Store(upgraded)
 	t.lastID.Store(slices.Max(append(files.tables, 0)))
 	return t, nil
 }
 
 // openTree opens the tables in the manifest of a checked directory. It removes the others, which a crash has left.
-func openTree(fs fileSystem, dir string) (*tree, error) {
-	files, err := listFiles(fs, dir)
+func openTree(fs fileSystem, c Config, found contents) (*tree, error) {
+	files, err := listFiles(fs, c.Dir)
 	if err != nil {
 		return nil, err
 	}
 	if !files.manifest {
-		if err := writeManifest(fs, dir, &levels{}); err != nil {
+		if err := newManifestWriter(fs, c.Dir).rewrite(&levels{}, false); err != nil {
 			return nil, err
 		}
 	}
-	listed, err := readManifest(fs, dir)
+	m, err := readManifest(fs, c.Dir, state{upgraded: found.upgraded}) // a replay of logs may have added tables
 	if err != nil {
 		return nil, err
 	}
-	t, err := newEmptyTree(files)
+	t, err := newEmptyTree(files, c, found.upgraded)
 	if err != nil {
 		return nil, err
 	}
 	var tables [lastLevel + 1][]*tableFile
 	for _, id := range files.tables {
-		level, ok := listed[id]
+		l, ok := m.listed[id]
 		if !ok {
-			err = errors.Join(err, fs.Remove(tablePath(dir, id)))
-		} else if table, failed := t.openTable(id, nil); failed != nil {
-			err = errors.Join(err, failed)
-		} else {
-			tables[level] = append(tables[level], table)
+			err = errors.Join(err, fs.Remove(tablePath(c.Dir, id)))
+			continue
 		}
+		l.summary = found.tables[id].summary
+		table := t.newTable(id, l)
+		if !table.complete() {
+			err = errors.Join(err, table.load())
+		}
+		tables[l.level] = append(tables[l.level], table)
 	}
 	t.current = newLevels(tables)
 	if err != nil {
@@ -103,42 +110,57 @@ func (t *tree) acquire() (*levels, error) {
 	return t.current, nil
 }
 
-// install stores an edit in the manifest, makes it visible, and removes the files of the replaced tables. It owns the added tables.
-// If the manifest cannot be written the tree has failed, since it is unknown which tables the disk lists.
+// install stores an edit in the manifest and makes it visible. It owns the added tables. The files of the replaced ones are removed when
+// their last readers have ended. If the manifest cannot be written the tree has failed, since it is unknown which tables the disk lists.
 func (t *tree) install(e edit) error {
+	old, err := t.replaceLevels(e)
+	old.release()
+	return err
+}
+
+// replaceLevels returns the levels that were current, or nil.
+func (t *tree) replaceLevels(e edit) (*levels, error) {
 	t.installing.Lock()
 	defer t.installing.Unlock()
 	old, err := t.acquire()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer old.release()
+	if slices.ContainsFunc(e.remove, func(table *tableFile) bool { return table.retired.Load() }) {
+		panic("badgerdb: a table is replaced twice")
+	}
 	next := old.with(e)
 	if err = t.failure(); err == nil && len(e.add) > 0 {
 		err = t.fs.SyncDir(t.dir) // or a power cut could keep the new manifest and lose the names of its tables
 	}
 	if err == nil {
-		err = writeManifest(t.fs, t.dir, next)
+		err = t.manifest.write(e, next, t.upgraded.Load())
 	}
 	if err != nil {
-		next.release()
-		return t.fail(err)
+		return nil, t.fail(err) // nothing has read the added tables, so they hold nothing
 	}
-	commit := next.lastCommit()
+	for _, table := range e.add {
+		table.level = e.level
+	}
+	for _, table := range e.remove {
+		if !slices.Contains(e.add, table) {
+			table.retired.Store(true)
+			old.ends = append(old.ends, table)
+		}
+	}
+	old.next = next
+	next.users.Add(1)
 	t.mu.Lock()
-	t.current, t.commit = next, max(t.commit, commit)
-	t.mu.Unlock()
-	old.release() // for t.current
-	for _, removed := range e.remove {
-		err = errors.Join(err, removeIfThere(t.fs, removed.path)) // readers keep their mappings
-	}
-	return err
+	defer t.mu.Unlock()
+	t.current, t.commit = next, max(t.commit, next.lastCommit())
+	return old, nil
 }
 
 // discard removes tables that were written and not installed.
 func (t *tree) discard(tables []*tableFile) (err error) {
 	for _, unused := range tables {
-		unused.unmap()
+		unused.release()
 		err = errors.Join(err, t.fs.Remove(unused.path))
 	}
 	return err
@@ -172,6 +194,7 @@ func (t *tree) close() {
 	last := t.current
 	t.current = nil
 	t.mu.Unlock()
+	last.ends = last.all()
 	last.release()
 	t.builders.Release()
 }

@@ -13,10 +13,20 @@ import (
 // view implements engine.View. Each read uses the tables of its moment and ignores newer versions. So a view keeps the versions that it
 // can read, but no files.
 type view struct {
-	tree   *tree
-	commit uint64
-	era    *era
-	closed atomic.Bool
+	tree       *tree
+	commit     uint64
+	era        *era
+	closed     atomic.Bool
+	background bool // its reads leave the page cache as it is
+}
+
+// Background returns another view of the same commit, for a check that reads much once. Its reads leave the page cache as it is. The
+// caller must close both views.
+func (v *view) Background() engine.View {
+	v.tree.mu.Lock()
+	defer v.tree.mu.Unlock()
+	v.tree.views[v.commit]++
+	return &view{tree: v.tree, commit: v.commit, era: v.era, background: true}
 }
 
 // Get implements engine.Reader.
@@ -31,12 +41,20 @@ func (v *view) GetInto(room, key []byte) ([]byte, error) {
 }
 
 func (v *view) get(room, key []byte) ([]byte, error) {
+	for failures := 1; ; failures++ {
+		if value, err := v.getOnce(room, key); err == nil || !v.tree.mended(err, failures) {
+			return value, err
+		}
+	}
+}
+
+func (v *view) getOnce(room, key []byte) ([]byte, error) {
 	l, err := v.acquire()
 	if err != nil {
 		return nil, err
 	}
 	defer l.release()
-	found, err := l.getBetween(room, nil, key, 0, v.commit)
+	found, err := l.get(room, nil, key, 0, v.commit, v.background)
 	if err != nil {
 		return nil, err
 	}
@@ -58,20 +76,20 @@ func (v *view) acquire() (*levels, error) {
 
 // Scan implements engine.Reader.
 func (v *view) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return v.scanForward(engine.KeyRange{Start: start, End: end}, keysOnly, skipDeletions(fn))
+	return v.ScanWithDeletions(engine.KeyRange{Start: start, End: end}, false, keysOnly, skipDeletions(fn))
 }
 
 // ScanReverse implements engine.View.
 func (v *view) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
-	return v.scanReverse(engine.KeyRange{Start: start, End: end}, false, skipDeletions(fn))
+	return v.ScanWithDeletions(engine.KeyRange{Start: start, End: end}, true, false, skipDeletions(fn))
 }
 
 // ScanWithDeletions implements engine.DeletionScanner.
 func (v *view) ScanWithDeletions(r engine.KeyRange, reverse, keysOnly bool, fn visitFunc) error {
-	if reverse {
-		return v.scanReverse(r, keysOnly, fn)
+	if v.tree.salvageForRead.Load() != nil {
+		return v.scanMending(r, reverse, keysOnly, fn)
 	}
-	return v.scanForward(r, keysOnly, fn)
+	return v.scanParts(r, reverse, keysOnly, fn)
 }
 
 var _ engine.DeletionScanner = (*view)(nil)
@@ -88,74 +106,89 @@ func skipDeletions(fn func(key, value []byte) (bool, error)) visitFunc {
 	}
 }
 
-func (v *view) scanForward(r engine.KeyRange, keysOnly bool, fn visitFunc) error {
-	return v.scan(r, false, func(it iterator, r engine.KeyRange) (bool, error) {
-		var last []byte // the key whose visible version was found
-		for it.Seek(y.KeyWithTs(r.Start, math.MaxUint64)); it.Valid(); it.Next() {
-			key := y.ParseKey(it.Key())
-			if r.End != nil && bytes.Compare(key, r.End) >= 0 {
-				break
-			}
-			if y.ParseTs(it.Key()) > v.commit || bytes.Equal(key, last) {
-				continue
-			}
-			last = append(last[:0], key...)
-			if more, err := visit(last, it.Value(), keysOnly, fn); err != nil || !more {
-				return false, err
-			}
+// walkForward passes the keys of a range to fn. It reports whether it has reached the end.
+func (v *view) walkForward(it iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
+	var last []byte // the key whose visible version was found
+	for it.Seek(y.KeyWithTs(r.Start, math.MaxUint64)); it.Valid(); it.Next() {
+		key := y.ParseKey(it.Key())
+		if r.End != nil && bytes.Compare(key, r.End) >= 0 {
+			break
 		}
-		return true, *it.err
-	})
-}
-
-func (v *view) scanReverse(r engine.KeyRange, keysOnly bool, fn visitFunc) error {
-	return v.scan(r, true, func(it iterator, r engine.KeyRange) (bool, error) {
-		if r.End == nil {
-			it.Rewind()
-		} else {
-			it.Seek(y.KeyWithTs(r.End, math.MaxUint64)) // no entry has that version, so this finds the key before the end
+		if y.ParseTs(it.Key()) > v.commit || bytes.Equal(key, last) {
+			continue
 		}
-		var (
-			key     []byte
-			visible y.ValueStruct // a copy: the iterator moves on, and may reuse the memory of its block
-		)
-		for it.Valid() && bytes.Compare(y.ParseKey(it.Key()), r.Start) >= 0 {
-			key, visible.Meta = append(key[:0], y.ParseKey(it.Key())...), metaDelete
-			for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() { // the oldest version comes first
-				if y.ParseTs(it.Key()) <= v.commit {
-					visible.Meta, visible.Value = it.Value().Meta, append(visible.Value[:0], it.Value().Value...)
-				}
-			}
-			if *it.err != nil { // a newer version may be in the damaged block
-				break
-			}
-			if more, err := visit(key, visible, keysOnly, fn); err != nil || !more {
-				return false, err
-			}
+		last = append(last[:0], key...)
+		if more, err := visit(last, it.Value(), keysOnly, fn); err != nil || !more {
+			return false, err
 		}
-		return true, *it.err
-	})
-}
-
-// scan calls walk for the part of a range before the first lost key. walk reports whether it has reached the end of that part.
-func (v *view) scan(r engine.KeyRange, reverse bool, walk func(it iterator, r engine.KeyRange) (bool, error)) error {
-	all, err := v.acquire()
-	if err != nil {
-		return err
 	}
-	r, lost := v.tree.lossesSince(v.era).readable(r, reverse)
-	l := all.within(r.Start, r.End) // a slow scan keeps the disk space of the tables that it holds
-	all.release()
+	return true, *it.err
+}
+
+func (v *view) walkReverse(it iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
+	if r.End == nil {
+		it.Rewind()
+	} else {
+		it.Seek(y.KeyWithTs(r.End, math.MaxUint64)) // no entry has that version, so this finds the key before the end
+	}
+	var (
+		key     []byte
+		visible y.ValueStruct // a copy: the iterator moves on, and may reuse the memory of its block
+	)
+	for it.Valid() && bytes.Compare(y.ParseKey(it.Key()), r.Start) >= 0 {
+		key, visible.Meta = append(key[:0], y.ParseKey(it.Key())...), metaDelete
+		for ; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() { // the oldest version comes first
+			if y.ParseTs(it.Key()) <= v.commit {
+				visible.Meta, visible.Value = it.Value().Meta, append(visible.Value[:0], it.Value().Value...)
+			}
+		}
+		if *it.err != nil { // a newer version may be in the damaged block
+			break
+		}
+		if more, err := visit(key, visible, keysOnly, fn); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, *it.err
+}
+
+// scanParts scans a range up to the first lost key. It takes the tables of one part at a time: a scan seldom reads all of a wide range,
+// and a slow one keeps the disk space of the tables that it holds.
+func (v *view) scanParts(r engine.KeyRange, reverse, keysOnly bool, fn visitFunc) error {
+	for {
+		all, err := v.acquire()
+		if err != nil {
+			return err
+		}
+		readable, lost := v.tree.lossesSince(v.era).readable(r, reverse)
+		part, more := all.leading(readable, reverse)
+		l := all.within(part.Start, part.End)
+		all.release()
+		switch reachedEnd, err := v.scanPart(l, part, reverse, keysOnly, fn); {
+		case err != nil || !reachedEnd:
+			return err
+		case !more:
+			return lost
+		case reverse:
+			r.End = part.Start
+		default:
+			r.Start = part.End
+		}
+	}
+}
+
+// scanPart scans a range in its tables, and releases them.
+func (v *view) scanPart(l *levels, r engine.KeyRange, reverse, keysOnly bool, fn visitFunc) (reachedEnd bool, err error) {
 	defer l.release()
 	if !r.Contains(r.Start) {
-		return lost
+		return true, nil
 	}
-	it := l.iterator(reverse, new(error))
+	it := newIterator(l.runs(), reverse, v.background, new(error))
 	defer it.Close()
-	if reachedEnd, err := walk(it, r); err != nil || !reachedEnd {
-		return err
+	if reverse {
+		return v.walkReverse(it, r, keysOnly, fn)
 	}
-	return lost
+	return v.walkForward(it, r, keysOnly, fn)
 }
 
 // visit passes a version to fn, unless it belongs to a key of the engine itself.

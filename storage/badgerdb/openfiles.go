@@ -1,0 +1,176 @@
+package badgerdb
+
+import (
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"syscall"
+)
+
+// Of the files that the process may open, an eighth stays open for tables, and a sixteenth may be opened for single reads. Clients get half.
+const (
+	maxOpenTables = 4096
+	// maxReads limits the reads at once. Each one that waits for the disk takes a thread.
+	maxReads = 256
+)
+
+// openFiles keeps the files of some tables open. Its methods may be called from any goroutine.
+type openFiles struct {
+	fs    fileSystem
+	limit int
+	reads chan struct{} // holds a token for each running call of use
+
+	mu     sync.Mutex // guards tables; while it is held, tableFile.fileMu is only tried
+	tables map[*tableFile]struct{}
+}
+
+func newOpenFiles(fs fileSystem) *openFiles {
+	files := maxFiles()
+	return &openFiles{
+		fs: fs, limit: min(files/8, maxOpenTables), reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),
+	}
+}
+
+// use calls fn with the open file of a table.
+func (o *openFiles) use(t *tableFile, fn func(f reader) error) error {
+	o.reads <- struct{}{}
+	defer func() { <-o.reads }()
+	t.fileMu.RLock()
+	if t.file != nil {
+		defer t.fileMu.RUnlock()
+		return fn(t.file)
+	}
+	t.fileMu.RUnlock()
+	f, err := o.fs.OpenReader(t.path, false)
+	for (errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)) && o.closeOne() {
+		f, err = o.fs.OpenReader(t.path, false)
+	}
+	if err != nil {
+		return asDamage(t.path, 0, err)
+	}
+	defer o.keep(t, f)
+	return fn(f)
+}
+
+// keep gives a table its open file, or closes that.
+func (o *openFiles) keep(t *tableFile, f reader) {
+	o.mu.Lock()
+	var unused reader
+	if len(o.tables) >= o.limit {
+		unused = o.takeOne()
+	}
+	if _, has := o.tables[t]; !has && len(o.tables) < o.limit && t.fileMu.TryLock() {
+		t.file, f, o.tables[t] = f, nil, struct{}{}
+		t.fileMu.Unlock()
+	}
+	o.mu.Unlock()
+	closeReader(unused)
+	closeReader(f)
+}
+
+// takeOne takes the file from a random table that no read uses, if there is one. The caller must hold mu.
+func (o *openFiles) takeOne() (f reader) {
+	for t := range o.tables {
+		if t.fileMu.TryLock() {
+			f, t.file = t.file, nil
+			t.fileMu.Unlock()
+			delete(o.tables, t)
+			break
+		}
+	}
+	return f
+}
+
+func (o *openFiles) closeOne() bool {
+	o.mu.Lock()
+	f := o.takeOne()
+	o.mu.Unlock()
+	closeReader(f)
+	return f != nil
+}
+
+func (o *openFiles) has(t *tableFile) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	_, has := o.tables[t]
+	return has
+}
+
+// close closes the file of a table that nobody reads any more.
+func (o *openFiles) close(t *tableFile) {
+	o.mu.Lock()
+	f := t.file
+	t.file = nil
+	delete(o.tables, t)
+	o.mu.Unlock()
+	closeReader(f)
+}
+
+func closeReader(f reader) {
+	if f != nil {
+		_ = f.Close() // nothing was written
+	}
+}
+
+// readAt fills dst. A file that ends before is damaged.
+func readAt(f reader, path string, dst []byte, at int) error {
+	for len(dst) > 0 {
+		n, err := f.ReadAt(dst, int64(at))
+		switch dst, at = dst[n:], at+n; {
+		case len(dst) == 0:
+		case err != nil && !errors.Is(err, io.EOF):
+			return asDamage(path, at, err)
+		case n == 0:
+			return corrupt(path, int64(at), "the file is truncated")
+		}
+	}
+	return nil
+}
+
+// span is a part of a file.
+type span struct{ at, size int }
+
+// pageCache is a reader that knows which of its pages the operating system has in memory.
+type pageCache interface {
+	// cachedPages has an element for each page of a span that starts at a page. Its lowest bit is set if the page is cached.
+	cachedPages(s span) ([]byte, error)
+	evict(s span)
+}
+
+// splitCached returns the pages of a span that are in the page cache, and the others. If that is unknown, all count as cached.
+func splitCached(f reader, s span) (cached, absent []span) {
+	cache, ok := f.(pageCache)
+	if !ok {
+		return []span{s}, nil
+	}
+	pageBytes := os.Getpagesize()
+	start := s.at / pageBytes * pageBytes
+	pages, err := cache.cachedPages(span{start, s.at + s.size - start})
+	if err != nil {
+		return []span{s}, nil
+	}
+	for i, state := range pages {
+		list := &absent
+		if state&1 != 0 {
+			list = &cached
+		}
+		if i == 0 || state&1 != pages[i-1]&1 {
+			*list = append(*list, span{at: start + i*pageBytes})
+		}
+		(*list)[len(*list)-1].size += pageBytes
+	}
+	return cached, absent
+}
+
+// readInBackground is readAt, and evicts the pages that it has brought into the page cache.
+func readInBackground(f reader, path string, dst []byte, at int) error {
+	_, absent := splitCached(f, span{at, len(dst)})
+	err := readAt(f, path, dst, at)
+	if cache, ok := f.(pageCache); ok {
+		for _, s := range absent {
+			cache.evict(s)
+		}
+	}
+	return err
+}
