@@ -27,7 +27,7 @@ func TestBackupIsUnavailableWhenANodeDies(t *testing.T) {
 		errNoView := errors.New("the node has no view for this backup any more")
 		var fault atomic.Pointer[error] // views are closed in the background, also while the next backup begins
 		var met atomic.Bool
-		n.backups = backups.NewTaker(n.backupConfig(), func(ctx context.Context, to ring.NodeID, r backups.Request) ([]byte, error) {
+		n.backups = backups.NewTaker(n.backupConfig(), n.backupViews, func(ctx context.Context, to ring.NodeID, r backups.Request) ([]byte, error) {
 			if r.Step == "doubt" && to != c.nodes[0].ID() {
 				met.Store(true)
 				return nil, *fault.Load()

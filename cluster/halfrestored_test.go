@@ -85,7 +85,7 @@ func TestHalfRestoredClusterServesNothing(t *testing.T) {
 		// Backups at a node that does not know of the restore.
 		cfg := c.nodes[1].backupConfig()
 		cfg.Executor = new(executor.Executor)
-		unaware := backups.NewTaker(cfg, c.nodes[1].backupViews.Ask)
+		unaware := backups.NewTaker(cfg, c.nodes[1].backupViews, c.nodes[1].backupViews.Ask)
 		if err := unaware.Write(t.Context(), nil, func() io.Writer { return io.Discard }); !errors.Is(err, ErrRestoring) {
 			t.Errorf("got %v, want ErrRestoring", err)
 		}

@@ -100,6 +100,7 @@ type Node struct {
 	tokens      *keys.Tokens
 	backupViews *backups.Views
 	backups     *backups.Taker
+	archives    *backups.Archives
 	restores    *backups.Restorer
 	hub         *watch.Hub
 	readiness   *upkeep.Readiness

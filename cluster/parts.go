@@ -59,7 +59,8 @@ func (n *Node) buildParts() (err error) {
 		Cluster: n.watches, MaxWatchers: n.cfg.MaxWatchers, Memory: n.memory.Watches, Logger: n.logger, Features: n,
 	})
 	n.backupViews = backups.NewViews(n.backupConfig())
-	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews.Ask)
+	n.backups = backups.NewTaker(n.backupConfig(), n.backupViews, n.backupViews.Ask)
+	n.archives = backups.NewArchives(n.backupConfig())
 	n.restores = backups.NewRestorer(n.backupConfig())
 	n.readiness = upkeep.NewReadiness(upkeep.ReadinessConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Engine: n.engine, Incarnation: n.incarnation,
@@ -132,6 +133,7 @@ func (n *Node) buildMembership() {
 func (n *Node) backupConfig() backups.Config {
 	return backups.Config{
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, Router: n.router, Executor: n.executor, Store: n.store, Txns: n.txns, Tokens: n.tokens,
+		Changes: n.changes, View: n.engine.View, AppliedIndexes: n.watches.AppliedIndexes,
 		Member: n.proc.IsMember, Level: n.peers.ClusterLevel, Memory: n.memory, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 		Context: n.ctx, Go: n.tasks.Go, Logger: n.logger,
 	}

@@ -69,14 +69,22 @@ func (h *backupHandler) backup(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	return h.send(c, func(ctx context.Context, start func() io.Writer) error {
+		return h.backups.Backup(ctx, []byte(q.get(api.QueryPrefix)), start)
+	})
+}
+
+// send responds with the file that write writes.
+func (h *backupHandler) send(c echo.Context, write func(ctx context.Context, start func() io.Writer) error) error {
 	ctx, long := h.access.beginLong(c)
-	err = h.backups.Backup(ctx, []byte(q.get(api.QueryPrefix)), func() io.Writer {
+	err := write(ctx, func() io.Writer {
 		header := c.Response().Header()
 		header.Set(api.HeaderContentType, api.TypeBackup)
 		header.Set("Content-Disposition", `attachment; filename="ringkv.backup"`)
 		c.Response().WriteHeader(http.StatusOK)
 		return stallingWriter{c.Response(), long}
 	})
+	long.allowWrite(backupStall) // a refusal may come after a long wait
 	err = long.end(err)
 	if err != nil && c.Response().Committed {
 		h.log.Warn("backup ended early", slog.String("error", redact(err.Error())))
@@ -102,6 +110,9 @@ func (w stallingWriter) Write(p []byte) (int, error) {
 		}
 	}
 }
+
+// Flush sends what was written.
+func (w stallingWriter) Flush() error { return w.long.conn.Flush() }
 
 // stallingReader ends the request if the client sends nothing for backupStall.
 type stallingReader struct {

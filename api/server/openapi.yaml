@@ -1357,7 +1357,8 @@ paths:
       summary: Back up the whole cluster as of one moment
       description: |
         The body is one stream, which ends with a manifest. Without it the backup was interrupted, and is refused by a restore.
-        The format is in docs/backup-format.md. While a restore is incomplete, the answer is 503 `restoring`.
+        The format is in docs/backup-format.md. While a restore is incomplete, the answer is 503 `restoring`. Without `prefix`, the
+        header of the stream has `position_b64`, for `POST /v1/admin/changes`.
       parameters:
         - name: prefix
           in: query
@@ -1374,6 +1375,142 @@ paths:
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
+
+  /v1/admin/changes:
+    post:
+      operationId: backUpChanges
+      tags: [cluster]
+      summary: Back up the keys that have changed since an earlier backup
+      description: |
+        The body is a stream like that of a backup, in format 2 of docs/backup-format.md. It is as of one moment before its header, which
+        has the position for the next request. The node first waits until writers have run for 49 times as long as the last such request
+        has delayed them: usually under a second, and at most 110 s.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [since_b64]
+              additionalProperties: false
+              properties:
+                since_b64: {type: string, contentEncoding: base64, description: "`position_b64` in the header of a backup, or of earlier changes."}
+            example: {since_b64: AQFjAAEFAAA=}
+      responses:
+        "200":
+          description: The changes.
+          content:
+            application/vnd.ringkv.backup:
+              example: ringkv backup …
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: >-
+            `other_history`: the position is of another cluster, or this one was restored or put back to old copies of its disks.
+            `upgrade_pending`: the upgrade is not finished.
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#other_history
+                title: Another history
+                status: 409
+                detail: "the position belongs to another history: a backup was restored into the cluster since then"
+                code: other_history
+                retryable: false
+                outcome: aborted
+        "410":
+          description: "`cursor_too_old`: the changes of more than 64 MiB of partitions are no longer stored. Take a full backup."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#cursor_too_old
+                title: Cursor too old
+                status: 410
+                detail: "the changes since the position are no longer stored in 22 partitions with 310 MiB; take a full backup"
+                code: cursor_too_old
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+
+  /v1/admin/archives/{name}:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: Of the archive.
+        schema: {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"}
+    put:
+      operationId: reportArchive
+      tags: [cluster]
+      summary: Report how far an archive is behind
+      description: |
+        The lag grows by the wall clock until the next report. Every node exports it as `ringkv_archive_lag_seconds`, and beyond
+        `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [max_lag_ms]
+              additionalProperties: false
+              properties:
+                lag_ms: {type: integer, minimum: 0, description: Since the last moment that the archive can restore.}
+                max_lag_ms: {type: integer, minimum: 1}
+            example: {lag_ms: 1200, max_lag_ms: 60000}
+      responses:
+        "204": {description: The report is stored.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "409":
+          description: "`upgrade_pending`: the upgrade is not finished."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#upgrade_pending
+                title: Upgrade not finished
+                status: 409
+                detail: "an archive is not possible until the upgrade of the cluster is finished"
+                code: upgrade_pending
+                retryable: false
+                outcome: aborted
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
+    delete:
+      operationId: forgetArchive
+      tags: [cluster]
+      summary: End the warning and the metric of an archive
+      description: The files of the archive stay. An archiver that still runs reports it again.
+      responses:
+        "204": {description: The cluster has forgotten the archive.}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "404":
+          description: "`not_found`: the cluster knows no such archive."
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+              example:
+                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
+                title: Key not found
+                status: 404
+                detail: "the cluster knows no archive \"old\""
+                code: not_found
+                retryable: false
+                outcome: aborted
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+        "504": {$ref: "#/components/responses/UnknownOutcome"}
 
   /v1/admin/restore:
     post:

@@ -1,10 +1,13 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -29,13 +32,20 @@ type Settled struct {
 // Apply returns a view of a partition in which the transactions have committed. TTLs that they set count from the time clock.
 // The locks of other transactions in doubt hide nothing.
 func Apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, error) {
+	settled, _, err := ApplyAndName(view, p, clock, txns)
+	return settled, err
+}
+
+// ApplyAndName is Apply, and also returns the keys that the commits have changed or let expire.
+func ApplyAndName(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, [][]byte, error) {
 	if len(txns) == 0 {
-		return view, nil
+		return view, nil, nil
 	}
 	part, err := storage.OpenPartition(view, p)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	part.RecordChanges()
 	o := &overlay{base: view}
 	m := part.Meta()
 	for _, t := range txns {
@@ -45,11 +55,16 @@ func Apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []
 			Txn: &command.Txn{ID: t.ID, Attempt: t.Attempt, Primary: t.Primary, Decision: t.Decision},
 		}))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if res.Txn == nil || res.Txn.Alarm != "" {
-			return nil, fmt.Errorf("partition %d cannot commit transaction %v in a backup", p, t.ID)
+			return nil, nil, fmt.Errorf("partition %d cannot commit transaction %v in a backup", p, t.ID)
 		}
 	}
-	return o, part.Flush(o)
+	changes, err := change.Decode(part.TakeChanges(), 0)
+	keys := make([][]byte, len(changes))
+	for i := range changes {
+		keys[i] = slices.Clone(changes[i].Key)
+	}
+	return o, keys, errors.Join(err, part.Flush(o))
 }

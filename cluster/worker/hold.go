@@ -31,6 +31,8 @@ type Led struct {
 	Partition ring.PartitionID
 	Term      uint64
 	Clock     command.Millis // the partition clock now
+	// Decided is the applied index if no transaction is in doubt as of it, otherwise 0. ViewHeld sets it.
+	Decided uint64 `json:"-"`
 }
 
 // Hold delays the proposals of all partitions, this node's maintenance included, until ViewHeld or Release, for at most limit and
@@ -45,7 +47,7 @@ func (w *Worker) Hold(id uint64, limit time.Duration) (led []Led, ok bool) {
 	h.id, h.until = id, w.now+limit
 	for _, g := range w.replicas.sorted {
 		if g.id != ring.MetaPartition && g.lead != nil {
-			led = append(led, Led{g.id, g.rep.Term(), g.clockNow()})
+			led = append(led, Led{Partition: g.id, Term: g.rep.Term(), Clock: g.clockNow()})
 		}
 	}
 	return led, true
@@ -65,7 +67,9 @@ func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
 		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term || g.refusal() != nil {
 			return nil
 		}
-		l.Clock = g.clockNow()
+		if l.Clock = g.clockNow(); len(g.part.InDoubt()) == 0 {
+			l.Decided = g.part.Meta().Applied
+		}
 	}
 	return w.cfg.Engine.View()
 }

@@ -107,7 +107,7 @@ var layers = []layer{
 	{pkg: "cluster/backup/backupfile", deps: []string{"internal/codec"}},
 	{
 		pkg:   "cluster/backup",
-		deps:  []string{"ring", "storage/command", "storage/engine", "storage", "cluster/worker"},
+		deps:  []string{"ring", "storage/command", "storage/engine", "storage/change", "storage", "cluster/worker"},
 		tests: []string{"storage/memdb"},
 	},
 
@@ -187,6 +187,7 @@ var layers = []layer{
 	{
 		pkg: "cluster/internal/backups",
 		deps: []string{
+			"internal/position", "storage/change",
 			"internal/budget", "internal/codec", "internal/feature", "internal/routine", "ring", "storage/engine", "storage/command", "storage/layout", "storage",
 			"cluster/meta", "cluster/worker", "cluster/backup", "cluster/backup/backupfile", "cluster/diskspace", "cluster/router", "cluster/transport",
 			"cluster/executor", "cluster/internal/keys",
@@ -266,7 +267,7 @@ var layers = []layer{
 		},
 		tests: []string{
 			"cluster/internal/keyread",
-			"internal/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck",
+			"internal/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck", "internal/position",
 			"cluster/offline",
 		},
 	},
@@ -301,7 +302,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
-			"api/server/internal/conns", "api/internal/batchwire",
+			"api/server/internal/conns", "api/internal/batchwire", "internal/position",
 			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
 			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/watch", "cluster/history",

@@ -41,4 +41,5 @@ const (
 	RepeatedBlocks    Level = 8 // a backup may ask a node for a block again
 	GroupQueries      Level = 9 // one request asks a node for the members of all groups that it leads
 	CombinedStarts    Level = 9 // one node writes the incarnations and builds of nodes that start together
+	Archives          Level = 9 // backups of changes, reports of archives, and blocks of a backup that span partitions
 )

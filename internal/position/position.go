@@ -13,8 +13,14 @@ import (
 // version is the first byte of an encoded Position.
 const version = 1
 
-// ErrMalformed is returned for bytes that Append did not write.
-var ErrMalformed = errors.New("not the position of a backup")
+var (
+	// ErrMalformed is returned for bytes that Append did not write.
+	ErrMalformed = errors.New("not the position of a backup")
+	// ErrOtherHistory is returned for the changes since a position that is not in the cluster's past.
+	ErrOtherHistory = errors.New("the position belongs to another history")
+	// ErrTooOld is returned for the changes since a position if too many of them are no longer stored.
+	ErrTooOld = errors.New("the changes since the position are no longer stored")
+)
 
 // Position is the moment of a cut.
 type Position struct {

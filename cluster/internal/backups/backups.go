@@ -1,6 +1,6 @@
-// Package backups takes backups of a running cluster (Taker, which reads the Views of all nodes) and restores or imports them
-// (Restorer). It has the messages, goroutines and limits of that. The rules are in cluster/backup, whose DESIGN.md explains them, and
-// the file format is in cluster/backup/backupfile.
+// Package backups takes backups of a running cluster and of its changes (Taker, which reads the Views of all nodes), and
+// restores or imports them (Restorer). It has the messages, goroutines and limits of that. The rules are in cluster/backup, whose
+// DESIGN.md explains them, and the file format is in cluster/backup/backupfile.
 //
 // Constructors register their calls with the router, so they must be called before the transport starts. All types are safe for
 // concurrent use.
@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Config is what the types of this package need of their node. All fields are required.
@@ -31,6 +32,10 @@ type Config struct {
 	Store    *keys.Store
 	Txns     *keys.Txns
 	Tokens   *keys.Tokens
+	Changes  ChangeLog
+
+	View           func() engine.View
+	AppliedIndexes func(ctx context.Context) ([]uint64, error) // waits until every partition has a leader
 
 	Member    func() bool
 	Level     func() feature.Level // of the cluster

@@ -3,13 +3,13 @@ package backups
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
-	"slices"
 
-	"github.com/ringkv/ringkv/cluster/backup"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
@@ -19,44 +19,121 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// reader returns the view of a partition in which the settled transactions have committed.
-func (v *backupView) reader(l *worker.Led, settled []backup.Settled) (engine.Reader, error) {
-	if r := v.settled[l.Partition]; r != nil {
-		return r, nil
-	}
-	r, err := backup.Apply(v.view, l.Partition, l.Clock, settled)
-	if err == nil {
-		v.settled[l.Partition] = r
-	}
-	return r, err
+// openBlock is a block while its records are read.
+type openBlock struct {
+	backupBlock
+	records    []byte
+	unanswered []unanswered
 }
 
-// read returns a block of records, and where the next one begins.
-func (b *Views) read(ctx context.Context, v *backupView, r *Request) ([]byte, error) {
-	from := &r.From
-	i := slices.IndexFunc(v.led, func(l worker.Led) bool { return l.Partition == from.Partition })
-	if i < 0 {
+// unanswered is an idempotency key whose response the view does not have.
+type unanswered struct {
+	partition ring.PartitionID
+	command.RestoredResponse
+}
+
+// room returns how many more bytes the block takes. It is at least 1, because 0 means no limit to a scan.
+func (o *openBlock) room() int { return max(backupfile.BlockBytes-len(o.records), 1) }
+
+func (o *openBlock) full() bool { return len(o.records) >= backupfile.BlockBytes }
+
+func (o *openBlock) addItem(key []byte, it *storage.Item, clock command.Millis) {
+	item := command.RestoredItem{Key: key, Value: it.Value, ContentType: it.ContentType, Version: it.Version}
+	if it.ExpiresAt > 0 {
+		item.TTL = timeLeft(it.ExpiresAt, clock)
+	}
+	o.records = command.AppendRestoredItem(o.records, &item)
+	o.Keys++
+	o.Bytes += uint64(len(key) + len(it.Value))
+}
+
+// readBlock executes stepBlock: it fills a block from as many partitions as that takes (A6).
+func (b *Views) readBlock(ctx context.Context, v *backupView, from backupPosition, last ring.PartitionID) ([]byte, error) {
+	i, ok := v.index(from.Partition)
+	if !ok || v.parts[i].reader == nil {
 		return nil, errNoView
 	}
-	led := &v.led[i]
-	reader, err := v.reader(led, r.Settled)
+	var out openBlock
+	for {
+		done, err := b.readPart(v, &v.parts[i], &from, &out)
+		if err != nil {
+			return nil, b.noteDamage(from.Partition, err)
+		}
+		if done {
+			if i++; i == len(v.parts) || v.parts[i].Partition > last {
+				return b.closeBlock(ctx, v, &out)
+			}
+			from = backupPosition{Partition: v.parts[i].Partition}
+		}
+		if !done || out.full() {
+			if out.next, err = json.Marshal(&from); err != nil {
+				return nil, err
+			}
+			return b.closeBlock(ctx, v, &out)
+		}
+	}
+}
+
+// readPart adds records of one partition to a block. It moves from past them, and reports whether that is the end of the partition.
+func (b *Views) readPart(v *backupView, part *viewPart, from *backupPosition, out *openBlock) (done bool, err error) {
+	switch {
+	case part.unchanged():
+		return true, nil
+	case from.Responses:
+	case part.since != nil:
+		from.Responses, err = part.readChanged(b.cfg.Changes, from, out)
+	default:
+		if from.Key == nil {
+			from.Key, from.End = v.prefix, storage.PastFolder(v.prefix, false)
+		}
+		from.Key, err = part.readItems(from, out)
+		from.Responses = from.Key == nil
+	}
+	if err != nil || !from.Responses || len(v.prefix) > 0 {
+		return from.Responses, err
+	}
+	from.Hash, err = part.readResponses(from.Hash, out)
+	return from.Hash == nil, err
+}
+
+// read executes stepRead: it returns keys or idempotency keys of one partition, and where the next ones begin.
+func (b *Views) read(ctx context.Context, v *backupView, r *Request) ([]byte, error) {
+	i, ok := v.index(r.From.Partition)
+	if !ok {
+		return nil, errNoView
+	}
+	part, out := &v.parts[i], openBlock{}
+	_, err := part.settle(v.view, r.Settled)
+	switch {
+	case err != nil:
+	case r.From.Responses:
+		out.next, err = part.readResponses(r.From.Hash, &out)
+	default:
+		out.next, err = part.readItems(&r.From, &out)
+	}
 	if err != nil {
 		return nil, err
 	}
-	out := backupBlock{}
-	var records []byte
-	if from.Responses {
-		records, err = b.readResponses(ctx, reader, led, from, &out)
-	} else {
-		records, err = readItems(reader, led, from, &out)
-		if err == nil {
-			err = v.count(reader, from, &out)
-		}
+	return b.closeBlock(ctx, v, &out)
+}
+
+// closeBlock completes a block and encodes it. If the response of a transaction was not stored yet, the live cluster has it soon.
+func (b *Views) closeBlock(ctx context.Context, v *backupView, out *openBlock) ([]byte, error) {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxLiveReads)
+	for i := range out.unanswered {
+		g.Go(func() error { return b.awaitResponse(ctx, &out.unanswered[i]) })
 	}
-	if err == nil && len(records) > 0 {
-		out.Compressed = v.zstd.Compress(records)
+	if err := g.Wait(); err != nil {
+		return nil, err
 	}
-	return out.append(nil), err
+	for i := range out.unanswered {
+		out.records = command.AppendRestoredResponse(out.records, &out.unanswered[i].RestoredResponse)
+	}
+	if len(out.records) > 0 {
+		out.Compressed = v.zstd.Compress(out.records)
+	}
+	return out.append(nil), nil
 }
 
 // forwardOnly makes a view of what Apply returned. A backup never scans in reverse.
@@ -70,19 +147,17 @@ func (forwardOnly) ScanReverse(_, _ []byte, _ func(key, value []byte) (bool, err
 // Close implements engine.View. The view below is closed by its owner.
 func (forwardOnly) Close() {}
 
-func readItems(r engine.Reader, led *worker.Led, from *backupPosition, out *backupBlock) (records []byte, err error) {
-	items, next, err := storage.Scan(forwardOnly{r}, led.Partition, storage.ScanOptions{Start: from.Key, End: from.End, MaxBytes: backupfile.BlockBytes})
-	for _, it := range items {
-		item := command.RestoredItem{Key: it.Key, Value: it.Value, ContentType: it.ContentType, Version: it.Version}
-		if it.ExpiresAt > 0 {
-			item.TTL = timeLeft(it.ExpiresAt, led.Clock)
-		}
-		records = command.AppendRestoredItem(records, &item)
-		out.Keys++
-		out.Bytes += uint64(len(it.Key) + len(it.Value))
+// readItems adds keys to a block, and returns the next one, nil at the end.
+func (p *viewPart) readItems(from *backupPosition, out *openBlock) (next []byte, err error) {
+	items, next, err := storage.Scan(forwardOnly{p.reader}, p.Partition, storage.ScanOptions{Start: from.Key, End: from.End, MaxBytes: out.room()})
+	if err != nil {
+		return nil, err
 	}
-	out.next = next
-	return records, err
+	before := out.Bytes
+	for i := range items {
+		out.addItem(items[i].Key, &items[i], p.Clock)
+	}
+	return next, p.count(from, next, uint64(len(items)), out.Bytes-before)
 }
 
 // keyCount counts the keys of a partition that a backup has read.
@@ -95,16 +170,15 @@ type keyCount struct {
 // count counts a block, unless it was read before. If the blocks so far cover the whole partition, it compares them with the partition's
 // own counts: a scan that misses keys must not become a valid backup. A repeated read gets the same verdict. Nothing counts the keys of a
 // prefix.
-func (v *backupView) count(r engine.Reader, from *backupPosition, block *backupBlock) error {
-	c := v.counted[from.Partition]
+func (p *viewPart) count(from *backupPosition, next []byte, keys, size uint64) error {
+	c := &p.counted
 	if from.End == nil && !c.complete && bytes.Equal(from.Key, c.next) {
-		c = keyCount{block.next, c.keys + block.Keys, c.bytes + block.Bytes, block.next == nil}
-		v.counted[from.Partition] = c
+		*c = keyCount{next, c.keys + keys, c.bytes + size, next == nil}
 	}
 	if !c.complete {
 		return nil
 	}
-	m, err := layout.ReadMeta(r, from.Partition)
+	m, err := layout.ReadMeta(p.reader, p.Partition)
 	if err != nil {
 		return err
 	}
@@ -114,22 +188,25 @@ func (v *backupView) count(r engine.Reader, from *backupPosition, block *backupB
 	return nil
 }
 
-// readResponses reads idempotency keys. If the response of a transaction was not stored yet, the live cluster has it soon.
-func (b *Views) readResponses(ctx context.Context, r engine.Reader, led *worker.Led, from *backupPosition, out *backupBlock) (records []byte, err error) {
-	found, next, err := storage.ScanResponses(r, led.Partition, from.Hash, backupfile.BlockBytes)
+// readResponses adds idempotency keys to a block: all, or those since the earlier cut (A3). It returns where the next ones begin, nil at
+// the end.
+func (p *viewPart) readResponses(from []byte, out *openBlock) (next []byte, err error) {
+	var found []command.RestoredResponse
+	if p.since == nil {
+		found, next, err = storage.ScanResponses(p.reader, p.Partition, from, out.room())
+	} else {
+		found, next, err = storage.ScanResponsesSince(p.reader, p.Partition, p.since.AppliedClock, from, out.room())
+	}
 	for i := range found {
 		f := &found[i]
-		if len(f.Response) == 0 {
-			if f.Response, err = b.awaitResponse(ctx, led.Partition, &f.IdempotencyKey); err != nil {
-				return nil, err
-			}
+		if f.TTL = timeLeft(f.TTL, p.Clock); len(f.Response) == 0 {
+			out.unanswered = append(out.unanswered, unanswered{p.Partition, *f})
+		} else {
+			out.records = command.AppendRestoredResponse(out.records, f)
 		}
-		f.TTL = timeLeft(f.TTL, led.Clock)
-		records = command.AppendRestoredResponse(records, f)
 		out.Responses++
 	}
-	out.next = next
-	return records, err
+	return next, err
 }
 
 func timeLeft(expiresAt, clock command.Millis) command.Millis {
@@ -139,22 +216,21 @@ func timeLeft(expiresAt, clock command.Millis) command.Millis {
 	return expiresAt - clock
 }
 
-func (b *Views) awaitResponse(ctx context.Context, p ring.PartitionID, key *command.IdempotencyKey) ([]byte, error) {
-	for {
-		response, err := b.cfg.Txns.StoredAnswer(ctx, p, key)
-		if err != nil || len(response) > 0 {
-			return response, err
+func (b *Views) awaitResponse(ctx context.Context, u *unanswered) (err error) {
+	for wait := firstPoll; ; wait = nextPoll(wait) {
+		if u.Response, err = b.cfg.Txns.StoredAnswer(ctx, u.partition, &u.IdempotencyKey); err != nil || len(u.Response) > 0 {
+			return err
 		}
-		if !routine.Sleep(ctx, router.MaxPause) {
-			return nil, context.Cause(ctx)
+		if !routine.Sleep(ctx, wait) {
+			return context.Cause(ctx)
 		}
 	}
 }
 
-// backupBlock is the answer to stepRead.
+// backupBlock is the answer to stepRead and stepBlock.
 type backupBlock struct {
 	backupfile.Records
-	next []byte // nil: none
+	next []byte // nil: none. A key or a hash after stepRead, a backupPosition as JSON after stepBlock
 }
 
 func (k *backupBlock) append(dst []byte) []byte {

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -74,8 +72,8 @@ func TestBackupFailsIfAKeyIsMissing(t *testing.T) {
 	}
 	for lost, want := range map[string]error{"none": nil, "k0": engine.ErrCorrupt, "k4": engine.ErrCorrupt} {
 		v := &backupView{
-			view: losing{view, string(layout.AppendItemKey(nil, 0, []byte(lost)))},
-			led:  []worker.Led{{}}, zstd: zstd, settled: make(map[ring.PartitionID]engine.Reader), counted: make(map[ring.PartitionID]keyCount),
+			view:  losing{view, string(layout.AppendItemKey(nil, 0, []byte(lost)))},
+			parts: make([]viewPart, 1), zstd: zstd,
 		}
 		var r Request
 		for more := true; more; more = err == nil && r.From.Key != nil {

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	importWriters = 64               // keys that are written at the same time
+	importWriters = 64               // keys that are written at the same time; more at a distance, see readsAtOnce
 	importBytes   = 8 << 20          // of their values
 	importRetries = 30 * time.Second // for one key
 )
@@ -128,8 +128,9 @@ func (i *importer) check(it *command.RestoredItem) error {
 func (i *importer) write(ctx context.Context, file *os.File) error {
 	g, writeCtx := errgroup.WithContext(ctx)
 	room := semaphore.NewWeighted(importBytes)
+	writers := importWriters * i.cfg.readsAtOnce()
 	err := i.eachItem(file, func(it *command.RestoredItem) error {
-		size := int64(min(max(len(it.Value), importBytes/importWriters), importBytes))
+		size := int64(min(max(len(it.Value), importBytes/writers), importBytes))
 		if err := room.Acquire(writeCtx, size); err != nil {
 			return err
 		}

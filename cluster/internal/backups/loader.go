@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -105,13 +106,19 @@ func (l *loader) finish(ctx context.Context, file *backupfile.Reader) error {
 
 func (l *loader) load(ctx context.Context, file *backupfile.Reader) error {
 	g, loadCtx := errgroup.WithContext(ctx)
-	g.SetLimit(maxLoads)
+	room := semaphore.NewWeighted(maxLoads * loadBytes)
 	rg := l.cfg.Router.Ring()
 	entries := newLoads(len(l.loaded), func(p ring.PartitionID, records []byte) {
+		size := int64(min(max(len(records), maxLoads*loadBytes/maxSteps), loadBytes))
 		if l.loaded[p] {
 			return
 		}
+		if err := room.Acquire(loadCtx, size); err != nil {
+			g.Go(func() error { return err }) // the records are dropped, so the load must fail
+			return
+		}
 		g.Go(func() error {
+			defer room.Release(size)
 			_, err := l.step(loadCtx, p, command.Restore{Step: command.RestoreLoad, ID: l.id, Records: records})
 			return err
 		})

@@ -28,7 +28,8 @@ const (
 	// loadBytes is about how many bytes of records one log entry has. Only a long value needs more.
 	loadBytes   = 256 << 10
 	loadRecords = 1024 // that one log entry has at most, since each record costs some writes
-	maxLoads    = 16   // log entries that are not applied yet
+	maxLoads    = 16   // log entries of loadBytes that are not applied yet, or as many bytes in shorter ones
+	maxSteps    = 512  // log entries that are not applied yet. With fewer, thousands of far partitions take minutes
 	// maxPendingBytes limits the records that wait for more of their partition. With many partitions it makes the entries shorter.
 	maxPendingBytes = 16 << 20
 	// restoreStepTime is how long a partition may be without a leader.
@@ -217,7 +218,7 @@ func (r *Restorer) eachAfterDecider(ctx context.Context, partitions int, fn func
 // each calls fn for every partition, some at a time.
 func (r *Restorer) each(ctx context.Context, partitions int, fn func(ctx context.Context, p ring.PartitionID) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxLoads)
+	g.SetLimit(maxSteps)
 	for p := range ring.PartitionID(partitions) {
 		g.Go(func() error { return fn(ctx, p) })
 	}

@@ -6,14 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -23,41 +18,45 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/position"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-const (
-	cutTime       = 5 * time.Second        // of attempts to open the views
-	cutPause      = 20 * time.Millisecond  // between two attempts, up to three times that
-	settleTime    = 20 * time.Second       // until the live cluster has decided the transactions in doubt
-	maxRest       = 20 * time.Millisecond  // after a block was read
-	answerPause   = 200 * time.Millisecond // a node that does not answer for so long leads nothing that another one does not lead
-	reconnectTime = 15 * time.Second       // for which a step is repeated while its node is out of reach; well below maxViewIdle
-)
+// reconnectTime is for how long a step is repeated while its node is out of reach. It is well below maxViewIdle.
+const reconnectTime = 15 * time.Second
 
 // Taker takes backups of the whole cluster.
 type Taker struct {
-	cfg     Config
-	ask     func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)
-	running atomic.Int64
+	cfg  Config
+	ask  func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)
+	pace *pace
+
+	running, runningChanges atomic.Int64 // apart, because changes go on while a full backup streams
 }
 
-// NewTaker returns the Taker of a node. ask has a node execute a step: it is Views.Ask.
-func NewTaker(cfg Config, ask func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)) *Taker {
-	return &Taker{cfg: cfg, ask: ask}
+// NewTaker returns the Taker of the node that has these Views. ask has a node execute a step: it is Views.Ask.
+func NewTaker(cfg Config, views *Views, ask func(ctx context.Context, to ring.NodeID, r Request) ([]byte, error)) *Taker {
+	return &Taker{cfg: cfg, ask: ask, pace: &views.pace}
 }
 
 // taken is a backup whose views are open.
 type taken struct {
 	*Taker
 	id      uint64
+	state   *meta.State
 	shares  map[ring.NodeID][]worker.Led
-	nodeOf  map[ring.PartitionID]ring.NodeID
-	viewed  map[ring.PartitionID]viewedPartition
+	viewed  []viewedPartition // by partition
 	settled map[ring.PartitionID][]backup.Settled
+	planned bool // the nodes have their readPlan
+}
+
+// noteDecision makes a transaction that is in doubt in the view of p a part of the backup, if it commits.
+func (t *taken) noteDecision(p ring.PartitionID, txn *command.InDoubtTxn, d command.Decision) {
+	if d.Commits() {
+		t.settled[p] = append(t.settled[p], backup.Settled{ID: txn.ID, Attempt: txn.Attempt, Primary: txn.Primary, Decision: d})
+	}
 }
 
 // backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
@@ -84,113 +83,81 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	if err := tooMany(b.running.Add(1), b.cfg.Memory.Backups, "backups"); err != nil {
 		return err
 	}
+	archives := b.cfg.Level() >= feature.Archives // before the cut, so that no node of an older build is in it
 	t, err := b.cut(ctx, s)
 	if err != nil {
 		return backupError(err)
 	}
 	defer t.close()
-	if b.cfg.Executor.ClientsWait() { // describe checks every view, but not on nodes of older builds
-		return worker.ErrRestoring
+	if err := t.settle(ctx); err != nil {
+		return err
 	}
-	switch err := t.settle(ctx); {
-	case errors.Is(err, worker.ErrRestoring):
-		return worker.ErrRestoring
-	case err != nil:
-		return fmt.Errorf("settle open transactions: %w", backupError(err))
-	}
-	h := backupfile.Header{ID: t.id, Cluster: s.ClusterID, Created: time.Now().UTC().Truncate(time.Second), Prefix: prefix}
-	var highest command.Version
-	for _, v := range t.viewed {
-		highest = max(highest, v.Revision)
-		if len(prefix) == 0 {
-			h.Keys, h.Bytes = h.Keys+v.Keys, h.Bytes+v.Bytes
+	sum := t.beforeSettling()
+	if archives {
+		if sum, err = t.plan(ctx, prefix, nil); err != nil {
+			return err
 		}
 	}
+	h := t.header()
 	var tokens []backupfile.Token
-	if len(prefix) == 0 {
-		if tokens, err = b.tokens(ctx); err != nil {
-			return fmt.Errorf("read access tokens: %w", backupError(err))
-		}
+	if len(prefix) > 0 {
+		h.Prefix, h.Position, h.Number = prefix, nil, 0
+	} else if tokens, err = b.tokens(ctx); err != nil {
+		return err
+	} else {
+		h.Keys, h.Bytes = sum.Keys, sum.Bytes
 	}
-	w, err := backupfile.NewWriter(start(), h)
+	out := start()
+	w, err := backupfile.NewWriter(out, h)
 	if err != nil {
 		return err
 	}
-	if err := t.copy(ctx, prefix, w); err != nil {
-		w.Fail(err)
+	if err := t.stream(ctx, prefix, out, w); err != nil {
 		return err
 	}
-	return w.Close(uint64(highest), tokens)
+	return w.Close(uint64(sum.Highest), tokens)
 }
 
-// cut opens the views of one moment.
-func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {
-	limit, cancel := context.WithTimeout(ctx, cutTime)
-	defer cancel()
-	for {
-		t := &taken{Taker: b, id: rand.Uint64() | 1}
-		err := t.tryCut(limit, s)
-		if err == nil {
-			return t, nil
-		}
-		t.close()
-		if errors.Is(err, router.ErrMalformed) {
-			return nil, err
-		}
-		if !routine.Sleep(limit, cutPause+rand.N(2*cutPause)) {
-			return nil, fmt.Errorf("%w: no moment found at which all partitions have a leader: %w", router.ErrUnavailable, err)
-		}
+// beforeSettling stands in for plan below feature.Archives.
+func (t *taken) beforeSettling() (sum planned) {
+	for i := range t.viewed {
+		v := &t.viewed[i]
+		sum.Keys, sum.Bytes, sum.Highest = sum.Keys+v.Keys, sum.Bytes+v.Bytes, max(sum.Highest, v.Revision)
 	}
+	return sum
 }
 
-func (t *taken) tryCut(ctx context.Context, s *meta.State) error {
-	cut := backup.NewCut(s.Partitions)
-	type held struct {
-		node ring.NodeID
-		led  []worker.Led
-		err  error
+func (t *taken) header() backupfile.Header {
+	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
+	if t.planned {
+		p := t.position()
+		h.Position, h.Number = p.Append(nil), p.Number()
 	}
-	answers := make(chan held, len(s.Nodes))
-	asked := 0
-	holdCtx, cancel := context.WithTimeout(ctx, answerPause)
-	defer cancel()
-	for _, m := range s.Present() {
-		asked++
-		t.cfg.Go(func() {
-			led, err := askBackup[[]worker.Led](holdCtx, t.ask, m.ID, Request{ID: t.id, Step: stepHold})
-			answers <- held{m.ID, led, err}
-		})
+	return h
+}
+
+// position is that of the views before settling (A1).
+func (t *taken) position() *position.Position {
+	p := &position.Position{Cluster: t.state.ClusterID, Restore: t.viewed[decider].Restore}
+	for i := range t.viewed {
+		p.Partitions = append(p.Partitions, t.viewed[i].Position)
 	}
-	var last error
-	for t.shares == nil {
-		if asked == 0 {
-			missing, _ := cut.Missing()
-			return errors.Join(fmt.Errorf("partition %d has no leader", missing), last)
-		}
-		a := <-answers
-		asked--
-		t.shares = cut.Held(a.node, a.led)
-		if a.err != nil {
-			last = fmt.Errorf("node %d: %w", a.node, a.err)
-		}
-		if errors.Is(a.err, router.ErrMalformed) {
-			return last // an older build
-		}
-	}
-	t.nodeOf = make(map[ring.PartitionID]ring.NodeID)
-	viewCtx, cancelViews := context.WithTimeout(ctx, holdLimit)
-	defer cancelViews()
-	g, viewCtx := errgroup.WithContext(viewCtx)
-	for node, led := range t.shares {
-		for _, l := range led {
-			t.nodeOf[l.Partition] = node
-		}
-		g.Go(func() error {
-			_, err := t.ask(viewCtx, node, Request{ID: t.id, Step: stepView, Led: slices.Clone(led)})
+	return p
+}
+
+// stream sends the header, which w has written to out, and then the records. An archiver takes the time of a file from the header's
+// arrival (A6).
+func (t *taken) stream(ctx context.Context, prefix []byte, out io.Writer, w *backupfile.Writer) error {
+	if f, ok := out.(interface{ Flush() error }); ok {
+		if err := f.Flush(); err != nil {
 			return err
-		})
+		}
 	}
-	return g.Wait()
+	err := t.copy(ctx, prefix, w)
+	if err != nil {
+		w.Fail(err)
+	}
+	return err
 }
 
 // askView has a node execute a step that reads its view. The view outlasts a connection, so the step is repeated after a broken one.
@@ -216,166 +183,17 @@ func askBackup[T any](ctx context.Context, ask func(context.Context, ring.NodeID
 	return router.DecodeJSON[T](answer)
 }
 
-// close closes the views. Nodes that do not hear it close theirs later.
-func (t *taken) close() {
-	for _, m := range t.cfg.Router.State().Present() {
-		t.cfg.Go(func() {
-			ctx, cancel := context.WithTimeout(t.cfg.Context, answerPause)
-			defer cancel()
-			_, _ = t.ask(ctx, m.ID, Request{ID: t.id, Step: stepClose})
-		})
-	}
-}
-
-// settle finds out which transactions in doubt belong to the backup.
-func (t *taken) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
-	defer cancel()
-	t.viewed, t.settled = make(map[ring.PartitionID]viewedPartition), make(map[ring.PartitionID][]backup.Settled)
-	decisions := make(map[command.TxnID]command.Decision)
-	for node := range t.shares {
-		viewed, err := askBackup[[]viewedPartition](ctx, t.askView, node, Request{ID: t.id, Step: stepInDoubt})
-		if err != nil {
-			return err
-		}
-		for _, v := range viewed {
-			t.viewed[v.Partition] = v
-		}
-	}
-	for p, v := range t.viewed {
-		for _, txn := range v.InDoubt {
-			d, known := decisions[txn.ID]
-			if !known {
-				var err error
-				if d, err = t.decision(ctx, txn); err != nil {
-					return fmt.Errorf("transaction %v: %w", txn.ID, err)
-				}
-				decisions[txn.ID] = d
-			}
-			if d.Commits() {
-				t.settled[p] = append(t.settled[p], backup.Settled{ID: txn.ID, Attempt: txn.Attempt, Primary: txn.Primary, Decision: d})
-			}
-		}
-	}
-	return nil
-}
-
-func (t *taken) decision(ctx context.Context, txn *command.InDoubtTxn) (command.Decision, error) {
-	var statuses []command.TxnStatus
-	for _, p := range txn.Participants {
-		st, err := askBackup[[]command.TxnStatus](ctx, t.askView, t.nodeOf[p], Request{
-			ID: t.id, Step: stepStatus, Txns: []participantTxn{{p, txn.ID}},
-		})
-		if err != nil {
-			return 0, err
-		}
-		statuses = append(statuses, st...)
-	}
-	fate, decision := backup.Settle(txn.Attempt, statuses)
-	for fate == backup.AsLive {
-		live, err := t.cfg.Txns.State(ctx, txn.Primary, txn.ID)
-		if err != nil || live.Decision != command.Undecided {
-			return live.Decision, err
-		}
-		if !routine.Sleep(ctx, router.MaxPause/4) {
-			return 0, fmt.Errorf("%w: it is not decided yet", router.ErrUnavailable)
-		}
-	}
-	return decision, nil
-}
-
-// copier passes the records of all views to a backup.
-type copier struct {
-	*taken
-	prefix  []byte
-	reading chan struct{} // holds a token while a node reads a block, and for a pause after it
-	blocks  chan *backupfile.Records
-}
-
-// copy writes the records of all views.
-func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) error {
-	c := copier{taken: t, prefix: prefix, reading: make(chan struct{}, 1), blocks: make(chan *backupfile.Records)}
-	g, ctx := errgroup.WithContext(ctx)
-	var readers sync.WaitGroup
-	for node, led := range t.shares {
-		readers.Add(1)
-		g.Go(func() error {
-			defer readers.Done()
-			for _, l := range led {
-				if err := c.copyPartition(ctx, node, l.Partition); err != nil {
-					return fmt.Errorf("read partition %d from node %d: %w", l.Partition, node, err)
-				}
-			}
-			return nil
-		})
-	}
-	g.Go(func() error {
-		readers.Wait()
-		close(c.blocks)
-		return nil
-	})
-	g.Go(func() error {
-		for r := range c.blocks {
-			if err := w.Write(r); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	return g.Wait()
-}
-
-func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.PartitionID) error {
-	from := backupPosition{Partition: p, Key: c.prefix, End: storage.PastFolder(c.prefix, false)}
-	for {
-		next, err := c.copyBlock(ctx, node, from)
-		switch {
-		case err != nil:
-			return err
-		case from.Responses && next != nil:
-			from.Hash = next
-		case next != nil:
-			from.Key = next
-		case from.Responses || len(c.prefix) > 0:
-			return nil
-		default:
-			from.Responses = true
-		}
-	}
-}
-
-// copyBlock has a node read and compress a block. One node does so at a time, and all rest for longer than it took: so processors and
-// disks are free for clients most of the time, and a backup gives way when they are busy.
-func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, from backupPosition) (next []byte, err error) {
-	c.reading <- struct{}{}
-	defer func() { <-c.reading }()
-	began := time.Now()
-	answer, err := c.askView(ctx, node, Request{ID: c.id, Step: stepRead, From: from, Settled: c.settled[from.Partition]})
-	if err != nil {
-		return nil, err
-	}
-	block, err := decodeBackupBlock(answer)
-	if err != nil || len(block.Compressed) == 0 {
-		return block.next, err
-	}
-	rested := time.Now().Add(min(time.Since(began)*3/2, maxRest))
-	select {
-	case c.blocks <- &block.Records:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	routine.Sleep(ctx, time.Until(rested))
-	return block.next, context.Cause(ctx)
-}
-
 // tokens returns all access tokens.
 func (b *Taker) tokens(ctx context.Context) ([]backupfile.Token, error) {
 	items, err := b.cfg.Tokens.AtLeader(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read access tokens: %w", backupError(err))
+	}
 	var tokens []backupfile.Token
 	for _, it := range items {
 		tokens = append(tokens, backupfile.Token{
 			Hash: strings.TrimPrefix(string(it.Key), meta.TokenPrefix), Rights: json.RawMessage(it.Value), TTL: it.TTL.Milliseconds(),
 		})
 	}
-	return tokens, err
+	return tokens, nil
 }

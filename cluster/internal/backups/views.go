@@ -1,14 +1,14 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/position"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -24,12 +25,8 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-const (
-	// holdLimit is how long a node may hold its proposals for a backup.
-	holdLimit = 250 * time.Millisecond
-	// maxViewIdle is how long the view of a backup stays open without a request. The coordinator gives up earlier.
-	maxViewIdle = 90 * time.Second
-)
+// maxViewIdle is how long the view of a backup stays open without a request. The coordinator gives up earlier.
+const maxViewIdle = 90 * time.Second
 
 // backupStep is what a coordinator asks for.
 type backupStep string
@@ -39,8 +36,12 @@ const (
 	stepView    backupStep = "view"   // second round, for Led
 	stepInDoubt backupStep = "doubt"  // → []viewedPartition
 	stepStatus  backupStep = "status" // of Txns → []command.TxnStatus
-	stepRead    backupStep = "read"   // a block from From on → backupBlock
+	stepRead    backupStep = "read"   // a block of one partition from From on → backupBlock
 	stepClose   backupStep = "close"
+
+	// Since feature.Archives, in place of stepRead:
+	stepPlan  backupStep = "plan"  // → planned
+	stepBlock backupStep = "block" // a block from From on, up to the end of partition Last → backupBlock
 )
 
 // Request is a coordinator's request to a node, as JSON.
@@ -51,6 +52,9 @@ type Request struct {
 	Txns    []participantTxn `json:",omitempty"`
 	From    backupPosition
 	Settled []backup.Settled `json:",omitempty"` // in the partition to read
+	Plan    *readPlan        `json:",omitempty"`
+	Last    ring.PartitionID `json:",omitempty"`
+	Paced   bool             `json:",omitempty"` // the hold is for changes
 }
 
 type participantTxn struct {
@@ -64,12 +68,17 @@ type viewedPartition struct {
 	Keys, Bytes uint64
 	Revision    command.Version
 	InDoubt     []*command.InDoubtTxn
+	Position    position.Partition // older builds send neither this nor Restore
+	Restore     uint64             `json:",omitempty"`
+
+	node ring.NodeID // that has the view
 }
 
 // backupPosition is where a block begins: at a key of a partition, or, behind all keys, at an idempotency key.
 type backupPosition struct {
 	Partition ring.PartitionID
 	Key, End  []byte // End: nil for no bound
+	After     uint64 `json:",omitempty"` // of changes: Key is in the piece that follows this index
 	Responses bool
 	Hash      []byte
 }
@@ -78,6 +87,7 @@ type backupPosition struct {
 type Views struct {
 	cfg    Config
 	method router.Method[Request, []byte]
+	pace   pace
 
 	mu   sync.Mutex // guards open
 	open map[uint64]*backupView
@@ -98,16 +108,32 @@ func (b *Views) Ask(ctx context.Context, to ring.NodeID, r Request) ([]byte, err
 
 // backupView is the view of one backup.
 type backupView struct {
-	led     []worker.Led
 	used    chan struct{} // receives a token at every use
 	closing context.CancelCauseFunc
 
-	mu      sync.Mutex // guards what follows; held while the view is read
-	view    engine.View
-	zstd    *backupfile.Compressor
-	err     error // why the view is closed
-	settled map[ring.PartitionID]engine.Reader
-	counted map[ring.PartitionID]keyCount
+	mu     sync.Mutex // guards what follows; held while the view is read
+	view   engine.View
+	zstd   *backupfile.Compressor
+	err    error      // why the view is closed
+	parts  []viewPart // in ascending order
+	prefix []byte     // of the readPlan
+}
+
+// viewPart is a partition in a view.
+type viewPart struct {
+	worker.Led
+	meta layout.Meta // before settling; describe reads it
+
+	reader      engine.Reader       // the view in which the settled transactions have committed; nil before settle
+	settledKeys [][]byte            // that they have changed
+	since       *position.Partition // nil: all keys are read
+	piece       *piece              // that is being read
+	counted     keyCount
+}
+
+// index returns the position of a partition in parts.
+func (v *backupView) index(p ring.PartitionID) (int, bool) {
+	return slices.BinarySearchFunc(v.parts, p, func(part viewPart, p ring.PartitionID) int { return cmp.Compare(part.Partition, p) })
 }
 
 var errNoView = errors.New("the node has no view for this backup any more")
@@ -119,7 +145,7 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 	}
 	switch r.Step {
 	case stepHold:
-		return b.hold(ctx, r.ID)
+		return b.hold(ctx, r.ID, r.Paced)
 	case stepView:
 		return nil, b.openView(ctx, r.ID, r.Led)
 	case stepClose:
@@ -145,17 +171,30 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 		return v.status(r.Txns)
 	case stepRead:
 		block, err := b.read(ctx, v, &r)
-		if errors.Is(err, engine.ErrCorrupt) {
-			b.cfg.Corrupt(r.From.Partition, err)
-		}
-		return block, err
+		return block, b.noteDamage(r.From.Partition, err)
+	case stepPlan:
+		return b.plan(v, r.Plan)
+	case stepBlock:
+		return b.readBlock(ctx, v, r.From, r.Last)
 	}
 	return nil, router.ErrMalformed
 }
 
-func (b *Views) hold(ctx context.Context, id uint64) ([]byte, error) {
+// noteDamage reports an error that is damage in a partition. It returns the error.
+func (b *Views) noteDamage(p ring.PartitionID, err error) error {
+	if errors.Is(err, engine.ErrCorrupt) {
+		b.cfg.Corrupt(p, err)
+	}
+	return err
+}
+
+func (b *Views) hold(ctx context.Context, id uint64, paced bool) ([]byte, error) {
+	limit := b.cfg.holdLimit()
 	led, err := executor.Ask(ctx, b.cfg.Executor, func(w *worker.Worker) []worker.Led {
-		if led, ok := w.Hold(id, holdLimit); ok {
+		if led, ok := w.Hold(id, limit); ok {
+			if paced {
+				b.pace.begin(id, limit)
+			}
 			return append([]worker.Led{}, led...)
 		}
 		return nil
@@ -171,19 +210,13 @@ func (b *Views) hold(ctx context.Context, id uint64) ([]byte, error) {
 
 // openView confirms the leaderships, and opens a view that ends the hold.
 func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error {
-	g, readCtx := errgroup.WithContext(ctx)
-	for _, l := range led {
-		g.Go(func() error { return b.cfg.Executor.ConfirmTerm(readCtx, l.Partition, l.Term) })
-	}
-	err := g.Wait()
+	err := b.confirm(ctx, led)
 	zstd, zstdErr := backupfile.NewCompressor()
 	err = errors.Join(err, zstdErr)
-	v := &backupView{
-		led: led, used: make(chan struct{}, 1), zstd: zstd,
-		settled: make(map[ring.PartitionID]engine.Reader), counted: make(map[ring.PartitionID]keyCount),
-	}
+	v := &backupView{used: make(chan struct{}, 1), zstd: zstd}
 	opened := make(chan engine.View, 1)
 	if !b.cfg.Executor.Do(func(w *worker.Worker) {
+		defer b.pace.end(id)
 		if err != nil || ctx.Err() != nil {
 			w.Release(id)
 			opened <- nil
@@ -204,6 +237,9 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	if v.view == nil {
 		return errors.Join(err, errNoView)
 	}
+	for _, l := range led {
+		v.parts = append(v.parts, viewPart{Led: l})
+	}
 	viewCtx, cancel := context.WithCancelCause(b.cfg.Context)
 	v.closing = cancel
 	b.mu.Lock()
@@ -211,6 +247,19 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	b.mu.Unlock()
 	b.cfg.Go(func() { b.watch(viewCtx, id, v) })
 	return nil
+}
+
+// confirm is ReadIndex for all partitions at once. ViewHeld finds their terms unchanged since the hold, so it was in these terms.
+func (b *Views) confirm(ctx context.Context, led []worker.Led) error {
+	partitions := make([]ring.PartitionID, len(led))
+	for i, l := range led {
+		partitions[i] = l.Partition
+	}
+	confirmed, err := b.cfg.Executor.ConfirmAll(ctx, partitions)
+	if err == nil && len(confirmed.Refused) > 0 {
+		return confirmed.Refused[0].Err
+	}
+	return err
 }
 
 // watch closes a view at its end, if nobody reads it, or if the disk fills up: the engine cannot reclaim what a view shows.
@@ -248,26 +297,35 @@ func (b *Views) close(id uint64) {
 	if v != nil {
 		v.closing(errNoView)
 	}
-	b.cfg.Executor.Do(func(w *worker.Worker) { w.Release(id) })
+	b.cfg.Executor.Do(func(w *worker.Worker) {
+		w.Release(id)
+		b.pace.end(id)
+	})
 }
 
 // describe refuses a view with a part of a restored backup: a backup of it would be valid, and lack keys.
 func (v *backupView) describe() ([]byte, error) {
-	out := make([]viewedPartition, len(v.led))
-	for i, l := range v.led {
-		m, err := layout.ReadMeta(v.view, l.Partition)
+	out := make([]viewedPartition, len(v.parts))
+	for i := range v.parts {
+		part := &v.parts[i]
+		m, err := layout.ReadMeta(v.view, part.Partition)
 		if err != nil {
 			return nil, err
 		}
 		if m.Restore.Loading {
 			return nil, worker.ErrRestoring
 		}
-		o := viewedPartition{Partition: l.Partition, Revision: m.Revision}
-		o.Keys, o.Bytes = m.Live()
-		if o.InDoubt, err = backup.InDoubt(v.view, l.Partition); err != nil {
-			return nil, err
+		o := viewedPartition{
+			Partition: part.Partition, Revision: m.Revision, Restore: m.Restore.ID,
+			Position: position.Partition{Applied: m.Applied, AppliedClock: m.Clock, Clock: part.Clock},
 		}
-		out[i] = o
+		o.Keys, o.Bytes = m.Live()
+		if part.Decided != m.Applied { // opening a partition takes several scans, which most of them can do without
+			if o.InDoubt, err = backup.InDoubt(v.view, part.Partition); err != nil {
+				return nil, err
+			}
+		}
+		part.meta, out[i] = m, o
 	}
 	return json.Marshal(out)
 }

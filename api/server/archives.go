@@ -1,0 +1,136 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/position"
+)
+
+// archiveStore is Backups that serve archives too.
+type archiveStore interface {
+	BackupChanges(ctx context.Context, since []byte, start func() io.Writer) error
+	ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error
+	ForgetArchive(ctx context.Context, name string) error
+}
+
+const (
+	maxChangesBody = 256 << 10 // bytes; a position has up to 30 for each partition
+	maxReportBody  = 1 << 10
+
+	needsArchives = "an archive" // feature.Archives
+)
+
+var archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%d}$`, api.MaxArchiveNameBytes-1))
+
+// archives returns the store of archives. It fails if there is none, or the request has a query.
+func (h *backupHandler) archives(c echo.Context) (archiveStore, error) {
+	if _, err := h.parse(c, nil); err != nil {
+		return nil, err
+	}
+	if store, ok := h.backups.(archiveStore); ok {
+		return store, nil
+	}
+	return nil, fmt.Errorf("%w: this node's store has no archives", api.ErrNoRoute)
+}
+
+// changes answers POST /v1/admin/changes.
+func (h *backupHandler) changes(c echo.Context) error {
+	store, err := h.archives(c)
+	if err != nil {
+		return err
+	}
+	req, err := decodeBody(c.Request(), maxChangesBody, decodeObject[api.ChangesRequest])
+	if err != nil {
+		return err
+	}
+	return h.send(c, func(ctx context.Context, start func() io.Writer) error {
+		return store.BackupChanges(ctx, req.Since, start)
+	})
+}
+
+// archive returns the store of archives, and the name in the path.
+func (h *backupHandler) archive(c echo.Context) (archiveStore, string, error) {
+	store, err := h.archives(c)
+	name := c.Param("*")
+	if err == nil && !archiveName.MatchString(name) {
+		return nil, "", &api.InvalidError{Where: "name", Detail: fmt.Sprintf(
+			`must be 1 to %d letters, digits, ".", "_" or "-", and begin with a letter or a digit`, api.MaxArchiveNameBytes)}
+	}
+	c.Set(auditSubject, name)
+	return store, name, err
+}
+
+// reportArchive answers PUT /v1/admin/archives/{name}.
+func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error {
+	store, name, err := h.archive(c)
+	if err != nil {
+		return err
+	}
+	r, err := decodeBody(c.Request(), maxReportBody, decodeObject[api.ArchiveReport])
+	switch most := api.MaxTTL.Milliseconds(); {
+	case err != nil:
+		return err
+	case r.LagMs < 0 || r.LagMs > most:
+		return &api.InvalidError{Where: "lag_ms", Detail: fmt.Sprintf("must be from 0 to %d", most)}
+	case r.MaxLagMs < 1 || r.MaxLagMs > most:
+		return &api.InvalidError{Where: "max_lag_ms", Detail: fmt.Sprintf("must be from 1 to %d", most)}
+	}
+	return reply(c, nil, store.ReportArchive(ctx, name, time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond))
+}
+
+// forgetArchive answers DELETE /v1/admin/archives/{name}.
+func (h *backupHandler) forgetArchive(ctx context.Context, c echo.Context) error {
+	store, name, err := h.archive(c)
+	if err != nil {
+		return err
+	}
+	return reply(c, nil, store.ForgetArchive(ctx, name))
+}
+
+// decodeObject decodes one JSON object without unknown members.
+func decodeObject[T any](body []byte) (v T, _ error) {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&v); err != nil {
+		return v, &api.InvalidError{Where: "body", Detail: fmt.Sprintf("is not the JSON object of this request: %v", err)}
+	}
+	if d.More() {
+		return v, &api.InvalidError{Where: "body", Detail: "goes on after its JSON object"}
+	}
+	return v, nil
+}
+
+func (n node) BackupChanges(ctx context.Context, since []byte, start func() io.Writer) error {
+	switch err := n.Node.BackupChanges(ctx, since, start); {
+	case errors.Is(err, position.ErrMalformed):
+		return &api.InvalidError{Where: "since_b64", Detail: "must be the position_b64 in the header of a backup"}
+	case errors.Is(err, position.ErrOtherHistory):
+		return detailed{api.ErrOtherHistory, err.Error()}
+	case errors.Is(err, position.ErrTooOld):
+		return detailed{api.ErrCursorTooOld, err.Error()}
+	default:
+		return nodeErrorOf(needsArchives, err)
+	}
+}
+
+func (n node) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
+	return nodeErrorOf(needsArchives, n.Node.ReportArchive(ctx, name, lag, maxLag))
+}
+
+func (n node) ForgetArchive(ctx context.Context, name string) error {
+	err := nodeErrorOf(needsArchives, n.Node.ForgetArchive(ctx, name))
+	if errors.Is(err, api.ErrNotFound) {
+		return detailed{api.ErrNotFound, fmt.Sprintf("the cluster knows no archive %q", name)}
+	}
+	return err
+}

@@ -1,0 +1,27 @@
+package cluster
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/internal/backups"
+)
+
+// BackupChanges is Backup for the keys that have changed since the position in the header of an earlier file. It may first wait, so that
+// archives delay writers for at most 2% of the time. Errors before the first byte: those of Backup and of package position,
+// ErrUpgradePending.
+func (n *Node) BackupChanges(ctx context.Context, since []byte, start func() io.Writer) error {
+	return n.backups.WriteChanges(ctx, since, start)
+}
+
+// ReportArchive records how far an archive is behind. Health warns once that has grown beyond maxLag. Errors: ErrUpgradePending, and those
+// of a write.
+func (n *Node) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
+	return n.archives.Report(ctx, backups.Archive{Name: name, Lag: lag, MaxLag: maxLag})
+}
+
+// ForgetArchive deletes what ReportArchive has recorded. Errors: ErrNotFound, and those of a write.
+func (n *Node) ForgetArchive(ctx context.Context, name string) error {
+	return n.archives.Forget(ctx, name)
+}

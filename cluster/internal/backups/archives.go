@@ -1,0 +1,97 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+const (
+	// archivePrefix begins the keys of archives in the metadata group. The name follows.
+	archivePrefix = "archive/"
+	// maxArchives bounds the series of a metric, and the warnings.
+	maxArchives = 64
+)
+
+// Archive is how far an archive is behind.
+type Archive struct {
+	Name        string
+	Lag, MaxLag time.Duration
+}
+
+// storedArchive is the last report of an archiver. Its lag grows by the wall clock, which every node can read alone, also while the
+// metadata group has no leader.
+type storedArchive struct {
+	ReportedAt int64 `json:"reported_at_ms"` // since 1970
+	Lag        int64 `json:"lag_ms"`
+	MaxLag     int64 `json:"max_lag_ms"`
+}
+
+// Archives keeps what archivers report in the metadata group. Nothing but health and a metric depends on it.
+type Archives struct{ cfg Config }
+
+// NewArchives returns the Archives of a node.
+func NewArchives(cfg Config) *Archives { return &Archives{cfg} }
+
+// Report stores a report. It may be repeated. Errors: ErrUpgradePending, ErrOverloaded, and those of a write.
+func (a *Archives) Report(ctx context.Context, r Archive) error {
+	if a.cfg.Level() < feature.Archives {
+		return keys.ErrUpgradePending
+	}
+	others := 0
+	for _, known := range a.List() {
+		if known.Name != r.Name {
+			others++
+		}
+	}
+	if others >= maxArchives {
+		return fmt.Errorf(`%w: the cluster knows %d archives already; end one with "ringkv archive forget"`, router.ErrOverloaded, maxArchives)
+	}
+	value, err := json.Marshal(storedArchive{time.Now().UnixMilli(), r.Lag.Milliseconds(), r.MaxLag.Milliseconds()})
+	if err == nil {
+		_, err = a.cfg.Store.WriteMeta(ctx, keys.Write{Key: []byte(archivePrefix + r.Name), Value: value})
+	}
+	return err
+}
+
+// Forget deletes the report of an archive. Errors: engine.ErrNotFound, and those of a write.
+func (a *Archives) Forget(ctx context.Context, name string) error {
+	res, err := a.cfg.Store.WriteMeta(ctx, keys.Write{Delete: true, Key: []byte(archivePrefix + name)})
+	if err == nil && res.Status == command.StatusAbsent {
+		return engine.ErrNotFound
+	}
+	return err
+}
+
+// List returns the archives in this node's replica, by name. It returns none if that is unreadable, which health reports by itself.
+func (a *Archives) List() (list []Archive) {
+	if !a.cfg.Member() {
+		return nil
+	}
+	v := a.cfg.View()
+	defer v.Close()
+	prefix := []byte(archivePrefix)
+	items, _, _ := storage.Scan(v, ring.MetaPartition, storage.ScanOptions{Start: prefix, End: storage.PastFolder(prefix, false)})
+	for i := range items {
+		var s storedArchive
+		if json.Unmarshal(items[i].Value, &s) != nil {
+			continue
+		}
+		age := max(time.Since(time.UnixMilli(s.ReportedAt)), 0)
+		list = append(list, Archive{
+			Name: strings.TrimPrefix(string(items[i].Key), archivePrefix),
+			Lag:  time.Duration(s.Lag)*time.Millisecond + age, MaxLag: time.Duration(s.MaxLag) * time.Millisecond,
+		})
+	}
+	return list
+}
