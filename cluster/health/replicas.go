@@ -51,17 +51,19 @@ func checkReplicas(f *Facts) (Check, []Problem) {
 }
 
 // checkCopySpace finds nodes that refuse a copy of a replica because it does not fit. checkDisks reports those that are nearly full.
-func checkCopySpace(f *Facts) (_ Check, problems []Problem) {
+func checkCopySpace(f *Facts) (Check, []Problem) {
+	const twice = "While it is installed, a replica needs about twice its size above the reserve."
+	lacking := alike{summary: "The disks of %s lack space to receive replicas.", effect: "The copies wait. " + twice, steps: moreSpaceOnMany()}
 	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return n.LacksForCopies > 0 && n.diskLevel() == 0 }) {
 		n := &f.Nodes[i]
-		problems = append(problems, Problem{
+		lacking.add(Problem{
 			Code: "disk_space", State: Warning, Subject: n.Name,
 			Summary: fmt.Sprintf("The disk of %s lacks %s to receive a replica.", n.Name, size(n.LacksForCopies)),
-			Effect:  "The copy waits. While it is installed, a replica needs about twice its size above the reserve.",
+			Effect:  "The copy waits. " + twice,
 			Steps:   moreSpace(n.Name),
 		})
 	}
-	return Check{}, problems
+	return Check{}, lacking.grouped()
 }
 
 // moving says which nodes get replicas or lose them. It is no problem: all replicas stay until others have replaced them.

@@ -20,9 +20,10 @@ const (
 // checkDisks finds disks that are nearly full, or will be soon.
 func checkDisks(f *Facts) (Check, []Problem) {
 	c := Check{Code: "disk_space", State: OK}
-	var problems []Problem
 	var fullest *Node
 	refusing := f.refusesPuts()
+	low := alike{summary: "The disks of %s are nearly full.", effect: f.effectOfLowDisks(refusing), steps: moreSpaceOnMany()}
+	filling := alike{summary: "The disks of %s will be full within 3 days.", effect: "That is at the recent pace. Clients are not affected yet.", steps: moreSpaceOnMany()}
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
 		g := n.Figures
@@ -30,21 +31,35 @@ func checkDisks(f *Facts) (Check, []Problem) {
 		case g == nil:
 			continue
 		case g.DiskLevel > 0:
-			problems = append(problems, diskLow(f, i, refusing))
+			low.add(diskLow(f, i, refusing))
 		case g.DiskFullIn > 0 && g.DiskFullIn < horizon(g.DiskTrend):
-			problems = append(problems, diskFillsUp(n))
+			filling.add(diskFillsUp(n))
 		}
 		if fullest == nil || g.DiskFree < fullest.Figures.DiskFree {
 			fullest = n
 		}
 	}
-	switch {
+	switch problems := slices.Concat(low.problems, filling.problems); {
 	case len(problems) > 0:
 		c.Summary = "low on " + list(subjects(problems), "and")
 	case fullest != nil:
 		c.Summary = fmt.Sprintf("least free: %s, %s", fullest.Name, size(fullest.Figures.DiskFree))
 	}
-	return c, problems
+	return c, slices.Concat(low.grouped(), filling.grouped())
+}
+
+// effectOfLowDisks is what many disks that are nearly full mean for clients.
+func (f *Facts) effectOfLowDisks(refusing int) string {
+	if refusing == 0 {
+		return "Other nodes lead their partitions, and clients are not affected."
+	}
+	deletes := !slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.diskLevel() > 2 })
+	return f.putsRefused(refusing, deletes)
+}
+
+func (f *Facts) putsRefused(partitions int, deletes bool) string {
+	return fmt.Sprintf("Puts to %d of %s are refused, because too few of their nodes have space. %s work.",
+		partitions, count(len(f.Partitions), "partition"), either(deletes, "Reads and deletes", "Reads"))
 }
 
 // horizon is how far a pace that was measured over trend looks ahead. A few busy minutes say nothing about tomorrow.
@@ -92,8 +107,7 @@ func diskLow(f *Facts, node, refusing int) Problem {
 	}
 	if refusing > 0 {
 		p.State = Outage
-		p.Effect = fmt.Sprintf("Puts to %d of %s are refused, because too few of their nodes have space. %s work.",
-			refusing, count(len(f.Partitions), "partition"), either(g.DiskLevel > 2, "Reads", "Reads and deletes"))
+		p.Effect = f.putsRefused(refusing, g.DiskLevel <= 2)
 	}
 	return p
 }
@@ -126,6 +140,13 @@ func moreSpace(name string) []Step {
 	}
 }
 
+func moreSpaceOnMany() []Step {
+	return []Step{
+		{Text: "Free space on their disks, or enlarge them. The nodes notice that by themselves."},
+		{Text: "Or start more nodes: they take a share of the data."},
+	}
+}
+
 func subjects(problems []Problem) []string {
 	out := make([]string, len(problems))
 	for i := range problems {
@@ -136,7 +157,10 @@ func subjects(problems []Problem) []string {
 
 // checkFsync finds disks that sync slowly.
 func checkFsync(f *Facts) (Check, []Problem) {
-	var problems []Problem
+	slow := alike{
+		summary: "%s are slow: their fsyncs take long.", effect: "Writes may wait for their disks. No data is at risk.",
+		steps: []Step{{Text: "Look at what their disks have in common, such as a storage system, a limit on operations, or the load."}},
+	}
 	slowest := -1
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
@@ -147,14 +171,14 @@ func checkFsync(f *Facts) (Check, []Problem) {
 			slowest = i
 		}
 		if !n.Figures.FsyncSlowSince.IsZero() {
-			problems = append(problems, slowFsync(f, i))
+			slow.add(slowFsync(f, i))
 		}
 	}
 	c := Check{Code: "fsync", State: OK}
 	if slowest >= 0 {
 		c.Summary = fmt.Sprintf("slowest: %s, %s", f.Nodes[slowest].Name, millis(f.Nodes[slowest].Figures.Fsync))
 	}
-	return c, problems
+	return c, slow.grouped()
 }
 
 func slowFsync(f *Facts, node int) Problem {
@@ -236,7 +260,9 @@ func checkWrites(f *Facts) (Check, []Problem) {
 // checkCertificates finds HTTPS certificates that expire soon.
 func checkCertificates(f *Facts) (Check, []Problem) {
 	c := Check{Code: "certificates", State: OK}
-	var problems []Problem
+	renew := []Step{{Text: "Replace the files of --tls-cert and --tls-key on them. The nodes read them again by themselves."}}
+	expiring := alike{summary: "The HTTPS certificates of %s expire within 14 days.", effect: "Clients refuse to connect to them afterwards.", steps: renew}
+	expired := alike{summary: "The HTTPS certificates of %s have expired.", effect: "Clients refuse to connect to them.", steps: renew}
 	soonest := time.Duration(-1)
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
@@ -250,18 +276,11 @@ func checkCertificates(f *Facts) (Check, []Problem) {
 		if left >= certificateSoon {
 			continue
 		}
-		p := Problem{
-			Code: "certificate", State: Warning, Subject: n.Name, Since: n.Figures.CertificateExpiry.Add(-certificateSoon),
-			Summary: fmt.Sprintf("The HTTPS certificate of %s expires in %s.", n.Name, about(left)),
-			Effect:  "Clients refuse to connect to it afterwards.",
-			Steps:   []Step{{Text: "Replace the files of --tls-cert and --tls-key on " + n.Name + ". The node reads them again by itself."}},
+		if p := certificateExpires(n, left); left == 0 {
+			expired.add(p)
+		} else {
+			expiring.add(p)
 		}
-		if left == 0 {
-			p.State, p.Since = Outage, n.Figures.CertificateExpiry
-			p.Summary = fmt.Sprintf("The HTTPS certificate of %s has expired.", n.Name)
-			p.Effect = "Clients refuse to connect to it."
-		}
-		problems = append(problems, p)
 	}
 	switch {
 	case soonest == 0:
@@ -269,7 +288,22 @@ func checkCertificates(f *Facts) (Check, []Problem) {
 	case soonest > 0:
 		c.Summary = "valid for " + about(soonest)
 	}
-	return c, problems
+	return c, slices.Concat(expired.grouped(), expiring.grouped())
+}
+
+func certificateExpires(n *Node, left time.Duration) Problem {
+	p := Problem{
+		Code: "certificate", State: Warning, Subject: n.Name, Since: n.Figures.CertificateExpiry.Add(-certificateSoon),
+		Summary: fmt.Sprintf("The HTTPS certificate of %s expires in %s.", n.Name, about(left)),
+		Effect:  "Clients refuse to connect to it afterwards.",
+		Steps:   []Step{{Text: "Replace the files of --tls-cert and --tls-key on " + n.Name + ". The node reads them again by itself."}},
+	}
+	if left == 0 {
+		p.State, p.Since = Outage, n.Figures.CertificateExpiry
+		p.Summary = fmt.Sprintf("The HTTPS certificate of %s has expired.", n.Name)
+		p.Effect = "Clients refuse to connect to it."
+	}
+	return p
 }
 
 // checkVersions finds out whether all nodes run the same build.

@@ -23,17 +23,49 @@ func checkLossy(f *Facts) (Check, []Problem) {
 
 // checkSick finds the other sick nodes. Its check names all. There is none without them, since older builds do not look for any.
 func checkSick(f *Facts) (Check, []Problem) {
-	names := subjects(f.sickNodes(func(*Sickness) bool { return true }))
+	names := f.names(f.nodesWhere(func(_ int, n *Node) bool { return f.isSick(n) }))
 	return Check{Code: "sick_nodes", State: Warning, Summary: list(names, "and")}, f.sickNodes(func(s *Sickness) bool { return s.Late == 0 })
 }
 
+func (f *Facts) isSick(n *Node) bool { return n.Sick != nil && (n.Alive || f.onlySeemsDown(n)) }
+
+// sickNodes returns the problems of the sick nodes that match, grouped by their cause.
 func (f *Facts) sickNodes(match func(*Sickness) bool) (problems []Problem) {
-	for i := range f.Nodes {
-		if n := &f.Nodes[i]; n.Sick != nil && match(n.Sick) && (n.Alive || f.onlySeemsDown(n)) {
-			problems = append(problems, sickNode(f, i))
+	var causes []string
+	groups := make(map[string]*alike)
+	for _, i := range f.nodesWhere(func(_ int, n *Node) bool { return f.isSick(n) && match(n.Sick) }) {
+		many := f.manySick(f.Nodes[i].Sick)
+		if groups[many.summary] == nil {
+			causes, groups[many.summary] = append(causes, many.summary), many
 		}
+		groups[many.summary].add(sickNode(f, i))
+	}
+	for _, cause := range causes {
+		problems = append(problems, groups[cause].grouped()...)
 	}
 	return problems
+}
+
+// manySick returns the words for many nodes that are sick like this.
+func (f *Facts) manySick(s *Sickness) *alike {
+	const handOver = "They hand over the partitions that other replicas can lead. No data is at risk."
+	if s.Probation > 0 {
+		wait := Step{Text: "Wait. They get their leaderships back if they stay well."}
+		return &alike{summary: "%s were sick, and are on probation.", effect: handOver, steps: []Step{wait}}
+	}
+	a := &alike{summary: "%s are sick with lost elections.", effect: handOver}
+	switch {
+	case s.Fsync > 0:
+		a.summary = "%s are sick with slow disks."
+	case s.Late > 0:
+		a.summary = "%s are sick with a lossy network."
+	}
+	if slowed := countIf(f.Partitions, func(p Partition) bool { return f.isSlowed(&p) }); slowed > 0 {
+		a.effect = fmt.Sprintf("All clients wait for sick nodes in %d of %s, where the replicas that are well are no majority. No data is at risk.",
+			slowed, count(len(f.Partitions), "partition"))
+	}
+	a.steps = []Step{{Text: "Look at what they have in common, such as a zone, a switch or a storage system."}}
+	return a
 }
 
 // onlySeemsDown reports whether a node that is not alive may have lost only messages: it is known to, and had a stream just now.
@@ -41,13 +73,20 @@ func (f *Facts) onlySeemsDown(n *Node) bool {
 	return n.Sick.Late > 0 && (n.LastSeen.IsZero() || f.Now.Sub(n.LastSeen) < 30*time.Second)
 }
 
-// slowedBy counts the available partitions on a sick node in which every majority has a sick node. A node on probation is not slow.
+// isSlow reports whether a node is sick now. A node on probation is not slow.
+func (f *Facts) isSlow(node int) bool {
+	return f.Nodes[node].Sick != nil && f.Nodes[node].Sick.Probation == 0
+}
+
+// isSlowed reports whether a partition is available, and every majority of it has a slow node.
+func (f *Facts) isSlowed(p *Partition) bool {
+	well := countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !f.isSlow(i) })
+	return !f.LostMajority(p) && 2*well <= len(p.Voters)
+}
+
+// slowedBy counts the slowed partitions on a slow node.
 func (f *Facts) slowedBy(node int) int {
-	slow := func(i int) bool { return f.Nodes[i].Sick != nil && f.Nodes[i].Sick.Probation == 0 }
-	return countIf(f.Partitions, func(p Partition) bool {
-		well := countIf(p.Voters, func(i int) bool { return f.Nodes[i].Alive && !slow(i) })
-		return slow(node) && slices.Contains(p.Voters, node) && !f.LostMajority(&p) && 2*well <= len(p.Voters)
-	})
+	return countIf(f.Partitions, func(p Partition) bool { return f.isSlow(node) && slices.Contains(p.Voters, node) && f.isSlowed(&p) })
 }
 
 func sickNode(f *Facts, node int) Problem {
