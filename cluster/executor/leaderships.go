@@ -21,6 +21,9 @@ import (
 type Leaderships struct {
 	// Refused are the partitions that this node cannot read, with the error that a read of each would get.
 	Refused []Refusal
+	// Witnesses, which only ConfirmAllBy sets, have not been asked. The leaderships are confirmed only if AsWitness returns the same on
+	// each of these nodes, at some moment since the reader began.
+	Witnesses []Witness
 
 	asked    []ring.PartitionID
 	replicas []ledReplica // of the other partitions, and maybe of more
@@ -157,17 +160,32 @@ func (e *Executor) confirmEach(ctx context.Context, partitions []ring.PartitionI
 // confirmJointly has one read for all partitions, and one for each that this read leaves out. It returns readindex.ErrUnconfirmed if that
 // is not possible, or a leadership of this node has changed meanwhile.
 func (e *Executor) confirmJointly(ctx context.Context, partitions []ring.PartitionID) (Leaderships, error) {
+	return e.confirmCovered(ctx, partitions, func(c *confirmation) ([]ring.PartitionID, bool) {
+		joint := e.newRequest(ring.MetaPartition, worker.Read)
+		joint.confirmOnly, joint.joint = true, true
+		rest, ok := e.reads.index.ReadAll(joint)
+		if !ok {
+			e.release(joint)
+			return nil, false
+		}
+		c.requests = append(c.requests, joint)
+		return rest, true
+	})
+}
+
+// confirmCovered calls cover with reads.mu held, and then has a read for each partition that it leaves out. Errors are those of
+// confirmJointly.
+func (e *Executor) confirmCovered(
+	ctx context.Context, partitions []ring.PartitionID, cover func(*confirmation) (rest []ring.PartitionID, ok bool),
+) (Leaderships, error) {
 	c, r := confirmation{e: e, Leaderships: Leaderships{asked: partitions}}, e.reads
 	var led *ledSet
 	err := r.start(func() error {
-		joint := e.newRequest(ring.MetaPartition, worker.Read)
-		joint.confirmOnly, joint.joint = true, true
-		rest, ok := r.index.ReadAll(joint)
+		rest, ok := cover(&c)
 		if !ok {
-			e.release(joint)
 			return readindex.ErrUnconfirmed
 		}
-		led, c.requests = r.currentLed(), append(c.requests, joint)
+		led = r.currentLed()
 		r.used.Store(true)
 		for _, p := range partitions {
 			if !led.partitions.Has(p) {

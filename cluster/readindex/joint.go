@@ -44,6 +44,19 @@ type jointRead struct {
 // ReadAll starts one read of the groups that this node leads now, except for rest, each of which needs a Read. Its result has no term.
 // If the result is ErrUnconfirmed, or ok is false and nothing was started, every group needs a Read. Those renew the claims.
 func (t *Tracker) ReadAll(tag Tag) (rest []ring.PartitionID, ok bool) {
+	if rest, ok = t.renewCover(); !ok {
+		return nil, false
+	}
+	t.joint = append(t.joint, jointRead{read{tag: tag, after: t.lastNumber}, t.cover.witnesses})
+	t.pending++
+	if len(t.cover.witnesses) == 0 {
+		t.completeJoint()
+	}
+	return rest, true
+}
+
+// renewCover makes t.cover current, and returns the groups that need a Read beside it. ok is false if it leaves out too many.
+func (t *Tracker) renewCover() (rest []ring.PartitionID, ok bool) {
 	if t.cover == nil || slices.ContainsFunc(t.cover.witnesses, witness.failed) {
 		t.cover = t.newCover()
 	}
@@ -55,11 +68,6 @@ func (t *Tracker) ReadAll(tag Tag) (rest []ring.PartitionID, ok bool) {
 		if !slices.Contains(t.cover.uncovered, g.Group) {
 			rest = append(rest, g.Group)
 		}
-	}
-	t.joint = append(t.joint, jointRead{read{tag: tag, after: t.lastNumber}, t.cover.witnesses})
-	t.pending++
-	if len(t.cover.witnesses) == 0 {
-		t.completeJoint()
 	}
 	return rest, true
 }

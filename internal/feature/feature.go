@@ -42,4 +42,6 @@ const (
 	GroupQueries      Level = 9 // one request asks a node for the members of all groups that it leads
 	CombinedStarts    Level = 9 // one node writes the incarnations and builds of nodes that start together
 	Archives          Level = 9 // backups of changes, reports of archives, and blocks of a backup that span partitions
+	WitnessedListings Level = 9 // the nodes that a listing asks confirm each other's leaderships in their answers
+	QuietPeers        Level = 9 // a node tells the others when its streams change or a node is sick, so they need not ask every second
 )

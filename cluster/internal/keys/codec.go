@@ -107,9 +107,10 @@ const (
 	scanOmit    // since level 1
 	scanReverse // since level 2
 	scanSizes
-	scanFolders  // since level 6
-	scanEntries  // since level 7
-	allScanFlags = 1<<iota - 1
+	scanFolders   // since level 6
+	scanEntries   // since level 7
+	scanWitnessed // since level 9
+	allScanFlags  = 1<<iota - 1
 )
 
 // append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, with
@@ -117,7 +118,8 @@ const (
 func (r *scanRequest) append(dst []byte) []byte {
 	flag := func(bit byte, set bool) byte { return bit * codec.BoolByte(set) }
 	dst = append(dst, 0, 0, flag(scanKeysOnly, r.KeysOnly)|flag(scanHasEnd, r.End != nil)|flag(scanOmit, r.omit)|
-		flag(scanReverse, r.Reverse)|flag(scanSizes, r.sizes)|flag(scanFolders, r.Delimiter != "")|flag(scanEntries, r.entries > 0))
+		flag(scanReverse, r.Reverse)|flag(scanSizes, r.sizes)|flag(scanFolders, r.Delimiter != "")|flag(scanEntries, r.entries > 0)|
+		flag(scanWitnessed, r.witnessed))
 	dst = codec.AppendUvarints(dst, uint64(r.Limit), uint64(r.MaxBytes))
 	dst = codec.AppendBytes(codec.AppendBytes(dst, r.Start), r.End)
 	if r.Delimiter != "" {
@@ -187,14 +189,17 @@ func decodeScanRequest(b []byte) (req scanRequest, err error) {
 	if flags&scanEntries != 0 {
 		req.entries = int(d.UpTo(maxEntries))
 	}
-	req.partitions = nextPartitions(&d)
+	req.partitions, req.witnessed = nextPartitions(&d), flags&scanWitnessed != 0
 	return decoded(&d, req)
 }
 
 // append encodes a byte, 1 if Next follows; the number of partitions that are not led, and each with its leader; then items to the end.
 // If the request has omit, each item is followed by the length of its value if that is omitted, else 0. If it has sizes, the length of
-// the value follows.
+// the value follows. If it has witnessed, the testimony comes before all that.
 func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
+	if req.witnessed {
+		dst = r.testimony.append(dst)
+	}
 	dst = slices.Grow(dst, 16+len(r.Next)+r.carriedBytes())
 	if dst = append(dst, codec.BoolByte(r.Next != nil)); r.Next != nil {
 		dst = codec.AppendBytes(dst, r.Next)
@@ -226,6 +231,9 @@ func (r *scanResponse) carriedBytes() (n int) {
 
 func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err error) {
 	d := codec.NewDecoder(b)
+	if req.witnessed {
+		resp.testimony = nextTestimony(&d)
+	}
 	if d.Bool() {
 		resp.Next = d.Bytes()
 	}

@@ -55,6 +55,8 @@ type Executor interface {
 	ApplyAcquire(ctx context.Context, p ring.PartitionID, cmd []byte, waiter command.WaiterID) (command.Result, error)
 	ConfirmKeyRead(ctx context.Context, p ring.PartitionID, key []byte) (command.Millis, error)
 	ConfirmAll(ctx context.Context, partitions []ring.PartitionID) (executor.Leaderships, error)
+	ConfirmAllBy(ctx context.Context, partitions []ring.PartitionID, asks func(ring.NodeID) bool) (executor.Leaderships, error)
+	AsWitness() executor.Witness
 	Leading(partitions []ring.PartitionID) executor.Leaderships
 	Locks(ctx context.Context, l *executor.Leaderships, start, end []byte) ([]executor.LockedPartition, error)
 	Clock(p ring.PartitionID) (command.Millis, bool)

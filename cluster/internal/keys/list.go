@@ -130,7 +130,7 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 	claim := budget.Of(ctx)
 	open, ask, before, begin := partitions, l, claim.Bytes(), time.Now()
 	for attempt, pause := 0, router.MinPause; ; attempt, pause = attempt+1, min(2*pause, router.MaxPause) {
-		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), ask, entries)
+		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), ask, entries, open == nil && attempt == 0)
 		switch {
 		case damage.Retry(err):
 		case err != nil:
@@ -158,8 +158,13 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 	}
 }
 
-// scanLeaders asks each node once for its share (L2). rest are the partitions that must be asked for again.
-func (r *Lister) scanLeaders(ctx context.Context, shares []router.Share, l List, entries int) (parts []Page, rest []ring.PartitionID, err error) {
+// scanLeaders asks each node once for its share (L2). With all, these are the shares of all partitions. rest are the partitions that must
+// be asked for again.
+func (r *Lister) scanLeaders(
+	ctx context.Context, shares []router.Share, l List, entries int, all bool,
+) (parts []Page, rest []ring.PartitionID, err error) {
+	witnessed := all && len(shares) > 1 && r.cfg.Level() >= feature.WitnessedListings
+	testimonies := make([]testimony, len(shares))
 	total := 0
 	for _, s := range shares {
 		total += len(s.Partitions)
@@ -173,7 +178,8 @@ func (r *Lister) scanLeaders(ctx context.Context, shares []router.Share, l List,
 			if len(ps) > 1 && r.cfg.knows(to, feature.KeyIndex) {
 				req.entries = entries
 			}
-			return r.scanNode(ctx, to, req)
+			req.witnessed = witnessed
+			return r.scanNode(ctx, to, req, &testimonies[i])
 		}
 		if l.Delimiter != "" && !r.cfg.knows(to, feature.FoldedListings) {
 			scan = folderWalk{scan, ps}.run
@@ -185,8 +191,11 @@ func (r *Lister) scanLeaders(ctx context.Context, shares []router.Share, l List,
 		parts[i] = got
 		return err
 	})
+	if witnessed {
+		rest = append(rest, dropUnconfirmed(shares, parts, testimonies)...)
+	}
 	slices.Sort(rest)
-	return parts, rest, err
+	return parts, slices.Compact(rest), err
 }
 
 // share returns what to ask of a node that leads some of all partitions.
@@ -198,8 +207,8 @@ func (l *List) share(some, all int) List {
 	return share
 }
 
-// scanNode asks one node for its partitions. It returns those that must be asked for again.
-func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) (Page, []ring.PartitionID, error) {
+// scanNode asks one node for its partitions. It returns those that must be asked for again. It sets t if the node answers.
+func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
 	if to == 0 {
 		return Page{}, ps, nil
@@ -214,6 +223,7 @@ func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest) 
 	again := r.notLed(to, ps, &resp, err)
 	switch {
 	case err == nil:
+		*t = resp.testimony
 		return resp.Page, again, nil
 	case len(again) > 0:
 		return Page{}, again, nil

@@ -27,6 +27,8 @@ type scanRequest struct {
 	sizes bool
 	// entries is how many entries of its index the node may read; 0 if it must scan each partition. Builds below level 7 refuse it.
 	entries int
+	// witnessed says that the listing asks all leading nodes, and checks their testimonies. Builds below level 9 refuse it.
+	witnessed bool
 	// local is set if the request has not left its node. Its claim is then that of the whole listing, and its answer is not encoded.
 	local bool
 }
@@ -34,8 +36,9 @@ type scanRequest struct {
 // scanResponse is a node's page, and the partitions that it does not lead with the nodes to ask instead (0: unknown).
 type scanResponse struct {
 	Page
-	notLed  []ring.PartitionID
-	leaders []ring.NodeID
+	notLed    []ring.PartitionID
+	leaders   []ring.NodeID
+	testimony testimony
 }
 
 // minPartBytes is how much a scan may read of each partition, however many there are.
@@ -43,7 +46,11 @@ const minPartBytes = 64 << 10
 
 // scanLocal reads those of the requested partitions that this node leads.
 func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanResponse, err error) {
-	led, locked, err := r.cfg.confirmRange(ctx, req.partitions, req.Start, req.End)
+	var locked []executor.LockedPartition
+	led, err := r.confirmScan(ctx, &req, &resp.testimony)
+	if err == nil {
+		locked, err = r.cfg.Executor.Locks(ctx, &led, req.Start, req.End)
+	}
 	if err == nil {
 		err = resp.skipAll(append(led.Refused, r.awaitRanges(ctx, locked)...))
 	}
