@@ -23,6 +23,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -34,7 +35,7 @@ func (n *Node) buildParts() (err error) {
 		DataDir: n.cfg.DataDir, StartTime: n.startTime,
 		Name: n.cfg.Name, Expect: n.cfg.Expect, Join: n.cfg.Join, Partitions: n.cfg.Partitions, Replicas: n.cfg.Replicas,
 		Identity: n.proc.Identity, JoinRequest: n.joinRequest, Members: n.gossip.Members, GossipAddr: n.gossip.Addr, OwnAddr: n.gossipAddr,
-		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger,
+		Client: n.peers.Client(), Fail: n.proc.Fail, Logger: n.logger, Level: machine.PartsOf(n.cfg.Machine).FoundingLevel,
 	}, n.proc.Identity().Member())
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/gossip"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 const (
@@ -38,6 +39,7 @@ type Config struct {
 	Join       []string // gossip addresses of all nodes
 	Partitions int
 	Replicas   int
+	Level      feature.Level // the highest at which the cluster may begin; 0: that of this build. For tests of this module.
 
 	Identity    func() *datadir.Identity
 	JoinRequest func() meta.JoinRequest // how this node introduces itself

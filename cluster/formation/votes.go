@@ -1,6 +1,7 @@
 package formation
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -65,6 +66,7 @@ func (f *Formation) vote(ctx context.Context, q bootstrap.Request) (reply bootst
 	cluster := f.KnownCluster()
 	err = f.changeRecord(ctx, func(r bootstrap.Record) (next bootstrap.Record, changed bool) {
 		next, reply, changed = me.Handle(r, q, cluster)
+		reply.Newest = cmp.Or(f.cfg.Level, reply.Newest)
 		if d := reply.Differs; d != nil && f.voteLogs.due(q.Name+d.Setting) {
 			f.warnDifference(q.Name, d.Setting, d.Voter, d.Asker)
 		}

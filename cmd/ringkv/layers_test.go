@@ -76,7 +76,7 @@ var layers = []layer{
 		tests: []string{"storage/command", "storage", "storage/memdb"},
 	},
 	{pkg: "storage/raftlog/memfs", deps: []string{"storage/filelock", "storage/raftlog"}},
-	{pkg: "internal/machine", deps: []string{"internal/network", "storage/raftlog"}},
+	{pkg: "internal/machine", deps: []string{"internal/feature", "internal/network", "storage/raftlog"}},
 
 	{pkg: "cluster/wire", deps: []string{"internal/codec"}},
 	{pkg: "cluster/gossip", deps: []string{"internal/codec", "internal/routine", "internal/network", "ring"}},
@@ -123,7 +123,7 @@ var layers = []layer{
 	{pkg: "cluster/diskspace", deps: []string{"storage/datasync", "cluster/worker"}},
 	{
 		pkg:  "cluster/formation",
-		deps: []string{"storage/datasync", "cluster/gossip", "cluster/meta", "cluster/bootstrap", "cluster/datadir"},
+		deps: []string{"internal/feature", "storage/datasync", "cluster/gossip", "cluster/meta", "cluster/bootstrap", "cluster/datadir"},
 	},
 	{pkg: "cluster/replicacheck", deps: []string{"ring", "storage"}},
 	{

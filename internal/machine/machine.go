@@ -4,6 +4,7 @@ package machine
 import (
 	"io"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -15,6 +16,8 @@ type Parts struct {
 	FreeBytes func(dir string) (int64, error) // measures the disk
 	// Abandon gets what a node leaves open after a fault of its disk, for the end of the process to release.
 	Abandon func(io.Closer)
+	// FoundingLevel is the feature level at which nodes with --expect begin their cluster, as those of an earlier build would.
+	FoundingLevel feature.Level
 }
 
 // Machine is what a node runs on. The zero value is the real machine.
