@@ -61,6 +61,7 @@ type Gossip struct {
 	mu         sync.Mutex // guards the fields below; memberlist's callbacks lock it, so it must not be held when calling memberlist
 	self       Meta
 	encoded    []byte // encoding of self
+	repeats    int    // calls of UpdateMeta that still send it
 	members    map[string]Member
 	refused    map[[16]byte]bool // clusters whose refusal was logged
 	duplicates map[string]bool   // see DuplicateAddrs
@@ -167,14 +168,42 @@ func (g *Gossip) Members() []Member {
 	return list
 }
 
-// UpdateMeta calls Config.Meta and sends the result to other nodes in the background. After an error the old Meta stays in use.
+// HasMember reports whether one of Members matches, without the cost of that list. match must not call g.
+func (g *Gossip) HasMember(match func(Member) bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, m := range g.members {
+		if match(m) && !g.isForeign(m.Meta) {
+			return true
+		}
+	}
+	return false
+}
+
+// UpdateMeta calls Config.Meta. If the result has changed, or Repeat was called lately, it sends it to other nodes in the background.
+// After an error the old Meta stays in use.
 func (g *Gossip) UpdateMeta() error {
 	if err := g.loadMeta(); err != nil {
 		return err
 	}
-	routine.Signal(g.update)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.repeats > 0 {
+		g.repeats--
+		routine.Signal(g.update)
+	}
 	routine.Signal(g.changed)
 	return nil
+}
+
+// metaRepeats is how many calls of UpdateMeta send the same Meta. Each reaches every node, so they must not go on for ever.
+const metaRepeats = 3
+
+// Repeat has the next calls of UpdateMeta say that this node is alive. Nodes that could not reach it may take it for dead.
+func (g *Gossip) Repeat() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.repeats = metaRepeats
 }
 
 // loadMeta calls Config.Meta and stores the result if it is valid.
@@ -191,6 +220,9 @@ func (g *Gossip) loadMeta() error {
 		return errors.New("gossip: a node needs a UUID")
 	case g.encoded != nil && m.UUID != g.self.UUID:
 		return errors.New("gossip: a node cannot change its UUID")
+	}
+	if !bytes.Equal(g.encoded, b) {
+		g.repeats = metaRepeats
 	}
 	g.self, g.encoded = m, b
 	return nil

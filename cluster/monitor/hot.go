@@ -31,6 +31,9 @@ func (m *Monitor) measureLoad() {
 			load[p] = float64(counted[p]-m.counted[p]) / history.Step.Seconds()
 		}
 	}
+	for len(load) > 0 && load[len(load)-1] == 0 { // an idle node reports nothing
+		load = load[:len(load)-1]
+	}
 	m.load, m.counted = load, counted
 }
 

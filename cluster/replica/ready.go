@@ -143,7 +143,7 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 		r.matched = leadership{} // after a lost vote, the same member may lead the same term with another log
 	}
 	if was != raft.StateLeader && r.role == raft.StateLeader {
-		r.transferDelay = transferInterval
+		r.transferDelay, r.ledTicks = transferInterval, 0
 	}
 }
 

@@ -144,8 +144,10 @@ type Replica struct {
 	condition  Condition
 	conditions map[ID]Condition // of other members, as they last reported; healthy ones are absent
 
-	electionTicks int
-	rest          rest
+	electionTicks  int
+	heartbeatTicks int
+	ledTicks       int // that raft has got since this replica last became the leader
+	rest           rest
 
 	stepDelay     int // ticks until the next step of a reconfiguration
 	transferDelay int // ticks until the next leadership transfer
@@ -155,7 +157,7 @@ type Replica struct {
 // New starts a replica from its log and its state machine.
 func New(c Config) (*Replica, error) {
 	r := &Replica{
-		group: c.Group, id: c.ID, electionTicks: cmp.Or(c.ElectionTicks, 15),
+		group: c.Group, id: c.ID, electionTicks: cmp.Or(c.ElectionTicks, 15), heartbeatTicks: cmp.Or(c.HeartbeatTicks, 5),
 		applied: c.Applied, appliedTerm: c.AppliedTerm,
 		unapplied: make(map[uint64]proposal), proofs: make(map[ID]position), conditions: make(map[ID]Condition),
 	}
@@ -191,7 +193,7 @@ func (r *Replica) raftConfig(c Config) *raft.Config {
 	return &raft.Config{
 		ID:                        uint64(c.ID),
 		ElectionTick:              r.electionTicks,
-		HeartbeatTick:             cmp.Or(c.HeartbeatTicks, 5),
+		HeartbeatTick:             r.heartbeatTicks,
 		Storage:                   r.view,
 		Applied:                   c.Applied,
 		MaxSizePerMsg:             maxMessageBytes,

@@ -25,6 +25,15 @@ func (r *Replica) tickRaft() {
 	}
 	r.endRest()
 	r.raw.Tick()
+	r.ledTicks++
+}
+
+// AlignHeartbeats has a leader send its heartbeats when the node's count of ticks is a multiple of their interval. So all groups of a
+// node share one frame to each other node. It is called after Tick, and gives the raft of a new leader up to one interval of ticks early.
+func (r *Replica) AlignHeartbeats(ticks int) {
+	for r.Leading() && ticks%r.heartbeatTicks == 0 && r.ledTicks%r.heartbeatTicks != 0 {
+		r.tickRaft()
+	}
 }
 
 // endRest gives raft the ticks that were withheld. It comes before each call that may read or reset raft's count.

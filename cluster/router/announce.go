@@ -13,6 +13,7 @@ import (
 const (
 	announceInterval = 2 * time.Second       // without a change
 	announceDelay    = 10 * time.Millisecond // gathers changes that come together
+	announceGap      = time.Millisecond      // of that delay for each node, so that a node sends at most 1,000 announcements a second
 )
 
 // AnnounceSoon has Announce tell the other nodes within milliseconds.
@@ -22,25 +23,27 @@ func (r *Router) AnnounceSoon() { routine.Signal(r.changed) }
 func (r *Router) Announce(ctx context.Context, leading func() []wire.Leader) {
 	ticks := time.Tick(announceInterval)
 	for {
+		send := r.peers.RepeatLeaders
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks:
 		case <-r.changed:
-			if !routine.Sleep(ctx, announceDelay) {
+			if !routine.Sleep(ctx, max(announceDelay, time.Duration(len(r.reach.load()))*announceGap)) {
 				return
 			}
+			send = r.peers.SendLeaders
 		}
 		if led := leading(); len(led) > 0 {
-			r.announce(led)
+			r.announce(led, send)
 		}
 	}
 }
 
-func (r *Router) announce(leading []wire.Leader) {
+func (r *Router) announce(leading []wire.Leader, send func(ring.NodeID, []wire.Leader) bool) {
 	for _, p := range r.peers.Peers() {
 		if r.RelayTo(p.ID) == 0 {
-			r.peers.SendLeaders(p.ID, leading)
+			send(p.ID, leading)
 			continue
 		}
 		until := time.Now().Add(announceInterval)

@@ -23,12 +23,19 @@ const (
 )
 
 // reach is which nodes have streams to which, by the last answers of the nodes.
+//
+// A node whose streams have changed asks all others, and its question says so. They ask it back within a second. Otherwise a node asks
+// only one other node a second, in turn, which makes up for a lost question. Below feature.QuietPeers it asks all.
 type reach struct {
 	known atomic.Pointer[worker.Reachability]
-	stale chan struct{} // holds a token when the nodes should be asked again
+	stale chan struct{} // holds a token when all nodes should be asked again
+	news  sync.Map      // has the ring.NodeID of each node that has said that its streams have changed, until it is asked
 }
 
-func newReach() reach { return reach{stale: make(chan struct{}, 1)} }
+// streamsChanged follows the partition in a question.
+const streamsChanged = 1
+
+func newReach() *reach { return &reach{stale: make(chan struct{}, 1)} }
 
 func (r *reach) load() worker.Reachability {
 	if known := r.known.Load(); known != nil {
@@ -42,20 +49,22 @@ func (r *reach) refresh() { routine.Signal(r.stale) }
 // StreamChanged must be called when a stream to a node is up or gone.
 func (r *Router) StreamChanged() { r.reach.refresh() }
 
-// WatchReach asks the other nodes every second which nodes they reach, until ctx ends. It reports changes.
+// WatchReach finds out which nodes the other nodes reach, until ctx ends. It reports changes.
 func (r *Router) WatchReach(ctx context.Context, changed func(worker.Reachability)) {
 	ticks := time.Tick(reachInterval)
-	for {
+	for turn := 0; ; turn++ {
+		all := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks:
 		case <-r.reach.stale:
+			all = true
 		}
 		if r.self() == 0 {
 			continue
 		}
-		now := r.askReach(ctx)
+		now := r.askReach(ctx, turn, all)
 		if maps.EqualFunc(now, r.reach.load(), slices.Equal) {
 			continue
 		}
@@ -65,32 +74,59 @@ func (r *Router) WatchReach(ctx context.Context, changed func(worker.Reachabilit
 	}
 }
 
-// askReach asks every node that there is a stream to. Nodes that do not answer are missing in the result.
-func (r *Router) askReach(ctx context.Context) worker.Reachability {
-	own := r.connected()
+// askReach asks those nodes with a stream that are due, and keeps the last answers of the others. Nodes that do not answer are missing in
+// the result, so they are due at the next call.
+func (r *Router) askReach(ctx context.Context, turn int, all bool) worker.Reachability {
+	own, before := r.connected(), r.reach.load()
 	found := worker.Reachability{r.self(): own}
+	quiet := r.peers.ClusterLevel() >= feature.QuietPeers
+	all = all || !slices.Equal(own, before[r.self()])
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards found
+	note := func(id ring.NodeID, others []ring.NodeID) {
+		mu.Lock()
+		defer mu.Unlock()
+		found[id] = others
+	}
 	var wg sync.WaitGroup
-	for _, id := range own {
-		if r.peers.Level(id) < levelRelay {
-			continue
+	for i, id := range own {
+		others, known := before[id]
+		_, news := r.reach.news.LoadAndDelete(id)
+		switch tell := all || !known; {
+		case r.peers.Level(id) < levelRelay:
+		case quiet && !tell && !news && i != turn%len(own):
+			note(id, others)
+		default:
+			wg.Go(func() {
+				if others, err := r.askNodeForReach(ctx, id, quiet && tell); err == nil {
+					note(id, others)
+				}
+			})
 		}
-		wg.Go(func() {
-			sent := time.Now()
-			resp, err := r.peers.Call(ctx, id, uint8(NumberReach), AppendPartition(nil, 0))
-			if err != nil {
-				return
-			}
-			r.NoteRoundTrip(id, time.Since(sent))
-			mu.Lock()
-			defer mu.Unlock()
-			found[id] = decodeNodes(resp)
-		})
 	}
 	wg.Wait()
 	return found
+}
+
+func (r *Router) askNodeForReach(ctx context.Context, id ring.NodeID, changed bool) ([]ring.NodeID, error) {
+	body, sent := AppendPartition(nil, 0), time.Now()
+	if changed {
+		body = append(body, streamsChanged)
+	}
+	resp, err := r.peers.Call(ctx, id, uint8(NumberReach), body)
+	if err != nil {
+		return nil, err
+	}
+	r.NoteRoundTrip(id, time.Since(sent))
+	return decodeNodes(resp), nil
+}
+
+func (r *Router) answerReach(_ context.Context, from ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
+	if len(body) > 0 && body[0] == streamsChanged {
+		r.reach.news.Store(from, true)
+	}
+	return appendNodes(nil, r.connected()), nil
 }
 
 // connected are the nodes that this node has a stream to, in order.

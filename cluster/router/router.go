@@ -40,7 +40,7 @@ type Router struct {
 	leaderChanges atomic.Uint64 // raised after each change of leaders
 	shares        atomic.Pointer[allShares]
 
-	reach       reach
+	reach       *reach
 	roundTrips  roundTrips
 	hasMajority func(ring.PartitionID) bool // see SetMajority; nil: every partition has one
 	handlers    [maxNumber + 1]Handler
@@ -50,9 +50,7 @@ type Router struct {
 // New returns a Router. self is this node's number, 0 until it is a member.
 func New(self func() ring.NodeID) *Router {
 	r := &Router{self: self, changed: make(chan struct{}, 1), reach: newReach()}
-	r.Handle(NumberReach, func(context.Context, ring.NodeID, ring.PartitionID, []byte) ([]byte, error) {
-		return appendNodes(nil, r.connected()), nil
-	})
+	r.Handle(NumberReach, r.answerReach)
 	r.Handle(NumberLeads, func(_ context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
 		return nil, r.learnAnnouncement(body)
 	})

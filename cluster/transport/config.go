@@ -95,7 +95,7 @@ type Config struct {
 
 	// DialTimeout limits one connection attempt, including the handshake. Default 2 s.
 	DialTimeout time.Duration
-	// PingInterval is the time between pings. Default 700 ms.
+	// PingInterval is the time between pongs, and the silence after which a dialer sends a ping. Default 700 ms.
 	PingInterval time.Duration
 	// ReadTimeout is how long a stream may be silent before it is closed. It must exceed two PingIntervals. Default 2.5 s.
 	ReadTimeout time.Duration

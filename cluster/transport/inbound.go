@@ -61,7 +61,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 	stop := context.AfterFunc(in.ctx, func() { _ = conn.Close() })
 	defer stop()
 	in.handlers.Go(func() {
-		if err := in.out.run(conn, t.cfg.PingInterval, in.pong); err != nil {
+		if err := in.out.run(conn, keepalive{tick: in.pong, epoch: t.epoch, interval: t.cfg.PingInterval}); err != nil {
 			_ = conn.Close()
 		}
 	})

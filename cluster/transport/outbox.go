@@ -39,6 +39,8 @@ type outbox struct {
 	secured *encrypter      // nil without TLS
 	partial []byte          // the unwritten end of a frame, encrypted with TLS; must be written before anything else
 	failed  error           // of the encryption of a frame
+	silence *time.Timer     // fires when nothing was written for keepalive.silence; nil if that is 0
+	ping    time.Duration   // keepalive.silence
 
 	mu       sync.Mutex // never held during I/O. It guards:
 	closed   bool
@@ -54,6 +56,7 @@ type item struct {
 	size   int  // upper bound of its bytes
 	urgent bool // may overtake queued frames
 	lazy   bool // do not wake the writer: the caller calls flush later
+	rides  bool // do not wake the writer: it leaves with the next envelope that does, a ping at the latest
 }
 
 func newOutbox(c *Config, n *counters) *outbox {
@@ -75,9 +78,10 @@ func (o *outbox) add(it item, encode func(dst []byte) []byte) (frame uint64, err
 	if err != nil {
 		return 0, err
 	}
-	if it.lazy {
+	switch {
+	case it.lazy:
 		o.unflushed.Store(true)
-	} else {
+	case !it.rides:
 		routine.Signal(o.wake)
 	}
 	return frame, nil
@@ -264,20 +268,43 @@ func (o *outbox) recycle(frame []byte) {
 	}
 }
 
-// run is the writer. It returns after close or a failed write. Every interval it calls keepalive and sends an envelope of the
-// returned kind, unless that is KindInvalid. To interrupt a blocked write, close conn.
-func (o *outbox) run(conn net.Conn, interval time.Duration, keepalive func() wire.Kind) error {
+// keepalive is the periodic work of a writer.
+type keepalive struct {
+	// tick is called at every interval after epoch. All streams of a node have the same times, so that it wakes once for all. The writer
+	// sends an envelope of the returned kind, unless that is KindInvalid.
+	tick     func() wire.Kind
+	epoch    time.Time
+	interval time.Duration
+	silence  time.Duration // after so long without a frame the writer sends a ping; 0: never
+}
+
+func (k *keepalive) untilTick() time.Duration { return k.interval - time.Since(k.epoch)%k.interval }
+
+// run is the writer. It returns after close or a failed write. To interrupt a blocked write, close conn.
+func (o *outbox) run(conn net.Conn, k keepalive) error {
+	var silent <-chan time.Time
 	o.writing.Lock()
 	conn, o.secured = splitTLS(conn)
 	o.conn = nonblocking(conn)
+	if k.silence > 0 {
+		o.silence, o.ping = time.NewTimer(k.silence), k.silence
+		silent = o.silence.C
+	}
 	o.writing.Unlock()
-	ticks := time.Tick(interval)
+	ticks := time.NewTimer(k.untilTick())
 	for {
 		select {
 		case <-o.done:
 			return nil
-		case <-ticks:
-			o.addEmpty(keepalive())
+		case <-silent:
+			o.addEmpty(wire.KindPing)
+		case <-ticks.C:
+			ticks.Reset(k.untilTick())
+			kind := k.tick()
+			if kind == wire.KindInvalid {
+				continue
+			}
+			o.addEmpty(kind)
 		case <-o.wake:
 			// Let other runnable goroutines add their envelopes first. With 64 callers (BenchmarkCall) this raises the calls per
 			// frame from 1.7 to 23 and saves a fifth of the time. If nothing else is runnable, it returns at once.
@@ -289,12 +316,10 @@ func (o *outbox) run(conn net.Conn, interval time.Duration, keepalive func() wir
 	}
 }
 
+// addEmpty must be called by the writer, which then drains the queue.
 func (o *outbox) addEmpty(kind wire.Kind) {
-	if kind == wire.KindInvalid {
-		return
-	}
 	// If the queue is full, other bytes are being sent, and the peer sees those.
-	_, _ = o.add(item{size: wire.EnvelopeOverhead, urgent: true}, func(dst []byte) []byte {
+	_, _ = o.add(item{size: wire.EnvelopeOverhead, urgent: true, rides: true}, func(dst []byte) []byte {
 		return wire.AppendEmpty(dst, kind)
 	})
 }
@@ -354,11 +379,14 @@ func (o *outbox) write(conn net.Conn, urgent, frame []byte) (err error) {
 	return err
 }
 
-// seal completes a frame that is about to be written, unless it is nil.
+// seal completes a frame that is about to be written, unless it is nil. The caller holds writing.
 func (o *outbox) seal(frame []byte) {
 	if frame != nil {
 		wire.SealFrame(frame)
 		o.counters.framesSent.Add(1)
 		o.counters.bytesSent.Add(uint64(len(frame)))
+		if o.silence != nil {
+			o.silence.Reset(o.ping)
+		}
 	}
 }

@@ -142,7 +142,8 @@ func (p *peer) serve(s *session, conn *streamConn, r *bufio.Reader) error {
 	defer stop()
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		if err := s.out.run(conn, p.t.cfg.PingInterval, s.keepalive); err != nil {
+		interval := p.t.cfg.PingInterval
+		if err := s.out.run(conn, keepalive{tick: s.tick, epoch: p.t.epoch, interval: interval, silence: interval}); err != nil {
 			_ = conn.Close()
 		}
 	})

@@ -182,9 +182,8 @@ func (s *session) inFlight() int {
 	return len(s.calls)
 }
 
-// keepalive runs every PingInterval. It returns KindPing even if other data was sent: the acceptor sends pongs only for bytes
-// that arrive.
-func (s *session) keepalive() wire.Kind {
+// tick runs every PingInterval. It sends nothing: the acceptor answers any bytes with a pong, so only a silent stream needs a ping.
+func (s *session) tick() wire.Kind {
 	s.expire(time.Now())
-	return wire.KindPing
+	return wire.KindInvalid
 }

@@ -35,6 +35,7 @@ import (
 
 // Transport is one node's connections to all others. Its methods may be called from any goroutine.
 type Transport struct {
+	epoch      time.Time // see keepalive
 	cfg        Config
 	counters   counters
 	mux        *http.ServeMux
@@ -65,6 +66,7 @@ func New(cfg Config) (*Transport, error) {
 		return nil, err
 	}
 	t := &Transport{
+		epoch:    time.Now(),
 		cfg:      cfg,
 		mux:      http.NewServeMux(),
 		inbound:  make(map[ring.NodeID]*inbound),
@@ -184,6 +186,14 @@ func (t *Transport) Peers() []PeerStatus {
 	return list
 }
 
+// Peer returns the state of the stream to one peer, and false if the node is none.
+func (t *Transport) Peer(id ring.NodeID) (PeerStatus, bool) {
+	if p := (*t.peers.Load())[id]; p != nil {
+		return p.status(), true
+	}
+	return PeerStatus{}, false
+}
+
 // SendRaft queues a message and wakes the stream's writer. It never blocks. It returns false if the message was dropped: no
 // connection, full queue, or larger than a frame. A queued message may still be lost.
 func (t *Transport) SendRaft(to ring.NodeID, group uint16, m *raftpb.Message) bool {
@@ -227,7 +237,16 @@ func overtakes(typ raftpb.MessageType) bool {
 
 // SendLeaders tells a peer which partitions this node leads. Like a raft message, it may be lost.
 func (t *Transport) SendLeaders(to ring.NodeID, leaders []wire.Leader) bool {
-	it := item{size: wire.LeadersSize(len(leaders)), urgent: true}
+	return t.sendLeaders(to, leaders, false)
+}
+
+// RepeatLeaders is SendLeaders without a frame of its own: the message waits for another one, for PingInterval at most.
+func (t *Transport) RepeatLeaders(to ring.NodeID, leaders []wire.Leader) bool {
+	return t.sendLeaders(to, leaders, true)
+}
+
+func (t *Transport) sendLeaders(to ring.NodeID, leaders []wire.Leader, rides bool) bool {
+	it := item{size: wire.LeadersSize(len(leaders)), urgent: true, rides: rides}
 	return t.send(to, it, func(dst []byte) []byte {
 		return wire.AppendLeaders(dst, leaders)
 	})

@@ -57,6 +57,7 @@ func (e *elections) tickReplica(g *group) {
 	if e.ticks%sickTickEvery == 0 || !e.yieldsElections(g) {
 		g.rep.Tick()
 	}
+	g.rep.AlignHeartbeats(e.ticks)
 	if e.placement.advice.IsSick(e.node) && g.rep.Leading() && e.now >= g.handOverAt {
 		g.handOverAt = e.now + handOverEvery
 		g.rep.SkipReconfigureDelay()

@@ -1,7 +1,8 @@
 // Package balancer measures the nodes, applies the rule of package leaders, and passes the result on to this node.
 //
-// Every node probes every other one. The answer has that node's figures, the nodes that it finds sick, and the newest plan that it
-// knows. A node is sick if any node finds it so. The leader of the metadata group makes the plans, which move leaders for their load.
+// Every node probes the other ones in turn, eight a second. The answer has that node's figures, the nodes that it finds sick, and the
+// newest plan that it knows. A node is sick if any node finds it so. A node that knows of a sick one, or has made a plan, raises the
+// alarm in its probes. Then all nodes probe all others every second, so that they agree at once. The leader of the metadata group makes the plans, which move leaders for their load.
 // Nothing is stored: a node that starts learns everything from its first answer.
 //
 // It rests until the cluster is at feature.LeaderBalance. Older builds would hand every leadership back to the placement's choice.
@@ -27,10 +28,14 @@ import (
 )
 
 const (
-	// A link is probed once a second, and at every probeInterval while any of its last probes was late.
+	// A link is probed at most once a second, and at every probeInterval while any of its last probes was late.
 	probeInterval   = 200 * time.Millisecond
 	probesPerSecond = int(time.Second / probeInterval)
 	probeTimeout    = 5 * time.Second
+
+	quietProbes = 8               // links that a node probes in a second without an alarm
+	alarmTime   = 2 * time.Second // for which an alarm lasts
+	alarm       = 1               // follows the partition in a probe
 
 	figuresAge  = 4 * time.Second  // after which the figures of another node are not compared
 	verdictsAge = 15 * time.Second // after which its verdicts are void
@@ -54,15 +59,18 @@ type Balancer struct {
 	cfg    Config
 	answer atomic.Pointer[[]byte] // to probes: the last report of this node
 
-	mu      sync.Mutex // guards what follows
-	meter   leaders.Meter
-	probing map[ring.NodeID]bool // nodes with a probe in flight
-	heard   map[ring.NodeID]heard
-	plan    plan
-	sick    []leaders.Verdict // of all nodes
+	mu         sync.Mutex // guards what follows
+	meter      leaders.Meter
+	probing    map[ring.NodeID]bool // nodes with a probe in flight
+	heard      map[ring.NodeID]heard
+	plan       plan
+	sick       []leaders.Verdict // of all nodes
+	alarmUntil time.Duration     // of an alarm that this node raises
+	heardUntil time.Duration     // of one that another node has raised
 
 	// Run owns the following.
 	judge  leaders.Judge
+	turn   int    // counts the links that were due without an alarm
 	bytes  uint64 // exchanged with other nodes until the last round
 	advice leaders.Advice
 }
@@ -87,7 +95,14 @@ func New(cfg Config) *Balancer {
 }
 
 // Answer returns the answer to a probe. It does not block.
-func (b *Balancer) Answer() []byte { return *b.answer.Load() }
+func (b *Balancer) Answer(probe []byte) []byte {
+	if len(probe) > 2 && probe[2] == alarm {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.heardUntil = b.cfg.Now() + alarmTime
+	}
+	return *b.answer.Load()
+}
 
 // Fsync notes an fsync of the raft log.
 func (b *Balancer) Fsync(took time.Duration) {
@@ -133,29 +148,47 @@ func (b *Balancer) Run(ctx context.Context) {
 		if tick == probesPerSecond-1 {
 			b.round(s)
 		}
-		for i := range s.Nodes {
-			if id := s.Nodes[i].ID; b.cfg.Peers.Connected(id) && b.beginProbe(id, tick == 0) {
-				b.probe(id)
-			}
+		probe, links := b.beginProbes(s, tick == 0)
+		for _, id := range links {
+			b.probe(id, probe)
 		}
 	}
 }
 
-// beginProbe reports whether a node is to be probed now.
-func (b *Balancer) beginProbe(id ring.NodeID, due bool) bool {
+// beginProbes returns the nodes that are to be probed now, and the request.
+func (b *Balancer) beginProbes(s *meta.State, newSecond bool) (probe []byte, links []ring.NodeID) {
+	for i := range s.Nodes {
+		if id := s.Nodes[i].ID; b.cfg.Peers.Connected(id) {
+			links = append(links, id)
+		}
+	}
+	now, quiet := b.cfg.Now(), b.cfg.Peers.ClusterLevel() >= feature.QuietPeers
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.probing[id] || !due && b.meter.Late(id) == 0 {
-		return false
+	if probe = router.AppendPartition(nil, 0); quiet && now < b.alarmUntil {
+		probe = append(probe, alarm)
 	}
-	b.probing[id] = true
-	return true
+	var due []ring.NodeID
+	switch {
+	case !newSecond:
+	case !quiet || len(links) <= quietProbes || now < max(b.alarmUntil, b.heardUntil):
+		due = slices.Clone(links)
+	default:
+		for range quietProbes { // each node begins elsewhere
+			due, b.turn = append(due, links[(int(b.cfg.Self())+b.turn)%len(links)]), b.turn+1
+		}
+	}
+	links = slices.DeleteFunc(links, func(id ring.NodeID) bool { return b.probing[id] || b.meter.Late(id) == 0 && !slices.Contains(due, id) })
+	for _, id := range links {
+		b.probing[id] = true
+	}
+	return probe, links
 }
 
 // probe overtakes other messages, and so does its answer. So its round trip is that of the network.
-func (b *Balancer) probe(id ring.NodeID) {
+func (b *Balancer) probe(id ring.NodeID, probe []byte) {
 	sent := b.cfg.Now()
-	b.cfg.Router.SendUrgent(id, router.NumberProbe, time.Now().Add(probeTimeout), router.AppendPartition(nil, 0), func(body []byte, err error) {
+	b.cfg.Router.SendUrgent(id, router.NumberProbe, time.Now().Add(probeTimeout), probe, func(body []byte, err error) {
 		now := b.cfg.Now()
 		var r report
 		answered := err == nil && json.Unmarshal(body, &r) == nil
@@ -189,7 +222,9 @@ func (b *Balancer) round(s *meta.State) {
 	figures[b.cfg.Self()] = own.Figures
 	own.Sick = b.judge.Round(members, figures)
 	sick := leaders.Merge(own.Sick, verdicts)
-	b.sick = sick
+	if b.sick = sick; len(sick) > 0 {
+		b.alarmUntil = now + alarmTime
+	}
 	b.mu.Unlock()
 
 	b.bytes = bytes

@@ -64,6 +64,7 @@ func (b *Balancer) replan(ctx context.Context, s *meta.State, planner *leaders.P
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.adopt(plan{Version: old.Version + 1, Author: b.cfg.Self(), Moved: moved})
+	b.alarmUntil = b.cfg.Now() + alarmTime
 }
 
 // weights returns those of the nodes that can lead.

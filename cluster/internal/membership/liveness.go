@@ -6,7 +6,6 @@
 package membership
 
 import (
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -38,7 +37,8 @@ func NewLiveness(p *local.Process, r *router.Router, t *transport.Transport, g *
 // Connected reports whether this node has a stream to a peer, or had one in the last 3 s. It is true for this node and for nodes
 // that are no peers.
 func (l *Liveness) Connected(id ring.NodeID) bool {
-	return !slices.ContainsFunc(l.peers.Peers(), func(p transport.PeerStatus) bool { return p.ID == id && isSilent(p) })
+	p, isPeer := l.peers.Peer(id)
+	return !isPeer || !isSilent(p)
 }
 
 func isSilent(p transport.PeerStatus) bool { return !p.Connected && time.Since(p.Since) > silence }
@@ -52,7 +52,7 @@ func (l *Liveness) Alive(id ring.NodeID) bool {
 	if !l.Connected(id) && l.router.RelayTo(id) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(l.gossip.Members(), func(g gossip.Member) bool { return g.Alive && l.isMember(&g, id) })
+	return l.gossip.HasMember(func(g gossip.Member) bool { return g.Alive && l.isMember(&g, id) })
 }
 
 // isMember reports whether g is the member id. Gossip spreads the number of a new member later than its streams open, so until then the
@@ -82,7 +82,7 @@ func (l *Liveness) heardSecurity() map[ring.NodeID]string {
 
 // findsMembers reports whether another member of the cluster of id is alive, as far as gossip knows.
 func findsMembers(id *datadir.Identity, g *gossip.Gossip) bool {
-	return slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return isOtherMember(id, &m) })
+	return g.HasMember(func(m gossip.Member) bool { return isOtherMember(id, &m) })
 }
 
 // isOtherMember reports whether m is alive and another member of the cluster of id.
