@@ -38,16 +38,18 @@ type Network struct {
 	mu       sync.Mutex // guards everything in this package
 	rng      *rand.Rand
 	links    map[route]Link
-	hosts    map[netip.Addr]*Host // the latest for each address
-	conns    map[*conn]bool       // those that are not closed
+	apart    map[route]time.Duration // one way; see SetDistance
+	hosts    map[netip.Addr]*Host    // the latest for each address
+	conns    map[*conn]bool          // those that are not closed
 	lastPort uint16
+	packets  int // that were sent
 }
 
 // New returns a network in which a message takes between latency and twice that.
 func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
 		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)),
-		links: map[route]Link{}, hosts: map[netip.Addr]*Host{}, conns: map[*conn]bool{},
+		links: map[route]Link{}, apart: map[route]time.Duration{}, hosts: map[netip.Addr]*Host{}, conns: map[*conn]bool{},
 	}
 }
 
@@ -57,6 +59,20 @@ func (n *Network) SetLink(from, to netip.Addr, l Link) {
 	defer n.mu.Unlock()
 	n.links[route{from, to}] = l
 	n.wakeAll()
+}
+
+// SetDistance adds to the round trip between two addresses, whatever their links are.
+func (n *Network) SetDistance(a, b netip.Addr, roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.apart[route{a, b}], n.apart[route{b, a}] = roundTrip/2, roundTrip/2
+}
+
+// Packets returns how many packets were sent, lost ones included.
+func (n *Network) Packets() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.packets
 }
 
 // Heal makes all links perfect.
@@ -88,7 +104,7 @@ func (n *Network) wakeAll() {
 // travel draws the time that a message takes, and whether it is lost.
 func (n *Network) travel(r route) (d time.Duration, lost bool) {
 	l := n.links[r]
-	return n.latency + time.Duration(n.rng.Int64N(int64(n.latency)+1)) + l.Delay, l.Loss > 0 && n.rng.Float64() < l.Loss
+	return n.latency + time.Duration(n.rng.Int64N(int64(n.latency)+1)) + l.Delay + n.apart[r], l.Loss > 0 && n.rng.Float64() < l.Loss
 }
 
 type hostState int

@@ -55,6 +55,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	n, r := p.host.net, route{p.addr.Addr(), to.Addr()}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.packets++
 	if d, lost := n.travel(r); !lost && !n.links[r].Cut && p.host.state == running {
 		sent := packet{p.LocalAddr(), bytes.Clone(b)}
 		time.AfterFunc(d, func() { n.deliver(to, sent) })

@@ -365,7 +365,7 @@ func (w *world) replaceDisk() bool {
 
 // loseNode destroys a node. The operator starts another one, and removes the lost one.
 func (w *world) loseNode() bool {
-	if len(w.nodes) >= maxNodes || !w.mayDestroy() {
+	if len(w.nodes) >= w.maxNodes() || !w.mayDestroy() {
 		return false
 	}
 	n := w.any((*node).isSettled)

@@ -19,12 +19,22 @@ import (
 // bound is the time in which everything must work again once the faults have ended.
 const bound = 2 * time.Minute
 
-// await calls check until it returns nil. After the bound it returns the last error.
+// await calls check until it returns nil. After the bound it returns the last error. A large run adds the time to copy all partitions.
 func (w *world) await(check func() error) error {
-	for end := time.Now().Add(bound); ; w.pass(time.Second) {
-		if err := check(); err == nil || time.Now().After(end) || w.failed() {
+	end := time.Now().Add(bound)
+	if w.large {
+		end = end.Add(time.Duration(roundTripsOfACopy*w.shape.partitions) * w.roundTrip())
+	}
+	return w.awaitUntil(end, check)
+}
+
+func (w *world) awaitUntil(end time.Time, check func() error) error {
+	for ; ; w.pass(time.Second) {
+		err := check()
+		if err == nil || time.Now().After(end) || w.failed() {
 			return err
 		}
+		w.line("not yet: %.300v", err)
 	}
 }
 
@@ -57,11 +67,11 @@ func (w *world) makeWhole() bool {
 
 // describe prints what each node says of the cluster.
 func (w *world) describe() {
-	for _, n := range w.filter((*node).running) {
+	for _, n := range w.sample(w.filter((*node).running)) {
 		c, _ := n.admin.Cluster(w.within(patience))
 		moves, _ := n.admin.Moves(w.within(patience))
 		h, _ := n.admin.Health(w.within(patience))
-		w.event("%v: ready: %v; epoch %d; health: %s %s; moves: %+v", n, w.checkReady(n), c.Epoch, h.State, h.Summary, moves)
+		w.event("%v: ready: %v; epoch %d; health: %s %s; moves: %+v", n, w.checkReady(n), c.Epoch, h.State, h.Summary, moves[:min(len(moves), 16)])
 		w.line("%v: members: %+v; problems: %+v", n, c.Nodes, h.Problems)
 	}
 }
@@ -71,8 +81,13 @@ func (w *world) checkWhole() error {
 	if err := w.checkWishes(); err != nil {
 		return err
 	}
-	for _, check := range []func(*node) error{w.checkReady, w.checkMembers, w.checkHealthy, w.checkTokens, w.probe} {
-		for _, n := range w.filter((*node).present) {
+	for _, n := range w.filter((*node).present) {
+		if err := w.checkReady(n); err != nil {
+			return err
+		}
+	}
+	for _, check := range []func(*node) error{w.checkMembers, w.checkHealthy, w.checkTokens, w.probe} {
+		for _, n := range w.sample(w.filter((*node).present)) {
 			if err := check(n); err != nil {
 				return err
 			}
@@ -144,7 +159,7 @@ func (w *world) checkMembers(n *node) error {
 		return fmt.Errorf("%v counts %d replicas, want %d", n, replicas, want)
 	}
 	if moves, err := n.admin.Moves(w.within(patience)); err != nil || len(moves) > 0 {
-		return fmt.Errorf("%v lists moves: %+v, %v", n, moves, err)
+		return fmt.Errorf("%v lists %d moves: %+v, %v", n, len(moves), moves[:min(len(moves), 16)], err)
 	}
 	return nil
 }
@@ -167,7 +182,7 @@ func (w *world) checkHealthy(n *node) error {
 	return nil
 }
 
-// probe writes and reads a key of every partition at n, asks the metadata group, and runs a transaction over all partitions.
+// probe writes and reads a key of every partition at n, asks the metadata group, and runs a transaction over up to 64 partitions.
 func (w *world) probe(n *node) error {
 	keys := w.probeKeys()
 	errs := make([]error, len(keys))
@@ -175,7 +190,9 @@ func (w *world) probe(n *node) error {
 	all := client.NewTxn()
 	var wg sync.WaitGroup
 	for i, key := range keys {
-		all.Put(key, nil)
+		if i%max(1, len(keys)/64) == 0 {
+			all.Put(key, nil)
+		}
 		wg.Go(func() {
 			if _, errs[i] = n.admin.Put(ctx, key, nil); errs[i] == nil {
 				_, errs[i] = n.admin.Get(ctx, key)
@@ -202,9 +219,13 @@ func (w *world) probeKeys() []string {
 	r, err := ring.New(w.shape.partitions)
 	w.must(err)
 	keys := make([]string, w.shape.partitions)
-	for i := 0; slices.Contains(keys, ""); i++ {
+	for i, missing := 0, len(keys); missing > 0; i++ {
 		key := fmt.Sprint("probe/", i)
-		keys[r.Partition([]byte(key))] = key
+		p := r.Partition([]byte(key))
+		if keys[p] == "" {
+			missing--
+		}
+		keys[p] = key
 	}
 	return keys
 }

@@ -30,6 +30,7 @@ var (
 	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
 	onlyFlag     = flag.String("only", "", "draw only from these actions, separated by commas")
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
+	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
@@ -66,6 +67,9 @@ func TestWholeNodes(t *testing.T) {
 	switch {
 	case *runsFlag > 0 || *durationFlag > 0:
 		hunt(t)
+	case *seedFlag != 0 && *largeFlag:
+		s := drawLargeShape(*seedFlag, *onlyFlag)
+		runHere(t, s.shape, s.run)
 	case *seedFlag != 0:
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
@@ -122,7 +126,7 @@ func hunt(t *testing.T) {
 // runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
-		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag))
+		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -141,7 +145,8 @@ func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bo
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/wholetest -seed %d -only=%s\n%s", seed, err, seed, only, &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/wholetest -seed %d -only=%s -large=%t\n%s",
+			seed, err, seed, only, *largeFlag, &report)
 	}
 	return err == nil
 }

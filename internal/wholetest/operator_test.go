@@ -16,15 +16,10 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-const (
-	maxNodes   = 12 // in a run
-	maxPresent = 8  // at a time
-
-	patience = 5 * time.Second // of the operator, for a request
-)
+const patience = 5 * time.Second // of the operator, for a request
 
 func (w *world) joinOne() bool {
-	if len(w.nodes) >= maxNodes || len(w.filter((*node).present)) >= maxPresent {
+	if len(w.nodes) >= w.maxNodes() || len(w.filter((*node).present)) >= w.maxPresent() {
 		return false
 	}
 	n := w.join()
@@ -86,7 +81,7 @@ func (w *world) removeOne() bool {
 // turnover moves the replicas to new nodes while one of the old ones is away.
 func (w *world) turnover() bool {
 	old := w.filter((*node).takesReplicas)
-	if len(old) < 2 || len(old) > 4 || len(w.nodes)+len(old) > maxNodes || len(w.filter((*node).present)) > 5 || !w.makeWhole() {
+	if len(old) < 2 || len(old) > 4 || len(w.nodes)+len(old) > w.maxNodes() || len(w.filter((*node).present)) > 5 || !w.makeWhole() {
 		return false
 	}
 	away := pick(w.rng, old...)
@@ -192,8 +187,13 @@ func (w *world) takeBackup() bool {
 
 func (w *world) takeBackupAt(at *node) {
 	w.awaitFsync(at)
+	_ = w.backUp(at, 20*time.Second) // faults may prevent it
+}
+
+// backUp takes a backup, and keeps it for checkBackups.
+func (w *world) backUp(at *node, within time.Duration) error {
 	b := &backup{began: w.now()}
-	stream, err := at.admin.Backup(w.within(20*time.Second), "")
+	stream, err := at.admin.Backup(w.within(within), "")
 	if err == nil {
 		b.file, err = io.ReadAll(stream)
 		stream.Close()
@@ -205,6 +205,7 @@ func (w *world) takeBackupAt(at *node) {
 	if b.end = w.now(); err == nil {
 		w.backups = append(w.backups, b)
 	}
+	return err
 }
 
 // checkBackups requires that each backup is one read of all keys while it was taken. It restores the last one, and reads the files of

@@ -52,8 +52,9 @@ func (w *world) startProcess(n *node) *process {
 		MinFreeBytes: minFreeBytes, RaftLogBytes: cluster.MinRaftLogBytes, MemoryBytes: w.shape.memory, Logger: log,
 		Machine: machine.Of(machine.Parts{
 			Network: network.Of(p.host), LogFS: p.disk,
-			FreeBytes: func(string) (int64, error) { return p.disk.free.Load(), nil },
-			Abandon:   func(c io.Closer) { abandoned = c },
+			FreeBytes:     func(string) (int64, error) { return p.disk.free.Load(), nil },
+			FoundingLevel: w.foundingLevel,
+			Abandon:       func(c io.Closer) { abandoned = c },
 		}),
 	}
 	serverCfg := server.Config{Logger: log}

@@ -42,6 +42,7 @@ type part interface {
 type workload struct {
 	w       *world
 	parts   []part
+	bank    *bank // one of them
 	watcher *watcher
 	copies  *copies
 	cancel  context.CancelFunc
@@ -51,13 +52,13 @@ type workload struct {
 func (w *world) newWorker(id int) *worker {
 	rng := rand.New(rand.NewPCG(w.shape.seed, uint64(1000+id)))
 	var cfg client.Config
-	for _, i := range rng.Perm(maxNodes) {
+	for _, i := range rng.Perm(w.maxNodes()) {
 		if i < w.shape.nodes {
 			cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
 		}
 	}
 	// A client that only watches learns of no new nodes while its stream lasts, and all that it knows may be lost meanwhile.
-	for i := w.shape.nodes; id > workers && i < maxNodes; i++ {
+	for i := w.shape.nodes; id > workers && i < w.maxNodes(); i++ {
 		cfg.Nodes = append(cfg.Nodes, nodeIP(i+1).String()+":8080")
 	}
 	c := &worker{id: id, rng: rng}
@@ -70,8 +71,9 @@ func (w *world) newWorker(id int) *worker {
 func (c *worker) direct() bool { return c.id%2 == 0 && c.id <= workers }
 
 func (w *world) startWorkload() *workload {
-	l := &workload{w: w, parts: []part{
-		newRegisters(w.trace, w.shape.largestValue), newLists(w.trace), &bank{trace: w.trace}, &locks{trace: w.trace}, &archive{w.trace},
+	b := &bank{trace: w.trace}
+	l := &workload{w: w, bank: b, parts: []part{
+		newRegisters(w.trace, w.shape.largestValue), newLists(w.trace), b, &locks{trace: w.trace}, &archive{w.trace},
 		newReceipts(w.trace, w.shape), newRanges(w.trace, w.shape),
 	}}
 	first := w.newWorker(workers + 1)
@@ -127,7 +129,7 @@ func (l *workload) stop() {
 // readEverything reads all data once more. That must succeed if the cluster is whole.
 func (l *workload) readEverything(whole bool) {
 	w := l.w
-	for i, n := range w.filter((*node).running) {
+	for i, n := range w.sample(w.filter((*node).running)) {
 		c := &worker{n.admin, 100 + i, w.rng}
 		for _, p := range l.parts {
 			read := func() error { return p.readAll(w.within(20*time.Second), c) }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
@@ -34,6 +35,10 @@ type world struct {
 	rng     *rand.Rand // of the current step
 	net     *memnet.Network
 	secret  secret.Secret
+
+	large         bool // see enlarge
+	distances     distances
+	foundingLevel feature.Level // 0: the newest
 
 	nodes     []*node // also those that have left
 	processes sync.WaitGroup
@@ -109,6 +114,11 @@ func (w *world) run() {
 		return
 	}
 	w.load = w.startWorkload()
+	w.playFaults()
+}
+
+// playFaults plays the steps of the shape beside the workload, ends that, and checks the histories.
+func (w *world) playFaults() {
 	for step := 0; step < w.shape.steps && !w.failed(); step++ {
 		w.rng = rand.New(rand.NewPCG(w.shape.seed, uint64(step)+2))
 		w.pass(pick(w.rng, 0, between(w.rng, 0, time.Second), between(w.rng, 0, 5*time.Second), between(w.rng, 0, 15*time.Second)))
@@ -164,9 +174,16 @@ func (w *world) addNode() *node {
 	if w.shape.zones > 0 {
 		n.zone = fmt.Sprint("z", w.rng.IntN(w.shape.zones))
 	}
-	n.admin = w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Direct: true, MaxAttempts: 2})
+	if w.shape.zones > 0 && w.large { // zones of equal size, which are the regions
+		n.zone = fmt.Sprint("z", (i-1)%w.shape.zones)
+	}
+	n.admin = w.newAdmin(n)
 	w.nodes = append(w.nodes, n)
 	return n
+}
+
+func (w *world) newAdmin(n *node) *client.Client {
+	return w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Direct: true, MaxAttempts: 2})
 }
 
 func (w *world) gossipAddrs() (addrs []string) {
@@ -212,6 +229,9 @@ func (w *world) within(d time.Duration) context.Context {
 }
 
 func (w *world) start(n *node) {
+	if w.large { // the client has many idle connections to the last process, and notices the end of each only by a request
+		n.admin = w.newAdmin(n)
+	}
 	n.process, n.restartAt = w.startProcess(n), time.Time{}
 }
 
