@@ -51,10 +51,10 @@ func (w *world) allReady() error {
 
 func (w *world) hasLeft(at, gone *node) error {
 	c, err := at.admin.Cluster(w.within(patience))
-	if m, ok := member(c, gone.name); err != nil || ok {
-		return fmt.Errorf("%v is %s with %d replicas (%w)", gone, m.State, m.Replicas, err)
+	if m, ok := member(c, gone.name); err == nil && ok {
+		return fmt.Errorf("%v is %s with %d replicas", gone, m.State, m.Replicas)
 	}
-	return nil
+	return err
 }
 
 // Once a removed node has stopped, its membership ends within a time that does not grow with the partitions.
