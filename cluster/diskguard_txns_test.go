@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -14,6 +15,14 @@ func (c *testCluster) transact(i int, kind command.Kind, seq uint64, key string)
 	c.t.Helper()
 	p, err := c.nodes[i].router.Partition([]byte(key))
 	c.must("find partition", err)
+	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
+	defer cancel()
+	res, err := c.nodes[i].Transact(ctx, p, txnCommand(kind, seq, p, key))
+	c.must("transact", err)
+	return res.Txn
+}
+
+func txnCommand(kind command.Kind, seq uint64, p ring.PartitionID, key string) []byte {
 	cmd := command.Txn{ID: command.TxnID{Node: 1, Incarnation: 1, Seq: seq}, Attempt: 1, Primary: p}
 	switch kind {
 	case command.KindPrepare:
@@ -24,11 +33,7 @@ func (c *testCluster) transact(i int, kind command.Kind, seq uint64, key string)
 	case command.KindCommit:
 		cmd.Decision = command.DecideThen
 	}
-	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
-	defer cancel()
-	res, err := c.nodes[i].Transact(ctx, p, command.Append(nil, &command.Command{Kind: kind, Txn: &cmd}))
-	c.must("transact", err)
-	return res.Txn
+	return command.Append(nil, &command.Command{Kind: kind, Txn: &cmd})
 }
 
 // Without disk space a transaction is refused by a vote, which stays when there is space again. Transactions that have voted before
@@ -57,5 +62,30 @@ func TestFullDisksRefuseTransactions(t *testing.T) {
 		if reply := c.transact(0, command.KindPrepare, 3, "b"); reply.Kind != command.ReplyYes {
 			t.Fatalf("with space again: %+v", reply)
 		}
+	})
+}
+
+// A full disk has no room even for a vote against a transaction. Writes in a batch are refused like single ones.
+func TestFullDisksRefuseVotesAndBatches(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		c.fill(none, 0, 1, 2)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		var batch Batch
+		for p, key := range c.keys() {
+			batch.Ops = append(batch.Ops, BatchOp{Write: Write{Key: []byte(key), Value: []byte("v")}})
+			if _, err := c.nodes[0].Transact(ctx, ring.PartitionID(p), txnCommand(command.KindPrepare, 1, ring.PartitionID(p), key)); !errors.Is(err, ErrDiskFull) {
+				t.Errorf("prepare in partition %d: %v", p, err)
+			}
+		}
+		c.nodes[0].Batch(ctx, batch, func([]int, bool) {})
+		for _, op := range batch.Ops {
+			if !errors.Is(op.Err, ErrDiskFull) {
+				t.Errorf("put of %s in a batch: %v", op.Key, op.Err)
+			}
+		}
+		c.fill(plenty, 0, 1, 2)
 	})
 }

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-//go:embed mutations.txt fixes.txt
+//go:embed mutations.txt fixes.txt pairs.txt
 var files embed.FS
 
-// lists name the files of bugs. Every bug of the first must be found.
-var lists = [...]string{"mutations", "fixes"}
+// lists name the files of bugs. Only a bug of "fixes" may survive.
+var lists = [...]string{"mutations", "fixes", "pairs"}
 
 // defaultCPU limits the search for a bug that names no limit.
 const defaultCPU = 5 * time.Minute
@@ -114,13 +114,13 @@ func (b *bug) validate() error {
 			return fmt.Errorf("%s needs an old text, and a new one with %s", e.file, switchWord)
 		}
 	}
-	_, known := findTest(b.test)
+	_, known := b.findTest()
 	switch {
 	case b.name == "" || b.what == "":
 		return errors.New(`it needs the fields "name" and "bug"`)
 	case b.seed == 0:
 		return errors.New("seeds begin with 1")
-	case b.why != "" && b.list == lists[0]:
+	case b.why != "" && b.list != "fixes":
 		return errors.New(`a mutation must be found, so it cannot have "why"`)
 	case b.test == "" && b.why != "" && len(b.edits) == 0:
 		return nil

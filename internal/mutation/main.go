@@ -36,7 +36,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "", `try only the guards whose "FILE FUNCTION" matches this regular expression`)
 	flag.StringVar(&o.tests, "tests", "", "try the guards only with the tests that match this regular expression")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/mutation [FLAG...] [mutations | fixes | NAME... | guards [AREA...]]")
+		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/mutation [FLAG...] [mutations | fixes | pairs | NAME... | guards [AREA...]]")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -124,7 +124,7 @@ func printTable(ctx context.Context, l *lab, o options, bugs []*bug, out io.Writ
 			verdict, failures = "**SURVIVED**", errors.Join(failures, fmt.Errorf("%s has survived", b.name))
 		}
 		cpu += r.cpu
-		test := strings.Join(append([]string{b.test}, b.flags...), " ")
+		test := strings.ReplaceAll(strings.Join(append([]string{b.test}, b.flags...), " "), "|", ", ")
 		fmt.Fprintf(out, "| %s | %s | `%s` | %s | %d | %.1f s | %s |\n", b.title(), b.what, test, r.firstSeed, r.runs, r.cpu.Seconds(), verdict)
 	}
 	fmt.Fprintf(out, "\nFound: %d of %d, in %.0f s of CPU.\n\n", found, len(bugs), cpu.Seconds())

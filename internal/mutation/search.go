@@ -71,12 +71,12 @@ type result struct {
 
 // search runs the test of b with one seed after the other, until it fails or its CPU time is used up.
 func (l *lab) search(ctx context.Context, b *bug, o options) (r result, err error) {
-	t, _ := findTest(b.test)
+	t, _ := b.findTest()
 	if err := l.build(ctx, t.pkg); err != nil {
 		return r, err
 	}
 	for first := cmp.Or(o.seed, b.seed); r.runs == 0 || t.seedFlag != "" && r.cpu < cmp.Or(o.cpu, b.cpu); {
-		args := slices.Concat([]string{"-test.run=^" + t.name + "$"}, t.flags, b.flags)
+		args := slices.Concat([]string{"-test.run=^(" + t.name + ")$", "-test.failfast"}, t.flags, b.flags)
 		if t.seedFlag != "" {
 			r.firstSeed = strconv.FormatUint(first, 10)
 			args = append(args, fmt.Sprintf(t.seedFlag, first+uint64(r.runs)))
