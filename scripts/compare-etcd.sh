@@ -19,9 +19,9 @@
 # keys of the table sizes: --keys 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
 # docs/performance.md explains the columns.
 #
-# --rows selects rows of goals, from put,get,read16,write16,event,large,partitions,many. All but many take about 5 minutes
-# together. many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile of each ringkv
-# node for each measurement in DIR, named by the second in which the measurement began.
+# --rows selects rows of goals, from put,get,transfer,read16,write16,event,large,partitions,many. All but many take about
+# 5 minutes together. many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile
+# of each ringkv node for each measurement in DIR, named by the second in which the measurement began.
 #
 # The first time it builds etcd, through the Go module proxy, and keeps the binary in DIR (default: ringkv-compare in
 # $XDG_CACHE_HOME or ~/.cache). Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.

@@ -14,6 +14,7 @@ import (
 const (
 	loadPut        = "put"
 	loadGet        = "get"
+	loadSwap       = "transfer"
 	loadRead16     = "read16"
 	loadWrite16    = "write16"
 	loadEvent      = "event"
@@ -22,7 +23,7 @@ const (
 	loadTransfer   = "partitions"
 	idle           = "idle"
 	loadManyKeys   = "many"
-	goalRows       = "put,get,read16,write16,event,large,partitions,many"
+	goalRows       = "put,get,transfer,read16,write16,event,large,partitions,many"
 	txnKeys        = 16
 	manyPartitions = 1024
 )
@@ -53,8 +54,10 @@ func goalsOf(manyKeys int) []goal {
 	return []goal{
 		both("put, each store's own Go client", loadPut, rate, true, 3, &nodesCPU),
 		both("get, the same", loadGet, rate, true, 3, &nodesCPU),
+		both("read two keys and write both, the same", loadSwap, rate, true, 2, &nodesCPU),
 		both("16 random keys read in one transaction", loadRead16, nodesCPU, false, 1, &rate),
 		both("16 random keys written in one transaction", loadWrite16, nodesCPU, false, 1.5, &rate),
+		both("the same, p99", loadWrite16, p99, false, 2, nil),
 		{
 			what: "from sending a put to its event at any node, p90", figure: p90,
 			of: side{loadEvent, "ringkv"}, to: side{putAtNode, "ringkv"}, limit: 2, toPrefix: "the put: ",
@@ -72,8 +75,8 @@ func withPartitions(load string, n int) string { return fmt.Sprintf("%s, %d", lo
 // goals measures the loads for which ringkv has a goal.
 func goals(ctx context.Context, cfg *config) (*table, error) {
 	most := slices.Max(cfg.sizes)
-	t := &table{columns: []column{perSecond, nodesCPU, clientCPU, p50, p90, shareOfCore}, goals: goalsOf(most)}
-	if cfg.wants(loadPut, loadGet, loadRead16, loadWrite16, loadEvent, loadLarge) {
+	t := &table{columns: []column{perSecond, nodesCPU, clientCPU, p50, p90, p99, shareOfCore}, goals: goalsOf(most)}
+	if cfg.wants(loadPut, loadGet, loadSwap, loadRead16, loadWrite16, loadEvent, loadLarge) {
 		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
 			return errors.Join(cfg.smallValues(ctx, t, c), cfg.eventsAndLargeValues(ctx, t, c))
 		})
@@ -113,7 +116,7 @@ func (cfg *config) setRows(list string) error {
 }
 
 func (cfg *config) smallValues(ctx context.Context, t *table, c *cluster) error {
-	if !cfg.wants(loadPut, loadGet, loadRead16, loadWrite16) {
+	if !cfg.wants(loadPut, loadGet, loadSwap, loadRead16, loadWrite16) {
 		return nil
 	}
 	l := load{clients: clients, keys: keys, valueBytes: valueBytes, warmup: warmup, duration: cfg.duration}
@@ -131,7 +134,7 @@ func (cfg *config) smallValues(ctx context.Context, t *table, c *cluster) error 
 		what  string
 		step  step
 		store store
-	}{{loadPut, put, own}, {loadGet, get, own}, {loadRead16, readMany, plain}, {loadWrite16, writeMany, plain}} {
+	}{{loadPut, put, own}, {loadGet, get, own}, {loadSwap, swap, own}, {loadRead16, readMany, plain}, {loadWrite16, writeMany, plain}} {
 		if l.step = w.step; cfg.wants(w.what) {
 			if err := l.into(ctx, t, w.what, c, w.store); err != nil {
 				return err

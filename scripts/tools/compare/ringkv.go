@@ -85,7 +85,7 @@ func (r ringkv) openOwn(addrs []string) (store, error) {
 	return sdkStore{plain, c}, err
 }
 
-// sdkStore sends puts and gets through the Go SDK.
+// sdkStore sends puts, gets and swaps through the Go SDK.
 type sdkStore struct {
 	store
 	client *client.Client
@@ -104,6 +104,19 @@ func (s sdkStore) put(ctx context.Context, key string, value []byte) error {
 func (s sdkStore) get(ctx context.Context, key string) error {
 	_, err := s.client.Get(ctx, key)
 	return err
+}
+
+// swap reads one key after the other, as that of etcd does.
+func (s sdkStore) swap(ctx context.Context, one, other string, value []byte) error {
+	return s.client.Txn(ctx, func(tx *client.Tx) error {
+		for _, key := range [...]string{one, other} {
+			if _, err := tx.Get(ctx, key); err != nil {
+				return err
+			}
+			tx.Put(key, value)
+		}
+		return nil
+	})
 }
 
 type httpStore struct {

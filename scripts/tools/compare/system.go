@@ -11,7 +11,7 @@ type system interface {
 	settle(ctx context.Context, addrs []string) error
 	// open returns a store whose requests go to the nodes at addrs in turn.
 	open(addrs []string) (store, error)
-	// openOwn returns a store whose puts and gets are those of the system's own Go client.
+	// openOwn returns a store whose puts, gets and swaps are those of the system's own Go client.
 	openOwn(addrs []string) (store, error)
 }
 
