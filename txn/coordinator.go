@@ -47,7 +47,7 @@ type Config struct {
 	Plan     *Plan
 	Deadline time.Time      // no attempt starts after it, and a transaction that can be aborted then is
 	Grace    time.Duration  // how long after Deadline to answer ErrUnknownOutcome; zero means DefaultGrace
-	StartTS  command.Millis // the node's clock when the request arrived; a restart keeps it
+	StartTS  command.Millis // the rank in lock queues; a restart keeps it
 	Restarts int            // how many transactions ran for this request before
 	// Contended are the groups in which other transactions conflicted on the same keys recently.
 	Contended []ring.PartitionID
@@ -65,7 +65,6 @@ type Coordinator struct {
 	progress     []progress // by index in participants
 	phase        Phase
 	attempt      command.Attempt
-	ordered      bool      // this attempt prepares the groups one after another
 	lastAgent    int       // index of the group that decides this attempt, or -1
 	attemptStart time.Time // send no prepare of this attempt earlier
 	decision     command.Decision
@@ -82,6 +81,7 @@ type Coordinator struct {
 // progress is the part of a participant's state that only the coordinator needs.
 type progress struct {
 	contended   bool      // transactions conflict on its keys
+	ordered     bool      // this attempt prepares it alone, before the groups that are not ordered
 	sent        int       // prepares of this attempt that were sent
 	notProposed int       // those of them that certainly were not proposed
 	lastTry     time.Time // a prepare that fails after this time is not repeated at once
@@ -242,8 +242,8 @@ func (c *Coordinator) nextAttempt() {
 	}
 }
 
-// attemptDelay is 0 for attempt 2: it is ordered, so it may wait in the lock queues. It is refused only if a queue is full or
-// has lost its leader, hence the delay before the attempts after it.
+// attemptDelay is 0 for attempt 2: it may wait in the lock queue of the group that has refused. A full queue or a lost leader
+// refuses again, hence the delay before the attempts after it.
 func (c *Coordinator) attemptDelay() time.Duration {
 	if c.attempt <= 2 {
 		return 0

@@ -16,17 +16,9 @@ func (c *Coordinator) sendCommands() {
 	if c.phase == Idle || c.phase == Finished || c.phase == Recovering {
 		return
 	}
-	turn := true
+	next := c.nextOrdered()
 	for i := range c.participants {
-		p := &c.participants[i]
-		var id CommandID
-		if i == c.lastAgent {
-			id = c.nextCommand(i, c.othersVoted(i))
-		} else {
-			id = c.nextCommand(i, turn)
-			turn = turn && (!c.ordered || p.vote != nil)
-		}
-		if p.schedule(id, c.now) {
+		if id := c.nextCommand(i, next < 0 || next == i); c.participants[i].schedule(id, c.now) {
 			c.effects.Commands = append(c.effects.Commands, c.newCommand(i, id))
 		}
 	}
@@ -46,8 +38,8 @@ func (c *Coordinator) phaseDeadline() time.Time {
 	return time.Time{}
 }
 
-// nextCommand is a function of the state alone. turn is false while an ordered attempt waits for the vote of an earlier group,
-// and a last agent for the votes of all others.
+// nextCommand is a function of the state alone. turn is false while the attempt waits for the vote of another group that is
+// ordered.
 func (c *Coordinator) nextCommand(i int, turn bool) CommandID {
 	switch c.phase {
 	case Preparing:
@@ -115,7 +107,7 @@ func (c *Coordinator) newCommand(i int, id CommandID) Command {
 	switch id.Kind {
 	case command.KindPrepare, command.KindSingle:
 		prepare := c.plan.Parts[i].Prepare
-		prepare.StartTS, prepare.Ordered = c.cfg.StartTS, c.ordered
+		prepare.StartTS, prepare.Ordered = c.cfg.StartTS, c.progress[i].ordered
 		if c.lastAgent >= 0 {
 			prepare.Protocol = c.protocol()
 		}

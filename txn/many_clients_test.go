@@ -172,7 +172,7 @@ func (c *clients) run(o *operation, n *node, run int) {
 		Restarts: run,
 
 		Contended: contended,
-		LastAgent: w.weights.contended > 0,
+		LastAgent: w.weights.contended > 0 && len(w.groups) <= 3, // more groups have mixed attempts instead
 
 		Nonce: n.nonce,
 		Seed:  w.rng.Uint64(),

@@ -92,6 +92,9 @@ func TestMany(t *testing.T) {
 				if seed%4 >= 2 {
 					cfg.weights.ranges = rangeReaders().ranges
 				}
+				if seed%7 == 0 {
+					cfg.groups, cfg.weights.wide = 5, 50
+				}
 				cfg.shadow = !*modelOnly
 				w, verdict := cfg.run()
 				if cfg.trace {
@@ -115,7 +118,7 @@ func mustHaveSeen(t *testing.T, seen map[string]int) {
 		"answer: then", "answer: else", "answer: nothing", "answer: replayed", "answer: unknown", "answer: conflict",
 		"answer: timeout", "answer: unavailable", "answer: in flight", "restart", "suspect", "zombie", "retry", "PUT", "PUT held", "read",
 		"recovery: committed", "recovery: aborted", "recovery: forgotten", "sweep finished",
-		"status: committed", "status: aborted", "status: refused", "status: stub", "attempt 3",
+		"status: committed", "status: aborted", "status: refused", "status: stub", "attempt 3", "mixed attempt",
 		"last agent: committed", "last agent: refused", "list: empty", "list: found", "list: replayed",
 	} {
 		t.Logf("%-22s %d", what, seen[what])

@@ -254,6 +254,9 @@ func (w *world) deliver(i int) {
 func (w *world) apply(from *proc, send *txn.Command) {
 	g := w.group(send.To)
 	r := g.apply(send.Kind, &send.Txn)
+	if p := send.Txn.Prepare; p != nil && send.Kind == command.KindPrepare && !p.Ordered && send.Txn.Attempt > 1 {
+		w.judge.seen["mixed attempt"]++
+	}
 	if p := send.Txn.Prepare; p != nil && p.Others != 0 {
 		w.judge.seen["last agent: "+map[bool]string{true: "committed", false: "refused"}[r.Kind == command.ReplyCommitted]]++
 	}

@@ -64,7 +64,7 @@ func TestBlockedWritesReturnToLockQueue(t *testing.T) {
 		t.Fatal("may not be read")
 	}
 	m.now += time.Second
-	older := m.askAndWait(txnPart{p: 0, seq: 2, age: 1, puts: []string{"x"}}.op())
+	ordered := m.askAndWait(txnPart{p: 0, seq: 2, attempt: 2, puts: []string{"x"}}.op())
 	abort := m.askAndWait(c.abort())
 	m.follow(24)
 	abort.want(t, nil)
@@ -77,7 +77,7 @@ func TestBlockedWritesReturnToLockQueue(t *testing.T) {
 		t.Fatalf("%+v", write.op.Result)
 	}
 	m.follow(26)
-	older.wantReply(t, command.ReplyYes, command.ReasonNone)
+	ordered.wantReply(t, command.ReplyYes, command.ReasonNone)
 }
 
 // Requests that wait already could not be checked against a prepare of the last leader before it is applied.
@@ -86,7 +86,7 @@ func TestWaitingRequestsAreCheckedAgainstInheritedLocks(t *testing.T) {
 	m := newLeader(t, inherited.op().Data)
 	young := txnPart{p: 0, seq: 9, age: 9, puts: []string{"x"}}
 	first := m.askAndWait(young.op())                                                   // 23
-	waits := m.askAndWait(txnPart{p: 0, seq: 5, age: 5, puts: []string{"x", "y"}}.op()) // it seems to wait for the younger one
+	waits := m.askAndWait(txnPart{p: 0, seq: 5, age: 5, puts: []string{"x", "y"}}.op()) // it seems to wait only for a higher rank
 	m.follow(23)
 	first.wantReply(t, command.ReplyYes, command.ReasonNone)
 	m.follow(24) // the refusal
@@ -97,7 +97,7 @@ func TestLockQueueIsClearedWhenLeadershipEnds(t *testing.T) {
 	c := txnPart{p: 0, seq: 1, age: 5, puts: []string{"x"}, value: "txn"}
 	m := newLeader(t, c.op().Data)
 	m.follow(22)
-	write, prepare := m.askAndWait(put(0, keyIn(0, "x"), "put")), m.askAndWait(txnPart{p: 0, seq: 2, age: 1, puts: []string{"x"}}.op())
+	write, prepare := m.askAndWait(put(0, keyIn(0, "x"), "put")), m.askAndWait(txnPart{p: 0, seq: 2, attempt: 2, puts: []string{"x"}}.op())
 	proposed := m.askAndWait(txnPart{p: 0, seq: 3, puts: []string{"z"}}.op())
 	m.worker.Deliver(0, &raftpb.Message{
 		Type: raftpb.MsgHeartbeat.Enum(), To: new(uint64(follower)), From: new(uint64(leader)), Term: new(uint64(6)), Commit: new(uint64(22)),

@@ -170,7 +170,7 @@ func TestLockWaitEndsAtDeadline(t *testing.T) {
 	short.Deadline = m.now + time.Second
 	get := read(0, "x")
 	get.Deadline = m.now + time.Second
-	prepare := txnPart{p: 0, seq: 1, age: 1, puts: []string{"x"}}.op()
+	prepare := txnPart{p: 0, seq: 1, attempt: 2, puts: []string{"x"}}.op()
 	prepare.Deadline = m.now + time.Second
 	single := txnPart{p: 0, seq: 2, kind: command.KindSingle, puts: []string{"x"}}.op()
 	single.Deadline = m.now + time.Second
@@ -325,7 +325,8 @@ func TestWaitingRequestsAreAnsweredOnClose(t *testing.T) {
 	if m.vote(txnPart{p: 0, seq: 9, age: 9, puts: []string{"x"}}) != command.ReplyYes {
 		t.Fatal("no vote")
 	}
-	as := []*answer{m.askAndWait(put(0, keyIn(0, "x"), "v")), m.askAndWait(read(0, "x")), m.askAndWait(txnPart{p: 0, seq: 1, puts: []string{"x"}}.op())}
+	as := []*answer{m.askAndWait(put(0, keyIn(0, "x"), "v")), m.askAndWait(read(0, "x"))}
+	as = append(as, m.askAndWait(txnPart{p: 0, seq: 1, attempt: 2, puts: []string{"x"}}.op()))
 	if got := m.worker.Status()[0]; got.InDoubt != 1 || got.KeyLockWaiters != 3 || got.Alarms != 0 {
 		t.Fatalf("status %+v", got)
 	}

@@ -44,4 +44,5 @@ const (
 	Archives          Level = 9 // backups of changes, reports of archives, and blocks of a backup that span partitions
 	WitnessedListings Level = 9 // the nodes that a listing asks confirm each other's leaderships in their answers
 	QuietPeers        Level = 9 // a node tells the others when its streams change or a node is sick, so they need not ask every second
+	FallingRanks      Level = 9 // in lock queues a transaction may wait for those that started earlier, not later
 )

@@ -182,9 +182,9 @@ type Prepare struct {
 	// Space is what the whole transaction needs. It decides which disks take the entry, not what the entry does. Since level 8.
 	Space Space
 
-	// the coordinator's clock at attempt 1: the smaller, the older the transaction
+	// The rank of the transaction in lock queues (txn/PROTOCOL.md, section 6). It is only compared with other ranks.
 	StartTS      Millis
-	Ordered      bool   // the attempt prepares its participants one after another
+	Ordered      bool   // the attempt holds locks in lower partitions only, and asks no other meanwhile
 	RejectReason Reason // set by the leader: vote NO for this reason
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/ringkv/ringkv/txn"
 )
 
-// contention remembers the keys on which transactions conflicted recently. A new transaction on such a key avoids parallel
-// prepares from the first attempt on: they would probably be refused, and each refusal costs a log entry. A wrong guess costs
-// time only.
+// contention remembers the keys on which transactions conflicted recently. A new transaction on such a key avoids a parallel
+// prepare in its group from the first attempt on: that would probably be refused, and each refusal costs a log entry. A wrong guess
+// costs time only.
 //
 // It also chooses the transactions that may have a last agent (PROTOCOL.md, section 3). That pays only if nearly all transactions
 // on the key have one: the last agent would wait for the locks of others, while its transaction holds locks elsewhere.

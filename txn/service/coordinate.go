@@ -140,7 +140,7 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 	contended, lastAgent := s.contention.assess(plan, arrived)
 	c.lastAgent = lastAgent && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents
 	cfg := txn.Config{
-		ID: c.id, PublicID: publicID, Plan: plan, Deadline: deadline, StartTS: command.Millis(arrived.UnixMilli()), Restarts: restarts,
+		ID: c.id, PublicID: publicID, Plan: plan, Deadline: deadline, StartTS: rank(arrived, s.cfg.Level()), Restarts: restarts,
 		Contended: contended, LastAgent: c.lastAgent, Nonce: s.newNonce(c.id.Incarnation), Seed: s.sched.Seed(),
 	}
 	var observe func(txn.Event, *txn.Effects)
@@ -155,6 +155,17 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 	s.coordinating[c.id] = c
 	s.bytes += plan.Bytes()
 	return c, publicID, nil
+}
+
+// rank returns the rank in lock queues of a transaction that arrived at the given time (PROTOCOL.md, section 6). A parallel prepare waits
+// only for higher ranks, and the holder that it meets has usually started earlier. So the earlier one has the higher rank. Ranks of any
+// origin are safe together: they only have to be the same in all groups.
+func rank(arrived time.Time, level feature.Level) command.Millis {
+	if level < feature.FallingRanks {
+		return command.Millis(arrived.UnixMilli())
+	}
+	const highest = 1<<56 - 1 // the largest varint of 8 bytes
+	return command.Millis(highest - arrived.UnixMicro())
 }
 
 func (s *Service) onCoordinatorEffects(c *coordination, e *txn.Effects) {

@@ -16,7 +16,7 @@ import (
 // processes them in random order until none is left.
 type world struct {
 	rng           *rand.Rand
-	rule          func(*search, blocker) bool // nil: cannotDeadlock
+	rule          func(*Request, blocker) bool // nil: cannotDeadlock
 	groups        []*group
 	txns          []*txn
 	plains        int  // plain requests to come
@@ -51,11 +51,12 @@ type txn struct {
 	age     command.Millis
 	parts   [][]Lock // by group; empty: not a participant
 	attempt command.Attempt
+	ordered map[command.Attempt][]bool // by group
 	yes     []bool
 	done    bool
 }
 
-func newWorld(rng *rand.Rand, rule func(*search, blocker) bool, ranges bool) *world {
+func newWorld(rng *rand.Rand, rule func(*Request, blocker) bool, ranges bool) *world {
 	w := &world{rng: rng, rule: rule, ranges: ranges, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0, stepAside: rng.IntN(2) == 0}
 	for range 2 + rng.IntN(2) {
 		g := &group{w: w, lockTable: newLockTable()}
@@ -86,7 +87,7 @@ func (w *world) newQueue() *Queue {
 func (w *world) addTxn(i int) {
 	t := &txn{
 		id: command.TxnID{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, age: command.Millis(w.rng.IntN(4)),
-		parts: make([][]Lock, len(w.groups)), yes: make([]bool, len(w.groups)),
+		parts: make([][]Lock, len(w.groups)), yes: make([]bool, len(w.groups)), ordered: make(map[command.Attempt][]bool),
 	}
 	for p := range t.parts {
 		t.parts[p] = w.someLocks(0)
@@ -152,24 +153,37 @@ func (w *world) run() error {
 	return nil
 }
 
-// begin starts the next attempt. The first is parallel, later ones are ordered.
+// begin starts the next attempt. The first is parallel or mixed, the second mixed, and later ones are ordered.
 func (w *world) begin(t *txn) {
 	t.attempt++
 	clear(t.yes)
-	if t.attempt > 3*command.Attempt(2+w.changes) {
+	if t.attempt > 1+3*command.Attempt(2+w.changes) {
 		w.err = fmt.Errorf("transaction %v was refused %d times", t.id, t.attempt)
 		return
 	}
-	for p, locks := range t.parts {
-		if len(locks) == 0 {
-			continue
-		}
-		w.send(t, p)
-		if t.attempt > 1 {
+	mixed := t.attempt == 2 || w.rng.IntN(3) == 0
+	for range t.parts {
+		t.ordered[t.attempt] = append(t.ordered[t.attempt], t.attempt > 2 || mixed && w.rng.IntN(2) == 0)
+	}
+	w.sendNext(t)
+}
+
+// sendNext prepares the first ordered group without a vote, or else all others.
+func (w *world) sendNext(t *txn) {
+	for p := range t.parts {
+		if t.awaits(p) && t.ordered[t.attempt][p] {
+			w.send(t, p)
 			return
 		}
 	}
+	for p := range t.parts {
+		if t.awaits(p) {
+			w.send(t, p)
+		}
+	}
 }
+
+func (t *txn) awaits(p int) bool { return len(t.parts[p]) > 0 && !t.yes[p] }
 
 func (w *world) send(t *txn, p int) {
 	a := t.attempt
@@ -198,14 +212,13 @@ func (w *world) receiveVote(t *txn, g *group, a command.Attempt, yes bool) {
 		return
 	}
 	t.yes[at] = true
-	for p, locks := range t.parts {
-		if len(locks) == 0 || t.yes[p] {
-			continue
+	if t.ordered[a][at] {
+		w.sendNext(t)
+	}
+	for p := range t.parts {
+		if t.awaits(p) {
+			return
 		}
-		if a > 1 {
-			w.send(t, p)
-		}
-		return
 	}
 	t.done = true
 	for p, locks := range t.parts {
@@ -220,7 +233,8 @@ func (g *group) prepare(t *txn, a command.Attempt) {
 		return // answered with that one
 	}
 	g.decide(g.queue.Withdraw(t.id, a-1, nil))
-	r := &Request{Kind: Prepare, Locks: t.parts[slices.Index(g.w.groups, g)], Txn: t.id, Attempt: a, Age: t.age, Ordered: a > 1, Owner: t}
+	p := slices.Index(g.w.groups, g)
+	r := &Request{Kind: Prepare, Locks: t.parts[p], Txn: t.id, Attempt: a, Age: t.age, Ordered: t.ordered[a][p], Owner: t}
 	switch v := g.queue.Submit(r, g.lockTable); v {
 	case Wait:
 		if r.HeldAttempt >= a {
@@ -381,19 +395,17 @@ func TestNoDeadlock(t *testing.T) {
 
 // TestBrokenRulesAreDetected checks that TestNoDeadlock can fail. Each rule is a shortcut that txn/PROTOCOL.md warns of.
 func TestBrokenRulesAreDetected(t *testing.T) {
-	rules := map[string]func(*search, blocker) bool{
-		"everybody queues":           func(*search, blocker) bool { return true },
-		"parallel waits for ordered": func(s *search, b blocker) bool { b.ordered = false; return cannotDeadlock(s, b) },
-		"older waits for younger or the other way round": func(s *search, b blocker) bool {
-			return b.waiter != nil && b.waiter.Kind == Plain && cannotDeadlock(s, b) || !b.ordered
+	rules := map[string]func(*Request, blocker) bool{
+		"everybody queues":           func(*Request, blocker) bool { return true },
+		"parallel waits for ordered": func(r *Request, b blocker) bool { b.ordered = false; return cannotDeadlock(r, b) },
+		"any rank waits for any":     func(_ *Request, b blocker) bool { return b.waiter == nil && !b.ordered },
+		"only holders are compared": func(r *Request, b blocker) bool {
+			return b.waiter != nil && b.waiter.Kind == Prepare || cannotDeadlock(r, b)
 		},
-		"only holders are compared": func(s *search, b blocker) bool {
-			return b.waiter != nil && b.waiter.Kind == Prepare || cannotDeadlock(s, b)
+		"a plain request hides whom it waits for": func(r *Request, b blocker) bool {
+			return b.waiter != nil && b.waiter.Kind == Plain || cannotDeadlock(r, b)
 		},
-		"a plain request hides whom it waits for": func(s *search, b blocker) bool {
-			return b.waiter != nil && b.waiter.Kind == Plain || cannotDeadlock(s, b)
-		},
-		"always wait for ranges": func(s *search, b blocker) bool { return len(s.r.ranges()) > 0 || cannotDeadlock(s, b) },
+		"always wait for ranges": func(r *Request, b blocker) bool { return len(r.ranges()) > 0 || cannotDeadlock(r, b) },
 	}
 	const seeds = 100_000
 	for name, rule := range rules {

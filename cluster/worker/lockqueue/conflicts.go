@@ -10,13 +10,10 @@ import (
 // blocker is something that a request would wait for: a holder, a granted prepare or a waiting request ahead.
 type blocker struct {
 	txn     command.TxnID
-	age     command.Millis
+	rank    command.Millis
 	ordered bool
 	waiter  *Request // nil for holders and granted prepares
 }
-
-// maxSearch limits the blockers checked for one request. With more, it may not wait.
-const maxSearch = 4096
 
 // decide decides about a new request.
 func (q *Queue) decide(r *Request, h Holders) Verdict {
@@ -45,17 +42,13 @@ func (q *Queue) conflictsWithoutWait(r *Request, h Holders) bool {
 func (q *Queue) evaluate(r *Request, h Holders, fresh bool) Verdict {
 	r.blockedBy = nil
 	compare := fresh && r.Kind == Prepare && !r.Ordered
-	if compare {
-		q.searches++
-	}
-	s := search{queue: q, r: r, h: h}
 	verdict := Grant
 	q.eachBlocker(r, h, func(b blocker) bool {
 		verdict = Wait
 		if b.waiter != nil && r.blockedBy == nil {
 			r.blockedBy = b.waiter
 		}
-		if compare && !q.mayWait(&s, b) {
+		if compare && !q.mayWait(r, b) {
 			verdict = Deny
 			return false
 		}
@@ -64,46 +57,14 @@ func (q *Queue) evaluate(r *Request, h Holders, fresh bool) Verdict {
 	return verdict
 }
 
-// search checks whether r may wait for its blockers.
-type search struct {
-	queue *Queue
-	r     *Request
-	h     Holders
-	steps int
+// cannotDeadlock reports whether the parallel prepare r may wait for b. It may only wait for locks that parallel prepares of a higher
+// rank hold or were granted. To wait behind others would be slow: the key is contended, which the coordinator learns from the refusal.
+func cannotDeadlock(r *Request, b blocker) bool {
+	return b.waiter == nil && !b.ordered && outranks(b, r)
 }
 
-// cannotDeadlock is the rule that prevents deadlocks. A parallel attempt may only wait for younger parallel attempts. A plain
-// request holds no locks, so waiting for it means waiting for everything that it waits for. All other requests may always wait.
-func cannotDeadlock(s *search, b blocker) bool {
-	s.steps++
-	switch {
-	case s.steps > maxSearch:
-		return false
-	case b.waiter != nil && b.waiter.Kind == Plain:
-		return s.checkPlain(b.waiter)
-	case b.txn == s.r.Txn: // an earlier attempt of r itself, which a plain request ahead waits for; it is dead
-		return true
-	}
-	return !b.ordered && younger(b, s.r)
-}
-
-// checkPlain checks the blockers of a plain request, once in each search.
-func (s *search) checkPlain(p *Request) bool {
-	if p.lastSearch == s.queue.searches {
-		return true
-	}
-	p.lastSearch = s.queue.searches
-	ok := true
-	s.queue.eachBlocker(p, s.h, func(b blocker) bool {
-		ok = s.queue.mayWait(s, b)
-		return ok
-	})
-	return ok
-}
-
-// younger reports whether b's transaction started after r's.
-func younger(b blocker, r *Request) bool {
-	return cmp.Or(cmp.Compare(b.age, r.Age), b.txn.Compare(r.Txn)) > 0
+func outranks(b blocker, r *Request) bool {
+	return cmp.Or(cmp.Compare(b.rank, r.Age), b.txn.Compare(r.Txn)) > 0
 }
 
 // eachBlocker calls visit for everything that r waits for, until visit returns false. It visits waiting requests first, the
@@ -120,12 +81,12 @@ func (q *Queue) eachBlocker(r *Request, h Holders, visit func(blocker) bool) {
 		}
 	}
 	q.eachHolder(r, h, func(o *command.InDoubtTxn) bool {
-		return visit(blocker{txn: o.ID, age: o.StartTS, ordered: o.Ordered})
+		return visit(blocker{txn: o.ID, rank: o.StartTS, ordered: o.Ordered})
 	})
 }
 
 func blockerOf(r, waiter *Request) blocker {
-	return blocker{txn: r.Txn, age: r.Age, ordered: r.Ordered, waiter: waiter}
+	return blocker{txn: r.Txn, rank: r.Age, ordered: r.Ordered, waiter: waiter}
 }
 
 // eachWaiterAhead visits the waiting requests ahead of r that conflict with it. It returns false if visit did.

@@ -71,8 +71,8 @@ type Request struct {
 	Locks    []Lock        // as returned by Merge
 	Txn      command.TxnID // zero for reads, and for writes outside of transactions
 	Attempt  command.Attempt
-	Age      command.Millis // Prepare: start time of the transaction
-	Ordered  bool           // Prepare: the attempt locks one group after another
+	Age      command.Millis // Prepare: the rank of the transaction, command.Prepare.StartTS
+	Ordered  bool           // Prepare: it is ordered, not parallel
 	Deadline time.Duration  // on the clock of Expire; 0 means none
 	Bytes    int            // memory that it holds, counted against Limits
 	Owner    any            // data of the caller
@@ -86,7 +86,6 @@ type Request struct {
 	order      uint64   // order of arrival
 	prev, next *Request // waiting requests, or granted ones
 	blockedBy  *Request // a waiting request ahead of it, if known; until that leaves, this one need not be checked
-	lastSearch uint64   // the last search that has visited it
 
 	asideFor     *command.InDoubtTxn // the stuck holder for which it stands aside now, or nil
 	steppedAside bool                // it has done so
@@ -148,11 +147,10 @@ type Queue struct {
 	ranged      keyQueue                   // the requests with ranges
 	prepares    map[command.TxnID]*Request // waiting or granted
 	committing  map[command.TxnID]struct{} // transactions whose commit is proposed
-	searches    uint64
-	newHolder   bool // UnexpectedHolder was called since the last Recheck
+	newHolder   bool                       // UnexpectedHolder was called since the last Recheck
 
 	// mayWait is cannotDeadlock. Tests replace it by broken rules.
-	mayWait func(s *search, b blocker) bool
+	mayWait func(r *Request, b blocker) bool
 }
 
 type lockName struct {
