@@ -381,7 +381,7 @@ var vendors = []vendor{
 	{"go.etcd.io/raft/v3", replicators},
 	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
-	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile"}},
+	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
@@ -389,7 +389,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }

@@ -169,6 +169,9 @@ func (c *cursor) fetch(at, size int) ([]byte, error) {
 		start, end = max(at-c.passed/2, 0), at+size
 	}
 	c.bufferAt, c.buffer = start, slices.Grow(c.buffer[:0], end-start)[:end-start]
+	if c.passed == 0 && t.store != nil && !c.background {
+		defer t.store.files.cold.observe(t.store.files.cold.now())
+	}
 	err := t.read(c.buffer, start, c.background)
 	if err == nil {
 		return c.buffer[at-start:][:size], nil

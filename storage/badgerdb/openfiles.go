@@ -5,7 +5,9 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Of the files that the process may open, an eighth stays open for tables, and a sixteenth may be opened for single reads. Clients get half.
@@ -20,6 +22,8 @@ type openFiles struct {
 	fs    fileSystem
 	limit int
 	reads chan struct{} // holds a token for each running call of use
+	cold  coldness
+	small atomic.Bool // see noteSize
 
 	mu     sync.Mutex // guards tables; while it is held, tableFile.fileMu is only tried
 	tables map[*tableFile]struct{}
@@ -29,6 +33,7 @@ func newOpenFiles(fs fileSystem) *openFiles {
 	files := maxFiles()
 	return &openFiles{
 		fs: fs, limit: min(files/8, maxOpenTables), reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),
+		cold: coldness{start: time.Now()},
 	}
 }
 
@@ -48,6 +53,9 @@ func (o *openFiles) use(t *tableFile, fn func(f reader) error) error {
 	}
 	if err != nil {
 		return asDamage(t.path, 0, err)
+	}
+	if o.small.Load() {
+		f = o.withMapping(f, t.size())
 	}
 	defer o.keep(t, f)
 	return fn(f)
@@ -165,6 +173,9 @@ func splitCached(f reader, s span) (cached, absent []span) {
 
 // readInBackground is readAt, and evicts the pages that it has brought into the page cache.
 func readInBackground(f reader, path string, dst []byte, at int) error {
+	if m, ok := f.(*mappedReader); ok { // a mapped page is not evicted
+		f = m.osReader
+	}
 	_, absent := splitCached(f, span{at, len(dst)})
 	err := readAt(f, path, dst, at)
 	if cache, ok := f.(pageCache); ok {

@@ -10,6 +10,9 @@ import (
 // noReadAhead has the kernel read only what is asked for. A cursor reads ahead by itself.
 func noReadAhead(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) }
 
+// noFaultAhead is noReadAhead for a mapping.
+func noFaultAhead(mapped []byte) { _ = unix.Madvise(mapped, unix.MADV_RANDOM) }
+
 func (r osReader) evict(s span) {
 	_ = unix.Fadvise(int(r.Fd()), int64(s.at), int64(s.size), unix.FADV_DONTNEED) // only advice
 }

@@ -4,5 +4,7 @@ package badgerdb
 
 import "os"
 
-// noReadAhead does nothing: only on Linux does the engine advise the page cache.
+// Only on Linux does the engine advise the page cache.
+
 func noReadAhead(*os.File) {}
+func noFaultAhead([]byte)  {}

@@ -163,7 +163,7 @@ func (t *tableFile) remnants(image []byte) []remnant {
 		indexAt = t.index.at
 	}
 	switch {
-	case end == 0:
+	case end == 0, t.smallest != nil && !bytes.Equal(remnants[0].first, t.smallest): // the blocks of another table
 		return []remnant{{first: t.smallest}}
 	case end != indexAt:
 		remnants = append(remnants, remnant{first: last})

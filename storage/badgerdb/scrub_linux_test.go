@@ -1,6 +1,8 @@
 package badgerdb
 
 import (
+	"errors"
+	"os"
 	"runtime"
 	"syscall"
 	"testing"
@@ -35,5 +37,49 @@ func TestScrubReadsTheDisk(t *testing.T) {
 	}
 	if read := 512 * sectorsRead(t, func() { must(t, l.Scrub(t.Context(), nil)) }); read < l.DiskBytes() {
 		t.Errorf("the disk has read %d of %d bytes", read, l.DiskBytes())
+	}
+}
+
+// evictTables empties the page cache of an engine's tables. It returns a function that counts their cached bytes.
+func evictTables(t *testing.T, e *Engine) (cached func() int) {
+	each := func(fn func(f reader, whole span)) {
+		for _, table := range e.tables() {
+			must(t, e.tree.files.use(table, func(f reader) error { fn(f, span{size: int(table.size())}); return nil }))
+		}
+	}
+	cached = func() (sum int) {
+		each(func(f reader, whole span) {
+			spans, _ := splitCached(f, whole)
+			for _, s := range spans {
+				sum += s.size
+			}
+		})
+		return sum
+	}
+	each(func(f reader, _ span) { f.(pageCache).evict(span{}) }) //nolint:errcheck // it is one on Linux
+	if cached() > 0 {
+		t.Skip("the file system of the temporary directory keeps its files in memory")
+	}
+	return cached
+}
+
+func TestReadsTakeLittleOfThePageCache(t *testing.T) {
+	e, err := Open(quiet(t.TempDir()))
+	must(t, err)
+	defer e.Close()
+	must(t, e.WriteAll(writesOf(0, 5000, 'a')))
+	cached := evictTables(t, e)
+	v := e.view()
+	defer v.Close()
+	background := v.Background()
+	defer background.Close()
+	must(t, errors.Join(e.Scrub(t.Context(), nil), background.Scan(nil, nil, false, func(_, _ []byte) (bool, error) { return true, nil })))
+	if n := cached(); n > int(e.DiskBytes())/20 { // the kernel may keep a few pages that are still locked
+		t.Errorf("a scrub and a scan in the background have left %d of %d bytes in the page cache", n, e.DiskBytes())
+	}
+	cached = evictTables(t, e)
+	_, err = v.Get([]byte(modelKey(2500)))
+	if n := cached(); err != nil || n > max(32<<10, 8*os.Getpagesize()) {
+		t.Errorf("a get has read %d bytes: %v", n, err)
 	}
 }

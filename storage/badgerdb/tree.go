@@ -96,6 +96,7 @@ func openTree(fs fileSystem, c Config, found contents) (*tree, error) {
 		return nil, err
 	}
 	t.commit = t.current.lastCommit()
+	t.files.noteSize(t.current)
 	return t, nil
 }
 
@@ -149,6 +150,7 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 			old.ends = append(old.ends, table)
 		}
 	}
+	t.files.noteSize(next)
 	old.next = next
 	next.users.Add(1)
 	t.mu.Lock()

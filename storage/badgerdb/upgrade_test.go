@@ -1,0 +1,158 @@
+package badgerdb
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// Until Upgrade the manifest is one record without summaries, and no table is compressed.
+func TestOnlyUpgradeChangesTheFormat(t *testing.T) {
+	l := newLayered(t, 256)
+	l.tree.compressFrom = 0
+	for _, upgraded := range []bool{false, true} {
+		if upgraded {
+			must(t, l.Upgrade())
+		}
+		must(t, errors.Join(l.WriteAll(writesOf(0, 9, 'a')), l.Compact(), l.WriteAll(writesOf(0, 1, 'b'))))
+		st, _, err := readState(l.fs, l.dir)
+		must(t, err)
+		m, err := readManifest(l.fs, l.dir, st)
+		must(t, err)
+		first, _ := recordAt(m.intact[len(manifestMagic):])
+		last := m.listed[l.tables()[1].id]
+		got := []bool{st.upgraded, len(m.intact) > len(manifestMagic)+recordHeadBytes+len(first), last.complete(), last.compressed}
+		if slices.Contains(got, !upgraded) {
+			t.Errorf("upgraded: %t; marked, appended, summary, compressed: %v", upgraded, got)
+		}
+	}
+}
+
+func TestRandomValuesAreNotCompressed(t *testing.T) {
+	e, random := openLikeANode(t, t.TempDir(), newOSFS()), rand.NewChaCha8([32]byte{})
+	writes := writesOf(0, lossKeys, 'a')
+	for _, w := range writes {
+		_, _ = random.Read(w.Value)
+	}
+	if must(t, errors.Join(e.WriteAll(writes), e.Compact())); e.tables()[0].compressed {
+		t.Error("the table is compressed")
+	}
+}
+
+func FuzzSnappyLength(f *testing.F) {
+	random := make([]byte, 70_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
+	for _, n := range []int{1, 61, 300, len(random)} {
+		f.Add(slices.Concat(random[:n], bytes.Repeat([]byte("ab"), n), random[:n]))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		snappyLength(b)
+		block := s2.EncodeSnappy(nil, b)
+		if got := snappyLength(append(block, "more"...)); got != len(block) && len(b) <= longestBlock {
+			t.Errorf("%d, want %d", got, len(block))
+		}
+	})
+}
+
+// One bit in an appended manifest must lose no synced commit, and bring back no replaced table.
+func TestFlipsInAppendedManifest(t *testing.T) {
+	tr := &trial{t: t, disk: newDisk(nil), allowed: []picture{picture{}.with(0, lossKeys, absent)}, upgrade: true}
+	tr.must(tr.open())
+	tr.write(0, 8, 'a')
+	tr.write(0, 4, absent)
+	tr.must(tr.Compact())
+	tr.write(2, 6, 'b')
+	tr.must(tr.Sync())
+	crashed := tr.disk.killed()
+	tr.must(tr.close())
+	intact, err := crashed.ReadFile(manifestName)
+	tr.must(err)
+	for at := range intact {
+		after, flipped := tr.on(crashed.killed(), fmt.Sprint("byte ", at)), bytes.Clone(intact)
+		flipped[at] ^= 1 << (at % 8)
+		after.replaceFiles(image{manifestName: flipped})
+		if err := after.open(); !errors.Is(err, engine.ErrCorrupt) {
+			t.Fatalf("byte %d of %d: %v", at, len(intact), errors.Join(err, after.close()))
+		}
+	}
+}
+
+// A start that has not verified a table must see what it would see after a full check: all but the lost keys.
+func TestStartSalvagesWhatItReads(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage  func(table *tableFile, contents, other []byte) []byte
+		mayLose int // keys
+	}{
+		"index": {damage: func(table *tableFile, b, _ []byte) []byte { b[table.index.at+9] ^= 3; return b }},
+		"block": {damage: func(table *tableFile, b, _ []byte) []byte { clear(b[table.index.at/2:][:20]); return b }, mayLose: 30},
+		"other": {damage: func(_ *tableFile, _, other []byte) []byte { return other }, mayLose: 1000},
+	} {
+		for _, read := range []string{"get", "scan", "reverse", "started"} {
+			l := newLayeredIn(t, 256, true)
+			table := l.tables()[2]
+			damaged := c.damage(table, table.contents(), l.tables()[1].contents())
+			must(t, errors.Join(l.Close(), os.WriteFile(table.path, damaged, 0o600)))
+			if l.Engine = openLikeANode(t, l.dir, newOSFS()); l.tables()[2].id != table.id {
+				t.Fatalf("%s: Open has read the oldest table", name)
+			}
+			if read == "started" {
+				l.Started()
+				if unreadable, _ := l.read(t); len(unreadable) == 0 || !l.takeToken() || l.tables()[2].id != table.id {
+					t.Fatalf("%s: after Started, %d gets fail, or they salvage", name, len(unreadable))
+				}
+				must(t, l.Salvage())
+			}
+			l.expectScanUpToLoss(t, read)
+			l.read(t)
+			if n := len(l.expectOnlyLostFails(t)); n > c.mayLose || (n == 0) != (c.mayLose == 0) {
+				t.Errorf("%s, %s: %d keys are lost", name, read, n)
+			}
+		}
+	}
+}
+
+// expectScanUpToLoss checks that a scan shows each key once, and fails at most for a lost range.
+func (l *layered) expectScanUpToLoss(t *testing.T, kind string) {
+	if kind != "scan" && kind != "reverse" {
+		return
+	}
+	v := l.view()
+	defer v.Close()
+	var got [][]byte
+	err := v.ScanWithDeletions(engine.KeyRange{}, kind == "reverse", false, skipDeletions(func(key, _ []byte) (bool, error) {
+		got = append(got, bytes.Clone(key))
+		return true, nil
+	}))
+	var want [][]byte
+	for n, key := range l.keys {
+		if l.want[n] != "" {
+			want = append(want, key)
+		}
+	}
+	if kind == "reverse" {
+		slices.Reverse(want)
+	}
+	if _, ofTable := errors.AsType[*CorruptError](err); ofTable || err == nil && len(got) != len(want) ||
+		!slices.EqualFunc(got, want[:min(len(got), len(want))], bytes.Equal) {
+		t.Fatalf("%s: %d of %d keys, or others: %v", kind, len(got), len(want), err)
+	}
+}
+
+// Without the manifest and the state file, only the tables themselves say that they are compressed.
+func TestRebuildFindsCompressedTables(t *testing.T) {
+	l := newLayeredIn(t, 256, true)
+	must(t, errors.Join(l.Close(), os.Remove(filepath.Join(l.dir, manifestName)), os.Remove(filepath.Join(l.dir, stateName))))
+	_, err := Rebuild(l.dir)
+	must(t, err)
+	l.reopen(t, false)
+	l.expectWhole(t)
+}
