@@ -131,7 +131,7 @@ func (n *Node) serve() error {
 		Node: n.ID(), Log: n.log, Engine: n.engine, Outbox: outbox{n},
 		OpenSnapshot: n.openSnapshot,
 		States:       n.executor.StateListener(),
-		OnState:      n.onState, OnLevel: n.peers.SetClusterLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
+		OnState:      n.onState, OnLevel: n.onLevel, OnLead: n.onLead, OnDeposed: n.balancer.Deposed, OnApply: n.timings.apply.observe,
 		OnInDoubt: n.cfg.OnStuck, OnCheck: n.checker.Applied, Changes: n.changes,
 		Losses: upkeep.Losses{Engine: n.tables, Above: n.engine}, OnDamage: n.scrubber.Report,
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
@@ -144,6 +144,9 @@ func (n *Node) serve() error {
 	if err := n.files.Clear(); err != nil { // the worker has installed the pending ones
 		return err
 	}
+	prefetcher := upkeep.NewPrefetcher(n.engine.View, n.tables.Cold)
+	n.executor.PrefetchWith(prefetcher)
+	n.tasks.Go(func() { prefetcher.Run(n.ctx) })
 	n.executor.Start(w, n.cfg.readEngine(n.engine))
 	n.tasks.Go(func() {
 		if err := n.executor.Run(n.ctx); err != nil {
@@ -153,11 +156,22 @@ func (n *Node) serve() error {
 	n.tasks.Go(func() { n.executor.RunReads(n.ctx) })
 	n.proc.SetMember()
 	n.tasks.Go(n.incarnation.Begin)
-	n.tasks.Go(n.readiness.CatchUp)
+	n.tasks.Go(func() {
+		n.readiness.CatchUp()
+		n.tables.Started()
+	})
 	n.tasks.Go(func() { n.tokens.KeepCurrent(n.ctx) })
 	n.tasks.Go(func() { n.tokens.KeepDated(n.ctx, n.logger) })
 	n.tasks.Go(func() { n.controller.WarnOfIgnoredSettings(n.cfg.given.partitions, n.cfg.given.replicas) })
 	return nil
+}
+
+// onLevel is called when the raft log has a feature level, durably.
+func (n *Node) onLevel(level feature.Level) {
+	if level >= feature.Level(9) {
+		_ = n.tables.Upgrade() // the next commit returns the error, and stops the node
+	}
+	n.peers.SetClusterLevel(level)
 }
 
 const (

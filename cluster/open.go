@@ -26,6 +26,9 @@ import (
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
+// checkedAtStart is how much of its newest tables a node verifies before it serves. A power cut tears those, if the disk ignores syncs.
+const checkedAtStart = 16 << 20
+
 func (n *Node) openDisk() (err error) {
 	dir, id := n.cfg.DataDir, n.proc.Identity()
 	defer func() { err = diskspace.Explain(err, dir) }()
@@ -43,7 +46,10 @@ func (n *Node) openDisk() (err error) {
 	if err := n.space.CheckStart(); err != nil {
 		return err
 	}
-	n.tables, err = badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(dir), Salvage: true, Aside: datadir.Damaged(dir), Logger: n.logger})
+	n.tables, err = badgerdb.Open(badgerdb.Config{
+		Dir: datadir.Engine(dir), Salvage: true, Aside: datadir.Damaged(dir), Logger: n.logger,
+		CheckBytes: checkedAtStart, IndexBytes: n.memory.IndexBytes,
+	})
 	if err != nil {
 		if errors.Is(err, engine.ErrCorrupt) {
 			return fmt.Errorf("%w; move the data directory away and start the node with an empty one: it gets its replicas from the other nodes", err)

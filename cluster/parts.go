@@ -76,7 +76,7 @@ func (n *Node) buildUpkeep() {
 	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.engine, n.tables, n.changes)
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
-		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger,
+		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
 		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) },
 	})
 	n.snapshots = n.newSnapshots()

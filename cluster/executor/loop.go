@@ -31,10 +31,11 @@ const (
 
 // loop is the worker's goroutine and its queue.
 type loop struct {
-	worker *worker.Worker
-	reads  *reads
-	tick   time.Duration
-	now    func() time.Duration // monotonic, since the node started
+	worker     *worker.Worker
+	reads      *reads
+	prefetcher Prefetcher // or nil
+	tick       time.Duration
+	now        func() time.Duration // monotonic, since the node started
 	// queueBytes bounds the entries of the waiting messages. It also bounds the commands of all writes from their submission to their
 	// answer, and with them what the groups that this node leads keep of their logs in memory and on the way to other nodes.
 	queueBytes int
@@ -160,6 +161,7 @@ func (l *loop) take(work *inbox) {
 }
 
 func (l *loop) feed(work *inbox) {
+	l.prefetch(work)
 	for _, m := range work.messages {
 		l.worker.Deliver(ring.PartitionID(m.Group), m.Message)
 	}

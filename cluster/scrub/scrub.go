@@ -22,10 +22,12 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Compact, RebuildIndex and Replicas are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex and Replicas are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
-	DataDir  string        // named in log messages
+	// Unverified says that the start has not verified all tables. The first pass then begins within minutes.
+	Unverified bool
+	DataDir    string // named in log messages
 
 	Engine Engine
 	Tables Tables // of Engine
@@ -151,13 +153,13 @@ func (s *Scrubber) RunWith(ctx context.Context, restore func(context.Context, ri
 	defer repairs.Wait()
 	repairs.Go(func() { s.repairAll(ctx, restore) })
 	repairs.Go(func() { s.salvageFound(ctx) })
-	for {
+	for first := true; ; first = false {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.suspect:
 			s.pass(ctx, nil)
-		case <-s.nextPass():
+		case <-s.nextPass(first):
 			s.Pass(ctx)
 		}
 	}
@@ -185,11 +187,17 @@ func (s *Scrubber) salvageFound(ctx context.Context) {
 	}
 }
 
+// firstPassAfter lets a node catch up after its start. A whole interval would leave one that restarts daily without any pass.
+const firstPassAfter = 5 * time.Minute
+
 // nextPass is due about an interval from now, but not at all nodes at the same time.
-func (s *Scrubber) nextPass() <-chan time.Time {
+func (s *Scrubber) nextPass(first bool) <-chan time.Time {
 	interval := s.cfg.Interval
 	if interval <= 0 {
 		return nil
+	}
+	if first && s.cfg.Unverified {
+		interval = min(interval, firstPassAfter)
 	}
 	return time.After(interval*9/10 + rand.N(interval/5+1))
 }

@@ -58,6 +58,8 @@ type Budget struct {
 	TxnBytes int
 	// CacheBytes is how far the engine's cache may grow for many keys.
 	CacheBytes int64
+	// IndexBytes limits the cached parts of the indexes of the engine's tables.
+	IndexBytes int64
 	// Connections limits the connections of clients.
 	Connections int
 	// Backups limits the backups that this node sends at once, and Restores the restores and imports that it receives.
@@ -79,6 +81,7 @@ func New(bytes int64) *Budget {
 		QueueBytes:    int(min(rest/14, 64<<20)),
 		InflightBytes: uint64(min(bytes/256, 16<<20)),
 		TxnBytes:      int(min(rest/10, 256<<20)),
+		IndexBytes:    min(bytes/32, 4<<30),
 		CacheBytes:    max(bytes-1<<30, 0) / 10, // the other shares leave nothing of the first GiB
 		Connections:   int(min(bytes/connectionShare, 1<<30)),
 		Backups:       int(min(bytes/(128<<20), 1<<10)),

@@ -77,7 +77,17 @@ func (e *Engine) GrowCache(limit int64) { e.cache.allowGrowth(limit) }
 func (e *Engine) View() engine.View { return e.view(false) }
 
 // UncachedView is a View that reads the inner engine instead of the cache. It finds damage on the disk that the cache hides.
-func (e *Engine) UncachedView() engine.View { return e.view(true) }
+// If the inner engine can, it also leaves the page cache as it is.
+func (e *Engine) UncachedView() engine.View {
+	v := e.view(true)
+	if inner, ok := v.innerView.View.(interface{ Background() engine.View }); ok {
+		shared := v.innerView
+		v.innerView = &innerView{View: inner.Background(), generation: shared.generation}
+		v.innerView.refs.Store(1)
+		shared.release()
+	}
+	return v
+}
 
 func (e *Engine) view(uncached bool) *view {
 	e.mu.RLock()

@@ -2,6 +2,10 @@ package systemtest
 
 import (
 	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -9,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -131,6 +136,7 @@ func finishUpgrade(t *testing.T, f *fleet, old string) {
 	if err := last.stop(); err != nil {
 		t.Fatal(err)
 	}
+	before := engineFiles(t, last.dir)
 	f.use(old, 2)
 	f.start(2)
 	select {
@@ -138,12 +144,33 @@ func finishUpgrade(t *testing.T, f *fleet, old string) {
 	case <-time.After(patience):
 		t.Fatal("the released build serves in a cluster of a higher feature level")
 	}
-	if log := last.log.String(); !strings.Contains(log, "unknown format version") {
+	if log := last.log.String(); !strings.Contains(log, "STATE") || !strings.Contains(log, "unknown phase") {
 		t.Errorf("the released build does not say why it refuses to start:\n%s", tail(log, 5))
+	}
+	if after := engineFiles(t, last.dir); !maps.Equal(before, after) {
+		t.Errorf("the released build has changed the engine's files from %v to %v", slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
 	}
 	f.use(binary, 2)
 	f.start(2)
 	f.ready(2)
+}
+
+// engineFiles returns the contents of the files of a node's engine, by their names.
+func engineFiles(t *testing.T, dataDir string) map[string]string {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(datadir.Engine(dataDir), "*"))
+	if len(paths) == 0 {
+		t.Fatalf("%s has no engine", dataDir)
+	}
+	files := make(map[string]string)
+	for _, path := range paths {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[filepath.Base(path)] = string(b)
+	}
+	return files
 }
 
 func (f *fleet) atLevel(level uint32) bool {

@@ -1,0 +1,82 @@
+package upkeep
+
+import (
+	"context"
+	"sync"
+
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+const (
+	// prefetchers is the number of reads at once. A disk serves so many in little more time than one.
+	prefetchers = 32
+	// maxPrefetches limits the keys that wait. The worker reads further ones itself.
+	maxPrefetches = 4096
+)
+
+// Prefetcher implements executor.Prefetcher. A write reads the record that it replaces, and one goroutine applies the writes of all
+// partitions. If that goroutine read each record from the disk in turn, all partitions would wait for the sum of these reads.
+type Prefetcher struct {
+	view func() engine.View
+	cold func() bool
+	keys chan []byte
+}
+
+// NewPrefetcher returns a Prefetcher that reads while cold returns true, once Run is called.
+func NewPrefetcher(view func() engine.View, cold func() bool) *Prefetcher {
+	return &Prefetcher{view: view, cold: cold, keys: make(chan []byte, maxPrefetches)}
+}
+
+// Wanted implements executor.Prefetcher.
+func (f *Prefetcher) Wanted() bool { return f.cold() }
+
+// Prefetch implements executor.Prefetcher.
+func (f *Prefetcher) Prefetch(p ring.PartitionID, cmd []byte) {
+	_, _ = command.Inspect(cmd, func(space command.LockSpace, name []byte, _ bool) { // a malformed command reads nothing
+		var key []byte
+		switch {
+		case space == command.ItemSpace:
+			key = layout.AppendItemKey(nil, p, name)
+		case space == command.IdempotencySpace && len(name) == 16:
+			key = layout.IdempotencyKey(p, [16]byte(name))
+		default:
+			return
+		}
+		select {
+		case f.keys <- key:
+		default:
+		}
+	})
+}
+
+// Run reads until ctx ends. It starts no goroutine before the first key.
+func (f *Prefetcher) Run(ctx context.Context) {
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	if !f.readNext(ctx) {
+		return
+	}
+	for range prefetchers {
+		readers.Go(func() {
+			for f.readNext(ctx) {
+				continue
+			}
+		})
+	}
+}
+
+// readNext brings a key into the caches. It returns false when ctx has ended.
+func (f *Prefetcher) readNext(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case key := <-f.keys:
+		v := f.view()
+		defer v.Close()
+		_, _ = v.Get(key) // the worker meets the same error
+		return true
+	}
+}

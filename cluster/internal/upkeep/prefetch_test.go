@@ -1,0 +1,48 @@
+package upkeep
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
+)
+
+// slowDisk is a view whose gets take 10 ms.
+type slowDisk struct {
+	engine.View
+	read *sync.Map
+}
+
+func (d slowDisk) Get(key []byte) ([]byte, error) {
+	time.Sleep(10 * time.Millisecond)
+	d.read.Store(string(key), true)
+	return nil, engine.ErrNotFound
+}
+
+func (slowDisk) Close() {}
+
+// One after the other, these reads would take 3.2 s. Prefetch does not wait, also beyond its limit.
+func TestPrefetchReadsInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := slowDisk{read: new(sync.Map)}
+		f := NewPrefetcher(func() engine.View { return disk }, func() bool { return true })
+		for n := range maxPrefetches + 1 {
+			f.Prefetch(7, command.Append(nil, &command.Command{Kind: command.KindPut, Key: fmt.Append(nil, n)}))
+		}
+		f.Prefetch(7, []byte("malformed"))
+		ctx, cancel := context.WithTimeout(t.Context(), 115*time.Millisecond)
+		defer cancel()
+		f.Run(ctx)
+		for n := range 10 * prefetchers {
+			if _, ok := disk.read.Load(string(layout.AppendItemKey(nil, 7, fmt.Append(nil, n)))); !ok {
+				t.Fatalf("key %d was not read", n)
+			}
+		}
+	})
+}
