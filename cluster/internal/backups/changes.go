@@ -126,12 +126,15 @@ func follows(now, since *position.Position) error {
 // cluster by itself, whichever nodes the archivers ask. The zero value is ready.
 type pace struct {
 	mu     sync.Mutex // guards what follows
-	hold   uint64     // the ID of a hold that has not ended
-	began  time.Time  // of the last hold
+	hold   uint64     // the ID of this node's hold, until that ends
+	began  time.Time  // of its last hold
 	length time.Duration
+
+	longest time.Duration // that the last cut may have held any node
+	until   time.Time     // of the rest after that
 }
 
-// begin notes a hold. Until it ends it counts as lasting for its limit.
+// begin notes a hold of this node. Until it ends it counts as lasting for its limit.
 func (p *pace) begin(id uint64, limit time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,21 +149,27 @@ func (p *pace) end(id uint64) {
 	}
 }
 
+// rest notes for how long a cut that has ended may have held other nodes.
+func (p *pace) rest(held time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if until := time.Now().Add((holdShare - 1) * held); held > 0 && until.After(p.until) {
+		p.longest, p.until = held, until
+	}
+}
+
 // left returns the time until the next cut may begin.
 func (p *pace) left() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.length == 0 {
-		return 0
-	}
-	return holdShare*p.length - time.Since(p.began)
+	return max(time.Until(p.began.Add(holdShare*p.length)), time.Until(p.until))
 }
 
 // spread is the time over which waiting requests go on: a few holds.
 func (p *pace) spread() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return 5*p.length + 1
+	return 5*max(p.length, p.longest) + 1
 }
 
 // await waits until a cut may begin, and returns false if ctx ends before. Requests that wait together go on at different times, or their

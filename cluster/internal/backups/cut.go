@@ -53,9 +53,14 @@ func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {
 // cutOnce is one attempt. paced says that it counts for the pace of archives.
 func (b *Taker) cutOnce(ctx context.Context, s *meta.State, paced bool) (*taken, error) {
 	t := &taken{Taker: b, id: rand.Uint64() | 1, state: s}
+	began := time.Now()
 	err := t.hold(ctx, paced)
 	if err == nil {
 		err = t.openViews(ctx)
+	}
+	if paced {
+		t.held = min(time.Since(began), b.cfg.holdLimit())
+		b.pace.rest(t.held)
 	}
 	if err == nil {
 		return t, nil
@@ -138,9 +143,10 @@ func (t *taken) release(present []meta.Node) {
 }
 
 func (t *taken) closeAt(node ring.NodeID) {
+	r := Request{ID: t.id, Step: stepClose, Held: t.held}
 	t.cfg.Go(func() {
 		ctx, cancel := context.WithTimeout(t.cfg.Context, maxHold)
 		defer cancel()
-		_, _ = t.ask(ctx, node, Request{ID: t.id, Step: stepClose})
+		_, _ = t.ask(ctx, node, r)
 	})
 }

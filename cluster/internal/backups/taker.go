@@ -49,7 +49,8 @@ type taken struct {
 	shares  map[ring.NodeID][]worker.Led
 	viewed  []viewedPartition // by partition
 	settled map[ring.PartitionID][]backup.Settled
-	planned bool // the nodes have their readPlan
+	held    time.Duration // of a paced cut: how long it may have held a node
+	planned bool          // the nodes have their readPlan
 }
 
 // noteDecision makes a transaction that is in doubt in the view of p a part of the backup, if it commits.

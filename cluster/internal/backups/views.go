@@ -55,6 +55,7 @@ type Request struct {
 	Plan    *readPlan        `json:",omitempty"`
 	Last    ring.PartitionID `json:",omitempty"`
 	Paced   bool             `json:",omitempty"` // the hold is for changes
+	Held    time.Duration    `json:",omitempty"` // close: how long that may have held another node
 }
 
 type participantTxn struct {
@@ -149,6 +150,7 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 	case stepView:
 		return nil, b.openView(ctx, r.ID, r.Led)
 	case stepClose:
+		b.pace.rest(r.Held)
 		b.close(r.ID)
 		return nil, nil
 	}
