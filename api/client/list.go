@@ -30,7 +30,8 @@ type ListOptions struct {
 	Delimiter string
 
 	// Snapshot returns all items as of one moment, whatever their number. It excludes Delimiter, ignores PageSize, and may delay writes in
-	// the range by 200 ms. A node cuts a long listing whose caller takes no items for a minute. A cluster that is being upgraded may refuse it.
+	// the range by 200 ms, or up to 2 s between distant nodes. A node cuts a long listing whose caller takes no items for a minute. A cluster
+	// that is being upgraded may refuse it.
 	Snapshot bool
 }
 
@@ -46,7 +47,11 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 		left, cursor, full := opts.Limit, "", opts
 		full.Prefix, full.Start, full.End = c.space.full(opts.Prefix), c.space.bound(opts.Start), c.space.bound(opts.End)
 		for {
-			page, err := fetch[api.ListPage](ctx, c, getCall("list", full.target(left, cursor)))
+			cl := getCall("list", full.target(left, cursor))
+			if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
+				cl.minTimeout = c.cfg.WriteTimeout
+			}
+			page, err := fetch[api.ListPage](ctx, c, cl)
 			if err != nil {
 				yield(Item{}, err)
 				return

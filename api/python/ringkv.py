@@ -674,7 +674,8 @@ class Client:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
         It asks for them page by page; timeout is for each. Even one page may show half of a transaction. With snapshot all keys are
-        as of one moment: it reads the whole range into memory unless one page has them, and may delay writes to it by 200 ms.
+        as of one moment: it reads the whole range into memory unless one page has them, and may delay writes to it by 200 ms,
+        or by up to 2 s between distant nodes.
         """
         bounds = {"start": _bytes(start, "start"), "end": _bytes(end, "end")}
         query = {"prefix": self._prefix + _bytes(prefix, "prefix"), **{name: key and self._prefix + key for name, key in bounds.items()}}
@@ -686,7 +687,7 @@ class Client:
         while limit is None or limit > 0:
             params["limit"] = b"%d" % (size if limit is None else min(limit, size))
             target = "/v1/kv?" + urllib.parse.urlencode(params)
-            page = self._send(_Request(_quoted("list", prefix), "GET", target), timeout).json()
+            page = self._send(_Request(_quoted("list", prefix), "GET", target, slow=snapshot), timeout).json()
             if snapshot and page.get("next_cursor") and (limit is None or len(page["items"]) < limit):  # the next page has another moment
                 page = {"items": self._stream_items(_quoted("list", prefix), params, timeout)}
             for fields in page["items"]:
@@ -707,7 +708,7 @@ class Client:
     def _stream_items(self, op: str, params: Dict[str, bytes], timeout: Optional[Seconds]) -> List[Any]:
         """Returns all items of a listing, by one request."""
         target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in params.items() if name != "limit"})
-        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}), timeout)
+        answer = self._send(_Request(op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
         lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
         if not lines or lines.pop() != {"end": True, "count": len(lines)}:
             raise UnavailableError(f"{op}: the stream was cut")
@@ -1847,6 +1848,7 @@ class _Request:
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
     idempotency_key: str = ""  # as the caller names it
     batch: bool = False
+    slow: bool = False  # a read that may take as long as a write
     stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
     meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
 
@@ -2205,7 +2207,7 @@ class _Guarded(io.RawIOBase):
         self._sock, self._node, self._request = sock, node, request
         parts = 4 if request.write and request.repeat else 2  # a silence and a check leave half of the time for another node
         self._silence = _share(deadline, parts, _SILENCE)
-        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write else self._silence) + request.wait)
+        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
 
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)

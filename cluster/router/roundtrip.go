@@ -52,6 +52,9 @@ func (r *Router) RoundTrip(id ring.NodeID) time.Duration { return r.roundTrips.o
 
 // LongestRoundTrip is the longest RoundTrip to a node that this one has a stream to. Its cost grows with the number of nodes.
 func (r *Router) LongestRoundTrip() (longest time.Duration) {
+	if r.peers == nil {
+		return 0
+	}
 	for _, id := range r.connected() {
 		longest = max(longest, r.RoundTrip(id))
 	}

@@ -13,16 +13,32 @@ const (
 	// expireSlack is the minimum time between a key's deadline and its expiry. A client counts the TTL from the answer to its
 	// write, which arrives a bit later than the partition clock's stamp.
 	expireSlack command.Millis = 100
+	// usualExpiry is the time after its deadline within which a key expires while nothing delays that.
+	usualExpiry = 400 * time.Millisecond
 )
 
 // expire proposes to expire the keys of a group that are due. Keys expire 0.1 to 0.4 s after their deadline, plus the time of
 // the log entry, and never early.
 func (l *leader) expire() {
-	if !l.proposed.expire && ((l.ticks+int(l.g.id))%expireEvery == 0 || l.g.expireAll) && l.hasDue() {
+	if !l.proposed.expire && ((l.ticks+int(l.g.id))%expireEvery == 0 || l.g.expireAll) && l.hasDue() && !l.expiryDelayed() {
 		l.proposed.expire = l.proposeMaintenance(&command.Command{
 			Kind: command.KindExpire, Clock: l.g.clockNow() - expireSlack, Limit: storage.MaxExpire,
 		})
 	}
+}
+
+// expiryDelay keeps keys from expiring while a snapshot pauses writers.
+type expiryDelay struct{ length, until time.Duration }
+
+// DelayExpiry lets no key expire for so long, or ends that with 0. However many delays follow each other, a key expires at most one
+// length later than usual.
+func (w *Worker) DelayExpiry(length time.Duration) {
+	w.leaders.expiryDelay = expiryDelay{length, w.now + length}
+}
+
+func (l *leader) expiryDelayed() bool {
+	d := l.shared.expiryDelay
+	return l.g.host.now < d.until && l.g.overdue() < usualExpiry+d.length
 }
 
 // hasDue reports whether this node may propose an expire command for g that finds keys.

@@ -31,6 +31,7 @@ type leader struct {
 // leaderShared is what the leaders on a node have in common.
 type leaderShared struct {
 	hold          hold
+	expiryDelay   expiryDelay
 	lastAgentEnd  time.Duration        // when expireLastAgents has work; 0: never
 	commitLatency time.Duration        // moving average, from proposing to applying
 	conflicts     hotkeys.Log          // of writes and transactions that waited for a key

@@ -67,6 +67,7 @@ type Executor interface {
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	HurryPurges()
+	Do(fn func(*worker.Worker)) bool
 	Started() bool
 	Stalled() bool
 	ViewAll(ctx context.Context, reads []executor.KeysRead, begun func()) engine.View

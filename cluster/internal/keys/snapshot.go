@@ -68,15 +68,22 @@ var errElection = errors.New("a partition has no leader")
 func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 	l := s.list
 	s.begin = time.Now()
-	reader, keys := rangeread.Reader{Scheduler: sched.System{}, Cluster: s}, rangeread.Range{Start: l.Start, End: l.End}
+	reader, keys := s.reader(), rangeread.Range{Start: l.Start, End: l.End}
 	if l.Stream == nil {
 		page, err := rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
+		if large, ok := errors.AsType[*largeValuesError](err); ok {
+			return s.pageFromViews(ctx, large.next)
+		}
 		return Page(page), err
 	}
 	if err := l.Stream.open(ctx, reader, s, keys); err != nil {
 		return Page{}, err
 	}
 	return l.Stream.page(ctx, l)
+}
+
+func (s *snapshotRead) reader() rangeread.Reader {
+	return rangeread.Reader{Scheduler: sched.System{}, Cluster: s, RoundTrip: s.lister.cfg.Router.LongestRoundTrip()}
 }
 
 // open opens the views unless they are open.
@@ -134,6 +141,7 @@ type snapshotRead struct {
 	partitions []ring.PartitionID // nil for all
 	list       List
 	nodes      int       // that the present attempt asks
+	repeated   bool      // it is not the first one
 	begin      time.Time // of run
 	claim      *budget.Claim
 	before     int64 // what claim had before the request
@@ -144,7 +152,7 @@ type snapshotRead struct {
 
 // Shares begins an attempt, which keeps nothing of the one before.
 func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
-	if attempt > 0 {
+	if s.repeated = attempt > 0; s.repeated {
 		s.claim.Reuse(s.before)
 	}
 	for _, share := range s.lister.cfg.Router.Shares(s.partitions, attempt) {
@@ -198,6 +206,9 @@ func (s *snapshotRead) Read(ctx context.Context, share rangeread.Share, q ranger
 
 // Complete may find newer values. Their changes then fail the verification.
 func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, error) {
+	if err := s.checkOmitted(items); err != nil {
+		return nil, err
+	}
 	page := Page{Items: items}
 	err := s.lister.getOmitted(ctx, &page)
 	if errors.Is(err, worker.ErrLocked) {

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -160,10 +161,20 @@ func (r *Lister) handleNotice(_ ring.PartitionID, body []byte, _ time.Duration, 
 func (r *Lister) noticeLocal(n notice) {
 	switch n.kind {
 	case noticePause:
-		r.store.pauses.Begin(n.id, n.keys)
+		length := rangeread.PauseLength(r.cfg.Router.LongestRoundTrip())
+		r.store.pauses.BeginFor(n.id, n.keys, length)
+		r.delayExpiry(length)
 	case noticeResume:
 		r.store.pauses.End(n.id)
+		if !r.store.pauses.Any() {
+			r.delayExpiry(0)
+		}
 	case noticeClose:
 		r.views.close(n.id)
 	}
+}
+
+// delayExpiry keeps keys from expiring during a pause: an expiry changes a range as a write does.
+func (r *Lister) delayExpiry(length time.Duration) {
+	r.cfg.Executor.Do(func(w *worker.Worker) { w.DelayExpiry(length) })
 }

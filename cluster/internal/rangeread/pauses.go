@@ -11,11 +11,21 @@ import (
 )
 
 const (
-	// MaxPause is how long a pause lasts if its reader does not end it.
+	// MaxPause is how long a pause lasts between near nodes if its reader does not end it.
 	MaxPause = 200 * time.Millisecond
+	// pauseRoundTrips is how many round trips a pause may last beyond MaxPause. Running transactions take about six, and twice that if
+	// one waits for another. Then an attempt of three must fit, after one that began too early.
+	pauseRoundTrips = 16
+	// longestPause bounds a pause at any distance.
+	longestPause = 2 * time.Second
 	// maxPauses bounds a node's pauses. Further ones are dropped, which only costs their readers attempts.
 	maxPauses = 256
 )
+
+// PauseLength is how long a pause lasts if its reader does not end it. roundTrip is the longest one to another node.
+func PauseLength(roundTrip time.Duration) time.Duration {
+	return min(MaxPause+pauseRoundTrips*roundTrip, longestPause)
+}
 
 // Pauses are the ranges whose writes a node delays for readers (S3). Only the requests of clients may wait for them, before they are
 // routed: then they hold no locks. It is safe for concurrent use.
@@ -37,14 +47,17 @@ type pause struct {
 // NewPauses returns a table without pauses.
 func NewPauses(s sched.Scheduler) *Pauses { return &Pauses{sched: s} }
 
-// Begin pauses a range until End, for at most MaxPause. It keeps r.
-func (t *Pauses) Begin(id uint64, r Range) {
+// Begin is BeginFor between near nodes.
+func (t *Pauses) Begin(id uint64, r Range) { t.BeginFor(id, r, MaxPause) }
+
+// BeginFor pauses a range until End, for at most length. It keeps r.
+func (t *Pauses) BeginFor(id uint64, r Range, length time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.pauses) >= maxPauses || t.find(id) >= 0 {
 		return
 	}
-	t.pauses = append(t.pauses, pause{r, id, make(chan struct{}), t.sched.AfterFunc(MaxPause, func() { t.End(id) })})
+	t.pauses = append(t.pauses, pause{r, id, make(chan struct{}), t.sched.AfterFunc(length, func() { t.End(id) })})
 	t.some.Store(true)
 }
 

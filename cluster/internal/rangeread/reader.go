@@ -15,7 +15,7 @@ type Cluster interface {
 	Shares(attempt int) []Share
 	// Verify has a node call Verify.
 	Verify(ctx context.Context, node ring.NodeID, c Check) error
-	// Pause has every member call Pauses.Begin, and Resume has it call Pauses.End. Neither waits. Messages may be lost.
+	// Pause has every member call Pauses.BeginFor, and Resume has it call Pauses.End. Neither waits. Messages may be lost.
 	Pause(id uint64, r Range)
 	Resume(id uint64)
 }
@@ -24,18 +24,20 @@ type Cluster interface {
 type Reader struct {
 	Scheduler sched.Scheduler
 	Cluster   Cluster
+	RoundTrip time.Duration // the longest one to another node
 }
 
 const (
 	// failuresBeforePause lets a single write that meets a reader delay no other writer.
 	failuresBeforePause = 2
-	// pauseInterval is the least time from one pause of a reader to its next. No pause ends a transaction in doubt, so without a break the
-	// reader would delay every write of the range until its timeout.
-	pauseInterval = 2 * MaxPause
 	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
 	minWait = time.Millisecond
 	maxWait = 32 * time.Millisecond
 )
+
+// pauseInterval is the least time from one pause of a reader to its next. No pause ends a transaction in doubt, so without a break the
+// reader would delay every write of the range until its timeout.
+func (r Reader) pauseInterval() time.Duration { return 2 * PauseLength(r.RoundTrip) }
 
 // repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and pauses the range if that takes too many (S3).
 func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Share) error) error {
@@ -57,7 +59,7 @@ func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Sh
 		case errors.Is(err, ErrChanged):
 			last = ErrNoMoment
 			if failures++; failures >= failuresBeforePause && !r.Scheduler.Now().Before(nextPause) {
-				pause, nextPause, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(pauseInterval), minWait
+				pause, nextPause, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(r.pauseInterval()), minWait
 				r.Cluster.Pause(pause, keys)
 			}
 		case errors.Is(err, ErrMoved):
