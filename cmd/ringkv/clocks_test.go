@@ -20,19 +20,20 @@ var timeless = []string{"ring", "txn",
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
 // the one exception that docs/operations.md states.
 var wallClocks = map[string]string{
-	"cluster/internal/backups/floor.go": "the exception: the first version after a restore, so that a second restore of a file repeats none",
-	"cluster/transfer/file.go":          "a file's name",
-	"cluster/internal/keys/tokens.go":   "the expiry of an access token on a node without a majority",
-	"txn/service/coordinate.go":         "the age of a transaction: who waits for whom",
-	"api/server/collector.go":           "a metric",
-	"cluster/stats.go":                  "a metric",
-	"api/server/http1/client.go":        "a deadline that is over",
-	"api/server/http1/secure.go":        "a deadline that is over",
-	"api/client/transport_lean.go":      "a deadline that is over",
-	"cmd/ringkv/bench/lock.go":          "a measurement within one process",
-	"scripts/tools/compare/watchers.go": "a measurement within one process",
-	"recipes/queue/main.go":             "the approximate order of jobs",
-	"recipes/outbox/main.go":            "the approximate order of messages",
+	"cluster/internal/backups/floor.go":    "the exception: the first version after a restore, so that a second restore of a file repeats none",
+	"cluster/internal/backups/archives.go": "the lag of an archive, for a warning and a metric",
+	"cluster/transfer/file.go":             "a file's name",
+	"cluster/internal/keys/tokens.go":      "the expiry of an access token on a node without a majority",
+	"txn/service/coordinate.go":            "the age of a transaction: who waits for whom",
+	"api/server/collector.go":              "a metric",
+	"cluster/stats.go":                     "a metric",
+	"api/server/http1/client.go":           "a deadline that is over",
+	"api/server/http1/secure.go":           "a deadline that is over",
+	"api/client/transport_lean.go":         "a deadline that is over",
+	"cmd/ringkv/bench/lock.go":             "a measurement within one process",
+	"scripts/tools/compare/watchers.go":    "a measurement within one process",
+	"recipes/queue/main.go":                "the approximate order of jobs",
+	"recipes/outbox/main.go":               "the approximate order of messages",
 }
 
 // TestNoWallClockDecides shows that no decision of a running cluster depends on the wall clock, so that a clock that is wrong by an
