@@ -29,6 +29,9 @@ func (m *merger) run() error {
 	if err := m.admit(m.tables); err != nil {
 		return err
 	}
+	if m.canMove() {
+		return m.tree.install(edit{remove: m.tables, add: m.tables, level: m.level})
+	}
 	for start, more := m.keyFrom(nil); more; {
 		// Each step acquires the levels again, so that the space of the tables that it has replaced is free after it.
 		l, err := m.tree.acquire()
@@ -46,6 +49,22 @@ func (m *merger) run() error {
 		}
 	}
 	return m.readErr
+}
+
+// canMove reports whether the merge would only copy one table to the next level. That is usual for keys that arrive in order, as those of
+// a replica that is installed.
+func (m *merger) canMove() bool {
+	l, err := m.tree.acquire()
+	if err != nil {
+		return false
+	}
+	defer l.release()
+	t := m.tables[0]
+	if m.level < 2 || !l.has(t, m.level-1) || t.staleBytes > 0 || !t.compressed && m.tree.compresses(l, m.level) {
+		return false
+	}
+	below := from(l.tables[m.level], t.firstKey())
+	return len(m.tables) == 1 && (len(below) == 0 || bytes.Compare(below[0].firstKey(), t.lastKey()) > 0)
 }
 
 // admit is called for all tables before they are read. It refuses those that are known to be damaged, so that a repeated merge fails early.

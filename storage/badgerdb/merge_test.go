@@ -40,8 +40,10 @@ func addTable(t *testing.T, tr *tree, level int, versions ...version) *tableFile
 		key, value := []byte(modelKey(v.key)), y.ValueStruct{Meta: metaDelete}
 		if v.value != "" {
 			value = y.ValueStruct{Value: appendWithChecksum(nil, key, []byte(v.value))}
+			b.add(appendVersioned(nil, key, v.commit), value)
+		} else {
+			b.addStale(appendVersioned(nil, key, v.commit), value)
 		}
-		b.add(appendVersioned(nil, key, v.commit), value)
 	}
 	written, err := b.write()
 	must(t, err)
@@ -139,6 +141,29 @@ func TestMergeLeavesOtherTables(t *testing.T) {
 		if replaced := i == 2 || i == 8; replaced != errors.Is(err, fs.ErrNotExist) || replaced == slices.Contains(tr.current.tables[6], old) {
 			t.Errorf("table %d: want replaced %t; its file: %v", i, replaced, err)
 		}
+	}
+}
+
+// A table that overlaps none of the next level goes there as it is, unless it has deletions to drop.
+func TestMergeMovesTable(t *testing.T) {
+	tr := newTree(t)
+	addTable(t, tr, 6, version{1, 1, "a"}, version{3, 1, "c"})
+	for _, c := range []struct {
+		versions []version
+		moved    bool
+	}{
+		{[]version{{4, 2, "d"}, {5, 2, "e"}}, true},
+		{[]version{{5, 3, "E"}, {6, 3, "f"}}, false},
+		{[]version{{7, 4, "g"}, {8, 4, ""}}, false},
+	} {
+		upper := addTable(t, tr, 5, c.versions...)
+		must(t, newMerger(tr, 6, upper).run())
+		if moved := tr.current.has(upper, 6); moved != c.moved || len(tr.current.tables[5]) > 0 {
+			t.Errorf("%v: moved: %t", c.versions, moved)
+		}
+	}
+	if got := values(t, tr); got != "a c d E f g" {
+		t.Errorf("got %q", got)
 	}
 }
 
