@@ -40,6 +40,10 @@ func (e *Engine) commit(writes []engine.Write) error {
 		return e.tree.fail(fmt.Errorf("commit %d: %w", number, err))
 	}
 	e.lastCommit = number
+	if l, err := e.tree.acquire(); err == nil {
+		l.countWrites(writes, number)
+		l.release()
+	}
 	return nil
 }
 

@@ -98,25 +98,6 @@ func (c *compactor) next(l *levels, room int64) (merge, bool) {
 	return c.sweeper.next(l, room)
 }
 
-// compactAll merges all commits so far into the last level, without rests.
-func (c *compactor) compactAll() error {
-	defer c.pacer.hurry()()
-	c.merging.Lock()
-	defer c.merging.Unlock()
-	defer c.pacer.idle()
-	commit, lastID := c.tree.lastCommit(), c.tree.lastID.Load()
-	rewrite := func(t *tableFile) bool {
-		// A merge may have kept versions for a view that is closed now.
-		return t.id <= lastID && t.staleBytes > 0
-	}
-	for {
-		merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) { return c.policy.nextOfAll(l, room, commit, rewrite) })
-		if !merged {
-			return err
-		}
-	}
-}
-
 // salvageAll replaces the tables that are known to be damaged.
 func (c *compactor) salvageAll() error {
 	defer c.pacer.hurry()()

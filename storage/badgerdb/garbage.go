@@ -1,99 +1,74 @@
 package badgerdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
-	"slices"
 	"sort"
 	"sync/atomic"
-	"time"
 
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
-const (
-	// A table is rewritten if this share of its bytes is garbage. So at most 7 bytes are written to free one, and 1 in a busy engine.
-	quietShare, busyShare = 1.0 / 8, 1.0 / 2
-	// busyBytesPerSecond is the rate of commits from which on an engine is busy. Its other merges then drop most garbage anyway.
-	busyBytesPerSecond = 100 << 10
-	// minGarbage is the least garbage for which a table is rewritten, as a fraction of policy.tableBytes.
-	minGarbage = 1.0 / 128
-
-	firstSamples = 16 // of each table
-	moreSamples  = 64 // of a table whose first samples had garbage
-	sweepTables  = 64 // that are sampled before other merges get their turn
-	// sweepRest is the least pause between two sweeps, as a multiple of the time that sampling took.
-	sweepRest = 30
-)
-
-// sweeper finds tables with much garbage: versions that no view can read, and deletions that hide nothing. A sweep samples all tables.
-// It uses only what is in them, so a restart forgets no garbage.
-type sweeper struct {
-	tree    *tree
-	policy  *policy
-	written atomic.Int64 // bytes of commits since the last sweep began
+// estimate says how much of a table may be garbage: versions that no view can read, and deletions that hide nothing.
+type estimate struct {
+	writes atomic.Int64 // to keys in the table's range, which share does not count yet
 
 	// compactor.merging guards the fields below.
-	began    time.Time     // of the last sweep
-	sampling time.Duration // that it has taken
-	seen     treeState     // when it began
-	settled  bool          // another sweep of that state would find nothing new
-	share    float64       // of garbage from which on it rewrites a table
-	left     []merge       // of each table that it has yet to sample
+	share   float64 // of the table: what the last samples found, and what has been written since
+	sampled bool    // nothing has changed since the last samples
+	// Views from before the commit heldUntil may have kept the share held from being garbage when the table was sampled.
+	held      float64
+	heldUntil uint64
 }
 
-// treeState changes whenever new garbage may appear.
-type treeState struct{ lastID, oldestView uint64 }
-
-// due returns when next has more to do.
-func (s *sweeper) due() time.Time {
-	if len(s.left) > 0 {
-		return s.began
-	}
-	return s.began.Add(max(s.policy.sweepEvery, sweepRest*s.sampling))
-}
-
-// begin starts a sweep, unless nothing has changed since the last one.
-func (s *sweeper) begin(l *levels) {
-	busy := float64(s.written.Swap(0)) > busyBytesPerSecond*time.Since(s.began).Seconds()
-	before := s.seen
-	s.began, s.sampling = time.Now(), 0
-	s.seen = treeState{s.tree.lastID.Load(), min(s.tree.readers().oldest(), l.lastCommit())} // l may lack the last commit
-	if s.settled && s.seen == before {
-		return
-	}
-	if s.settled, s.share = !busy, quietShare; busy {
-		s.share = busyShare
-	}
-	for level, tables := range l.tables { // the last level is taken first: deletions are garbage only after what they hide
-		for i, t := range tables {
-			if !busy || t.id <= before.lastID { // other merges soon replace the new tables of a busy engine
-				s.left = append(s.left, merge{tables: tables[i : i+1], level: level, sweep: true})
+// countWrites adds the sorted writes of a commit to the estimates of the older tables.
+func (l *levels) countWrites(writes []engine.Write, commit uint64) {
+	for _, tables := range l.runs() {
+		for rest := writes; len(rest) > 0; {
+			if tables = from(tables, rest[0].Key); len(tables) == 0 {
+				break
+			}
+			t := tables[0]
+			end := sort.Search(len(rest), func(i int) bool { return bytes.Compare(rest[i].Key, t.lastKey()) > 0 })
+			start := sort.Search(end, func(i int) bool { return bytes.Compare(rest[i].Key, t.firstKey()) >= 0 })
+			if rest = rest[end:]; t.maxVersion < commit {
+				t.garbage.writes.Add(int64(end - start))
 			}
 		}
 	}
 }
 
-// next samples some tables, and returns the merge that rewrites one of at most room bytes, or false.
-func (s *sweeper) next(l *levels, room int64) (merge, bool) {
-	start := time.Now()
-	defer func() { s.sampling += time.Since(start) }()
-	for n := 0; n < sweepTables && len(s.left) > 0; n++ {
-		m := s.left[len(s.left)-1]
-		s.left = slices.Delete(s.left, len(s.left)-1, len(s.left))
-		if t := m.tables[0]; l.has(t, m.level) && t.usable() == nil && s.worthRewriting(l, t) {
-			if s.settled = false; t.size() <= room {
-				return m, true
-			}
-		}
+// add raises the estimate by a share that samples have yet to confirm.
+func (e *estimate) add(share float64) { e.share, e.sampled = min(e.share+share, 1), false }
+
+// update adds what has happened to a table since the last call. Each write may hide an entry of average size.
+func (e *estimate) update(keys int, oldestView uint64) {
+	if writes := e.writes.Swap(0); writes > 0 {
+		e.add(float64(writes) / float64(max(keys, 1)))
 	}
-	return merge{}, false
+	if e.heldUntil > 0 && e.heldUntil <= oldestView {
+		e.add(e.held)
+		e.held, e.heldUntil = 0, 0
+	}
 }
 
-func (s *sweeper) worthRewriting(l *levels, t *tableFile) bool {
-	least := max(s.share, minGarbage*float64(s.policy.tableBytes)/float64(t.size()))
-	rewrite := &step{levels: l, losses: s.tree.currentLosses(), readers: s.tree.readers(), inputs: []*tableFile{t}}
-	return least <= 1 && rewrite.garbageShare(firstSamples) > 0 && rewrite.garbageShare(moreSamples) >= least
+// sample corrects the estimate of the step's one table. The samples suffice to tell whether it reaches a share.
+func (s *step) sample(share float64) {
+	const first, more = 2, 8 // samples that are garbage at that share, on average
+	e := &s.inputs[0].garbage
+	if last := s.readers.newest(); min(s.readers.oldest(), s.levels.lastCommit()) < last { // the levels may lack the last commit
+		if e.held += e.share; e.heldUntil == 0 {
+			e.heldUntil = last
+		}
+	}
+	if e.sampled = true; s.garbageShare(int(first/share)) == 0 {
+		e.share = min(e.share, share/first)
+	} else {
+		e.share = s.garbageShare(int(more / share))
+	}
 }
 
 // garbageShare estimates what share of its one table the step would drop. It takes a random byte from each of n equal parts, and judges
@@ -130,6 +105,7 @@ func (s *step) superseded(key []byte, commit uint64) bool {
 // seekByte moves to the entry at an offset in the file of the cursor's first table, or to the last one before it.
 // In a compressed block it goes by the share of the block's bytes. The caller must have called useTable.
 func (c *cursor) seekByte(offset int) bool {
+	c.passed = 0
 	block := sort.Search(c.run[0].index.blocks-1, func(i int) bool {
 		next, _ := c.index.place(i + 1)
 		return next > offset

@@ -20,20 +20,21 @@ func (e *Engine) sweep() error {
 	defer c.merging.Unlock()
 	defer c.pacer.idle()
 	defer c.pacer.hurry()()
-	for s := (&sweeper{tree: e.tree, policy: &c.policy}); !s.settled; {
+	for s := (&sweeper{tree: e.tree, policy: &c.policy}); ; {
 		l, err := e.tree.acquire()
 		if err != nil {
 			return err
 		}
 		s.begin(l)
-		l.release()
+		if l.release(); len(s.left) == 0 {
+			return nil
+		}
 		for len(s.left) > 0 {
 			if _, err := c.mergeOnce(s.next); err != nil {
 				return err
 			}
 		}
 	}
-	return nil
 }
 
 // garbageTest is an engine with keys that were written in random order.
@@ -45,11 +46,14 @@ type garbageTest struct {
 	keys, valueBytes int
 }
 
+func garbagePolicy() policy {
+	return policy{tableBytes: 64 << 10, levelZeroTables: 4, levelZeroBytes: 256 << 10, baseLevelBytes: 256 << 10, sweepEvery: defaultPolicy().sweepEvery}
+}
+
 // newGarbageTest returns 1 MB in the tables of several levels. It must run in virtual time.
 func newGarbageTest(t *testing.T) *garbageTest {
 	t.Helper()
-	p := policy{tableBytes: 64 << 10, levelZeroTables: 4, levelZeroBytes: 256 << 10, baseLevelBytes: 256 << 10, sweepEvery: defaultPolicy().sweepEvery}
-	g := &garbageTest{t: t, dir: t.TempDir(), policy: p, keys: 2000, valueBytes: 500}
+	g := &garbageTest{t: t, dir: t.TempDir(), policy: garbagePolicy(), keys: 2000, valueBytes: 500}
 	g.open(newOSFS()) // a disk in memory is not safe for the merges that run beside the test
 	g.write(func(int) bool { return true }, g.valueBytes)
 	g.pass(time.Minute)

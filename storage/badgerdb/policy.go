@@ -2,7 +2,6 @@ package badgerdb
 
 import (
 	"bytes"
-	"slices"
 	"sort"
 	"time"
 )
@@ -69,23 +68,6 @@ func (p *policy) next(l *levels, room int64) (merge, bool) {
 		return p.mergeLevelZero(l, room), true
 	}
 	return p.mergeLevel(l, worst), true
-}
-
-// nextOfAll returns the next merge that brings the commits up to a number to the last level, and then rewrites the tables there that
-// rewrite selects. It returns false if none is left.
-func (p *policy) nextOfAll(l *levels, room int64, commit uint64, rewrite func(*tableFile) bool) (merge, bool) {
-	if zero := l.tables[0]; len(zero) > 0 && zero[len(zero)-1].maxVersion <= commit {
-		return p.mergeLevelZero(l, room), true
-	}
-	for level := 1; level < lastLevel; level++ {
-		if len(l.tables[level]) > 0 {
-			return p.mergeLevel(l, level), true
-		}
-	}
-	if i := slices.IndexFunc(l.tables[lastLevel], rewrite); i >= 0 {
-		return merge{tables: l.tables[lastLevel][i : i+1], level: lastLevel}, true
-	}
-	return merge{}, false
 }
 
 // smallNewTables returns the newest tables of level 0 that fit into one. It leaves out those that are much larger than the newer ones

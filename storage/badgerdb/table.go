@@ -45,6 +45,8 @@ type tableFile struct {
 	users   atomic.Int32 // the tree, and the scans that have it
 	retired atomic.Bool  // the manifest lists it no more; the last user removes the file
 	damaged atomic.Bool  // see markDamaged
+
+	garbage estimate
 }
 
 // store is what the tables of a directory share.
