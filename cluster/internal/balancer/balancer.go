@@ -2,8 +2,10 @@
 //
 // Every node probes the other ones in turn, eight a second. The answer has that node's figures, the nodes that it finds sick, and the
 // newest plan that it knows. A node is sick if any node finds it so. A node that knows of a sick one, or has made a plan, raises the
-// alarm in its probes. Then all nodes probe all others every second, so that they agree at once. The leader of the metadata group makes the plans, which move leaders for their load.
-// Nothing is stored: a node that starts learns everything from its first answer.
+// alarm in its probes. Then all nodes probe all others every second, so that they agree at once.
+//
+// The leader of the metadata group makes the plans, which move leaders for their load. Nothing is stored: a node that starts learns
+// everything from its first answer.
 //
 // It rests until the cluster is at feature.LeaderBalance. Older builds would hand every leadership back to the placement's choice.
 package balancer

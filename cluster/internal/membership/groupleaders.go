@@ -140,7 +140,8 @@ func (g *Groups) confirm(ctx context.Context, groups []ring.PartitionID) (confir
 var errOlderBuild = errors.New("the node's build lacks the method")
 
 // Lost returns those among the partitions that can never elect a leader again, whether or not a dead member returns: all their replicas
-// say that most voters have left the cluster, and that the member has no vote. It returns none unless all other members answer.
+// say that most voters have left the cluster, and that the member has no vote. One of these replicas must be in the placement: any
+// other may have missed a move of the whole group to that member. Lost returns none unless all other members answer.
 func (g *Groups) Lost(ctx context.Context, s *meta.State, dead ring.NodeID, partitions []ring.PartitionID) []ring.PartitionID {
 	others := slices.DeleteFunc(s.Present(), func(m meta.Node) bool { return m.ID == dead })
 	if len(others)+1 == len(s.Nodes) { // none has left
@@ -176,14 +177,16 @@ func lostWithout(s *meta.State, dead ring.NodeID, reports []worker.GroupMembers)
 	for _, m := range s.Present() {
 		present[m.ID] = true
 	}
-	lost := make(map[ring.PartitionID]bool)
+	lost, disputed := make(map[ring.PartitionID]bool), make(map[ring.PartitionID]bool)
 	for _, r := range reports {
-		if len(r.Voters) == 0 { // a replica without a snapshot knows none
-			continue
-		}
-		if soFar, judged := lost[r.Partition]; soFar || !judged {
-			lost[r.Partition] = !r.Leads && len(r.Outgoing) == 0 && !votes(&r, dead) && !replica.HasQuorum(r.Voters, present)
+		switch p := r.Partition; {
+		case len(r.Voters) == 0: // a replica without a snapshot knows none
+		case r.Leads || len(r.Outgoing) > 0 || votes(&r, dead) || replica.HasQuorum(r.Voters, present):
+			disputed[p] = true
+		case int(p) < len(s.Placement) && slices.Contains(s.Placement[p], r.Replica):
+			lost[p] = true
 		}
 	}
+	maps.DeleteFunc(lost, func(p ring.PartitionID, _ bool) bool { return disputed[p] })
 	return lost
 }

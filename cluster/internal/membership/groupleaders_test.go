@@ -13,13 +13,20 @@ import (
 // Nodes 2 and 3 have left, and node 4 is dead.
 func TestGroupIsLostOnlyIfNoReplicaDisagrees(t *testing.T) {
 	s := &meta.State{Nodes: []meta.Node{{ID: 1}, {ID: 2, State: meta.Left}, {ID: 3, State: meta.Left}, {ID: 4}, {ID: 5}}}
-	of := func(voters ...ring.NodeID) worker.GroupMembers { return worker.GroupMembers{Voters: voters} }
+	s.Placement = [][]replica.ID{{replica.MakeID(1, 7)}}
+	of := func(voters ...ring.NodeID) worker.GroupMembers {
+		return worker.GroupMembers{Replica: s.Placement[0][0], Voters: voters}
+	}
+	// The group has moved on without this replica, and may be on node 4 alone by now.
+	former := worker.GroupMembers{Replica: replica.MakeID(1, 1), Voters: []ring.NodeID{1, 2, 3}}
 	type reports = []worker.GroupMembers
 	for name, c := range map[string]struct {
 		reports reports
 		lost    bool
 	}{
 		"most voters have left":        {reports{of(1, 2, 3), of()}, true},
+		"only a former replica":        {reports{former, of()}, false},
+		"a former replica agrees":      {reports{of(1, 2, 3), former}, true},
 		"no report":                    {nil, false},
 		"only an empty replica":        {reports{of()}, false},
 		"a majority is present":        {reports{of(1, 2, 5)}, false},
