@@ -20,12 +20,16 @@ export function memo(build) {
 }
 
 // patch makes the children of an element match those described. Elements that stay keep their focus, selection and scroll position.
+// Children with the same key are matched in their order.
 export function patch(parent, described) {
   const children = present(described), keyed = new Map();
-  for (const node of parent.childNodes) if (node.from?.props?.key != null) keyed.set(node.from.props.key, node);
+  for (const node of parent.childNodes) {
+    const key = node.from?.props?.key;
+    if (key != null) keyed.set(key, [...keyed.get(key) || [], node]);
+  }
   children.forEach((child, i) => {
     const at = parent.childNodes[i] || null;
-    let node = child.props?.key != null ? keyed.get(child.props.key) : at;
+    let node = child.props?.key != null ? keyed.get(child.props.key)?.shift() : at;
     if (node && node.from?.props?.key !== child.props?.key) node = null;
     if (!node || !fits(node, child)) node = create(child, parent);
     if (node !== at) parent.insertBefore(node, at);
