@@ -73,7 +73,7 @@ func (n *Node) buildParts() (err error) {
 
 func (n *Node) buildUpkeep() {
 	n.disk = upkeep.NewDiskGuard(n.proc, n.space, n.router, n.executor, n.gossip)
-	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.engine, n.tables, n.changes)
+	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.tables, n.changes)
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,

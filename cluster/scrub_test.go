@@ -119,7 +119,8 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 			c.must("put", err)
 		}
 		c.everywhere("key/%d", 50)
-		n.compactor.Compact()
+		c.flush(2)
+		c.must("compact", n.tables.Compact())
 		flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
 		for i := range 50 {
 			c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
@@ -150,11 +151,13 @@ func TestCompactionFindsDamage(t *testing.T) {
 			c.must("put", c.put(2, fmt.Sprintf("%d/unmistakable", i)))
 		}
 		c.everywhere("%d/unmistakable", 50)
-		n.compactor.Compact()
+		c.flush(2)
+		c.must("compact", n.tables.Compact())
 		flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
 		c.must("put", c.put(2, "another"))
 		c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
-		n.compactor.Compact()
+		c.flush(2)
+		_ = n.tables.Compact() // it meets the damage
 		c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
 		c.whole(2)
 		c.must("scrub", n.tables.Scrub(t.Context(), nil))
