@@ -18,6 +18,7 @@ var layers = []layer{
 	{pkg: "internal/register"},  // for tests
 	{pkg: "internal/sortedmap"}, // for tests
 	{pkg: "internal/browser"},   // for tests
+	{pkg: "internal/sizetest"},  // for tests
 	{pkg: "internal/bitflip", deps: []string{"internal/codec"}},
 	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
@@ -61,9 +62,10 @@ var layers = []layer{
 		tests: []string{"storage/raftlog/memfs"},
 	},
 	{
-		pkg:   "storage/badgerdb",
-		deps:  []string{"internal/codec", "internal/bitflip", "storage/engine", "storage/datasync", "storage/raftlog"},
-		tests: []string{"internal/feature", "ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs"},
+		pkg:  "storage/badgerdb",
+		deps: []string{"internal/codec", "internal/bitflip", "storage/engine", "storage/datasync", "storage/raftlog"},
+		tests: []string{"internal/feature", "ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs",
+			"internal/sizetest", "storage/layout", "storage/snapshot"},
 	},
 	{
 		pkg:   "storage/writeback",
@@ -358,7 +360,7 @@ var layers = []layer{
 	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
@@ -389,7 +391,7 @@ var vendors = []vendor{
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
 	{"golang.org/x/sync", []string{"internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"internal/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }
