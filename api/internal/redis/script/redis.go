@@ -1,0 +1,161 @@
+package script
+
+import (
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+)
+
+// maxReplyDepth is how many tables within each other a script may return. A table may contain itself.
+const maxReplyDepth = 100
+
+func redisFunctions() map[string]function {
+	return map[string]function{
+		"call": func(r *run, l *lua.LState) int {
+			reply := r.command(l)
+			if reply.IsError() {
+				l.Error(r.fromReply(reply), 0)
+			}
+			return push(l, r.fromReply(reply))
+		},
+		"pcall":        func(r *run, l *lua.LState) int { return push(l, r.fromReply(r.command(l))) },
+		"error_reply":  textReply(errorReply),
+		"status_reply": textReply(resp.Simple),
+		"sha1hex": func(r *run, l *lua.LState) int {
+			if l.GetTop() != 1 {
+				r.raise("wrong number of arguments")
+			}
+			return push(l, r.newString(sha1Hex([]byte(checkString(l, 1)))))
+		},
+		"replicate_commands": func(_ *run, l *lua.LState) int { return push(l, lua.LTrue) },
+	}
+}
+
+// command executes the command in the arguments.
+func (r *run) command(l *lua.LState) resp.Value {
+	if l.GetTop() == 0 {
+		return resp.Error("ERR Please specify at least one argument for this redis lib call")
+	}
+	args, size := make([][]byte, l.GetTop()), 0
+	for i := range args {
+		switch v := l.Get(i + 1).(type) {
+		case lua.LNumber:
+			args[i] = []byte(formatNumber(float64(v), exactDigits))
+		case lua.LString:
+			if size += len(v); size > MaxAllocated/2 { // not charged: the caller bounds what it keeps of them
+				r.refuse("a command has more than %d MiB of arguments", MaxAllocated>>21)
+			}
+			args[i] = []byte(v)
+		default:
+			return resp.Error("ERR Lua redis lib command arguments must be strings or integers")
+		}
+	}
+	reply, err := r.call(args)
+	if err != nil {
+		r.end(err)
+	}
+	return reply
+}
+
+// textReply returns a function that turns its one argument into the table of a reply.
+func textReply(reply func(string) resp.Value) function {
+	return func(r *run, l *lua.LState) int {
+		text, ok := l.Get(1).(lua.LString)
+		if !ok || l.GetTop() != 1 {
+			return push(l, r.fromReply(resp.Error("ERR wrong number or type of arguments")))
+		}
+		return push(l, r.fromReply(reply(string(text))))
+	}
+}
+
+// errorReply takes the first of several words for the code of the error.
+func errorReply(text string) resp.Value {
+	if text = strings.TrimPrefix(text, "-"); !strings.Contains(text, " ") {
+		text = "ERR " + text
+	}
+	return resp.Error(strings.TrimRight(text, "\r\n"))
+}
+
+func (r *run) stringTable(strs [][]byte) *lua.LTable {
+	t := r.newTable()
+	for i, s := range strs {
+		r.setElement(t, i+1, r.fromReply(resp.Bulk(s)))
+	}
+	return t
+}
+
+// fromReply converts a reply as Redis does for RESP2.
+func (r *run) fromReply(v resp.Value) lua.LValue {
+	r.allocate(stringCost + len(v.Bytes))
+	switch v.Kind {
+	case resp.KindNull, resp.KindNullArray:
+		return lua.LFalse
+	case resp.KindInteger:
+		return lua.LNumber(v.Int)
+	case resp.KindBulk, resp.KindText:
+		return lua.LString(v.Bytes)
+	}
+	t := r.newTable()
+	switch v.Kind {
+	case resp.KindSimple:
+		r.rawSet(t, lua.LString("ok"), lua.LString(v.Bytes))
+	case resp.KindError:
+		r.rawSet(t, lua.LString("err"), lua.LString(v.Bytes))
+	}
+	for i, e := range v.Elems {
+		r.setElement(t, i+1, r.fromReply(e))
+	}
+	return t
+}
+
+// toReply converts what a script returns.
+func (r *run) toReply(v lua.LValue, depth int) resp.Value {
+	r.allocate(replyCost)
+	switch v := v.(type) {
+	case lua.LString:
+		return resp.BulkString(string(r.newString(string(v))))
+	case lua.LNumber:
+		return resp.Integer(toInt64(float64(v)))
+	case lua.LBool:
+		if v {
+			return resp.Integer(1)
+		}
+	case *lua.LTable:
+		return r.tableReply(v, depth+1)
+	}
+	return resp.Null()
+}
+
+func (r *run) tableReply(t *lua.LTable, depth int) resp.Value {
+	if depth > maxReplyDepth {
+		r.refuse("its reply has more than %d tables within each other", maxReplyDepth)
+	}
+	if text, ok := stringField(t, "err"); ok {
+		return resp.Error(string(r.newString(text)))
+	}
+	if text, ok := stringField(t, "ok"); ok {
+		return resp.Simple(string(r.newString(text)))
+	}
+	for _, name := range []string{"double", "big_number", "verbatim_string", "map", "set"} {
+		if t.RawGetString(name) != lua.LNil && t.Len() == 0 {
+			r.refuse("ringkv has no reply {%s=…}; return a string or an array", name)
+		}
+	}
+	var elems []resp.Value
+	for i := 1; element(t, i) != lua.LNil; i++ {
+		elems = append(elems, r.toReply(element(t, i), depth))
+	}
+	return resp.Array(elems...)
+}
+
+// stringField returns a field of v, if v is a table and the field a string.
+func stringField(v lua.LValue, name string) (string, bool) {
+	t, ok := v.(*lua.LTable)
+	if !ok {
+		return "", false
+	}
+	s, ok := t.RawGetString(name).(lua.LString)
+	return string(s), ok
+}
