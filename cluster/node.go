@@ -95,6 +95,7 @@ type Node struct {
 	lister      *keys.Lister
 	batches     *keys.Batches
 	txns        *keys.Txns
+	ports       *keys.Ports
 	locks       *keys.Locks
 	watches     *keys.WatchSource
 	tokens      *keys.Tokens

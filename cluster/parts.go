@@ -50,6 +50,7 @@ func (n *Node) buildParts() (err error) {
 	n.store = keys.NewStore(data)
 	n.lister = keys.NewLister(n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
+	n.ports = keys.NewPorts(data)
 	n.tokens = keys.NewTokens(n.lister, n.txns)
 	n.buildMonitor()
 	n.buildMembership()

@@ -122,7 +122,10 @@ func (c *opsCost) add(op *command.TxnOp, mostChunks int) {
 	}
 	c.longest = max(c.longest, len(op.Value)) // a later get may return it
 	c.results += len(op.Key) + resultOverhead + maxNumber
-	if op.Kind == command.OpGet {
+	if op.Kind == command.OpInspect {
+		c.results += command.MaxContentTypeBytes + maxNumber
+	}
+	if op.Kind.Gets() {
 		c.results = min(c.results+c.longest, engine.MaxApplyBytes)
 		return
 	}

@@ -252,6 +252,8 @@ func (e *evaluation) execute(w *pendingWrite, op *command.TxnOp, res *command.Op
 	switch op.Kind {
 	case command.OpGet:
 		return 0, e.get(w, res)
+	case command.OpInspect:
+		return 0, e.inspect(w, res)
 	case command.OpPut:
 		w.put(op)
 	case command.OpDelete:
@@ -295,6 +297,15 @@ func (e *evaluation) get(w *pendingWrite, res *command.OpResult) error {
 	var err error
 	res.Value, err = e.read.value(w.key, &w.old)
 	res.Version = w.old.Version
+	return err
+}
+
+// inspect is get with the content type, and with the expiry time that the key had before the transaction.
+func (e *evaluation) inspect(w *pendingWrite, res *command.OpResult) error {
+	err := e.get(w, res)
+	if res.Exists {
+		res.Value = command.AppendInspected(nil, &command.ReadItem{Value: res.Value, ContentType: w.contentType, ExpiresAt: w.old.ExpiresAt})
+	}
 	return err
 }
 

@@ -35,7 +35,7 @@ type pendingWrite struct {
 
 // at returns the write of an operation's key. It is valid until the next call. The old value is read only for operations that use it.
 func (ws *pendingWrites) at(read source, op *command.TxnOp) (*pendingWrite, error) {
-	usesValue := op.Kind == command.OpGet || op.Kind == command.OpAdd || op.Kind == command.OpTouch
+	usesValue := op.Kind.Gets() || op.Kind == command.OpAdd || op.Kind == command.OpTouch
 	i, found := ws.find(op.Key)
 	if found && (!usesValue || !ws.writes[i].head || ws.writes[i].written) {
 		return &ws.writes[i], nil

@@ -72,11 +72,23 @@ func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte) (comma
 
 // ReadKeysIf is ReadKeys that calls admit with the length of each value before it allocates that. An error of admit ends it.
 func ReadKeysIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
+	return readKeys(r, id, keys, locks, admit, false)
+}
+
+// ReadDetailsIf is ReadKeysIf for a set with details. Its clock is that of the last entry that was applied.
+func ReadDetailsIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(bytes int64) error) (command.ReadSet, error) {
+	return readKeys(r, id, keys, locks, admit, true)
+}
+
+func readKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit func(int64) error, detailed bool) (command.ReadSet, error) {
 	meta, err := layout.ReadMeta(r, id)
 	if err != nil {
 		return command.ReadSet{}, err
 	}
 	s := command.ReadSet{Revision: meta.Revision, LastRemoval: meta.LastRemoval}
+	if detailed {
+		s.Detailed, s.Clock = true, meta.Clock
+	}
 	see := liveReader{r: r, id: id, threshold: &meta.ExpiryThreshold}
 	size := uint64(0)
 	for _, key := range keys {
@@ -86,6 +98,9 @@ func ReadKeysIf(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admi
 		}
 		it := command.ReadItem{Version: rec.Version}
 		if rec.Exists() {
+			if detailed {
+				it.ContentType, it.ExpiresAt = bytes.Clone(rec.ContentType), rec.ExpiresAt
+			}
 			if size += rec.Length; size > engine.MaxApplyBytes {
 				return command.ReadSet{}, engine.ErrTooLarge
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -14,8 +15,9 @@ import (
 type KeysRead struct {
 	Partition ring.PartitionID
 	Keys      [][]byte
-	Follower  bool // another node leads the partition
-	Failed    bool // the view says nothing about the keys; if the caller sets it, the partition is left out
+	Follower  bool           // another node leads the partition
+	Failed    bool           // the view says nothing about the keys; if the caller sets it, the partition is left out
+	Clock     command.Millis // of the partition, at its leader; ViewAll sets it
 
 	request *request
 }
@@ -31,7 +33,11 @@ func (e *Executor) ViewAll(ctx context.Context, reads []KeysRead, begun func()) 
 		r, c := &reads[i], &confirmed[i]
 		if c.Err = readindex.ErrUnconfirmed; !r.Failed {
 			q := r.request
-			c.Err = e.await(ctx, q, func() { *c = q.replica.read(r.Partition, q.index, r.Keys) })
+			c.Err = e.await(ctx, q, func() {
+				if *c, r.Clock = q.replica.read(r.Partition, q.index, r.Keys), q.clock; q.replica.leading {
+					r.Clock = q.replica.clock.Now(e.loop.now())
+				}
+			})
 		}
 	}
 	v := keyread.Open(e.engine, e, confirmed)

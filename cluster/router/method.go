@@ -63,6 +63,8 @@ const (
 
 	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
 
+	NumberAskPort Number = 45 // unused partition, question of a Redis port → its answer; since level 9
+
 	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8
 
 	maxNumber = NumberLostKeys

@@ -45,4 +45,6 @@ const (
 	WitnessedListings Level = 9 // the nodes that a listing asks confirm each other's leaderships in their answers
 	QuietPeers        Level = 9 // a node tells the others when its streams change or a node is sick, so they need not ask every second
 	FallingRanks      Level = 9 // in lock queues a transaction may wait for those that started earlier, not later
+	ItemReads         Level = 9 // reads of several keys return content types and expiry times
+	PortQuestions     Level = 9 // Redis ports ask each other for scripts and cursors
 )

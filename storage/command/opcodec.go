@@ -99,7 +99,7 @@ func (d *Decoder) txnOp(op *TxnOp) {
 		op.TTL = d.optionalTTL(d.Flags(opTTL)&opTTL != 0)
 	case OpList, OpDeleteRange:
 		op.Range = d.rangeOp(op.Kind)
-	case OpGet, OpDelete, OpStat:
+	case OpGet, OpInspect, OpDelete, OpStat:
 	default:
 		d.Fail(codec.ErrEnum)
 	}

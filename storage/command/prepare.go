@@ -96,6 +96,8 @@ func (k OpKind) level() feature.Level {
 		return feature.RicherTxns
 	case OpList, OpDeleteRange:
 		return feature.Ranges
+	case OpInspect:
+		return feature.ItemReads
 	}
 	return feature.Newest
 }

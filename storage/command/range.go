@@ -93,7 +93,7 @@ func (r *Range) bytes() int {
 func (k OpKind) OnRange() bool { return k == OpList || k == OpDeleteRange }
 
 // Exclusive reports whether operations of kind k need an exclusive lock.
-func (k OpKind) Exclusive() bool { return k != OpGet && k != OpList }
+func (k OpKind) Exclusive() bool { return !k.Gets() && k != OpList }
 
 // HasRanges reports whether a condition or an operation of p has a Range.
 func (p *Prepare) HasRanges() bool {
@@ -238,7 +238,7 @@ func (r *Range) boundsProblem(prefix []byte) (field, reason string) {
 // writesIn reports whether op may change a key in s.
 func (op *TxnOp) writesIn(s Span) bool {
 	switch op.Kind {
-	case OpGet, OpStat, OpList:
+	case OpGet, OpInspect, OpStat, OpList:
 		return false
 	case OpDeleteRange:
 		return op.Range.Span(op.Key).Overlaps(s)

@@ -10,6 +10,9 @@ import (
 type ReadItem struct {
 	Version Version // 0 if the key is absent
 	Value   []byte
+	// The details.
+	ContentType []byte
+	ExpiresAt   Millis // on the partition clock; 0 means never
 }
 
 // ReadSet has the contents of some keys of one partition at one moment.
@@ -23,7 +26,14 @@ type ReadSet struct {
 	// LastRemoval is the version of all absent keys (R10). A key that is absent in two ReadSets with the same LastRemoval was
 	// absent all the time between them.
 	LastRemoval Version
+
+	// Detailed says that the set has Clock, and its items their details. Builds below feature level 9 cannot decode such a set.
+	Detailed bool
+	Clock    Millis // of the partition
 }
+
+// detailsFollow begins the details of an encoded ReadSet, which are at its end.
+const detailsFollow = 1
 
 // AppendReadSet appends the encoding of s.
 func AppendReadSet(dst []byte, s *ReadSet) []byte {
@@ -40,7 +50,32 @@ func AppendReadSet(dst []byte, s *ReadSet) []byte {
 	for _, t := range s.FencingTokens {
 		dst = binary.AppendUvarint(dst, uint64(t))
 	}
+	if s.Detailed {
+		dst = s.appendDetails(dst)
+	}
 	return dst
+}
+
+func (s *ReadSet) appendDetails(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, detailsFollow), uint64(s.Clock))
+	for i := range s.Items {
+		if it := &s.Items[i]; it.Version != 0 {
+			dst = codec.AppendBytes(binary.AppendUvarint(dst, uint64(it.ExpiresAt)), it.ContentType)
+		}
+	}
+	return dst
+}
+
+func (d *Decoder) details(s *ReadSet) {
+	if d.Byte() != detailsFollow {
+		d.Fail(codec.ErrEnum)
+	}
+	s.Detailed, s.Clock = true, Millis(d.Uvarint())
+	for i := range s.Items {
+		if it := &s.Items[i]; it.Version != 0 {
+			it.ExpiresAt, it.ContentType = Millis(d.Uvarint()), d.Bytes()
+		}
+	}
 }
 
 // DecodeReadSet decodes what AppendReadSet wrote; anything else is ErrMalformed. Values alias b.
@@ -60,6 +95,9 @@ func DecodeReadSet(b []byte) (ReadSet, error) {
 	}
 	for i := range s.FencingTokens {
 		s.FencingTokens[i] = Version(d.Uvarint())
+	}
+	if len(d.Rest) > 0 {
+		d.details(&s)
 	}
 	if err := d.Finish(); err != nil {
 		return ReadSet{}, Malformed("read set", err)

@@ -139,6 +139,8 @@ const (
 
 	OpList        OpKind = 7 // the first keys of a range; since level 7
 	OpDeleteRange OpKind = 8 // deletes the first keys of a range, or all; since level 7
+
+	OpInspect OpKind = 9 // a get with content type and expiry time: see OpResult.Inspected; since level 9
 )
 
 // TxnOp is one operation of a branch. It sees the effects of those before it.

@@ -75,7 +75,7 @@ func (s *Service) measure(ctx context.Context, plan *txn.Plan) error {
 		}
 		var keys [][]byte
 		for _, op := range slices.Concat(part.Prepare.Then, part.Prepare.Else) {
-			if op.Kind == command.OpGet {
+			if op.Kind.Gets() {
 				keys = append(keys, op.Key)
 			}
 		}
@@ -104,7 +104,7 @@ func valueBytes(sets ...command.ReadSet) (n int64) {
 
 func countGets(ops []command.TxnOp) (n int64) {
 	for i := range ops {
-		if ops[i].Kind == command.OpGet {
+		if ops[i].Kind.Gets() {
 			n++
 		}
 	}

@@ -65,27 +65,37 @@ func memoryError(err error) error {
 }
 
 func (s *Service) readRounds(ctx context.Context, plan *txn.Plan) (*txn.Outcome, error) {
-	claim := budget.Of(ctx)
-	before := claim.Bytes()
-	names := namesOf(plan)
-	first, err := s.readAll(ctx, names, len(plan.Parts) > 1)
+	sets, rounds, stable, err := s.readStable(ctx, plan, namesOf(plan))
 	if err != nil {
 		return nil, err
 	}
+	if !stable {
+		return nil, errNeedsLocks
+	}
+	return s.readOutcome(plan, sets, rounds)
+}
+
+// readStable reads until two rounds agree, up to maxReadRounds times. stable reports whether they do, so that sets are of one moment.
+func (s *Service) readStable(
+	ctx context.Context, plan *txn.Plan, names *readNames,
+) (sets []command.ReadSet, rounds uint32, stable bool, err error) {
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	first, err := s.readAll(ctx, names, len(plan.Parts) > 1)
+	if err != nil || len(plan.Parts) == 1 {
+		return first, 1, true, err
+	}
 	for round := uint32(1); ; round++ {
-		if len(plan.Parts) == 1 {
-			return s.readOutcome(plan, first, round)
-		}
 		claim.Reuse(before + valueBytes(first...))
 		second, err := s.readAll(ctx, names, false)
 		if err != nil {
-			return nil, err
+			return nil, round, false, err
 		}
 		if unchanged(first, second) {
-			return s.readOutcome(plan, first, round)
+			return first, round, true, nil
 		}
 		if round == maxReadRounds {
-			return nil, errNeedsLocks
+			return second, round, false, nil
 		}
 		first = second
 	}

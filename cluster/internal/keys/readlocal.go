@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -16,8 +17,16 @@ func (c *Config) getItem(v engine.View, p ring.PartitionID, key []byte, admit fu
 	return it, c.reported(p, err)
 }
 
-func (c *Config) readSet(v engine.View, p ring.PartitionID, keys, locks [][]byte, admit func(int64) error) (command.ReadSet, error) {
-	set, err := storage.ReadKeysIf(v, p, keys, locks, admit)
+// readSet reads keys of p, whose clock is at clock. 0 stands for the clock in v.
+func (c *Config) readSet(
+	v engine.View, p ring.PartitionID, clock command.Millis, keys, locks [][]byte, admit func(int64) error,
+) (set command.ReadSet, err error) {
+	if c.Level() < feature.ItemReads {
+		set, err = storage.ReadKeysIf(v, p, keys, locks, admit)
+	} else {
+		set, err = storage.ReadDetailsIf(v, p, keys, locks, admit)
+		set.Clock = max(set.Clock, clock)
+	}
 	return set, c.reported(p, err)
 }
 

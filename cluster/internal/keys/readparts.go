@@ -138,7 +138,7 @@ func (t *Txns) readShown(v engine.View, reads []executor.KeysRead, admit func(in
 			continue
 		}
 		var err error
-		switch room[i], err = t.cfg.readSet(v, reads[i].Partition, reads[i].Keys, nil, admit); {
+		switch room[i], err = t.cfg.readSet(v, reads[i].Partition, reads[i].Clock, reads[i].Keys, nil, admit); {
 		case err == nil:
 			sets[i] = &room[i]
 		case errors.Is(err, budget.ErrExhausted), errors.Is(err, budget.ErrTooLarge):

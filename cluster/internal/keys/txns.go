@@ -156,12 +156,12 @@ func (t *Txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][
 // ReadKeysAsFollower reads keys of a partition that another node leads from this node's replica. It returns false if the request must go
 // to the leader.
 func (t *Txns) ReadKeysAsFollower(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, ok bool, err error) {
-	v, _, ok := t.cfg.Executor.FollowerView(ctx, p, keys...)
+	v, clock, ok := t.cfg.Executor.FollowerView(ctx, p, keys...)
 	if !ok {
 		return command.ReadSet{}, false, nil
 	}
 	defer v.Close()
-	set, err = t.cfg.readSet(v, p, keys, nil, budget.Of(ctx).Take)
+	set, err = t.cfg.readSet(v, p, clock, keys, nil, budget.Of(ctx).Take)
 	return set, err == nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, budget.ErrTooLarge), err
 }
 
@@ -171,7 +171,11 @@ func (t *Txns) readKeysLocal(ctx context.Context, p ring.PartitionID, r readKeys
 		return command.ReadSet{}, err
 	}
 	defer v.Close()
-	return t.cfg.readSet(v, p, r.keys, r.locks, budget.Of(ctx).Take)
+	clock, leads := t.cfg.Executor.Clock(p)
+	if !leads {
+		clock = 0
+	}
+	return t.cfg.readSet(v, p, clock, r.keys, r.locks, budget.Of(ctx).Take)
 }
 
 // atLeader makes the local half of a call that reads records of transactions, which no key lock guards.

@@ -1,0 +1,138 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// ReadItems is a transaction of gets that also returns content types and TTLs. Its time limit is the deadline of ctx. The items are in
+// the order of keys. Errors: as Transact.
+func (s *Service) ReadItems(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	r, err := s.readItems(ctx, keys, true)
+	if err != nil {
+		return nil, err
+	}
+	items := r.items()
+	if !r.stable {
+		budget.Of(ctx).Set(r.claimed)
+		err = s.inspect(ctx, r, items)
+	}
+	return items, err
+}
+
+// ReadItemsApart is ReadItems with a moment of its own for each partition. It takes no locks, so all items have LastRemoval.
+func (s *Service) ReadItemsApart(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	r, err := s.readItems(ctx, keys, false)
+	if err != nil {
+		return nil, err
+	}
+	return r.items(), nil
+}
+
+// itemRead is the last round of a read without locks.
+type itemRead struct {
+	plan    *txn.Plan
+	names   *readNames
+	sets    []command.ReadSet
+	stable  bool      // all sets are of one moment
+	ended   time.Time // about when the partitions had the clocks of their sets
+	claimed int64     // memory of the request before the read
+}
+
+// readItems reads keys once. With together it goes on as read does, until two rounds agree or it gives up.
+func (s *Service) readItems(ctx context.Context, keys [][]byte, together bool) (*itemRead, error) {
+	id := s.currentIdentity()
+	if id == nil {
+		return nil, &txn.Error{Err: txn.ErrUnavailable}
+	}
+	if s.cfg.Level() < feature.ItemReads {
+		return nil, &txn.Error{Err: txn.ErrUpgradePending}
+	}
+	request := &txn.Request{Then: make([]command.TxnOp, len(keys))}
+	for i, key := range keys {
+		request.Then[i] = command.TxnOp{Kind: command.OpInspect, Key: key}
+	}
+	plan, err := txn.NewPlan(id.Ring, request)
+	if err != nil {
+		return nil, &txn.Error{Err: err}
+	}
+	claim := budget.Of(ctx)
+	r := &itemRead{plan: plan, names: namesOf(plan), claimed: claim.Bytes()}
+	err = claim.Run(ctx, func() (err error) {
+		if together {
+			r.sets, _, r.stable, err = s.readStable(ctx, plan, r.names)
+		} else {
+			r.sets, err = s.readAll(ctx, r.names, false)
+		}
+		return err
+	})
+	switch r.ended = s.sched.Now(); {
+	case memoryError(err) != nil:
+		return nil, memoryError(err)
+	case errors.Is(err, errNeedsLocks): // with all values, a vote would be too large as well
+		return nil, &txn.Error{Err: txn.ErrTooLarge}
+	case err == nil && slices.ContainsFunc(r.sets, func(set command.ReadSet) bool { return !set.Detailed }): // a node has yet to learn the level
+		return nil, &txn.Error{Err: txn.ErrUpgradePending}
+	}
+	return r, err
+}
+
+// each calls visit with the index of each key, and the index of its part.
+func (r *itemRead) each(visit func(key, part int)) {
+	for part := range r.plan.Parts {
+		for _, op := range r.plan.Parts[part].Prepare.Then {
+			visit(int(op.Index), part)
+		}
+	}
+}
+
+func (r *itemRead) items() []txn.Item {
+	ops := r.plan.Request.Then
+	items := make([]txn.Item, len(ops))
+	r.each(func(key, part int) {
+		set := &r.sets[part]
+		i, _ := slices.BinarySearchFunc(r.names.keys[part].Keys, ops[key].Key, bytes.Compare)
+		items[key] = itemAt(&set.Items[i], set.Clock)
+		items[key].LastRemoval = set.LastRemoval
+	})
+	return items
+}
+
+// itemAt returns an item of a partition whose clock is at clock.
+func itemAt(it *command.ReadItem, clock command.Millis) txn.Item {
+	item := txn.Item{Version: it.Version, Value: it.Value, ContentType: string(it.ContentType)}
+	if it.ExpiresAt > 0 {
+		item.TTL = time.Duration(max(it.ExpiresAt, clock+1)-clock) * time.Millisecond
+	}
+	return item
+}
+
+// inspect reads the items again with shared locks. Votes have no clocks, so it carries on those of r.
+func (s *Service) inspect(ctx context.Context, r *itemRead, items []txn.Item) error {
+	clear(items)
+	for i := range r.sets {
+		r.sets[i].Items = nil
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = r.ended.Add(defaultTimeout)
+	}
+	o, err := s.run(ctx, r.plan, int64(len(items)), deadline, r.ended, 0)
+	if err != nil {
+		return err
+	}
+	passed := command.Millis(s.sched.Now().Sub(r.ended).Milliseconds()) + 1
+	r.each(func(key, part int) {
+		it, malformed := o.Results[key].Inspected()
+		items[key], err = itemAt(&it, r.sets[part].Clock+passed), errors.Join(err, malformed)
+	})
+	return err
+}
