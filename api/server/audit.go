@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // auditEntry is one line of the audit log. Clients that are refused determine none of its text except their address.
 type auditEntry struct {
 	Time        time.Time `json:"time"`
 	Msg         string    `json:"msg"`                    // always "audit", to find the lines among others
-	Action      string    `json:"action"`                 // method and path, as in openapi.yaml
+	Action      string    `json:"action"`                 // method and path, as in openapi.yaml; or REDIS and a command
 	Subject     string    `json:"subject,omitempty"`      // the node or token that was changed, or the new number of replicas
 	SubjectName string    `json:"subject_name,omitempty"` // of a new token
 	TokenID     string    `json:"token_id,omitempty"`     // of the client; "operator" for the cluster's secret
@@ -68,18 +70,21 @@ func (s *Server) audit(c echo.Context, m *routeMetrics, status int) {
 		return
 	}
 	text := func(key string) string { value, _ := c.Get(key).(string); return value }
-	net := clientNet(r.RemoteAddr)
-	e := auditEntry{
-		Time: time.Now().UTC(), Msg: "audit", Action: s.action(c, m), Client: clientAddr(r.RemoteAddr), Status: status,
-		Result: cmp.Or(text(auditCode), "ok"), Subject: text(auditSubject), SubjectName: text(auditSubjectName),
-	}
-	if sender := senderOf(r); sender != nil {
+	s.auditLog.add(r.RemoteAddr, senderOf(r), auditEntry{
+		Action: s.action(c, m), Status: status, Result: cmp.Or(text(auditCode), "ok"), Subject: text(auditSubject), SubjectName: text(auditSubjectName),
+	})
+}
+
+// add adds what the client at an address has done. sender is nil if that is not known.
+func (a *auditLog) add(remoteAddr string, sender *api.Token, e auditEntry) {
+	e.Time, e.Msg, e.Client = time.Now().UTC(), "audit", clientAddr(remoteAddr)
+	if sender != nil {
 		e.TokenID, e.TokenName = sender.ID, sender.Name
 	}
-	if isRefusal(status) {
-		s.auditLog.refuse(net, e)
+	if isRefusal(e.Status) {
+		a.refuse(clientNet(remoteAddr), e)
 	} else {
-		s.auditLog.write(&e)
+		a.write(&e)
 	}
 }
 

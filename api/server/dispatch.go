@@ -63,7 +63,12 @@ func (s *Server) admit(r *http.Request, c *conns.Open) error {
 	if path := r.URL.Path; !c.IsStranger() || path == api.PathHealth || path == api.PathReady || path == api.PathMetrics {
 		return nil
 	}
-	err := s.conns.Admit(r.Context(), c, func() bool { return s.httpServer.CloseLongestIdle(conns.IsClient) })
+	return s.admitClient(r.Context(), c)
+}
+
+// admitClient is admit for a connection that needs a place.
+func (s *Server) admitClient(ctx context.Context, c *conns.Open) error {
+	err := s.conns.Admit(ctx, c, s.closeIdleClient)
 	if errors.Is(err, conns.ErrFull) {
 		err = detailed{api.ErrOverloaded, fmt.Sprintf("all %d client connections of this node are busy: "+
 			"use another node, or raise its limit of open files (ulimit -n) and --memory-bytes", s.conns.Clients())}
@@ -75,7 +80,7 @@ func (s *Server) admit(r *http.Request, c *conns.Open) error {
 // refuseStranger answers a request whose sender is not known.
 func (s *Server) refuseStranger(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, api.ErrUnauthorized) {
-		err = s.guesses.refuse(r, err)
+		err = s.guesses.refuse(r.RemoteAddr, credentialOf(r), err)
 	}
 	if errors.Is(err, api.ErrUnauthorized) {
 		askForCredential(w.Header())

@@ -2,7 +2,6 @@ package server
 
 import (
 	"hash/maphash"
-	"net/http"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -34,15 +33,15 @@ func (g *guesses) slot(remoteAddr string) *atomic.Int64 {
 
 // refuse returns the error for a request without a valid token, which is err unless its address has sent too many wrong ones. A missing
 // token is no guess.
-func (g *guesses) refuse(r *http.Request, err error) error {
-	slot, now := g.slot(r.RemoteAddr), int64(time.Since(g.start))
+func (g *guesses) refuse(remoteAddr, credential string, err error) error {
+	slot, now := g.slot(remoteAddr), int64(time.Since(g.start))
 	for {
 		old := slot.Load()
 		next := max(old, now) + int64(guessInterval)
 		if next > now+guessBurst*int64(guessInterval) {
 			return &api.QuotaError{What: "wrong access tokens a second from one address", Limit: guessBurst}
 		}
-		if credentialOf(r) == "" || slot.CompareAndSwap(old, next) {
+		if credential == "" || slot.CompareAndSwap(old, next) {
 			return err
 		}
 	}

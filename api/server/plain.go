@@ -38,8 +38,13 @@ func (a *access) needsCredential(r *http.Request) bool {
 	if a.cfg.Authenticate == nil {
 		return false
 	}
-	c, mixed := r.Context().Value(mixedKey{}).(*mixedtls.Conn)
-	return !mixed || c.Secured() || strings.HasPrefix(r.URL.Path, api.PathTokens)
+	mixed, _ := r.Context().Value(mixedKey{}).(*mixedtls.Conn)
+	return a.guards(mixed) || strings.HasPrefix(r.URL.Path, api.PathTokens)
+}
+
+// guards reports whether the client of a connection must prove its rights. mixed is the connection if that may be without TLS, else nil.
+func (a *access) guards(mixed *mixedtls.Conn) bool {
+	return a.cfg.Authenticate != nil && (mixed == nil || mixed.Secured())
 }
 
 // withoutTokens returns r for a sender without a credential, who must not bring tokens in a backup either.

@@ -81,6 +81,9 @@ const outageGrace = time.Second
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.httpServer.SetFarewell(s.farewell()) // not earlier: a node learns its cluster while it serves
 	s.cancelWaits()
+	if s.redis != nil {
+		s.redis.Stop()
+	}
 	defer time.AfterFunc(outageGrace, func() {
 		if s.monitor != nil && s.monitor.Outage() != "" {
 			s.cancel(errStopped)
@@ -89,7 +92,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	stopWaiting := context.AfterFunc(ctx, s.conns.CloseAll) // TLS would close one after the other, and wait 5 s for each client that does not read
 	err := s.httpServer.Shutdown(ctx)
 	if err == nil {
-		err = s.awaitConns(ctx) // net/http does not wait for connections of http1 and for watches
+		err = s.awaitConns(ctx) // net/http does not wait for connections of http1, of the Redis port and of watches
 	}
 	if !stopWaiting() || err != nil {
 		err = context.Cause(ctx)
@@ -98,6 +101,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.cancel(errStopped)
 	s.conns.Wait()
+	if s.redis != nil {
+		s.redis.Close()
+	}
 	s.auditLog.close()
 	return err
 }

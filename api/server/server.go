@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/redis"
 	"github.com/ringkv/ringkv/api/server/http1"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
 )
@@ -25,6 +26,9 @@ type Server struct {
 	monitor  Monitor                // nil without WithMonitor
 	backups  Backups                // nil without WithBackups
 	diagnose func() api.Diagnostics // nil without WithDiagnostics
+
+	redisConfig *RedisConfig // nil without WithRedis
+	redis       *redis.Port  // as well
 
 	access    *access
 	guesses   *guesses
@@ -77,6 +81,10 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	registry := s.newRegistry()
 	s.metrics = newMetrics(promauto.With(registry))
 	s.addRoutes(append(s.dataRoutes(promauto.With(registry)), s.operatorRoutes(registry)...))
+	if err := s.openRedis(promauto.With(registry)); err != nil {
+		s.cancel(err)
+		return nil, err
+	}
 	s.httpServer = http1.New(s.newHTTPServer(), isSimple)
 	return s, nil
 }

@@ -25,6 +25,7 @@ var wallClocks = map[string]string{
 	"cluster/transfer/file.go":             "a file's name",
 	"cluster/internal/keys/tokens.go":      "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":            "the age of a transaction: who waits for whom",
+	"api/internal/redis/command/clock.go":  "TIME, and absolute times of expiry from Redis clients, which become TTLs",
 	"api/server/collector.go":              "a metric",
 	"cluster/stats.go":                     "a metric",
 	"api/server/http1/client.go":           "a deadline that is over",

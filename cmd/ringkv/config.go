@@ -51,6 +51,7 @@ type serveConfig struct {
 
 	secretConfig
 	httpsConfig
+	redisConfig
 
 	Settings map[string]string // all flags with their values, for bug reports
 	Tail     *logTail          // the end of the log, for bug reports
@@ -85,6 +86,7 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
 	c.secretConfig.flags(fs)
 	c.httpsConfig.flags(fs)
+	c.redisConfig.flags(fs)
 }
 
 func hostname() string {

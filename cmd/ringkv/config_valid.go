@@ -24,7 +24,7 @@ const (
 
 // validate checks c, and splits and cleans c.Join. The error names the flag and says what is valid.
 func (c *serveConfig) validate() error {
-	return cmp.Or(c.checkIdentity(), c.checkAddresses(), c.checkJoin(), c.checkNumbers(), c.checkMemory(),
+	return cmp.Or(c.checkIdentity(), c.checkAddresses(), c.checkRedis(), c.checkJoin(), c.checkNumbers(), c.checkMemory(),
 		c.secretConfig.check(), c.httpsConfig.check(), c.checkCertificate(), checkLogLevel(c.LogLevel), c.checkLogFormat())
 }
 
@@ -78,15 +78,21 @@ func (c *serveConfig) listens() []listener {
 	return []listener{{"--http", c.HTTP}, {"--peer", c.Peer}, {"--gossip", c.Gossip}}
 }
 
-// checkListen requires a secret or --insecure for addresses other than loopback.
+// checkExposed requires a secret or --insecure for addresses other than loopback. It returns the host.
+func (c *serveConfig) checkExposed(flag, addr string) (host string, err error) {
+	host, err = checkHostPort(flag, addr)
+	if err == nil && !isLoopback(host) && !c.Insecure && c.SecretFile == "" {
+		err = fmt.Errorf("%s %s is not a loopback address: everybody who can reach the port could read and write all data. "+
+			"Secure the cluster with --secret-file (ringkv secret --help), or permit this with --insecure if the network is private", flag, addr)
+	}
+	return host, err
+}
+
+// checkListen checks an address that others are told.
 func (c *serveConfig) checkListen(flag, addr string) error {
-	host, err := checkHostPort(flag, addr)
+	host, err := c.checkExposed(flag, addr)
 	if err != nil {
 		return err
-	}
-	if !isLoopback(host) && !c.Insecure && c.SecretFile == "" {
-		return fmt.Errorf("%s %s is not a loopback address: everybody who can reach the port could read and write all data. "+
-			"Secure the cluster with --secret-file (ringkv secret --help), or permit this with --insecure if the network is private", flag, addr)
 	}
 	if isUnspecified(host) && c.Advertise == "" {
 		return fmt.Errorf("%s %s means all addresses of this machine: "+
@@ -96,7 +102,9 @@ func (c *serveConfig) checkListen(flag, addr string) error {
 }
 
 // exampleAddrs has the default address for each flag, as an example.
-var exampleAddrs = map[string]string{"--http": defaultHTTP, "--peer": defaultPeer, "--gossip": defaultGossip, "--join": defaultGossip}
+var exampleAddrs = map[string]string{
+	"--http": defaultHTTP, "--peer": defaultPeer, "--gossip": defaultGossip, "--join": defaultGossip, "--redis": exampleRedis,
+}
 
 // checkHostPort returns the host of addr, which must have a numeric port.
 func checkHostPort(flag, addr string) (host string, err error) {

@@ -23,6 +23,7 @@ type devFlags struct {
 	secure                         bool
 	restart                        bool
 	httpPort, peerPort, gossipPort int
+	redisPort                      int
 	readyWithin                    time.Duration
 	logLevel                       string
 }
@@ -65,6 +66,7 @@ follow from a new secret. dev prints commands that use them.`,
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 8081, "HTTP port of the first node; the others use the next ports")
 	cmd.Flags().IntVar(&f.peerPort, "peer-port", 7101, "peer port of the first node")
 	cmd.Flags().IntVar(&f.gossipPort, "gossip-port", 7201, "gossip port of the first node")
+	cmd.Flags().IntVar(&f.redisPort, "redis-port", 6381, "Redis port of the first node; 0: none")
 	cmd.Flags().DurationVar(&f.readyWithin, "ready-within", time.Minute, "time limit for the nodes to become ready")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "warn", "log level of the nodes: debug, info, warn or error")
 	return cmd
@@ -74,7 +76,11 @@ func (f *devFlags) check() error {
 	if f.nodes < 1 || f.nodes > maxDevNodes {
 		return fmt.Errorf("--nodes %d: want 1 to %d", f.nodes, maxDevNodes)
 	}
-	for flag, port := range map[string]int{"--http-port": f.httpPort, "--peer-port": f.peerPort, "--gossip-port": f.gossipPort} {
+	ports := map[string]int{"--http-port": f.httpPort, "--peer-port": f.peerPort, "--gossip-port": f.gossipPort}
+	if f.redisPort != 0 {
+		ports["--redis-port"] = f.redisPort
+	}
+	for flag, port := range ports {
 		if most := math.MaxUint16 + 1 - f.nodes; port < 1 || port > most {
 			return fmt.Errorf("%s %d: want 1 to %d, because each further node uses the next port", flag, port, most)
 		}
@@ -118,7 +124,11 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 			return err
 		}
 	}
+	redis, taken := openRedisPorts(ctx, nodes, f.redisPort)
 	cluster := a.localCluster(nodes, access.tls, a.stdout, f.restart)
+	if taken != nil {
+		cluster.Print("ringkv: warning: " + taken.Error() + "\n")
+	}
 	defer cluster.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -130,7 +140,7 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 		}
 		return err
 	}
-	cluster.Print(welcome(nodes, cluster.PIDs(), access, dir, f.dir != ""))
+	cluster.Print(welcome(nodes, cluster.PIDs(), redis, access, dir, f.dir != ""))
 	return untilStopped(ctx, cluster, f.nodes, f.restart)
 }
 

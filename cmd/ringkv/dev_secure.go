@@ -19,7 +19,8 @@ type devAccess struct {
 	tls          *tls.Config
 	secretFile   string // for the command line
 	curlFile     string // for curl --config
-	passwordFile string // for browsers
+	passwordFile string // for browsers and Redis clients
+	caFile       string
 }
 
 // secureDev secures the nodes with the secret in dir, which it creates if there is none, and writes the files for clients.
@@ -32,13 +33,14 @@ func secureDev(dir string, nodes []localcluster.Node) (devAccess, error) {
 		secretFile:   filepath.Join(dir, "cluster.secret"),
 		curlFile:     filepath.Join(dir, "curl.conf"),
 		passwordFile: filepath.Join(dir, "password"),
+		caFile:       filepath.Join(dir, "ca.pem"),
 	}
 	secrets, err := ownSecrets(a.secretFile)
 	if err != nil {
 		return devAccess{}, err
 	}
 	a.tls = secret.ClientTLS(secrets)
-	ca, password := filepath.Join(dir, "ca.pem"), secrets[0].Operator()
+	ca, password := a.caFile, secrets[0].Operator()
 	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(ca)
 	for _, file := range []struct{ path, text string }{
 		{ca, string(secret.CA(secrets))},

@@ -9,7 +9,7 @@ import (
 )
 
 // welcome returns the addresses of the nodes and commands to try.
-func welcome(nodes []localcluster.Node, pids []int, access devAccess, dir string, kept bool) string {
+func welcome(nodes []localcluster.Node, pids []int, redis []string, access devAccess, dir string, kept bool) string {
 	scheme, curl := "http", "curl"
 	if access.tls != nil {
 		scheme, curl = "https", "curl -K "+shellQuote(access.curlFile)
@@ -36,6 +36,7 @@ Run transactions, even while you kill a node:
 		fmt.Fprintf(&b, "  export RINGKV_SECRET_FILE=%s\n", shellQuote(access.secretFile))
 	}
 	fmt.Fprintf(&b, "  ringkv demo bank --node %s --node %s\n\n", first, last)
+	b.WriteString(redisWelcome(redis, access))
 	if access.tls != nil {
 		fmt.Fprintf(&b, `A browser warns about the certificate. Continue, and log in with any user name
 and the password that cat prints:

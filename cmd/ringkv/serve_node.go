@@ -40,8 +40,8 @@ type clusterNode struct {
 	*wholenode.Node
 	server *server.Server
 	log    *slog.Logger
-	served chan error // receives the result of Serve
-	stops  []func()   // of what runs beside the node and the server
+	served []<-chan error // receive the results of Serve and ServeRedis
+	stops  []func()       // of what runs beside the node and the server
 }
 
 func checkExpect(expect int, join []string, own string) error {
@@ -58,10 +58,17 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients (--http): %w", err)
 	}
-	c := &clusterNode{log: log, served: make(chan error, 1)}
+	redis, options, err := listenForRedis(cfg.redisConfig)
+	if err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	c := &clusterNode{log: log}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, ln.Close(), c.close())
+		}
+		if err != nil && redis != nil {
+			err = errors.Join(err, redis.Close())
 		}
 	}()
 	clusterConfig := cluster.Config{
@@ -97,14 +104,36 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 	if c.Node, err = wholenode.Start(clusterConfig); err != nil {
 		return nil, err
 	}
-	if c.server, err = c.NewServer(serverConfig, server.WithDiagnostics(cfg.diagnostics())); err != nil {
+	if c.server, err = c.NewServer(serverConfig, append(options, server.WithDiagnostics(cfg.diagnostics()))...); err != nil {
 		return nil, err
 	}
 	if keys != nil {
 		c.start(func(ctx context.Context) { followSecrets(ctx, keys, cfg.SecretFile, c.Node.Node, log) })
 	}
-	go func() { c.served <- c.server.Serve(ln) }() // joined by Stop
+	c.serve(c.server.Serve, ln)
+	if redis != nil {
+		c.serve(c.server.ServeRedis, redis)
+		log.Info("the Redis port is open", "redis", cfg.Redis)
+	}
 	return c, nil
+}
+
+// listenForRedis returns the listener of the Redis port and the options of the server for it, or neither if the port is closed.
+func listenForRedis(cfg redisConfig) (ln net.Listener, options []server.Option, err error) {
+	if cfg.Redis == "" {
+		return nil, nil, nil
+	}
+	if ln, err = net.Listen("tcp", cfg.Redis); err != nil {
+		return nil, nil, fmt.Errorf("listen for Redis clients (--redis): %w", err)
+	}
+	return ln, []server.Option{server.WithRedis(server.RedisConfig{Flush: cfg.RedisFlush})}, nil
+}
+
+// serve serves a listener in a goroutine, for which Stop waits.
+func (c *clusterNode) serve(serve func(net.Listener) error, ln net.Listener) {
+	served := make(chan error, 1)
+	c.served = append(c.served, served)
+	go func() { served <- serve(ln) }()
 }
 
 // start runs fn in a goroutine until close.
@@ -124,7 +153,11 @@ func (c *clusterNode) Stop(ctx context.Context) error {
 	if c.server.Shutdown(ctx) != nil {
 		c.log.Warn("closed the connections of clients whose requests had not ended", "after", requestGrace)
 	}
-	return errors.Join(<-c.served, c.close())
+	var err error
+	for _, served := range c.served {
+		err = errors.Join(err, <-served)
+	}
+	return errors.Join(err, c.close())
 }
 
 // close stops all that was started but the server.

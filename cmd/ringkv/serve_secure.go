@@ -75,8 +75,10 @@ func (c *serveConfig) hostNames() []string {
 // certificateNames returns the names and addresses under which clients may reach this node.
 func (c *serveConfig) certificateNames() []string {
 	names := append([]string{"localhost", "127.0.0.1", "::1", hostname(), c.Advertise}, c.TLSNames...)
-	if host, _, err := net.SplitHostPort(c.HTTP); err == nil && !isUnspecified(host) {
-		names = append(names, host)
+	for _, addr := range []string{c.HTTP, c.Redis} {
+		if host, _, err := net.SplitHostPort(addr); err == nil && !isUnspecified(host) {
+			names = append(names, host)
+		}
 	}
 	return names
 }

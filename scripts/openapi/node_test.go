@@ -63,7 +63,7 @@ func freePorts(t *testing.T, n int) int {
 // dev runs "ringkv dev" until the end of the test. It returns when the cluster is up.
 func (c *cluster) dev(args ...string) {
 	var log bytes.Buffer
-	dev := exec.CommandContext(c.t.Context(), c.binary, append([]string{"dev"}, args...)...)
+	dev := exec.CommandContext(c.t.Context(), c.binary, append([]string{"dev", "--redis-port=0"}, args...)...)
 	dev.Cancel = func() error { return dev.Process.Signal(os.Interrupt) }
 	out, err := dev.StdoutPipe()
 	if dev.Stderr = dev.Stdout; err == nil {

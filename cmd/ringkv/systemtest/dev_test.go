@@ -22,12 +22,12 @@ func TestSecureDev(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), `it's "dev"`)
 	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }
-	ports := freeport.ForTest(t, 3)
+	ports := freeport.ForTest(t, 4)
 	f := &fleet{t: t}
 	for round := range 2 {
 		var out testlog.Log
 		dev := exec.Command(binary, "dev", "--secure", "--dir", dir, "--nodes", "1",
-			"--http-port", port(ports[0]), "--peer-port", port(ports[1]), "--gossip-port", port(ports[2]))
+			"--http-port", port(ports[0]), "--peer-port", port(ports[1]), "--gossip-port", port(ports[2]), "--redis-port", port(ports[3]))
 		dev.Stdout, dev.Stderr = &out, &out
 		if err := dev.Start(); err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestSecureDev(t *testing.T) {
 		shell.Env = append(os.Environ(), "PASSWORD_FILE="+filepath.Join(dir, "password"))
 		got, err := shell.CombinedOutput()
 		text := strings.Replace(string(got), string(password), "", 1) // that of "cat"
-		if err != nil || !strings.Contains(text, "hello") || !strings.Contains(text, "exactly once") || len(script) != 8 {
+		if err != nil || !strings.Contains(text, "\nhello\n") || !strings.Contains(text, "exactly once") || len(script) != 10 {
 			t.Errorf("round %d: %v\n%s\nprinted\n%s", round, err, strings.Join(script, "\n"), got)
 		}
 		if strings.Contains(text, strings.TrimSpace(string(password))) {

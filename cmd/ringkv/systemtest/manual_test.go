@@ -115,7 +115,7 @@ var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
 func startManualCluster(t *testing.T) *manualCluster {
 	httpPort := threePorts(t)
 	var out testlog.Log
-	dev := exec.Command(binary, "dev", "--restart=false", "--http-port", strconv.Itoa(httpPort),
+	dev := exec.Command(binary, "dev", "--restart=false", "--redis-port=0", "--http-port", strconv.Itoa(httpPort),
 		"--peer-port", strconv.Itoa(threePorts(t)), "--gossip-port", strconv.Itoa(threePorts(t)))
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {

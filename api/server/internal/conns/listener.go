@@ -130,8 +130,16 @@ func Of(ctx context.Context) *Open {
 	return nil
 }
 
+// OfConn returns the connection that conn is or wraps, nil if no listener of this package has accepted it.
+func OfConn(conn net.Conn) *Open {
+	if addr, ok := conn.LocalAddr().(*connAddr); ok {
+		return addr.conn
+	}
+	return nil
+}
+
 // IsClient reports whether a connection has a place among the clients.
 func IsClient(conn net.Conn) bool {
-	addr, ok := conn.LocalAddr().(*connAddr)
-	return ok && addr.conn.isClient.Load()
+	c := OfConn(conn)
+	return c != nil && c.isClient.Load()
 }

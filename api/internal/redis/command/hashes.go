@@ -1,0 +1,112 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+)
+
+func hashCommands() []Spec {
+	return []Spec{
+		{Name: "hset", Arity: -4, access: update, Run: hset},
+		{Name: "hmset", Arity: -4, access: update, Run: hmset},
+		{Name: "hincrby", Arity: 4, access: update, Run: hincrby},
+		{Name: "hdel", Arity: -3, access: update, Run: onCollection(hashType, remove)},
+		{Name: "hget", Arity: 3, access: read, Run: onCollection(hashType, hget)},
+		{Name: "hmget", Arity: -3, access: read, Run: onCollection(hashType, hmget)},
+		{Name: "hgetall", Arity: 2, access: read, Run: onCollection(hashType, hgetall)},
+		{Name: "hexists", Arity: 3, access: read, Run: onCollection(hashType, contains)},
+		{Name: "hlen", Arity: 2, access: read, Run: onCollection(hashType, count)},
+	}
+}
+
+func hset(v *keyspace.View, args Args) resp.Value {
+	if len(args)%2 != 0 {
+		return ErrArity(nameOf(args))
+	}
+	return onCollection(hashType, setFields)(v, args)
+}
+
+func hmset(v *keyspace.View, args Args) resp.Value {
+	if reply := hset(v, args); reply.IsError() {
+		return reply
+	}
+	return OK
+}
+
+func setFields(v *keyspace.View, c collection, args Args) resp.Value {
+	if !v.Reserve(len(args)) {
+		return null
+	}
+	fields := make([]element, 0, len(args)/2)
+	for pair := range slices.Chunk(args[2:], 2) {
+		fields = append(fields, element{pair[0], pair[1]})
+	}
+	changed := c.with(fields)
+	changed.store(v, args[1])
+	return resp.Integer(int64(changed.length - c.length))
+}
+
+func hincrby(v *keyspace.View, args Args) resp.Value {
+	by, ok := resp.ParseInt(args[3])
+	if !ok {
+		return ErrInteger
+	}
+	return onCollection(hashType, func(v *keyspace.View, c collection, args Args) resp.Value {
+		n, ok := int64(0), true
+		if old, found := c.find(args[2]); found {
+			n, ok = resp.ParseInt(old)
+		}
+		if !ok {
+			return resp.Error("ERR hash value is not an integer")
+		}
+		if n, ok = sum(n, by); !ok {
+			return errOverflow
+		}
+		changed := c.with([]element{{args[2], strconv.AppendInt(nil, n, 10)}})
+		changed.store(v, args[1])
+		return resp.Integer(n)
+	})(v, args)
+}
+
+func hget(_ *keyspace.View, c collection, args Args) resp.Value {
+	if value, found := c.find(args[2]); found {
+		return resp.Bulk(value)
+	}
+	return null
+}
+
+// hmget passes over the hash once, however many fields it is asked for.
+func hmget(v *keyspace.View, c collection, args Args) resp.Value {
+	names := args[2:]
+	if !v.Reserve(2 * len(names)) {
+		return null
+	}
+	values, order := make([]resp.Value, len(names)), make([]int, len(names))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return bytes.Compare(names[a], names[b]) })
+	for e := range c.all() {
+		for ; len(order) > 0 && bytes.Compare(names[order[0]], e.name) <= 0; order = order[1:] {
+			if bytes.Equal(names[order[0]], e.name) {
+				values[order[0]] = resp.Bulk(e.value)
+			}
+		}
+	}
+	return resp.Array(values...)
+}
+
+func hgetall(v *keyspace.View, c collection, _ Args) resp.Value {
+	if !v.Reserve(2 * c.length) {
+		return null
+	}
+	pairs := make([]resp.Value, 0, 2*c.length)
+	for e := range c.all() {
+		pairs = append(pairs, resp.Bulk(e.name), resp.Bulk(e.value))
+	}
+	return resp.Map(pairs...)
+}

@@ -1,0 +1,42 @@
+package command
+
+import (
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+)
+
+func setCommands() []Spec {
+	return []Spec{
+		{Name: "sadd", Arity: -3, access: update, Run: onCollection(setType, sadd)},
+		{Name: "srem", Arity: -3, access: update, Run: onCollection(setType, remove)},
+		{Name: "smembers", Arity: 2, access: read, Run: onCollection(setType, smembers)},
+		{Name: "sismember", Arity: 3, access: read, Run: onCollection(setType, contains)},
+		{Name: "scard", Arity: 2, access: read, Run: onCollection(setType, count)},
+	}
+}
+
+func sadd(v *keyspace.View, c collection, args Args) resp.Value {
+	if !v.Reserve(len(args)) {
+		return null
+	}
+	members := make([]element, len(args)-2)
+	for i, name := range args[2:] {
+		members[i].name = name
+	}
+	changed := c.with(members)
+	if changed.length > c.length {
+		changed.store(v, args[1])
+	}
+	return resp.Integer(int64(changed.length - c.length))
+}
+
+func smembers(v *keyspace.View, c collection, _ Args) resp.Value {
+	if !v.Reserve(c.length) {
+		return null
+	}
+	members := make([]resp.Value, 0, c.length)
+	for e := range c.all() {
+		members = append(members, resp.Bulk(e.name))
+	}
+	return resp.Set(members...)
+}

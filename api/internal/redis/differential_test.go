@@ -1,0 +1,295 @@
+//go:build unix
+
+package redis_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+var (
+	seedFlag   = flag.Uint64("seed", 1, "seed of TestAgainstRedis")
+	roundsFlag = flag.Int("rounds", 600, "rounds of TestAgainstRedis in each version of the protocol")
+)
+
+// startRedis starts a redis-server, and returns two connections to it.
+func startRedis(t *testing.T) (socks [2]net.Conn) {
+	t.Helper()
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		t.Skip("needs redis-server")
+	}
+	dir, err := os.MkdirTemp("", "redis") //nolint:usetesting // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(dir, "socket")
+	server := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", dir)
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = server.Wait(), os.RemoveAll(dir) })
+	for i, end := 0, time.Now().Add(time.Minute); i < len(socks); time.Sleep(10 * time.Millisecond) {
+		if socks[i], err = new(net.Dialer).DialContext(t.Context(), "unix", path); err == nil {
+			i++
+		} else if time.Now().After(end) {
+			t.Fatal(err)
+		}
+	}
+	return socks
+}
+
+// TestAgainstRedis sends the same random commands, pipelines, transactions and scripts to the port and to a redis-server. The replies must
+// be equal, but for the order of hashes and sets and the time that has passed.
+func TestAgainstRedis(t *testing.T) {
+	tier.Long(t)
+	socks := startRedis(t)
+	inCluster(t, settings{nodes: 3, flush: true}, func(c *testCluster) {
+		g := &generator{Rand: rand.New(rand.NewPCG(*seedFlag, 0))}
+		first, second := pair{c.dial(0), newClient(c.t, socks[0])}, pair{c.dial(1), newClient(c.t, socks[1])}
+		for _, version := range []string{"2", "3"} {
+			for _, p := range []pair{first, second} {
+				p.port.do("HELLO " + version)
+				p.redis.do("HELLO " + version)
+			}
+			for round := 0; round < *roundsFlag && !c.t.Failed(); round++ {
+				g.round(first, second)
+			}
+		}
+	})
+}
+
+// pair is a connection to the port, and one to Redis.
+type pair struct{ port, redis *client }
+
+// compare sends a pipeline to both.
+func (p pair) compare(commands ...[]string) {
+	var text strings.Builder
+	for _, args := range commands {
+		text.WriteString(encode(args...))
+	}
+	p.port.write(text.String())
+	p.redis.write(text.String())
+	var queued [][]string
+	for i, args := range commands {
+		got, want := p.port.read(), p.redis.read()
+		if want.text == "QUEUED" {
+			queued = append(queued, args)
+		}
+		if sortReply(args, queued, got); !sameReply(got, sortReply(args, queued, want)) {
+			p.port.t.Errorf("seed %d: command %d of %q:\ngot  %v\nwant %v", *seedFlag, i, commands, got, want)
+		}
+	}
+}
+
+// sortReply sorts in place what Redis returns in any order.
+func sortReply(args []string, queued [][]string, r reply) reply {
+	size := map[string]int{"KEYS": 1, "SMEMBERS": 1, "HGETALL": 2}[strings.ToUpper(args[0])]
+	if size > 0 {
+		groups := slices.Collect(slices.Chunk(slices.Clone(r.elems), size))
+		slices.SortFunc(groups, func(a, b []reply) int { return strings.Compare(a[0].text, b[0].text) })
+		copy(r.elems, slices.Concat(groups...))
+	}
+	for i := 0; args[0] == "EXEC" && i < min(len(r.elems), len(queued)); i++ {
+		sortReply(queued[i], nil, r.elems[i])
+	}
+	return r
+}
+
+func sameReply(a, b reply) bool {
+	if a.kind == ':' && b.kind == ':' && a.text != b.text {
+		x, _ := strconv.ParseInt(a.text, 10, 64)
+		y, _ := strconv.ParseInt(b.text, 10, 64)
+		unit := int64(1) // of a TTL: generator.ttl keeps seconds and milliseconds apart, and both from all other numbers
+		if x > maxTTLSeconds {
+			unit = 1000
+		}
+		return x >= (minTTLSeconds-ttlStep)*unit && x <= (maxTTLSeconds+ttlStep)*unit && max(x-y, y-x) < ttlStep*unit/2
+	}
+	return a.kind == b.kind && a.text == b.text && slices.EqualFunc(a.elems, b.elems, sameReply)
+}
+
+const (
+	minTTLSeconds = 10_000
+	maxTTLSeconds = 8_000_000
+	ttlStep       = 1000
+)
+
+type generator struct {
+	*rand.Rand
+	ttls    int
+	onlyKey string // if set, the key of all commands
+}
+
+func (g *generator) pick(from ...string) string { return from[g.IntN(len(from))] }
+
+func (g *generator) round(first, second pair) {
+	switch n := g.IntN(20); {
+	case n < 7:
+		first.compare(g.command())
+	case n < 10:
+		second.compare(g.some(g.command)...)
+	case n < 12:
+		second.compare(g.some(func() []string { return g.fill(blindForms) })...)
+	case n < 14:
+		first.compare(g.transaction()...)
+	case n < 16:
+		g.watch(first, second)
+	case n < 19:
+		second.compare(g.script())
+	default:
+		first.compare(g.fill(otherForms))
+	}
+}
+
+func (g *generator) some(command func() []string) (commands [][]string) {
+	for range 1 + g.IntN(6) {
+		commands = append(commands, command())
+	}
+	return commands
+}
+
+func (g *generator) transaction() [][]string {
+	body := g.some(func() []string {
+		switch g.IntN(12) {
+		case 0:
+			return g.script()
+		case 1:
+			return g.fill([]string{"MULTI", "WATCH K", "UNWATCH", "SELECT 0", "CLIENT SETNAME n", "NOSUCH K", "SCRIPT EXISTS V"})
+		}
+		return g.command()
+	})
+	if g.IntN(3) == 0 {
+		body = g.some(func() []string { return g.fill(blindForms) })
+	}
+	return slices.Concat([][]string{{"MULTI"}}, body, [][]string{{g.pick("EXEC", "EXEC", "EXEC", "DISCARD")}})
+}
+
+// watch has the other connection use the watched key only, and with no time in the past: the port departs from Redis otherwise.
+func (g *generator) watch(first, second pair) {
+	key := g.key()
+	first.compare([]string{"WATCH", key})
+	g.onlyKey = key
+	second.compare(g.some(g.command)[:1]...)
+	if g.IntN(4) == 0 {
+		second.compare([]string{"DEL", key})
+	}
+	g.onlyKey = ""
+	first.compare(g.transaction()...)
+}
+
+// script returns a script that calls commands, and returns their replies.
+func (g *generator) script() []string {
+	source, args := "local r = {}", []string{}
+	for _, command := range g.some(g.command) {
+		if name := strings.ToUpper(command[0]); name == "SMEMBERS" || name == "HGETALL" {
+			source += fmt.Sprintf("\nr[#r+1] = #redis.pcall(unpack(ARGV, %d, %d))", len(args)+1, len(args)+len(command))
+		} else {
+			source += fmt.Sprintf("\nr[#r+1] = redis.%s(unpack(ARGV, %d, %d))", g.pick("call", "pcall", "pcall"), len(args)+1, len(args)+len(command))
+		}
+		args = append(args, command...)
+	}
+	return append([]string{"EVAL", source + "\nreturn r", "1", g.key()}, args...)
+}
+
+// In a form, K is a key, V a value, F a field, N a number and P a pattern. S, M, SA and MA are times: in seconds and milliseconds, and
+// absolute. O and E are options of SET and of EXPIRE.
+var (
+	blindForms = []string{
+		"SET K V", "SET K N", "SET K N KEEPTTL", "SET K V EX S", "SETEX K S V", "PSETEX K M N", "MSET K V K N", "INCR K", "DECR K", "INCRBY K N",
+		"DECRBY K N", "DEL K", "UNLINK K K K", "EXPIRE K S", "PEXPIRE K M", "EXPIREAT K SA", "PEXPIREAT K MA",
+	}
+	forms = slices.Concat(blindForms, []string{
+		"GET K", "GET K", "GETDEL K", "MGET K K K", "STRLEN K", "SETNX K V", "SET K V O", "SET K N O O", "SET K V O PX M", "SET K V EXAT SA O",
+		"SET K V PXAT MA", "SET K V EX S EX S", "SET K V EX S PX M", "EXISTS K K", "TYPE K", "PERSIST K", "TTL K", "TTL K", "PTTL K", "EXPIRE K S E",
+		"PEXPIRE K M E E", "HSET K F V", "HSET K F N F V F N", "HMSET K F N", "HGET K F", "HMGET K F F F", "HGETALL K", "HDEL K F F", "HEXISTS K F",
+		"HLEN K", "HINCRBY K F N", "SADD K F", "SADD K F F F", "SREM K F F", "SMEMBERS K", "SISMEMBER K F", "SCARD K", "PING", "ECHO V",
+	})
+	otherForms = []string{
+		"KEYS P", "KEYS P", "KEYS P", "KEYS P", "EXEC", "DISCARD", "SELECT V", "CLIENT SETNAME V", "CLIENT", "SCRIPT LOAD", "EVALSHA V 0",
+		"EVAL return N", "SCRIPT LOAD return", "SCAN x", "SCAN 0 COUNT 0", "SCAN 0 MATCH", "FLUSHDB", "FLUSHDB V", "NOSUCH V V", "HELLO 4", "HELLO x",
+	}
+)
+
+func (g *generator) command() []string {
+	args := g.fill(forms)
+	switch g.IntN(40) {
+	case 0:
+		return args[:max(len(args)-1, 1)]
+	case 1:
+		return append(args, g.key())
+	case 2:
+		args[0] = strings.ToLower(args[0])
+	}
+	return args
+}
+
+func (g *generator) fill(forms []string) []string {
+	args := strings.Fields(g.pick(forms...))
+	for i, arg := range args {
+		switch arg {
+		case "K":
+			args[i] = g.key()
+		case "V":
+			args[i] = g.pick("", "x", "hello world", "1.5", "a\r\nb", "1:a,", " 1")
+		case "F":
+			args[i] = g.pick("", "f", "g", "ff", "1:,", "\xff")
+		case "N":
+			args[i] = g.pick("0", "1", "-1", "7", "-12", "3", "+1", "01", "x", "9223372036854775807", "-9223372036854775808", "9223372036854775808")
+		case "P":
+			args[i] = g.pattern()
+		case "S", "M", "SA", "MA":
+			args[i] = g.ttl(arg)
+		case "O":
+			args[i] = g.pick("NX", "xx", "GET", "GET", "KEEPTTL", "EX", "what")
+		case "E":
+			args[i] = g.pick("NX", "XX", "gt", "LT", "GT", "LT", "what")
+		}
+	}
+	return args
+}
+
+func (g *generator) key() string {
+	if g.onlyKey != "" {
+		return g.onlyKey
+	}
+	return g.pick("a", "b", "ab", "abc", "b*", "c]", "{a}1", "\\-")
+}
+
+func (g *generator) pattern() (p string) {
+	for range 1 + g.IntN(3) {
+		p += g.pick("*", "*", "?", "a", "b", "[ab]", "[^a]", "[c-a]", "[\\]]", "\\*", "\\", "[", "]", "[a-", "{a}")
+	}
+	return p
+}
+
+// ttl returns a time that is invalid, in the past, or a whole step away from the thousands of times before it.
+func (g *generator) ttl(unit string) string {
+	if g.IntN(8) == 0 && g.onlyKey == "" {
+		return g.pick("0", "-5", "x", "-9223372036854775808")
+	}
+	g.ttls++
+	n := int64(minTTLSeconds + g.ttls*4999%((maxTTLSeconds-minTTLSeconds)/ttlStep)*ttlStep)
+	if strings.HasSuffix(unit, "A") {
+		if n += time.Now().Unix(); g.IntN(8) == 0 && g.onlyKey == "" {
+			n = 1000
+		}
+	}
+	if unit[0] == 'M' {
+		n *= 1000
+	} else if g.IntN(30) == 0 {
+		n = 1 << 62
+	}
+	return strconv.FormatInt(n, 10)
+}

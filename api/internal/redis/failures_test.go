@@ -1,0 +1,111 @@
+//go:build unix
+
+package redis_test
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/memnet"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+// TestFailures cuts a node off from the majority. Its clients get their replies in time, nothing overtakes a failed command, and the
+// connection works again afterwards.
+func TestFailures(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		r, watcher := c.dial(0), c.dial(0)
+		c.isolate()
+		// The commands behind the first do not fit the port's buffer.
+		behind := slices.Repeat([]string{"SET later " + strings.Repeat("x", 1000) + " → -ABORTED an earlier command…"}, 100)
+		began := time.Now()
+		r.pipeline(slices.Concat([]string{"SETNX first 1 → -UNKNOWN transaction …", "PING → +PONG"}, behind, []string{"MULTI → +OK"})...)
+		if took := time.Since(began); took > 2500*time.Millisecond {
+			c.t.Errorf("the replies took %v", took)
+		}
+		watcher.run("GET a → -ABORTED…", "WATCH a → -ABORTED…")
+
+		c.net.Heal()
+		c.eventually("the node serves again", func() bool { return c.dial(0).do("MGET a b c d e f g").kind == '*' })
+		r.run("SET later 1 → +QUEUED", "EXEC → -ABORTED…")
+		watcher.run("MULTI → +OK", "SET later 1 → +QUEUED", "EXEC → -ABORTED…")
+		r.run("INCR later → :1")
+		watcher.run("MULTI → +OK", "INCR later → +QUEUED", "EXEC → *[:2]")
+		c.wantMetrics(`ringkv_redis_commands_total{command="setnx",result="unknown"} 1`, `ringkv_redis_commands_total{command="set",result="aborted"} 100`)
+	})
+}
+
+// TestStop: a client that got no reply would send its whole pipeline again.
+func TestStop(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		r, idle := c.dial(0), c.dial(0)
+		idle.run("PING → +PONG")
+		for _, n := range c.nodes[1:] {
+			c.net.SetLink(c.nodes[0].ip, n.ip, memnet.Link{Delay: 100 * time.Millisecond})
+		}
+		r.send("INCR a", "SETNX b 1", "INCR a")
+		time.Sleep(50 * time.Millisecond)
+		c.nodes[0].stop()
+		for _, want := range []string{":1", "-ABORTED the node closes…", "-ABORTED the node closes…", "!closed"} {
+			r.expect("the pipeline", want)
+		}
+		idle.expect("nothing", "!closed")
+		c.dial(1).run(`MGET a b → *["1" nil]`)
+	})
+}
+
+// TestWaitingReplies: many clients send a whole pipeline before they read.
+func TestWaitingReplies(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r, value, pool := c.dial(0), strings.Repeat("x", 1<<20), c.nodes[0].Memory().Clients
+		r.run("SET big " + value + " → +OK")
+		r.pipeline(slices.Repeat([]string{`GET big → "xxx…`, "ECHO " + value[:100<<10] + ` → "xxx…`, "INCR n → :…"}, 10)...)
+
+		r.send(slices.Repeat([]string{"GET big", "INCR m"}, 100)...)
+		time.Sleep(time.Second)
+		if used := pool.Used(); used < 60<<20 || used > 70<<20 {
+			c.t.Errorf("the waiting replies take %d bytes of the budget", used)
+		}
+		time.Sleep(5 * time.Second)
+		if n, _ := io.Copy(io.Discard, r.in); n > 1<<20 || pool.Used() != 0 {
+			c.t.Errorf("the client has got %d bytes after the limit, and %d are taken", n, pool.Used())
+		}
+	})
+}
+
+// TestStalledClientsLoseTheirMemory: clients announce arguments and do not send them, until the pool is full.
+func TestStalledClientsLoseTheirMemory(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		pool := c.nodes[0].Memory().Clients
+		for range pool.Size()>>20 + 10 {
+			c.dial(0).write("*2\r\n$4\r\nECHO\r\n$1048576\r\n")
+		}
+		time.Sleep(500 * time.Millisecond)
+		if used := pool.Used(); used < pool.Size()/2 || used > pool.Size() {
+			c.t.Errorf("%d of %d bytes are taken", used, pool.Size())
+		}
+		r := c.dial(0)
+		r.run("SET small 1 → +OK")
+		c.eventually("a script gets its memory", func() bool { return r.do("EVAL 0 | return 1").kind == ':' })
+	})
+}
+
+func TestIdleClientMakesRoom(t *testing.T) {
+	inCluster(t, settings{nodes: 1, cfg: server.Config{MaxConns: 2}}, func(c *testCluster) {
+		inMulti := c.dial(0)
+		inMulti.run("MULTI → +OK")
+		idle := c.dial(0)
+		idle.run("PING → +PONG")
+		time.Sleep(time.Minute)
+		c.dial(0).run("WATCH a → +OK")
+		idle.expect("nothing", "!closed")
+		c.dial(0).pipeline("MULTI → +OK", "SET a 1 → -ABORTED…", "EXEC → -ABORTED all 2 client connections…")
+		inMulti.run("GET a → +QUEUED", "EXEC → *[nil]")
+	})
+}

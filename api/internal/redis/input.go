@@ -1,0 +1,110 @@
+package redis
+
+import (
+	"errors"
+	"net"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
+)
+
+const (
+	// maxArgs is enough for a hash or a set of the largest size in one command.
+	maxArgs = 1 << 19
+	// The limits of a command without a credential. They keep it below budget.Small, so strangers take nothing from clients.
+	strangerBytes = 16 << 10
+	strangerArgs  = 64
+)
+
+// input reads the commands of a connection.
+type input struct {
+	ctx    *budget.Context
+	sock   net.Conn
+	client Client
+	reader *resp.Reader
+	limits resp.Limits
+	pace   *budget.Pace // while the connection holds memory and waits for its client
+
+	arrived []resp.Command // read and not executed
+	room    [4]resp.Command
+	memory  int64 // of arrived
+	hasRead bool
+	broken  error // a resp.ErrProtocol that follows arrived
+}
+
+func (in *input) init(ctx *budget.Context, sock net.Conn, client Client) {
+	*in = input{ctx: ctx, sock: sock, client: client, reader: resp.NewReader(in), limits: resp.Limits{Take: in.take}}
+}
+
+// await waits for the first byte of a command.
+func (in *input) await() error {
+	if in.hasRead && !in.client.IsStranger() { // during a transition, only the first byte shows whether it is one
+		in.reader.Grow()
+	}
+	return in.reader.Await()
+}
+
+// read reads one command, and those behind it that have arrived whole. It reports whether more can follow.
+func (in *input) read() bool {
+	in.limits.Arg, in.limits.Command, in.limits.Args = api.DefaultMaxValueBytes, keyspace.MaxBytes, maxArgs
+	stranger := in.client.IsStranger()
+	if in.hasRead = true; stranger {
+		in.limits.Arg, in.limits.Command, in.limits.Args = strangerBytes, strangerBytes, strangerArgs
+	}
+	defer in.stopPace()
+	for in.arrived = in.room[:0]; ; {
+		c, err := in.reader.Read(&in.limits)
+		if err != nil {
+			if errors.Is(err, resp.ErrProtocol) {
+				in.broken = err
+			}
+			return false
+		}
+		if c.Args != nil || c.Skipped != nil {
+			in.arrived, in.memory = append(in.arrived, c), in.memory+c.Memory
+		}
+		if stranger || !in.reader.Ready() { // the command may be an AUTH, which raises the limits
+			return true
+		}
+	}
+}
+
+// drop forgets the first n commands.
+func (in *input) drop(n int) {
+	for i := range n {
+		in.memory -= in.arrived[i].Memory
+	}
+	clear(in.arrived[:n])
+	if in.arrived = in.arrived[n:]; len(in.arrived) == 0 {
+		in.arrived, in.room = nil, [len(in.room)]resp.Command{}
+	}
+}
+
+// take waits for the memory of an argument.
+func (in *input) take(n int64) error {
+	if n > budget.Small { // that may take long, which is not the fault of the client
+		in.stopPace()
+	}
+	return in.ctx.Claim.WaitWithin(in.ctx, n, keyspace.Timeout/2)
+}
+
+// Read reads from the socket. A client that holds memory and sends slowly is cut off if others need that.
+func (in *input) Read(b []byte) (int, error) {
+	if in.pace == nil && in.ctx.Claim.Bytes() > budget.Small {
+		in.pace = in.ctx.Claim.Pool.Pace(in.client.Cut)
+	}
+	n, err := in.sock.Read(b)
+	if in.pace != nil {
+		in.pace.Allow(int64(n))
+	}
+	return n, err
+}
+
+func (in *input) stopPace() {
+	if in.pace != nil {
+		in.pace.Stop()
+		in.pace = nil
+	}
+}

@@ -1,0 +1,90 @@
+package keyspace
+
+import (
+	"context"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// Blind is a write that reads nothing first, so that writes of one key need not take turns.
+type Blind struct {
+	If  []command.TxnCondition
+	Ops []command.TxnOp
+	// Reply makes the reply of the results of Ops.
+	Reply func([]command.OpResult) resp.Value
+	// Cancelled is the reply if a condition or an operation fails; nil if that takes a Job to find out.
+	Cancelled *resp.Value
+}
+
+// PutOp returns the operation that stores a string.
+func PutOp(key, value []byte, ttl TTL) command.TxnOp {
+	return command.TxnOp{Kind: command.OpPut, Key: key, Value: value, TTL: ttl.stored(), KeepTTL: ttl == KeepTTL}
+}
+
+// TouchOp returns the operation that replaces a TTL. It fails if the key is absent.
+func TouchOp(key []byte, ttl TTL) command.TxnOp {
+	return command.TxnOp{Kind: command.OpTouch, Key: key, TTL: ttl.stored()}
+}
+
+// DeleteOp returns the operation that removes a key.
+func DeleteOp(key []byte) command.TxnOp { return command.TxnOp{Kind: command.OpDelete, Key: key} }
+
+// Batch is blind writes that make one transaction. Only a write that is alone in it may have conditions.
+type Batch struct {
+	writes      []Blind
+	request     txn.Request
+	keys, bytes int
+}
+
+// Len returns the number of writes.
+func (b *Batch) Len() int { return len(b.writes) }
+
+// Add adds a write of so many keys to b, and reports whether it has done so. It refuses one that exceeds a limit, alone or with the others.
+func (db *DB) Add(b *Batch, w Blind, keys int) bool {
+	if len(b.writes) > 0 && len(w.If)+len(b.request.If) > 0 {
+		return false
+	}
+	bytes := b.bytes
+	for i := range w.Ops {
+		op := &w.Ops[i]
+		if db.store.CheckValue(len(op.Value)) != nil || op.TTL > MaxTTL.stored() {
+			return false
+		}
+		bytes += len(op.Key) + len(op.Value)
+	}
+	if bytes > MaxBytes || b.keys+keys > MaxKeys || len(b.request.Then)+len(w.If)+len(w.Ops) > api.MaxTxnItems {
+		return false
+	}
+	if len(b.writes) == 0 {
+		b.request.If, b.request.Then = w.If, w.Ops[:len(w.Ops):len(w.Ops)]
+	} else {
+		b.request.Then = append(b.request.Then, w.Ops...)
+	}
+	b.writes, b.keys, b.bytes = append(b.writes, w), b.keys+keys, bytes
+	return true
+}
+
+// Write runs a batch, and returns the reply of each write. It returns neither replies nor an error if an operation has cancelled the
+// transaction, and a Job must find the reply.
+func (db *DB) Write(ctx context.Context, b *Batch) ([]resp.Value, error) {
+	request := b.request // the store keeps it
+	out, err := db.transact(ctx, &request, b.bytes)
+	if err != nil {
+		return nil, err
+	}
+	if out.Decision != command.DecideThen {
+		if cancelled := b.writes[0].Cancelled; len(b.writes) == 1 && cancelled != nil {
+			return []resp.Value{*cancelled}, nil
+		}
+		return nil, nil
+	}
+	replies, results := make([]resp.Value, len(b.writes)), out.Results
+	for i := range b.writes {
+		n := len(b.writes[i].Ops)
+		replies[i], results = b.writes[i].Reply(results[:n]), results[n:]
+	}
+	return replies, nil
+}

@@ -1,0 +1,75 @@
+// Package keyspace executes the commands of the Redis port on the store: blind writes as one transaction, all others optimistically on a
+// View. It knows no command and no connection, and checks no rights.
+//
+// Whatever it returns is strictly serializable: a reply rests on one read, or on versions that a transaction has confirmed. An error has
+// changed nothing, unless its code is Unknown.
+package keyspace
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const (
+	// Timeout is the time for a command. Clients send a command again if they have no reply after 3 s.
+	Timeout = 2400 * time.Millisecond
+	// outcomeTime is the part of Timeout in which a transaction that has run out of time finds out that it has aborted.
+	outcomeTime = 400 * time.Millisecond
+
+	// MaxKeys limits the keys of a command, a transaction or a script. Each may need a condition and an operation.
+	MaxKeys = api.MaxTxnItems / 2
+	// MaxBytes limits their arguments, what they write, and the strings in their reply.
+	MaxBytes = api.MaxTxnBytes
+)
+
+// Store is the cluster. Its methods take the memory for what they read from the claim of ctx. Their errors match the sentinels of package
+// api.
+type Store interface {
+	// Read returns the items of keys as of one moment. An absent key has version 0.
+	Read(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+	// ReadEach is Read with a moment of its own for each partition. The items have LastRemoval.
+	ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+	// Transact runs a transaction.
+	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
+	// List returns up to limit keys with a prefix, from start on, and where the others begin; nil if there are none.
+	List(ctx context.Context, prefix, start []byte, limit int) (keys [][]byte, next []byte, err error)
+	// CheckKey returns an error if a key is empty or too long, and CheckValue if a value of n bytes is too large.
+	CheckKey(key []byte) error
+	CheckValue(n int) error
+	// WriteMemory returns the memory that a write of n bytes needs.
+	WriteMemory(n int64) int64
+}
+
+// DB is the key space of one node. It is safe for concurrent use. The contexts of its methods must have a deadline.
+type DB struct {
+	store  Store
+	queues keyQueues
+}
+
+// New returns the DB of a store.
+func New(store Store) *DB { return &DB{store: store} }
+
+// CheckKey returns an *Error if a key is empty or too long.
+func (db *DB) CheckKey(key []byte) error { return ErrorOf(db.store.CheckKey(key), false) }
+
+// transact runs r, whose keys and values have so many bytes, in the time that ctx has left.
+func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Outcome, error) {
+	const itemMemory = 512 // of a condition or an operation, with its result
+	if err := budget.Of(ctx).Wait(ctx, db.store.WriteMemory(int64(bytes))+int64(len(r.If)+len(r.Then))*itemMemory); err != nil {
+		return nil, ErrorOf(err, false)
+	}
+	if r.Timeout = timeLeft(ctx) - outcomeTime; r.Timeout <= 0 {
+		return nil, errNoTime
+	}
+	out, err := db.store.Transact(ctx, r)
+	return out, ErrorOf(err, len(r.Then) > 0)
+}
+
+func timeLeft(ctx context.Context) time.Duration {
+	deadline, _ := ctx.Deadline()
+	return time.Until(deadline)
+}

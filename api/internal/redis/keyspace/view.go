@@ -1,0 +1,263 @@
+package keyspace
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// TTL is a time to live in milliseconds.
+type TTL int64
+
+const (
+	// Forever is the TTL of a key that does not expire.
+	Forever TTL = 0
+	// KeepTTL stands for the TTL that the key has.
+	KeepTTL TTL = -1
+	// MaxTTL is the longest TTL.
+	MaxTTL = TTL(api.MaxTTL / time.Millisecond)
+)
+
+// stored returns t for the state machine. That adds it to a clock which is rounded down, so one more keeps a key from expiring early.
+func (t TTL) stored() command.Millis {
+	if t <= Forever {
+		return 0
+	}
+	return command.Millis(t) + 1
+}
+
+// ttlOf undoes stored, so that no client sees a longer TTL than it has set.
+func ttlOf(left time.Duration) TTL {
+	if left == 0 {
+		return Forever
+	}
+	return max(TTL(left.Milliseconds())-1, 1)
+}
+
+// Item is the state of a key. Nobody changes the bytes of its Value.
+type Item struct {
+	Exists      bool
+	Value       []byte
+	ContentType string // "" means application/octet-stream
+	TTL         TTL
+}
+
+// View is the key space as one attempt of a Job sees it. It reads each key once, and keeps the writes to itself.
+//
+// Its first error is kept. From then on all keys seem absent, and the attempt has no effect. So commands handle no errors.
+type View struct {
+	ctx context.Context //nolint:containedctx // of the attempt, which the View does not outlive
+	db  *DB
+	err error
+
+	entries map[string]*entry
+	used    []*entry // in the order of their first use
+	reads   int      // calls of the store; what one of them returns is of one moment
+	written int      // bytes of the keys in used, and of the values written
+	replied int      // bytes of the strings that Keep has seen
+
+	kept, scratch, taken int64 // memory: of replies, of the running command, and the most that both have had
+}
+
+// entry is what a View knows of a key.
+type entry struct {
+	Item
+
+	key     []byte
+	fetched bool            // Item began as the stored one
+	version command.Version // of that
+	used    bool
+	read    bool // the reply or the writes depend on version
+	// What the View has changed: the value or the existence, and the TTL.
+	newValue, newTTL bool
+}
+
+// Err returns the first error, an *Error.
+func (v *View) Err() error { return v.err }
+
+// Fail ends the attempt without effect, unless err is nil.
+func (v *View) Fail(err error) {
+	if v.err == nil {
+		v.err = ErrorOf(err, false)
+	}
+}
+
+// Get returns the state of a key.
+func (v *View) Get(key []byte) Item {
+	e := v.use(key)
+	if v.err == nil && !e.fetched && !e.newValue {
+		v.fetch([][]byte{key})
+	}
+	if v.err != nil {
+		return Item{}
+	}
+	e.read = e.read || !e.newValue
+	return e.Item
+}
+
+// Prefetch reads at once those of some keys that Get would read one by one.
+func (v *View) Prefetch(keys [][]byte) {
+	if len(keys) < 2 || v.err != nil {
+		return
+	}
+	known := func(key []byte) bool { e := v.use(key); return e.fetched || e.newValue }
+	if keys = slices.DeleteFunc(distinct(keys), known); len(keys) > 0 && v.err == nil {
+		v.fetch(keys)
+	}
+}
+
+// Put stores a value. It reads the key only for KeepTTL.
+func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
+	v.Fail(v.db.store.CheckValue(len(value)))
+	e := v.use(key)
+	if ttl == KeepTTL {
+		ttl = v.Get(key).TTL
+	} else {
+		v.checkTTL(ttl)
+		e.newTTL = true
+	}
+	v.replace(e, Item{Exists: true, Value: value, ContentType: contentType, TTL: ttl})
+}
+
+// Delete removes a key without reading it.
+func (v *View) Delete(key []byte) {
+	e := v.use(key)
+	e.newTTL = true
+	v.replace(e, Item{})
+}
+
+// SetTTL replaces the TTL of a key that Get has found.
+func (v *View) SetTTL(key []byte, ttl TTL) {
+	v.checkTTL(ttl)
+	e := v.use(key)
+	e.TTL, e.newTTL = ttl, true
+}
+
+func (v *View) checkTTL(ttl TTL) {
+	if ttl > MaxTTL {
+		v.Fail(Refusal("a key must expire within %d hours, or never", api.MaxTTL/time.Hour))
+	}
+}
+
+func (v *View) replace(e *entry, item Item) {
+	if e.newValue {
+		v.written -= len(e.Value)
+	}
+	e.Item, e.newValue = item, true
+	if v.written += len(item.Value); v.written > MaxBytes {
+		v.Fail(errLargeWrites)
+	}
+}
+
+// valueMemory is the size of a resp.Value.
+const valueMemory = 64
+
+// Reserve takes the memory for a reply of n values, before a command allocates them. It reports whether the command may go on.
+func (v *View) Reserve(n int) bool {
+	v.scratch += int64(n) * valueMemory
+	v.take()
+	return v.err == nil
+}
+
+// Drop says that the reply of the last command is no longer needed.
+func (v *View) Drop() { v.scratch = 0 }
+
+// Keep says that a reply is for the client. It takes the memory for its encoding.
+func (v *View) Keep(reply resp.Value) {
+	if v.replied += stringBytes(reply); v.replied > MaxBytes {
+		v.Fail(errLargeReply)
+	}
+	v.kept, v.scratch = v.kept+v.scratch+int64(reply.MaxLen()), 0
+	v.take()
+}
+
+func stringBytes(v resp.Value) int {
+	n := len(v.Bytes)
+	for _, e := range v.Elems {
+		n += stringBytes(e)
+	}
+	return n
+}
+
+func (v *View) take() {
+	if more := v.kept + v.scratch - v.taken; more > 0 && v.err == nil {
+		v.taken += more
+		v.Fail(budget.Of(v.ctx).Take(more))
+	}
+}
+
+func (v *View) entry(key []byte) *entry {
+	e := v.entries[string(key)]
+	if e == nil {
+		e = &entry{key: key}
+		v.entries[string(key)] = e
+	}
+	return e
+}
+
+func (v *View) use(key []byte) *entry {
+	e := v.entry(key)
+	if !e.used {
+		e.used, v.used, v.written = true, append(v.used, e), v.written+len(key)
+		if len(v.used) > MaxKeys {
+			v.Fail(ErrTooManyKeys)
+		}
+	}
+	return e
+}
+
+// fetch reads keys that the View has not changed.
+func (v *View) fetch(keys [][]byte) {
+	items, err := v.db.store.Read(v.ctx, keys)
+	if v.Fail(err); err != nil {
+		return
+	}
+	v.reads++
+	for i := range items {
+		it, e := &items[i], v.entry(keys[i])
+		e.Item = Item{Exists: it.Version != 0, Value: it.Value, ContentType: it.ContentType, TTL: ttlOf(it.TTL)}
+		e.fetched, e.version = true, it.Version
+	}
+}
+
+// request returns the transaction that confirms the reads, and with writes also makes the changes.
+func (v *View) request(writes bool) *txn.Request {
+	r := new(txn.Request)
+	for _, e := range v.used {
+		switch {
+		case e.read && e.version == 0:
+			r.If = append(r.If, command.TxnCondition{Test: command.TestAbsent, Key: e.key})
+		case e.read:
+			r.If = append(r.If, command.TxnCondition{Test: command.TestVersion, Key: e.key, Want: e.version})
+		}
+		if writes && e.changed() {
+			r.Then = append(r.Then, e.operation())
+		}
+	}
+	return r
+}
+
+func (e *entry) changed() bool { return e.newValue || e.newTTL }
+
+func (e *entry) operation() command.TxnOp {
+	switch {
+	case !e.Exists:
+		return DeleteOp(e.key)
+	case !e.newValue:
+		return TouchOp(e.key, e.TTL)
+	}
+	op := PutOp(e.key, e.Value, KeepTTL)
+	if e.newTTL {
+		op = PutOp(e.key, e.Value, e.TTL)
+	}
+	if e.ContentType != "" {
+		op.ContentType = []byte(e.ContentType)
+	}
+	return op
+}

@@ -1,0 +1,156 @@
+// Package redis is the Redis port of a node: it accepts connections, reads their commands and writes their replies, within the node's
+// memory. Access control, limits of connections, metrics and the store come from package server, so they are those of HTTP. DESIGN.md describes
+// the packages below it.
+package redis
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/api/internal/redis/catalog"
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/session"
+	"github.com/ringkv/ringkv/internal/budget"
+)
+
+// Config configures a Port. All fields are required.
+type Config struct {
+	Store  keyspace.Store
+	Peers  catalog.Peers
+	Memory *budget.Pool
+	// Open returns the client of a new connection. The port calls its Release once.
+	Open func(net.Conn) Client
+	// Panicked is called with the reason of a panic in a command. The connection is then closed.
+	Panicked func(reason any)
+	// Flush allows FLUSHDB.
+	Flush bool
+	// HandshakeTimeout limits the handshake of TLS, and WriteTimeout the last replies of a connection.
+	HandshakeTimeout, WriteTimeout time.Duration
+}
+
+// Client is a connection as the node knows it.
+type Client interface {
+	session.Client
+	// IsStranger reports whether the connection needs a credential and has none.
+	IsStranger() bool
+	// ShouldEnd reports whether the connection should end after its replies.
+	ShouldEnd() bool
+	// Cut closes the socket, without a last message of TLS. It does not block, and any goroutine may call it.
+	Cut()
+	// Release is called when the last goroutine of the connection ends.
+	Release()
+}
+
+// Port serves the Redis protocol. It is safe for concurrent use.
+type Port struct {
+	cfg      Config
+	ctx      context.Context //nolint:containedctx // of all commands
+	catalog  *catalog.Catalog
+	commands *session.Commands
+	serving  sync.WaitGroup // calls of Serve
+
+	mu        sync.Mutex // guards the fields below
+	listeners []net.Listener
+	conns     map[*conn]struct{}
+	stopped   bool
+}
+
+// New returns a Port. The end of ctx cancels its commands.
+func New(ctx context.Context, cfg Config) *Port {
+	p := &Port{cfg: cfg, ctx: ctx, catalog: catalog.New(cfg.Peers, cfg.Memory), conns: make(map[*conn]struct{})}
+	p.commands = session.NewCommands(keyspace.New(cfg.Store), p.catalog, cfg.Flush)
+	return p
+}
+
+// Answer answers what another node asks by catalog.Peers.AskPort.
+func (p *Port) Answer(question []byte) []byte { return p.catalog.Answer(question) }
+
+// acceptPause is the wait after an error of Accept, such as a lack of files.
+const acceptPause = 50 * time.Millisecond
+
+// Serve serves the connections of l until Stop, and closes l. After Stop it returns nil.
+func (p *Port) Serve(l net.Listener) error {
+	if !p.add(func() { p.listeners = append(p.listeners, l); p.serving.Add(1) }) {
+		return l.Close()
+	}
+	defer p.serving.Done()
+	for {
+		sock, err := l.Accept()
+		switch {
+		case err == nil:
+			p.start(sock)
+		case !p.add(func() {}):
+			return nil
+		case errors.Is(err, net.ErrClosed):
+			return err
+		default:
+			time.Sleep(acceptPause)
+		}
+	}
+}
+
+// add calls change with mu held, unless the port has stopped.
+func (p *Port) add(change func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.stopped {
+		change()
+	}
+	return !p.stopped
+}
+
+func (p *Port) start(sock net.Conn) {
+	c := newConn(p, sock)
+	if !p.add(func() { p.conns[c] = struct{}{} }) {
+		c.end()
+	}
+	go c.open()
+}
+
+func (p *Port) remove(c *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.conns, c)
+}
+
+// Stop closes the listeners, and has every connection end once it has answered what has arrived. Commands that have not begun get ABORTED.
+// Stop does not wait for that, but Config.Open is not called after it.
+func (p *Port) Stop() {
+	p.mu.Lock()
+	listeners := p.listeners
+	p.stopped, p.listeners = true, nil
+	for c := range p.conns {
+		c.end()
+	}
+	p.mu.Unlock()
+	for _, l := range listeners {
+		_ = l.Close()
+	}
+	p.serving.Wait()
+}
+
+// Close gives back the memory of scripts and cursors. All connections must have ended.
+func (p *Port) Close() { p.catalog.Clear() }
+
+// minIdle is how long a connection must have been idle before it makes room for another.
+const minIdle = time.Second
+
+// EndLongestIdle ends the connection that has been idle longest and that isClient accepts. It reports whether there was one.
+func (p *Port) EndLongestIdle(isClient func(net.Conn) bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var longest *conn
+	before := time.Now().Add(-minIdle)
+	for c := range p.conns {
+		if since := c.idleSince(); !since.IsZero() && since.Before(before) && isClient(c.sock) {
+			longest, before = c, since
+		}
+	}
+	if longest != nil {
+		longest.end()
+	}
+	return longest != nil
+}

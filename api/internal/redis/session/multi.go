@@ -1,0 +1,146 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/ringkv/ringkv/api/internal/redis/command"
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
+)
+
+const (
+	// maxQueued limits the commands of a transaction.
+	maxQueued = 100_000
+	// queuedMemory is what a queued command takes beside its arguments, with its step and its reply.
+	queuedMemory = 384
+)
+
+var (
+	replyQueued = resp.Simple("QUEUED")
+	errLongTxn  = keyspace.Refusal("a transaction may have at most %d commands and %d bytes", maxQueued, keyspace.MaxBytes)
+	errDirty    = &keyspace.Error{Code: keyspace.Discarded, Reason: "Transaction discarded because of previous errors."}
+)
+
+// multi is a transaction between MULTI and EXEC.
+type multi struct {
+	calls  []call
+	bytes  int
+	memory int64
+	failed error // the reply to EXEC, since a command was not queued
+}
+
+func (m *multi) add(ctx context.Context, c *call) (resp.Value, error) {
+	if m.failed != nil {
+		return replyQueued, nil
+	}
+	err := budget.Of(ctx).Wait(ctx, queuedMemory)
+	if m.bytes += c.Bytes; m.bytes > keyspace.MaxBytes || len(m.calls) == maxQueued {
+		err = errLongTxn
+	}
+	if err != nil {
+		m.fail(err)
+		return resp.Value{}, err
+	}
+	c.Command = new(*c.Command) // the caller reuses its own
+	m.calls, m.memory = append(m.calls, *c), m.memory+c.Memory+queuedMemory
+	return replyQueued, nil
+}
+
+// fail makes EXEC fail, because a command has got err.
+func (m *multi) fail(err error) {
+	if !keyspace.IsFailure(err) {
+		err = errDirty
+	}
+	*m = multi{failed: cmp.Or(m.failed, err)}
+}
+
+// refuse notes in the state of the transaction that a command does not run, and returns what the client gets.
+func (s *Session) refuse(ctx context.Context, c *call, err error) (resp.Value, error) {
+	_, malformed := errors.AsType[arityError](err)
+	switch {
+	case c.name == nameExec:
+		s.endTransaction()
+		return resp.Value{}, discarded(err)
+	case s.multi != nil:
+		s.multi.fail(err)
+	case c.name == nameMulti && keyspace.IsFailure(err): // or the commands behind it would run one by one
+		s.Halt(err)
+		return s.begin(ctx, c)
+	case c.name == nameWatch && !malformed:
+		s.unwatch = err
+	}
+	return resp.Value{}, err
+}
+
+// discarded returns the error of an EXEC that has had no effect, or perhaps none, because of err.
+func discarded(err error) error {
+	e := keyspace.AsError(err, false)
+	if e.IsFailure() || e.Code == keyspace.Discarded {
+		return e
+	}
+	because := e.Error()
+	if e.Code == keyspace.Refused {
+		because = e.Reason
+	}
+	return &keyspace.Error{Code: keyspace.Discarded, Reason: "Transaction discarded because of: " + because, Cause: e.Cause}
+}
+
+func (s *Session) begin(context.Context, *call) (resp.Value, error) {
+	if s.multi != nil {
+		return resp.Error("ERR MULTI calls can not be nested"), nil
+	}
+	s.multi = &multi{failed: s.halted}
+	return command.OK, nil
+}
+
+func (s *Session) discard(context.Context, *call) (resp.Value, error) {
+	if s.multi == nil {
+		return resp.Error("ERR DISCARD without MULTI"), nil
+	}
+	s.endTransaction()
+	return command.OK, nil
+}
+
+func (s *Session) endTransaction() { s.multi, s.watches, s.unwatch = nil, keyspace.Watches{}, nil }
+
+func (s *Session) exec(ctx context.Context, _ *call) (resp.Value, error) {
+	m := s.multi
+	if m == nil {
+		return resp.Error("ERR EXEC without MULTI"), nil
+	}
+	err := cmp.Or(m.failed, s.unwatch)
+	var watches *keyspace.Watches
+	if s.watches.Memory() > 0 {
+		watches = new(s.watches)
+	}
+	s.endTransaction()
+	for i := 0; i < len(m.calls) && err == nil; i++ {
+		err = s.permitKeys(&m.calls[i]) // the rights may have changed
+	}
+	var replies resp.Value
+	if err == nil {
+		replies, err = s.runTogether(ctx, m.calls, watches)
+	}
+	if err != nil {
+		return resp.Value{}, discarded(err)
+	}
+	return replies, nil
+}
+
+func (s *Session) watch(ctx context.Context, c *call) (resp.Value, error) {
+	if s.multi != nil {
+		return resp.Error("ERR WATCH inside MULTI is not allowed"), nil
+	}
+	err := s.db.Watch(ctx, &s.watches, c.keys)
+	s.unwatch = cmp.Or(s.unwatch, err)
+	return command.OK, err
+}
+
+// forget is UNWATCH. Inside a transaction it does nothing, since EXEC has taken the watches before.
+func (s *Session) forget(context.Context, *call) (resp.Value, error) {
+	s.endTransaction()
+	return command.OK, nil
+}

@@ -1,0 +1,152 @@
+// Package session executes the commands of one connection to the Redis port, in their order. It finds each command, has its rights
+// checked, and keeps the state of MULTI, WATCH, SELECT and HELLO. It reads and writes no socket.
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+)
+
+// Client is a connection as the node's access control and metrics know it. The errors of its methods match the sentinels of package api.
+type Client interface {
+	// Login makes password the credential of the connection, if it is valid.
+	Login(ctx context.Context, password string) error
+	// Admit returns nil if the connection may run commands now. The methods below may be called only after that.
+	Admit(ctx context.Context) error
+	// MayRead and MayWrite check the right to a key.
+	MayRead(key []byte) error
+	MayWrite(key []byte) error
+	// Prefixes returns the prefixes of the keys that the connection may read, and of those that it may write.
+	Prefixes() (read, write []string)
+	// Finished counts and audits a command.
+	Finished(Report)
+}
+
+// Report describes a command that has its reply.
+type Report struct {
+	Command string // in lower case; "unknown" for all that the port does not have
+	UsedKeys,
+	Writes,
+	Audited bool // an operator wants to know who has sent it
+	IsError bool
+	Err     *keyspace.Error // nil unless the port has refused the command, or has failed
+	Took    time.Duration
+}
+
+// Session is the state of one connection. One goroutine at a time may use it.
+type Session struct {
+	*Commands
+
+	client Client
+	send   func(resp.Value, resp.Version)
+	id     int64
+
+	version resp.Version
+	otherDB bool  // the last SELECT has named a database that does not exist
+	quit    bool  // the connection is to end
+	halted  error // see Halt
+	singly  int   // so many of the next commands are not merged
+	multi   *multi
+	watches keyspace.Watches
+	unwatch error // a WATCH has failed, so the next EXEC does
+}
+
+// NewSession returns the session of a new connection. send gets each reply.
+func (c *Commands) NewSession(client Client, send func(resp.Value, resp.Version)) *Session {
+	return &Session{Commands: c, client: client, send: send, id: c.sessions.Add(1), version: resp.RESP2}
+}
+
+// Halt makes commands on keys fail with reason until Resume. A session halts itself after a failure, so that the commands which have
+// arrived behind the failed one do not overtake it.
+func (s *Session) Halt(reason error) { s.halted = reason }
+
+// Resume undoes Halt.
+func (s *Session) Resume() { s.halted = nil }
+
+// Halted reports whether the session is halted.
+func (s *Session) Halted() bool { return s.halted != nil }
+
+// HasQuit reports whether the client has asked to end the connection.
+func (s *Session) HasQuit() bool { return s.quit }
+
+// InTransaction reports whether MULTI or WATCH has begun something that a new connection would lack.
+func (s *Session) InTransaction() bool { return s.multi != nil || s.watches.Memory() > 0 }
+
+// Memory returns the bytes that the session keeps of executed commands.
+func (s *Session) Memory() int64 {
+	if s.multi != nil {
+		return s.multi.memory + s.watches.Memory()
+	}
+	return s.watches.Memory()
+}
+
+var errBehindFailure = keyspace.Abort("an earlier command of this pipeline has failed, and this one must not overtake it")
+
+// Execute executes the first of the commands that have arrived, perhaps together with some behind it, and sends their replies. It returns
+// how many it has executed. It takes memory from the claim of ctx; the caller gives that back.
+func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
+	began := time.Now()
+	ctx, cancel := context.WithDeadline(ctx, began.Add(keyspace.Timeout))
+	defer cancel()
+	if s.singly > 0 {
+		s.singly--
+	} else if n := s.merge(ctx, arrived, began); n > 0 {
+		return n
+	}
+	c, err := s.find(&arrived[0])
+	queued := s.multi != nil && c.inMulti != runsAtOnce
+	var reply resp.Value
+	if err == nil {
+		err = s.permit(ctx, &c)
+	}
+	switch {
+	case err != nil:
+		reply, err = s.refuse(ctx, &c, err)
+	case queued:
+		reply, err = s.multi.add(ctx, &c)
+	default:
+		reply, err = c.run(s, ctx, &c)
+	}
+	s.finish(&c, reply, err, !queued, began)
+	return 1
+}
+
+// finish sends the reply of a command, or its error.
+func (s *Session) finish(c *call, reply resp.Value, err error, ran bool, began time.Time) {
+	r := Report{Command: c.name, UsedKeys: ran && c.usesKeys, Writes: c.writes(), Audited: c.audited, Took: time.Since(began)}
+	if err != nil {
+		r.Err = keyspace.AsError(err, false)
+		if reply = r.Err.Reply(); r.Err.IsFailure() && s.halted == nil {
+			s.halted = errBehindFailure
+		}
+	}
+	r.IsError = reply.IsError()
+	s.client.Finished(r)
+	s.send(reply, s.version)
+}
+
+var errOtherDB = keyspace.Refusal("the last SELECT has failed, since there is only database 0: send SELECT 0")
+
+// permit returns an error if the session may not run or queue a command.
+func (s *Session) permit(ctx context.Context, c *call) error {
+	if c.usesKeys && s.halted != nil {
+		return s.halted
+	}
+	if !c.forStrangers {
+		if err := s.client.Admit(ctx); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.multi != nil && c.inMulti == notAllowed:
+		return keyspace.Refusal("'%s' is not allowed inside a transaction", c.name)
+	case !c.usesKeys:
+		return nil
+	case s.otherDB && c.name != nameExec:
+		return errOtherDB
+	}
+	return s.permitKeys(c)
+}

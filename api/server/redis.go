@@ -1,0 +1,77 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"runtime/debug"
+
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/ringkv/ringkv/api/internal/redis"
+	"github.com/ringkv/ringkv/api/internal/redis/catalog"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// RedisConfig configures the Redis port. It shares all else with HTTP: TLS, tokens, audit log, memory, and the limits of values and
+// connections.
+type RedisConfig struct {
+	Flush bool // allows FLUSHDB
+}
+
+// WithRedis enables ServeRedis. The Store must be the result of ForNode, and the Transactor that of the same node.
+func WithRedis(cfg RedisConfig) Option { return func(s *Server) { s.redisConfig = &cfg } }
+
+// itemReader is a Transactor that reads keys with all that is stored about them.
+type itemReader interface {
+	ReadItems(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+	ReadItemsApart(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+}
+
+// portPeers is a Store whose node asks the Redis ports of others, and answers them.
+type portPeers interface {
+	catalog.Peers
+	AnswerPorts(answer func(question []byte) []byte)
+}
+
+var errNoRedis = errors.New("the Redis port needs WithRedis, and the Store and the Transactor of a node")
+
+// openRedis creates the Redis port, if it is configured.
+func (s *Server) openRedis(f promauto.Factory) error {
+	if s.redisConfig == nil {
+		return nil
+	}
+	reader, reads := s.txns.(itemReader)
+	peers, asks := s.store.(portPeers)
+	if !reads || !asks {
+		return errNoRedis
+	}
+	metrics := newRedisMetrics(f, s.metrics, s.monitor)
+	s.redis = redis.New(s.ctx, redis.Config{
+		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, backups: s.backups, monitor: s.monitor},
+		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
+		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout,
+		Open: func(sock net.Conn) redis.Client { return newRedisClient(s, metrics, sock) },
+		Panicked: func(reason any) {
+			s.metrics.panics.Inc()
+			s.cfg.Logger.Error("panic in a Redis command", "panic", reason, "stack", string(debug.Stack()))
+		},
+	})
+	peers.AnswerPorts(s.redis.Answer)
+	return nil
+}
+
+// ServeRedis serves the Redis protocol on the connections from l until Shutdown, and closes l. After a Shutdown it returns nil.
+func (s *Server) ServeRedis(l net.Listener) error {
+	if s.redis == nil {
+		return errors.Join(errNoRedis, l.Close())
+	}
+	return s.redis.Serve(s.conns.Listen(l, s.cfg.secure))
+}
+
+// closeIdleClient closes the connection of a client that is idle, and reports whether there was one. Clients of HTTP go first, because
+// they expect that.
+func (s *Server) closeIdleClient() bool {
+	return s.httpServer.CloseLongestIdle(conns.IsClient) || s.redis != nil && s.redis.EndLongestIdle(conns.IsClient)
+}

@@ -1,0 +1,112 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// redisStore gives the Redis port the reads, listings and transactions of HTTP, with their limits and errors.
+type redisStore struct {
+	cfg     *Config
+	store   Store
+	txns    Transactor
+	reader  itemReader
+	backups Backups // may be nil
+	monitor Monitor // may be nil
+}
+
+func (*redisStore) CheckKey(key []byte) error { return checkKey("key", len(key)) }
+func (s *redisStore) CheckValue(n int) error  { return checkLimit("value", n, int(s.cfg.MaxValueBytes)) }
+func (*redisStore) WriteMemory(n int64) int64 { return putMemory(n) }
+
+func (s *redisStore) restoring() bool { return s.backups != nil && s.backups.Restoring() }
+
+func (s *redisStore) Read(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	switch {
+	case s.restoring():
+		return nil, api.ErrRestoring
+	case len(keys) > 1:
+		items, err := s.reader.ReadItems(ctx, keys)
+		return items, s.txnError(err, true)
+	}
+	var it Item
+	err := budget.Of(ctx).Run(ctx, func() (err error) {
+		it, err = s.store.Get(ctx, keys[0], api.Linearizable)
+		return err
+	})
+	if errors.Is(err, api.ErrNotFound) {
+		it, err = Item{}, nil
+	}
+	return []txn.Item{{Version: it.Version, Value: it.Value, ContentType: it.ContentType, TTL: it.TTL}}, s.readError(err)
+}
+
+func (s *redisStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	if s.restoring() {
+		return nil, api.ErrRestoring
+	}
+	items, err := s.reader.ReadItemsApart(ctx, keys)
+	return items, s.txnError(err, true)
+}
+
+func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
+	if s.restoring() {
+		return nil, api.ErrRestoring
+	}
+	out, err := s.txns.Transact(ctx, r)
+	return out, s.txnError(err, changesNothing(r))
+}
+
+func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) (keys [][]byte, next []byte, err error) {
+	if s.restoring() {
+		return nil, nil, api.ErrRestoring
+	}
+	q := ListQuery{Start: start, End: prefixEnd(string(prefix)), Prefix: prefix, Limit: limit, MaxBytes: s.cfg.PageBytes, KeysOnly: true}
+	var page ListResult
+	err = budget.Of(ctx).Run(ctx, func() (err error) {
+		page, err = s.store.List(ctx, q)
+		return err
+	})
+	if q.End != nil && bytes.Compare(page.Next, q.End) >= 0 {
+		page.Next = nil
+	}
+	return convert(page.Items, func(it *Item) []byte { return it.Key }), page.Next, s.readError(err)
+}
+
+func (s *redisStore) readError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, budget.ErrExhausted):
+		return errNoMemory
+	}
+	return s.explained(mapContextError(err, false))
+}
+
+func (s *redisStore) txnError(err error, read bool) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, budget.ErrTooLarge):
+		return budget.ErrTooLarge
+	case errors.Is(err, txn.ErrUpgradePending):
+		return upgradePending("this command")
+	}
+	return s.explained(txnError(err, read))
+}
+
+// explained adds to the error of a command that reached no leader which nodes are down, and what helps.
+func (s *redisStore) explained(err error) error {
+	if s.monitor == nil || api.CodeOf(err) != api.CodeUnavailable {
+		return err
+	}
+	if text := s.monitor.Outage(); text != "" {
+		return detailed{api.ErrUnavailable, fmt.Sprintf("%v. %s", err, text)}
+	}
+	return err
+}
