@@ -64,6 +64,7 @@ func TestWaitingReplies(t *testing.T) {
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		r, value, pool := c.dial(0), strings.Repeat("x", 1<<20), c.nodes[0].Memory().Clients
 		r.run("SET big " + value + " → +OK")
+		r.pipeline(slices.Repeat([]string{`GET big → "xxx…`}, 9)...) // too large for one reply
 		r.pipeline(slices.Repeat([]string{`GET big → "xxx…`, "ECHO " + value[:100<<10] + ` → "xxx…`, "INCR n → :…"}, 10)...)
 
 		r.send(slices.Repeat([]string{"GET big", "INCR m"}, 100)...)

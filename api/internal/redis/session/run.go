@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // step is one command of a job. It may run several times.
@@ -101,7 +102,7 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	if batch.Len() > 0 {
 		all.Elems, err = s.db.Write(ctx, batch)
 	} else {
-		all, err = s.runJob(ctx, calls, nil)
+		all = s.readMerged(ctx, calls)
 	}
 	if !keyspace.IsFailure(err) && (err != nil || all.Elems == nil) { // one of them has caused that, and the others must not suffer
 		s.singly = len(calls) - 1
@@ -115,6 +116,29 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 		s.finish(&calls[i], reply, err, true, began)
 	}
 	return len(calls)
+}
+
+// Reads gain from merging only if they are small and quick. Beyond these bounds they run one by one, and so does a read that fails.
+const (
+	mergedReadMemory  = 256 << 10
+	mergedReadTimeout = keyspace.Timeout / 3
+)
+
+// readMerged returns the array of the replies to some reads, or null.
+func (s *Session) readMerged(ctx context.Context, calls []call) resp.Value {
+	ctx, cancel := context.WithTimeout(ctx, mergedReadTimeout)
+	defer cancel()
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	if claim.Wait(ctx, mergedReadMemory) != nil {
+		return resp.Null()
+	}
+	replies, err := s.runJob(budget.NewContext(ctx, budget.NewPool(mergedReadMemory)), calls, nil)
+	if err != nil {
+		claim.Set(before)
+		return resp.Null()
+	}
+	return replies
 }
 
 // mergeable returns the commands for merge. If they are writes, the batch has them.

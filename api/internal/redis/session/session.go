@@ -27,13 +27,13 @@ type Client interface {
 
 // Report describes a command that has its reply.
 type Report struct {
-	Command string // in lower case; "unknown" for all that the port does not have
-	UsedKeys,
-	Writes,
-	Audited bool // an operator wants to know who has sent it
-	IsError bool
-	Err     *keyspace.Error // nil unless the port has refused the command, or has failed
-	Took    time.Duration
+	Command  string // in lower case; "unknown" for all that the port does not have
+	UsedKeys bool
+	Writes   bool
+	Audited  bool // an operator wants to know who has sent it
+	IsError  bool
+	Err      *keyspace.Error // nil unless the port has refused the command, or has failed
+	Took     time.Duration
 }
 
 // Session is the state of one connection. One goroutine at a time may use it.
