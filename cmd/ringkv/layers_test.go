@@ -297,6 +297,28 @@ var layers = []layer{
 	{pkg: "api/internal/batchwire", deps: []string{"internal/codec", "api/internal/mediatype", "api"}},
 	{pkg: "api/client", deps: []string{"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/memnet", "api/client/clienttest"}},
 	{pkg: "api/internal/redis/resp"},
+	{pkg: "api/internal/redis/script", deps: []string{"api/internal/redis/resp"}},
+	{pkg: "api/internal/redis/catalog", deps: []string{"internal/budget", "ring", "api/internal/redis/script"}},
+	{pkg: "api/internal/redis/keyspace", deps: []string{"internal/budget", "storage/command", "txn", "api", "api/internal/redis/resp"}},
+	{pkg: "api/internal/redis/command", deps: []string{"storage/command", "api/internal/redis/resp", "api/internal/redis/keyspace"}},
+	{
+		pkg: "api/internal/redis/session",
+		deps: []string{
+			"internal/budget", "api", "api/internal/redis/resp", "api/internal/redis/script", "api/internal/redis/catalog", "api/internal/redis/keyspace",
+			"api/internal/redis/command",
+		},
+	},
+	{
+		pkg: "api/internal/redis",
+		deps: []string{
+			"internal/routine", "internal/budget", "api", "api/internal/redis/resp", "api/internal/redis/catalog", "api/internal/redis/keyspace",
+			"api/internal/redis/session",
+		},
+		tests: []string{
+			"internal/testlog", "internal/secret", "internal/network", "internal/memnet", "internal/machine", "cluster", "api/server",
+			"internal/wholenode",
+		},
+	},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/routine", "internal/metric"}},
 	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
@@ -304,6 +326,7 @@ var layers = []layer{
 	{
 		pkg: "api/server",
 		deps: []string{
+			"api/internal/redis", "api/internal/redis/catalog", "api/internal/redis/keyspace", "api/internal/redis/session",
 			"api/server/internal/conns", "api/internal/batchwire", "internal/position",
 			"internal/feature", "storage",
 			"internal/metric", "cluster/worker", "cluster/scrub", "cluster/selfcheck",
@@ -385,6 +408,7 @@ var vendors = []vendor{
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
+	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},
