@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 )
 
@@ -24,4 +25,11 @@ func (n *Node) ReportArchive(ctx context.Context, name string, lag, maxLag time.
 // ForgetArchive deletes what ReportArchive has recorded. Errors: ErrNotFound, and those of a write.
 func (n *Node) ForgetArchive(ctx context.Context, name string) error {
 	return n.archives.Forget(ctx, name)
+}
+
+func (n *Node) archiveLags() (lags []health.Archive) {
+	for _, a := range n.archives.List() {
+		lags = append(lags, health.Archive(a))
+	}
+	return lags
 }

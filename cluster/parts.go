@@ -110,6 +110,7 @@ func (n *Node) buildMonitor() {
 		DataBytes: n.engine.DiskBytes, Damaged: func() int { return n.scrubber.Stats().Damaged }, Unequal: n.unequalPartitions,
 		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
+		Archives:       n.archiveLags,
 	})
 }
 

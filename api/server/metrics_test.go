@@ -114,6 +114,7 @@ var update = flag.Bool("update", false, "rewrite testdata/metrics.txt")
 func TestMetricsOfNode(t *testing.T) {
 	hooks := new(service.Hooks)
 	n := startNode(t, cluster.Config{Partitions: 1})
+	eventually(t, "an archive", func() bool { return n.ReportArchive(t.Context(), "default", 0, time.Minute) == nil })
 	txns := service.ForNode(n, hooks, slog.New(slog.DiscardHandler))
 	defer txns.Close()
 	none := func() uint64 { return 0 }

@@ -239,7 +239,8 @@ paths:
           in: query
           description: >-
             `snapshot` returns a page, or a whole stream, as of one moment during the request. The page has a `next_cursor` only if
-            it has reached `limit` or about 4 MiB. Each page has its own moment. Writes in the range may be delayed by 200 ms. A
+            it has reached `limit` or about 4 MiB. Each page has its own moment. Writes in the range may be delayed by 200 ms and
+            16 round trips between nodes, at most 2 s. A
             stream that stalls for 60 s is cut. Not with `delimiter`.
           schema: {type: string, enum: [linearizable, snapshot], default: linearizable}
         - $ref: "#/components/parameters/Timeout"
@@ -2622,7 +2623,7 @@ components:
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions,
-                  metadata_behind; later versions may have more.
+                  metadata_behind, archive_behind; later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -2645,8 +2646,8 @@ components:
               code:
                 type: string
                 description: >-
-                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes while there
-                  are any. One that can't be made is missing.
+                  leaders, nodes, replicas, disk_space, fsync, refused_writes, replica_check, certificates, versions, and sick_nodes and archives
+                  while there are any. One that can't be made is missing.
               state: {type: string, enum: [ok, warning, outage]}
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
     Stats:

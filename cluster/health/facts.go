@@ -14,6 +14,7 @@ type Facts struct {
 	Nodes      []Node
 	Partitions []Partition
 	Metadata   Partition // the group that stores members and placement
+	Archives   []Archive
 	// UnequalReplicas are the partitions whose replicas differ; nil if they were not compared.
 	UnequalReplicas *int
 	// SecondsLeft is the time until all moves have ended, 0 if it is not known.

@@ -29,6 +29,7 @@ var problemOf = map[string]string{
 	"RingkvRefusedWrites":      "refused_writes",
 	"RingkvCertificateExpires": "certificate",
 	"RingkvCertificateExpired": "certificate",
+	"RingkvArchiveBehind":      "archive_behind",
 	"RingkvMixedVersions":      "mixed_versions",
 	"RingkvUnequalReplicas":    "unequal_replicas",
 	"RingkvDamagedReplicas":    "damaged_replicas",
@@ -100,6 +101,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Figures.CertificateExpiry = now.Add(-time.Hour) },
 	func(f *health.Facts) { f.Nodes[1].Version = "1.3.9" },
 	func(f *health.Facts) { f.Nodes[1].Figures.MetadataBehind = time.Minute },
+	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Lag: time.Hour, MaxLag: time.Minute}} },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

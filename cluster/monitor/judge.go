@@ -77,7 +77,7 @@ func (m *Monitor) remember(problems []health.Problem, now time.Time) {
 
 // facts puts together what the nodes have answered.
 func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.Facts {
-	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas}
+	f := &health.Facts{Now: now, Self: -1, Replicas: s.Replicas, Archives: m.archives()}
 	index := make(map[ring.NodeID]int, len(answers))
 	for i := range answers {
 		a := &answers[i]
@@ -102,6 +102,13 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	f.SecondsLeft = secondsLeft(movesOf(s, answers))
 	f.UnequalReplicas = unequal(f.Nodes)
 	return f
+}
+
+func (m *Monitor) archives() []health.Archive {
+	if m.cfg.Archives == nil {
+		return nil
+	}
+	return m.cfg.Archives()
 }
 
 // lacksForCopies is the most disk space that a node lacks for one of the replicas that s places on it.

@@ -28,6 +28,7 @@ type Local struct {
 	Partitions int    // of the cluster
 	Replicas   int    // that each partition should have
 	Members    []LocalMember
+	Archives   []health.Archive
 
 	Leaderless int // partitions of the cluster without a leader that runs
 	Quorumless int // those among them of which too few voters run to elect one
@@ -67,6 +68,12 @@ func (l Local) Metrics() []metric.Sample {
 					"Other members are left out.", "member", m.Name, "cause", m.Sick))
 		}
 	}
+	for _, a := range l.Archives {
+		all = append(all,
+			metric.Gauge("ringkv_archive_lag_seconds", a.Lag.Seconds(),
+				"Time since the last moment that an archive can restore, by the last report of its archiver.", "archive", a.Name),
+			metric.Gauge("ringkv_archive_max_lag_seconds", a.MaxLag.Seconds(), "Lag beyond which an archive is behind (--max-lag).", "archive", a.Name))
+	}
 	return append(all,
 		metric.Flag("ringkv_restoring", l.Restoring,
 			"1 while a backup is being restored, also after an interruption: keys and locks cannot be used."),
@@ -94,6 +101,7 @@ func (m *Monitor) Local(ctx context.Context) Local {
 	}
 	groups := m.localGroups(ctx)
 	l.Partitions, l.Replicas, l.Restoring = s.Partitions, s.Replicas, m.cfg.Executor.ClientsWait()
+	l.Archives = m.archives()
 	up := make(map[ring.NodeID]bool)
 	for _, n := range s.Present() {
 		up[n.ID] = m.cfg.Alive(n.ID)

@@ -36,7 +36,7 @@ const (
 	sharedFor = 500 * time.Millisecond
 )
 
-// Config is what a Monitor needs of its node. All fields but Lacks, Sick, CertificateExpiry and MetadataBehind are required.
+// Config is what a Monitor needs of its node. All fields but Lacks, Sick, Archives, CertificateExpiry and MetadataBehind are required.
 type Config struct {
 	Context  context.Context // ends when the node stops
 	Self     func() ring.NodeID
@@ -60,6 +60,7 @@ type Config struct {
 	// Lacks returns the bytes of disk space that the node lacks for each copy that it has refused; nil: it refuses none.
 	Lacks func() map[ring.PartitionID]int64
 
+	Archives          func() []health.Archive
 	CertificateExpiry func() time.Time     // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration // see health.Figures
 }

@@ -197,6 +197,15 @@ groups:
           summary: The HTTPS certificate of {{ $labels.member }} has expired.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-certificate-expires
 
+      # A node whose metadata are behind has an older report, so the lowest lag counts.
+      - alert: RingkvArchiveBehind
+        expr: min by (job, archive) (ringkv_archive_lag_seconds) > max by (job, archive) (ringkv_archive_max_lag_seconds)
+        labels:
+          severity: warning
+        annotations:
+          summary: The archive {{ $labels.archive }} is {{ $value | humanizeDuration }} behind.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
+
       - alert: RingkvMixedVersions
         expr: count by (job) (count by (job, version) (ringkv_build_info)) > 1
         for: 1h

@@ -144,6 +144,25 @@ tests:
               summary: n3 runs another version of ringkv than the other nodes.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#mixed-versions
 
+  - name: an archiver stops after five minutes
+    interval: 15s
+    input_series:
+      - {series: 'ringkv_archive_lag_seconds{job="ringkv", instance="a", archive="default"}', values: 2x20 15+15x20}
+      - {series: 'ringkv_archive_lag_seconds{job="ringkv", instance="b", archive="default"}', values: 2+15x40} # it is cut off
+      - {series: 'ringkv_archive_lag_seconds{job="ringkv", instance="a", archive="hourly"}', values: 2+15x40}
+      - {series: 'ringkv_archive_max_lag_seconds{job="ringkv", instance="a", archive="default"}', values: 60x40}
+      - {series: 'ringkv_archive_max_lag_seconds{job="ringkv", instance="b", archive="default"}', values: 60x40}
+      - {series: 'ringkv_archive_max_lag_seconds{job="ringkv", instance="a", archive="hourly"}', values: 7200x40}
+    alert_rule_test:
+      - {alertname: RingkvArchiveBehind, eval_time: 6m, exp_alerts: []}
+      - alertname: RingkvArchiveBehind
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: ringkv, archive: default, severity: warning}
+            exp_annotations:
+              summary: The archive default is 2m 0s behind.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
+
   - name: a restore that was interrupted
     interval: 15s
     input_series:

@@ -66,6 +66,7 @@ func TestAlerts(t *testing.T) {
 	replaceCertificate(15 * time.Second) // the node reads its files every 10 s
 	w.wantsSame("RingkvMixedVersions")
 	w.wants("RingkvUnequalReplicas")
+	w.delayArchive(c)
 	w.slowDown(c, f.nodes[2])
 	w.panelsHaveData()
 
@@ -133,6 +134,17 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 	if err := c.GiveUpRestore(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// delayArchive reports an archive that is behind until the alert fires, and then one that has caught up.
+func (w *alertWatch) delayArchive(c *client.Client) {
+	w.f.t.Helper()
+	report := func(lag time.Duration) {
+		w.f.within(20*time.Second, "the report of an archive", func() bool { return c.ReportArchive(w.f.t.Context(), "default", lag, time.Hour) == nil })
+	}
+	report(2 * time.Hour)
+	w.wants("RingkvArchiveBehind")
+	report(0)
 }
 
 // damagedValue is the value of storedValues keys, which is found in the tables of n1.

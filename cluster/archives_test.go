@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/metric"
+)
+
+// The lag of an archive grows without reports, on every node, until the archiver reports again or the archive is forgotten.
+func TestArchiveFallsBehind(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(c *Config) { c.Tick = 100 * time.Millisecond })
+		c.beginArchive()
+		want := func(lag int, warned bool) {
+			t.Helper()
+			time.Sleep(time.Second)
+			for _, n := range c.nodes {
+				report, err := n.monitor.Health(t.Context())
+				c.must("health", err)
+				got, samples := -1, n.monitor.Local(t.Context()).Metrics()
+				if i := slices.IndexFunc(samples, func(s metric.Sample) bool { return s.Name == "ringkv_archive_lag_seconds" }); i >= 0 {
+					got = int(samples[i].Value)
+				}
+				if got != lag || warned != slices.ContainsFunc(report.Problems, func(p health.Problem) bool { return p.Code == "archive_behind" }) {
+					t.Errorf("%s has a lag of %d s, want %d. Problems: %+v", n.cfg.Name, got, lag, report.Problems)
+				}
+			}
+		}
+		n := c.nodes[1]
+		c.must("report", n.ReportArchive(t.Context(), "a", time.Second, 2500*time.Millisecond))
+		want(2, false)
+		want(3, true)
+		c.must("report", n.ReportArchive(t.Context(), "a", 0, 2500*time.Millisecond))
+		want(1, false)
+		c.must("forget", n.ForgetArchive(t.Context(), "a"))
+		want(-1, false)
+		if err := n.ForgetArchive(t.Context(), "a"); !errors.Is(err, ErrNotFound) {
+			t.Errorf("forget again: %v", err)
+		}
+
+		for i := range 64 {
+			c.must("report", n.ReportArchive(t.Context(), fmt.Sprint(i), 0, time.Hour))
+		}
+		want(1, false)
+		c.must("report a known one", n.ReportArchive(t.Context(), "7", 0, time.Hour))
+		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, ErrOverloaded) {
+			t.Errorf("the 65th archive: %v", err)
+		}
+	})
+}
