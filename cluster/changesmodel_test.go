@@ -71,8 +71,10 @@ type modelTxn struct {
 
 func (m *changesModel) step() {
 	switch n := m.rng.IntN(40); {
-	case n < 10:
+	case n < 7:
 		m.write()
+	case n < 10:
+		m.single()
 	case n < 15:
 		m.writeTTL()
 	case n < 25:
@@ -80,10 +82,10 @@ func (m *changesModel) step() {
 	case n < 33 && len(m.open) > 0:
 		m.end(m.rng.IntN(len(m.open)))
 	case n < 38:
-		time.Sleep(600 * time.Millisecond)
+		time.Sleep(time.Duration(1+m.rng.IntN(4)) * 100 * time.Millisecond)
 	case n == 38:
 		m.loseChangeLog(0, ring.PartitionID(m.rng.IntN(2)))
-	case m.rng.IntN(2) == 0:
+	case n == 39:
 		m.restartAfter(0, func() {})
 		ready(m.t, m.nodes[0])
 	}
@@ -125,6 +127,27 @@ func (m *changesModel) writeTTL() {
 	}
 }
 
+// hash returns the idempotency key of the newest transaction. It belongs to partition 0.
+func (m *changesModel) hash() [16]byte {
+	hash := [16]byte{byte(m.seq), byte(m.seq >> 8)}
+	for m.partitionOfKey(string(hash[:])) != 0 {
+		hash[2]++
+	}
+	return hash
+}
+
+// single runs a transaction in partition 0 alone. It stores its idempotency key without delay, so often in the millisecond of a cut.
+func (m *changesModel) single() {
+	m.seq++
+	key, value := m.keys[0][1], fmt.Append(nil, m.seq)
+	m.send(0, command.KindSingle, m.seq, command.Txn{Prepare: &command.Prepare{
+		Protocol: command.OnePhase, Participants: []ring.PartitionID{0}, Partitions: 4, IdempotencyKey: &command.IdempotencyKey{Hash: m.hash()},
+		Then: []command.TxnOp{{Kind: command.OpPut, Key: []byte(key), Value: value}},
+	}})
+	m.send(0, command.KindCommit, m.seq, command.Txn{Decision: command.DecideThen, Response: []byte("done")})
+	m.values[key], m.hashes[m.hash()] = value, true
+}
+
 // begin prepares a transaction in partition 1, and usually commits it in partition 0.
 func (m *changesModel) begin() {
 	m.seq++
@@ -146,12 +169,11 @@ func (m *changesModel) begin() {
 			txn.locks = []string{string(op.Key)}
 		}
 	}
-	hash := [16]byte{byte(m.seq), byte(m.seq >> 8)}
-	for m.partitionOfKey(string(hash[:])) != 0 {
-		hash[2]++
-	}
+	hash := m.hash()
 	prepares[0].IdempotencyKey = &command.IdempotencyKey{Hash: hash}
-	m.send(1, command.KindPrepare, txn.seq, command.Txn{Prepare: &prepares[1]})
+	if reply := m.try(1, command.KindPrepare, txn.seq, command.Txn{Prepare: &prepares[1]}); reply.Kind != command.ReplyYes {
+		return // a deferred expiry waits for the key
+	}
 	txn.commit = func() {
 		m.send(0, command.KindPrepare, txn.seq, command.Txn{Prepare: &prepares[0]})
 		m.send(0, command.KindCommit, txn.seq, command.Txn{Decision: command.DecideThen, Response: []byte("done")})
@@ -176,12 +198,18 @@ func (m *changesModel) end(i int) {
 	m.open = slices.Delete(m.open, i, i+1)
 }
 
-func (m *changesModel) send(p ring.PartitionID, kind command.Kind, seq uint64, txn command.Txn) {
+func (m *changesModel) try(p ring.PartitionID, kind command.Kind, seq uint64, txn command.Txn) *command.TxnReply {
 	txn.ID, txn.Attempt = command.TxnID{Node: 9, Incarnation: 1, Seq: seq}, 1
 	res, err := m.nodes[0].Transact(m.t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
-	m.must("transact", err)
-	if res.Txn == nil || res.Txn.Alarm != "" || kind == command.KindPrepare && res.Txn.Kind != command.ReplyYes {
-		m.t.Fatalf("partition %d answers %v of transaction %d with %+v", p, kind, seq, res.Txn)
+	if err != nil || res.Txn == nil {
+		m.t.Fatalf("partition %d answers %v of transaction %d with %+v, %v", p, kind, seq, res, err)
+	}
+	return res.Txn
+}
+
+func (m *changesModel) send(p ring.PartitionID, kind command.Kind, seq uint64, txn command.Txn) {
+	if reply := m.try(p, kind, seq, txn); reply.Alarm != "" || reply.Kind == command.ReplyNo {
+		m.t.Fatalf("partition %d answers %v of transaction %d with %+v", p, kind, seq, reply)
 	}
 }
 
