@@ -106,6 +106,8 @@ type Config struct {
 	freeBytes func(dir string) (int64, error) // measures the disk. Default: datasync.FreeBytes.
 	// dial connects to other nodes. Default: that of package transport. Tests inject faults here.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// checkBytes is badgerdb.Config.CheckBytes. Default: checkedAtStart.
+	checkBytes int64
 	// stallTimeout is transport.Config.StallTimeout. Default 30 s.
 	stallTimeout time.Duration
 	// readEngine wraps the engine for readers of keys. Tests let something happen just before a view opens. Default: no wrapper.
@@ -127,6 +129,7 @@ func (c Config) withDefaults() Config {
 	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 15)
 	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 5)
+	c.checkBytes = cmp.Or(c.checkBytes, checkedAtStart)
 	c.stallTimeout = cmp.Or(c.stallTimeout, 30*time.Second)
 	parts := machine.PartsOf(c.Machine)
 	if parts.FreeBytes != nil {

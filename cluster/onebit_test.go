@@ -93,6 +93,36 @@ func (c *testCluster) salvageOf(dir string) (map[string]string, string) {
 	return saved, report.Text([]*offline.Node{n}, time.Now())
 }
 
+// A large node does not verify its old tables at the start. A bit in the index of one loses nothing, and must not cost the only replicas.
+func TestStartMeetsDamageThatItHasNotChecked(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		want := c.oldKeysAndANewOne()
+		cfg := c.nodes[0].cfg
+		cfg.Peer, cfg.Gossip, cfg.checkBytes = c.nodes[0].peerAddr(), c.nodes[0].gossip.Addr(), 1
+		c.close(0, c.nodes[0])
+		tables, _ := filepath.Glob(filepath.Join(datadir.Engine(cfg.DataDir), "*.sst"))
+		oldest, err := os.ReadFile(tables[0])
+		c.must("read the table", err)
+		oldest[len(oldest)-100] ^= 1
+		c.must("damage the table", os.WriteFile(tables[0], oldest, 0o600))
+		n, err := Start(cfg)
+		c.must("start", err)
+		t.Cleanup(func() { c.close(0, n) })
+		c.nodes[0] = n
+		for key, value := range want {
+			if it, err := n.Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
+				t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, n.tables.Lost())
+			}
+		}
+		if _, err := os.Stat(tables[0]); len(tables) < 2 || !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the damaged one of %d tables is not replaced: %v", len(tables), err)
+		}
+	})
+}
+
 func TestOneBitInTheNewestTableLosesOneKey(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
