@@ -104,7 +104,7 @@ type trial struct {
 	synced  uint64    // the state file names at least this commit
 	damaged bool      // Open may have to salvage
 	aside   []byte    // the damaged table, which must be in asideDir once it is replaced
-	upgrade bool      // the engine is upgraded after Open, compresses, and verifies only its newest table at Open
+	upgrade bool      // the engine is upgraded after Open, compresses, and verifies only its newest tables at Open
 	noLinks bool      // it has to be copied there
 }
 
@@ -126,7 +126,7 @@ func (tr *trial) open() (err error) {
 	c := quiet(diskDir)
 	c.Salvage, c.Aside = tr.damaged, asideDir
 	if tr.upgrade {
-		c.CheckBytes = 1
+		c.CheckBytes = 2000
 	}
 	var fs fileSystem = tr.disk
 	if tr.noLinks {
@@ -318,8 +318,9 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 		runOperations(t, false, test, slices.Concat(writerOperations(), lossOperations(), openOperations()))
 	})
 	t.Run("upgraded", func(t *testing.T) {
+		tier.Long(t)
 		// The others do not touch the manifest.
-		names := []string{"commit", "Close", "merge", "Salvage", "Open after a crash", "Open that salvages"}
+		names := []string{"commit", "Close", "merge", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice"}
 		all := slices.Concat(writerOperations(), lossOperations(), openOperations())
 		runOperations(t, true, test, slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) }))
 	})
@@ -418,6 +419,17 @@ func openOperations() []operation {
 		name: "Open that salvages", run: (*trial).open,
 		prepare: func(tr *trial) {
 			tr.damage()
+			closed(tr)
+		},
+	}, {
+		name: "Open that salvages twice", run: (*trial).open,
+		prepare: func(tr *trial) {
+			tr.write(0, 2, 'c')
+			tr.write(2, 4, 'c')
+			for _, table := range tr.tables()[:2] {
+				tr.change(table, func(b []byte) { b[table.index.at] ^= 1 })
+			}
+			tr.damaged = true
 			closed(tr)
 		},
 	}, {

@@ -39,6 +39,8 @@ type manifestWriter struct {
 	fs          fileSystem
 	path        string
 	size, limit int // records are appended while size is below limit
+	// closed is set if the state file may say that the engine is closed. A torn record would then count as damage, so none is appended.
+	closed bool
 }
 
 func newManifestWriter(fs fileSystem, dir string) *manifestWriter {
@@ -47,7 +49,7 @@ func newManifestWriter(fs fileSystem, dir string) *manifestWriter {
 
 // write stores an edit durably. next are the levels after it. A crash leaves the manifest with the edit or without.
 func (w *manifestWriter) write(e edit, next *levels, upgraded bool) error {
-	if w.size >= w.limit {
+	if w.size >= w.limit || w.closed {
 		return w.rewrite(next, upgraded)
 	}
 	var changes []*pb.ManifestChange

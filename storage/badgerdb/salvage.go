@@ -259,6 +259,7 @@ func salvageDir(fs fileSystem, c Config) (salvaged bool, err error) {
 		return false, err
 	}
 	defer t.close()
+	t.manifest.closed = true
 	if err := t.openDamaged(files, st, c.CheckBytes); err != nil {
 		return false, err
 	}
