@@ -39,6 +39,7 @@ const (
 	HaltedLogs        Level = 8 // a halted replica compacts its log as far as its leader has
 	ExclusiveRestores Level = 8 // a restore and its undo exclude each other
 	RepeatedBlocks    Level = 8 // a backup may ask a node for a block again
+	LargeEngines      Level = 9 // an appended manifest with summaries of the tables; compressed tables
 	GroupQueries      Level = 9 // one request asks a node for the members of all groups that it leads
 	CombinedStarts    Level = 9 // one node writes the incarnations and builds of nodes that start together
 	Archives          Level = 9 // backups of changes, reports of archives, and blocks of a backup that span partitions
