@@ -87,7 +87,8 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		}
 		resp, err := c.streamWith(ctx, e, method, target, body)
 		_, isUnsent := errors.AsType[*unreachableError](err)
-		if errors.Is(err, ErrUnavailable) && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
+		tryAnother := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotReady)
+		if tryAnother && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
 			if isAnswer(err) {
 				answered = &Error{Op: op, Node: e.addr, Err: err}
 			}

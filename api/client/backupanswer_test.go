@@ -38,3 +38,27 @@ func TestBackupReturnsTheAnswerOfANode(t *testing.T) {
 		}
 	}
 }
+
+// A node that waits to join a cluster answers its health check. An archiver that names it first must not stay with it.
+func TestStreamsPassANodeThatIsNotReady(t *testing.T) {
+	joining := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p := api.NewProblem(api.ErrNotReady, false); r.URL.Path != api.PathHealth {
+			w.Header().Set(api.HeaderContentType, api.TypeProblem)
+			w.WriteHeader(p.Status)
+			_ = json.NewEncoder(w).Encode(p)
+		}
+	}))
+	defer joining.Close()
+	member := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer member.Close()
+	c, err := client.New(client.Config{Nodes: []string{joining.Listener.Addr().String(), member.Listener.Addr().String()}, Direct: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	stream, err := c.Changes(t.Context(), []byte("position"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream.Close()
+}
