@@ -1,0 +1,122 @@
+// Package archive keeps a continuous backup of a cluster, and restores any of its moments. An archive is full backups plus, every few
+// seconds, a file of the keys that changed. Run writes one. A Moment merges its files into an ordinary backup.
+//
+// The package is a client of the cluster, and knows its storage only as a Target. It changes no file that has a name. It never returns a
+// complete backup whose keys differ in number or bytes from the cluster's at that moment. DESIGN.md has the rules.
+package archive
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"time"
+)
+
+// Target stores files. Names are relative, with slashes. Its methods are called concurrently. An error that no retry mends is
+// fs.ErrPermission or fs.ErrInvalid.
+type Target interface {
+	// Put stores what r yields up to io.EOF. The file gets its name only when it is durable, and never if r fails. estimate is about
+	// how many bytes it will have at most.
+	Put(ctx context.Context, name string, r io.Reader, estimate int64) error
+	// Get opens a file. It returns fs.ErrNotExist if there is none.
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// List calls found for every file, in any order.
+	List(ctx context.Context, found func(name string, size int64)) error
+	// Delete deletes a file, if it exists.
+	Delete(ctx context.Context, name string) error
+	// String names the target in messages.
+	String() string
+}
+
+const (
+	labelName = "archive.json"
+	format    = 1 // of the layout
+)
+
+// label is the content of archive.json.
+type label struct {
+	Format  int       `json:"format"`
+	Cluster string    `json:"cluster_id"`
+	Started time.Time `json:"started"`
+	Key     string    `json:"key,omitempty"` // the fingerprint, if the files are encrypted
+}
+
+func readLabel(ctx context.Context, t Target) (label, error) {
+	var l label
+	text, err := readFile(ctx, t, labelName, 64<<10)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return l, fmt.Errorf("%w in %v: it has no %s", ErrNoArchive, t, labelName)
+	case err != nil:
+		return l, err
+	case json.Unmarshal(text, &l) == nil && l.Format > format:
+		return l, fmt.Errorf("%w: %v has format %d, and this build reads up to %d: use a newer build of ringkv", ErrBadLabel, t, l.Format, format)
+	case l.Format < 1 || l.Cluster == "" || l.Started.IsZero():
+		return l, fmt.Errorf("%w: the one in %v is damaged. Put a copy back, or write it again as docs/archive.md says", ErrBadLabel, t)
+	}
+	return l, nil
+}
+
+func writeLabel(ctx context.Context, t Target, l label) error {
+	text, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return asTargetError(t.Put(ctx, labelName, bytes.NewReader(append(text, '\n')), 0))
+}
+
+// Archive is an archive as it was when it was opened.
+type Archive struct {
+	*Catalog
+	target Target
+	label  label
+	cipher *cipher // nil if the files are not encrypted
+}
+
+// Open opens an archive. key is nil if it is not encrypted. Errors: ErrNoArchive, ErrBadLabel, ErrWrongKey.
+func Open(ctx context.Context, t Target, key *Key) (*Archive, error) {
+	a, err := openLocked(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	if a.cipher, err = key.cipherFor(a.label.Key); err != nil {
+		return nil, fmt.Errorf("%v: %w", t, err)
+	}
+	return a, nil
+}
+
+// List returns what the names of an archive's files show. It needs no key.
+func List(ctx context.Context, t Target) (*Catalog, error) {
+	a, err := openLocked(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return a.Catalog, nil
+}
+
+func openLocked(ctx context.Context, t Target) (*Archive, error) {
+	l, missing := readLabel(ctx, t)
+	if missing != nil && !errors.Is(missing, ErrNoArchive) {
+		return nil, missing
+	}
+	c, err := readCatalog(ctx, t)
+	switch {
+	case err != nil:
+		return nil, err
+	case missing != nil && len(c.files) == 0:
+		return nil, missing
+	case missing != nil:
+		l, err = readLabel(ctx, t) // an archiver may have begun since
+	}
+	if errors.Is(err, ErrNoArchive) {
+		err = fmt.Errorf("%w: %v has %d files of an archive without it. Put a copy back, or write it again as docs/archive.md says", ErrBadLabel, t, len(c.files))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Archive{Catalog: c, target: t, label: l}, nil
+}

@@ -1,0 +1,162 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// flushEvery is how long a merged backup may have no new block. A node ends a restore that sends nothing for a minute, and many files
+// in a row may have only outdated records.
+const flushEvery = 5 * time.Second
+
+// Moment is a state of the cluster that the archive can restore. Its File is the newest of those that it consists of.
+type Moment struct {
+	File
+	archive *Archive
+	index   int
+	chain   []File
+}
+
+// Moment selects a moment. It reads no file. Errors: ErrNoMoment.
+func (a *Archive) Moment(w When) (*Moment, error) {
+	i, err := a.find(w)
+	if err != nil {
+		return nil, err
+	}
+	return a.moment(i), nil
+}
+
+func (a *Archive) moment(i int) *Moment { return &Moment{a.files[i], a, i, a.chain(i)} }
+
+// Stored returns the number of files that a merge reads, and their bytes.
+func (m *Moment) Stored() (files int, bytes int64) {
+	for _, f := range m.chain {
+		bytes += f.Size
+	}
+	return len(m.chain), bytes
+}
+
+// Check merges the files without a result. Errors: *FileError, ErrMismatch.
+func (m *Moment) Check(ctx context.Context, progress Progress) (Contents, error) {
+	_, found, err := m.archive.merge(ctx, m.chain, progress, sink{
+		record: func(*command.RestoredRecord) error { return nil },
+		block:  func() error { return nil },
+	})
+	return found, err
+}
+
+// Write writes the moment as a backup. With a prefix, that has only the keys which begin with it. After an error the backup lacks its
+// manifest, so that no restore takes it. Errors: those of Check, and of w.
+func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress Progress) (Contents, error) {
+	var h backupfile.Header
+	err := m.archive.read(ctx, m.File, nil, func(r *reader) error {
+		h = backupfile.Header{ID: r.Header.ID, Cluster: r.Header.Cluster, Keys: r.Header.Keys, Bytes: r.Header.Bytes}
+		return nil
+	})
+	if err != nil {
+		return Contents{}, withoutFile(ctx, err)
+	}
+	if h.Prefix = []byte(prefix); prefix != "" {
+		h.Keys, h.Bytes = 0, 0
+	}
+	highest, err := m.highestLater(ctx)
+	if err != nil {
+		return Contents{}, err
+	}
+	// A restore raises versions by the microseconds since Created. With those before it, every moment counts from the archive's start.
+	started := m.archive.label.Started
+	sinceStart := max(m.Time.Sub(started), 0)
+	h.Created = started.Add(sinceStart)
+	out, err := newBackupWriter(w, h)
+	if err != nil {
+		return Contents{}, err
+	}
+	manifest, _, err := m.archive.merge(ctx, m.chain, progress, sink{out.add, out.flushIfDue})
+	if err == nil {
+		err = out.flush()
+	}
+	if err != nil {
+		return Contents{}, err
+	}
+	if prefix != "" {
+		manifest.Tokens = nil
+	}
+	return out.written, out.Close(max(highest, manifest.HighestVersion)+uint64(sinceStart.Microseconds()), manifest.Tokens)
+}
+
+// highestLater returns the highest version of the newest intact file after the moment, 0 if there is none. Clients may still hold the
+// fencing tokens of that time. Damage there must not prevent the restore of an earlier moment.
+func (m *Moment) highestLater(ctx context.Context) (highest uint64, err error) {
+	for i := len(m.archive.files) - 1; i > m.index; i-- {
+		err := m.archive.read(ctx, m.archive.files[i], nil, func(r *reader) error {
+			if err := r.verify(); err != nil {
+				return err
+			}
+			highest = r.Manifest.HighestVersion
+			return nil
+		})
+		if err == nil || isTargetError(err) && !errors.Is(err, fs.ErrNotExist) {
+			return highest, withoutFile(ctx, err)
+		}
+	}
+	return 0, nil
+}
+
+// backupWriter collects records into blocks.
+type backupWriter struct {
+	*backupfile.Writer
+	prefix  []byte
+	zstd    *backupfile.Compressor
+	records []byte
+	block   backupfile.Records // counts records
+	flushed time.Time
+	written Contents
+}
+
+func newBackupWriter(w io.Writer, h backupfile.Header) (*backupWriter, error) {
+	zstd, err := backupfile.NewCompressor()
+	if err != nil {
+		return nil, err
+	}
+	file, err := backupfile.NewWriter(w, h)
+	return &backupWriter{Writer: file, prefix: h.Prefix, zstd: zstd, flushed: time.Now()}, err
+}
+
+func (w *backupWriter) add(r *command.RestoredRecord) error {
+	switch it := r.Item; {
+	case it != nil && bytes.HasPrefix(it.Key, w.prefix):
+		w.records = command.AppendRestoredItem(w.records, it)
+		w.block.Keys++
+		w.block.Bytes += uint64(len(it.Key) + len(it.Value))
+		w.written.add(it)
+	case it == nil && len(w.prefix) == 0:
+		w.records = command.AppendRestoredResponse(w.records, r.Response)
+		w.block.Responses++
+	}
+	if len(w.records) < backupfile.BlockBytes {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *backupWriter) flushIfDue() error {
+	if time.Since(w.flushed) < flushEvery {
+		return nil
+	}
+	return w.flush()
+}
+
+// flush writes a block, also an empty one.
+func (w *backupWriter) flush() error {
+	w.block.Compressed = w.zstd.Compress(w.records)
+	err := w.Write(&w.block)
+	w.records, w.block, w.flushed = w.records[:0], backupfile.Records{}, time.Now()
+	return err
+}

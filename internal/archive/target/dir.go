@@ -1,0 +1,151 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ringkv/ringkv/storage/datasync"
+)
+
+const (
+	partialPrefix = ".incomplete-"
+	// abandonedAfter is how long nothing was written to a partial file whose writer has died. If it lives, only its Put fails.
+	abandonedAfter = 10 * time.Minute
+)
+
+// dir is a directory with one level of subdirectories. Only their owner can read its files.
+type dir struct {
+	root string
+
+	mu     sync.Mutex // guards tidied
+	tidied time.Time
+}
+
+func newDir(root string) (Target, error) {
+	if info, err := os.Stat(root); err == nil && !info.IsDir() || errors.Is(err, syscall.ENOTDIR) {
+		return nil, fmt.Errorf("%s is no directory: an archive is a directory or s3://bucket/path", root)
+	}
+	return &dir{root: root}, nil
+}
+
+func (d *dir) String() string { return d.root }
+
+func (d *dir) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+// Put implements Target. Only a file at the top creates the directory: one that vanishes later is on a disk that may come back.
+func (d *dir) Put(_ context.Context, name string, r io.Reader, _ int64) error {
+	if path.Dir(name) == "." {
+		if err := mkdirAll(d.root); err != nil {
+			return err
+		}
+	}
+	d.tidy()
+	f, err := os.CreateTemp(d.root, partialPrefix)
+	if err != nil {
+		return err
+	}
+	if _, err = io.Copy(f, r); err == nil {
+		err = f.Sync()
+	}
+	final := d.path(name)
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = mkdirAll(filepath.Dir(final))
+	}
+	if err == nil {
+		err = os.Rename(f.Name(), final)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // or tidy does
+		return err
+	}
+	return ignoreUnsyncable(datasync.SyncDir(filepath.Dir(final)))
+}
+
+func mkdirAll(dir string) error {
+	if err := datasync.MkdirAll(dir, 0o700); ignoreUnsyncable(err) != nil || err == nil {
+		return err
+	}
+	return os.MkdirAll(dir, 0o700)
+}
+
+// ignoreUnsyncable drops the error with which Windows and some network file systems refuse to sync a directory.
+func ignoreUnsyncable(err error) error {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if ok && failed.Op == "sync" && (runtime.GOOS == "windows" || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported)) {
+		return nil
+	}
+	return err
+}
+
+// tidy deletes, now and then, the partial files of archivers that were killed.
+func (d *dir) tidy() {
+	d.mu.Lock()
+	due := time.Since(d.tidied) > abandonedAfter
+	if due {
+		d.tidied = time.Now()
+	}
+	d.mu.Unlock()
+	if !due {
+		return
+	}
+	entries, _ := os.ReadDir(d.root) // Put reports what is wrong with the directory
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), partialPrefix) && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(d.path(e.Name()))
+		}
+	}
+}
+
+// Get implements Target.
+func (d *dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(d.path(name))
+}
+
+// List implements Target. It enters only subdirectories that begin with a digit, which leaves out lost+found. It follows links.
+func (d *dir) List(ctx context.Context, found func(name string, size int64)) error {
+	return d.list(ctx, "", found)
+}
+
+func (d *dir) list(ctx context.Context, sub string, found func(name string, size int64)) error {
+	entries, err := os.ReadDir(d.path(sub))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for i := 0; i < len(entries) && err == nil; i++ {
+		name := path.Join(sub, entries[i].Name())
+		var info fs.FileInfo
+		switch info, err = os.Stat(d.path(name)); {
+		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+			err = nil
+		case err != nil:
+		case info.Mode().IsRegular() && !strings.HasPrefix(name, partialPrefix):
+			found(name, info.Size())
+			err = ctx.Err()
+		case info.IsDir() && sub == "" && '0' <= name[0] && name[0] <= '9':
+			err = d.list(ctx, name, found)
+		}
+	}
+	return err
+}
+
+// Delete implements Target. It removes a subdirectory with its last file.
+func (d *dir) Delete(_ context.Context, name string) error {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if sub := path.Dir(name); sub != "." {
+		_ = syscall.Rmdir(d.path(sub)) // fails while it has files. os.Remove would delete a link
+	}
+	return nil
+}

@@ -1,0 +1,185 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/position"
+)
+
+// errVanished ends a writer whose files are gone. The next one lists the target.
+var errVanished = errors.New("a file of the archive has vanished")
+
+// writer adds files to an archive. One goroutine owns it. Others only store a full backup, and delete old files.
+type writer struct {
+	*archiver
+	archive *Archive           // without a Catalog; nil until the target has archive.json
+	history *position.Position // the newest that is known; nil in a new archive
+	workers sync.WaitGroup
+	prune   chan struct{}
+
+	// The changes:
+	since        *cut // where the next begin; nil if that is the next full backup
+	provisional  bool // since can be restored only when the running full backup is stored
+	tokens       []backupfile.Token
+	lastStored   time.Time // of changes; zero before the first
+	broken       int       // streams in a row
+	changeErrors failureLog
+
+	// The full backups:
+	base       File        // the last that was stored
+	baseSeen   time.Time   // when it last was in the target
+	changed    int64       // bytes of changes since its header
+	running    *fullBackup // nil if none
+	fullDue    time.Time
+	fullRetry  time.Time // no attempt before it
+	fullErrors failureLog
+}
+
+func newWriter(a *archiver) *writer {
+	return &writer{
+		archiver: a, prune: make(chan struct{}, 1), baseSeen: time.Now(),
+		changeErrors: failureLog{log: a.Logger, failed: "changes were not archived", recovered: "changes are archived again"},
+		fullErrors:   failureLog{log: a.Logger, failed: "full backup failed", recovered: "full backup succeeded again"},
+	}
+}
+
+// run takes a turn in each interval. It returns when ctx ends, after a final error, and with errVanished.
+func (w *writer) run(ctx context.Context) error {
+	defer w.workers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w.workers.Go(func() { w.pruneOnRequest(ctx) })
+	next := time.NewTimer(0)
+	defer next.Stop()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case result := <-w.running.result():
+			err = w.endFull(ctx, result)
+		case <-next.C:
+			began, pause := time.Now(), w.Interval
+			if err = w.turn(ctx); isTargetError(err) { // each attempt costs the cluster a cut, of ever more changes
+				pause = max(pause, w.changeErrors.pause(w.Interval))
+			}
+			next.Reset(pause - time.Since(began))
+		}
+		if w.isFinal(err) || errors.Is(err, errVanished) {
+			return err
+		}
+	}
+}
+
+// turn takes the changes, and begins a full backup if one is needed. It returns a final error, or that of the changes.
+func (w *writer) turn(ctx context.Context) error {
+	var failed error
+	if w.since != nil {
+		if failed = w.checkBase(ctx); failed == nil {
+			failed = w.takeChanges(ctx)
+		}
+		if w.isFinal(failed) || errors.Is(failed, errVanished) {
+			return failed
+		}
+		w.changeErrors.note(ctx, failed)
+	}
+	if w.needsFull() {
+		if err := w.beginFull(ctx); w.isFinal(err) {
+			return err
+		} else if err != nil {
+			w.fullFailed(ctx, err, 0)
+		}
+	}
+	return failed
+}
+
+// checkBase looks now and then whether the last full backup is still there. Without it no later file is a moment.
+func (w *writer) checkBase(ctx context.Context) error {
+	if w.base.Name == "" || w.provisional || time.Since(w.baseSeen) < w.MaxLag/2 {
+		return nil
+	}
+	_, err := readFile(ctx, w.Target, w.base.Name, 1)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%w: %s", errVanished, w.base.Name)
+	case err == nil:
+		w.baseSeen = time.Now()
+	}
+	return err
+}
+
+// open sends a request for a file, and checks that its cut continues the archive.
+func (w *writer) open(ctx context.Context, request func(context.Context) (io.ReadCloser, error)) (*stream, error) {
+	s, err := openStream(ctx, w.Now, request)
+	if errors.Is(err, api.ErrOtherHistory) {
+		return nil, fmt.Errorf("%v: %w (%v)", w.Target, ErrOtherCluster, err)
+	} else if err != nil {
+		return nil, err
+	}
+	if w.archive == nil {
+		err = w.create(ctx, &s.cut)
+	}
+	if err == nil && (s.position.Cluster != w.label.Cluster || w.history != nil && !precedes(w.history, s.position)) {
+		err = fmt.Errorf("%v: %w", w.Target, ErrOtherCluster)
+	}
+	if err != nil {
+		s.close()
+		return nil, err
+	}
+	w.history = s.position
+	return s, nil
+}
+
+func (w *writer) takeChanges(ctx context.Context) error {
+	s, err := w.open(ctx, func(ctx context.Context) (io.ReadCloser, error) { return w.Cluster.Changes(ctx, w.since.since) })
+	if errors.Is(err, api.ErrCursorTooOld) {
+		w.skipGap(err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer s.close()
+	if s.fill(smallFile); w.isUnchanged(s) && time.Since(w.lastStored) < w.MaxLag/2 {
+		w.broken = 0
+		return nil
+	}
+	if err := w.archive.store(ctx, s); err != nil {
+		if s.broken() != nil {
+			w.broken++
+		}
+		return err
+	}
+	w.since, w.tokens, w.lastStored, w.stored, w.broken = new(s.cut), s.file.Manifest.Tokens, s.arrived, true, 0
+	if w.changed += s.Size; !w.provisional {
+		w.reporter.restorable(s.arrived)
+	}
+	return nil
+}
+
+// isUnchanged reports whether a stream has nothing that the last file lacks. If no entry was applied, its records are repeated ones.
+func (w *writer) isUnchanged(s *stream) bool {
+	sameToken := func(a, b backupfile.Token) bool { return a.Hash == b.Hash && bytes.Equal(a.Rights, b.Rights) }
+	hasKeys := s.records || len(s.file.Header.Whole) > 0
+	return s.file.Manifest != nil && (!hasKeys || s.Number == s.After) && slices.EqualFunc(s.file.Manifest.Tokens, w.tokens, sameToken)
+}
+
+// skipGap gives up the changes that the cluster no longer has. They go on from the header of a full backup: the change log might not
+// outlast its end.
+func (w *writer) skipGap(cause error) {
+	w.Logger.Warn("the cluster no longer has the changes since the last file, so a full backup follows", "file", w.since.Name, "error", cause)
+	if w.running != nil && w.running.Number > w.since.Number {
+		w.since, w.provisional = &w.running.cut, true
+	} else {
+		w.since, w.provisional = nil, false
+	}
+}

@@ -1,0 +1,98 @@
+// Package s3test starts a real S3 server for a test: versitygw, on loopback, with fixed credentials and its objects in a temporary
+// directory. scripts/tools/s3server pins its version. The first build takes minutes; later ones come from the build cache.
+//
+// Only tests import this package.
+package s3test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/testlog"
+)
+
+// The server's only bucket and user.
+const (
+	Bucket    = "backups"
+	AccessKey = "ringkv-test"
+	SecretKey = "ringkv-test-secret"
+)
+
+// Server is a running server.
+type Server struct {
+	Addr string // host:port
+	Dir  string // has the objects of Bucket as files
+}
+
+// URL returns the target of an archive at a path of the bucket.
+func (s *Server) URL(path string) string {
+	return fmt.Sprintf("s3://%s/%s?endpoint=http://%s&region=us-east-1", Bucket, path, s.Addr)
+}
+
+// Env returns the variables with the credentials, as NAME=value.
+func Env() []string {
+	return []string{"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_SESSION_TOKEN="}
+}
+
+// Start starts a server, which ends with the test.
+func Start(t testing.TB) *Server {
+	t.Helper()
+	root, metadata := t.TempDir(), t.TempDir()
+	s := &Server{Addr: freeport.ForTest(t, 1)[0], Dir: filepath.Join(root, Bucket)}
+	if err := os.Mkdir(s.Dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var log testlog.Log
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	cmd := exec.CommandContext(ctx, program(t), "--port", s.Addr, "--access", AccessKey, "--secret", SecretKey, "--quiet", "--keep-alive",
+		"posix", "--sidecar", metadata, root) // not every file system has extended attributes
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, &log, &log // no variable of this machine configures it
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		fmt.Fprintln(&log, cmd.Run())
+	}()
+	t.Cleanup(func() {
+		stop()
+		<-ended
+	})
+	for {
+		if conn, err := net.Dial("tcp", s.Addr); err == nil {
+			_ = conn.Close()
+			return s
+		}
+		select {
+		case <-ended:
+			t.Fatalf("versitygw has ended:\n%s", &log)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// program returns the path of versitygw in the build cache.
+func program(t testing.TB) string {
+	t.Helper()
+	module := filepath.Join(filepath.Dir(goCommand(t, "env", "GOMOD")), "scripts", "tools", "s3server")
+	return goCommand(t, "-C", module, "tool", "-n", "versitygw")
+}
+
+func goCommand(t testing.TB, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
