@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -55,6 +56,8 @@ var asked = []struct {
 	{command: "upgrade finish", args: "upgrade finish"},
 	{command: "backup", args: "backup -", code: exitError}, // a clienttest.Node has no backups, but it answers
 	{command: "restore", args: "restore -", code: exitError, unsafe: true},
+	{command: "archive run", args: "archive run never-created", code: exitError}, // it repeats all but the refusal of the second node
+	{command: "archive forget", args: "archive forget none", code: exitError, unsafe: true},
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
 	{command: "token revoke", args: "token revoke 0000000000000001"},
@@ -104,6 +107,9 @@ func TestFrozenFirstNode(t *testing.T) {
 				} else {
 					first = silentAddr(t)
 				}
+				if strings.HasPrefix(c.command, "archive ") {
+					forbidArchives(cluster.Nodes[1])
+				}
 				var out bytes.Buffer
 				a := &app{
 					stdin: strings.NewReader(""), stdout: &out, stderr: &out,
@@ -127,6 +133,18 @@ func freezeAtFirstRequest(n *clienttest.Node) {
 	n.Intercept(func(http.ResponseWriter, *http.Request) bool {
 		n.Freeze()
 		return false
+	})
+}
+
+func forbidArchives(n *clienttest.Node) {
+	n.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		forbidden := r.URL.Path == api.PathBackup || strings.HasPrefix(r.URL.Path, api.PathArchives)
+		if forbidden {
+			w.Header().Set(api.HeaderContentType, api.TypeProblem)
+			w.WriteHeader(http.StatusForbidden)
+			_ = writeJSON(w, api.NewProblem(api.ErrForbidden, false))
+		}
+		return forbidden
 	})
 }
 

@@ -42,7 +42,8 @@ Exit codes:
   8    serve: the node was removed from its cluster and cannot start again
   9    serve: the node's data conflicts with that of the other nodes; it does
        not start again on that data directory
-  130  interrupted by Ctrl-C or SIGTERM; watch, serve and dev then return 0`
+  130  interrupted by Ctrl-C or SIGTERM; watch, serve, dev and archive run then
+       return 0`
 
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
@@ -78,7 +79,7 @@ func (a *app) rootCommand() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
 	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.txnCommand(), a.lockCommand())
 	add("look", a.statusCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
 	completeNoFiles(root)

@@ -1,0 +1,214 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/internal/archive"
+)
+
+// archiveStatus is the JSON of "archive status".
+type archiveStatus struct {
+	Spans []archiveSpan `json:"spans"`
+}
+
+type archiveSpan struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+}
+
+func (a *app) archiveStatusCommand() *cobra.Command {
+	var f archiveFlags
+	cmd := &cobra.Command{
+		Use:   "status TARGET",
+		Short: "Show the times that an archive can restore",
+		Long: `Show the spans of time that an archive can restore, by the names of its files.
+This needs neither a cluster nor the key.`,
+		Example:           examples("ringkv archive status /mnt/safe/ringkv"),
+		Args:              usageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: completeFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.listArchive(cmd, args[0], &f)
+			if err != nil {
+				return err
+			}
+			status := archiveStatus{Spans: []archiveSpan{}}
+			for _, s := range c.Spans() {
+				status.Spans = append(status.Spans, archiveSpan{archive.FormatTime(s.From), archive.FormatTime(s.To)})
+			}
+			return a.printResult(status, "%s", describeArchive(c))
+		},
+	}
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the spans as JSON")
+	f.addKeyFile(cmd)
+	return cmd
+}
+
+// listArchive lists an archive. It checks the key only if there is one.
+func (a *app) listArchive(cmd *cobra.Command, name string, f *archiveFlags) (*archive.Catalog, error) {
+	t, key, err := a.archiveTarget(cmd, name, f)
+	if err != nil {
+		return nil, err
+	}
+	if key == nil {
+		return archive.List(cmd.Context(), t)
+	}
+	opened, err := archive.Open(cmd.Context(), t, key)
+	if err != nil {
+		return nil, err
+	}
+	return opened.Catalog, nil
+}
+
+func describeArchive(c *archive.Catalog) string {
+	text := "nothing can be restored: no full backup is complete\n"
+	if spans := c.Spans(); len(spans) > 0 {
+		text = table("FROM\tTO\tLENGTH\n", spans, func(s *archive.Span) string {
+			return fmt.Sprintf("%s\t%s\t%v", archive.FormatTime(s.From), archive.FormatTime(s.To), s.To.Sub(s.From).Round(time.Second))
+		})
+	}
+	t := c.Totals()
+	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, size(t.Bytes))
+	if t.Unrestorable > 0 {
+		text += fmt.Sprintf("files that cannot be restored, because one before them is missing or not complete: %d\n", t.Unrestorable)
+	}
+	if len(c.Ignored) > 0 {
+		text += fmt.Sprintf("files that are ignored, because no archiver writes such a name: %d, such as %s\n", len(c.Ignored), c.Ignored[0])
+	}
+	return text
+}
+
+func (a *app) openArchive(cmd *cobra.Command, name string, f *archiveFlags) (*archive.Archive, error) {
+	t, key, err := a.archiveTarget(cmd, name, f)
+	if err != nil {
+		return nil, err
+	}
+	return archive.Open(cmd.Context(), t, key)
+}
+
+func (a *app) archiveVerifyCommand() *cobra.Command {
+	var f archiveFlags
+	cmd := &cobra.Command{
+		Use:   "verify TARGET",
+		Short: "Check that an archive is undamaged and can be restored",
+		Long: `Read every file of an archive, and merge the last moment of each full backup.
+This fails if a file is damaged, or if the latest moment cannot be restored. It
+needs no cluster, and the archiver may go on meanwhile.`,
+		Example:           examples("ringkv archive verify /mnt/safe/ringkv"),
+		Args:              usageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: completeFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opened, err := a.openArchive(cmd, args[0], &f)
+			if err != nil {
+				return err
+			}
+			p := a.newArchiveProgress("verified", opened.VerifyBytes())
+			problems, err := opened.Verify(cmd.Context(), p.read)
+			if p.end(); err != nil {
+				return err
+			}
+			if len(problems) > 0 {
+				return fmt.Errorf("the archive has failed the check:\n%w", firstErrors(problems))
+			}
+			return a.printf("%sall files are intact\n", describeArchive(opened.Catalog))
+		},
+	}
+	f.addKeyFile(cmd)
+	return cmd
+}
+
+// firstErrors joins as many errors as fit on a screen.
+func firstErrors(all []error) error {
+	const most = 20
+	if len(all) > most {
+		all = append(all[:most:most], fmt.Errorf("and %d more", len(all)-most))
+	}
+	return errors.Join(all...)
+}
+
+// archiveProgress counts the bytes that are read from an archive.
+type archiveProgress struct{ *progress }
+
+func (a *app) newArchiveProgress(what string, total int64) archiveProgress {
+	p := a.newProgress(what)
+	p.total = total
+	return archiveProgress{p}
+}
+
+func (p archiveProgress) read(bytes int) { p.add(bytes, p.total) }
+
+// openMoment selects the moment of --at, and names it on out.
+func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out io.Writer) (*archive.Moment, error) {
+	if strings.TrimSpace(f.at) == "" {
+		return nil, usageError(cmd, errors.New(`--at is missing: an archive has many moments. Add --at latest, or a time that "ringkv archive status" shows`))
+	}
+	when, err := archive.ParseWhen(f.at)
+	if err != nil {
+		return nil, usageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
+	}
+	opened, err := a.openArchive(cmd, name, f)
+	if err != nil {
+		return nil, err
+	}
+	m, err := opened.Moment(when)
+	if err == nil {
+		_, err = fmt.Fprintf(out, "moment %s, number %d\n", archive.FormatTime(m.Time), m.Number)
+	}
+	return m, err
+}
+
+// writeMoment writes a moment as a backup, and shows the progress.
+func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, prefix, done string) (archive.Contents, error) {
+	_, stored := m.Stored()
+	p := a.newArchiveProgress(done, stored)
+	defer p.end()
+	return m.Write(ctx, w, prefix, p.read)
+}
+
+func (a *app) archiveExtractCommand() *cobra.Command {
+	var f archiveFlags
+	cmd := &cobra.Command{
+		Use:   "extract TARGET FILE|- --at TIME",
+		Short: "Write a moment of an archive as a backup",
+		Long: `Write a moment of an archive to a file, or with - to standard output. The result
+is an ordinary backup, and is not encrypted. This needs no cluster.
+
+FILE is replaced only when the backup is complete.`,
+		Example:           examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
+		Args:              usageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: completeFiles,
+		RunE:              func(cmd *cobra.Command, args []string) error { return a.extract(cmd, args[0], args[1], &f) },
+	}
+	f.addAt(cmd)
+	f.addKeyFile(cmd)
+	return cmd
+}
+
+func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) error {
+	piped, notes := name == stream || a.isStdout(name), a.stdout
+	if piped {
+		notes = a.stderr
+	}
+	m, err := a.openMoment(cmd, from, f, notes)
+	if err != nil {
+		return err
+	}
+	var written archive.Contents
+	write := func(out io.Writer) (err error) {
+		written, err = a.writeMoment(cmd.Context(), m, out, "", "merged")
+		return err
+	}
+	if piped {
+		return write(a.stdout)
+	}
+	if err := toFile(cmd.Context(), name, write); err != nil {
+		return fmt.Errorf("no backup was written: %w", err)
+	}
+	return a.printf("%s: %s\n", name, contents(written.Keys, written.Bytes))
+}
