@@ -45,6 +45,7 @@ type world struct {
 	desk      *memnet.Host // the operator's; no fault cuts it off
 	clients   []*client.Client
 	load      *workload
+	archiver  *archiver // nil in scripted runs
 	tokens    []*token
 	backups   []*backup // those that succeeded
 
@@ -114,6 +115,7 @@ func (w *world) run() {
 		return
 	}
 	w.load = w.startWorkload()
+	w.archiver = w.startArchiver()
 	w.playFaults()
 }
 
@@ -127,6 +129,9 @@ func (w *world) playFaults() {
 	w.pass(3 * time.Second)
 	whole := !w.failed() && w.makeWhole()
 	w.load.stop()
+	if w.archiver != nil {
+		w.archiver.finish(whole)
+	}
 	if !w.failed() {
 		w.load.readEverything(whole)
 		w.checkBackups()
