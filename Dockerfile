@@ -1,4 +1,4 @@
-# ringkv in an image that holds one static binary and nothing else. Builds with BuildKit and with the classic builder.
+# ringkv in an image that holds one static binary and the public certificate authorities. Builds with BuildKit and with the classic builder.
 #
 #   docker build -t ringkv .
 #   docker run --read-only --tmpfs /tmp -v ringkv:/data -p 127.0.0.1:8080:8080 \
@@ -27,6 +27,8 @@ RUN mkdir -p /out/data /out/root && mkdir -m 1777 /out/root/tmp \
 
 FROM scratch
 COPY --from=build /out/ringkv /ringkv
+# The archiver verifies a bucket's certificate with these.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new named volume takes over the owner of the directory it is mounted on.
 COPY --from=build --chown=65532:65532 /out/data /data
 # "ringkv import -" keeps its input here. With --read-only, add --tmpfs /tmp, which takes over the mode of this directory.

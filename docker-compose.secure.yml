@@ -25,6 +25,10 @@ services:
   n4:
     secrets: [cluster]
     environment: *secured
+  archiver:
+    secrets: [cluster]
+    environment:
+      RINGKV_SECRET_FILE: /run/secrets/cluster
 
 secrets:
   cluster:

@@ -72,6 +72,23 @@ services:
     ports: ["127.0.0.1:${RINGKV_PORT4-8084}:8080"]
     volumes: ["n4:/data"]
 
+  # A continuous backup, once somebody asks for it by name: docs/archive.md. By default it goes to a volume, which undoes mistakes but
+  # does not outlast this machine. For a bucket, export ARCHIVE_TARGET, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY first.
+  #
+  #   docker compose up -d archiver
+  #   docker compose exec archiver /ringkv archive status /data/archive
+  archiver:
+    <<: *node
+    profiles: [archiver]
+    command: [archive, run, "${ARCHIVE_TARGET:-/data/archive}"]
+    environment:
+      RINGKV_NODES: n1:8080,n2:8080,n3:8080
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+    healthcheck:
+      disable: true # the cluster's health tells when the archive is behind
+    volumes: ["archive:/data"]
+
 networks:
   ringkv:
 
@@ -80,3 +97,4 @@ volumes:
   n2:
   n3:
   n4:
+  archive:

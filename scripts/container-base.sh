@@ -25,6 +25,7 @@ trap 'rm -rf "$root"' EXIT
 mkdir -p "$root"/{bin,etc,go,root,usr/local/go}
 mkdir -m 1777 "$root/tmp"
 echo 'root:x:0:0:root:/root:/bin/sh' >"$root/etc/passwd"
+cp -L --parents /etc/ssl/certs/ca-certificates.crt "$root"
 
 # What RUN needs, and the shared libraries that these need.
 for tool in sh mkdir; do

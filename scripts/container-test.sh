@@ -61,7 +61,7 @@ clean_up() {
 	if [ "$status" -ne 0 ]; then
 		compose logs --tail 40 2>&1 || true
 	fi
-	compose --profile n4 down --volumes --timeout 5 >/dev/null 2>&1 || true
+	compose --profile n4 --profile archiver down --volumes --timeout 5 >/dev/null 2>&1 || true
 	docker rmi -f "$RINGKV_IMAGE" "$stage" >/dev/null 2>&1 || true
 	if [ -n "$made_base" ]; then
 		docker rmi -f "$base" >/dev/null 2>&1 || true
@@ -229,6 +229,17 @@ test_fourth() {
 	read_all n1 n2 n3
 }
 
+# test_archiver starts the archiver, deletes a key, and brings it back.
+test_archiver() {
+	compose up -d --no-build archiver >"$work/up.log" 2>&1 || die "compose up archiver: $(cat "$work/up.log")"
+	local -r id=$(container archiver)
+	wait_for "$deadline" "the archive's first moment" docker exec "$id" /ringkv archive verify /data/archive
+	local -r moment=$(docker exec "$id" /ringkv archive status /data/archive | awk 'NR == 2 { print $2 }')
+	inside n1 delete --prefix first/ >/dev/null
+	docker exec "$id" /ringkv restore /data/archive --at "$moment" --prefix first/ >"$work/body" 2>&1 || die "restore: $(cat "$work/body")"
+	read_all n1
+}
+
 # test_secured turns security on: the containers are recreated with docker-compose.secure.yml. From then on, requests use HTTPS.
 test_secured() {
 	local -r dir=$work/secret
@@ -327,5 +338,8 @@ step "containers recreated on their volumes, with new addresses: everything is t
 
 test_secured
 step "recreated with a secret: HTTPS with a token only, and everything is there"
+
+test_archiver
+step "the archiver has brought deleted keys back"
 
 step "PASS: $(wc -l <"$written") acknowledged writes, all read back"

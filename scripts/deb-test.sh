@@ -2,14 +2,14 @@
 # Usage: scripts/deb-test.sh [BINARY]
 #
 # Does with the Debian package what its users do, under systemd in a throw-away copy of this machine: install, start, write,
-# restart, crash, back up, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on
+# restart, crash, back up, archive, upgrade while it runs, remove, install again, purge. Packs BINARY, or builds ringkv first. Needs root on
 # Linux, and systemd.
 set -euo pipefail
 
 step() { printf '%4ds  %s\n' "$SECONDS" "$*"; }
 die() {
 	echo "FAIL: $*" >&2
-	journalctl -u ringkv --no-pager 2>/dev/null | tail -20 >&2
+	journalctl -u ringkv -u ringkv-archive --no-pager 2>/dev/null | tail -20 >&2
 	exit 1
 }
 
@@ -28,6 +28,15 @@ await_restart() {
 	local -r end=$((SECONDS + 60))
 	until [ "$(main_pid)" != "$1" ] && systemctl is-active --quiet ringkv; do
 		[ "$SECONDS" -lt "$end" ] || return 1
+		sleep 0.2
+	done
+}
+
+# await_archived KEY: until the service's archive can restore KEY.
+await_archived() {
+	local -r end=$((SECONDS + 60))
+	until ringkv restore /var/lib/ringkv-archive/default --at latest --prefix "$1" --into "copy-$1" 2>&1 | grep -q 'restored 1 keys'; do
+		[ "$SECONDS" -lt "$end" ] || die "$1 is not archived"
 		sleep 0.2
 	done
 }
@@ -68,6 +77,12 @@ inside() {
 	rm /var/lib/ringkv/test.backup
 	step "backed up by a unit with the secret as a credential"
 
+	systemd-analyze verify ringkv-archive.service || die "systemd-analyze finds faults in the archiver's unit"
+	echo 'ARCHIVE_FLAGS=--interval 200ms' >>/etc/ringkv/archive.env
+	systemctl enable --quiet --now ringkv-archive || die "the archiver does not start"
+	await_archived first
+	step "archived by the second service"
+
 	echo '# changed by the operator' >>/etc/ringkv/ringkv.yaml
 	before=$(main_pid)
 	install_package 1.0.1
@@ -75,10 +90,12 @@ inside() {
 	reads first 1
 	grep -q 'changed by the operator' /etc/ringkv/ringkv.yaml || die "the upgrade replaced the settings"
 	ringkv put second 2 >/dev/null || die "put second"
+	await_archived second
 	step "upgraded while it ran"
 
 	dpkg --remove ringkv >/tmp/dpkg.log 2>&1 </dev/null || die "dpkg --remove: $(cat /tmp/dpkg.log)"
 	[ "$(main_pid)" = 0 ] || die "the node runs after the removal"
+	systemctl is-active --quiet ringkv-archive && die "the archiver runs after the removal"
 	install_package 1.0.1
 	systemctl start ringkv
 	reads second 2

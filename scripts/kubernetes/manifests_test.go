@@ -2,8 +2,11 @@ package kubernetes_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
@@ -21,6 +24,7 @@ const base = "../../deploy/kubernetes"
 // manifests are the objects that "kubectl apply -k deploy/kubernetes" creates.
 type manifests struct {
 	set      apps.StatefulSet
+	archiver apps.Deployment
 	budget   policy.PodDisruptionBudget
 	services map[string]core.Service
 }
@@ -47,7 +51,7 @@ func build(t *testing.T, components ...string) *manifests {
 			t.Fatal(err)
 		}
 		var service core.Service
-		kinds := map[string]any{"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service}
+		kinds := map[string]any{"apps/v1 StatefulSet": &m.set, "policy/v1 PodDisruptionBudget": &m.budget, "v1 Service": &service, "apps/v1 Deployment": &m.archiver}
 		kind := r.GetApiVersion() + " " + r.GetKind()
 		if kinds[kind] == nil {
 			t.Fatalf("%s %s: this test does not know the kind", kind, r.GetName())
@@ -96,6 +100,42 @@ func TestReferences(t *testing.T) {
 		if !volumes[mount.Name] {
 			t.Errorf("there is no volume %q", mount.Name)
 		}
+	}
+}
+
+// TestArchiver shows that the archiver finds the nodes and their secret, and that nothing takes it for a node.
+func TestArchiver(t *testing.T) {
+	m := build(t, "archiver")
+	pod := m.archiver.Spec.Template
+	for name, s := range m.services {
+		if labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(pod.Labels)) {
+			t.Errorf("Service %s selects the archiver", name)
+		}
+	}
+	if !labels.Equals(m.archiver.Spec.Selector.MatchLabels, pod.Labels) {
+		t.Errorf("the Deployment selects %v, and its pods have %v", m.archiver.Spec.Selector.MatchLabels, pod.Labels)
+	}
+	env := map[string]string{}
+	for _, v := range pod.Spec.Containers[0].Env {
+		env[v.Name] = v.Value
+	}
+	var nodes []string
+	for i := range *m.set.Spec.Replicas {
+		nodes = append(nodes, fmt.Sprintf("%s-%d.%s:8080", m.set.Name, i, m.set.Spec.ServiceName))
+	}
+	if want := strings.Join(nodes, ","); env["RINGKV_NODES"] != want {
+		t.Errorf("the archiver asks %s, want %s", env["RINGKV_NODES"], want)
+	}
+	mounted := map[string]string{} // the path of each secret
+	for _, mount := range pod.Spec.Containers[0].VolumeMounts {
+		i := slices.IndexFunc(pod.Spec.Volumes, func(v core.Volume) bool { return v.Name == mount.Name })
+		if i < 0 {
+			t.Fatalf("there is no volume %q", mount.Name)
+		}
+		mounted[pod.Spec.Volumes[i].Secret.SecretName] = mount.MountPath
+	}
+	if want := mounted["ringkv"] + "/cluster.secret"; env["RINGKV_SECRET_FILE"] != want {
+		t.Errorf("the archiver reads %s, want %s", env["RINGKV_SECRET_FILE"], want)
 	}
 }
 

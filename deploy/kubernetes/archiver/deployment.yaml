@@ -1,0 +1,67 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ringkv-archiver
+  labels:
+    app.kubernetes.io/name: ringkv-archiver
+spec:
+  # During an update two archivers run for a moment, which does no harm.
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ringkv-archiver
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ringkv-archiver
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      # It has no probes: the cluster's health tells when the archive is behind.
+      - name: archiver
+        image: ringkv
+        args: [archive, run, $(ARCHIVE_TARGET)]
+        envFrom:
+        - secretRef:
+            name: ringkv-archive
+        env:
+        - name: RINGKV_NODES
+          value: ringkv-0.ringkv-nodes:8080,ringkv-1.ringkv-nodes:8080,ringkv-2.ringkv-nodes:8080
+        - name: RINGKV_SECRET_FILE
+          value: /run/secrets/ringkv/cluster.secret
+        # An upload holds 16 MiB in memory for each 100 GiB of data.
+        resources:
+          requests:
+            cpu: 50m
+            memory: 128Mi
+          limits:
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        volumeMounts:
+        - name: secret
+          mountPath: /run/secrets/ringkv
+          readOnly: true
+        - name: archive
+          mountPath: /run/secrets/archive
+          readOnly: true
+      volumes:
+      - name: secret
+        secret:
+          secretName: ringkv
+          defaultMode: 0440
+      - name: archive
+        secret:
+          secretName: ringkv-archive
+          defaultMode: 0440
