@@ -344,6 +344,13 @@ var layers = []layer{
 		tests: []string{"api/client"},
 	},
 
+	{pkg: "internal/s3test", deps: []string{"internal/freeport", "internal/testlog"}}, // for tests
+	{pkg: "internal/archive/target", deps: []string{"storage/datasync"}, tests: []string{"internal/s3test"}},
+	{
+		pkg:  "internal/archive", // a client of the cluster
+		deps: []string{"internal/routine", "internal/textfile", "internal/position", "ring", "storage/command", "cluster/backup/backupfile", "api", "api/client"},
+	},
+
 	{pkg: "internal/wholenode", deps: []string{"cluster", "txn/service", "api/server"}},
 	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output", deps: []string{"internal/routine"}},
@@ -359,7 +366,7 @@ var layers = []layer{
 		deps: []string{
 			"internal/routine", "internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "internal/wholenode", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
 			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "internal/textfile",
-			"internal/budget", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units",
+			"internal/budget", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units", "internal/archive", "internal/archive/target",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
@@ -370,7 +377,7 @@ var layers = []layer{
 			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/wholenode",
 			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature", "internal/budget",
-			"internal/watchcheck",
+			"internal/archive", "internal/archive/target", "internal/watchcheck",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
@@ -383,7 +390,7 @@ var layers = []layer{
 	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/s3test", "internal/position", "internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
@@ -407,6 +414,8 @@ var vendors = []vendor{
 	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
+	{"github.com/minio/minio-go/v7", []string{"internal/archive/target"}},
+	{"filippo.io/age", []string{"internal/archive"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
 	{"github.com/prometheus", []string{"api/server"}},
@@ -414,7 +423,7 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sync", []string{"internal/archive", "internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"internal/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
