@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"fmt"
+	"runtime/metrics"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -43,7 +44,10 @@ func (w *world) inTime(what string, l limit, do func(within time.Duration) error
 		w.fail("%s, without a fault: after %v of %v and %d round trips of %v: %v", what, took, l.fixed, l.roundTrips, w.roundTrip(), err)
 		w.describe()
 	}
-	w.event("%s: %.1f s of %.1f s, %d round trips; %.1f s of CPU", what, took.Seconds(), w.timeOf(l).Seconds(), took/w.roundTrip(), (cpuTime() - cpu).Seconds())
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(heap)
+	w.event("%s: %.1f s of %.1f s, %d round trips; %.1f s of CPU, %d MiB of heap",
+		what, took.Seconds(), w.timeOf(l).Seconds(), took/w.roundTrip(), (cpuTime() - cpu).Seconds(), heap[0].Value.Uint64()>>20)
 	w.add("judged in time: "+what, 1)
 	return !w.failed()
 }

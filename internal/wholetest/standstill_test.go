@@ -18,8 +18,12 @@ var (
 	onMutex  = regexp.MustCompile(`^goroutine \d+ \[sync\.(RW)?Mutex`)
 )
 
-// maxBusy is the CPU time after which a run counts as spinning if its virtual time has not advanced.
-const maxBusy = 2 * time.Minute
+const (
+	// maxBusy is the CPU time after which a run counts as spinning if its virtual time has not advanced.
+	maxBusy = 2 * time.Minute
+	// leastBusy is the CPU time between two looks that shows that some goroutine works. Then the stacks, which may be many, are not needed.
+	leastBusy = 20 * time.Millisecond
+)
 
 // watchClock ends the process if virtual time stands still. It does so while a goroutine never waits, or waits for a mutex whose holder
 // waits for time. The speed of the machine has no part in the verdict.
@@ -27,6 +31,7 @@ func watchClock(tr *trace) (stop func()) {
 	stopped := make(chan struct{})
 	go func() {
 		for last, since := int64(-1), cpuTime(); ; {
+			before := cpuTime()
 			select {
 			case <-stopped:
 				return
@@ -34,6 +39,9 @@ func watchClock(tr *trace) (stop func()) {
 			}
 			if now := tr.beats.Load(); now != last {
 				last, since = now, cpuTime()
+				continue
+			}
+			if now := cpuTime(); now-before > leastBusy && now-since <= maxBusy {
 				continue
 			}
 			buf := make([]byte, 16<<20)
