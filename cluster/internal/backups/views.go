@@ -112,12 +112,13 @@ type backupView struct {
 	used    chan struct{} // receives a token at every use
 	closing context.CancelCauseFunc
 
-	mu     sync.Mutex // guards what follows; held while the view is read
-	view   engine.View
-	zstd   *backupfile.Compressor
-	err    error      // why the view is closed
-	parts  []viewPart // in ascending order
-	prefix []byte     // of the readPlan
+	// reading has a token while the view is read, and guards what follows. It is no mutex, since a step may wait for other nodes.
+	reading chan struct{}
+	view    engine.View
+	zstd    *backupfile.Compressor
+	err     error      // why the view is closed
+	parts   []viewPart // in ascending order
+	prefix  []byte     // of the readPlan
 }
 
 // viewPart is a partition in a view.
@@ -161,8 +162,12 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 		return nil, errNoView
 	}
 	routine.Signal(v.used)
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	select {
+	case v.reading <- struct{}{}:
+		defer func() { <-v.reading }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 	if v.err != nil {
 		return nil, v.err
 	}
@@ -215,7 +220,7 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	err := b.confirm(ctx, led)
 	zstd, zstdErr := backupfile.NewCompressor()
 	err = errors.Join(err, zstdErr)
-	v := &backupView{used: make(chan struct{}, 1), zstd: zstd}
+	v := &backupView{used: make(chan struct{}, 1), reading: make(chan struct{}, 1), zstd: zstd}
 	opened := make(chan engine.View, 1)
 	if !b.cfg.Executor.Do(func(w *worker.Worker) {
 		defer b.pace.end(id)
@@ -282,10 +287,10 @@ func (b *Views) watch(ctx context.Context, id uint64, v *backupView) {
 			}
 		}
 	}
-	v.mu.Lock()
+	v.reading <- struct{}{}
 	v.err = why
 	v.view.Close()
-	v.mu.Unlock()
+	<-v.reading
 	routine.Sleep(ctx, time.Minute) // unless the backup has ended, it hears why
 	b.mu.Lock()
 	delete(b.open, id)
