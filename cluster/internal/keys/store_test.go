@@ -167,6 +167,8 @@ type viewing struct {
 
 func (viewing) Started() bool { return true }
 
+func (viewing) Clock(ring.PartitionID) (command.Millis, bool) { return 1, true }
+
 func (e viewing) View(context.Context, ring.PartitionID, [][]byte, [][]byte) (engine.View, error) {
 	return e.engine.View(), nil
 }
@@ -188,6 +190,7 @@ func TestEveryReadReportsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	reported := false
+	cfg.Level = func() feature.Level { return feature.Newest }
 	cfg.Executor = viewing{engine: cfg.Engine}
 	cfg.Corrupt = func(_ ring.PartitionID, err error) { reported = reported || errors.Is(err, engine.ErrCorrupt) }
 	s, x, ctx := &Store{cfg: cfg}, &Txns{cfg: cfg}, t.Context()
