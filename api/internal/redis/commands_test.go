@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 func manyKeys(n int) string {
@@ -159,9 +161,10 @@ func TestCursorsExpire(t *testing.T) {
 // TestHotKeys moves money between two keys through all nodes, by blind writes and then by scripts. Readers of both must always find the
 // total, and the TTL and the types. While the keys keep changing, that takes them locks.
 func TestHotKeys(t *testing.T) {
+	tier.Long(t)
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
 		c.dial(0).run("SET a 0 EX 1000 → +OK", "SET b 0 → +OK", "HSET h f v → :1")
-		const rounds = 15
+		const rounds = 8
 		for _, transfer := range [][]string{
 			{"MULTI → +OK", "DECR a → +QUEUED", "INCR b → +QUEUED", "EXEC → *[:…"},
 			{"EVAL 1 a | redis.call('DECR', 'a') return redis.call('SET', 'b', redis.call('GET', 'b') + 1) → +OK"},

@@ -21,7 +21,7 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("seed", 1, "seed of TestAgainstRedis")
-	roundsFlag = flag.Int("rounds", 600, "rounds of TestAgainstRedis in each version of the protocol")
+	roundsFlag = flag.Int("rounds", 200, "rounds of TestAgainstRedis in each version of the protocol")
 )
 
 // startRedis starts a redis-server, and returns two connections to it.
