@@ -48,11 +48,19 @@ func (b *bank) step(ctx context.Context, c *worker) {
 		_ = b.readAll(ctx, c)
 		return
 	}
+	b.transfer(c, "transfer", func(from, to string, amount int64) error {
+		_, err := c.Transact(ctx, client.NewTxn(anyProtocol(c)...).Add(from, -amount, client.AtLeast(0)).Add(to, amount).Add(transfersKey, 1))
+		return err
+	})
+}
+
+// transfer draws a transfer, has send make it, and counts it by its outcome.
+func (b *bank) transfer(c *worker, kind string, send func(from, to string, amount int64) error) {
 	keys, two, amount := bankKeys(), c.rng.Perm(accounts), 1+c.rng.Int64N(openingBalance)
 	from, to, began := keys[two[0]], keys[two[1]], b.now()
 	b.possible.Add(1)
-	_, err := c.Transact(ctx, client.NewTxn(anyProtocol(c)...).Add(from, -amount, client.AtLeast(0)).Add(to, amount).Add(transfersKey, 1))
-	b.request(c, "transfer", began, err, "%d from %s to %s", amount, from, to)
+	err := send(from, to, amount)
+	b.request(c, kind, began, err, "%d from %s to %s", amount, from, to)
 	switch outcomeOf(err) {
 	case serial.Committed:
 		b.committed.Add(1)

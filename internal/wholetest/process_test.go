@@ -84,12 +84,17 @@ func (p *process) serve(ctx context.Context, cfg cluster.Config, serverCfg serve
 		return err
 	}
 	defer ln.Close()
+	redis, err := p.host.Listen(strings.Replace(cfg.HTTP, "8080", redisPort, 1))
+	if err != nil {
+		return err
+	}
+	defer redis.Close()
 	n, err := wholenode.Start(cfg)
 	if err != nil {
 		return err
 	}
 	p.node.Store(n.Node)
-	return errors.Join(p.serveHTTP(ctx, ln, n, serverCfg), n.Close())
+	return errors.Join(p.serveClients(ctx, ln, redis, n, serverCfg), n.Close())
 }
 
 // checkMemory fails the test if a node that has stopped has not got all its memory back.
@@ -119,16 +124,17 @@ func (p *process) countBatches(s *server.Server) {
 	p.trace.add(countBatched, n)
 }
 
-func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *wholenode.Node, cfg server.Config) error {
+func (p *process) serveClients(ctx context.Context, ln, redis net.Listener, n *wholenode.Node, cfg server.Config) error {
 	if isOperator := cfg.Authenticate; isOperator != nil {
 		cfg.Authenticate = func(credential string) bool { return credential == scraper || isOperator(credential) }
 	}
-	s, err := n.NewServer(cfg)
+	s, err := n.NewServer(cfg, server.WithRedis(server.RedisConfig{}))
 	if err != nil {
 		return err
 	}
-	served := make(chan error, 1)
+	served := make(chan error, 2)
 	go func() { served <- s.Serve(ln) }()
+	go func() { served <- s.ServeRedis(redis) }()
 	select {
 	case <-ctx.Done():
 	case <-n.Done():
@@ -137,7 +143,7 @@ func (p *process) serveHTTP(ctx context.Context, ln net.Listener, n *wholenode.N
 	defer cancel()
 	_ = s.Shutdown(grace) // an error says that requests were cut off, which their clients see
 	p.countBatches(s)
-	return errors.Join(n.Err(), <-served)
+	return errors.Join(n.Err(), <-served, <-served)
 }
 
 func (p *process) hasEnded() bool {

@@ -71,10 +71,10 @@ func (w *world) newWorker(id int) *worker {
 func (c *worker) direct() bool { return c.id%2 == 0 && c.id <= workers }
 
 func (w *world) startWorkload() *workload {
-	b := &bank{trace: w.trace}
+	r, b := newRegisters(w.trace, w.shape.largestValue), &bank{trace: w.trace}
 	l := &workload{w: w, bank: b, parts: []part{
-		newRegisters(w.trace, w.shape.largestValue), newLists(w.trace), b, &locks{trace: w.trace}, &archive{w.trace},
-		newReceipts(w.trace, w.shape), newRanges(w.trace, w.shape),
+		r, newLists(w.trace), b, &locks{trace: w.trace}, &archive{w.trace},
+		newReceipts(w.trace, w.shape), newRanges(w.trace, w.shape), w.newRedisClients(r, b),
 	}}
 	first := w.newWorker(workers + 1)
 	for _, p := range l.parts {
@@ -92,6 +92,10 @@ func (w *world) startWorkload() *workload {
 		// Ranges have a goroutine of their own, so that a request which waits for one does not keep the client from the other parts.
 		second := &worker{c.Client, id, rand.New(rand.NewPCG(w.shape.seed, uint64(2000+id)))}
 		l.running.Go(func() { l.work(ctx, second, 6) })
+	}
+	for id := 1; id <= redisWorkers; id++ {
+		c := &worker{id: 200 + id, rng: rand.New(rand.NewPCG(w.shape.seed, uint64(3000+id)))}
+		l.running.Go(func() { l.work(ctx, c, 7) })
 	}
 	return l
 }
