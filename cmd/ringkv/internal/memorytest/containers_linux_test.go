@@ -71,7 +71,7 @@ func startNode(t *testing.T, project, name string, flags ...string) *node {
 	docker(t, nil, slices.Concat([]string{"create"}, strings.Fields(*dockerFlags), []string{
 		"--name", n.container, "--network", project, "--network-alias", name, "--memory", limit, "--memory-swap", limit,
 		"--ulimit", "nofile=20000", "--volume", "/data", project, "/ringkv", "serve", "--name", name, "--advertise", name, "--insecure",
-		"--data-dir", "/data", "--http", "0.0.0.0:8080", "--peer", "0.0.0.0:7947", "--gossip", "0.0.0.0:7946",
+		"--data-dir", "/data", "--http", "0.0.0.0:8080", "--peer", "0.0.0.0:7947", "--gossip", "0.0.0.0:7946", "--redis", "0.0.0.0:6379",
 	}, flags)...)
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -71,6 +71,7 @@ func TestNodesWith512MiB(t *testing.T) {
 	c.phase(t, "a node catches up with 300 MiB", c.fill)
 	c.phase(t, "reads of 200 MB", c.largeReads)
 	c.phase(t, "stalled readers", c.stalledReaders)
+	c.phase(t, "Redis commands and scripts", c.redisCommands)
 	c.phase(t, "folded listing of 300 MiB", c.foldedValues)
 	c.phase(t, "json of 48 MiB", c.largeJSON)
 	c.phase(t, "10000 locks expire", c.locks)
