@@ -16,6 +16,7 @@ readonly project=ringkv-test-$$
 readonly stage=$project-build
 export COMPOSE_PROJECT_NAME=$project RINGKV_IMAGE=$project
 export RINGKV_PORT1='' RINGKV_PORT2='' RINGKV_PORT3='' RINGKV_PORT4='' # docker chooses: the usual ones may be in use
+export RINGKV_REDIS_PORT1='' RINGKV_REDIS_PORT2='' RINGKV_REDIS_PORT3=''
 
 made_base=''
 access=()   # curl's options for access to secured nodes
@@ -249,7 +250,7 @@ test_secured() {
 	access=(--cacert "$work/ca.pem")
 	scheme=https
 	compose down --timeout 20 >/dev/null 2>&1
-	export COMPOSE_FILE=docker-compose.yml:docker-compose.secure.yml RINGKV_SECRET_FILE=$dir/cluster.secret
+	export COMPOSE_FILE=docker-compose.yml:docker-compose.secure.yml:docker-compose.redis.yml RINGKV_SECRET_FILE=$dir/cluster.secret
 	compose up -d --no-build >"$work/up.log" 2>&1 || die "compose up: $(cat "$work/up.log")"
 	wait_nodes n1 n2 n3
 	check_confinement
@@ -259,6 +260,12 @@ test_secured() {
 	read_all n1 n2 n3
 	put_some secured n1 n2 n3
 	read_all n1 n2 n3
+}
+
+# redis_reads TOKEN: reads a key at the Redis port of n2.
+redis_reads() {
+	local -r address=$(docker port "$(container n2)" 6379/tcp | head -1)
+	[ "$(REDISCLI_AUTH=$1 redis-cli --tls --cacert "$work/ca.pem" -h "${address%:*}" -p "${address##*:}" EXISTS first/n1/1)" = 1 ]
 }
 
 require_docker
@@ -338,6 +345,9 @@ step "containers recreated on their volumes, with new addresses: everything is t
 
 test_secured
 step "recreated with a secret: HTTPS with a token only, and everything is there"
+
+wait_for "$deadline" "a key at the Redis port" redis_reads "$(inside n1 token create redis --read '')"
+step "the Redis port serves the same keys"
 
 test_archiver
 step "the archiver has brought deleted keys back"

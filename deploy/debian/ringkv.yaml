@@ -16,6 +16,9 @@ data-dir: /var/lib/ringkv
 #peer: 10.0.0.1:7947
 #gossip: 10.0.0.1:7946
 
+# The address for Redis clients. Without it that port is closed.
+#redis: 10.0.0.1:6379
+
 # Three new nodes form one cluster: the same two lines on all of them.
 #join: ["10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"]
 #expect: 3

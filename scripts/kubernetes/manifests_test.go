@@ -68,7 +68,10 @@ func build(t *testing.T, components ...string) *manifests {
 
 // TestReferences shows that the objects find each other: Kubernetes accepts most references that lead nowhere.
 func TestReferences(t *testing.T) {
-	m := build(t)
+	m := build(t, "redis")
+	if ports := m.services["ringkv"].Spec.Ports; len(ports) != 2 {
+		t.Errorf("with the component redis, clients have the ports %v", ports)
+	}
 	pod := labels.Set(m.set.Spec.Template.Labels)
 	selectors := map[string]map[string]string{"StatefulSet": m.set.Spec.Selector.MatchLabels, "PodDisruptionBudget": m.budget.Spec.Selector.MatchLabels}
 	for _, c := range m.set.Spec.Template.Spec.TopologySpreadConstraints {
