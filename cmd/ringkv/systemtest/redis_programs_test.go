@@ -1,0 +1,62 @@
+package systemtest
+
+import (
+	"flag"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+var allRedisPrograms = flag.Bool("all-redis-programs", false,
+	"have TestRedisPrograms run those too that need the packages python3-django-redis, php-cli, php-redis and node-redis")
+
+// TestRedisPrograms runs programs that were written for Redis, each against another node. Most are in scripts/redisclients.
+func TestRedisPrograms(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	if _, err := exec.LookPath("redis-cli"); err != nil && os.Getenv("CI") == "" {
+		t.Skip("needs the packages redis-tools and python3-redis")
+	}
+	f := newFleet(t, 3)
+	addrs := freeport.ForTest(t, len(f.nodes))
+	for i, addr := range addrs {
+		f.extra = []string{"--partitions", "8", "--redis", addr}
+		f.start(i)
+		f.ready(i)
+	}
+	c := f.client()
+	defer c.Close()
+	f.settled(c, len(f.nodes))
+
+	for i, p := range []struct {
+		name, command, output string
+		inCI                  bool
+	}{
+		{"redis-cli", "redis-cli -3 -h HOST -p PORT INCRBY cli 42", "42\n", true},
+		{"redis-benchmark", "redis-benchmark -h HOST -p PORT -n 200 -c 4 -P 4 -r 100 -t ping,set,get,incr,mset --csv", `"MSET (10 keys)"`, true},
+		{"redis-py", "/usr/bin/python3 redis_py.py ADDR", "", true},
+		{"go-redis, redsync, redis_rate", "go run . ADDR", "", false},
+		{"Django", "/usr/bin/python3 django_cache.py ADDR", "", false},
+		{"PHP", "php session.php ADDR", "", false},
+		{"node-redis", "env NODE_PATH=/usr/share/nodejs node node_redis.js ADDR", "", false},
+	} {
+		if !p.inCI && !*allRedisPrograms {
+			continue
+		}
+		t.Run(p.name, func(t *testing.T) {
+			addr := addrs[i%len(addrs)]
+			host, port, _ := net.SplitHostPort(addr)
+			args := strings.Fields(strings.NewReplacer("ADDR", addr, "HOST", host, "PORT", port).Replace(p.command))
+			cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+			cmd.Dir = "../../../scripts/redisclients"
+			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), p.output) {
+				t.Errorf("%s: %v\n%s", p.command, err, out)
+			}
+		})
+	}
+}
