@@ -113,9 +113,9 @@ type manualCluster struct {
 var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
 
 func startManualCluster(t *testing.T) *manualCluster {
-	httpPort := threePorts(t)
+	httpPort, redisPort := threePorts(t), threePorts(t)
 	var out testlog.Log
-	dev := exec.Command(binary, "dev", "--restart=false", "--redis-port=0", "--http-port", strconv.Itoa(httpPort),
+	dev := exec.Command(binary, "dev", "--restart=false", "--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
 		"--peer-port", strconv.Itoa(threePorts(t)), "--gossip-port", strconv.Itoa(threePorts(t)))
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {
@@ -133,7 +133,7 @@ func startManualCluster(t *testing.T) *manualCluster {
 	var nodes []string
 	for i := range 3 {
 		nodes = append(nodes, fmt.Sprintf("127.0.0.1:%d", httpPort+i))
-		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i])
+		m.actual = append(m.actual, fmt.Sprintf("127.0.0.1:%d", 8081+i), nodes[i], fmt.Sprint("-p ", 6381+i), fmt.Sprint("-p ", redisPort+i))
 	}
 	python, err := filepath.Abs(checkout + "/api/python")
 	bin := t.TempDir()
@@ -142,7 +142,8 @@ func startManualCluster(t *testing.T) *manualCluster {
 		t.Fatal(err)
 	}
 	m.env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
-		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1")
+		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
+		"FAKETTY=1") // redis-cli then prints as in a terminal
 	return m
 }
 
