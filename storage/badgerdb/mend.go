@@ -20,6 +20,38 @@ const groupBytes = 3
 func (r *remnant) mend(data []byte, index *indexReader) {
 	r.damaged = data
 	b, at := correctBit(data)
+	r.accept(b, at, index)
+}
+
+// maxCompressedMends limits the blocks of a table for which mendCompressed is tried. One of 4 KiB takes about a tenth of a second.
+const maxCompressedMends = 16
+
+// mendCompressed is mend for a bit of a block of Snappy, which can change many bytes of r.damaged or leave none. No checksum covers the
+// compressed bytes, so it tries each of their bits.
+func (r *remnant) mendCompressed(stored []byte, index *indexReader) {
+	var (
+		b     *block
+		plain []byte
+	)
+	fixed := bytes.Clone(stored)
+	bitflip.Correct(fixed, bitflip.Between(0, len(fixed)), func() bool {
+		if data, ok := decompress(plain, fixed); ok {
+			plain = data
+			b, _, _ = intactBlock(plain)
+		}
+		return b != nil
+	})
+	at := len(plain) // a wrong length is in no entry
+	if len(r.damaged) == len(plain) {
+		for at = 0; at < len(plain) && plain[at] == r.damaged[at]; {
+			at++
+		}
+	}
+	r.accept(b, at, index)
+}
+
+// accept takes a corrected block, unless that is nil or not confirmed. at is the position of its first corrected byte.
+func (r *remnant) accept(b *block, at int, index *indexReader) {
 	if b == nil || !confirmed(b, r.first, index) {
 		return
 	}

@@ -165,7 +165,7 @@ func (t *tableFile) remnants(image []byte) []remnant {
 	switch {
 	case end == 0, t.smallest != nil && !bytes.Equal(remnants[0].first, t.smallest): // the blocks of another table
 		return []remnant{{first: t.smallest}}
-	case end != indexAt:
+	case end != indexAt && !bytes.Equal(last, t.biggest):
 		remnants = append(remnants, remnant{first: last})
 	}
 	return remnants
@@ -177,7 +177,7 @@ func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
 	if !t.loadIndexOfCopy() {
 		return nil, false
 	}
-	index := indexReader{table: t}
+	index, mends := indexReader{table: t}, 0
 	for n := range t.index.blocks {
 		r := remnant{first: bytes.Clone(index.firstKey(n)), tableVersion: t.maxVersion}
 		at, size := index.place(n)
@@ -192,6 +192,10 @@ func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
 			r.block = b
 		} else if readable {
 			r.mend(data, &index)
+		}
+		if r.block == nil && t.compressed && mends < maxCompressedMends {
+			mends++
+			r.mendCompressed(image[at:at+size], &index)
 		}
 		remnants = append(remnants, r)
 	}

@@ -64,9 +64,7 @@ func evictTables(t *testing.T, e *Engine) (cached func() int) {
 }
 
 func TestReadsTakeLittleOfThePageCache(t *testing.T) {
-	e, err := Open(quiet(t.TempDir()))
-	must(t, err)
-	defer e.Close()
+	e := openLikeANode(t, t.TempDir(), newOSFS()) // without sweeps, whose samples would fill the page cache
 	must(t, e.WriteAll(writesOf(0, 5000, 'a')))
 	cached := evictTables(t, e)
 	v := e.view()
@@ -78,7 +76,7 @@ func TestReadsTakeLittleOfThePageCache(t *testing.T) {
 		t.Errorf("a scrub and a scan in the background have left %d of %d bytes in the page cache", n, e.DiskBytes())
 	}
 	cached = evictTables(t, e)
-	_, err = v.Get([]byte(modelKey(2500)))
+	_, err := v.Get([]byte(modelKey(2500)))
 	if n := cached(); err != nil || n > max(32<<10, 8*os.Getpagesize()) {
 		t.Errorf("a get has read %d bytes: %v", n, err)
 	}

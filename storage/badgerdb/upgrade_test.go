@@ -156,3 +156,49 @@ func TestRebuildFindsCompressedTables(t *testing.T) {
 	l.reopen(t, false)
 	l.expectWhole(t)
 }
+
+// A flipped bit in a block of Snappy can change many of its bytes, or its length.
+func TestOneBitOfACompressedBlockLosesAtMostAnEntry(t *testing.T) {
+	e := openLikeANode(t, t.TempDir(), &countingFS{fileSystem: newOSFS()})
+	must(t, errors.Join(e.WriteAll(writesOf(0, 3, 'a')), e.Compact()))
+	table := e.tables()[0]
+	contents := table.contents()
+	whole, _ := salvaged(contents)
+	if !table.compressed || len(whole) != 4 {
+		t.Fatalf("%d entries; compressed: %t", len(whole), table.compressed)
+	}
+	for at := range table.index.at {
+		image := bytes.Clone(contents)
+		image[at] ^= 1 << (at % 8)
+		kept, lost := salvaged(image)
+		expectKeptOrLost(t, whole, kept, lost)
+		if len(lost) > 1 || len(lost) == 1 && !bytes.Equal(lost[0].End, keyAfter(lost[0].Start)) {
+			t.Fatalf("a bit of byte %d loses %q", at, lost)
+		}
+		image[(at+9)%table.index.at] ^= 1
+		kept, lost = salvaged(image)
+		expectKeptOrLost(t, whole, kept, lost)
+	}
+}
+
+// The manifest has the last key of a table. So it shows that the blocks before a damaged end of the file are all of them.
+func TestDamagedEndOfAnUnreadTableLosesNothing(t *testing.T) {
+	l := newLayeredIn(t, 256, true)
+	table := l.tables()[2]
+	must(t, errors.Join(l.Close(), os.Truncate(table.path, int64(table.index.at))))
+	l.Engine = openLikeANode(t, l.dir, newOSFS())
+	l.expectWhole(t)
+}
+
+// Deletions can take the data below the size from which on merges compress. Freeing their space must not expand what is left.
+func TestCompressedTablesStayCompressed(t *testing.T) {
+	e := openLikeANode(t, t.TempDir(), &countingFS{fileSystem: newOSFS()})
+	must(t, errors.Join(e.WriteAll(writesOf(0, 100, 'a')), e.Compact()))
+	before := e.DiskBytes()
+	e.compactor.merging.Lock()
+	e.tree.compressFrom = compressFromBytes
+	e.compactor.merging.Unlock()
+	if must(t, errors.Join(e.WriteAll(writesOf(0, 50, absent)), e.Compact())); e.DiskBytes() >= before {
+		t.Errorf("%d bytes with half of the keys, %d with all", e.DiskBytes(), before)
+	}
+}
