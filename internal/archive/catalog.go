@@ -175,14 +175,15 @@ func (c *Catalog) Totals() (t Totals) {
 }
 
 // expired returns the files before the newest full backup that is older than keep. Age is the sum of the steps between files, each of at
-// most maxStep. So neither a jump of the clock nor a time without an archiver ages the archive.
+// most maxStep. So neither a jump of the clock nor a time without an archiver ages the archive. Steps back count against it: the files of
+// two archivers alternate between their clocks.
 func (c *Catalog) expired(keep, maxStep time.Duration) []File {
 	var age time.Duration
 	for i := len(c.files) - 1; i > 0; i-- {
 		if c.files[i].Full && age >= keep {
 			return c.files[:i]
 		}
-		age += min(max(c.files[i].Time.Sub(c.files[i-1].Time), 0), maxStep)
+		age += min(max(c.files[i].Time.Sub(c.files[i-1].Time), -maxStep), maxStep)
 	}
 	return nil
 }

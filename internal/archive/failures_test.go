@@ -312,6 +312,56 @@ func TestRetention(t *testing.T) {
 	})
 }
 
+// The files of two archivers alternate, so their times go back and forth.
+func TestRetentionWithTwoClocks(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.FullEvery, w.Keep = 20*time.Second, time.Minute
+		w.start()
+		w.pass(time.Second)
+		w.startWith(func() time.Time { return w.now().Add(10 * time.Second) })
+		for i := range 150 {
+			w.cluster.put("key", fmt.Sprint(i), 0)
+			w.pass(time.Second)
+		}
+		oldest := w.restore(archive.Number(numberOf(w.target.names(".backup")[0])))
+		if age := time.Since(oldest.at); age < w.Keep-10*time.Second || age > w.Keep+2*w.FullEvery {
+			t.Errorf("the archive reaches back %v", age)
+		}
+	})
+}
+
+// A request for a full backup holds writers again and again while a leader is missing. One for changes waits for it.
+func TestFullBackupsWaitForTheCluster(t *testing.T) {
+	fulls := func(w *world) (n int) {
+		w.cluster.change(func() { n, w.cluster.fullRequests = w.cluster.fullRequests, 0 })
+		return n
+	}
+	t.Run("unavailable", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.FullEvery = 10 * time.Second
+			w.start()
+			w.cluster.change(func() { w.cluster.refusal, w.cluster.fullRequests = api.ErrUnavailable, 0 })
+			w.work(30)
+			if n := fulls(w); n > 0 {
+				t.Errorf("%d requests for a full backup", n)
+			}
+			w.cluster.change(func() { w.cluster.refusal = nil })
+			w.work(1)
+			w.hasFulls(2)
+		})
+	})
+	t.Run("not upgraded", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.cluster.refusal = api.ErrUpgradePending
+			w.start()
+			w.pass(5 * time.Minute)
+			if n := fulls(w); n > 15 {
+				t.Errorf("%d requests for a full backup in five minutes", n)
+			}
+		})
+	})
+}
+
 func TestIdleClusterStoresLittle(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.start()

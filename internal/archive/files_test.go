@@ -173,7 +173,7 @@ func TestKeys(t *testing.T) {
 		}
 
 		var err error
-		if w.key, err = readKey(t, "\ufeff# several keys, as Windows saves them\r\n"+newIdentity(t)+"\r\n\r\n "+id+" \r\n"); err != nil {
+		if w.key, err = readKey(t, "\ufeff# several keys, as Windows saves them\r\n"+newIdentity(t)+"\r\n\ufeff# joined\r "+id+" \r\n"); err != nil {
 			t.Fatal(err)
 		}
 		w.isCurrent()
@@ -285,7 +285,11 @@ func TestParseWhen(t *testing.T) {
 			"latest": "00:00:06.001", "Latest": "00:00:06.001", "4": "00:00:02.001", "000000000004": "00:00:02.001",
 			"2000-01-01T00:00:04Z": "00:00:02.001", "2000-01-01T00:00:04.001Z": "00:00:04.001", "2000-01-01 01:00:05+01:00": "00:00:04.001",
 			"2000-01-01T00:00:00Z": "outside", "2000-01-01T00:00:07Z": "outside", "5": "no file has the number 5",
-			"2000-01-01T00:00:04": "with its zone", "yesterday": "must be latest", "-1": "must be latest",
+			"2000-01-01 01:00:05 +0100": "00:00:04.001", "2000-01-01 01:00:04.5+01": "00:00:04.001", "2000-01-01 00:00:05 UTC": "00:00:04.001",
+			"1999-12-31 19:00:05.25 -0500 EST": "00:00:04.001", "2000-01-01t00:00:04,5z\r\n": "00:00:04.001", "2000-01-01T00:00Z": "outside",
+			"20000101T000004.001Z": "00:00:04.001", "2000-01-01T00:00:04": "has no zone", "2000-01-01 00:01": "has no zone",
+			"2000-01-01 01:00:05 CET": "has no zone", "2000-01-01": "has no time of day", "2000-02-30T00:00:00Z": "no such date or time",
+			"01/02/2000 00:00Z": "must be latest", "yesterday": "must be latest", "-1": "must be latest",
 		} {
 			when, err := archive.ParseWhen(text)
 			var m *archive.Moment

@@ -2,12 +2,14 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -76,7 +78,7 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 			w.since, w.provisional = nil, false
 		}
 		if !w.isFinal(r.err) {
-			w.fullFailed(ctx, r.err, took)
+			w.fullFailed(ctx, r.err, took, true)
 		}
 		return r.err
 	}
@@ -97,14 +99,15 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 	return nil
 }
 
-// fullFailed sets the time of the next attempt. If the target has failed, the cluster rests as long as it has worked in vain.
-func (w *writer) fullFailed(ctx context.Context, err error, took time.Duration) {
+// fullFailed sets the time of the next attempt. backOff says that this one has cost the cluster a cut. If the target or the cut has failed,
+// the cluster also rests as long as it has worked in vain.
+func (w *writer) fullFailed(ctx context.Context, err error, took time.Duration, backOff bool) {
 	w.fullErrors.note(ctx, err)
-	switch {
-	case isTargetError(err):
-		w.fullRetry = time.Now().Add(w.fullErrors.pause(w.Interval) + took)
-	case took > 0:
-		w.fullRetry = time.Now().Add(w.fullErrors.pause(w.Interval))
+	if w.fullRetry = time.Now(); backOff {
+		w.fullRetry = w.fullRetry.Add(w.fullErrors.pause(w.Interval))
+	}
+	if isTargetError(err) || errors.Is(err, api.ErrUnavailable) {
+		w.fullRetry = w.fullRetry.Add(took)
 	}
 }
 

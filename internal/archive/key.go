@@ -1,12 +1,12 @@
 package archive
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"filippo.io/age"
 
@@ -31,11 +31,11 @@ func ReadKey(path string) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	var lines [][]byte
-	for line := range bytes.Lines(text) {
-		lines = append(lines, bytes.TrimSpace(line))
+	lines, err := textfile.Lines(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	identities, err := age.ParseIdentities(bytes.NewReader(bytes.Join(lines, []byte("\n"))))
+	identities, err := age.ParseIdentities(strings.NewReader(strings.Join(lines, "\n")))
 	k := new(Key)
 	for _, id := range identities {
 		switch id := id.(type) {

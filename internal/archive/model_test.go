@@ -62,6 +62,8 @@ type cluster struct {
 	reports  []report
 	onReport func(report)
 
+	fullRequests int
+
 	tooOld   bool          // a trimmed log gives 410, not a whole partition
 	refusal  error         // of every request
 	breaks   map[bool]int  // streams that end early: of full backups, of changes
@@ -154,6 +156,7 @@ func (c *cluster) position() *position.Position {
 }
 
 func (c *cluster) Backup(ctx context.Context, _ string) (io.ReadCloser, error) {
+	c.change(func() { c.fullRequests++ })
 	return c.send(ctx, nil)
 }
 

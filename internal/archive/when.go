@@ -1,8 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -20,7 +22,13 @@ func At(t time.Time) When { return When{time: &t} }
 // Number selects the last file with a number.
 func Number(n uint64) When { return When{number: &n} }
 
-// ParseWhen reads a time in RFC 3339, "latest", or the number of a file.
+// timePattern is RFC 3339, and what logs, databases and the names of the files make of it. Its groups are the date, the hour, the minute,
+// the seconds, an offset, and the name of a zone.
+var timePattern = regexp.MustCompile(`^(\d{4}-?\d\d-?\d\d)(?:[T ]+(\d\d):?(\d\d):?(\d\d(?:[.,]\d+)?)? *([+-]\d\d(?::?\d\d)?)? *([A-Z]*))?$`)
+
+const timeExamples = "2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00"
+
+// ParseWhen reads a time with its zone, "latest", or the number of a file. It guesses neither a zone nor a time of day.
 func ParseWhen(text string) (When, error) {
 	upper := strings.ToUpper(strings.TrimSpace(text))
 	if upper == "LATEST" {
@@ -29,10 +37,25 @@ func ParseWhen(text string) (When, error) {
 	if n, err := strconv.ParseUint(upper, 10, 64); err == nil {
 		return Number(n), nil
 	}
-	if t, err := time.Parse(time.RFC3339, strings.Replace(upper, " ", "T", 1)); err == nil {
-		return At(t), nil
+	m := timePattern.FindStringSubmatch(upper)
+	if m == nil {
+		return When{}, errors.New("must be latest, the number of a file, or a time with its zone, such as " + timeExamples)
 	}
-	return When{}, errors.New("must be latest, the number of a file, or a time with its zone, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05:00+01:00")
+	date, hour, minute, seconds := strings.ReplaceAll(m[1], "-", ""), m[2], m[3], cmp.Or(m[4], "00")
+	offset, zone := strings.ReplaceAll(m[5], ":", ""), m[6]
+	switch {
+	case hour == "":
+		return When{}, errors.New("has no time of day: write it with its zone, such as " + timeExamples)
+	case offset == "" && (zone == "Z" || zone == "UTC" || zone == "GMT"):
+		offset = "+00"
+	case offset == "": // names such as CST and IST stand for several zones
+		return When{}, errors.New("has no zone as Z for UTC or as an offset: write it like " + timeExamples)
+	}
+	t, err := time.Parse("20060102150405-0700", date+hour+minute+seconds+(offset + "00")[:5])
+	if err != nil {
+		return When{}, errors.New("there is no such date or time: the order is year, month, day")
+	}
+	return At(t), nil
 }
 
 // find returns the file of a moment. Errors: ErrNoMoment.

@@ -168,11 +168,14 @@ type process struct {
 
 func (w *world) now() time.Time { return time.Now().Add(time.Duration(w.skew.Load())) }
 
-func (w *world) start() *process {
+func (w *world) start() *process { return w.startWith(w.now) }
+
+// startWith starts an archiver with a wall clock.
+func (w *world) startWith(now func() time.Time) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{cancel: cancel, ended: make(chan struct{})}
 	cfg := archive.Config{
-		Settings: w.Settings, Cluster: w.cluster, Target: w.target, Key: w.key, Now: w.now, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
+		Settings: w.Settings, Cluster: w.cluster, Target: w.target, Key: w.key, Now: now, Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
 	}
 	go func() {
 		defer close(p.ended)

@@ -93,11 +93,12 @@ func (w *writer) turn(ctx context.Context) error {
 		}
 		w.changeErrors.note(ctx, failed)
 	}
-	if w.needsFull() {
+	// While a leader is missing, a request for a full backup would hold the writers of all other partitions again and again.
+	if began := time.Now(); w.needsFull() && !errors.Is(failed, api.ErrUnavailable) {
 		if err := w.beginFull(ctx); w.isFinal(err) {
 			return err
 		} else if err != nil {
-			w.fullFailed(ctx, err, 0)
+			w.fullFailed(ctx, err, time.Since(began), isTargetError(err) || errors.Is(err, api.ErrUpgradePending))
 		}
 	}
 	return failed
