@@ -276,6 +276,13 @@ func TestSlowMergeKeepsSending(t *testing.T) {
 	})
 }
 
+func TestKeyInPlaceOfItsFileIsNotQuoted(t *testing.T) {
+	id := newIdentity(t)
+	if _, err := archive.ReadKey(id); err == nil || strings.Contains(err.Error(), id) {
+		t.Errorf("error: %v", err)
+	}
+}
+
 func TestParseWhen(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.skew.Store(1) // times are rounded up

@@ -27,6 +27,9 @@ type cipher struct {
 
 // ReadKey reads a file that age-keygen has written. Its errors do not quote the file.
 func ReadKey(path string) (*Key, error) {
+	if strings.Contains(path, "AGE-SECRET-KEY-") {
+		return nil, errors.New("this is the key itself: write it to a file, and name that")
+	}
 	text, err := textfile.Read(path, 1<<20)
 	if err != nil {
 		return nil, err

@@ -28,6 +28,9 @@ const (
 // magic begins every backup, whatever its version.
 const magic = "ringkv backup\n"
 
+// ageMagic is as much of the beginning of an encrypted file.
+const ageMagic = "age-encryption"
+
 type blockKind uint8
 
 // The kinds of blocks. The numbers are in backups: append only.
@@ -216,6 +219,8 @@ func NewArchiveReader(r io.Reader) (*Reader, error) {
 	switch n, err := io.ReadFull(r, start); {
 	case n == 0 && errors.Is(err, io.EOF):
 		return nil, ErrEmpty
+	case string(start[:n]) == ageMagic:
+		return nil, fmt.Errorf(`%w, or an encrypted one: decrypt it with "age -d", or name its archive with --key-file`, ErrForeign)
 	case string(start[:n]) != magic[:n]:
 		return nil, ErrForeign
 	case err != nil:

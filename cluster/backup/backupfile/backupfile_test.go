@@ -87,6 +87,9 @@ func TestRefuses(t *testing.T) {
 	if _, _, err := verify(strings.NewReader("key,value\n")); !errors.Is(err, backupfile.ErrForeign) {
 		t.Errorf("a CSV file: %v", err)
 	}
+	if _, _, err := verify(strings.NewReader("age-encryption.org/v1\n")); !errors.Is(err, backupfile.ErrForeign) || !strings.Contains(err.Error(), "age -d") {
+		t.Errorf("an encrypted file: %v", err)
+	}
 	if _, _, err := verify(bytes.NewReader(changedFormat)); !errors.Is(err, backupfile.ErrDamaged) {
 		t.Errorf("a changed format without its checksum: %v", err)
 	}
