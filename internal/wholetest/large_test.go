@@ -3,9 +3,13 @@
 package wholetest
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // distances says how far the nodes of a run are from each other, beside the latency of its network. Clients are near all nodes.
@@ -89,4 +93,20 @@ func (s largeShape) run(w *world) {
 		}
 	}
 	w.playFaults()
+}
+
+// largeSeeds run without flags.
+var largeSeeds = []uint64{20}
+
+func TestLargeShapes(t *testing.T) {
+	tier.Long(t)
+	if detectsRaces() {
+		t.Skip("the race detector multiplies the time of a run")
+	}
+	for _, seed := range largeSeeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := drawLargeShape(seed, "")
+			runScript(t, s.shape, s.run)
+		})
+	}
 }
