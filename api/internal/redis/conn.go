@@ -90,7 +90,7 @@ func (c *conn) serve() {
 // await waits for the next command, and reads what has arrived.
 func (c *conn) await() {
 	var err error
-	if !c.client.ShouldEnd() && c.beginIdle() {
+	if (c.session.InTransaction() || !c.client.ShouldEnd()) && c.beginIdle() {
 		err = c.in.await()
 	} else {
 		c.end()
@@ -108,10 +108,14 @@ func (c *conn) await() {
 // drain reads what has arrived behind a failure. The reply to that is not sent before, so that what the client sends after it is executed.
 func (c *conn) drain() {
 	began := time.Now()
-	_ = c.sock.SetReadDeadline(began.Add(pipelineGap))
-	err := c.in.await()
+	err := os.ErrDeadlineExceeded
+	// It looks twice: if a busy machine lets the deadline pass first, a read fails although bytes have arrived.
+	for i := 0; i < 2 && errors.Is(err, os.ErrDeadlineExceeded); i++ {
+		_ = c.sock.SetReadDeadline(time.Now().Add(pipelineGap / 2))
+		err = c.in.await()
+	}
 	_ = c.sock.SetReadDeadline(time.Time{})
-	if c.waited += time.Since(began); err == nil && c.waited < maxGaps {
+	if c.waited += min(time.Since(began), pipelineGap); err == nil && c.waited < maxGaps {
 		c.closing = !c.in.read()
 		return
 	}
@@ -129,6 +133,7 @@ func (c *conn) execute() {
 	if c.ending.Load() {
 		c.session.Halt(errEnding)
 	}
+	c.out.expect()
 	c.in.drop(c.session.Execute(c.ctx, c.in.arrived))
 	if c.session.HasQuit() {
 		c.closing, c.in.broken = true, nil

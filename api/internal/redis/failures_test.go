@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -108,5 +109,32 @@ func TestIdleClientMakesRoom(t *testing.T) {
 		idle.expect("nothing", "!closed")
 		c.dial(0).pipeline("MULTI → +OK", "SET a 1 → -ABORTED…", "EXEC → -ABORTED all 2 client connections…")
 		inMulti.run("GET a → +QUEUED", "EXEC → *[nil]")
+	})
+}
+
+// TestReplyDoesNotWaitForTheNextCommand: two slow commands together may take longer than a client waits for a reply.
+func TestReplyDoesNotWaitForTheNextCommand(t *testing.T) {
+	inCluster(t, settings{nodes: 2}, func(c *testCluster) {
+		const delay = 100 * time.Millisecond
+		r := c.dial(0)
+		c.net.SetLink(c.nodes[0].ip, c.nodes[1].ip, memnet.Link{Delay: delay})
+		r.send("SETNX a 1", "SETNX b 1")
+		r.expect("the first", ":1")
+		first := time.Now()
+		if r.expect("the second", ":1"); time.Since(first) < delay {
+			c.t.Errorf("the first reply came only %v before the second", time.Since(first))
+		}
+	})
+}
+
+// TestNewCertificateWaitsForExec: some clients would connect again, and go on without their WATCH.
+func TestNewCertificateWaitsForExec(t *testing.T) {
+	var outdated atomic.Bool
+	inCluster(t, settings{nodes: 1, cfg: server.Config{ShouldEnd: func(string) bool { return outdated.Load() }}}, func(c *testCluster) {
+		r := c.dial(0)
+		r.run("WATCH a → +OK")
+		outdated.Store(true)
+		r.run("MULTI → +OK", "INCR a → +QUEUED", "EXEC → *[:1]")
+		r.expect("nothing", "!closed")
 	})
 }

@@ -53,10 +53,9 @@ func (in *input) read() bool {
 	if in.hasRead = true; stranger {
 		in.limits.Arg, in.limits.Command, in.limits.Args = strangerBytes, strangerBytes, strangerArgs
 	}
-	defer in.stopPace()
 	for in.arrived = in.room[:0]; ; {
 		c, err := in.reader.Read(&in.limits)
-		if err != nil {
+		if in.stopPace(); err != nil {
 			if errors.Is(err, resp.ErrProtocol) {
 				in.broken = err
 			}
@@ -65,7 +64,8 @@ func (in *input) read() bool {
 		if c.Args != nil || c.Skipped != nil {
 			in.arrived, in.memory = append(in.arrived, c), in.memory+c.Memory
 		}
-		if stranger || !in.reader.Ready() { // the command may be an AUTH, which raises the limits
+		// A stranger's command may be an AUTH, which raises the limits. Behind a skipped one, each would wait for memory again.
+		if stranger || c.Skipped != nil || !in.reader.Ready() {
 			return true
 		}
 	}
@@ -87,7 +87,7 @@ func (in *input) take(n int64) error {
 	if n > budget.Small { // that may take long, which is not the fault of the client
 		in.stopPace()
 	}
-	return in.ctx.Claim.WaitWithin(in.ctx, n, keyspace.Timeout/2)
+	return keyspace.AwaitMemory(in.ctx, n, keyspace.Timeout/2)
 }
 
 // Read reads from the socket. A client that holds memory and sends slowly is cut off if others need that.

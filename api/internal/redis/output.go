@@ -38,7 +38,7 @@ type output struct {
 	failed   atomic.Bool   // nothing more can be written
 
 	gathered []byte
-	since    time.Time // of the first reply in gathered
+	since    time.Time // when the command of the first reply in gathered began
 
 	mu      sync.Mutex // guards the fields below
 	backlog [][]byte
@@ -52,10 +52,14 @@ func (o *output) init(pool *budget.Pool, sock net.Conn, client Client, takeOver 
 	o.sock, o.client, o.takeOver, o.progress, o.claim.Pool = sock, client, takeOver, make(chan struct{}, 1), pool
 }
 
-func (o *output) add(reply resp.Value, version resp.Version) {
+// expect says that a command begins. The age of its reply counts from now, so that a late reply does not wait for another command too.
+func (o *output) expect() {
 	if len(o.gathered) == 0 {
 		o.since = time.Now()
 	}
+}
+
+func (o *output) add(reply resp.Value, version resp.Version) {
 	o.gathered = reply.Append(slices.Grow(o.gathered, reply.MaxLen()), version)
 }
 

@@ -72,9 +72,10 @@ func hincrby(v *keyspace.View, args Args) resp.Value {
 	})(v, args)
 }
 
+// hget and hmget return copies. In a transaction, each reply could otherwise keep another state of the whole hash alive.
 func hget(_ *keyspace.View, c collection, args Args) resp.Value {
 	if value, found := c.find(args[2]); found {
-		return resp.Bulk(value)
+		return resp.Bulk(bytes.Clone(value))
 	}
 	return null
 }
@@ -91,10 +92,14 @@ func hmget(v *keyspace.View, c collection, args Args) resp.Value {
 	}
 	slices.SortFunc(order, func(a, b int) int { return bytes.Compare(names[a], names[b]) })
 	for e := range c.all() {
-		for ; len(order) > 0 && bytes.Compare(names[order[0]], e.name) <= 0; order = order[1:] {
-			if bytes.Equal(names[order[0]], e.name) {
-				values[order[0]] = resp.Bulk(e.value)
+		for len(order) > 0 && bytes.Compare(names[order[0]], e.name) < 0 {
+			order = order[1:]
+		}
+		for value := null; len(order) > 0 && bytes.Equal(names[order[0]], e.name); order = order[1:] {
+			if value.Kind == resp.KindNull {
+				value = resp.Bulk(bytes.Clone(e.value))
 			}
+			values[order[0]] = value
 		}
 	}
 	return resp.Array(values...)

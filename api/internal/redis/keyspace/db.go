@@ -69,6 +69,16 @@ func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Out
 	return out, ErrorOf(err, len(r.Then) > 0)
 }
 
+// AwaitMemory is budget.Claim.WaitWithin for memory that a client can ask for again and again. A pool would grant any amount to a claim
+// that has it alone. Errors: budget.ErrExhausted, budget.ErrTooLarge.
+func AwaitMemory(ctx context.Context, n int64, timeout time.Duration) error {
+	claim := budget.Of(ctx)
+	if n > claim.Limit()-claim.Bytes() {
+		return budget.ErrTooLarge
+	}
+	return claim.WaitWithin(ctx, n, timeout)
+}
+
 func timeLeft(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
 	return time.Until(deadline)

@@ -63,6 +63,9 @@ func (db *DB) attempt(ctx context.Context, job *Job) (v *View, reply resp.Value)
 		if reply = resp.NullArray(); job.Watches.hold(v) && v.err == nil {
 			reply = job.Body(v)
 		}
+		if errors.Is(v.err, budget.ErrExhausted) { // nothing may stay alive during the wait
+			v, reply = &View{err: v.err}, resp.Value{}
+		}
 		return v.err
 	})
 	if errors.Is(err, budget.ErrExhausted) {

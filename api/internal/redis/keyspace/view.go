@@ -62,7 +62,7 @@ type View struct {
 	written int      // bytes of the keys in used, and of the values written
 	replied int      // bytes of the strings that Keep has seen
 
-	kept, scratch, taken int64 // memory: of replies, of the running command, and the most that both have had
+	kept, scratch, taken int64 // memory: of replies, of the running command, and the most that both and written have had
 }
 
 // entry is what a View knows of a key.
@@ -153,6 +153,7 @@ func (v *View) replace(e *entry, item Item) {
 	if v.written += len(item.Value); v.written > MaxBytes {
 		v.Fail(errLargeWrites)
 	}
+	v.take()
 }
 
 // valueMemory is the size of a resp.Value.
@@ -186,7 +187,7 @@ func stringBytes(v resp.Value) int {
 }
 
 func (v *View) take() {
-	if more := v.kept + v.scratch - v.taken; more > 0 && v.err == nil {
+	if more := v.kept + v.scratch + int64(v.written) - v.taken; more > 0 && v.err == nil {
 		v.taken += more
 		v.Fail(budget.Of(v.ctx).Take(more))
 	}

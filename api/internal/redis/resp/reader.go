@@ -14,6 +14,8 @@ const (
 	maxLength = 512 << 20
 	// argOverhead is what an argument takes in memory beside its bytes: its slice, in a list that doubles.
 	argOverhead = 64
+	// maxName is the longest name of a command that is read without Limits.Take. So MULTI, WATCH and EXEC are known when memory is short.
+	maxName = 16
 
 	smallBuffer = 4 << 10
 	largeBuffer = 16 << 10
@@ -156,6 +158,9 @@ func (c *Command) admit(n int, limits *Limits) bool {
 		c.Skipped = &TooLargeError{"the command is larger than %d bytes", limits.Command}
 	case len(c.Args) >= limits.Args:
 		c.Skipped = &TooLargeError{"the command has more than %d arguments", limits.Args}
+	case len(c.Args) == 0 && n <= maxName:
+		c.Bytes = n
+		return true
 	default:
 		c.Skipped = limits.Take(int64(n) + argOverhead)
 	}

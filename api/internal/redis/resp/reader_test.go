@@ -96,7 +96,8 @@ func FuzzReader(f *testing.F) {
 			if err != nil {
 				return
 			}
-			if size := len(bytes.Join(c.Args, nil)); size > 16 || len(c.Args) > 4 || c.Memory != taken || int64(size) > taken {
+			behindName := len(bytes.Join(c.Args[min(1, len(c.Args)):], nil))
+			if size := len(bytes.Join(c.Args, nil)); size > 16 || len(c.Args) > 4 || c.Memory != taken || int64(behindName) > taken {
 				t.Fatalf("%q with %d bytes of memory, of which %d were taken", c.Args, c.Memory, taken)
 			}
 			var args []resp.Value

@@ -18,7 +18,7 @@ const (
 	maxDigests     = 1000 // of SCRIPT EXISTS
 )
 
-var errNoScript = resp.Error("NOSCRIPT No matching script. Please use EVAL.")
+var errNoScript = resp.Error("NOSCRIPT No matching script. Please use EVAL.") //nolint:gochecknoglobals // constant
 
 // planScript is plan for EVAL and EVALSHA. The declared keys are only a hint: a script may use others, and need not use these.
 func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (step, error) {
@@ -90,7 +90,7 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 	}
 	s.catalog.Add(digest, source, compiled)
 	// The command keeps the script, even if the catalog drops it.
-	if err := budget.Of(ctx).Wait(ctx, int64(compiled.Size())); err != nil {
+	if err := keyspace.AwaitMemory(ctx, int64(compiled.Size()), 0); err != nil {
 		return nil, reply, err
 	}
 	return compiled, reply, nil
@@ -98,10 +98,10 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 
 // asScript calls run once the node has the memory and a place for a script.
 func (s *Session) asScript(ctx context.Context, run func() error) error {
-	claim := budget.Of(ctx)
-	if err := claim.Wait(ctx, script.MaxMemory); err != nil {
+	if err := keyspace.AwaitMemory(ctx, script.MaxMemory, 0); err != nil {
 		return err
 	}
+	claim := budget.Of(ctx)
 	defer func() { claim.Set(claim.Bytes() - script.MaxMemory) }()
 	select {
 	case s.scripts <- struct{}{}:

@@ -8,7 +8,6 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
-	"github.com/ringkv/ringkv/internal/budget"
 )
 
 const (
@@ -36,7 +35,7 @@ func (m *multi) add(ctx context.Context, c *call) (resp.Value, error) {
 	if m.failed != nil {
 		return replyQueued, nil
 	}
-	err := budget.Of(ctx).Wait(ctx, queuedMemory)
+	err := keyspace.AwaitMemory(ctx, queuedMemory, 0)
 	if m.bytes += c.Bytes; m.bytes > keyspace.MaxBytes || len(m.calls) == maxQueued {
 		err = errLongTxn
 	}
