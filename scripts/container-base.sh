@@ -48,6 +48,14 @@ GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" \
 rm -rf "$root/go/pkg/mod/cache/download/sumdb"
 find "$root/go/pkg/mod" \( -name '*_test.go' -o -name testdata \) -prune -exec rm -rf {} +
 
+# The standard library and those modules, compiled as the Dockerfile compiles them. Its build then compiles only this repository, which
+# saves two minutes. They have a build cache of their own, because the usual one is too large to copy.
+cache=$(dirname "$(go env GOCACHE)")/ringkv-container-base
+mapfile -t libraries < <(CGO_ENABLED=0 go list -deps -f '{{if not (and .Module .Module.Main)}}{{.ImportPath}}{{end}}' ./cmd/ringkv)
+CGO_ENABLED=0 GOCACHE=$cache go build -trimpath "${libraries[@]}"
+mkdir "$root/root/.cache"
+cp -R "$cache" "$root/root/.cache/go-build"
+
 tar -C "$root" --owner=0 --group=0 --numeric-owner -c . | docker import \
 	--change 'ENV PATH=/usr/local/go/bin:/bin' \
 	--change 'ENV GOPATH=/go' \
