@@ -14,7 +14,10 @@ if [ $# -eq 0 ]; then
 fi
 packages=$(go list "$@")
 module=$(go list -m)
-raced=() sequential=() whole=() few=()
+# These tests repeat one scenario for each bit, file operation or hazard. The race detector sees its goroutines in smaller tests.
+readonly exhaustive='^Test(FlipCensus|FailureOfEveryCall|PowerCutAtEveryCall|EveryReadAgainstEveryHazard)$'
+
+raced=() sequential=() whole=() few=() with_exhaustive=()
 for package in $packages; do
 	case ${package#"$module"/} in
 	# These packages and their tests share no data between goroutines, and have no real time.
@@ -22,7 +25,8 @@ for package in $packages; do
 		storage/command | storage/layout | internal/codec | api | api/internal/batchwire | api/internal/strictjson | cmd/ringkv/importfile)
 		sequential+=("$package") ;;
 	storage) sequential+=("$package") few+=("$package") ;; # only its tests named ...Concurrently have goroutines
-	internal/wholetest) raced+=("$package") whole+=("$package") ;;
+	internal/wholetest) sequential+=("$package") whole+=("$package") ;; # the race detector gets one seed of its random runs
+	storage/badgerdb | cluster) raced+=("$package") with_exhaustive+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac
 done
@@ -38,17 +42,17 @@ run() {
 		tee "$(mktemp "$events/long.XXXXXX")" | "$work/testreport"
 }
 
-run_raced() { [ ${#raced[@]} -eq 0 ] || run 0 -race -p "${TEST_LANES:-$(($(getconf _NPROCESSORS_ONLN) + 1))}" "${raced[@]}"; }
+run_raced() { [ ${#raced[@]} -eq 0 ] || run 0 -race -skip "$exhaustive" -p "${TEST_LANES:-$(($(getconf _NPROCESSORS_ONLN) + 1))}" "${raced[@]}"; }
 
 run_plain() {
 	local status=0 complete=
 	if [ ${#sequential[@]} -gt 0 ]; then
 		[ ! -f "$events/quick.json" ] || complete=$("$work/testreport" -complete "${sequential[@]}" <"$events/quick.json")
-		run 5 -p 1 -skip "$complete" "${sequential[@]}" || status=1
+		run 5 -p 2 -skip "$complete" "${sequential[@]}" || status=1
 	fi
 	[ ${#few[@]} -eq 0 ] || run 5 -race -run 'Concurrently$' "${few[@]}" || status=1
-	# The race detector multiplies the time of a seed, so it gets only the first one, and all other tests of that package.
-	[ ${#whole[@]} -eq 0 ] || run 5 -run '^TestWholeNodes$' -skip '^TestWholeNodes$/^crashes_and_cuts$' "${whole[@]}" || status=1
+	[ ${#whole[@]} -eq 0 ] || run 5 -race -run '^TestWholeNodes$' "${whole[@]}" || status=1
+	[ ${#with_exhaustive[@]} -eq 0 ] || run 5 -p 1 -run "$exhaustive" "${with_exhaustive[@]}" || status=1
 	return $status
 }
 

@@ -85,6 +85,9 @@ func TestWholeNodes(t *testing.T) {
 				if t.Logf("at least %d calls were merged", merged); passed && merged < leastMerged {
 					t.Errorf("at least %d calls were merged, want %d", merged, leastMerged)
 				}
+				if passed && total[countRedisWrites] == 0 {
+					t.Error("the Redis port has acknowledged no write")
+				}
 			})
 		}
 	}
