@@ -300,7 +300,7 @@ var layers = []layer{
 	{pkg: "api/internal/redis/script", deps: []string{"api/internal/redis/resp"}},
 	{pkg: "api/internal/redis/catalog", deps: []string{"internal/budget", "ring", "api/internal/redis/script"}},
 	{pkg: "api/internal/redis/keyspace", deps: []string{"internal/budget", "storage/command", "txn", "api", "api/internal/redis/resp"}},
-	{pkg: "api/internal/redis/command", deps: []string{"storage/command", "api/internal/redis/resp", "api/internal/redis/keyspace"}},
+	{pkg: "api/internal/redis/command", deps: []string{"storage/command", "api/internal/redis/resp", "api/internal/redis/keyspace"}, tests: []string{"internal/budget"}},
 	{
 		pkg: "api/internal/redis/session",
 		deps: []string{
