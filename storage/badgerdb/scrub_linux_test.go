@@ -56,7 +56,7 @@ func evictTables(t *testing.T, e *Engine) (cached func() int) {
 		})
 		return sum
 	}
-	each(func(f reader, _ span) { f.(pageCache).evict(span{}) }) //nolint:errcheck // it is one on Linux
+	each(func(f reader, _ span) { f.(pageCache).evict(span{}) })
 	if cached() > 0 {
 		t.Skip("the file system of the temporary directory keeps its files in memory")
 	}
