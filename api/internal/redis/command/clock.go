@@ -15,6 +15,7 @@ type timeUnit struct {
 	absolute bool // since 1970
 }
 
+//nolint:gochecknoglobals // constants
 var (
 	seconds, millis         = timeUnit{1000, false}, timeUnit{1, false}
 	unixSeconds, unixMillis = timeUnit{1000, true}, timeUnit{1, true}

@@ -81,6 +81,8 @@ func (s *Spec) Access(args Args) Access {
 }
 
 // Replies that many commands have.
+//
+//nolint:gochecknoglobals // constants
 var (
 	OK         = resp.Simple("OK")
 	ErrSyntax  = resp.Error("ERR syntax error")

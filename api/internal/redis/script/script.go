@@ -54,7 +54,7 @@ func Compile(source []byte) (s *Script, err error) {
 			err = fmt.Errorf("%v", cause)
 		}
 		if err != nil {
-			s, err = nil, fmt.Errorf("Error compiling script (new function): %w", err) //nolint:revive,staticcheck // the words of Redis
+			s, err = nil, fmt.Errorf("Error compiling script (new function): %w", err) //nolint:staticcheck // the words of Redis
 		}
 	}()
 	chunk, err := parse.Parse(bytes.NewReader(source), chunkName)

@@ -14,7 +14,7 @@ import (
 // redisVersion is the version of Redis whose replies the port gives. Clients choose their commands by it.
 const redisVersion = "7.0.0"
 
-var errName = resp.Error("ERR Client names cannot contain spaces, newlines or special characters.")
+var errName = resp.Error("ERR Client names cannot contain spaces, newlines or special characters.") //nolint:gochecknoglobals // constant
 
 func (s *Session) auth(ctx context.Context, c *call) (resp.Value, error) {
 	if len(c.Args) > 3 {

@@ -18,7 +18,7 @@ const (
 )
 
 var (
-	replyQueued = resp.Simple("QUEUED")
+	replyQueued = resp.Simple("QUEUED") //nolint:gochecknoglobals // constant
 	errLongTxn  = keyspace.Refusal("a transaction may have at most %d commands and %d bytes", maxQueued, keyspace.MaxBytes)
 	errDirty    = &keyspace.Error{Code: keyspace.Discarded, Reason: "Transaction discarded because of previous errors."}
 )
@@ -33,7 +33,7 @@ type multi struct {
 
 func (m *multi) add(ctx context.Context, c *call) (resp.Value, error) {
 	if m.failed != nil {
-		return replyQueued, nil
+		return replyQueued, nil //nolint:nilerr // EXEC gets the error
 	}
 	err := keyspace.AwaitMemory(ctx, queuedMemory, 0)
 	if m.bytes += c.Bytes; m.bytes > keyspace.MaxBytes || len(m.calls) == maxQueued {
