@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"slices"
+
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -13,7 +15,7 @@ func ScanResponsesSince(r engine.Reader, id ring.PartitionID, since command.Mill
 	start := layout.IdempotencyExpiryKey(id, since+IdempotencyTTL, nil)
 	bucket, end := layout.BucketRange(id, layout.BucketIdempotencyExpiry)
 	if from != nil {
-		start = append(bucket, from...)
+		start = slices.Concat(bucket, from)
 	}
 	size := 0
 	err = r.Scan(start, end, true, func(k, _ []byte) (bool, error) {

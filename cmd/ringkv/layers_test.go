@@ -333,7 +333,7 @@ var layers = []layer{
 			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
-		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service", "internal/wholenode"},
+		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service", "internal/wholenode", "cluster/backup/backupfile"},
 	},
 	{
 		pkg: "api/client/clienttest", // the server over one state machine in memory

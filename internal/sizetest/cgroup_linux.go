@@ -25,7 +25,7 @@ func NewCgroup(t *testing.T, limit int64) Cgroup {
 	parent, limitFile, swapFile, err := findParent()
 	var dir string
 	if err == nil {
-		dir, err = os.MkdirTemp(parent, "ringkv-test-")
+		dir, err = os.MkdirTemp(parent, "ringkv-test-") //nolint:usetesting // it is a cgroup, not a temporary directory
 	}
 	if err != nil {
 		t.Fatalf("create a cgroup, which needs root or a delegated memory controller: %v", err)

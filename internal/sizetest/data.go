@@ -24,6 +24,7 @@ func Value(n, length int) []byte {
 	return text[at : at+length : at+length]
 }
 
+//nolint:gochecknoglobals // built once, and never written
 var records = sync.OnceValue(func() (text []byte) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	words := make([]string, 2000)
