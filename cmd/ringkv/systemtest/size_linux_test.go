@@ -2,11 +2,13 @@ package systemtest
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,20 +17,26 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/sizetest"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/badgerdb"
+	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 var (
 	sizesMB   = flag.String("sizes-mb", "", "ascending sizes at which TestNodeAtSize measures, such as 2000,20000; empty: it does not run")
+	sizeDir   = flag.String("size-dir", "", "data directory that TestNodeAtSize keeps, and fills further in the next run; empty: a temporary one")
 	cgroupMiB = flag.Int64("cgroup-mib", 2048, "memory of the node in TestNodeAtSize, with the page cache; 0: no limit")
 )
 
-const sizeValueBytes = 4000
+const sizeValueBytes, sizePartitions = 4000, 64
 
 // sizedNode is the only node of a cluster, in a cgroup.
 type sizedNode struct {
 	*fleet
 	*process
 	c    *client.Client
+	tags [sizePartitions]string // of each partition
 	keys int
 }
 
@@ -41,6 +49,9 @@ func TestNodeAtSize(t *testing.T) {
 	cgroup, f := sizetest.NewCgroup(t, *cgroupMiB<<20), newFleet(t, 1)
 	n := &sizedNode{fleet: f, process: f.nodes[0]}
 	f.use(cgroup.Confine(t, binary), 0)
+	f.extra = append(f.extra, "--partitions", fmt.Sprint(sizePartitions))
+	n.dir = cmp.Or(*sizeDir, n.dir)
+	n.findTags()
 	f.start(0)
 	f.ready(0)
 	n.c = n.clientOf(0)
@@ -52,37 +63,85 @@ func TestNodeAtSize(t *testing.T) {
 		t.Logf("%d MB of values", mb)
 		n.load(mb * (1e6 / sizeValueBytes))
 		n.restart()
+		n.settle()
 		n.coldGets()
 		n.commits()
 	}
 }
 
-func sizeKey(i int) string { return fmt.Sprintf("order/%010d", i) }
+// key returns a key of partition i modulo their number.
+func (n *sizedNode) key(i int) string { return fmt.Sprintf("%sorder/%010d", n.tags[i%len(n.tags)], i) }
 
-func (n *sizedNode) usage() sizetest.Usage { return sizetest.UsageOf(n.cmd.Process.Pid) }
+func (n *sizedNode) findTags() {
+	r, err := ring.New(sizePartitions)
+	n.must(err)
+	for i := 0; slices.Contains(n.tags[:], ""); i++ {
+		tag := fmt.Sprintf("{%d}", i)
+		n.tags[r.Partition([]byte(tag))] = tag
+	}
+}
 
-// load adds keys in ascending order, which takes the fewest merges.
-func (n *sizedNode) load(keys int) {
-	before, start, gb := n.usage(), time.Now(), float64(keys-n.keys)*sizeValueBytes/1e9
-	_, err := n.c.Import(n.t.Context(), func(yield func(client.Item, error) bool) {
-		for ; n.keys < keys && yield(client.Item{Key: sizeKey(n.keys), Value: sizetest.Value(n.keys, sizeValueBytes)}, nil); n.keys++ {
-		}
-	}, client.ImportOptions{})
+func (n *sizedNode) must(err error) {
+	n.t.Helper()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	took := time.Since(start)
-	sizetest.AwaitQuiet(n.cmd.Process.Pid, 5*time.Second)
-	after := n.usage()
-	n.t.Logf("  load: %.0f s; %.1f s of CPU for each GB, %.1f bytes written for each byte", took.Seconds(), (after.CPU-before.CPU).Seconds()/gb,
-		float64(after.Written-before.Written)/1e9/gb)
-	n.memory()
+}
+
+func (n *sizedNode) usage() sizetest.Usage { return sizetest.UsageOf(n.cmd.Process.Pid) }
+
+// load stops the node, and adds keys to its engine in their order. That takes a fifth of the time of an import.
+func (n *sizedNode) load(keys int) {
+	n.must(n.stop())
+	e, err := badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(n.dir), CheckBytes: 1})
+	n.must(err)
+	n.must(e.Upgrade())
+	for p := range sizePartitions {
+		n.loadPartition(e, ring.PartitionID(p), keys)
+	}
+	n.keys = keys
+	n.loadIndex(e)
+	sizetest.AwaitQuiet(os.Getpid(), 5*time.Second)
+	n.must(e.Close())
+}
+
+func (n *sizedNode) loadPartition(e *badgerdb.Engine, p ring.PartitionID, keys int) {
+	v := e.View()
+	meta, err := layout.ReadMeta(v, p)
+	v.Close()
+	n.must(err)
+	var items []engine.Write
+	var values []byte
+	for i := int(meta.Keys)*sizePartitions + int(p); i < keys; i += sizePartitions {
+		meta.Revision, meta.Keys, meta.Bytes = meta.Revision+1, meta.Keys+1, meta.Bytes+uint64(len(n.key(i))+sizeValueBytes)
+		key, start := layout.AppendItemKey(nil, p, []byte(n.key(i))), len(values)
+		values = layout.AppendItem(values, &layout.Item{Version: meta.Revision, Length: sizeValueBytes, Inline: sizetest.Value(i, sizeValueBytes)})
+		items = append(items, engine.Write{Key: key, Value: values[start:]})
+		if len(values) > 5e6 {
+			n.must(e.WriteAll(items))
+			items, values = items[:0], values[:0]
+		}
+	}
+	meta.Longest = sizeValueBytes
+	n.must(e.WriteAll(append(items, engine.Write{Key: layout.MetaKey(p, layout.MetaRecord), Value: layout.AppendMeta(nil, &meta)})))
+}
+
+// loadIndex writes the key index. It comes last, so that the commits of the items do not overlap.
+func (n *sizedNode) loadIndex(e *badgerdb.Engine) {
+	var writes []engine.Write
+	for p := range sizePartitions {
+		for i := p; i < n.keys; i += sizePartitions {
+			key := layout.AppendItemKey(nil, ring.PartitionID(p), []byte(n.key(i)))
+			if writes = append(writes, engine.Write{Key: layout.AppendIndexKey(nil, key), Value: layout.IndexValue(key)}); len(writes) == 80_000 {
+				n.must(e.WriteAll(writes))
+				writes = writes[:0]
+			}
+		}
+	}
+	n.must(e.WriteAll(writes))
 }
 
 func (n *sizedNode) restart() {
-	if err := n.stop(); err != nil {
-		n.t.Fatal(err)
-	}
 	tables := sizetest.Evict(n.t, datadir.Engine(n.dir))
 	logs := sizetest.Evict(n.t, n.dir) - tables
 	files, _ := filepath.Glob(filepath.Join(datadir.Engine(n.dir), "*.sst"))
@@ -94,6 +153,26 @@ func (n *sizedNode) restart() {
 		float64(n.usage().Read)/1e6, float64(tables)/1e6, len(files), float64(logs)/1e6)
 }
 
+// settle writes until commits read little. Those of a small node first read all keys, for the filter of package writeback.
+func (n *sizedNode) settle() {
+	start := n.usage().Read
+	for before := int64(-1 << 30); n.usage().Read-before > 16<<20; {
+		before = n.usage().Read
+		n.putFor(4)
+	}
+	n.t.Logf("  first commits: %.0f MB read", float64(n.usage().Read-start)/1e6)
+}
+
+// putFor puts four random keys in each of so many seconds.
+func (n *sizedNode) putFor(seconds int) {
+	for range 4 * seconds {
+		i := rand.N(n.keys)
+		_, err := n.c.Put(n.t.Context(), n.key(i), sizetest.Value(i, sizeValueBytes))
+		n.must(err)
+		n.pause(time.Second / 4)
+	}
+}
+
 // coldGets has the node read the indexes of its tables. Then it measures gets, and empties the page cache before each hundred.
 func (n *sizedNode) coldGets() {
 	const rounds, perRound = 10, 100
@@ -101,14 +180,14 @@ func (n *sizedNode) coldGets() {
 		before, start := n.usage(), time.Now()
 		for range count {
 			i := rand.N(n.keys)
-			if item, err := n.c.Get(n.t.Context(), sizeKey(i)); err != nil || !bytes.Equal(item.Value, sizetest.Value(i, sizeValueBytes)) {
+			if item, err := n.c.Get(n.t.Context(), n.key(i)); err != nil || !bytes.Equal(item.Value, sizetest.Value(i, sizeValueBytes)) {
 				n.t.Fatalf("key %d has %.40q: %v", i, item.Value, err)
 			}
 		}
 		return n.usage().Read - before.Read, time.Since(start)
 	}
 	first, _ := get(perRound)
-	get(n.keys / 200)
+	get(n.keys / 300)
 	var read int64
 	var took time.Duration
 	for range rounds {
@@ -122,25 +201,14 @@ func (n *sizedNode) coldGets() {
 
 // commits measures all that the node does in a second with a few puts, in which its engine commits once.
 func (n *sizedNode) commits() {
-	const seconds, perSecond = 30, 4
 	before, start := n.usage(), time.Now()
-	for range seconds * perSecond {
-		i := rand.N(n.keys)
-		if _, err := n.c.Put(n.t.Context(), sizeKey(i), sizetest.Value(i, sizeValueBytes)); err != nil {
-			n.t.Fatal(err)
-		}
-		n.pause(time.Second / perSecond)
-	}
+	n.putFor(30)
 	after, took := n.usage(), time.Since(start)
-	n.t.Logf("  a second with %d puts and a commit: %.1f ms of CPU", perSecond, (after.CPU-before.CPU).Seconds()*1e3/took.Seconds())
-	n.memory()
-}
-
-func (n *sizedNode) memory() {
+	n.t.Logf("  a second with four puts and a commit: %.1f ms of CPU", (after.CPU-before.CPU).Seconds()*1e3/took.Seconds())
 	var heap float64
 	_, text, _ := strings.Cut(n.metrics(), "\ngo_memstats_heap_inuse_bytes ")
 	if _, err := fmt.Sscan(text, &heap); err != nil {
 		n.t.Fatalf("the metric of the heap: %v", err)
 	}
-	n.t.Logf("    heap after that: %.0f MB; all memory but the page cache: %.0f MB", heap/1e6, float64(n.usage().Memory)/1e6)
+	n.t.Logf("  heap: %.0f MB; all memory but the page cache: %.0f MB", heap/1e6, float64(n.usage().Memory)/1e6)
 }
