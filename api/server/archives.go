@@ -34,13 +34,12 @@ var archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%
 
 // archives returns the store of archives. It fails if there is none, or the request has a query.
 func (h *backupHandler) archives(c echo.Context) (archiveStore, error) {
-	if _, err := h.parse(c, nil); err != nil {
-		return nil, err
+	store, ok := h.backups.(archiveStore)
+	if !ok {
+		return nil, fmt.Errorf("%w: this node's store has no archives", api.ErrNoRoute)
 	}
-	if store, ok := h.backups.(archiveStore); ok {
-		return store, nil
-	}
-	return nil, fmt.Errorf("%w: this node's store has no archives", api.ErrNoRoute)
+	_, err := h.parse(c, nil)
+	return store, err
 }
 
 // changes answers POST /v1/admin/changes.
