@@ -3,6 +3,7 @@ package ring
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -17,15 +18,20 @@ func leadersOff(f *eligibleNodes, q int, pl Placement) int {
 	return off
 }
 
-// leadersPossible reports whether some choice of leaders among the replicas gives every node its share, rounded down or up. It
-// solves a flow partition → replica → node, independently of Place.
+// leadersPossible reports whether some choice of leaders among the replicas that are not light gives every node its share, rounded down
+// or up. It solves a flow partition → replica → node, independently of Place.
 func leadersPossible(f *eligibleNodes, q int, pl Placement) bool {
 	const reward = 1 << 20
 	n := network{heads: make([][]int, 2+q+len(f.nodes))}
 	for p, nodes := range pl.Replicas {
 		n.arc(0, 2+p, 1, 0)
 		for _, id := range nodes {
-			n.arc(2+p, 2+q+f.index[id], 1, 0)
+			outweighs := func(other NodeID) bool {
+				return uint64(f.nodes[f.index[other]].Weight) >= 100*uint64(f.nodes[f.index[id]].Weight)
+			}
+			if !slices.ContainsFunc(nodes, outweighs) {
+				n.arc(2+p, 2+q+f.index[id], 1, 0)
+			}
 		}
 	}
 	floors := 0
