@@ -62,6 +62,7 @@ type node struct {
 	name, container string
 	url             string
 	pid             atomic.Int64
+	cached          float64 // bytes of its pools that may stay in use without a request
 }
 
 // startNode starts a node in a container with limitBytes of memory and no swap.

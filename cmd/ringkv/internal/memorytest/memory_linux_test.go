@@ -71,12 +71,13 @@ func TestNodesWith512MiB(t *testing.T) {
 	c.phase(t, "a node catches up with 300 MiB", c.fill)
 	c.phase(t, "reads of 200 MB", c.largeReads)
 	c.phase(t, "stalled readers", c.stalledReaders)
-	c.phase(t, "Redis commands and scripts", c.redisCommands)
 	c.phase(t, "folded listing of 300 MiB", c.foldedValues)
 	c.phase(t, "json of 48 MiB", c.largeJSON)
 	c.phase(t, "10000 locks expire", c.locks)
 	c.phase(t, "100 folders", c.folders)
 	c.phase(t, "touch of 5 MiB", c.touch)
+	c.nodes[0].cached = 64 << 10 // it keeps the four small scripts of the last phase
+	c.phase(t, "Redis commands and scripts", c.redisCommands)
 	t.Run("nothing is lost", c.verify)
 }
 
@@ -115,7 +116,10 @@ func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 			if state := n.inspect(t, "{{.State.Status}} {{.State.ExitCode}}"); state != "running 0" {
 				t.Fatalf("%s has died: %s", n.name, state)
 			}
-			eventually(t, n.name+" has all its memory back", func() bool { return n.metric(t.Context(), "ringkv_memory_used_bytes") == 0 })
+			eventually(t, n.name+" has all its memory back", func() bool {
+				used := n.metric(t.Context(), "ringkv_memory_used_bytes")
+				return used >= 0 && used <= n.cached
+			})
 		}
 	})
 }
