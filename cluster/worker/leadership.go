@@ -181,7 +181,11 @@ func (e *elections) leadTarget(g *group) replica.Target {
 // for which it is preferred, as in a placement of an older build: the others would hand that back. A sick node yields to light ones too.
 func (e *elections) lightLeaders(t replica.Target) []ring.NodeID {
 	light := leaders.Light(e.placement.weights, t.Voters)
-	if !slices.Contains(light, e.node) || e.placement.advice.IsSick(e.node) || !t.AnyLeader && t.Voters[0].Node() == e.node {
+	if !slices.Contains(light, e.node) || e.placement.advice.IsSick(e.node) {
+		return nil
+	}
+	preferred := slices.IndexFunc(t.Voters, func(id replica.ID) bool { return !slices.Contains(t.LowDisk, id.Node()) })
+	if !t.AnyLeader && preferred >= 0 && t.Voters[preferred].Node() == e.node {
 		return nil
 	}
 	return light
