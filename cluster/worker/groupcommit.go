@@ -60,6 +60,6 @@ func (c *groupCommit) expectsPrepares(pass []groupReady, groups map[ring.Partiti
 
 // endsWith reports whether the last entry in a replica's log is a prepare of txn.
 func endsWith(r *replica.Replica, txn command.TxnID) bool {
-	id, _, ok := command.PrepareParticipants(r.LastData(), nil)
-	return ok && id == txn
+	id, _, _ := command.PrepareParticipants(r.LastData(), nil) // an ordered one too: a mixed attempt sends those first
+	return id == txn
 }

@@ -111,6 +111,12 @@ func TestNoGroupCommitDelayWithoutMissingPrepares(t *testing.T) {
 		a.wantReply(t, command.ReplyYes, command.ReasonNone)
 		m.askAndSettle(other.op())
 	})
+	t.Run("the other is in the log as the ordered prepare of a mixed attempt", func(t *testing.T) {
+		m, one, other := nodeWithTwoPrepares(t)
+		one.ordered = true
+		m.askAndSettle(one.op())
+		m.askAndSettle(other.op())
+	})
 }
 
 // The delayed entry is in no log yet. If its group is destroyed, only the answer is lost.

@@ -58,12 +58,14 @@ type txnPart struct {
 	value   string
 	token   bool // with an idempotency token, the same for all
 	last    bool // a single of the last agent
+	ordered bool // also in attempt 1
 }
 
 func (c txnPart) id() command.TxnID { return command.TxnID{Node: 1, Incarnation: 1, Seq: c.seq} }
 
 func (c txnPart) op() *worker.Op {
-	pr := &command.Prepare{Protocol: command.Auto, Participants: c.groups, Partitions: 2, StartTS: c.age, Ordered: c.attempt > 1}
+	pr := &command.Prepare{Protocol: command.Auto, Participants: c.groups, Partitions: 2, StartTS: c.age}
+	pr.Ordered = c.ordered || c.attempt > 1
 	if c.last {
 		c.kind, pr.Others = command.KindSingle, command.OthersVoted|command.OthersHold|command.OthersThen
 	}
