@@ -319,10 +319,13 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 	})
 	t.Run("upgraded", func(t *testing.T) {
 		tier.Long(t)
-		// The others do not touch the manifest.
-		names := []string{"commit", "Close", "merge", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice"}
+		// The others do not touch the manifest, or only as these do.
+		names := []string{
+			"commit", "Close", "merge", "move", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice",
+		}
 		all := slices.Concat(writerOperations(), lossOperations(), openOperations())
-		runOperations(t, true, test, slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) }))
+		all = slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) })
+		runOperations(t, true, test, append(all, manifestRewrite()))
 	})
 }
 
@@ -369,12 +372,48 @@ func writerOperations() []operation {
 	}, {
 		name: "merge", prepare: commit, run: func(tr *trial) error { return tr.Compact() }, // in several steps
 	}, {
+		name: "move", run: (*trial).moveDown,
+		prepare: func(tr *trial) {
+			tr.write(0, lossKeys-1, 'c')
+			tr.write(lossKeys-1, lossKeys, absent)
+			tr.must(tr.Compact())
+			tr.write(lossKeys-1, lossKeys, 'm')
+			tr.must(tr.Compact())
+			tables := tr.tables()
+			last := tables[len(tables)-1:] // has one key, so that its level is too small to start a merge by itself
+			tr.must(tr.tree.install(edit{remove: last, add: last, level: lastLevel - 1}))
+		},
+	}, {
 		name: "sweep", run: func(tr *trial) error { return tr.sweep() },
 		prepare: func(tr *trial) { // the values go first, then the deletions
 			tr.write(4, 14, 'c')
 			tr.write(6, 14, absent)
 		},
 	}}
+}
+
+// moveDown is a Compact that must write no table.
+func (tr *trial) moveDown() error {
+	last := tr.tree.lastID.Load()
+	err := tr.Compact()
+	if err == nil && (tr.tree.lastID.Load() != last || usedLevels(tr.t, tr.Engine) != 1) {
+		tr.t.Fatalf("%s: the table is not moved", tr.story)
+	}
+	return err
+}
+
+// manifestRewrite is a commit that replaces a manifest with appended records.
+func manifestRewrite() operation {
+	return operation{
+		name: "commit that rewrites the manifest",
+		prepare: func(tr *trial) {
+			tr.write(20, 26, 'c')
+			tr.write(22, 24, absent)
+			tr.tree.manifest.limit = tr.tree.manifest.size
+		},
+		run:    func(tr *trial) error { return tr.WriteAll(writesOf(5, 12, 'c')) },
+		effect: func(p picture) picture { return p.with(5, 12, 'c') },
+	}
 }
 
 func lossOperations() []operation {
