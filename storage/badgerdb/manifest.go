@@ -194,6 +194,7 @@ func applyChanges(listed map[uint64]listing, changes []byte, upgraded bool) erro
 //
 // If a length exceeds the file, Badger assumes a torn record, cuts it off, and deletes the tables that the rest does not list. But the
 // length itself may be damaged. So a record counts as torn only if no shorter length matches the checksum and no intact record follows.
+// After Upgrade that one must end the file: a summary has keys of callers, which may look like a record.
 func whyNotTorn(b []byte, at int, st state) string {
 	switch {
 	case at == len(b):
@@ -214,7 +215,7 @@ func whyNotTorn(b []byte, at int, st state) string {
 		if sum = codec.UpdateChecksum(sum, rest[n:n+1]); sum == want && !st.upgraded {
 			return "damaged length of a record"
 		}
-		if changes, ok := recordAt(rest[n:]); ok && len(changes) > 0 {
+		if changes, ok := recordAt(rest[n:]); ok && len(changes) > 0 && (!st.upgraded || n+recordHeadBytes+len(changes) == len(rest)) {
 			return "bad record with intact ones after it"
 		}
 	}

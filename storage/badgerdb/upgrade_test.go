@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/klauspost/compress/s2"
 
 	"github.com/ringkv/ringkv/storage/engine"
@@ -83,6 +84,32 @@ func TestFlipsInAppendedManifest(t *testing.T) {
 		if err := after.open(); !errors.Is(err, engine.ErrCorrupt) {
 			t.Fatalf("byte %d of %d: %v", at, len(intact), errors.Join(err, after.close()))
 		}
+	}
+}
+
+// A record has the last key of its table, and that key may look like a record. A tear behind it is no damage, but a bad record before an
+// intact one is, also after the last Sync.
+func TestKeyInATornRecordIsNoRecord(t *testing.T) {
+	tr := &trial{t: t, disk: newDisk(nil), allowed: []picture{picture{}.with(0, lossKeys, absent)}, upgrade: true}
+	tr.must(tr.open())
+	tr.write(0, 8, 'a')
+	second := tr.tree.manifest.size
+	tr.write(0, 4, 'b')
+	key, err := appendRecord([]byte("z"), []*pb.ManifestChange{{Id: 1}})
+	tr.must(errors.Join(err, tr.WriteAll([]engine.Write{{Key: key}})))
+	torn, damaged := tr.on(tr.disk.killed(), "torn"), tr.on(tr.disk.killed(), "damaged")
+	b, err := tr.disk.ReadFile(manifestName)
+	tr.must(errors.Join(err, tr.close()))
+
+	torn.replaceFiles(image{manifestName: b[:len(b)-1]})
+	torn.must(torn.open())
+	torn.expect(torn.look())
+	torn.must(torn.close())
+
+	clear(b[second:][:2*recordHeadBytes])
+	damaged.replaceFiles(image{manifestName: b})
+	if err := damaged.open(); !errors.Is(err, engine.ErrCorrupt) {
+		t.Errorf("with a damaged record: %v", errors.Join(err, damaged.close()))
 	}
 }
 
