@@ -110,10 +110,10 @@ func (c *cursor) seekByte(offset int) bool {
 		next, _ := c.index.place(i + 1)
 		return next > offset
 	})
+	start, size := c.index.place(block) // loadBlock reports its error
 	if !c.loadBlock(0, block) {
 		return false
 	}
-	start, size := c.index.place(block)
 	if c.run[0].compressed {
 		offset = start + int(int64(offset-start)*int64(len(c.plain))/int64(size))
 	}

@@ -4,11 +4,17 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 var sweptMiB = flag.Int("swept-mib", 0, "size of the data in TestSweepAtFullSize")
@@ -245,5 +251,68 @@ func TestSweepAtFullSize(t *testing.T) {
 			t.Logf("%d keys: %d MiB, %d MiB after the deletions, %d MiB after %.0f s", g.keys, before>>20, deleted>>20, g.DiskBytes()>>20,
 				time.Since(start).Seconds())
 		})
+	}
+}
+
+// Each rewrite makes a new list of its level, which takes 512 KiB in an engine of a terabyte.
+func TestSweepKeepsNoOldListOfTables(t *testing.T) {
+	const tables = 5
+	tr := newTree(t)
+	for n := range tables {
+		addTable(t, tr, lastLevel, version{2 * n, 1, "a"}, version{2*n + 1, 1, ""})
+	}
+	s := &sweeper{tree: tr, policy: new(policy), share: quietShare}
+	s.left = []merge{{tables: slices.Clone(tr.current.tables[lastLevel][:1]), level: lastLevel, sweep: true}}
+	var lists []weak.Pointer[*tableFile]
+	for n := range tables {
+		lists = append(lists, weak.Make(&tr.current.tables[lastLevel][0]))
+		m, ok := s.next(tr.current, 1<<20)
+		if !ok {
+			t.Fatalf("the sweep does not follow the garbage to table %d", n)
+		}
+		must(t, newMerger(tr, m.level, m.tables...).run())
+	}
+	runtime.GC()
+	kept := slices.DeleteFunc(lists, func(p weak.Pointer[*tableFile]) bool { return p.Value() == nil })
+	if len(kept) > 0 || len(s.left) == 0 {
+		t.Errorf("%d tables that wait for their samples keep %d lists", len(s.left), len(kept))
+	}
+}
+
+// Other reads may take a page out of the cache of indexes at any time, and reading it again may fail.
+func TestSamplesEndAtAFailedRead(t *testing.T) {
+	tr := &trial{t: t, disk: newDisk(nil), upgrade: true}
+	tr.must(tr.open())
+	defer tr.close()
+	var writes []engine.Write
+	for n := range 4 { // long keys, so that they are on other pages of the index than their records
+		writes = append(writes, engine.Write{Key: append(garbageKey(n), make([]byte, 3000)...), Value: make([]byte, 2000)})
+	}
+	tr.compactor.merging.Lock()
+	tr.compactor.policy.tableBytes = 1 << 20
+	tr.compactor.merging.Unlock()
+	tr.must(errors.Join(tr.WriteAll(writes), tr.Compact()))
+	table := tr.tables()[0]
+	if !table.compressed {
+		t.Fatal("the table is not compressed")
+	}
+	s := step{levels: tr.tree.current, readers: tr.tree.readers(), inputs: []*tableFile{table}}
+	for failing, reads := 0, 0; failing <= reads; failing++ { // none fails in the first round
+		reads = 0
+		tr.disk.before = func(op memfs.Op, name string) error {
+			tr.tree.pages.drop(table.id, len(table.index.sums))
+			if op == memfs.OpRead && name == filepath.Base(table.path) {
+				if reads++; reads == failing {
+					return syscall.ENOMEM
+				}
+			}
+			return nil
+		}
+		if share := s.garbageShare(4); share != 0 {
+			t.Errorf("read %d fails: %v of the table is garbage", failing, share)
+		}
+		if reads == failing {
+			reads++
+		}
 	}
 }

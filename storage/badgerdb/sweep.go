@@ -137,7 +137,7 @@ func (s *sweeper) follow(l *levels, t *tableFile, level int) {
 			continue
 		}
 		if e := &tables[i].garbage; !e.sampled && e.share < s.least(tables[i]) { // otherwise it has its place in the sweep
-			s.left = append(s.left, merge{tables: tables[i : i+1], level: level, sweep: true})
+			s.left = append(s.left, merge{tables: []*tableFile{tables[i]}, level: level, sweep: true}) // a subslice would keep the list
 		}
 	}
 	end := append(slices.Clone(t.lastKey()), 0)
