@@ -439,6 +439,19 @@ func TestScrubReportsDamageThatIsNotOnTheDisk(t *testing.T) {
 	}
 }
 
+// Scrub marks a table long before it returns. A merge that needs the table must not wait for that.
+func TestRefusedMergeReportsDamage(t *testing.T) {
+	l := newLayered(t, 256)
+	flipBit(t, l.tables()[2].path, 800)
+	if err := l.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
+		t.Fatal(err)
+	}
+	l.takeToken()
+	if err := l.Compact(); !errors.Is(err, engine.ErrCorrupt) || !l.takeToken() {
+		t.Errorf("no token after: %v", err)
+	}
+}
+
 // The caller's error must not get lost, and a loss beyond the last key that it wants is none of its business.
 func TestScansEndWhereTheCallerSays(t *testing.T) {
 	tr := newTrial(t)

@@ -70,8 +70,12 @@ func (m *merger) canMove() bool {
 // admit is called for all tables before they are read. It refuses those that are known to be damaged, so that a repeated merge fails early.
 func (m *merger) admit(tables []*tableFile) error {
 	for _, t := range tables {
+		if err := t.usable(); err != nil {
+			t.markDamaged() // Scrub marks a table without a token, and may run for hours
+			return err
+		}
 		m.pacer.resume()
-		if err := errors.Join(t.usable(), m.pacer.advance(sliceBytes)); err != nil { // small tables pay debt too
+		if err := m.pacer.advance(sliceBytes); err != nil { // small tables pay debt too
 			return err
 		}
 	}
