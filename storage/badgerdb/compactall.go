@@ -1,9 +1,6 @@
 package badgerdb
 
-import (
-	"bytes"
-	"slices"
-)
+import "bytes"
 
 // compactAll merges all commits so far into the last level, without rests.
 func (c *compactor) compactAll() error {
@@ -38,7 +35,7 @@ func (f *fullMerge) next(l *levels, room int64) (merge, bool) {
 	}
 	for {
 		if t := f.nextTable(l); t != nil {
-			f.start = append(slices.Clone(t.lastKey()), 0)
+			f.start = keyAfter(t.lastKey())
 			return merge{tables: []*tableFile{t}, level: min(f.level+1, lastLevel)}, true
 		}
 		if f.level == lastLevel {

@@ -255,12 +255,8 @@ type iterator struct {
 }
 
 // mergeRuns returns an iterator that stores its first error in err. It must be closed before the tables are released.
-func mergeRuns(runs [][]*tableFile, reverse bool, err *error) iterator {
-	return newIterator(runs, reverse, false, err)
-}
-
-// newIterator is mergeRuns. In the background it leaves the page cache as it is.
-func newIterator(runs [][]*tableFile, reverse, background bool, err *error) iterator {
+// In the background it leaves the page cache as it is.
+func mergeRuns(runs [][]*tableFile, reverse, background bool, err *error) iterator {
 	if len(runs) == 0 {
 		return iterator{newCursor(nil, reverse, err), err}
 	}

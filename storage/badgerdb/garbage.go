@@ -59,7 +59,7 @@ func (e *estimate) update(keys int, oldestView uint64) {
 func (s *step) sample(share float64) {
 	const first, more = 2, 8 // samples that are garbage at that share, on average
 	e := &s.inputs[0].garbage
-	if last := s.readers.newest(); min(s.readers.oldest(), s.levels.lastCommit()) < last { // the levels may lack the last commit
+	if last := s.readers.newest(); min(s.readers.oldest(), s.levels.commit) < last { // the levels may lack the last commit
 		if e.held += e.share; e.heldUntil == 0 {
 			e.heldUntil = last
 		}
@@ -98,7 +98,7 @@ func (s *step) superseded(key []byte, commit uint64) bool {
 	if commit == first || string(key) == commitKey {
 		return false
 	}
-	newer, err := s.levels.getBetween(nil, nil, key, commit, first)
+	newer, err := s.levels.get(nil, nil, key, commit, first, false)
 	return err == nil && newer.Version > commit
 }
 

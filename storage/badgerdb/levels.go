@@ -23,7 +23,7 @@ type levels struct {
 	tables     [lastLevel + 1][]*tableFile
 	plainBytes [lastLevel + 1]int64 // of each level, without compression
 	diskBytes  int64
-	commit     uint64 // the newest one
+	commit     uint64 // the newest one in the tables
 
 	users atomic.Int32
 	// These are set before the tree releases the levels.
@@ -122,23 +122,17 @@ func (l *levels) has(t *tableFile, level int) bool {
 	return len(rest) > 0 && rest[0] == t
 }
 
-// lastCommit returns the number of the newest commit in the tables.
-func (l *levels) lastCommit() uint64 { return l.commit }
-
 // getOutside returns the newest version of key up to a commit, with a copy of its value, without some tables. Its Version is 0 if there
 // is none. It does not rely on newer versions being on lower levels: Badger's compactions within level 0 can mix old and new ones.
 func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (y.ValueStruct, error) {
-	return l.getBetween(nil, without, key, 0, commit)
+	return l.get(nil, without, key, 0, commit, false)
 }
 
-// getBetween is getOutside for the versions after a commit. If there is none, the result has that commit as its Version. The copy
-// is in room if it fits.
-func (l *levels) getBetween(room []byte, without []*tableFile, key []byte, after, commit uint64) (y.ValueStruct, error) {
-	return l.get(room, without, key, after, commit, false)
-}
-
-// get is getBetween. In the background it leaves the page cache as it is.
-func (l *levels) get(room []byte, without []*tableFile, key []byte, after, commit uint64, background bool) (newest y.ValueStruct, err error) {
+// get is getOutside for the versions after a commit. If there is none, the result has that commit as its Version. The copy is in room if
+// it fits. In the background it leaves the page cache as it is.
+func (l *levels) get(
+	room []byte, without []*tableFile, key []byte, after, commit uint64, background bool,
+) (newest y.ValueStruct, err error) {
 	newest.Version = after
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
 	var (
@@ -232,7 +226,7 @@ func (l *levels) within(start, end []byte) *levels {
 
 // iterator returns all versions in the tables. It must be closed before the levels are released.
 func (l *levels) iterator(reverse bool, err *error) iterator {
-	return mergeRuns(l.runs(), reverse, err)
+	return mergeRuns(l.runs(), reverse, false, err)
 }
 
 func (l *levels) runs() [][]*tableFile {

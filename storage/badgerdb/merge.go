@@ -140,7 +140,7 @@ func (m *merger) iterator(run []*tableFile, start []byte) y.Iterator {
 	if len(run) > 0 {
 		runs = append(runs, run)
 	}
-	it := mergeRuns(runs, false, &m.readErr)
+	it := mergeRuns(runs, false, false, &m.readErr)
 	it.Seek(y.KeyWithTs(start, math.MaxUint64))
 	return it
 }

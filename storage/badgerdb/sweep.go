@@ -74,7 +74,7 @@ func (s *sweeper) begin(l *levels) {
 	} else if busy {
 		s.share = busyShare
 	}
-	spots := reservoir{size: checks, rng: rand.New(rand.NewPCG(s.lastID, l.lastCommit()))}
+	spots := reservoir{size: checks, rng: rand.New(rand.NewPCG(s.lastID, l.commit))}
 	for level, tables := range l.tables {
 		for i, t := range tables {
 			if t.id > before {
@@ -140,7 +140,7 @@ func (s *sweeper) follow(l *levels, t *tableFile, level int) {
 			s.left = append(s.left, merge{tables: []*tableFile{tables[i]}, level: level, sweep: true}) // a subslice would keep the list
 		}
 	}
-	end := append(slices.Clone(t.lastKey()), 0)
+	end := keyAfter(t.lastKey())
 	for above, tables := range l.tables[:level] {
 		if above > 0 {
 			tables = overlapping(tables, t.firstKey(), end)

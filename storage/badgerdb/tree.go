@@ -95,7 +95,7 @@ func openTree(fs fileSystem, c Config, found contents) (*tree, error) {
 		t.close()
 		return nil, err
 	}
-	t.commit = t.current.lastCommit()
+	t.commit = t.current.commit
 	t.files.noteSize(t.current)
 	return t, nil
 }
@@ -155,7 +155,7 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 	next.users.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.current, t.commit = next, max(t.commit, next.lastCommit())
+	t.current, t.commit = next, max(t.commit, next.commit)
 	return old, nil
 }
 

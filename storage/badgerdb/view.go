@@ -183,7 +183,7 @@ func (v *view) scanPart(l *levels, r engine.KeyRange, reverse, keysOnly bool, fn
 	if !r.Contains(r.Start) {
 		return true, nil
 	}
-	it := newIterator(l.runs(), reverse, v.background, new(error))
+	it := mergeRuns(l.runs(), reverse, v.background, new(error))
 	defer it.Close()
 	if reverse {
 		return v.walkReverse(it, r, keysOnly, fn)
