@@ -32,9 +32,8 @@ type contents struct {
 	tables     map[uint64]listing // with complete summaries
 }
 
-// checkAndRepair checks the files of the directory. It changes nothing before all checks have succeeded.
-// Then it cuts off the torn end of the log, removes files that do not count
-// or that Badger refuses to open, and syncs the others.
+// checkAndRepair checks the files of the directory. It changes nothing before all checks have succeeded. Then it cuts off the torn end of
+// a log or of the manifest, removes files that do not count or that Badger refuses to open, and syncs the others.
 func checkAndRepair(fs fileSystem, c Config) (contents, error) {
 	found, dir := contents{phase: phaseOpen}, c.Dir
 	files, err := listFiles(fs, dir)

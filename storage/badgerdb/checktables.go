@@ -25,8 +25,8 @@ func (files *dirFiles) checkTables(listed map[uint64]listing, c Config) (last ui
 	return last, err
 }
 
-// inspect passes the listed tables to visit, which must release them. It verifies the newest checkBytes of them, or all if that is 0. Of the
-// others it reads the index and the last block, and only if the manifest has no summary.
+// inspect passes the listed tables to visit, which must release them. It verifies the newest checkBytes of them, or all if that is 0. Of
+// the others it reads the index and the last block, and only if the manifest has no summary.
 func (files *dirFiles) inspect(
 	s *store, listed map[uint64]listing, checkBytes int64, visit func(t *tableFile, indexed bool, damage error) error,
 ) error {

@@ -10,7 +10,7 @@ const (
 	slowRead = 100 * time.Microsecond
 	// A slow read counts as much as so many fast ones.
 	slowWeight = 16
-	// coldScore takes 16 slow reads. So a thread that has lost its processor during a read does not count.
+	// It takes 16 slow reads to reach coldScore. So a thread that loses its processor during one read does not make the engine cold.
 	coldScore = 16 * slowWeight
 )
 

@@ -28,7 +28,7 @@ const (
 	leastAppendedBytes = 64 << 10
 )
 
-// listing is what the manifest says of a table. The summary may have no more than compressed.
+// listing is what the manifest says of a table. If the manifest has no summary, only the field compressed of that is set.
 type listing struct {
 	level int
 	summary

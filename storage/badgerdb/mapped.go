@@ -19,7 +19,7 @@ type mappedReader struct {
 	files *openFiles
 }
 
-// withMapping returns f if it cannot be mapped.
+// withMapping returns f with a mapping, or f itself if it cannot be mapped.
 func (o *openFiles) withMapping(f reader, size int64) reader {
 	file, ok := f.(osReader)
 	if !ok {
@@ -54,7 +54,7 @@ func (o *openFiles) noteSize(l *levels) {
 	o.small.Store(l.diskBytes <= maxMappedBytes && l.len() <= o.limit)
 }
 
-// ReadAt reads from the mapping if that serves.
+// ReadAt serves short reads from the mapping while the engine is small and not cold. Other reads use a system call.
 func (r *mappedReader) ReadAt(b []byte, at int64) (int, error) {
 	if len(b) <= mappedReadBytes && r.files.small.Load() && !r.files.cold.high() && r.copy(b, int(at)) {
 		return len(b), nil

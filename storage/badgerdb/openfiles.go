@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Of the files that the process may open, an eighth stays open for tables, and a sixteenth may be opened for single reads. Clients get half.
+// Open tables get an eighth of the files that the process may open, and single reads a sixteenth, up to these limits. Clients get half.
 const (
 	maxOpenTables = 4096
 	// maxReads limits the reads at once. Each one that waits for the disk takes a thread.

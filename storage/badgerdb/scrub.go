@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks the damaged ones
+// Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks damaged tables
 // for Salvage, and returns a *CorruptError for the first. It does not report lost ranges. After each table Scrub calls pace, if it is not
 // nil, with the table's size, and returns its error. Scrub may be called from any goroutine.
 func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {

@@ -10,7 +10,7 @@ import (
 // With Config.CheckBytes and Config.Salvage, the caller's start may read tables that Open has not verified. Until Started, a read that
 // meets damage salvages the table and goes on. So the caller sees what it would see if Open had salvaged the table.
 
-// maxSalvages is how often one read salvages. It ends the attempts on a disk that damages new tables too.
+// maxSalvages is how often Open or one read salvages. It ends the attempts on a disk that damages new tables too.
 const maxSalvages = 100
 
 // Started tells the engine that the caller has read what it needs to start, and watches DamageFound. Reads then salvage no more.
