@@ -2,24 +2,12 @@ package catalog
 
 import (
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
 	"slices"
 
 	"github.com/ringkv/ringkv/api/internal/redis/script"
 )
 
-const (
-	maxScripts = 1000
-	// DigestLen is the length of a script's name: its SHA-1 digest in hexadecimal, in lower case.
-	DigestLen = 2 * sha1.Size
-)
-
-// Digest returns the name of a script.
-func Digest(source []byte) string {
-	sum := sha1.Sum(source)
-	return hex.EncodeToString(sum[:])
-}
+const maxScripts = 1000
 
 // Add keeps a script. Its compiled form takes up to a hundred times the memory, and is dropped earlier.
 func (c *Catalog) Add(digest string, source []byte, compiled *script.Script) {
@@ -45,7 +33,7 @@ func (c *Catalog) Source(ctx context.Context, digest string) ([]byte, bool) {
 	source, ok := c.source(digest)
 	if !ok {
 		c.askAll(ctx, append([]byte{askSource}, digest...), func(answer []byte) bool {
-			source, ok = slices.Clone(answer[1:]), Digest(answer[1:]) == digest
+			source, ok = slices.Clone(answer[1:]), script.Digest(answer[1:]) == digest
 			return ok
 		})
 	}
@@ -63,7 +51,7 @@ func (c *Catalog) Exist(ctx context.Context, digests []string) []bool {
 	exist, question := make([]bool, len(digests)), []byte{askExists}
 	var missing []int
 	for i, digest := range digests {
-		if _, exist[i] = c.source(digest); !exist[i] && len(digest) == DigestLen {
+		if _, exist[i] = c.source(digest); !exist[i] && len(digest) == script.DigestLen {
 			missing, question = append(missing, i), append(question, digest...)
 		}
 	}
@@ -82,7 +70,7 @@ func (c *Catalog) Exist(ctx context.Context, digests []string) []bool {
 }
 
 func (c *Catalog) answerExists(digests []byte) (answer []byte) {
-	for digest := range slices.Chunk(digests, DigestLen) {
+	for digest := range slices.Chunk(digests, script.DigestLen) {
 		if _, ok := c.source(string(digest)); ok {
 			answer = append(answer, found)
 		} else {

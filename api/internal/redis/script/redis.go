@@ -27,7 +27,7 @@ func redisFunctions() map[string]function {
 			if l.GetTop() != 1 {
 				r.raise("wrong number of arguments")
 			}
-			return push(l, r.newString(sha1Hex([]byte(checkString(l, 1)))))
+			return push(l, r.newString(Digest([]byte(checkString(l, 1)))))
 		},
 		"replicate_commands": func(_ *run, l *lua.LState) int { return push(l, lua.LTrue) },
 	}

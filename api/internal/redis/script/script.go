@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha1"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"regexp"
@@ -69,10 +70,17 @@ func Compile(source []byte) (s *Script, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Script{proto: proto, sha: sha1Hex(source), size: len(source) + trim(proto)}, nil
+	return &Script{proto: proto, sha: Digest(source), size: len(source) + trim(proto)}, nil
 }
 
-func sha1Hex(b []byte) string { return fmt.Sprintf("%x", sha1.Sum(b)) }
+// DigestLen is the length of a result of Digest.
+const DigestLen = 2 * sha1.Size
+
+// Digest returns the name of a script: its SHA-1 digest in hexadecimal, in lower case.
+func Digest(source []byte) string {
+	sum := sha1.Sum(source)
+	return hex.EncodeToString(sum[:])
+}
 
 // trim frees the spare capacity that the compiler leaves in each function, and returns about how many bytes remain. It also turns off
 // the table "arg" of Lua 5.0, which each call would allocate without a check.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ringkv/ringkv/api/internal/redis/catalog"
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
@@ -24,7 +23,7 @@ var errNoScript = resp.Error("NOSCRIPT No matching script. Please use EVAL.") //
 func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (step, error) {
 	n, ok := resp.ParseInt(c.Args[2])
 	switch rest := int64(len(c.Args) - 3); {
-	case c.name == nameEvalSHA && len(c.Args[1]) != catalog.DigestLen:
+	case c.name == nameEvalSHA && len(c.Args[1]) != script.DigestLen:
 		return constant(errNoScript), nil
 	case !ok:
 		return constant(command.ErrInteger), nil
@@ -61,7 +60,7 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 // scriptOf returns the script of EVAL or EVALSHA. If that is nil, there is an error or an error reply.
 func (s *Session) scriptOf(ctx context.Context, c *call) (*script.Script, resp.Value, error) {
 	if c.name == nameEval {
-		return s.compile(ctx, catalog.Digest(c.Args[1]), c.Args[1])
+		return s.compile(ctx, script.Digest(c.Args[1]), c.Args[1])
 	}
 	digest := string(resp.AppendLower(nil, c.Args[1]))
 	if compiled := s.catalog.Compiled(digest); compiled != nil {
@@ -140,7 +139,7 @@ func (s *Session) callFromScript(v *keyspace.View, args command.Args) (resp.Valu
 }
 
 func (s *Session) loadScript(ctx context.Context, c *call) (resp.Value, error) {
-	digest := catalog.Digest(c.Args[2])
+	digest := script.Digest(c.Args[2])
 	if compiled, reply, err := s.compile(ctx, digest, c.Args[2]); compiled == nil {
 		return reply, err
 	}
@@ -153,7 +152,7 @@ func (s *Session) scriptsExist(ctx context.Context, c *call) (resp.Value, error)
 	}
 	var digests []string
 	for _, arg := range c.Args[2:] {
-		digests = append(digests, string(resp.AppendLower(nil, arg[:min(len(arg), catalog.DigestLen+1)])))
+		digests = append(digests, string(resp.AppendLower(nil, arg[:min(len(arg), script.DigestLen+1)])))
 	}
 	var replies []resp.Value
 	for _, exists := range s.catalog.Exist(ctx, digests) {
