@@ -73,7 +73,7 @@ const acceptPause = 50 * time.Millisecond
 
 // Serve serves the connections of l until Stop, and closes l. After Stop it returns nil.
 func (p *Port) Serve(l net.Listener) error {
-	if !p.add(func() { p.listeners = append(p.listeners, l); p.serving.Add(1) }) {
+	if !p.unlessStopped(func() { p.listeners = append(p.listeners, l); p.serving.Add(1) }) {
 		return l.Close()
 	}
 	defer p.serving.Done()
@@ -82,7 +82,7 @@ func (p *Port) Serve(l net.Listener) error {
 		switch {
 		case err == nil:
 			p.start(sock)
-		case !p.add(func() {}):
+		case !p.unlessStopped(func() {}):
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err
@@ -92,8 +92,8 @@ func (p *Port) Serve(l net.Listener) error {
 	}
 }
 
-// add calls change with mu held, unless the port has stopped.
-func (p *Port) add(change func()) bool {
+// unlessStopped calls change with mu held, unless the port has stopped. It reports whether it has called it.
+func (p *Port) unlessStopped(change func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.stopped {
@@ -104,7 +104,7 @@ func (p *Port) add(change func()) bool {
 
 func (p *Port) start(sock net.Conn) {
 	c := newConn(p, sock)
-	if !p.add(func() { p.conns[c] = struct{}{} }) {
+	if !p.unlessStopped(func() { p.conns[c] = struct{}{} }) {
 		c.end()
 	}
 	go c.open()

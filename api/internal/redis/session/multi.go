@@ -69,7 +69,7 @@ func (s *Session) refuse(ctx context.Context, c *call, err error) (resp.Value, e
 		s.Halt(err)
 		return s.begin(ctx, c)
 	case c.name == nameWatch && !malformed:
-		s.unwatch = err
+		s.watchErr = err
 	}
 	return resp.Value{}, err
 }
@@ -103,14 +103,14 @@ func (s *Session) discard(context.Context, *call) (resp.Value, error) {
 	return command.OK, nil
 }
 
-func (s *Session) endTransaction() { s.multi, s.watches, s.unwatch = nil, keyspace.Watches{}, nil }
+func (s *Session) endTransaction() { s.multi, s.watches, s.watchErr = nil, keyspace.Watches{}, nil }
 
 func (s *Session) exec(ctx context.Context, _ *call) (resp.Value, error) {
 	m := s.multi
 	if m == nil {
 		return resp.Error("ERR EXEC without MULTI"), nil
 	}
-	err := cmp.Or(m.failed, s.unwatch)
+	err := cmp.Or(m.failed, s.watchErr)
 	var watches *keyspace.Watches
 	if s.watches.Memory() > 0 {
 		watches = new(s.watches)
@@ -134,12 +134,12 @@ func (s *Session) watch(ctx context.Context, c *call) (resp.Value, error) {
 		return resp.Error("ERR WATCH inside MULTI is not allowed"), nil
 	}
 	err := s.db.Watch(ctx, &s.watches, c.keys)
-	s.unwatch = cmp.Or(s.unwatch, err)
+	s.watchErr = cmp.Or(s.watchErr, err)
 	return command.OK, err
 }
 
-// forget is UNWATCH. Inside a transaction it does nothing, since EXEC has taken the watches before.
-func (s *Session) forget(context.Context, *call) (resp.Value, error) {
+// unwatch does nothing inside a transaction, since EXEC has taken the watches before.
+func (s *Session) unwatch(context.Context, *call) (resp.Value, error) {
 	s.endTransaction()
 	return command.OK, nil
 }

@@ -44,14 +44,14 @@ type Session struct {
 	send   func(resp.Value, resp.Version)
 	id     int64
 
-	version resp.Version
-	otherDB bool  // the last SELECT has named a database that does not exist
-	quit    bool  // the connection is to end
-	halted  error // see Halt
-	singly  int   // so many of the next commands are not merged
-	multi   *multi
-	watches keyspace.Watches
-	unwatch error // a WATCH has failed, so the next EXEC does
+	version  resp.Version
+	otherDB  bool  // the last SELECT has named a database that does not exist
+	quit     bool  // the connection is to end
+	halted   error // see Halt
+	singly   int   // so many of the next commands are not merged
+	multi    *multi
+	watches  keyspace.Watches
+	watchErr error // a WATCH has failed, so the next EXEC does
 }
 
 // NewSession returns the session of a new connection. send gets each reply.

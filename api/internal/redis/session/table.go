@@ -72,7 +72,7 @@ func ownCommands() []handler {
 		{name: nameExec, arity: 1, run: (*Session).exec, inMulti: runsAtOnce, usesKeys: true, mayWrite: true},
 		{name: "discard", arity: 1, run: (*Session).discard, inMulti: runsAtOnce},
 		{name: nameWatch, arity: -2, run: (*Session).watch, inMulti: runsAtOnce, usesKeys: true},
-		{name: "unwatch", arity: 1, run: (*Session).forget},
+		{name: "unwatch", arity: 1, run: (*Session).unwatch},
 
 		{name: nameEval, arity: -3, run: (*Session).runAlone, usesKeys: true, mayWrite: true},
 		{name: nameEvalSHA, arity: -3, run: (*Session).runAlone, usesKeys: true, mayWrite: true},
