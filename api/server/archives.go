@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/position"
 )
 
-// archiveStore is Backups that serve archives too.
+// archiveStore has the methods for archives, which an implementation of Backups may have too.
 type archiveStore interface {
 	BackupChanges(ctx context.Context, since []byte, start func() io.Writer) error
 	ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error
@@ -24,7 +24,7 @@ type archiveStore interface {
 }
 
 const (
-	maxChangesBody = 256 << 10 // bytes; a position has up to 30 for each partition
+	maxChangesBody = 256 << 10 // bytes; a position has up to 30 bytes for each partition
 	maxReportBody  = 1 << 10
 
 	needsArchives = "an archive" // feature.Archives

@@ -79,7 +79,7 @@ func (c *redisClient) Admit(ctx context.Context) error {
 		}
 		c.sender, c.checked = sender, now
 	}
-	if c.sender == nil && c.needsCredential() {
+	if c.IsStranger() {
 		return errNoAuth
 	}
 	if !c.open.IsStranger() {

@@ -28,7 +28,7 @@ type Server struct {
 	diagnose func() api.Diagnostics // nil without WithDiagnostics
 
 	redisConfig *RedisConfig // nil without WithRedis
-	redis       *redis.Port  // as well
+	redis       *redis.Port  // nil without WithRedis
 
 	access    *access
 	guesses   *guesses

@@ -1,6 +1,6 @@
 // Package redis is the Redis port of a node: it accepts connections, reads their commands and writes their replies, within the node's
-// memory. Access control, limits of connections, metrics and the store come from package server, so they are those of HTTP. DESIGN.md describes
-// the packages below it.
+// memory. Access control, limits of connections, metrics and the store come from package server, so they are those of HTTP. DESIGN.md
+// describes the packages below it.
 package redis
 
 import (
