@@ -28,7 +28,7 @@ const (
 // magic begins every backup, whatever its version.
 const magic = "ringkv backup\n"
 
-// ageMagic is as much of the beginning of an encrypted file.
+// ageMagic begins a file that age has encrypted. It must be as long as magic.
 const ageMagic = "age-encryption"
 
 type blockKind uint8

@@ -25,9 +25,7 @@ const (
 	// the holder lies between the coordinator and the farthest node.
 	holdRoundTrips = 4
 
-	cutTime  = 5 * time.Second       // of attempts to open the views, beyond cutHolds times the limit of a hold
-	cutHolds = 4                     // see cutTime
-	cutPause = 20 * time.Millisecond // between two attempts, beyond two round trips; up to three times that
+	cutPause = 20 * time.Millisecond // between two attempts, plus two round trips and a random time of up to twice cutPause
 )
 
 // holdLimit is how long this node holds its proposals for a cut at most, and how long it waits for a round of its own cut.
@@ -35,7 +33,8 @@ func (c *Config) holdLimit() time.Duration {
 	return min(c.Router.Allow(minHold, holdRoundTrips), maxHold)
 }
 
-func (c *Config) cutTime() time.Duration { return cutTime + cutHolds*c.holdLimit() }
+// cutTime is for how long attempts to open the views are repeated.
+func (c *Config) cutTime() time.Duration { return 5*time.Second + 4*c.holdLimit() }
 
 // cut opens the views of one moment, with as many attempts as that takes.
 func (b *Taker) cut(ctx context.Context, s *meta.State) (*taken, error) {

@@ -48,7 +48,8 @@ func (t *taken) plan(ctx context.Context, prefix []byte, since *position.Positio
 		p, err := askBackup[planned](ctx, t.askView, node, Request{ID: t.id, Step: stepPlan, Plan: &plan})
 		mu.Lock()
 		defer mu.Unlock()
-		sum = planned{sum.Keys + p.Keys, sum.Bytes + p.Bytes, max(sum.Highest, p.Highest), append(sum.Whole, p.Whole...), sum.WholeBytes + p.WholeBytes}
+		sum.Keys, sum.Bytes, sum.Highest = sum.Keys+p.Keys, sum.Bytes+p.Bytes, max(sum.Highest, p.Highest)
+		sum.Whole, sum.WholeBytes = append(sum.Whole, p.Whole...), sum.WholeBytes+p.WholeBytes
 		return err
 	})
 	if err != nil {

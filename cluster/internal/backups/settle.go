@@ -99,7 +99,10 @@ func (t *taken) decide(ctx context.Context) error {
 	t.settled = make(map[ring.PartitionID][]backup.Settled)
 	for _, v := range t.viewed {
 		for _, txn := range v.InDoubt {
-			t.noteDecision(v.Partition, txn, doubts[txn.ID].decision)
+			if d := doubts[txn.ID].decision; d.Commits() {
+				settled := backup.Settled{ID: txn.ID, Attempt: txn.Attempt, Primary: txn.Primary, Decision: d}
+				t.settled[v.Partition] = append(t.settled[v.Partition], settled)
+			}
 		}
 	}
 	return nil

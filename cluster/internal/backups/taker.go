@@ -21,7 +21,6 @@ import (
 	"github.com/ringkv/ringkv/internal/position"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/command"
 )
 
 // reconnectTime is for how long a step is repeated while its node is out of reach. It is well below maxViewIdle.
@@ -51,13 +50,6 @@ type taken struct {
 	settled map[ring.PartitionID][]backup.Settled
 	held    time.Duration // of a paced cut: how long it may have held a node
 	planned bool          // the nodes have their readPlan
-}
-
-// noteDecision makes a transaction that is in doubt in the view of p a part of the backup, if it commits.
-func (t *taken) noteDecision(p ring.PartitionID, txn *command.InDoubtTxn, d command.Decision) {
-	if d.Commits() {
-		t.settled[p] = append(t.settled[p], backup.Settled{ID: txn.ID, Attempt: txn.Attempt, Primary: txn.Primary, Decision: d})
-	}
 }
 
 // backupError turns an error of a step, which may have been executed on another node, into one for the caller. No step has an effect on
@@ -103,10 +95,11 @@ func (b *Taker) Write(ctx context.Context, prefix []byte, start func() io.Writer
 	var tokens []backupfile.Token
 	if len(prefix) > 0 {
 		h.Prefix, h.Position, h.Number = prefix, nil, 0
-	} else if tokens, err = b.tokens(ctx); err != nil {
-		return err
 	} else {
 		h.Keys, h.Bytes = sum.Keys, sum.Bytes
+		if tokens, err = b.tokens(ctx); err != nil {
+			return err
+		}
 	}
 	out := start()
 	w, err := backupfile.NewWriter(out, h)
