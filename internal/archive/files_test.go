@@ -91,6 +91,8 @@ func TestMissingFiles(t *testing.T) {
 		wantError(t, err, archive.ErrNoMoment, "outside", archive.FormatTime(spans[1].From))
 		_, _, err = w.extract(archive.Number(numberOf(changes[2])))
 		wantError(t, err, archive.ErrNoMoment, "is missing")
+		_, _, err = w.extract(archive.Number(numberOf(changes[3])))
+		wantError(t, err, archive.ErrNoMoment, "before "+changes[2], fmt.Sprintf("begins with %012d", numberOf(changes[1])))
 
 		delete(w.target.files, changes[6]) // after it
 		if problems, _ := w.open().Verify(t.Context(), nil); len(problems) != 1 || !errors.Is(problems[0], archive.ErrNoMoment) {

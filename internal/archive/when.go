@@ -72,10 +72,19 @@ func (c *Catalog) find(w When) (int, error) {
 		case c.restorable(i):
 			return i, nil
 		default:
-			return none, fmt.Errorf("%w: a file before %s is missing, or its full backup is not complete. %s", ErrNoMoment, c.files[i].Name, c.offer())
+			return none, c.gapBefore(i)
 		}
 	}
 	return none, fmt.Errorf("%w: no file has the number %d. %s", ErrNoMoment, *w.number, c.offer())
+}
+
+// gapBefore says why file i cannot be restored. It names the first file behind the gap, which may be thousands of files before i.
+func (c *Catalog) gapBefore(i int) error {
+	for i > 0 && !c.restorable(i-1) {
+		i--
+	}
+	return fmt.Errorf("%w: a file before %s is missing, or its full backup is not complete: look for a name that begins with %012d. %s",
+		ErrNoMoment, c.files[i].Name, c.files[i].After, c.offer())
 }
 
 // findTime finds the last file up to t in each span that has t.
