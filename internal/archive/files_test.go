@@ -49,6 +49,7 @@ func TestBadFiles(t *testing.T) {
 					w.refusesFile(t, fmt.Sprint(how, ", encrypted: ", encrypted), name, bad.kinds)
 					if i > 0 { // an earlier moment does not need it
 						w.restore(archive.Number(numberOf(names[i-1])))
+						w.offers(t, archive.Number(numberOf(names[i-1])))
 					}
 				}
 				w.target.files[name] = good
@@ -72,6 +73,19 @@ func (w *world) refusesFile(t *testing.T, how, name string, kinds []error) {
 	}
 	if _, _, err := readBackup(file); err == nil {
 		t.Errorf("%s, %s: what was written is a valid backup", how, name)
+	}
+}
+
+// offers requires that the latest moment fails, and that its errors name an earlier one.
+func (w *world) offers(t *testing.T, when archive.When) {
+	t.Helper()
+	earlier, _, _ := w.extract(when)
+	latest, _, written := w.extract(archive.When{})
+	_, checked := latest.Check(t.Context(), nil)
+	for _, err := range []error{written, checked} {
+		if want := "--at " + archive.FormatTime(earlier.Time); !strings.HasSuffix(fmt.Sprint(err), want) {
+			t.Errorf("error: %v\nwant %q", err, want)
+		}
 	}
 }
 

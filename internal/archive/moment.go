@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -49,7 +51,22 @@ func (m *Moment) Check(ctx context.Context, progress Progress) (Contents, error)
 		record: func(*command.RestoredRecord) error { return nil },
 		block:  func() error { return nil },
 	})
-	return found, err
+	return found, m.offerEarlier(err)
+}
+
+// offerEarlier adds to the error of a bad file the last moment before that file.
+func (m *Moment) offerEarlier(err error) error {
+	failed, ok := errors.AsType[*FileError](err)
+	if !ok || isTargetError(err) {
+		return err
+	}
+	files := m.archive.files
+	for i := slices.IndexFunc(files, func(f File) bool { return f.Name == failed.Name }) - 1; i >= 0; i-- {
+		if m.archive.restorable(i) {
+			return fmt.Errorf("%w\nThe last moment before that file is --at %s", err, FormatTime(files[i].Time))
+		}
+	}
+	return err
 }
 
 // Write writes the moment as a backup. With a prefix, that has only the keys which begin with it. After an error the backup lacks its
@@ -61,7 +78,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 		return nil
 	})
 	if err != nil {
-		return Contents{}, withoutFile(ctx, err)
+		return Contents{}, m.offerEarlier(withoutFile(ctx, err))
 	}
 	if h.Prefix = []byte(prefix); prefix != "" {
 		h.Keys, h.Bytes = 0, 0
@@ -83,7 +100,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 		err = out.flush()
 	}
 	if err != nil {
-		return Contents{}, err
+		return Contents{}, m.offerEarlier(err)
 	}
 	if prefix != "" {
 		manifest.Tokens = nil
