@@ -92,6 +92,9 @@ func (a *app) openArchive(cmd *cobra.Command, name string, f *archiveFlags) (*ar
 	return archive.Open(cmd.Context(), t, key)
 }
 
+// verifyAdvice is needed because an archiver does not read its files again: it goes on adding moments that depend on a bad one.
+const verifyAdvice = "If a damaged or missing file has no good copy, move what is left of it out of the archive, and restart the archiver"
+
 func (a *app) archiveVerifyCommand() *cobra.Command {
 	var f archiveFlags
 	cmd := &cobra.Command{
@@ -114,7 +117,7 @@ needs no cluster, and the archiver may go on meanwhile.`,
 				return err
 			}
 			if len(problems) > 0 {
-				return fmt.Errorf("the archive has failed the check:\n%w", firstErrors(problems))
+				return fmt.Errorf("the archive has failed the check:\n%w\n%s", firstErrors(problems), verifyAdvice)
 			}
 			return a.printf("%sall files are intact\n", describeArchive(opened.Catalog))
 		},
