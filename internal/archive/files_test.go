@@ -313,6 +313,7 @@ func TestParseWhen(t *testing.T) {
 			"20000101T000004.001Z": "00:00:04.001", "2000-01-01T00:00:04": "has no zone", "2000-01-01 00:01": "has no zone",
 			"2000-01-01 01:00:05 CET": "has no zone", "2000-01-01": "has no time of day", "2000-02-30T00:00:00Z": "no such date or time",
 			"01/02/2000 00:00Z": "must be latest", "yesterday": "must be latest", "-1": "must be latest",
+			"2000-01-01 00:00:05+00:00 PM": "has AM or PM", "2000-01-01 02:05 pm": "has AM or PM",
 		} {
 			when, err := archive.ParseWhen(text)
 			var m *archive.Moment

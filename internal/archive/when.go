@@ -46,6 +46,8 @@ func ParseWhen(text string) (When, error) {
 	switch {
 	case hour == "":
 		return When{}, errors.New("has no time of day: write it with its zone, such as " + timeExamples)
+	case zone == "AM" || zone == "PM": // behind an offset it would pass as the name of the zone
+		return When{}, errors.New("has AM or PM: write the hour from 00 to 23, and the zone, like " + timeExamples)
 	case offset == "" && (zone == "Z" || zone == "UTC" || zone == "GMT"):
 		offset = "+00"
 	case offset == "": // names such as CST and IST stand for several zones
