@@ -7,6 +7,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,8 @@ import (
 	"io"
 	"io/fs"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/textfile"
 )
 
 // Target stores files. Names are relative, with slashes. Its methods are called concurrently. An error that no retry mends is
@@ -53,10 +56,16 @@ func readLabel(ctx context.Context, t Target) (label, error) {
 		return l, fmt.Errorf("%w in %v: it has no %s", ErrNoArchive, t, labelName)
 	case err != nil:
 		return l, err
-	case json.Unmarshal(text, &l) == nil && l.Format > format:
+	}
+	if text, err = textfile.Decode(text); err == nil { // a lost one is written again by hand
+		err = json.Unmarshal(text, &l)
+	}
+	switch {
+	case err == nil && l.Format > format:
 		return l, fmt.Errorf("%w: %v has format %d, and this build reads up to %d: use a newer build of ringkv", ErrBadLabel, t, l.Format, format)
 	case l.Format < 1 || l.Cluster == "" || l.Started.IsZero():
-		return l, fmt.Errorf("%w: the one in %v is damaged. Put a copy back, or write it again as docs/archive.md says", ErrBadLabel, t)
+		return l, fmt.Errorf("%w: the one in %v is damaged (%v). Put a copy back, or write it again as docs/archive.md says",
+			ErrBadLabel, t, cmp.Or(err, errors.New("it needs format, cluster_id and started")))
 	}
 	return l, nil
 }

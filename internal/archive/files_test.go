@@ -139,7 +139,12 @@ func TestBadLabel(t *testing.T) {
 		wantError(t, err, archive.ErrNoArchive, "memory")
 		w.start()
 		w.stop()
-		for content, want := range map[string]string{"": "without it", `{"format":1,"clu`: "damaged", "{}": "damaged", `{"format":2}`: "newer build"} {
+		w.target.files["archive.json"] = fmt.Appendf(nil, "\ufeff%s\r\n", w.target.files["archive.json"]) // as Notepad saves it
+		w.open()
+		for content, want := range map[string]string{
+			"": "without it", `{"format":1,"clu`: "damaged (unexpected end", "{}": "damaged (it needs format", `{"format":2}`: "newer build",
+			`{"format":1,"cluster_id":"a","started":"2000-01-01"}`: `parsing time "2000-01-01"`,
+		} {
 			if w.target.files["archive.json"] = []byte(content); content == "" {
 				delete(w.target.files, "archive.json")
 			}
