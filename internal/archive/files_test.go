@@ -297,6 +297,15 @@ func TestSlowMergeKeepsSending(t *testing.T) {
 	})
 }
 
+func TestChangedKeyIsNotCalledMissing(t *testing.T) {
+	id := newIdentity(t)
+	for _, text := range []string{id[:len(id)-1], strings.ToLower(id), id[:40] + "\n" + id[40:], `"` + id + `"`} {
+		if _, err := readKey(t, text); !strings.Contains(fmt.Sprint(err), "copy the file again") {
+			t.Errorf("the key file %q: %v", text, err)
+		}
+	}
+}
+
 func TestKeyInPlaceOfItsFileIsNotQuoted(t *testing.T) {
 	id := newIdentity(t)
 	if _, err := archive.ReadKey(id); err == nil || strings.Contains(err.Error(), id) {

@@ -48,10 +48,13 @@ func ReadKey(path string) (*Key, error) {
 			k.add(id, id.Recipient(), id.Recipient().String())
 		}
 	}
-	if err != nil || len(k.ciphers) == 0 {
-		return nil, fmt.Errorf(`%s is no age identity, whose line begins with AGE-SECRET-KEY-. "age-keygen -o FILE" writes one`, path)
+	switch {
+	case err == nil && len(k.ciphers) > 0:
+		return k, nil
+	case strings.Contains(strings.ToUpper(string(text)), "AGE-SECRET-KEY-"): // a new key would not open the archive
+		return nil, fmt.Errorf("%s has a cut or changed key, or other text beside it: copy the file again as age-keygen wrote it", path)
 	}
-	return k, nil
+	return nil, fmt.Errorf(`%s is no age identity, whose line begins with AGE-SECRET-KEY-. "age-keygen -o FILE" writes one`, path)
 }
 
 func (k *Key) add(id age.Identity, to age.Recipient, text string) {
