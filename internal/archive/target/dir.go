@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -24,6 +25,9 @@ const (
 	abandonedAfter = 10 * time.Minute
 )
 
+// remotePath matches host:/path and user@host:path, as scp and rsync take them, but no drive of Windows.
+var remotePath = regexp.MustCompile(`^([^/\\]{2,}:/|[^/\\]+@[^/\\]+:)`)
+
 // dir is a directory with one level of subdirectories. Only their owner can read its files.
 type dir struct {
 	root string
@@ -33,8 +37,13 @@ type dir struct {
 }
 
 func newDir(root string) (Target, error) {
-	if info, err := os.Stat(root); err == nil && !info.IsDir() || errors.Is(err, syscall.ENOTDIR) {
+	switch info, err := os.Stat(root); {
+	case err == nil && !info.IsDir() || errors.Is(err, syscall.ENOTDIR):
 		return nil, fmt.Errorf("%s is no directory: an archive is a directory or s3://bucket/path", root)
+	case err != nil && remotePath.MatchString(root):
+		return nil, fmt.Errorf("%s would be a directory on this machine: mount the other machine's, or use s3://bucket/path", root)
+	case err != nil && strings.HasPrefix(root, "~/"):
+		return nil, fmt.Errorf("%s begins with a ~ that no shell has replaced: write the full path", root)
 	}
 	return &dir{root: root}, nil
 }

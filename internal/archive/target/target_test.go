@@ -202,6 +202,7 @@ func TestBadTargets(t *testing.T) {
 	const at = "endpoint=http://127.0.0.1:1"
 	for text, want := range map[string]string{
 		"": "is empty", file: "no directory", file + "/below": "no directory",
+		"safe:/srv/ringkv": "on this machine", "backup@safe:ringkv": "on this machine", "~/ringkv": "full path",
 		"gs://bucket/path":                        "neither a directory nor",
 		"s3:/bucket":                              "neither a directory nor",
 		"s3://?" + at:                             "no name of a bucket",
@@ -219,6 +220,13 @@ func TestBadTargets(t *testing.T) {
 		if _, err := Parse(text, environment()); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestColonsInPaths(t *testing.T) {
+	for _, text := range []string{"C:/safe", "2030-01-31T14:00", "./safe:/ringkv", "mnt/backup@safe:ringkv"} {
+		_, err := Parse(text, environment())
+		must(t, err)
 	}
 }
 
