@@ -170,8 +170,11 @@ func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out i
 func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, prefix, done string) (archive.Contents, error) {
 	_, stored := m.Stored()
 	p := a.newArchiveProgress(done, stored)
-	defer p.end()
-	return m.Write(ctx, w, prefix, p.read)
+	written, err := m.Write(ctx, w, prefix, p.read)
+	if p.end(); err == nil && prefix != "" && written.Keys == 0 {
+		_, _ = fmt.Fprintf(a.stderr, "the moment has no key that begins with %q: check --prefix, or give --at an earlier time\n", prefix)
+	}
+	return written, err
 }
 
 func (a *app) archiveExtractCommand() *cobra.Command {
