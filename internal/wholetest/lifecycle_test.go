@@ -5,6 +5,7 @@ package wholetest
 import (
 	"flag"
 	"fmt"
+	"os"
 	"runtime/debug"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ import (
 
 var lifecycleFlag = flag.String("lifecycle", "", "NODES,PARTITIONS,ROUND-TRIP of TestLifecycle, such as 100,4096,2ms (default: 6,16,10ms)")
 
-// lifecycleMemory is the size of the heap from which on the collector works harder.
+// lifecycleMemory is the size of the heap from which on the collector works harder, unless GOMEMLIMIT sets another.
 const lifecycleMemory = 8 << 30
 
 // TestLifecycle takes a cluster in three zones through all that its operator does, beside the clients of the random runs.
@@ -38,7 +39,9 @@ func TestLifecycle(t *testing.T) {
 		s.threads = 2
 	}
 	s.latency = 100 * time.Microsecond
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(lifecycleMemory))
+	if os.Getenv("GOMEMLIMIT") == "" {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(lifecycleMemory))
+	}
 	runScript(t, s, func(w *world) {
 		w.enlarge(d)
 		if w.foundingLevel = feature.Newest - 1; !w.formInTime() {
