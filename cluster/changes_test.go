@@ -55,7 +55,7 @@ func (a *archived) add(c *testCluster, file []byte) {
 		c.must("read a block", errors.Join(err, command.VisitChanged(records, a.addRecord)))
 	}
 	keys, size := r.Manifest.Keys, r.Manifest.Bytes
-	if r.Header.Format == backupfile.ChangesVersion {
+	if r.Header.Format != backupfile.Version {
 		keys, size = r.Manifest.ClusterKeys, r.Manifest.ClusterBytes
 	}
 	var has uint64

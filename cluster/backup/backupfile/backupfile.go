@@ -21,8 +21,8 @@ import (
 const (
 	// Version is that of backups. NewReader reads it and all lower ones.
 	Version = 1
-	// ChangesVersion is that of the changes since a backup. No restore takes it, because it lacks the keys that did not change.
-	ChangesVersion = 2
+	// changesVersion is that of the changes since a backup. No restore takes it, because it lacks the keys that did not change.
+	changesVersion = 2
 )
 
 // magic begins every backup, whatever its version.
@@ -62,7 +62,7 @@ var (
 type NewerError struct{ Version int }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("the backup has format %d, and this build reads up to %d: use a newer build of ringkv", e.Version, ChangesVersion)
+	return fmt.Sprintf("the backup has format %d, and this build reads up to %d: use a newer build of ringkv", e.Version, changesVersion)
 }
 
 // Header says what a backup will contain.
@@ -138,7 +138,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 
 // NewChangesWriter writes the header of a file of changes. Its Writer is closed by CloseChanges.
 func NewChangesWriter(w io.Writer, h Header) (*Writer, error) {
-	h.Format = ChangesVersion
+	h.Format = changesVersion
 	return newWriter(w, &h)
 }
 
@@ -206,7 +206,7 @@ type Reader struct {
 // NewReader reads the header of a backup. For a file of changes it returns ErrChanges.
 func NewReader(r io.Reader) (*Reader, error) {
 	b, err := NewArchiveReader(r)
-	if err == nil && b.Header.Format == ChangesVersion {
+	if err == nil && b.Header.Format == changesVersion {
 		b.Close()
 		return nil, ErrChanges
 	}
@@ -236,7 +236,7 @@ func NewArchiveReader(r io.Reader) (*Reader, error) {
 	if err == nil && (kind != blockHeader || json.Unmarshal(payload, &b.Header) != nil || b.Header.ID == 0) {
 		err = ErrDamaged
 	}
-	if err == nil && b.Header.Format > ChangesVersion {
+	if err == nil && b.Header.Format > changesVersion {
 		err = &NewerError{b.Header.Format}
 	}
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -119,7 +118,7 @@ func TestChangesAreNoBackup(t *testing.T) {
 
 // newerBackup returns the start of a backup of the next format: its name, and the block of its header.
 func newerBackup() []byte {
-	header := fmt.Appendf(nil, `{"format":%d,"id":7}`, backupfile.ChangesVersion+1)
+	header := []byte(`{"format":3,"id":7}`)
 	block := binary.BigEndian.AppendUint32([]byte{1}, uint32(len(header)))
 	block = binary.BigEndian.AppendUint32(block, codec.Checksum(append(bytes.Clone(block), header...)))
 	return slices.Concat([]byte("ringkv backup\n"), block, header)
