@@ -211,4 +211,8 @@ func TestRights(t *testing.T) {
 			t.Errorf("%s: %d", body, w.Code)
 		}
 	}
+	w := ask("operator", "POST", api.PathTokens, `{"name":"x","admin":true} {}`)
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "goes on after its JSON object") {
+		t.Errorf("data after the object: %d %s", w.Code, w.Body)
+	}
 }

@@ -1,13 +1,11 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -120,13 +118,11 @@ func (h *tokenHandler) create(ctx context.Context, c echo.Context) error {
 }
 
 // decodeTokenRequest decodes a request for a new token, and checks its name and rights.
-func decodeTokenRequest(body []byte) (req api.TokenRequest, _ error) {
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&req); err != nil || d.More() {
-		return req, &api.InvalidError{Where: "body", Detail: fmt.Sprintf("is not a token request: %v", err)}
-	}
+func decodeTokenRequest(body []byte) (api.TokenRequest, error) {
+	req, err := decodeObject[api.TokenRequest](body)
 	switch {
+	case err != nil:
+		return req, err
 	case req.Name == "" || len(req.Name) > api.MaxTokenNameBytes:
 		return req, &api.InvalidError{Where: "name", Detail: fmt.Sprintf("must be 1 to %d bytes long", api.MaxTokenNameBytes)}
 	case len(req.Read)+len(req.Write) > api.MaxTokenPrefixes:
