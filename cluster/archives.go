@@ -27,6 +27,14 @@ func (n *Node) ForgetArchive(ctx context.Context, name string) error {
 	return n.archives.Forget(ctx, name)
 }
 
+// ArchiveNames returns the sorted names of the archives that this node knows.
+func (n *Node) ArchiveNames() (names []string) {
+	for _, a := range n.archives.List() {
+		names = append(names, a.Name)
+	}
+	return names
+}
+
 func (n *Node) archiveLags() (lags []health.Archive) {
 	for _, a := range n.archives.List() {
 		lags = append(lags, health.Archive(a))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -129,7 +130,11 @@ func (n node) ReportArchive(ctx context.Context, name string, lag, maxLag time.D
 func (n node) ForgetArchive(ctx context.Context, name string) error {
 	err := nodeErrorOf(needsArchives, n.Node.ForgetArchive(ctx, name))
 	if errors.Is(err, api.ErrNotFound) {
-		return detailed{api.ErrNotFound, fmt.Sprintf("the cluster knows no archive %q", name)}
+		detail := fmt.Sprintf("the cluster knows no archive %q", name)
+		if known := n.ArchiveNames(); len(known) > 0 {
+			detail += "; it knows " + strings.Join(known, ", ")
+		}
+		return detailed{api.ErrNotFound, detail}
 	}
 	return err
 }

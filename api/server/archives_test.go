@@ -37,8 +37,9 @@ func TestArchiveRoutes(t *testing.T) {
 		{"PUT", archive + strings.Repeat("a", api.MaxArchiveNameBytes), report, 400, "name must be"},
 		{"PUT", archive, `{"lag_ms":-1,"max_lag_ms":9}`, 400, "lag_ms must be from 0"},
 		{"PUT", archive, `{"lag_ms":1}`, 400, "max_lag_ms must be from 1"},
+		{"DELETE", archive + "b", "", 404, `knows no archive \"ab\"; it knows a"`},
 		{"DELETE", archive, "", 204, ""},
-		{"DELETE", archive, "", 404, "knows no archive"},
+		{"DELETE", archive, "", 404, `knows no archive \"a\""`},
 	} {
 		w := do(t, s, call{method: tt.method, target: tt.target, body: tt.body})
 		if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.text) {
