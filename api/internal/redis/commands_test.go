@@ -75,6 +75,8 @@ func TestRefusalsWriteNothing(t *testing.T) {
 			"DEL "+manyKeys(512)+" → :0",
 			"FLUSHDB → -ERR FLUSHDB is refused…",
 			"SELECT 1 → -ERR DB index is out of range…", "SET a 1 → -ERR the last SELECT has failed…", "PING → +PONG", "SELECT 0 → +OK", "GET a → nil",
+			"CLIENT LIST → -ERR unknown command 'CLIENT LIST',…", "GETX k → -ERR unknown command 'GETX',…",
+			"script flush sync → -ERR unknown command 'script flush', with args beginning with: 'sync'…",
 			"CLIENT SETINFO lib-name x → -ERR unknown command…", "COMMAND DOCS → -ERR unknown command…", "AUTH any thing → +OK",
 		)
 		info := r.do("INFO").text

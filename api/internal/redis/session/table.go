@@ -138,7 +138,7 @@ func (c *Commands) find(cmd *resp.Command) (call, error) {
 	case n < -found.arity, found.arity > 0 && n != found.arity:
 		return found, arityError{keyspace.Refusal("wrong number of arguments for '%s' command", found.name)}
 	case found.run == nil:
-		return found, unknownCommand(cmd.Args)
+		return found, c.unknownCommand(cmd.Args)
 	case found.data != nil:
 		found.keys, found.access = found.data.Keys(cmd.Args), found.data.Access(cmd.Args)
 	case found.name == nameWatch:
@@ -164,8 +164,12 @@ func (c *Commands) lookup(args command.Args) *handler {
 	return c.byName[string(resp.AppendLower(append(name, '|'), args[1]))]
 }
 
-func unknownCommand(args command.Args) error {
+func (c *Commands) unknownCommand(args command.Args) error {
 	const shown = 128 // bytes, as in Redis
+
+	if len(args) > 1 && c.lookup(args[:1]) != nil { // only the subcommand is unknown
+		args = append(command.Args{bytes.Join(args[:2], []byte(" "))}, args[2:]...)
+	}
 	var quoted strings.Builder
 	for i := 1; i < len(args) && quoted.Len() < shown; i++ {
 		fmt.Fprintf(&quoted, "'%s' ", args[i][:min(len(args[i]), shown-quoted.Len())])
