@@ -27,6 +27,8 @@ type Target interface {
 	Put(ctx context.Context, name string, r io.Reader, estimate int64) error
 	// Get opens a file. It returns fs.ErrNotExist if there is none.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// GetFrom is Get without the bytes before offset, which is above 0 and below the file's size.
+	GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error)
 	// List calls found for every file, in any order.
 	List(ctx context.Context, found func(name string, size int64)) error
 	// Delete deletes a file, if it exists.

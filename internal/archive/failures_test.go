@@ -54,7 +54,9 @@ func TestArchiverResumesBeforeAMissingFile(t *testing.T) {
 		wantError(t, err, archive.ErrNoMoment, "is missing", "can restore from")
 		w.start()
 		w.isCurrent()
-		w.hasFulls(1)
+		if w.hasFulls(2); !strings.Contains(w.log.String(), fmt.Sprintf("begins with %012d", numberOf(lost))) {
+			t.Errorf("the log does not name %s:\n%s", lost, &w.log)
+		}
 	})
 }
 

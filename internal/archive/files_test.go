@@ -169,6 +169,45 @@ func TestArchiverPassesADamagedLastFile(t *testing.T) {
 	})
 }
 
+// TestArchiverPassesACutFile cuts the full backup, or a file of changes in the middle of the chain.
+func TestArchiverPassesACutFile(t *testing.T) {
+	for _, suffix := range []string{".backup", ".changes"} {
+		for how, c := range map[string]struct {
+			encrypted bool
+			lost      int // bytes
+		}{"last byte": {false, 1}, "manifest": {false, 150}, "all": {false, 1 << 20}, "all, encrypted": {true, 1 << 20}} {
+			t.Run(suffix+", "+how, func(t *testing.T) {
+				inWorld(t, func(t *testing.T, w *world) {
+					if c.encrypted {
+						w.key = newKey(t)
+					}
+					for range 2 { // an intact chain needs no new backup
+						w.start()
+						w.work(2)
+						w.stop()
+					}
+					w.hasFulls(1)
+					name := w.target.names(suffix)[0]
+					w.target.files[name] = w.target.files[name][:max(len(w.target.files[name])-c.lost, 0)]
+					w.cluster.fullTime = 2 * w.MaxLag
+					w.start()
+					if w.work(40); w.cluster.lag() <= w.MaxLag || !strings.Contains(w.log.String(), "file "+name) {
+						t.Errorf("the lag is %v before the new backup is complete. Log:\n%s", w.cluster.lag(), &w.log)
+					}
+					w.work(25)
+					w.restore(archive.When{})
+					w.stop()
+					w.start() // the cut file is no longer needed
+					if w.work(65); w.cluster.lag() > w.Interval {
+						t.Errorf("the lag stays at %v", w.cluster.lag())
+					}
+					w.hasFulls(2)
+				})
+			})
+		}
+	}
+}
+
 func TestKeys(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		id := newIdentity(t)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -73,7 +74,10 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 		return nil, err
 	}
 	w.archive, a.label = &Archive{target: found.target, label: found.label, cipher: found.cipher}, &found.label
-	last := found.lastRestorable()
+	last, newest := found.lastRestorable(), len(found.files)-1
+	if last < newest {
+		a.Logger.Warn("the archive's newest file cannot be restored, so a full backup follows", "error", found.gapBefore(newest))
+	}
 	if last == none {
 		a.reporter.behindSince(a.monotonic(found.label.Started))
 		return w, w.learnHistory(ctx, found)
@@ -90,7 +94,10 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 	switch {
 	case err == nil:
 		w.history = w.since.position
-		w.countSinceFull(found.Catalog, last)
+		w.resumed = slices.Clone(found.files[found.links[last].base : last+1])
+		if w.countSinceFull(found.Catalog, last); last < newest {
+			w.fullDue = time.Time{}
+		}
 		a.Logger.Info("archive resumes", "target", a.Target.String(), "file", f.Name)
 		return w, nil
 	case isTargetError(err) || errors.Is(err, ErrForeignFile):

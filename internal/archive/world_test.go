@@ -58,7 +58,11 @@ func (m *memory) Put(_ context.Context, name string, r io.Reader, _ int64) error
 	return nil
 }
 
-func (m *memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
+func (m *memory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	return m.GetFrom(ctx, name, 0)
+}
+
+func (m *memory) GetFrom(_ context.Context, name string, offset int64) (io.ReadCloser, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	content, ok := m.files[name]
@@ -67,7 +71,7 @@ func (m *memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	} else if !ok {
 		return nil, fs.ErrNotExist
 	}
-	return io.NopCloser(bytes.NewReader(content)), nil
+	return io.NopCloser(bytes.NewReader(content[offset:])), nil
 }
 
 func (m *memory) List(_ context.Context, found func(string, int64)) error {

@@ -19,17 +19,18 @@ import (
 // errVanished ends a writer whose files are gone. The next one lists the target.
 var errVanished = errors.New("a file of the archive has vanished")
 
-// writer adds files to an archive. One goroutine owns it. Others only store a full backup, and delete old files.
+// writer adds files to an archive. One goroutine owns it. Others only store a full backup, check files, and delete old ones.
 type writer struct {
 	*archiver
 	archive *Archive           // without a Catalog; nil until the target has archive.json
 	history *position.Position // the newest that is known; nil in a new archive
+	resumed []File             // from the last full backup to the file at which the writer began
 	workers sync.WaitGroup
 	prune   chan struct{}
 
 	// The changes:
 	since        *cut // where the next begin; nil if that is the next full backup
-	provisional  bool // since can be restored only when the running full backup is stored
+	provisional  bool // since can be restored only when the running or next full backup is stored
 	tokens       []backupfile.Token
 	lastStored   time.Time // of changes; zero before the first
 	broken       int       // streams in a row
@@ -59,6 +60,10 @@ func (w *writer) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w.workers.Go(func() { w.pruneOnRequest(ctx) })
+	checked := make(chan error, 1)
+	if archive := w.archive; len(w.resumed) > 0 { // in a bucket this may take minutes, so the changes do not wait for it
+		w.workers.Go(func() { checked <- archive.checkEnds(ctx, w.resumed) })
+	}
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -68,6 +73,10 @@ func (w *writer) run(ctx context.Context) error {
 			return ctx.Err()
 		case result := <-w.running.result():
 			err = w.endFull(ctx, result)
+		case bad := <-checked:
+			if bad != nil && ctx.Err() == nil && w.base.Name == w.resumed[0].Name { // after a new full backup, no moment needs the file
+				w.replaceBase(bad)
+			}
 		case <-next.C:
 			began, pause := time.Now(), w.Interval
 			if err = w.turn(ctx); isTargetError(err) { // each attempt costs the cluster a cut, of ever more changes

@@ -178,6 +178,14 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return body, b.explain(err)
 }
 
+// GetFrom implements Target.
+func (b *bucket) GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
+	var opts minio.GetObjectOptions
+	opts.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, opts)
+	return body, b.explain(err)
+}
+
 // List implements Target.
 func (b *bucket) List(ctx context.Context, found func(name string, size int64)) error {
 	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, Recursive: true}) {

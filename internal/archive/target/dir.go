@@ -121,6 +121,18 @@ func (d *dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(d.path(name))
 }
 
+// GetFrom implements Target.
+func (d *dir) GetFrom(_ context.Context, name string, offset int64) (io.ReadCloser, error) {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, err
+	}
+	if _, err := f.Seek(offset, io.SeekStart); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // List implements Target. It enters only subdirectories that begin with a digit, which leaves out lost+found. It follows links.
 func (d *dir) List(ctx context.Context, found func(name string, size int64)) error {
 	return d.list(ctx, "", found)

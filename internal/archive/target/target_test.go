@@ -90,6 +90,12 @@ func keepsContract(t *testing.T, target Target, large int) {
 			t.Errorf("%d of %d bytes came back, or others: %v", len(got), size, err)
 		}
 	}
+	in, err := target.GetFrom(ctx, "2030-01-31/1", 990)
+	must(t, err)
+	end, err := io.ReadAll(in)
+	if in.Close(); err != nil || !bytes.Equal(end, random[990:1000]) {
+		t.Errorf("the last 10 bytes: %x, %v", end, err)
+	}
 	if got := list(t, target); !maps.Equal(got, want) {
 		t.Errorf("files %v, want %v", got, want)
 	}
@@ -176,6 +182,20 @@ func TestBucket(t *testing.T) {
 	}
 	if files := list(t, openBucket(t, s.URL("shop")+"&credentials=role", nil, servers...)); len(files) != 1 || asked.Load() != 1 {
 		t.Errorf("with the role: %v, asked %d times", files, asked.Load())
+	}
+}
+
+func TestBucketAsksForARange(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.ServeContent(w, r, "", time.Now(), strings.NewReader("0123456789"))
+	}))
+	defer s.Close()
+	b := openBucket(t, "s3://backups?region=r&endpoint="+s.URL, s3test.Env(), s.Listener.Addr().String())
+	in, err := b.GetFrom(t.Context(), "file", 7)
+	must(t, err)
+	defer in.Close()
+	if end, err := io.ReadAll(in); err != nil || string(end) != "789" {
+		t.Errorf("the end of the file: %q, %v", end, err)
 	}
 }
 
