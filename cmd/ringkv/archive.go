@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +92,9 @@ another cluster, also after a restore: name a new target then.
 			if err := s.Check(); err != nil {
 				return usageError(cmd, err)
 			}
+			if isOnlyDataDir(args[0]) {
+				return usageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", args[0]))
+			}
 			t, key, err := a.archiveTarget(cmd, args[0], &f)
 			if err != nil {
 				return err
@@ -106,6 +111,13 @@ another cluster, also after a restore: name a new target then.
 	cmd.Flags().StringVar(&s.Name, "name", s.Name, "name of the archive in health and metrics")
 	f.addKeyFile(cmd)
 	return cmd
+}
+
+// isOnlyDataDir reports whether a directory has the identity of a node, and no archive that could be continued.
+func isOnlyDataDir(dir string) bool {
+	_, noNode := os.Stat(filepath.Join(dir, "node.json"))
+	_, noArchive := os.Stat(filepath.Join(dir, "archive.json"))
+	return dir != "" && noNode == nil && noArchive != nil
 }
 
 // archiveLogger returns a logger whose errors have the advice that other commands print.

@@ -92,7 +92,7 @@ func (a *app) openArchive(cmd *cobra.Command, name string, f *archiveFlags) (*ar
 	return archive.Open(cmd.Context(), t, key)
 }
 
-// verifyAdvice is needed because an archiver does not read its files again: it goes on adding moments that depend on a bad one.
+// verifyAdvice is needed because an archiver checks only the ends of its files, at its start. New moments may depend on a bad one.
 const verifyAdvice = "If a damaged or missing file has no good copy, move what is left of it out of the archive, and restart the archiver"
 
 func (a *app) archiveVerifyCommand() *cobra.Command {
@@ -200,6 +200,8 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 	piped, notes := name == stream || a.isStdout(name), a.stdout
 	if piped {
 		notes = a.stderr
+	} else if isInside(name, from) {
+		return usageError(cmd, fmt.Errorf("%s is inside the archive: name a file outside %s", name, from))
 	}
 	m, err := a.openMoment(cmd, from, f, notes)
 	if err != nil {

@@ -49,6 +49,9 @@ func (a *app) verifyCommand() *cobra.Command {
 		Args:              usageArgs(cobra.ExactArgs(1)),
 		ValidArgsFunction: completeFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
+			if isArchive(args[0]) {
+				return errors.New(`a directory or a bucket is no backup file: check an archive with "ringkv archive verify TARGET"`)
+			}
 			in, _, err := a.openBackup(args[0])
 			if err != nil {
 				return err

@@ -28,6 +28,21 @@ func isFile(name string, want fs.FileInfo) bool {
 	return err == nil && os.SameFile(info, want)
 }
 
+// isInside reports whether toFile would write a name in a directory, or below it.
+func isInside(name, dir string) bool {
+	want, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	parent, _ := filepath.Split(followLinks(name))
+	for parent = cmp.Or(parent, "./"); !isFile(parent, want); parent += "../" { // Dir would disregard links
+		if info, err := os.Stat(parent); err != nil || isFile(parent+"../", info) {
+			return false
+		}
+	}
+	return true
+}
+
 // toFile has write fill the file with a name. It follows symbolic links. A regular file is replaced only once the new one is
 // complete and durable; a pipe or a device gets the bytes as they come.
 func toFile(ctx context.Context, name string, write func(io.Writer) error) error {
