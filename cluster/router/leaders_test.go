@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -62,4 +63,17 @@ func TestOwnLeadershipIsNotInvalidated(t *testing.T) {
 	r.wantLeader(t, 2)
 	r.Invalidate(0, 2, 1) // only the worker says whether this node leads
 	r.wantLeader(t, 0)
+}
+
+func TestOnlyAFailureOfTheNodeInvalidates(t *testing.T) {
+	for err, leader := range map[error]ring.NodeID{transport.ErrExpired: 2, transport.ErrUnreachable: 0, transport.ErrConnLost: 0} {
+		t.Run(err.Error(), func(t *testing.T) {
+			r := twoNodes(t)
+			r.Learn(0, 2, 5)
+			if !r.ShouldRetry(0, 2, Options{Repeatable: true}, err) {
+				t.Error("the request is not repeated")
+			}
+			r.wantLeader(t, leader)
+		})
+	}
 }

@@ -146,10 +146,10 @@ func (r *Router) ShouldRetry(p ring.PartitionID, to ring.NodeID, o Options, err 
 	case errors.As(err, &notLeader):
 		r.Invalidate(p, to, notLeader.Leader.Node())
 		return true
-	case errors.Is(err, transport.ErrUnreachable), errors.Is(err, transport.ErrExpired):
+	case errors.Is(err, transport.ErrUnreachable):
 		r.Invalidate(p, to, 0)
 		return true
-	case errors.Is(err, replica.ErrDropped), errors.Is(err, ErrNotMember):
+	case errors.Is(err, replica.ErrDropped), errors.Is(err, ErrNotMember), errors.Is(err, transport.ErrExpired):
 		return true
 	case o.Repeatable && errors.Is(err, transport.ErrConnLost):
 		r.Invalidate(p, to, 0)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -241,6 +242,9 @@ func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResp
 	}
 	if !r.cfg.Router.ShouldRetry(asked[0], to, router.Options{Repeatable: true}, err) {
 		return nil
+	}
+	if errors.Is(err, transport.ErrExpired) { // says nothing about the node: another node's refusal may have canceled the call
+		return asked
 	}
 	for _, p := range asked {
 		r.cfg.Router.Invalidate(p, to, 0)
