@@ -218,6 +218,9 @@ func (s *snapshotRead) Verify(ctx context.Context, id ring.NodeID, c rangeread.C
 	})
 }
 
+// Unconfirmed implements rangeread.Cluster. Each node has confirmed by itself.
+func (*snapshotRead) Unconfirmed() []ring.NodeID { return nil }
+
 // Pause implements rangeread.Cluster.
 func (s *snapshotRead) Pause(id uint64, r rangeread.Range) {
 	if s.losesPauses {

@@ -238,6 +238,12 @@ func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResp
 		for i, p := range resp.notLed {
 			r.cfg.Router.Invalidate(p, to, resp.leaders[i])
 		}
+		// An attempt of a snapshot needs all leaders at once, so it cannot find them by turns as other requests do.
+		for _, p := range asked {
+			if r.cfg.Router.Leader(p) == 0 && !slices.Contains(resp.notLed, p) {
+				r.cfg.Router.Invalidate(p, 0, to)
+			}
+		}
 		return resp.notLed
 	}
 	if !r.cfg.Router.ShouldRetry(asked[0], to, router.Options{Repeatable: true}, err) {

@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -64,10 +67,13 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 // takes seconds, and others may need the memory meanwhile.
 var errElection = errors.New("a partition has no leader")
 
+// transferRoundTrips is how long a transfer of the leadership takes until a reader knows the new leader.
+const transferRoundTrips = 5
+
 // run reads the page, with as many attempts as it takes.
 func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 	l := s.list
-	s.begin = time.Now()
+	s.leaderless.Store(nil)
 	reader, keys := s.reader(), rangeread.Range{Start: l.Start, End: l.End}
 	if l.Stream == nil {
 		page, err := rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
@@ -140,14 +146,16 @@ type snapshotRead struct {
 	lister     *Lister
 	partitions []ring.PartitionID // nil for all
 	list       List
-	nodes      int       // that the present attempt asks
-	repeated   bool      // it is not the first one
-	begin      time.Time // of run
+	nodes      int  // that the present attempt asks
+	repeated   bool // it is not the first one
 	claim      *budget.Claim
 	before     int64 // what claim had before the request
+	// leaderless is since when attempts have failed for want of a leader. It is nil once an attempt has reached its verification.
+	leaderless atomic.Pointer[time.Time]
 
-	mu     sync.Mutex // guards damage
-	damage router.DamageRetries
+	mu          sync.Mutex // guards what follows
+	damage      router.DamageRetries
+	testimonies map[ring.NodeID]testimony // of the present attempt's verification
 }
 
 // Shares begins an attempt, which keeps nothing of the one before.
@@ -158,7 +166,7 @@ func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
 	for _, share := range s.lister.cfg.Router.Shares(s.partitions, attempt) {
 		shares = append(shares, rangeread.Share(share))
 	}
-	s.nodes = len(shares)
+	s.nodes, s.testimonies = len(shares), make(map[ring.NodeID]testimony, len(shares))
 	return shares
 }
 
@@ -175,6 +183,7 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 	case s.retriesDamage(err):
 		return resp, fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
 	case resp.changed:
+		s.leaderless.Store(nil)
 		return resp, rangeread.ErrChanged
 	}
 	return resp, err
@@ -182,7 +191,9 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 
 // noLeader returns the error of an attempt that has found no leader for partitions: ErrMoved at first, and then errElection.
 func (s *snapshotRead) noLeader(partitions []ring.PartitionID) error {
-	if time.Since(s.begin) > router.MaxPause {
+	now := time.Now()
+	s.leaderless.CompareAndSwap(nil, &now)
+	if since := s.leaderless.Load(); since != nil && now.Sub(*since) > s.lister.cfg.Router.Allow(router.MaxPause, transferRoundTrips) {
 		return errElection
 	}
 	return fmt.Errorf("%w: partition %d: %w", rangeread.ErrMoved, partitions[0], router.ErrNoLeader)
@@ -219,13 +230,33 @@ func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, erro
 
 func (*snapshotRead) Describe(it *Item) ([]byte, int) { return it.Key, it.bytes() }
 
+// Verify lets the answers confirm each other's leaderships if it can. A confirmation of the node's own takes up to two round trips, in
+// which the range must not change either.
 func (s *snapshotRead) Verify(ctx context.Context, node ring.NodeID, c rangeread.Check) error {
 	req := snapshotRequest{step: stepVerify, marks: c.Marks, scanRequest: scanRequest{List: List{Start: c.Start, End: c.End, Limit: 1}}}
 	for _, m := range c.Marks {
 		req.partitions = append(req.partitions, m.Partition)
 	}
-	_, err := s.ask(ctx, node, req)
+	s.mu.Lock()
+	_, again := s.testimonies[node]
+	s.mu.Unlock()
+	req.witnessed = !again && s.partitions == nil && s.nodes > 1 && s.lister.cfg.Level() >= feature.WitnessedListings
+	resp, err := s.ask(ctx, node, req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.testimonies[node] = resp.testimony
 	return err
+}
+
+func (s *snapshotRead) Unconfirmed() (nodes []ring.NodeID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for node, t := range s.testimonies {
+		if slices.ContainsFunc(t.needs, func(w executor.Witness) bool { return s.testimonies[w.Node].self != w }) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }
 
 func (s *snapshotRead) Open(ctx context.Context, id uint64, share rangeread.Share) ([]rangeread.Mark, error) {

@@ -44,17 +44,26 @@ func decodeSnapshotRequest(b []byte) (req snapshotRequest, err error) {
 	return req, err
 }
 
-// encodeSnapshotResponse encodes a byte, 1 if the range has changed, the marks, and the scanResponse with omit and sizes.
+// The flags of a snapshotResponse.
+const (
+	snapshotChanged   = 1 << iota
+	snapshotWitnessed // only if the request has witnessed
+)
+
+// encodeSnapshotResponse encodes a byte of flags, the marks, and the scanResponse with omit and sizes.
 func encodeSnapshotResponse(r snapshotResponse) []byte {
-	return r.append(appendMarks([]byte{codec.BoolByte(r.changed)}, r.marks), &scanRequest{omit: true, sizes: true})
+	witnessed := r.testimony.self.Node != 0 || len(r.testimony.needs) > 0
+	flags := snapshotChanged*codec.BoolByte(r.changed) | snapshotWitnessed*codec.BoolByte(witnessed)
+	return r.append(appendMarks([]byte{flags}, r.marks), &scanRequest{omit: true, sizes: true, witnessed: witnessed})
 }
 
 func decodeSnapshotResponse(b []byte) (resp snapshotResponse, err error) {
 	d := codec.NewDecoder(b)
-	if resp.changed, resp.marks = d.Bool(), nextMarks(&d); d.Err != nil {
+	flags := d.Enum(snapshotChanged | snapshotWitnessed)
+	if resp.changed, resp.marks = flags&snapshotChanged != 0, nextMarks(&d); d.Err != nil {
 		return snapshotResponse{}, router.ErrMalformed
 	}
-	resp.scanResponse, err = decodeScanResponse(d.Rest, &scanRequest{omit: true, sizes: true})
+	resp.scanResponse, err = decodeScanResponse(d.Rest, &scanRequest{omit: true, sizes: true, witnessed: flags&snapshotWitnessed != 0})
 	return resp, err
 }
 

@@ -94,7 +94,7 @@ func (r *Lister) openMarked(partitions []ring.PartitionID, resp *snapshotRespons
 
 // verifyLocal is S2.
 func (r *Lister) verifyLocal(ctx context.Context, req *snapshotRequest) (resp snapshotResponse, err error) {
-	leader := verifier{executor: r.cfg.Executor}
+	leader := verifier{lister: r, witnessed: req.witnessed, testimony: &resp.testimony}
 	err = rangeread.Verify(ctx, &leader, r.cfg.Changes, rangeread.Check{Range: rangeread.Range{Start: req.Start, End: req.End}, Marks: req.marks})
 	switch {
 	case len(leader.led.Refused) > 0:
@@ -109,17 +109,19 @@ func (r *Lister) verifyLocal(ctx context.Context, req *snapshotRequest) (resp sn
 
 // verifier implements rangeread.Leader.
 type verifier struct {
-	executor Executor
-	led      executor.Leaderships
+	lister    *Lister
+	witnessed bool
+	testimony *testimony // is set by Confirm
+	led       executor.Leaderships
 }
 
 func (v *verifier) Confirm(ctx context.Context, partitions []ring.PartitionID) (err error) {
-	v.led, err = v.executor.ConfirmAll(ctx, partitions)
+	v.led, err = v.lister.confirmScan(ctx, &scanRequest{partitions: partitions, witnessed: v.witnessed}, v.testimony)
 	return v.failure(err)
 }
 
 func (v *verifier) Locked(ctx context.Context, _ []ring.PartitionID, r rangeread.Range) (bool, error) {
-	locked, err := v.executor.Locks(ctx, &v.led, r.Start, r.End)
+	locked, err := v.lister.cfg.Executor.Locks(ctx, &v.led, r.Start, r.End)
 	return len(locked) > 0, v.failure(err)
 }
 

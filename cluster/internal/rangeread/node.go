@@ -17,7 +17,8 @@ type ChangeLog interface {
 
 // Leader is a node during one Verify. Both methods fail if it does not lead all partitions.
 type Leader interface {
-	// Confirm returns once the node's replicas have every write that was acknowledged before the call.
+	// Confirm returns once the node's replicas have every write that was acknowledged before the call. It may leave the proof
+	// that the node still leads to the reader: see Cluster.Unconfirmed.
 	Confirm(ctx context.Context, partitions []ring.PartitionID) error
 	// Locked reports whether a transaction holds a key or a range exclusively that is in r or overlaps it. It does not wait for locks.
 	Locked(ctx context.Context, partitions []ring.PartitionID, r Range) (bool, error)

@@ -25,6 +25,8 @@ type world struct {
 	locked  []string            // keys
 	at      map[string][]func() // what happens at the next calls of a step
 	steps   []string
+
+	unconfirmed []ring.NodeID
 }
 
 func partitionOf(key string) ring.PartitionID {
@@ -90,6 +92,8 @@ func (w *world) Verify(ctx context.Context, _ ring.NodeID, c rangeread.Check) er
 	return rangeread.Verify(ctx, w, changeLog{w}, c)
 }
 
+func (w *world) Unconfirmed() []ring.NodeID { return w.unconfirmed }
+
 func (w *world) Pause(uint64, rangeread.Range) { w.step("pause") }
 func (w *world) Resume(uint64)                 { w.step("resume") }
 
@@ -152,6 +156,9 @@ func TestReadPage(t *testing.T) {
 		{"lost log", two, func(w *world) { w.lost = true; putAt("complete", "e")(w) }, "AC+", 2, 0},
 		{"lock behind the page", two, func(w *world) { w.locked = []string{"e"} }, "AC+", 1, 0},
 		{"lock on an absent key", two, func(w *world) { w.locked, w.at["pause"] = []string{"B"}, []func(){func() { w.locked = nil }} }, "AC+", 3, 1},
+		{"change that only a second verification sees", all, func(w *world) {
+			w.unconfirmed, w.at["locks"] = []ring.NodeID{1}, []func(){func() {}, func() { w.put("a") }}
+		}, "ACabdf", 2, 0},
 		{"busy writer", all, putAt("complete", "b", "b", "b", "b"), "ACbdf", 5, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {

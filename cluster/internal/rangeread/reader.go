@@ -3,6 +3,7 @@ package rangeread
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/sched"
@@ -15,6 +16,9 @@ type Cluster interface {
 	Shares(attempt int) []Share
 	// Verify has a node call Verify.
 	Verify(ctx context.Context, node ring.NodeID, c Check) error
+	// Unconfirmed is called when all nodes have verified. It returns those that have left their confirmation to the answers of others,
+	// and did not get it. These must confirm by themselves in a second Verify.
+	Unconfirmed() []ring.NodeID
 	// Pause has every member call Pauses.BeginFor, and Resume has it call Pauses.End. Neither waits. Messages may be lost.
 	Pause(id uint64, r Range)
 	Resume(id uint64)
@@ -83,8 +87,21 @@ func (r Reader) each(ctx context.Context, shares []Share, fn func(ctx context.Co
 
 // verify is S2. marks[i] are those of shares[i].
 func (r Reader) verify(ctx context.Context, shares []Share, marks [][]Mark, keys Range) error {
-	return r.each(ctx, shares, func(ctx context.Context, i int) error {
+	verify := func(ctx context.Context, i int) error {
 		return r.Cluster.Verify(ctx, shares[i].Node, Check{keys, marks[i]})
+	}
+	if err := r.each(ctx, shares, verify); err != nil {
+		return err
+	}
+	again := r.Cluster.Unconfirmed()
+	if len(again) == 0 {
+		return nil
+	}
+	return r.each(ctx, shares, func(ctx context.Context, i int) error {
+		if !slices.Contains(again, shares[i].Node) {
+			return nil
+		}
+		return verify(ctx, i)
 	})
 }
 

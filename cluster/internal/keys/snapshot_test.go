@@ -1,0 +1,70 @@
+package keys
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/ring"
+)
+
+type idleWorker struct{ Executor }
+
+func (idleWorker) Do(func(*worker.Worker)) bool { return true }
+
+func TestSnapshotKeepsItsPauseDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, began := newListedNode(t, map[string]string{"a": "1"}, map[string]string{"a": "2"}), time.Now()
+		n.Executor = idleWorker{}
+		n.lister.cfg.Router.SetState(&meta.State{Partitions: listedPartitions, Nodes: []meta.Node{{ID: 1}}})
+		n.refuses = func(p ring.PartitionID) bool { return p == 1 && time.Since(began) > 120*time.Millisecond }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		go func() { _, _ = n.lister.List(ctx, List{Snapshot: true, Limit: 9, MaxBytes: 99}) }()
+		if time.Sleep(190 * time.Millisecond); !n.lister.store.pauses.Any() {
+			t.Error("the pause has ended as soon as a leader was missing")
+		}
+	})
+}
+
+func TestAnAnswerNamesItsLeaderships(t *testing.T) {
+	l := newListedNode(t, nil, nil).lister
+	r := l.cfg.Router
+	r.Learn(1, 0, 2)
+	r.Learn(2, 0, 2)
+	l.notLed(2, []ring.PartitionID{0, 1, 2}, &scanResponse{notLed: []ring.PartitionID{2}, leaders: []ring.NodeID{0}}, nil)
+	if got, want := []ring.NodeID{r.Leader(0), r.Leader(1), r.Leader(2)}, []ring.NodeID{1, 2, 0}; !slices.Equal(got, want) {
+		t.Errorf("the leaders are %v, want %v", got, want)
+	}
+}
+
+func TestSnapshotNeedsItsWitnesses(t *testing.T) {
+	one, two := executor.Witness{Node: 1}, executor.Witness{Node: 2}
+	voted := two
+	voted.Version.Changes++
+	for name, c := range map[string]struct {
+		answer executor.Witness
+		want   []ring.NodeID
+	}{
+		"the same version": {two, nil},
+		"another version":  {voted, []ring.NodeID{1}},
+		"another node":     {executor.Witness{Node: 3}, []ring.NodeID{1}},
+	} {
+		s := snapshotRead{testimonies: map[ring.NodeID]testimony{}}
+		for _, sent := range []testimony{{one, []executor.Witness{two}}, {c.answer, []executor.Witness{one}}} {
+			resp, err := decodeSnapshotResponse(encodeSnapshotResponse(snapshotResponse{scanResponse: scanResponse{testimony: sent}}))
+			if err != nil || resp.changed {
+				t.Fatalf("%s: %+v, %v", name, resp, err)
+			}
+			s.testimonies[sent.self.Node] = resp.testimony
+		}
+		if got := s.Unconfirmed(); !slices.Equal(got, c.want) {
+			t.Errorf("%s: unconfirmed are %v, want %v", name, got, c.want)
+		}
+	}
+}

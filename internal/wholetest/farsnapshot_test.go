@@ -1,0 +1,39 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+)
+
+// No pause holds a writer whose timeout is short. The snapshot must fit between two of its writes, which are 1.5 round trips apart.
+func TestFarSnapshotFitsBetweenImpatientWrites(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	playScript(t, distantShape(3, 16, time.Millisecond), func(w *world) {
+		w.enlarge(distances{equal, roundTrip})
+		w.pass(20 * time.Second) // the nodes measure the distance
+		writer := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[0].http()}, MaxAttempts: 1})
+		_, err := writer.Put(w.within(patience), "busy", nil)
+		w.must(err)
+		defer repeatRequests(w, 1, func(ctx context.Context, _ int) {
+			next := time.After(roundTrip * 3 / 2)
+			_, _ = writer.Transact(ctx, client.NewTxn(client.TxnTimeout(roundTrip/5)).Put("busy", nil))
+			<-next
+		})()
+		w.pass(time.Second)
+		for _, n := range w.nodes {
+			w.inTime("a snapshot", snapshotLimit, func(within time.Duration) error {
+				for _, err := range n.admin.List(w.within(within), client.ListOptions{Snapshot: true}) {
+					if err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		}
+	})
+}
