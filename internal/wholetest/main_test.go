@@ -185,7 +185,7 @@ func runHere(t *testing.T, s shape, play func(*world)) {
 	defer file.Close()
 	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", s.seed, s, path)
 	tr := &trace{file: file, counts: counts{}}
-	defer watchClock(tr)()
+	defer watchClock(tr, s.nodes)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, s, tr, scratch)
 		play(w)

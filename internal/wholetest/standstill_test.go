@@ -19,15 +19,16 @@ var (
 )
 
 const (
-	// maxBusy is the CPU time after which a run counts as spinning if its virtual time has not advanced.
-	maxBusy = 2 * time.Minute
+	// maxBusyPerTen is the CPU time, for each ten nodes, after which a run counts as spinning if its virtual time has not advanced.
+	maxBusyPerTen = 2 * time.Minute
 	// leastBusy is the CPU time between two looks that shows that some goroutine works. Then the stacks, which may be many, are not needed.
 	leastBusy = 20 * time.Millisecond
 )
 
 // watchClock ends the process if virtual time stands still. It does so while a goroutine never waits, or waits for a mutex whose holder
 // waits for time. The speed of the machine has no part in the verdict.
-func watchClock(tr *trace) (stop func()) {
+func watchClock(tr *trace, nodes int) (stop func()) {
+	maxBusy := maxBusyPerTen * time.Duration(1+nodes/10)
 	stopped := make(chan struct{})
 	go func() {
 		for last, since := int64(-1), cpuTime(); ; {
