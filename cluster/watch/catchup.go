@@ -106,8 +106,8 @@ func (w *Watcher) checkKept(ctx context.Context) error {
 	return nil
 }
 
-// checkOnce asks one source of each wanted partition; attempt selects it. It returns the wants that this source cannot serve, and
-// notes the answers in searches.
+// checkOnce asks one source of each wanted partition, all at once; attempt selects it. It returns the wants that this source cannot
+// serve, and notes the answers in searches.
 func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, searches map[ring.PartitionID]*search) (left []Want) {
 	byNode := make(map[ring.NodeID][]Want)
 	for _, want := range wants {
@@ -117,30 +117,38 @@ func (h *Hub) checkOnce(ctx context.Context, wants []Want, attempt int, searches
 		}
 		byNode[node] = append(byNode[node], want)
 	}
+	left = byNode[0]
+	delete(byNode, 0)
+	refused := make(chan []Want)
 	for node, wants := range byNode {
-		if node == 0 {
-			left = append(left, wants...)
-			continue
-		}
-		answers, err := h.cluster.Read(ctx, node, Query{Wants: wants})
-		for _, want := range wants {
-			i := slices.IndexFunc(answers, func(a Answer) bool { return a.Partition == want.Partition })
-			status := Found
-			switch {
-			case err != nil:
-				status = NoReplica
-			case i >= 0:
-				status = answers[i].Status
-			}
-			if ctx.Err() == nil { // else the source is not to blame
-				searches[want.Partition].note(node, status)
-			}
-			if status != Found {
-				left = append(left, want)
-			}
-		}
+		go func() { refused <- h.checkAt(ctx, node, wants, searches) }()
+	}
+	for range byNode {
+		left = append(left, <-refused...)
 	}
 	slices.SortFunc(left, func(a, b Want) int { return int(a.Partition) - int(b.Partition) })
+	return left
+}
+
+// checkAt is checkOnce for the wants of one node.
+func (h *Hub) checkAt(ctx context.Context, node ring.NodeID, wants []Want, searches map[ring.PartitionID]*search) (left []Want) {
+	answers, err := h.cluster.Read(ctx, node, Query{Wants: wants})
+	for _, want := range wants {
+		i := slices.IndexFunc(answers, func(a Answer) bool { return a.Partition == want.Partition })
+		status := Found
+		switch {
+		case err != nil:
+			status = NoReplica
+		case i >= 0:
+			status = answers[i].Status
+		}
+		if ctx.Err() == nil { // else the source is not to blame
+			searches[want.Partition].note(node, status)
+		}
+		if status != Found {
+			left = append(left, want)
+		}
+	}
 	return left
 }
 
@@ -188,50 +196,61 @@ func (w *Watcher) readNext(ctx context.Context) error {
 	return w.nextRound()
 }
 
-// readPartition reads the next changes of a partition, up to catchUpBytes.
+// readPartition reads the next changes of a partition, and of others that its source has, up to catchUpBytes.
 func (w *Watcher) readPartition(ctx context.Context, p ring.PartitionID) error {
 	if err := w.closeErr(); err != nil {
 		return err
 	}
-	after, target := w.pos.at(p), w.catch.target[p-w.first]
 	memory := budget.Claim{Pool: w.hub.cfg.Memory}
 	defer memory.Release()
-	a, err := w.hub.readOne(ctx, w, Want{p, after}, &memory)
+	answers, err := w.findChanges(ctx, p, &memory)
 	if err != nil {
 		return err
 	}
-	for i := range a.Changes {
-		c := &a.Changes[i]
-		if c.Index <= target && w.matches(c.Key) && !w.pos.covers(p, c) {
-			e := w.hub.newEvent(p, c)
-			e.hold()
-			w.batch = append(w.batch, e)
+	w.batchEnd = make([]uint64, len(w.pos.through))
+	for _, a := range answers {
+		target := w.catch.target[a.Partition-w.first]
+		for i := range a.Changes {
+			c := &a.Changes[i]
+			if c.Index <= target && w.matches(c.Key) && !w.pos.covers(a.Partition, c) {
+				e := w.hub.newEvent(a.Partition, c)
+				e.hold()
+				w.batch = append(w.batch, e)
+			}
 		}
+		w.batchEnd[a.Partition-w.first] = min(a.Through, target)
 	}
 	w.catch.events += len(w.batch)
-	w.batchEnd = make([]uint64, len(w.pos.through))
-	w.batchEnd[p-w.first] = min(a.Through, target)
 	if len(w.batch) == 0 {
 		w.finishBatch()
 	}
 	return nil
 }
 
-// readOne asks the sources of a partition in turn until one has the changes. If none keeps them, it closes the watcher. It holds memory
-// only while it reads, and for its answer.
-func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want, memory *budget.Claim) (*Answer, error) {
-	s := search{hub: h, partition: want.Partition}
-	q := Query{Wants: []Want{want}, Wait: h.cfg.Poll, MaxBytes: catchUpBytes, Prefix: w.prefix}
+// findChanges asks the sources of a partition in turn until one has changes. If none keeps them, it closes the watcher. It holds memory
+// only while it reads, and for its answers.
+func (w *Watcher) findChanges(ctx context.Context, p ring.PartitionID, memory *budget.Claim) ([]Answer, error) {
+	h := w.hub
+	s := search{hub: h, partition: p}
+	useless := func(a Answer) bool {
+		inScope := a.Partition >= p && int(a.Partition-w.first) < len(w.pos.through)
+		return !inScope || a.Status != Found || a.Through <= w.pos.at(a.Partition)
+	}
 	for attempt := 0; ; attempt++ {
-		if nodes := h.cluster.Sources(want.Partition); len(nodes) > 0 && memory.Wait(ctx, catchUpMemory) == nil {
+		if nodes := h.cluster.Sources(p); len(nodes) > 0 && memory.Wait(ctx, catchUpMemory) == nil {
 			node := nodes[attempt%len(nodes)]
+			q := Query{Wants: []Want{{p, w.pos.at(p)}}, Wait: h.cfg.Poll, MaxBytes: catchUpBytes, Prefix: w.prefix}
+			if attempt == 0 { // later attempts wait for p, and the refusal of another partition would end that wait
+				q.Wants = append(q.Wants, w.wantsAfter(p, node)...)
+			}
 			answers, err := h.cluster.Read(ctx, node, q)
 			switch {
-			case err == nil && len(answers) == 1:
-				a := &answers[0]
-				s.note(node, a.Status)
-				if a.Status == Found && a.Through > want.After {
-					return a, nil
+			case err == nil && len(answers) > 0:
+				if answers[0].Partition == p {
+					s.note(node, answers[0].Status)
+				}
+				if answers = slices.DeleteFunc(answers, useless); len(answers) > 0 {
+					return answers, nil
 				}
 			case ctx.Err() == nil:
 				s.note(node, NoReplica)
@@ -243,7 +262,18 @@ func (h *Hub) readOne(ctx context.Context, w *Watcher, want Want, memory *budget
 			return nil, ErrLagged
 		}
 		if err := w.pause(ctx); err != nil {
-			return nil, fmt.Errorf("read change log of partition %d: %w", want.Partition, err)
+			return nil, fmt.Errorf("read change log of partition %d: %w", p, err)
 		}
 	}
+}
+
+// wantsAfter returns what the round lacks of the partitions after p of which node is a source.
+func (w *Watcher) wantsAfter(p ring.PartitionID, node ring.NodeID) (wants []Want) {
+	for i := int(p-w.first) + 1; i < len(w.catch.target); i++ {
+		other := w.first + ring.PartitionID(i)
+		if w.pos.through[i] < w.catch.target[i] && slices.Contains(w.hub.cluster.Sources(other), node) {
+			wants = append(wants, Want{other, w.pos.through[i]})
+		}
+	}
+	return wants
 }
