@@ -14,6 +14,22 @@ type inode struct {
 	current []byte
 	durable []byte
 	changes []change // unsynced, in order
+	shared  bool     // current and durable are one slice, which clones may have too
+}
+
+// share halves the memory of a file that is synced, until it changes again.
+func (n *inode) share() {
+	if !n.shared && len(n.changes) == 0 && bytes.Equal(n.current, n.durable) {
+		n.current, n.changes, n.shared = n.durable, nil, true
+	}
+}
+
+func (n *inode) change(c change) {
+	if n.shared {
+		n.current, n.durable, n.shared = bytes.Clone(n.current), bytes.Clone(n.durable), false
+	}
+	n.current = c.apply(n.current)
+	n.changes = append(n.changes, c)
 }
 
 // change is a write of data at off, or a truncation to off if data is nil.
@@ -23,6 +39,9 @@ type change struct {
 }
 
 func (n *inode) clone() *inode {
+	if n.shared {
+		return new(*n)
+	}
 	c := &inode{current: bytes.Clone(n.current), durable: bytes.Clone(n.durable)}
 	c.changes = append(c.changes, n.changes...) // the data of changes is immutable
 	return c
@@ -36,6 +55,9 @@ func (n *inode) sync() {
 }
 
 func (n *inode) crash(rng *rand.Rand) {
+	if n.shared {
+		return
+	}
 	for i, c := range n.changes {
 		for _, part := range c.survivors(rng, slices.Concat(n.changes[:i], n.changes[i+1:])) {
 			n.durable = part.apply(n.durable)
@@ -153,9 +175,7 @@ func (h *handle) WriteAt(b []byte, off int64) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	c := change{off, bytes.Clone(b)}
-	h.node.current = c.apply(h.node.current)
-	h.node.changes = append(h.node.changes, c)
+	h.node.change(change{off, bytes.Clone(b)})
 	return len(b), nil
 }
 
@@ -163,9 +183,7 @@ func (h *handle) Truncate(size int64) error {
 	if err := h.use(OpTruncate); err != nil {
 		return err
 	}
-	c := change{off: size}
-	h.node.current = c.apply(h.node.current)
-	h.node.changes = append(h.node.changes, c)
+	h.node.change(change{off: size})
 	return nil
 }
 

@@ -96,6 +96,9 @@ func (f *FS) Create(path string) (raftlog.File, error) {
 	if f.names[path] != nil {
 		return nil, &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
 	}
+	for _, older := range f.names { // a log seldom changes these again
+		older.share()
+	}
 	n := &inode{}
 	f.names[path] = n
 	f.nameChanges = append(f.nameChanges, nameChange{path, n})
