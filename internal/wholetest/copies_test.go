@@ -234,8 +234,6 @@ func (p *copies) caughtUp(ctx context.Context, c *client.Client) error {
 
 // check finds what no later put shows: a state that is older than its request, and a missed put whose key was deleted next.
 func (p *copies) check() {
-	p.stopReads()
-	p.readers.Wait()
 	for _, k := range p.all {
 		for _, s := range k.states {
 			for _, put := range p.acked {

@@ -144,8 +144,6 @@ func (w *watcher) caughtUp() error {
 
 // check ends the watch, and judges all. Their last events may be missing: that is for caughtUp to find.
 func (w *watcher) check() {
-	w.stopReads()
-	w.reading.Wait()
 	for _, in := range w.watches {
 		if err := in.writes.Check(in.prefix, in.events); err != nil && !errors.Is(err, watchcheck.ErrMissing) {
 			w.fail("the watch of %s: %v", in.prefix, err)

@@ -161,7 +161,15 @@ func (l *workload) sawSnapshot(values map[string][]byte, began, end time.Duratio
 	}
 }
 
+func (l *workload) stopWatches() {
+	l.watcher.stopReads()
+	l.copies.stopReads()
+	l.watcher.reading.Wait()
+	l.copies.readers.Wait()
+}
+
 func (l *workload) check() {
+	l.stopWatches()
 	l.watcher.check()
 	l.copies.check()
 	for _, p := range l.parts {

@@ -134,6 +134,7 @@ func (w *world) playFaults() {
 	}
 	if !w.failed() {
 		w.load.readEverything(whole)
+		w.load.stopWatches() // their clients have the address that the restored cluster gets
 		w.checkBackups()
 	}
 	w.load.check()
