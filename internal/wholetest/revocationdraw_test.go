@@ -90,10 +90,12 @@ func (w *world) clientWith(t *token, at *node) *client.Client {
 	return w.newClient(w.desk, client.Config{Nodes: []string{at.http()}, Direct: true, Token: t.Token.Token, MaxAttempts: 1})
 }
 
-// useToken sends a request that needs nothing but the token.
+// useToken sends a request that needs nothing but the token. One for the ring would wait for other nodes after a move.
 func (w *world) useToken(t *token, at *node) error {
 	c := w.clientWith(t, at)
 	defer c.Close()
-	_, err := c.Ring(w.within(time.Second))
-	return err
+	if _, err := c.Tokens(w.within(time.Second)); !errors.Is(err, client.ErrForbidden) {
+		return err
+	}
+	return nil // the node has found the token, and its rights
 }
