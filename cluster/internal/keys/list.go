@@ -165,22 +165,23 @@ func (r *Lister) scanLeaders(
 	ctx context.Context, shares []router.Share, l List, entries int, all bool,
 ) (parts []Page, rest []ring.PartitionID, err error) {
 	witnessed := all && len(shares) > 1 && r.cfg.Level() >= feature.WitnessedListings
-	testimonies := make([]testimony, len(shares))
+	testimonies := make(map[ring.NodeID]testimony, len(shares))
 	total := 0
 	for _, s := range shares {
 		total += len(s.Partitions)
 	}
-	var mu sync.Mutex // guards rest
+	var mu sync.Mutex // guards rest and testimonies
 	parts = make([]Page, len(shares))
 	err = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
 		to, ps := shares[i].Node, shares[i].Partitions
+		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
 			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && r.cfg.knows(to, feature.SmallListings)}
 			if len(ps) > 1 && r.cfg.knows(to, feature.KeyIndex) {
 				req.entries = entries
 			}
 			req.witnessed = witnessed
-			return r.scanNode(ctx, to, req, &testimonies[i])
+			return r.scanNode(ctx, to, req, &t)
 		}
 		if l.Delimiter != "" && !r.cfg.knows(to, feature.FoldedListings) {
 			scan = folderWalk{scan, ps}.run
@@ -189,11 +190,13 @@ func (r *Lister) scanLeaders(
 		mu.Lock()
 		defer mu.Unlock()
 		rest = append(rest, left...)
-		parts[i] = got
+		parts[i], testimonies[to] = got, t
 		return err
 	})
-	if witnessed {
-		rest = append(rest, dropUnconfirmed(shares, parts, testimonies)...)
+	for i, s := range shares {
+		if witnessed && !testimonies[s.Node].confirmedBy(testimonies) {
+			parts[i], rest = Page{}, append(rest, s.Partitions...)
+		}
 	}
 	slices.Sort(rest)
 	return parts, slices.Compact(rest), err

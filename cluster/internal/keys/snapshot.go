@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -252,7 +250,7 @@ func (s *snapshotRead) Unconfirmed() (nodes []ring.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for node, t := range s.testimonies {
-		if slices.ContainsFunc(t.needs, func(w executor.Witness) bool { return s.testimonies[w.Node].self != w }) {
+		if !t.confirmedBy(s.testimonies) {
 			nodes = append(nodes, node)
 		}
 	}

@@ -34,19 +34,10 @@ func (r *Lister) confirmScan(ctx context.Context, req *scanRequest, t *testimony
 	return led, err
 }
 
-// dropUnconfirmed empties the parts that need a witness which has not answered as they need it, and returns their partitions. All
-// slices have an element for each node that was asked.
-func dropUnconfirmed(shares []router.Share, parts []Page, testimonies []testimony) (again []ring.PartitionID) {
-	heard := make(map[ring.NodeID]executor.Witness, len(testimonies))
-	for _, t := range testimonies {
-		heard[t.self.Node] = t.self
-	}
-	for i, t := range testimonies {
-		if slices.ContainsFunc(t.needs, func(w executor.Witness) bool { return heard[w.Node] != w }) {
-			parts[i], again = Page{}, append(again, shares[i].Partitions...)
-		}
-	}
-	return again
+// confirmedBy reports whether each witness that t needs has answered, with the version that t names. answers are those to the same
+// attempt of a listing or a snapshot, by the node that was asked.
+func (t testimony) confirmedBy(answers map[ring.NodeID]testimony) bool {
+	return !slices.ContainsFunc(t.needs, func(w executor.Witness) bool { return answers[w.Node].self != w })
 }
 
 const witnessBytes = 4 + 8 + 8
