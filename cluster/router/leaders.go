@@ -105,6 +105,7 @@ func (r *Router) Learn(p ring.PartitionID, node ring.NodeID, term uint64) {
 
 // Invalidate notes that the node called wrong does not lead p, and which node it named instead, 0 if none. What other nodes say
 // about this node's leadership may be out of date, so it never changes what the worker has said with Learn.
+// If wrong is 0, it notes better only if no leader is known.
 func (r *Router) Invalidate(p ring.PartitionID, wrong, better ring.NodeID) {
 	if better == wrong || better == r.self() {
 		better = 0

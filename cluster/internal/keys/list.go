@@ -243,7 +243,7 @@ func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResp
 		}
 		// An attempt of a snapshot needs all leaders at once, so it cannot find them by turns as other requests do.
 		for _, p := range asked {
-			if r.cfg.Router.Leader(p) == 0 && !slices.Contains(resp.notLed, p) {
+			if !slices.Contains(resp.notLed, p) {
 				r.cfg.Router.Invalidate(p, 0, to)
 			}
 		}
