@@ -19,10 +19,12 @@ func TestFarSnapshotFitsBetweenImpatientWrites(t *testing.T) {
 		writer := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[0].http()}, MaxAttempts: 1})
 		_, err := writer.Put(w.within(patience), "busy", nil)
 		w.must(err)
-		defer repeatRequests(w, 1, func(ctx context.Context, _ int) {
-			next := time.After(roundTrip * 3 / 2)
-			_, _ = writer.Transact(ctx, client.NewTxn(client.TxnTimeout(roundTrip/5)).Put("busy", nil))
-			<-next
+		defer repeatRequests(w, 1, func(context.Context, int) {
+			turn := w.within(roundTrip * 3 / 2)
+			if _, err := writer.Transact(turn, client.NewTxn(client.TxnTimeout(roundTrip/5)).Put("busy", nil)); err != nil {
+				w.fail("a write has not committed before the next one is due: %v", err)
+			}
+			<-turn.Done()
 		})()
 		w.pass(time.Second)
 		for _, n := range w.nodes {
