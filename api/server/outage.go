@@ -10,14 +10,17 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// explainOutage adds to the problem of a request that reached no leader which nodes are down, and what helps.
-func (s *Server) explainOutage(p *api.Problem) {
-	if s.monitor == nil || p.Code != api.CodeUnavailable && p.Code != api.CodeUnknownOutcome {
-		return
+// explainOutage adds to the problem of a request that reached no leader which nodes are down, and what helps. It reports whether it
+// has added anything. m may be nil.
+func explainOutage(m Monitor, p *api.Problem) bool {
+	if m == nil || p.Code != api.CodeUnavailable && p.Code != api.CodeUnknownOutcome {
+		return false
 	}
-	if text := s.monitor.Outage(); text != "" {
+	text := m.Outage()
+	if text != "" {
 		p.Detail = strings.TrimSuffix(p.Detail, ".") + ". " + text
 	}
+	return text != ""
 }
 
 // statusClientLeft stands in metrics for a request that its client has given up, as in the logs of nginx. It is never sent.

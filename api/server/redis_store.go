@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -100,13 +99,11 @@ func (s *redisStore) txnError(err error, read bool) error {
 	return s.explained(txnError(err, read))
 }
 
-// explained adds to the error of a command that reached no leader which nodes are down, and what helps.
+// explained is explainOutage for the error of a command. An unknown outcome stays as it is, with the ID of its transaction.
 func (s *redisStore) explained(err error) error {
-	if s.monitor == nil || api.CodeOf(err) != api.CodeUnavailable {
-		return err
-	}
-	if text := s.monitor.Outage(); text != "" {
-		return detailed{api.ErrUnavailable, fmt.Sprintf("%v. %s", err, text)}
+	p := api.Problem{Code: api.CodeOf(err), Detail: err.Error()}
+	if p.Code == api.CodeUnavailable && explainOutage(s.monitor, &p) {
+		return detailed{api.ErrUnavailable, p.Detail}
 	}
 	return err
 }

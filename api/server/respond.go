@@ -90,7 +90,7 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 	var again *repeatableError
 	p.Retryable = p.Retryable || p.Code == api.CodeUnknownOutcome && errors.As(err, &again)
 	p.Retryable = p.Retryable && !errors.Is(err, errNoTokens) // its code is released, but waiting does not help
-	s.explainOutage(p)
+	explainOutage(s.monitor, p)
 	if p.Status == http.StatusInternalServerError {
 		s.cfg.Logger.Error("request failed", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
 			slog.String("code", string(p.Code)), slog.String("error", redact(err.Error())))
