@@ -88,7 +88,7 @@ func (c *cursor) Seek(versioned []byte) {
 		c.enterTable(n + 1)
 		return
 	}
-	if !c.useTable(n) || !c.loadBlock(n, c.index.search(versioned)) {
+	if !c.useTable(n) || !c.loadBlock(n, c.blockFor(versioned)) {
 		return
 	}
 	intact := true
@@ -105,6 +105,16 @@ func (c *cursor) Seek(versioned []byte) {
 	if intact {
 		c.moveTo(after)
 	}
+}
+
+// blockFor returns the block in which Seek begins. A get asks for a version that sorts before the one in the table. If that is the first
+// entry of its block, a search finds the block before, which may end with a newer version. It cannot if each block has a single entry.
+func (c *cursor) blockFor(versioned []byte) int {
+	x, block := &c.index.table.index, c.index.search(versioned)
+	if !c.reverse && x.entries == x.blocks && block+1 < x.blocks && y.CompareKeys(c.index.firstKey(block), versioned) < 0 {
+		return block + 1
+	}
+	return block
 }
 
 func (c *cursor) Next() { c.moveTo(c.inBlock + c.step()) }
@@ -233,12 +243,12 @@ func (c *cursor) fail(err error) bool {
 
 // find moves a forward cursor to the newest version of a key up to the one in versioned, in another run of one table. hash is that of the
 // key.
-func (c *cursor) find(run []*tableFile, versioned []byte, hash uint32) (found bool, err error) {
+func (c *cursor) find(run []*tableFile, versioned []byte, hash uint32, skipFilter bool) (found bool, err error) {
 	c.run, c.err, c.findErr, c.valid = run, &c.findErr, nil, false
 	if !c.useTable(0) {
 		return false, c.findErr
 	}
-	switch mayHave := c.index.mayHave(hash); {
+	switch mayHave := skipFilter || c.index.mayHave(hash); {
 	case c.index.err != nil:
 		c.fail(c.index.err)
 	case mayHave:

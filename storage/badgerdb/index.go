@@ -35,7 +35,10 @@ type index struct {
 	at, size int      // in the file; the blocks end where it starts
 	sums     []uint32 // CRC-32C of each page; nil for a private copy
 	whole    []byte   // of a private copy
+	fences   fences   // none for a private copy
+	layout   window   // that of the last record, which all but the first share. It is in a page that a search needs for nothing else
 
+	entries      int // their number
 	blocks       int // their number
 	blockList    int // position of the references to their records
 	filter       int // position of the Bloom filter
@@ -80,7 +83,7 @@ func (t *tableFile) loadIndex() error {
 	if err == nil {
 		found.compressed = found.compressed || t.compressed
 		t.summary = found.summary
-		t.setIndex(found.index)
+		t.setIndex(found)
 	}
 	return err
 }
@@ -100,14 +103,17 @@ func (t *tableFile) needIndex(background bool) error {
 		err = t.expect(&found.summary)
 	}
 	if err == nil {
-		t.setIndex(found.index)
+		t.setIndex(found)
 	}
 	return err
 }
 
-// setIndex takes a whole, verified index. Only a private copy keeps its bytes.
-func (t *tableFile) setIndex(x index) {
+// setIndex takes the whole, verified index of found. Only a private copy keeps its bytes.
+func (t *tableFile) setIndex(found *tableFile) {
+	x := found.index
 	if t.store != nil {
+		r := indexReader{table: found}
+		x.layout, x.fences = r.lastLayout(), readFences(&r)
 		x.sums = make([]uint32, x.pageOf(x.size-1)+1)
 		for n := range x.sums {
 			at, end := x.page(n)
@@ -146,6 +152,7 @@ func (t *tableFile) loadRoot() error {
 		t.maxVersion = binary.LittleEndian.Uint64(r.bytes(&r.records, at, 8))
 	}
 	t.keys, t.staleBytes = r.number(root, rootKeys), r.number(root, rootStaleBytes)
+	x.entries = t.keys
 	plain := cmp.Or(r.number(root, rootPlainBytes), x.at)
 	t.compressed, t.plainBytes = plain != x.at, t.fileBytes+int64(plain-x.at)
 	if x.blocks <= 0 {
@@ -174,6 +181,9 @@ type window struct {
 // reset starts to read another table, whose index is loaded unless err is set afterwards.
 func (r *indexReader) reset(t *tableFile, background bool) {
 	*r = indexReader{table: t, background: background, err: t.needIndex(background)}
+	if r.err == nil {
+		r.layouts = t.index.layout
+	}
 }
 
 func (r *indexReader) impossible() {
@@ -253,6 +263,17 @@ func (r *indexReader) field(record, number int) int {
 	return 0
 }
 
+// lastLayout returns a copy of the layout of the last block's record, or nothing after an error.
+func (r *indexReader) lastLayout() window {
+	record := r.record(r.table.index.blocks - 1)
+	at := record - r.int32(&r.records, record)
+	data := r.bytes(&r.layouts, at, int(binary.LittleEndian.Uint16(r.bytes(&r.layouts, at, 2))))
+	if r.err != nil {
+		return window{}
+	}
+	return window{at, slices.Clone(data)}
+}
+
 // number returns a field of 32 bits.
 func (r *indexReader) number(record, field int) int {
 	if at := r.field(record, field); at > 0 {
@@ -295,7 +316,9 @@ func (r *indexReader) place(block int) (at, size int) {
 
 // search returns the last block that does not start after a key with a version, or block 0.
 func (r *indexReader) search(versioned []byte) int {
-	return sort.Search(r.table.index.blocks-1, func(i int) bool { return y.CompareKeys(r.firstKey(i+1), versioned) > 0 })
+	x := &r.table.index
+	first, end := x.fences.around(y.ParseKey(versioned), x.blocks)
+	return first + sort.Search(end-first-1, func(i int) bool { return y.CompareKeys(r.firstKey(first+i+1), versioned) > 0 })
 }
 
 // mayHave asks the Bloom filter for a key with this y.Hash.

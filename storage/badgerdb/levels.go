@@ -139,7 +139,7 @@ func (l *levels) get(
 		c      *cursor
 		unread uint64 // the newest version that a damaged table may have
 	)
-	search := func(run []*tableFile) {
+	search := func(run []*tableFile, last bool) {
 		t := run[0]
 		if t.maxVersion <= newest.Version || bytes.Compare(key, t.firstKey()) < 0 || slices.Contains(without, t) {
 			return
@@ -148,7 +148,10 @@ func (l *levels) get(
 			c = newCursor(run, false, nil)
 			c.background = background
 		}
-		found, failed := c.find(run, versioned, hash)
+		found, failed := c.find(run, versioned, hash, last && t.store.streak.long())
+		if last {
+			t.store.streak.observe(found)
+		}
 		switch {
 		case failed != nil:
 			err, unread = failed, max(unread, t.maxVersion)
@@ -157,11 +160,11 @@ func (l *levels) get(
 		}
 	}
 	for i := range l.tables[0] {
-		search(l.tables[0][i : i+1])
+		search(l.tables[0][i:i+1], false)
 	}
-	for _, level := range l.tables[1:] {
-		if rest := from(level, key); len(rest) > 0 {
-			search(rest[:1])
+	for level := 1; level <= lastLevel; level++ {
+		if rest := from(l.tables[level], key); len(rest) > 0 {
+			search(rest[:1], level == lastLevel)
 		}
 	}
 	if c != nil {

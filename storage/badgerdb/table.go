@@ -56,6 +56,7 @@ type store struct {
 	logger      *slog.Logger
 	files       *openFiles
 	pages       *indexCache
+	streak      streak
 	cursors     sync.Pool     // of *cursor
 	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
 }
@@ -84,7 +85,7 @@ func (s *store) writtenTable(id uint64, contents []byte) (*tableFile, error) {
 		return nil, err
 	}
 	t := s.newTable(id, listing{summary: private.summary})
-	t.setIndex(private.index)
+	t.setIndex(private)
 	return t, nil
 }
 
