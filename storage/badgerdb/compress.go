@@ -14,21 +14,19 @@ import (
 const (
 	// compressFromBytes is the amount of data from which on merges compress. With less, processor time is worth more than disk space.
 	compressFromBytes = 2 << 30
-	// compressedLevel is the first level that is compressed. Those before it have a thirtieth of the data, and are rewritten often.
-	compressedLevel = lastLevel - 1
 	// sampleEvery is the distance of the blocks that show whether a table is worth compressing.
 	sampleEvery = 32
 	// longestBlock is above the longest entry that Badger keeps in a table.
 	longestBlock = 1<<20 + 64<<10
 )
 
-// compresses reports whether new tables of a level are compressed if that saves space.
+// compresses reports whether new tables of a level are compressed if that saves space. Level 0 is not: commits wait for its tables.
 func (t *tree) compresses(l *levels, level int) bool {
 	var all int64
 	for _, bytes := range l.plainBytes {
 		all += bytes
 	}
-	return t.upgraded.Load() && level >= compressedLevel && all >= t.compressFrom
+	return t.upgraded.Load() && level > 0 && all >= t.compressFrom
 }
 
 // compressTable returns the compressed form of a table in dst, which must be empty. It returns false if that would save less than an
