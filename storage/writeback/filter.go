@@ -11,6 +11,8 @@ const (
 	filterBits      = 19             // the filter has 2^19 words, 4 MiB
 	filterKeys      = 12 << 20       // with so many keys, it still finds about two of three absent keys
 	filterStep      = 100_000        // keys read after each flush until the filter is complete: about 0.05 s
+	filterStepBytes = 32 << 20       // or fewer keys that have so many bytes with their values
+	filterItemBytes = 1 << 10        // with more bytes for each key, the filter saves too little to read the inner engine for it
 	filterScanBytes = int64(4 << 30) // a larger inner engine is not read for the filter
 	tagsAtOnce      = 1024           // added while readers and the writer wait for the lock
 )
@@ -22,16 +24,17 @@ const (
 // they write. A deleted key keeps its bits. So a filter with too many keys is emptied and filled again, unless the inner engine has
 // most of them.
 type filter struct {
-	words    []uint64 // nil if the inner engine is too large
-	keys     int      // number of keys added
-	next     []byte   // where the scan of the inner engine continues
-	complete uint64   // the filter has all keys of this generation and of later ones; 0: it is incomplete
-	maxKeys  int
-	step     int
+	words     []uint64 // nil if the inner engine or its values are too large
+	keys      int      // number of keys added
+	next      []byte   // where the scan of the inner engine continues
+	complete  uint64   // the filter has all keys of this generation and of later ones; 0: it is incomplete
+	maxKeys   int
+	step      int
+	stepBytes int
 }
 
 func newFilter() filter {
-	return filter{words: make([]uint64, 1<<filterBits), maxKeys: filterKeys, step: filterStep}
+	return filter{words: make([]uint64, 1<<filterBits), maxKeys: filterKeys, step: filterStep, stepBytes: filterStepBytes}
 }
 
 // position returns the word and the bits of a tag.
@@ -92,7 +95,7 @@ func (e *Engine) fillFilter() error {
 // each flush tries again from there.
 func (e *Engine) addInnerKeys() error {
 	f := &e.filter
-	tags, next, err := e.scanTags(f.next, f.step)
+	tags, size, next, err := e.scanTags()
 	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
@@ -105,31 +108,34 @@ func (e *Engine) addInnerKeys() error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if f.next = next; next == nil && err == nil {
+	switch f.next = next; {
+	case next == nil && err == nil:
 		f.complete = e.cache.generation
+	case size >= f.stepBytes && size > len(tags)*filterItemBytes:
+		f.words = nil
 	}
 	return nil
 }
 
-// scanTags returns the tags of some keys of the inner engine, and the key after them, nil at the end. After an error, next is the
-// last key that it has read, or from.
-func (e *Engine) scanTags(from []byte, limit int) (tags []tag, next []byte, err error) {
-	v := e.inner.View()
+// scanTags returns the tags of the filter's next keys, the size of those with their values, and the key after them, nil at the end. After
+// an error, next is the last key that it has read, or where it began.
+func (e *Engine) scanTags() (tags []tag, size int, next []byte, err error) {
+	f, v := &e.filter, e.inner.View()
 	defer v.Close()
-	next, more := slices.Clone(from), false
-	err = v.Scan(from, nil, true, func(key, _ []byte) (bool, error) {
+	next, more := slices.Clone(f.next), false
+	err = v.Scan(f.next, nil, false, func(key, value []byte) (bool, error) {
 		if e.scanOnly.Contains(key) {
 			next, more = slices.Clone(e.scanOnly.End), e.scanOnly.End != nil
 			return false, nil
 		}
 		next = append(next[:0], key...)
-		if more = len(tags) == limit; !more {
-			tags = append(tags, e.tag(key))
+		if more = len(tags) == f.step || size >= f.stepBytes; !more {
+			tags, size = append(tags, e.tag(key)), size+len(key)+len(value)
 		}
 		return !more, nil
 	})
 	if err == nil && !more {
 		next = nil
 	}
-	return tags, next, err
+	return tags, size, next, err
 }
