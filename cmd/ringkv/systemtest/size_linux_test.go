@@ -173,7 +173,8 @@ func (n *sizedNode) putFor(seconds int) {
 	}
 }
 
-// coldGets has the node read the indexes of its tables. Then it measures gets, and empties the page cache before each hundred.
+// coldGets has the node read the indexes of its tables, and fill its caches. Up to 20 GB it takes the same number of gets for that, since the
+// heap would otherwise follow that number. Then it measures gets, and empties the page cache before each hundred.
 func (n *sizedNode) coldGets() {
 	const rounds, perRound = 10, 100
 	get := func(count int) (read int64, took time.Duration) {
@@ -187,7 +188,7 @@ func (n *sizedNode) coldGets() {
 		return n.usage().Read - before.Read, time.Since(start)
 	}
 	first, _ := get(perRound)
-	get(n.keys / 300)
+	get(max(n.keys/100, 50_000))
 	var read int64
 	var took time.Duration
 	for range rounds {
@@ -205,10 +206,14 @@ func (n *sizedNode) commits() {
 	n.putFor(30)
 	after, took := n.usage(), time.Since(start)
 	n.t.Logf("  a second with four puts and a commit: %.1f ms of CPU", (after.CPU-before.CPU).Seconds()*1e3/took.Seconds())
-	var heap float64
-	_, text, _ := strings.Cut(n.metrics(), "\ngo_memstats_heap_inuse_bytes ")
-	if _, err := fmt.Sscan(text, &heap); err != nil {
-		n.t.Fatalf("the metric of the heap: %v", err)
+	n.t.Logf("  heap: %.0f MB now, %.0f MB at the next collection; all memory but the page cache: %.0f MB",
+		n.megabytes("go_memstats_heap_inuse_bytes"), n.megabytes("go_memstats_next_gc_bytes"), float64(n.usage().Memory)/1e6)
+}
+
+func (n *sizedNode) megabytes(metric string) (mb float64) {
+	_, text, _ := strings.Cut(n.metrics(), "\n"+metric+" ")
+	if _, err := fmt.Sscan(text, &mb); err != nil {
+		n.t.Fatalf("metric %s: %v", metric, err)
 	}
-	n.t.Logf("  heap: %.0f MB; all memory but the page cache: %.0f MB", heap/1e6, float64(n.usage().Memory)/1e6)
+	return mb / 1e6
 }
