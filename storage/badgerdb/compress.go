@@ -20,7 +20,7 @@ const (
 	longestBlock = 1<<20 + 64<<10
 )
 
-// compresses reports whether new tables of a level are compressed if that saves space. Level 0 is not: commits wait for its tables.
+// compresses reports whether new tables of a level are compressed if that saves space. Compressing level 0 would delay commits.
 func (t *tree) compresses(l *levels, level int) bool {
 	var all int64
 	for _, bytes := range l.plainBytes {

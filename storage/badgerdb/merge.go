@@ -60,7 +60,11 @@ func (m *merger) canMove() bool {
 	}
 	defer l.release()
 	t := m.tables[0]
-	if m.level < 2 || !l.has(t, m.level-1) || t.staleBytes > 0 || !t.compressed && m.tree.compresses(l, m.level) {
+	if m.level < 2 || !l.has(t, m.level-1) || t.staleBytes > 0 {
+		return false
+	}
+	// The table may be from when the engine was small. Or it may not compress, so only the last two levels try again.
+	if !t.compressed && m.level >= lastLevel-1 && m.tree.compresses(l, m.level) {
 		return false
 	}
 	below := from(l.tables[m.level], t.firstKey())
