@@ -61,7 +61,7 @@ func (c *coldTable) pagesPerGet(present bool) float64 {
 }
 
 // A block lies in two pages. Beside those a get needs one page of the index's list, and one of its records. An absent key mostly needs
-// only the filter. But that passes up to a third of consecutive numbers, which Badger's hash spreads badly.
+// only the filter. Badger's hash spreads consecutive numbers badly, so up to a third of these keys are false positives.
 func TestColdGetReadsAboutABlock(t *testing.T) {
 	for _, valueBytes := range []int{16, 256, 4000} {
 		t.Run(fmt.Sprint(valueBytes), func(t *testing.T) {

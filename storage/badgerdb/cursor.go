@@ -107,11 +107,11 @@ func (c *cursor) Seek(versioned []byte) {
 	}
 }
 
-// blockFor returns the block in which Seek begins. A get asks for a version that sorts before the one in the table. If that is the first
-// entry of its block, a search finds the block before, which may end with a newer version. It cannot if each block has a single entry.
+// blockFor returns the block in which Seek begins: the last one that does not start after versioned. If that block's only entry sorts
+// before versioned, a forward seek begins in the next block. That is usual, since a get asks for a newer version than the table has.
 func (c *cursor) blockFor(versioned []byte) int {
 	x, block := &c.index.table.index, c.index.search(versioned)
-	if !c.reverse && x.entries == x.blocks && block+1 < x.blocks && y.CompareKeys(c.index.firstKey(block), versioned) < 0 {
+	if !c.reverse && x.oneEntryEach && block+1 < x.blocks && y.CompareKeys(c.index.firstKey(block), versioned) < 0 {
 		return block + 1
 	}
 	return block

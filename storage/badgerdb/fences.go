@@ -9,8 +9,8 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// fences divide the blocks of a table by the page of the index that has their records. A search over all blocks would read a page for each
-// halving. Between two fences it reads one.
+// fences are a sparse index of a table, with one key for each page of block records. A binary search over all blocks would read a page in
+// most of its steps. Between two fences it reads one page.
 //
 // A fence has only eight bytes of a key, so its size does not depend on the keys. Where keys differ only after those, a search covers
 // several pages.
@@ -20,7 +20,7 @@ type fences struct {
 	blocks []int32
 }
 
-// readFences returns the fences of an index, or none if a length in it is impossible. The read that needs such a length reports it.
+// readFences returns the fences of an index, or none if it is malformed. The first read of the malformed part reports that.
 func readFences(r *indexReader) (f fences) {
 	x := &r.table.index
 	first, last := r.table.firstKey(), y.ParseKey(r.firstKey(x.blocks-1))
@@ -32,7 +32,8 @@ func readFences(r *indexReader) (f fences) {
 	for block, page := 1, x.pageOf(r.record(0)); block < x.blocks && r.err == nil; block++ {
 		if next := x.pageOf(r.record(block)); next != page {
 			page = next
-			f.keys, f.blocks = append(f.keys, f.abbreviate(y.ParseKey(r.firstKey(block)))), append(f.blocks, int32(block))
+			f.keys = append(f.keys, f.abbreviate(y.ParseKey(r.firstKey(block))))
+			f.blocks = append(f.blocks, int32(block))
 		}
 	}
 	if r.err != nil {
@@ -42,24 +43,24 @@ func readFences(r *indexReader) (f fences) {
 	return f
 }
 
-// abbreviate returns the eight bytes of a key after the prefix, padded with zeros. If two results differ, the keys have the same order.
+// abbreviate returns the eight bytes of a key after the prefix, padded with zeros. A smaller result means a smaller key.
 func (f *fences) abbreviate(key []byte) uint64 {
 	var short [8]byte
 	copy(short[:], key[min(len(f.prefix), len(key)):])
 	return binary.BigEndian.Uint64(short[:])
 }
 
-// around returns the blocks [first, end), of so many, in which a search for any version of a key ends.
+// around returns the range [first, end) of blocks to search for any version of a key. blocks is the table's number of blocks.
 func (f *fences) around(key []byte, blocks int) (first, end int) {
-	if !bytes.HasPrefix(key, f.prefix) {
-		return 0, blocks
+	if end = blocks; !bytes.HasPrefix(key, f.prefix) {
+		return first, end
 	}
 	short := f.abbreviate(key)
-	if i, _ := slices.BinarySearch(f.keys, short); i > 0 {
+	if i := sort.Search(len(f.keys), func(i int) bool { return f.keys[i] >= short }); i > 0 {
 		first = int(f.blocks[i-1])
 	}
 	if i := sort.Search(len(f.keys), func(i int) bool { return f.keys[i] > short }); i < len(f.keys) {
-		return first, int(f.blocks[i])
+		end = int(f.blocks[i])
 	}
-	return first, blocks
+	return first, end
 }

@@ -40,8 +40,8 @@ func TestSeekFindsWhatASortedListHas(t *testing.T) {
 			table, err := b.write()
 			must(t, err)
 			defer table.release()
-			if x := &table.index; len(x.fences.keys) < 4 || (x.entries == x.blocks) != strings.HasPrefix(name, "one") {
-				t.Fatalf("%d fences, %d entries, %d blocks", len(x.fences.keys), x.entries, x.blocks)
+			if x := &table.index; len(x.fences.blocks) < 4 || x.oneEntryEach != strings.HasPrefix(name, "one") {
+				t.Fatalf("%d fences, %d entries, %d blocks", len(x.fences.blocks), table.keys, x.blocks)
 			}
 			sought := slices.Clone(all)
 			for range 2000 {

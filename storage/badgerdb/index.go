@@ -36,12 +36,12 @@ type index struct {
 	sums     []uint32 // CRC-32C of each page; nil for a private copy
 	whole    []byte   // of a private copy
 	fences   fences   // none for a private copy
-	layout   window   // that of the last record, which all but the first share. It is in a page that a search needs for nothing else
+	layout   window   // of all records but the first; this copy saves each search a page
 
-	entries      int // their number
-	blocks       int // their number
-	blockList    int // position of the references to their records
-	filter       int // position of the Bloom filter
+	blocks       int  // their number
+	oneEntryEach bool // no block has a second entry
+	blockList    int  // position of the references to their records
+	filter       int  // position of the Bloom filter
 	filterBits   uint32
 	filterProbes int // 0 if there is no filter
 }
@@ -108,7 +108,7 @@ func (t *tableFile) needIndex(background bool) error {
 	return err
 }
 
-// setIndex takes the whole, verified index of found. Only a private copy keeps its bytes.
+// setIndex takes the whole, verified index of found. A private copy keeps its bytes; other tables keep checksums, fences and a layout.
 func (t *tableFile) setIndex(found *tableFile) {
 	x := found.index
 	if t.store != nil {
@@ -152,7 +152,7 @@ func (t *tableFile) loadRoot() error {
 		t.maxVersion = binary.LittleEndian.Uint64(r.bytes(&r.records, at, 8))
 	}
 	t.keys, t.staleBytes = r.number(root, rootKeys), r.number(root, rootStaleBytes)
-	x.entries = t.keys
+	x.oneEntryEach = t.keys == x.blocks
 	plain := cmp.Or(r.number(root, rootPlainBytes), x.at)
 	t.compressed, t.plainBytes = plain != x.at, t.fileBytes+int64(plain-x.at)
 	if x.blocks <= 0 {

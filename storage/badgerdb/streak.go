@@ -2,7 +2,7 @@ package badgerdb
 
 import "sync/atomic"
 
-// longStreak bounds what skipping a filter wastes: one block for so many gets that have saved pages of the filter.
+// longStreak is the number of hits in a row after which gets skip the filter. At most one get in nine then reads a block in vain.
 const longStreak = 8
 
 // streak counts the gets in a row that have found their key on the last level. During a long streak they skip its Bloom filters. A filter
@@ -11,7 +11,7 @@ type streak struct{ found atomic.Int32 }
 
 func (s *streak) long() bool { return s.found.Load() >= longStreak }
 
-// observe writes only if the count changes, so that processors can share it.
+// observe stores only a changed count, so that processors do not contend for its cache line.
 func (s *streak) observe(found bool) {
 	switch n := s.found.Load(); {
 	case found && n < longStreak:
