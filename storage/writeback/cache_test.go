@@ -20,7 +20,8 @@ import (
 // countingEngine counts the reads of its views.
 type countingEngine struct {
 	engine.Engine
-	gets int
+	gets    int
+	scanned int // bytes of values
 }
 
 func (w *countingEngine) View() engine.View { return &countingView{w.Engine.View(), w} }
@@ -33,6 +34,15 @@ type countingView struct {
 func (v *countingView) Get(key []byte) ([]byte, error) {
 	v.engine.gets++
 	return v.View.Get(key)
+}
+
+func (v *countingView) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
+	return v.View.Scan(start, end, false, func(key, value []byte) (bool, error) {
+		if v.engine.scanned += len(value); keysOnly { // a disk reads the values anyway
+			value = nil
+		}
+		return fn(key, value)
+	})
 }
 
 // TestCacheHits: a flushed key is served from the cache; if room is scarce, after it was read once. Long values are not cached.

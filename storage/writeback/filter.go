@@ -8,13 +8,14 @@ import (
 )
 
 const (
-	filterBits      = 19             // the filter has 2^19 words, 4 MiB
-	filterKeys      = 12 << 20       // with so many keys, it still finds about two of three absent keys
-	filterStep      = 100_000        // keys read after each flush until the filter is complete: about 0.05 s
-	filterStepBytes = 32 << 20       // or fewer keys that have so many bytes with their values
-	filterItemBytes = 1 << 10        // with more bytes for each key, the filter saves too little to read the inner engine for it
-	filterScanBytes = int64(4 << 30) // a larger inner engine is not read for the filter
-	tagsAtOnce      = 1024           // added while readers and the writer wait for the lock
+	filterBits       = 19             // the filter has 2^19 words, 4 MiB
+	filterKeys       = 12 << 20       // with so many keys, it still finds about two of three absent keys
+	filterStep       = 100_000        // keys read after each flush until the filter is complete: about 0.05 s
+	filterStepBytes  = 32 << 20       // the most bytes of keys and values that such a step reads
+	filterItemBytes  = 1 << 10        // above this mean size of an item, the filter does not pay for its scan
+	filterTrialSteps = 4              // the scan reads so many full steps before it judges that size
+	filterScanBytes  = int64(4 << 30) // a larger inner engine is not read for the filter
+	tagsAtOnce       = 1024           // added while readers and the writer wait for the lock
 )
 
 // filter finds keys that the inner engine surely does not have, so that a new key is written without a search for an old value.
@@ -27,6 +28,7 @@ type filter struct {
 	words     []uint64 // nil if the inner engine or its values are too large
 	keys      int      // number of keys added
 	next      []byte   // where the scan of the inner engine continues
+	scanned   int64    // bytes of keys and values that it has read
 	complete  uint64   // the filter has all keys of this generation and of later ones; 0: it is incomplete
 	maxKeys   int
 	step      int
@@ -66,7 +68,7 @@ func (f *filter) add(t tag) {
 // reset empties the filter.
 func (f *filter) reset() {
 	clear(f.words)
-	f.keys, f.next, f.complete = 0, nil, 0
+	f.keys, f.next, f.scanned, f.complete = 0, nil, 0, 0
 }
 
 // fillFilter continues to fill the filter at the end of a flush, if that is incomplete or has too many keys.
@@ -108,17 +110,18 @@ func (e *Engine) addInnerKeys() error {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	switch f.next = next; {
+	f.next, f.scanned = next, f.scanned+int64(size)
+	switch {
 	case next == nil && err == nil:
 		f.complete = e.cache.generation
-	case size >= f.stepBytes && size > len(tags)*filterItemBytes:
+	case f.scanned >= filterTrialSteps*int64(f.stepBytes) && f.scanned > int64(f.keys)*filterItemBytes:
 		f.words = nil
 	}
 	return nil
 }
 
-// scanTags returns the tags of the filter's next keys, the size of those with their values, and the key after them, nil at the end. After
-// an error, next is the last key that it has read, or where it began.
+// scanTags reads one step from filter.next on. It returns the tags, the bytes of keys and values that it has read, and the key at which to
+// resume, nil at the end. After an error, next is the last key that it has read, or filter.next.
 func (e *Engine) scanTags() (tags []tag, size int, next []byte, err error) {
 	f, v := &e.filter, e.inner.View()
 	defer v.Close()

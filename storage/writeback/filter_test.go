@@ -42,47 +42,31 @@ func TestFilterSavesReads(t *testing.T) {
 	}
 }
 
-// scanCounter counts the keys that the scans of its views visit.
-type scanCounter struct {
-	engine.Engine
-	visited int
-}
-
-type countedScans struct {
-	engine.View
-	visited *int
-}
-
-func (s *scanCounter) View() engine.View { return countedScans{s.Engine.View(), &s.visited} }
-
-func (v countedScans) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return v.View.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
-		*v.visited++
-		return fn(key, value)
-	})
-}
-
-// A flush reads a bounded number of bytes for the filter. With long values the flushes after it read none.
+// A flush reads a bounded number of bytes for the filter. The scan ends early if most values are long, but not for a few long ones.
 func TestFilterReadsFewBytes(t *testing.T) {
-	const keys, stepBytes, flushes = 200, 20_000, 12
-	for valueBytes, wantComplete := range map[int]bool{500: true, 4000: false} {
-		inner := &scanCounter{Engine: memdb.New()}
+	const keys, longBytes, stepBytes, flushes = 200, 4000, 20_000, 12
+	for long, wantComplete := range map[int]bool{10: true, keys: false} {
+		inner := &countingEngine{Engine: memdb.New()}
 		for n := range keys {
-			put(t, inner, fmt.Sprintf("old%03d", n), string(make([]byte, valueBytes)))
+			value := "1"
+			if n < long {
+				value = string(make([]byte, longBytes))
+			}
+			put(t, inner, fmt.Sprintf("old%03d", n), value)
 		}
 		e := NewStepped(inner, 1<<20, func() {})
 		e.filter.stepBytes = stepBytes
 		for flush := range flushes {
 			put(t, e, fmt.Sprintf("other%d", flush), "1")
-			inner.visited = 0
+			inner.scanned = 0
 			mustSync(t, e)
-			if inner.visited > stepBytes/valueBytes+flushes || flush > 0 && !wantComplete && inner.visited > 0 {
-				t.Errorf("values of %d bytes: flush %d has read %d keys", valueBytes, flush, inner.visited)
+			if inner.scanned > stepBytes+2*longBytes || flush >= filterTrialSteps && inner.scanned > 0 {
+				t.Errorf("%d long values: flush %d has read %d bytes", long, flush, inner.scanned)
 			}
 		}
 		v := e.View()
 		if _, err := v.Get([]byte("old199")); err != nil || (e.filter.complete > 0) != wantComplete {
-			t.Errorf("values of %d bytes: %v; the filter is complete from generation %d", valueBytes, err, e.filter.complete)
+			t.Errorf("%d long values: %v; the filter is complete from generation %d", long, err, e.filter.complete)
 		}
 		v.Close()
 		if err := e.Close(); err != nil {
