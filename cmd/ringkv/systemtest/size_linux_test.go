@@ -173,8 +173,8 @@ func (n *sizedNode) putFor(seconds int) {
 	}
 }
 
-// coldGets has the node read the indexes of its tables, and fill its caches. Up to 20 GB it takes the same number of gets for that, since the
-// heap would otherwise follow that number. Then it measures gets, and empties the page cache before each hundred.
+// coldGets has the node read the indexes of its tables, and fill its caches. Up to 20 GB it takes the same number of gets for that, since
+// the heap would otherwise follow that number. Then it measures gets, and empties the page cache before each hundred.
 func (n *sizedNode) coldGets() {
 	const rounds, perRound = 10, 100
 	get := func(count int) (read int64, took time.Duration) {
