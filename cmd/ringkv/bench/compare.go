@@ -47,7 +47,7 @@ func compare(ctx context.Context, name string, configs [2]*Config, rounds int) (
 	defer loads[0].close()
 	defer loads[1].close()
 	for _, l := range loads {
-		if err := l.prepare(ctx, name); err != nil {
+		if err := l.prepareQuickly(ctx, name); err != nil {
 			return Comparison{}, err
 		}
 	}
@@ -74,6 +74,20 @@ func compare(ctx context.Context, name string, configs [2]*Config, rounds int) (
 		c.ServerCPU = new(newFigure(results, func(r *Result) float64 { return r.ServerCPUUs }))
 	}
 	return c, nil
+}
+
+// prepareQuickly is prepare with merged writes from more clients. With many keys, writing them would take longer than the rounds.
+func (l *load) prepareQuickly(ctx context.Context, name string) error {
+	filler := &load{cfg: l.cfg, sampled: l.sampled}
+	defer filler.close()
+	if filler.cfg.Merge = true; l.cfg.ValueBytes <= 4<<10 {
+		filler.cfg.Clients = max(l.cfg.Clients, 512)
+	}
+	if err := filler.prepare(ctx, name); err != nil {
+		return err
+	}
+	l.workload, l.keys = filler.workload, filler.keys
+	return l.openClients()
 }
 
 func newFigure(results [2][]*Result, of func(*Result) float64) Figure {
