@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
@@ -298,39 +299,41 @@ var errLost = errors.New("lost")
 func TestAnotherNodeFinishes(t *testing.T) {
 	for name, protocol := range protocols {
 		t.Run(name, func(t *testing.T) {
-			g := newGroups(t)
-			dying, other := g.start(1, 1), g.start(2, 1)
-			defer other.Close()
-			k := g.apart(3)
-			g.refuse = func(_ ring.PartitionID, c *command.Command) error {
-				if c.Txn.ID.Node == 1 && c.Kind != command.KindPrepare && c.Kind != command.KindRefuse && c.Kind != command.KindInquire {
-					return errLost
+			synctest.Test(t, func(t *testing.T) {
+				g := newGroups(t)
+				dying, other := g.start(1, 1), g.start(2, 1)
+				defer other.Close()
+				k := g.apart(3)
+				g.refuse = func(_ ring.PartitionID, c *command.Command) error {
+					if c.Txn.ID.Node == 1 && c.Kind != command.KindPrepare && c.Kind != command.KindRefuse && c.Kind != command.KindInquire {
+						return errLost
+					}
+					return nil
 				}
-				return nil
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			defer cancel()
-			_, _ = dying.Transact(ctx, &txn.Request{Then: []command.TxnOp{put(k[0], "x"), put(k[1], "x"), put(k[2], "x")}, Protocol: protocol})
-			open := g.open()
-			if len(open) != 3 {
-				t.Fatalf("%d groups are in doubt", len(open))
-			}
-			g.mu.Lock()
-			delete(g.nodes, 1)
-			g.refuse = nil
-			g.mu.Unlock()
-			go dying.Close() // it cannot reach the groups any more
-			other.ReportInDoubt(open[0])
-			g.eventually("still in doubt", func() bool { return len(g.open()) == 0 })
-			values := []string{g.get(k[0]), g.get(k[1]), g.get(k[2])}
-			if values[0] != values[1] || values[1] != values[2] {
-				t.Errorf("half done: %v", values)
-			}
-			if protocol == command.Auto && values[0] != "x" {
-				t.Errorf("three votes are a commit, but %v", values)
-			}
-			g.eventually("the dead node's service does not stop", func() bool { return dying.TxnCounts().Running >= 0 })
-			dying.Close()
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				defer cancel()
+				_, _ = dying.Transact(ctx, &txn.Request{Then: []command.TxnOp{put(k[0], "x"), put(k[1], "x"), put(k[2], "x")}, Protocol: protocol})
+				open := g.open()
+				if len(open) != 3 {
+					t.Fatalf("%d groups are in doubt", len(open))
+				}
+				g.mu.Lock()
+				delete(g.nodes, 1)
+				g.refuse = nil
+				g.mu.Unlock()
+				var closing sync.WaitGroup
+				closing.Go(dying.Close) // it cannot reach the groups any more
+				defer closing.Wait()
+				other.ReportInDoubt(open[0])
+				g.eventually("still in doubt", func() bool { return len(g.open()) == 0 })
+				values := []string{g.get(k[0]), g.get(k[1]), g.get(k[2])}
+				if values[0] != values[1] || values[1] != values[2] {
+					t.Errorf("half done: %v", values)
+				}
+				if protocol == command.Auto && values[0] != "x" {
+					t.Errorf("three votes are a commit, but %v", values)
+				}
+			})
 		})
 	}
 }
@@ -450,19 +453,21 @@ func TestLostCommandTellsNothing(t *testing.T) {
 
 // TestNoLeaderInTime checks that a transaction that no leader has accepted by its deadline is aborted, not unknown.
 func TestNoLeaderInTime(t *testing.T) {
-	g := newGroups(t)
-	s := g.start(1, 1)
-	defer s.Close()
-	g.mu.Lock()
-	g.alone = true
-	g.mu.Unlock()
-	for n := 1; n <= 2; n++ {
-		r := &txn.Request{Timeout: 300 * time.Millisecond}
-		for _, k := range g.apart(n) {
-			r.Then = append(r.Then, put(k, "x"))
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroups(t)
+		s := g.start(1, 1)
+		defer s.Close()
+		g.mu.Lock()
+		g.alone = true
+		g.mu.Unlock()
+		for n := 1; n <= 2; n++ {
+			r := &txn.Request{Timeout: 300 * time.Millisecond}
+			for _, k := range g.apart(n) {
+				r.Then = append(r.Then, put(k, "x"))
+			}
+			if _, err := s.Transact(t.Context(), r); !errors.Is(err, txn.ErrUnavailable) {
+				t.Errorf("%d partitions: %v", n, err)
+			}
 		}
-		if _, err := s.Transact(t.Context(), r); !errors.Is(err, txn.ErrUnavailable) {
-			t.Errorf("%d partitions: %v", n, err)
-		}
-	}
+	})
 }
