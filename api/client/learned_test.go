@@ -148,11 +148,7 @@ func TestLearnedAddressIsCheckedAfterAReconnect(t *testing.T) {
 
 		other := newCluster(t, 1).Nodes[0]
 		learned.reconnect(build(other))
-		for range 5 {
-			if _, err := c.Put(t.Context(), "k", nil); err != nil {
-				t.Fatal(err)
-			}
-		}
+		putsAfterCut(t, c, 5)
 		wantNoData(t, other)
 	})
 }

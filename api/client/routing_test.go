@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -59,12 +60,23 @@ func TestRequestsGoToLeaders(t *testing.T) {
 	// A leader that has gone: its requests go to the others at once, and the ring is asked for again.
 	cluster.MoveLeaders(1)
 	cluster.Nodes[2].Close()
-	for i := range 20 {
-		if _, err := c.Put(t.Context(), fmt.Sprintf("k-%d", i), nil); err != nil {
+	putsAfterCut(t, c, 20)
+	learned(t, c, cluster)
+}
+
+// putsAfterCut writes n keys after a node has closed its connections. One put may take a connection before its end has arrived, and then
+// rightly reports an unknown outcome.
+func putsAfterCut(t *testing.T, c *client.Client, n int) {
+	t.Helper()
+	excused := false
+	for i := range n {
+		_, err := c.Put(t.Context(), fmt.Sprintf("k-%d", i), nil)
+		if !excused && errors.Is(err, client.ErrUnknownOutcome) {
+			excused = true
+		} else if err != nil {
 			t.Fatal(err)
 		}
 	}
-	learned(t, c, cluster)
 }
 
 func TestStaleReadsSpreadOverReplicas(t *testing.T) {

@@ -81,8 +81,9 @@ func TestWatchKey(t *testing.T) {
 		}
 		w := watchWith(t, c, "acct/1", client.WatchKey())
 		cursor := w.Cursor()
-		mustPut(t, c, "acct/10", "other")
-		mustPut(t, c, "acct/1", "x")
+		writer := afterCut(t, cluster)
+		mustPut(t, writer, "acct/10", "other")
+		mustPut(t, writer, "acct/1", "x")
 		wantNext(t, w, "put acct/1=x v4 ")
 		cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
 			if r.URL.Path == api.PathWatch && r.URL.Query().Has(api.QueryKey) == older {
@@ -107,7 +108,7 @@ func TestWatchInitialAtOlderBuilds(t *testing.T) {
 		wantNext(t, w, reset, "put acct/1=150 v1 ", ready)
 	}
 	olderBuild(cluster.Nodes[1])
-	mustPut(t, c, "acct/1", "x")
+	mustPut(t, afterCut(t, cluster), "acct/1", "x")
 	wantNext(t, w, "put acct/1=x v3 ")
 	cluster.ForgetChanges()
 	for _, cursor := range []string{"", w.Cursor()} {
@@ -128,7 +129,7 @@ func TestMirrorListsOnlyAtOlderBuilds(t *testing.T) {
 	first := mirror(t, c, "acct/")
 	olderBuild(cluster.Nodes[0])
 	second := mirror(t, c, "acct/")
-	mustPut(t, c, "acct/3", "x")
+	mustPut(t, afterCut(t, cluster), "acct/3", "x")
 	for _, m := range []*client.Mirror{first, second} {
 		if err := m.Wait(t.Context(), "acct/3", 3); err != nil {
 			t.Fatal(err)

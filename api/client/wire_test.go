@@ -140,6 +140,7 @@ func rawServerClosing(t *testing.T, closed chan<- struct{}) (addr string) {
 					break
 				}
 			}
+			_ = conn.(*net.TCPConn).SetLinger(10) //nolint:forcetypeassert // on Linux, Close then waits until the end has arrived
 			_ = conn.Close()
 			closed <- struct{}{}
 		}
