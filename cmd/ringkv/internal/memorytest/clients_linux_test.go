@@ -72,6 +72,10 @@ func announce(ctx context.Context, n *node, method, path string, length int) (ne
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	// With the usual buffers, thousands of unread bodies exhaust the machine's memory for TCP. Its kernel then drops packets of all programs.
+	if err := conn.(*net.TCPConn).SetWriteBuffer(32 << 10); err != nil { //nolint:forcetypeassert // it is one
+		return nil, err
+	}
 	_, err = fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n", method, path, length)
 	return conn, err
 }
@@ -88,13 +92,21 @@ func complete(conn net.Conn, body []byte) response {
 	return read(resp)
 }
 
-// insist repeats a request while the node is overloaded.
-func insist(ctx context.Context, method, url string, body []byte) response {
+// insist repeats a request while the node is overloaded, or evicts the client.
+func (c *cluster) insist(ctx context.Context, method, url string, body []byte) response {
 	for {
-		if r := send(ctx, method, url, body); !r.refused(false) {
+		if r := send(ctx, method, url, body); !r.refused(false) && (r.status != 0 || !c.evicted(ctx)) {
 			return r
 		}
 	}
+}
+
+// evicted is called once for each connection that has broken. It reports whether the first node has counted as many evictions in this phase.
+// A node rightly evicts a client that is slow while others need its memory, and on a busy machine any client can be slow.
+func (c *cluster) evicted(ctx context.Context) bool { return c.broken.Add(1) <= c.evictions(ctx) }
+
+func (c *cluster) evictions(ctx context.Context) int64 {
+	return int64(c.nodes[0].metric(ctx, "ringkv_memory_evicted_total"))
 }
 
 // parallel calls fn with 0 to n-1, so many at a time.
@@ -145,7 +157,8 @@ func (s *smallClient) step(t *testing.T, c *cluster) {
 		if method == http.MethodGet {
 			body = nil
 		}
-		r := send(context.WithValue(t.Context(), transportKey{}, &s.conns), method, c.urls[(s.requests/2+i)%len(c.urls)]+"/v1/kv/"+key, body)
+		url := c.urls[(s.requests/2+i)%len(c.urls)] + "/v1/kv/" + key + "?timeout=1m"
+		r := send(context.WithValue(t.Context(), transportKey{}, &s.conns), method, url, body)
 		s.requests, s.slowest = s.requests+1, max(s.slowest, time.Since(began))
 		if !r.ok() || method == http.MethodGet && !bytes.Equal(r.body, value) {
 			t.Errorf("small %s after %v: %v", method, time.Since(began), r)
