@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	cpuCommit    = flag.String("cpu-commit", "", "the commit with which TestCPUBesideCommit compares this build; empty: it does not run")
+	cpuCommit    = flag.String("cpu-commit", "", "the commit with which the tests named ...BesideCommit compare this build; empty: none runs")
 	cpuWorkloads = flag.String("cpu-workloads", "get,put,mix,txn2,txn-add,order,txn1", "of TestCPUBesideCommit; put loads no keys, so get is first")
-	cpuKeys      = flag.Int("cpu-keys", 1_000_000, "number of keys in TestCPUBesideCommit")
+	cpuKeys      = flag.Int("cpu-keys", 1_000_000, "number of keys in the tests named ...BesideCommit")
 	cpuRounds    = flag.Int("cpu-rounds", 9, "of each workload in TestCPUBesideCommit")
 )
 
