@@ -332,6 +332,7 @@ class TestSecured(unittest.TestCase):
             node = testcluster.Node("secured", directory, "--secret-file", secret)
             node.start()
             self.addCleanup(node.kill)
+            testcluster.eventually("the node listens", node.listens)  # a command soon gives up on an address that refuses it
             rights = ("--read", "shop/", "--write", "shop/", "--secret-file", secret, "--node", node.http, "--timeout", "100s")
             valid = run("token", "create", "shop", *rights)
             write(token, valid)

@@ -81,6 +81,17 @@ class Node:
             self.process.kill()
             self.process.wait()
 
+    def listens(self) -> bool:
+        """Whether the node accepts connections."""
+        connection = http.client.HTTPConnection(self.http, timeout=5)
+        try:
+            connection.connect()
+            return True
+        except OSError:
+            return False
+        finally:
+            connection.close()
+
     def ready(self) -> bool:
         """Whether the node serves plain HTTP requests."""
         connection = http.client.HTTPConnection(self.http, timeout=5)
