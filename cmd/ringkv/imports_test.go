@@ -175,8 +175,11 @@ func checkImport(file, imp string) error {
 	}
 }
 
+// forAllTests are the packages that the tests of any package may import.
+var forAllTests = []string{"internal/tier", "internal/test/rot"}
+
 func checkOurs(rule *layer, dep string, isTest bool) error {
-	ok := slices.Contains(rule.deps, dep) || isTest && (dep == rule.pkg || dep == "internal/tier" || slices.Contains(rule.tests, dep))
+	ok := slices.Contains(rule.deps, dep) || isTest && (dep == rule.pkg || slices.Contains(forAllTests, dep) || slices.Contains(rule.tests, dep))
 	if !ok {
 		return errNotBelow
 	}

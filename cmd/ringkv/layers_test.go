@@ -15,6 +15,7 @@ var layers = []layer{
 	{pkg: "internal/freeport"},  // for tests and local clusters
 	{pkg: "internal/testlog"},   // for tests
 	{pkg: "internal/tier"},      // all tests may import it
+	{pkg: "internal/test/rot"},  // all tests may import it
 	{pkg: "internal/register"},  // for tests
 	{pkg: "internal/sortedmap"}, // for tests
 	{pkg: "internal/browser"},   // for tests
