@@ -48,6 +48,13 @@ func TestTokensExpireOnANodeWithoutAMajority(t *testing.T) {
 		if current() {
 			t.Error("n3 is alone, and takes its tokens for current")
 		}
+		if token, err := n3.FindToken(t.Context(), lasting); err == nil || errors.Is(err, ErrNotFound) {
+			t.Errorf("n3 judges a token right after its start, without the leader: %+v, %v", token, err)
+		}
+		r.wait("n3 goes by its replica", func() bool {
+			_, err := n3.FindToken(t.Context(), lasting)
+			return err == nil
+		})
 		for _, hash := range [][32]byte{expiring, released} {
 			token, err := n3.tokens.Find(t.Context(), hash, time.Now().Add(30*time.Minute))
 			if err != nil || token.TTL <= 20*time.Minute || token.TTL > 31*time.Minute || token.Monitor != (hash == released) {

@@ -14,6 +14,9 @@ import (
 // A node can serve requests while its replica of the metadata group stands still: calls are relayed and wait for no local disk, but raft
 // messages are not relayed, and entries wait for the disk. So each node asks the leader for its revision every second. If the replica stays
 // behind that, the node copies the leader's tokens into memory. Requests use the newer of the two, and wait for neither.
+//
+// A node that starts has no copy, and its replica may lack revocations of any age. So it looks each token up at the leader until its first
+// refresh has succeeded.
 
 const (
 	// refreshInterval is a part of the 5 s in which a revocation takes effect. The server's cache and its checks of streams add 1.5 s.
@@ -24,6 +27,9 @@ const (
 	// moment after a change, and the leader must not send all tokens to all nodes for that.
 	catchUpTime = 500 * time.Millisecond
 	catchUpPoll = 20 * time.Millisecond
+	// startGrace is the time for a node that starts to find the leader, also through a relay. If a refresh that begins later fails, the
+	// node goes by its replica, so that the loss of the metadata group's majority locks nobody out.
+	startGrace = 5 * time.Second
 )
 
 // tokenCopy is the records of all tokens, with every change up to a revision of the metadata group. It is immutable.
@@ -92,9 +98,13 @@ func (t *Tokens) newerCopy() *tokenCopy { return t.lag.newerThan(t.localRevision
 
 // KeepCurrent learns of revocations from the leader of the metadata group until ctx ends.
 func (t *Tokens) KeepCurrent(ctx context.Context) {
-	_ = t.refresh(ctx) // without a leader the node goes by what it knows
+	started := time.Now()
+	t.trusted.Store(t.AreCurrent(ctx))
 	for range routine.Ticks(ctx, refreshInterval) {
-		_ = t.refresh(ctx)
+		late := time.Since(started) >= startGrace
+		if t.AreCurrent(ctx) || late {
+			t.trusted.Store(true)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/meta"
@@ -42,6 +43,8 @@ type Tokens struct {
 	lister *Lister
 	txns   *Txns
 	lag    metadataLag
+
+	trusted atomic.Bool // requests may use the replica: a refresh has succeeded, or one has failed after startGrace
 }
 
 // NewTokens returns the Tokens of a node. KeepCurrent must run once the node is a member.
@@ -115,20 +118,24 @@ func (t *Tokens) Find(ctx context.Context, hash [32]byte, now time.Time) (Token,
 	return Token{}, engine.ErrNotFound
 }
 
-// leaderTimeout is how long a node that cannot read its metadata waits for the leader's record of a token.
+// leaderTimeout is how long a node that cannot rely on its metadata waits for the leader's record of a token.
 const leaderTimeout = 3 * time.Second
 
-// read returns the newest record that this node has. It asks the leader only if the replica is unreadable, and there is no copy yet.
+// read returns the newest record that this node has. It asks the leader only if there is no copy, and the replica is unreadable or
+// not trusted yet.
 func (t *Tokens) read(ctx context.Context, key string) (Item, error) {
+	trusted := t.trusted.Load() // first: the refresh that makes this true may also store a copy
 	if c := t.newerCopy(); c != nil {
 		if item, ok := c.items[key]; ok {
 			return item, nil
 		}
 		return Item{}, engine.ErrNotFound
 	}
-	item, err := t.store.GetMetaLocal(ctx, key)
-	if err == nil || errors.Is(err, engine.ErrNotFound) {
-		return item, err
+	if trusted {
+		item, err := t.store.GetMetaLocal(ctx, key)
+		if err == nil || errors.Is(err, engine.ErrNotFound) {
+			return item, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()

@@ -24,7 +24,9 @@ func nodeWithToken(t *testing.T, record string) (*listedNode, *Tokens) {
 	items := map[string]string{tokenKey(): record}
 	n := newListedNode(t, items, items)
 	n.lister.store.cfg.AdmitWrite = func(ring.PartitionID, []byte) error { return diskspace.ErrFull }
-	return n, NewTokens(n.lister, nil)
+	tokens := NewTokens(n.lister, nil)
+	tokens.trusted.Store(true)
+	return n, tokens
 }
 
 func TestNewerCopyOfTheTokensWins(t *testing.T) {
