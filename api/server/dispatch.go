@@ -122,8 +122,3 @@ func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
 		panic(reason)
 	}
 }
-
-// handleUnrouted answers requests without a matching route. echo passes them here as errors.
-func (s *Server) handleUnrouted(_ error, c echo.Context) {
-	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return api.ErrNoRoute })(c)
-}

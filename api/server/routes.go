@@ -127,7 +127,7 @@ func (s *Server) addRoutes(routes []route) {
 		}
 	}
 	for path, methods := range allow {
-		s.echo.RouteNotFound(echoPattern(path), s.wrap(s.metrics.route("other", path), notAllowed(methods)))
+		s.echo.RouteNotFound(echoPattern(path), s.wrap(s.metrics.route("other", path), notAllowed(path, methods)))
 	}
 }
 
@@ -138,13 +138,4 @@ func echoPattern(path string) string {
 		return head + "/*"
 	}
 	return strings.NewReplacer("{", ":", "}", "").Replace(path)
-}
-
-// notAllowed returns the handler for methods that a path does not support.
-func notAllowed(methods []string) echo.HandlerFunc {
-	allow := []string{strings.Join(methods, ", ")}
-	return func(c echo.Context) error {
-		c.Response().Header()[api.HeaderAllow] = allow
-		return api.ErrMethod
-	}
 }

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+// handleUnrouted answers requests without a matching route. echo passes them here as errors.
+func (s *Server) handleUnrouted(_ error, c echo.Context) {
+	advice := "keys are at " + keyPath + ", and transactions at " + api.PathTxn
+	if meant := s.meantPath(c.Request().URL.EscapedPath()); meant != "" {
+		advice = "use " + meant
+	}
+	err := fmt.Errorf("%w: %s; %s lists all routes", api.ErrNoRoute, advice, api.PathOpenAPI)
+	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(c)
+}
+
+// pathPrefix matches what people put before the name of a resource.
+var pathPrefix = regexp.MustCompile(`(?i)^/+(api/)?(v\d+/)?`)
+
+// meantPath returns a path with a route that differs from path only in its prefix or a final slash, or else "".
+func (s *Server) meantPath(path string) string {
+	rest := pathPrefix.ReplaceAllString(path, "")
+	if rest == "" {
+		return ""
+	}
+	for _, prefix := range []string{"/v1/", "/v1/cluster/", "/v1/admin/", "/v1/auth/", "/"} {
+		for _, candidate := range []string{prefix + rest, prefix + strings.TrimSuffix(rest, "/")} {
+			c := s.echo.NewContext(nil, nil)
+			s.echo.Router().Find(http.MethodGet, candidate, c) // a route matches all methods: see notAllowed
+			if s.paths[c.Path()] != "" {
+				return candidate
+			}
+		}
+	}
+	return ""
+}
+
+// notAllowed returns the handler for methods that a path does not support.
+func notAllowed(path string, methods []string) echo.HandlerFunc {
+	allow := []string{strings.Join(methods, ", ")}
+	err := fmt.Errorf("%w: %s takes %s", api.ErrMethod, path, allow[0])
+	if path == keyPath || path == api.PathKV {
+		err = fmt.Errorf("%w; write a key with PUT %s", err, keyPath)
+	}
+	return func(c echo.Context) error {
+		c.Response().Header()[api.HeaderAllow] = allow
+		return err
+	}
+}
