@@ -200,6 +200,18 @@ check_confinement() {
 	done
 }
 
+# test_transaction sends the README's transaction to n2, and reads its keys at n3. The idempotency key makes repeating it safe.
+test_transaction() {
+	local -r payment=$(sed -n "/v1\/txn -d '/,/}'\$/p" README.md | tr -d '\n' | cut -d "'" -f 2)
+	put n1 acct/1 150
+	wait_for "$deadline" "the README's transaction" commits n2 "$payment"
+	sed -i '/^acct\/1 /d' "$written"
+	printf '%s\n' 'acct/1 90' 'acct/2 60' 'paid/8 yes' >>"$written"
+	read_all n3
+}
+
+commits() { [ "$(request "$1" v1/txn -H 'Idempotency-Key: payment' -d "$2")" = 200 ]; }
+
 test_disconnect() {
 	local net=${project}_ringkv
 	docker network disconnect "$net" "$(container n3)"
@@ -303,6 +315,9 @@ step "three nodes are up, confined, and hold three replicas of every partition"
 put_some first n1 n2 n3
 read_all n1 n2 n3
 step "put on each node, read on every other"
+
+test_transaction
+step "the README's transaction has committed"
 
 printf 'key,value\npiped,1\n' | docker exec -i "$(container n1)" /ringkv import - >"$work/body" 2>&1 || die "import -: $(cat "$work/body")"
 echo 'piped 1' >>"$written"
