@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Keeps what users of a released commit rely on as test data: data directories that its build wrote, its command line, its
-# HTTP API and the Go packages that it promises. The tests compare every later build with it.
+# Keeps what users of a released commit rely on as test data: data directories and archives that its build wrote, its command line,
+# its HTTP API and the Go packages that it promises. The tests compare every later build with it.
 #   scripts/snapshot-release.sh COMMIT
 set -euo pipefail
 cd "$(dirname "$0")/.."

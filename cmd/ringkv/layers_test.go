@@ -391,7 +391,7 @@ var layers = []layer{
 	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/s3test", "internal/position", "internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/engine", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest", "cmd/ringkv/bench"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/feature", "internal/s3test", "internal/position", "internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/engine", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest", "cmd/ringkv/bench"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.

@@ -38,6 +38,7 @@ type archiver struct {
 	dir    string   // has the target's files
 	key    []string // --key-file, if any
 	flags  []string
+	binary string // the program that it runs
 
 	cmd   *exec.Cmd
 	ended chan struct{}
@@ -45,7 +46,7 @@ type archiver struct {
 }
 
 func (f *fleet) newArchiver(target, dir string, flags ...string) *archiver {
-	a := &archiver{f: f, target: target, dir: dir, flags: flags}
+	a := &archiver{f: f, target: target, dir: dir, flags: flags, binary: binary}
 	f.t.Cleanup(func() {
 		if a.end(syscall.SIGKILL); f.t.Failed() {
 			f.t.Logf("log of the archiver to %s:\n%s", target, tail(a.log.String(), 30))
@@ -57,6 +58,7 @@ func (f *fleet) newArchiver(target, dir string, flags ...string) *archiver {
 // command returns a command for the archive and the nodes of f.
 func (a *archiver) command(f *fleet, args ...string) *exec.Cmd {
 	cmd := f.command(context.WithoutCancel(f.t.Context()), f.nodes, slices.Concat(args, a.key)...)
+	cmd.Path = a.binary
 	cmd.Env = append(cmd.Env, s3test.Env()...)
 	return cmd
 }

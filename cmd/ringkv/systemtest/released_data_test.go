@@ -14,7 +14,7 @@ import (
 
 var writeReleased = flag.Bool("write-released-data", false, "have TestWriteReleasedData write test data with the build of -released")
 
-// releasedDir has a directory for each released commit. Its build wrote the data directories there: each is an archive beside a
+// releasedDir has a directory for each released commit. Its build wrote the data directories there: each is a tar file beside a
 // record.
 const releasedDir = "../testdata/released"
 
@@ -26,6 +26,10 @@ type record struct {
 	Versions map[string]int64 `json:"versions"`
 	// Transfers are the acknowledged transactions of each worker. Its last one may have been done without an answer.
 	Transfers []int `json:"transfers"`
+	// Redis has the replies to commands that change nothing, from release 0.4.0 on.
+	Redis map[string]string `json:"redis,omitempty"`
+	// Archives has the states of each archive in the directory "archives", from release 0.4.0 on.
+	Archives map[string][]archivedState `json:"archives,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -46,9 +50,12 @@ func testReleasedData(t *testing.T) {
 			f := newFleet(t, 1)
 			unpack(t, archive, f.nodes[0].dir)
 			openToAll(t, f.nodes[0].dir)
+			redis := f.openRedisPort()
 			f.start(0)
 			f.ready(0)
-			checkRecord(t, f, readRecord(t, name+".json"))
+			r := readRecord(t, name+".json")
+			checkRedisValues(t, f, redis, r)
+			checkRecord(t, f, r)
 			checkPrivate(t, f.nodes[0].dir)
 		})
 	}

@@ -1,7 +1,6 @@
 package systemtest
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,13 +24,13 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data of TestReleasedData with a released build. It is not a test;
+// TestWriteReleasedData writes the data of TestReleasedData and TestReleasedArchives with a release from 0.4.0 on. It is not a test;
 // scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
-	if !*writeReleased {
-		t.Skip("only with -write-released-data")
+	if !*writeReleased || *releasedCommit == "" {
+		t.Skip("only with -write-released-data and -released")
 	}
-	dir := filepath.Join(releasedDir, cmp.Or(*releasedCommit, firstRelease))
+	dir := filepath.Join(releasedDir, *releasedCommit)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -43,12 +42,21 @@ func TestWriteReleasedData(t *testing.T) {
 		f := newFleet(t, 1)
 		f.use(released(t), 0)
 		f.extra = []string{"--partitions", "4"}
+		redis := f.openRedisPort()
 		f.start(0)
 		f.ready(0)
 		w := writer{t: t, f: f, record: record{Versions: make(map[string]int64)}}
 		w.keys()
-		w.locks()
-		w.transactions()
+		rest := func() {
+			w.locks()
+			w.transactions()
+			w.redisValues(redis)
+		}
+		if killed {
+			rest()
+		} else {
+			w.archives(filepath.Join(dir, "archives"), rest)
+		}
 		w.transfers(killed)
 		b, err := json.MarshalIndent(&w.record, "", "\t")
 		if err != nil {

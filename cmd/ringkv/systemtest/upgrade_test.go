@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -21,7 +22,7 @@ import (
 // while clients transfer money. It shows that every request gets a response, that no money is lost, and that all
 // replicas are the same. Only a node of a released build may stop without a response, and only for requests without
 // an idempotency key: such a node closes an idle connection without a word, while a request may be on its way.
-// After the feature level has risen, the released build must not start any more.
+// If today's build has a higher feature level, that rises at the end. Then the released build must not start any more.
 func TestUpgrade(t *testing.T) {
 	tier.Long(t)
 	for _, commit := range releases(t) {
@@ -44,6 +45,7 @@ func upgradeFrom(t *testing.T, old string) {
 	f.start(1)
 	f.start(2)
 	f.ready(0, 1, 2)
+	rises := !f.atLevel(uint32(feature.Newest))
 	b := newBank(f)
 	b.open(t)
 
@@ -76,7 +78,9 @@ func upgradeFrom(t *testing.T, old string) {
 		t.Error("too few transfers to show anything")
 	}
 	sameReplicas(t, f)
-	finishUpgrade(t, f, old)
+	if rises {
+		finishUpgrade(t, f, old)
+	}
 }
 
 // replace stops a node, and starts another build in its place.
@@ -125,7 +129,7 @@ func finishUpgrade(t *testing.T, f *fleet, old string) {
 	if err := c.FinishUpgrade(t.Context()); err != nil { // right after the last node is ready
 		t.Fatal(err)
 	}
-	f.eventually("every node is at feature level 9", func() bool { return f.atLevel(9) })
+	f.eventually("every node is at the newest feature level", func() bool { return f.atLevel(uint32(feature.Newest)) })
 	if _, err := c.Put(t.Context(), "after", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
