@@ -168,9 +168,7 @@ func (n *Node) serve() error {
 
 // onLevel is called when the raft log has a feature level, durably.
 func (n *Node) onLevel(level feature.Level) {
-	if level >= feature.LargeEngines {
-		_ = n.tables.Upgrade() // the next commit returns the error, and stops the node
-	}
+	_ = n.tables.Raise(level) // the next commit returns the error, and stops the node
 	n.peers.SetClusterLevel(level)
 }
 

@@ -64,8 +64,8 @@ var layers = []layer{
 	},
 	{
 		pkg:  "storage/badgerdb",
-		deps: []string{"internal/codec", "internal/bitflip", "storage/engine", "storage/datasync", "storage/raftlog"},
-		tests: []string{"internal/feature", "ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs",
+		deps: []string{"internal/codec", "internal/bitflip", "internal/feature", "storage/engine", "storage/datasync", "storage/raftlog"},
+		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs",
 			"internal/sizetest", "storage/layout", "storage/snapshot"},
 	},
 	{

@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 9
+const Newest Level = 10
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -48,4 +48,6 @@ const (
 	FallingRanks      Level = 9 // in lock queues a transaction may wait for those that started earlier, not later
 	ItemReads         Level = 9 // reads of several keys return content types and expiry times
 	PortQuestions     Level = 9 // Redis ports ask each other for scripts and cursors
+
+	NarrowLosses Level = 10 // the engine stores the prefixes of a table's keys and the table of each loss; previews count what salvage would save
 )

@@ -60,7 +60,7 @@ func (e *Engine) Glean(dir string) (corrected [][]byte, err error) {
 
 // glean is Glean for the contents of one table.
 func (t *tree) glean(image []byte) (corrected [][]byte, err error) {
-	remnants, ok := indexedBlocks(image)
+	remnants, ok := indexedBlocks(image, maxDecompressions)
 	if !ok {
 		remnants, _, _ = leadingBlocks(image)
 	}
@@ -68,17 +68,13 @@ func (t *tree) glean(image []byte) (corrected [][]byte, err error) {
 	defer b.close()
 	var last []byte
 	add := func(key []byte, value y.ValueStruct) {
-		if key != nil && lost.hiding(y.ParseKey(key), y.ParseTs(key)) != nil && (last == nil || y.CompareKeys(last, key) < 0) {
+		if lost.hiding(y.ParseKey(key), y.ParseTs(key)) != nil && (last == nil || y.CompareKeys(last, key) < 0) {
 			b.addSalvaged(key, value)
 			last = append(last[:0], key...)
 		}
 	}
 	for _, r := range remnants {
-		if r.block == nil {
-			r.eachVerified(add)
-			continue
-		}
-		r.block.each(add)
+		r.eachLeft(add)
 		if key := y.ParseKey(r.doubted); key != nil && lost.onlyOf(key, r.tableVersion) {
 			corrected = append(corrected, key)
 		}
@@ -93,8 +89,8 @@ func (t *tree) glean(image []byte) (corrected [][]byte, err error) {
 	return corrected, t.install(edit{add: []*tableFile{written}})
 }
 
-// onlyOf reports whether the loss of a key is that of one entry in a table with this newest version. A loss replaces the part of an older
-// one that it overlaps, so none may be adjacent.
+// onlyOf reports whether the loss of a key is that of one entry in a table with this newest version. In older builds a loss replaces
+// the part of an older one that it overlaps, so none may be adjacent.
 func (ls losses) onlyOf(key []byte, version uint64) bool {
 	near := slices.DeleteFunc(slices.Clone(ls), func(l loss) bool {
 		return !l.Contains(key) && !slices.Equal(l.End, key) && !slices.Equal(l.Start, keyAfter(key))

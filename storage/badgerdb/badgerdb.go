@@ -17,7 +17,9 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -113,7 +115,7 @@ func (e *Engine) openFiles(c Config) error {
 		return err
 	}
 	e.lastCommit, e.syncedCommit = found.lastCommit, found.lastCommit
-	if e.state, err = openStateFile(e.fs, e.dir, state{found.phase, found.lastCommit, found.upgraded}); err != nil {
+	if e.state, err = openStateFile(e.fs, e.dir, state{found.phase, found.lastCommit, found.format}); err != nil {
 		return err
 	}
 	if found.hasLogs {
@@ -153,14 +155,23 @@ func (e *Engine) checkCommit(want uint64) error {
 // Upgrade lets the engine append to the manifest, keep summaries of the tables there, and compress tables. First it marks the directory,
 // durably and for good, so that all older builds refuse it untouched. After an error the engine has failed. Upgrade may run concurrently
 // with everything but Close.
-func (e *Engine) Upgrade() error {
-	if err := e.usable(); err != nil || e.tree.upgraded.Load() {
+func (e *Engine) Upgrade() error { return e.Raise(feature.LargeEngines) }
+
+// Raise is Upgrade for all that a feature level allows. Builds that cannot read that refuse the directory afterwards.
+func (e *Engine) Raise(level feature.Level) error {
+	from := e.tree.format()
+	to := from.with(format{upgraded: level >= feature.LargeEngines, narrow: level >= feature.NarrowLosses})
+	if err := e.usable(); err != nil || to == from {
 		return err
 	}
-	if err := e.state.upgrade(); err != nil {
+	err := e.state.upgrade(to)
+	if err == nil {
+		e.tree.allow(to)
+		err = e.tree.refreshLosses() // their origins were only in memory
+	}
+	if err != nil {
 		return e.tree.fail(fmt.Errorf("upgrade: %w", err))
 	}
-	e.tree.upgraded.Store(true)
 	return nil
 }
 
@@ -227,7 +238,10 @@ func (e *Engine) Close() error {
 	e.compactor.stop()
 	var err error
 	if e.tree.failure() == nil {
-		err = e.state.write(state{phase: phaseClosed, commit: e.lastCommit})
+		if err = e.tree.refresh(); errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			err = nil // the old files will do
+		}
+		err = errors.Join(err, e.state.write(state{phase: phaseClosed, commit: e.lastCommit}))
 	}
 	if err := errors.Join(err, e.closeFiles()); err != nil {
 		return fmt.Errorf("close engine: %w", err)

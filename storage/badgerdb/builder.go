@@ -15,8 +15,11 @@ const (
 	// blockTrailerBytes is more than a block with a single entry needs beside key and value.
 	blockTrailerBytes = 64
 	// builderBytes is half of the memory with which a builder starts.
-	builderBytes        = 4 << 20
-	bloomFalsePositives = 0.01
+	builderBytes = 4 << 20
+	// Badger's Bloom filters err more often than it is asked for.
+	sevenBitFilter    = 0.01   // errs for 3.6 % of the absent keys
+	tenBitFilter      = 0.001  // 0.8 %
+	fourteenBitFilter = 0.0001 // 0.12 %
 )
 
 // builder builds one table in memory.
@@ -25,11 +28,23 @@ type builder struct {
 	table    *table.Builder
 	bytes    int64 // of the keys and values
 	compress bool  // if that saves space
+	prefixes prefixCollector
 }
 
 func (t *tree) newBuilder() *builder {
-	options := table.Options{TableSize: builderBytes, BlockSize: blockBytes, BloomFalsePositive: bloomFalsePositives, AllocPool: t.builders}
+	options := table.Options{TableSize: builderBytes, BlockSize: blockBytes, BloomFalsePositive: sevenBitFilter, AllocPool: t.builders}
 	return &builder{tree: t, table: table.NewTableBuilder(options)}
+}
+
+// sizeFilter chooses the Bloom filter for a level. The nearer that is to 0, the more keys of other tables a block spans. If the block is damaged,
+// each error of the filter loses one of them.
+func (b *builder) sizeFilter(level int) {
+	switch {
+	case level == 0:
+		b.table.Opts().BloomFalsePositive = fourteenBitFilter
+	case level < lastLevel:
+		b.table.Opts().BloomFalsePositive = tenBitFilter
+	}
 }
 
 // add copies an entry, which must come after all earlier ones.
@@ -49,6 +64,7 @@ func (b *builder) makeRoom(versioned []byte, value y.ValueStruct) {
 	// An entry that exceeds its block would make the builder allocate the block three times.
 	b.table.Opts().BlockSize = max(blockBytes, size+blockTrailerBytes)
 	b.bytes += int64(size)
+	b.prefixes.add(y.ParseKey(versioned))
 }
 
 // write writes the table to a new file, syncs and opens it. The builder must not be empty.
@@ -75,6 +91,7 @@ func (b *builder) write() (*tableFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.tree.fs.Remove(path))
 	}
+	t.prefixes = b.prefixes.result()
 	return t, nil
 }
 

@@ -28,7 +28,7 @@ type contents struct {
 	lastCommit uint64 // it is durable
 	phase      phase  // phaseLarge: a large write has to be finished
 	hasLogs    bool   // an older build has left log files
-	upgraded   bool
+	format     format
 	tables     map[uint64]listing // with complete summaries
 }
 
@@ -44,7 +44,7 @@ func checkAndRepair(fs fileSystem, c Config) (contents, error) {
 	if err != nil {
 		return found, err
 	}
-	found.upgraded = st.upgraded
+	found.format = st.format
 	isNew, err := files.isNew(st, known)
 	if err != nil {
 		return found, err

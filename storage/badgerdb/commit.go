@@ -50,6 +50,7 @@ func (e *Engine) commit(writes []engine.Write) error {
 func (e *Engine) writeTable(number uint64, writes []engine.Write) (*tableFile, error) {
 	b := e.tree.newBuilder()
 	defer b.close()
+	b.sizeFilter(0)
 	var key, value []byte // reused
 	add := func(w *engine.Write) {
 		key = appendVersioned(key[:0], w.Key, number)

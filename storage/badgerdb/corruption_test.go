@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -143,6 +144,13 @@ func (v *victim) flip(name string, at int64, bit uint) {
 	}
 }
 
+func (v *victim) spoil(kind rot.Kind, name string, at int64) {
+	v.t.Helper()
+	if err := kind.File(v.path(name), int(at)); err != nil {
+		v.t.Fatal(err)
+	}
+}
+
 // outcome opens the directory and returns "refused" or the number of intact commits. If Open refuses the directory, it must
 // name a file and change nothing.
 func (v *victim) outcome(name string) string {
@@ -213,7 +221,7 @@ func readContent(path string) ([]byte, error) {
 	return bytes.TrimRight(b, "\x00"), nil
 }
 
-// TestFlippedBits flips single bits in every file of a crashed directory. Open must refuse the directory or find all synced
+// TestFlippedBits flips bits and zeroes sectors in every file of a crashed directory. Open must refuse the directory or find all synced
 // commits. Unsynced commits may be lost from the damaged one on.
 func TestFlippedBits(t *testing.T) {
 	tier.Long(t)
@@ -242,6 +250,11 @@ func flipBits(t *testing.T, from string, synced uint64, want ...string) {
 			continue
 		}
 		kind := fileKind(name)
+		for at := int64(0); at < size; at += rot.SectorBytes {
+			v.spoil(rot.Sector, name, at)
+			seen["sector of "+kind+" "+classify(t, kind, name, at, v.outcome(name), synced)]++
+			v.restore()
+		}
 		for _, at := range positions(rng, kind, size) {
 			bit := rng.UintN(8)
 			v.flip(name, at, bit)
@@ -389,7 +402,9 @@ func TestOlderManifest(t *testing.T) {
 }
 
 // TestDamageWhileOpen damages a table of an open engine. Reads and Scrub must report it.
-func TestDamageWhileOpen(t *testing.T) {
+func TestDamageWhileOpen(t *testing.T) { rot.Each(t, testDamageWhileOpen) }
+
+func testDamageWhileOpen(t *testing.T, kind rot.Kind) {
 	v := newVictim(t, crashedToday(t))
 	e := mustOpen(t, v.dir)
 	defer e.Close()
@@ -397,7 +412,7 @@ func TestDamageWhileOpen(t *testing.T) {
 		t.Fatalf("scrub before: %v", err)
 	}
 	table, at := find(t, v.dir, string(numbered("value", 7)))
-	v.flip(table, at, 3)
+	v.spoil(kind, table, at)
 	view := e.View()
 	defer view.Close()
 	if _, err := view.Get(numbered("first", 7)); !errors.Is(err, engine.ErrCorrupt) {

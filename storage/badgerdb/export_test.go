@@ -11,6 +11,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -29,7 +30,7 @@ func (e *Engine) upgradeAndCompress() error {
 	e.compactor.merging.Lock()
 	defer e.compactor.merging.Unlock()
 	e.tree.compressFrom = 0
-	return e.Upgrade()
+	return e.Raise(feature.Newest)
 }
 
 // contents returns the bytes of a table's file.

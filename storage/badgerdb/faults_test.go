@@ -15,6 +15,8 @@ import (
 	"github.com/dgraph-io/ristretto/v2/z"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
@@ -171,6 +173,15 @@ func (tr *trial) damage() {
 	tr.damaged, tr.aside, tr.allowed = true, contents, []picture{tr.allowed[0].lose(firstDamaged, endDamaged)}
 }
 
+// loseSector overwrites all keys, and zeroes the first sector of their table, which reaches into its second block.
+func (tr *trial) loseSector() {
+	tr.write(0, lossKeys, 'd')
+	table := tr.tables()[0]
+	contents := tr.change(table, func(b []byte) { rot.Sector.Apply(b, 0) })
+	table.markDamaged()
+	tr.damaged, tr.aside, tr.allowed = true, contents, []picture{tr.allowed[0].lose(0, endDamaged)}
+}
+
 // change overwrites the file of a table, and returns its new contents.
 func (tr *trial) change(table *tableFile, edit func(b []byte)) []byte {
 	contents := table.contents()
@@ -321,7 +332,8 @@ func forEachOperation(t *testing.T, test func(*trial, *operation)) {
 		tier.Long(t)
 		// The others do not touch the manifest, or only as these do.
 		names := []string{
-			"commit", "Close", "merge", "move", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice",
+			"commit", "Close", "refresh", "merge", "move", "Salvage", "Open after a crash", "Open that salvages", "Open that salvages twice",
+			"Salvage of a sector",
 		}
 		all := slices.Concat(writerOperations(), lossOperations(), openOperations())
 		all = slices.DeleteFunc(all, func(op operation) bool { return !slices.Contains(names, op.name) })
@@ -369,6 +381,8 @@ func writerOperations() []operation {
 		name: "Sync", prepare: commit, run: func(tr *trial) error { return tr.Sync() }, syncs: true,
 	}, {
 		name: "Close", prepare: commit, run: (*trial).close, syncs: true,
+	}, {
+		name: "refresh", prepare: commit, run: func(tr *trial) error { return tr.tree.refresh() },
 	}, {
 		name: "merge", prepare: commit, run: func(tr *trial) error { return tr.Compact() }, // in several steps
 	}, {
@@ -429,6 +443,8 @@ func lossOperations() []operation {
 		{name: "ForgetLost of all", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, effect: forgotten},
 		{name: "ForgetLost that is given up", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: forget, undo: record, effect: forgotten},
 		{name: "Salvage", prepare: (*trial).damage, run: func(tr *trial) error { return tr.Salvage() }},
+		{name: "Salvage of a sector", prepare: (*trial).loseSector, run: func(tr *trial) error { return tr.Salvage() }},
+		{name: "Raise", prepare: func(tr *trial) { tr.recordLost(4, 8) }, run: func(tr *trial) error { return tr.Raise(feature.Newest) }},
 		{name: "Salvage that copies the table", prepare: (*trial).damageWithoutLinks, run: func(tr *trial) error { return tr.Salvage() }},
 	}
 }
@@ -458,6 +474,12 @@ func openOperations() []operation {
 		name: "Open that salvages", run: (*trial).open,
 		prepare: func(tr *trial) {
 			tr.damage()
+			closed(tr)
+		},
+	}, {
+		name: "Open that salvages a sector", run: (*trial).open,
+		prepare: func(tr *trial) {
+			tr.loseSector()
 			closed(tr)
 		},
 	}, {

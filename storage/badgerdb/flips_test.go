@@ -16,10 +16,29 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 var flips = flag.Int("flips", 2000, "number of bits that TestFlipCensus flips; TestFlipsThenRepair takes a hundredth")
+
+// spoil flips a bit of a file in place, or zeroes its sector. It returns a function that undoes that.
+func spoil(t *testing.T, kind rot.Kind, path string, bit int64) (undo func()) {
+	t.Helper()
+	intact, err := os.ReadFile(path)
+	must(t, err)
+	if kind == rot.Bit { // kind.File would choose the bit
+		flipBit(t, path, bit)
+	} else {
+		must(t, kind.File(path, int(bit/8)))
+	}
+	return func() {
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		must(t, err)
+		_, err = f.Write(intact)
+		must(t, errors.Join(err, f.Close()))
+	}
+}
 
 func flipBit(t *testing.T, path string, bit int64) {
 	t.Helper()
@@ -194,13 +213,19 @@ func (l *layered) restore(t *testing.T) {
 }
 
 // TestFlipCensus flips random bits of open tables, one at a time, and reads everything after each.
-func TestFlipCensus(t *testing.T) {
+func TestFlipCensus(t *testing.T) { rot.Each(t, testFlipCensus) }
+
+func testFlipCensus(t *testing.T, kind rot.Kind) {
+	rounds := *flips / 4
+	if kind == rot.Sector {
+		rounds /= 10 // the tables have few sectors
+	}
 	for i, valueBytes := range []int{8, 256, 8, 256} {
 		l, rng := newLayeredIn(t, valueBytes, i >= 2), rand.New(rand.NewPCG(1, 2))
 		refused := 0
-		for n := range *flips / 4 {
+		for n := range rounds {
 			table, bit := l.randomBit(rng, n%4 == 0)
-			flipBit(t, table.path, bit)
+			undo := spoil(t, kind, table.path, bit)
 			l.tree.pages.drop(table.id, len(table.index.sums))
 			if n%8 == 0 { // as after a start
 				l.compactor.merging.Lock()
@@ -208,7 +233,7 @@ func TestFlipCensus(t *testing.T) {
 				l.compactor.merging.Unlock()
 			}
 			unreadable, scans := l.read(t)
-			flipBit(t, table.path, bit)
+			undo()
 			failed := len(unreadable)+scans > 0
 			if token, marked := l.takeToken(), table.damaged.Swap(false); failed && (!token || !marked) {
 				t.Fatalf("bit %d of %s: reads fail; token: %t, table marked: %t", bit, table.path, token, marked)
@@ -219,7 +244,7 @@ func TestFlipCensus(t *testing.T) {
 		}
 		l.expectWhole(t)
 		t.Logf("values of %d bytes, upgraded: %t, %d flips: no wrong answer, no panic, %d ErrCorrupt, %d without effect",
-			valueBytes, i >= 2, *flips/4, refused, *flips/4-refused)
+			valueBytes, i >= 2, rounds, refused, rounds-refused)
 		if refused == 0 {
 			t.Error("no flip had an effect")
 		}
@@ -227,7 +252,9 @@ func TestFlipCensus(t *testing.T) {
 }
 
 // Bits flip and flip back while reads run, so also between the check of a block and its use.
-func TestFlipsDuringReads(t *testing.T) {
+func TestFlipsDuringReads(t *testing.T) { rot.Each(t, testFlipsDuringReads) }
+
+func testFlipsDuringReads(t *testing.T, kind rot.Kind) {
 	l, rng := newLayered(t, 8), rand.New(rand.NewPCG(3, 4))
 	table := l.tables()[0]
 	intact := table.contents()
@@ -245,9 +272,10 @@ func TestFlipsDuringReads(t *testing.T) {
 				return
 			default:
 			}
-			at := rng.IntN(len(intact))
-			_, flipErr := f.WriteAt([]byte{intact[at] ^ 1<<rng.IntN(8)}, int64(at))
-			if _, err := f.WriteAt(intact[at:at+1], int64(at)); errors.Join(flipErr, err) != nil {
+			damaged := bytes.Clone(intact)
+			at, end := kind.Apply(damaged, rng.IntN(len(intact)))
+			_, flipErr := f.WriteAt(damaged[at:end], int64(at))
+			if _, err := f.WriteAt(intact[at:end], int64(at)); errors.Join(flipErr, err) != nil {
 				t.Error(flipErr, err)
 				return
 			}
@@ -259,13 +287,15 @@ func TestFlipsDuringReads(t *testing.T) {
 }
 
 // TestFlipsThenRepair follows a flip with a merge, Salvage or an Open that salvages, more merges, a restart and a restoration.
-func TestFlipsThenRepair(t *testing.T) {
+func TestFlipsThenRepair(t *testing.T) { rot.Each(t, testFlipsThenRepair) }
+
+func testFlipsThenRepair(t *testing.T, kind rot.Kind) {
 	rng, lossy := rand.New(rand.NewPCG(5, 6)), 0
 	for round := range *flips / 100 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			l := newLayeredIn(t, []int{8, 256}[rng.IntN(2)], round%4 >= 2)
 			table, bit := l.randomBit(rng, round%3 == 0)
-			flipBit(t, table.path, bit)
+			spoil(t, kind, table.path, bit)
 			if round%2 == 0 {
 				if err := l.Compact(); err != nil && (!errors.Is(err, engine.ErrCorrupt) || !l.takeToken()) {
 					t.Fatalf("the merge failed without a report of damage: %v", err)
@@ -277,7 +307,7 @@ func TestFlipsThenRepair(t *testing.T) {
 				l.reopen(t, true)
 			}
 			lost, unreadable := l.Lost(), l.expectOnlyLostFails(t)
-			if at := int(bit / 8); at >= table.index.at && at < table.index.at+table.index.size && len(lost) > 0 {
+			if at, _ := kind.Apply(make([]byte, table.size()), int(bit/8)); at >= table.index.at && at < table.index.at+table.index.size && len(lost) > 0 {
 				t.Errorf("all blocks are intact, and %q is lost", lost)
 			}
 			lossy += min(len(unreadable), 1)
@@ -324,18 +354,20 @@ func TestTruncatedTable(t *testing.T) {
 }
 
 // A merge asks the Bloom filters of other tables whether a deletion is still needed.
-func TestFlippedFilterDropsNoDeletion(t *testing.T) {
+func TestFlippedFilterDropsNoDeletion(t *testing.T) { rot.Each(t, testFlippedFilterDropsNoDeletion) }
+
+func testFlippedFilterDropsNoDeletion(t *testing.T, kind rot.Kind) {
 	tr := newTree(t)
 	below := addTable(t, tr, 6, version{1, 1, "deleted"})
 	upper := addTable(t, tr, 4, version{1, 2, ""}, version{2, 2, "b"})
 	x := below.index
 	bit := int64(x.at+x.filter)*8 + int64(y.Hash([]byte(modelKey(1)))%x.filterBits)
-	flipBit(t, below.path, bit)
-	if y.Filter(below.contents()[x.at+x.filter:][:x.filterBits/8+1]).MayContainKey([]byte(modelKey(1))) {
+	undo := spoil(t, kind, below.path, bit)
+	if y.Filter(append(below.contents()[x.at+x.filter:][:x.filterBits/8], byte(x.filterProbes))).MayContainKey([]byte(modelKey(1))) {
 		t.Fatal("the filter still has the key")
 	}
 	must(t, newMerger(tr, 5, upper).run())
-	flipBit(t, below.path, bit)
+	undo()
 	if got := values(t, tr); got != "b" || len(tr.damageFound) == 0 {
 		t.Errorf("with all checksums right again, the values are %q, want b; %d reports of damage", got, len(tr.damageFound))
 	}

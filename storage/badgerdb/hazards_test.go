@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -414,6 +415,7 @@ func TestLossEndsWithItsTable(t *testing.T) {
 type badCache struct {
 	*disk
 	table *tableFile
+	kind  rot.Kind
 }
 
 func (fs badCache) OpenReader(path string, direct bool) (reader, error) {
@@ -421,13 +423,17 @@ func (fs badCache) OpenReader(path string, direct bool) (reader, error) {
 		return fs.disk.OpenReader(path, direct)
 	}
 	contents := fs.table.contents()
-	contents[fs.table.index.at] ^= 1
+	fs.kind.Apply(contents, fs.table.index.at)
 	return newDisk(image{nameOf(path): contents}).Open(path)
 }
 
 func TestScrubReportsDamageThatIsNotOnTheDisk(t *testing.T) {
+	rot.Each(t, testScrubReportsDamageThatIsNotOnTheDisk)
+}
+
+func testScrubReportsDamageThatIsNotOnTheDisk(t *testing.T, kind rot.Kind) {
 	for name, damage := range map[string]func(*trial, *tableFile){
-		"index in the page cache": func(tr *trial, table *tableFile) { tr.tree.files.fs = badCache{tr.disk, table} },
+		"index in the page cache": func(tr *trial, table *tableFile) { tr.tree.files.fs = badCache{tr.disk, table, kind} },
 		"met by a read, and gone": func(_ *trial, table *tableFile) { table.markDamaged() },
 	} {
 		tr := newTrial(t)
@@ -440,9 +446,11 @@ func TestScrubReportsDamageThatIsNotOnTheDisk(t *testing.T) {
 }
 
 // Scrub marks a table long before it returns. A merge that needs the table must not wait for that.
-func TestRefusedMergeReportsDamage(t *testing.T) {
+func TestRefusedMergeReportsDamage(t *testing.T) { rot.Each(t, testRefusedMergeReportsDamage) }
+
+func testRefusedMergeReportsDamage(t *testing.T, kind rot.Kind) {
 	l := newLayered(t, 256)
-	flipBit(t, l.tables()[2].path, 800)
+	spoil(t, kind, l.tables()[2].path, 800)
 	if err := l.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
 		t.Fatal(err)
 	}

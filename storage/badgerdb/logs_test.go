@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -73,6 +74,8 @@ func TestTwoLogs(t *testing.T) {
 		{"flip in the first record of the first", func(v *victim, _ int64) { v.flip(first, 22, 0) }, [3]string{"refused", "refused", "refused"}},
 		{"flip in the last commit of the first", func(v *victim, at int64) { v.flip(first, at+9, 0) }, [3]string{"refused", "refused", "49"}},
 		{"flip after the end of the first", func(v *victim, _ int64) { v.flip(first, emptyLog-1, 0) }, [3]string{"refused", "50", "50"}},
+		{"first sector of the first", func(v *victim, _ int64) { v.spoil(rot.Sector, first, 0) }, [3]string{"refused", "refused", "refused"}},
+		{"first sector of the second", func(v *victim, _ int64) { v.spoil(rot.Sector, second, 0) }, [3]string{"refused", "50", "50"}},
 		{"first was cut by a repair", func(v *victim, at int64) { v.cut(first, at+(at-20)/9) }, [3]string{"60", "60", "60"}},
 		{"second is missing", func(v *victim, _ int64) { v.remove(second) }, [3]string{"refused", "50", "50"}},
 		{"second is empty", func(v *victim, _ int64) { v.cut(second, 0) }, [3]string{"refused", "50", "50"}},

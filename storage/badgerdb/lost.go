@@ -2,6 +2,7 @@ package badgerdb
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,10 +15,12 @@ import (
 )
 
 // The file LOST is [magic], then for each loss [version uvarint][length uvarint][start][length uvarint][end], then the CRC-32C of that as
-// u32 BE. An empty end means no upper bound. The file exists only while something is lost.
+// u32 BE. An empty end means no upper bound. The file exists only while something is lost. With originsMagic each loss ends with
+// [origin uvarint].
 const (
-	lostName  = "LOST"
-	lostMagic = "RKVLST01"
+	lostName     = "LOST"
+	lostMagic    = "RKVLST01"
+	originsMagic = "RKVLST02"
 )
 
 // firstCallerKey is the smallest key that callers can use. Lost ranges do not start before it: Salvage restores commitKey.
@@ -31,7 +34,7 @@ func (e *Engine) Lost() []engine.KeyRange { return e.tree.currentLosses().ranges
 // RecordLost declares lost what all commits so far have written in a range. That is durable when it returns, and holds for open views too.
 // It may run concurrently with everything but Close.
 func (e *Engine) RecordLost(r engine.KeyRange) error {
-	if err := e.tree.recordLost(e.tree.lastCommit(), r); err != nil {
+	if err := e.tree.recordLost(e.tree.lastCommit(), noTable, r); err != nil {
 		return fmt.Errorf("record lost keys: %w", err)
 	}
 	return nil
@@ -51,6 +54,24 @@ func (e *Engine) ForgetLost(r engine.KeyRange) error {
 type loss struct {
 	engine.KeyRange
 	version uint64
+	origin  origin
+}
+
+// hides reports whether the loss may have taken a version of key after the one that was found. found is 0 if there is none.
+func (l *loss) hides(key []byte, found uint64) bool { return l.version >= found && l.Contains(key) }
+
+// origin identifies the table that has caused a loss. It is a hash of what both the manifest and the table's index say, since the number
+// of a table may be used again, and a file may have the contents of another. The values are on disk.
+type origin uint64
+
+const (
+	unknownOrigin origin = 0 // the loss was stored without one
+	noTable       origin = 1
+)
+
+func (s *summary) origin() origin {
+	sum := sha256.Sum256(append(codec.AppendUvarints(nil, s.maxVersion, uint64(s.fileBytes), uint64(s.keys)), s.smallest...))
+	return origin(binary.BigEndian.Uint64(sum[:]))
 }
 
 // err does not name the range: its bounds are stored keys, and the error reaches bug reports and clients that may not read them.
@@ -59,10 +80,10 @@ func (*loss) err() error { return engine.Corruptf("a damaged table has lost this
 // losses may overlap. They are never changed.
 type losses []loss
 
-// hiding returns a loss that may have taken a version of key after the one that was found, or nil. found is 0 if there is none.
+// hiding returns a loss that hides a version of key, or nil.
 func (ls losses) hiding(key []byte, found uint64) *loss {
 	for i := range ls {
-		if ls[i].version >= found && ls[i].Contains(key) {
+		if ls[i].hides(key, found) {
 			return &ls[i]
 		}
 	}
@@ -85,18 +106,18 @@ func (ls losses) readable(r engine.KeyRange, reverse bool) (_ engine.KeyRange, e
 	return r, err
 }
 
-// without subtracts a range from the losses up to a version.
-func (ls losses) without(r engine.KeyRange, version uint64) (rest losses) {
+// without subtracts a range from the losses.
+func (ls losses) without(r engine.KeyRange) (rest losses) {
 	for _, l := range ls {
-		if l.version > version || !l.Overlaps(r) {
+		if !l.Overlaps(r) {
 			rest = append(rest, l)
 			continue
 		}
 		if bytes.Compare(l.Start, r.Start) < 0 {
-			rest = append(rest, loss{engine.KeyRange{Start: l.Start, End: bytes.Clone(r.Start)}, l.version})
+			rest = append(rest, loss{engine.KeyRange{Start: l.Start, End: bytes.Clone(r.Start)}, l.version, l.origin})
 		}
 		if r.End != nil && l.Contains(r.End) {
-			rest = append(rest, loss{engine.KeyRange{Start: bytes.Clone(r.End), End: l.End}, l.version})
+			rest = append(rest, loss{engine.KeyRange{Start: bytes.Clone(r.End), End: l.End}, l.version, l.origin})
 		}
 	}
 	return rest
@@ -143,14 +164,18 @@ func (t *tree) lossesSince(e *era) losses {
 	return all
 }
 
-func (t *tree) recordLost(version uint64, ranges ...engine.KeyRange) error {
+// recordLost keeps the losses that the new ones overlap: a key there is intact only if none of their tables had it.
+func (t *tree) recordLost(version uint64, from origin, ranges ...engine.KeyRange) error {
 	t.recording.Lock()
 	defer t.recording.Unlock()
-	next, changed := t.currentLosses(), false
+	next, changed := slices.Clone(t.currentLosses()), false
 	for _, r := range ranges {
 		r = engine.KeyRange{Start: []byte(max(string(r.Start), firstCallerKey)), End: bytes.Clone(r.End)}
+		repeated := func(l loss) bool {
+			return l.origin == from && l.version <= version && bytes.Equal(l.Start, r.Start) && bytes.Equal(l.End, r.End)
+		}
 		if r.Contains(r.Start) {
-			next, changed = append(next.without(r, version), loss{r, version}), true
+			next, changed = append(slices.DeleteFunc(next, repeated), loss{r, version, from}), true
 		}
 	}
 	if !changed {
@@ -172,7 +197,7 @@ func (t *tree) forgetLost(r engine.KeyRange) error {
 	if !t.lossesInDoubt && !slices.ContainsFunc(old, func(l loss) bool { return l.Overlaps(r) }) {
 		return nil
 	}
-	next := old.without(r, ^uint64(0))
+	next := old.without(r)
 	if err := t.writeLosses(next); err != nil {
 		return err
 	}
@@ -198,9 +223,15 @@ func (t *tree) writeLosses(ls losses) (err error) {
 		}
 		return t.fs.SyncDir(t.dir)
 	}
-	b := []byte(lostMagic)
+	b, withOrigins := []byte(lostMagic), t.narrow.Load()
+	if withOrigins {
+		b = []byte(originsMagic)
+	}
 	for _, l := range ls {
 		b = codec.AppendBytes(codec.AppendBytes(binary.AppendUvarint(b, l.version), l.Start), l.End)
+		if withOrigins {
+			b = binary.AppendUvarint(b, uint64(l.origin))
+		}
 	}
 	return replaceFile(t.fs, path, binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
 }
@@ -214,12 +245,19 @@ func readLosses(fs fileSystem, dir string) (ls losses, err error) {
 	if err != nil {
 		return nil, err
 	}
-	body, ok := unseal(b, lostMagic)
+	body, ok := unseal(b, originsMagic)
+	withOrigins := ok
+	if !ok {
+		body, ok = unseal(b, lostMagic)
+	}
 	d := codec.NewDecoder(body)
 	for len(d.Rest) > 0 && d.Err == nil {
 		l := loss{version: d.Uvarint(), KeyRange: engine.KeyRange{Start: d.Bytes(), End: d.Bytes()}}
 		if len(l.End) == 0 {
 			l.End = nil
+		}
+		if withOrigins {
+			l.origin = origin(d.Uvarint())
 		}
 		ls = append(ls, l)
 	}

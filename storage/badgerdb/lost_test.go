@@ -13,6 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -156,17 +159,30 @@ func TestEverythingLost(t *testing.T) {
 	l.expectWhole(t)
 }
 
-// Salvage loses the keys of one block, and tells no older value of them to a view that was open before.
-func TestSalvageLosesOneBlock(t *testing.T) {
+// Salvage loses the keys of the damaged blocks, and tells no older value of them to a view that was open before.
+func TestSalvageLosesOneBlock(t *testing.T) { rot.Each(t, testSalvageLosesOneBlock) }
+
+func testSalvageLosesOneBlock(t *testing.T, kind rot.Kind) {
 	for number := range 3 {
 		l := newLayered(t, 256)
 		table, before := l.tables()[number], l.View()
-		flipBit(t, table.path, (blockBytes+100)*8)
-		flipBit(t, table.path, (blockBytes+100)*8+1)
+		index := indexReader{table: table}
+		from, to := kind.Apply(table.contents(), blockBytes+100)
+		var spared [][]byte // the first keys of the other blocks
+		for n := range table.index.blocks {
+			if at, size := index.place(n); at+size <= from || at >= to {
+				spared = append(spared, bytes.Clone(y.ParseKey(index.firstKey(n))))
+			}
+		}
+		if kind == rot.Bit {
+			spared = append(spared, l.keys[2], l.keys[len(l.keys)-2])
+		}
+		spoil(t, kind, table.path, (blockBytes+100)*8)
+		spoil(t, kind, table.path, (blockBytes+100)*8+1)
 		l.read(t)
 		must(t, l.Salvage())
 		unreadable := l.expectOnlyLostFails(t)
-		if lost := l.Lost(); len(lost) != 1 || len(unreadable) == 0 || lost[0].Contains(l.keys[2]) || lost[0].Contains(l.keys[len(l.keys)-2]) {
+		if lost := l.Lost(); len(lost) != 1 || len(unreadable) == 0 || slices.ContainsFunc(spared, lost[0].Contains) {
 			t.Fatalf("table %d: %d keys are unreadable; lost: %q", number, len(unreadable), lost)
 		}
 		l.restore(t)
@@ -187,7 +203,9 @@ func TestSalvageLosesOneBlock(t *testing.T) {
 }
 
 // If only the disk or only the page cache is damaged, Scrub finds that, and Salvage takes the other one.
-func TestOneIntactCopyLosesNothing(t *testing.T) {
+func TestOneIntactCopyLosesNothing(t *testing.T) { rot.Each(t, testOneIntactCopyLosesNothing) }
+
+func testOneIntactCopyLosesNothing(t *testing.T, kind rot.Kind) {
 	for name, damage := range map[string]func(table *tableFile, flipped []byte){
 		"disk": func(table *tableFile, flipped []byte) { // the engine keeps the old file open
 			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, flipped, 0o600)))
@@ -195,7 +213,7 @@ func TestOneIntactCopyLosesNothing(t *testing.T) {
 		"removed": func(table *tableFile, _ []byte) { must(t, os.Remove(table.path)) },
 		"page cache": func(table *tableFile, _ []byte) {
 			intact := table.contents()
-			flipBit(t, table.path, 800)
+			spoil(t, kind, table.path, 800)
 			must(t, errors.Join(os.Remove(table.path), os.WriteFile(table.path, intact, 0o600)))
 		},
 	} {
@@ -203,7 +221,7 @@ func TestOneIntactCopyLosesNothing(t *testing.T) {
 		l.expectWhole(t) // opens the files
 		table := l.tables()[0]
 		flipped := table.contents()
-		flipped[100] ^= 1
+		kind.Apply(flipped, 100)
 		damage(table, flipped)
 		if err := l.Scrub(t.Context(), nil); !errors.Is(err, engine.ErrCorrupt) {
 			t.Errorf("%s: scrub: %v", name, err)
@@ -215,18 +233,20 @@ func TestOneIntactCopyLosesNothing(t *testing.T) {
 }
 
 // With Config.Salvage, Open still refuses what it cannot bound, and leaves the damaged table as it is.
-func TestOpenSalvagesOnlyTables(t *testing.T) {
+func TestOpenSalvagesOnlyTables(t *testing.T) { rot.Each(t, testOpenSalvagesOnlyTables) }
+
+func testOpenSalvagesOnlyTables(t *testing.T, kind rot.Kind) {
 	for _, name := range []string{manifestName, stateName, lostName, "missing table"} {
 		l := newLayered(t, 256)
 		tables := l.tables()
 		must(t, errors.Join(l.RecordLost(keyRange(1, 2)), l.Close()))
-		flipBit(t, tables[0].path, 800)
+		spoil(t, kind, tables[0].path, 800)
 		path := filepath.Join(l.dir, name)
 		if strings.HasPrefix(name, "missing") {
 			path = tables[1].path
 			must(t, os.Remove(path))
 		} else {
-			flipBit(t, path, 14*8)
+			spoil(t, kind, path, 14*8)
 		}
 		c := quiet(l.dir)
 		c.Salvage = true
@@ -239,13 +259,15 @@ func TestOpenSalvagesOnlyTables(t *testing.T) {
 }
 
 // The newest commit is not in the state file yet, and its table loses the number of that commit and its index.
-func TestOpenSalvagesUnsyncedCommit(t *testing.T) {
+func TestOpenSalvagesUnsyncedCommit(t *testing.T) { rot.Each(t, testOpenSalvagesUnsyncedCommit) }
+
+func testOpenSalvagesUnsyncedCommit(t *testing.T, kind rot.Kind) {
 	l := newLayered(t, 256)
 	newest := l.tables()[0]
 	must(t, l.Close())
 	must(t, os.WriteFile(filepath.Join(l.dir, stateName), state{phase: phaseOpen, commit: 1}.encode(), 0o600))
-	flipBit(t, newest.path, 80)
-	flipBit(t, newest.path, int64(newest.index.at)*8)
+	spoil(t, kind, newest.path, 80)
+	spoil(t, kind, newest.path, int64(newest.index.at)*8)
 	l.reopen(t, true)
 	if n := len(l.expectOnlyLostFails(t)); n != len(l.keys) {
 		t.Errorf("%d of %d keys are unreadable", n, len(l.keys))

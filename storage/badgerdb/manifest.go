@@ -48,16 +48,16 @@ func newManifestWriter(fs fileSystem, dir string) *manifestWriter {
 }
 
 // write stores an edit durably. next are the levels after it. A crash leaves the manifest with the edit or without.
-func (w *manifestWriter) write(e edit, next *levels, upgraded bool) error {
+func (w *manifestWriter) write(e edit, next *levels, in format) error {
 	if w.size >= w.limit || w.closed {
-		return w.rewrite(next, upgraded)
+		return w.rewrite(next, in)
 	}
 	var changes []*pb.ManifestChange
 	for _, t := range e.remove {
 		changes = append(changes, &pb.ManifestChange{Id: t.id, Op: pb.ManifestChange_DELETE})
 	}
 	for _, t := range e.add {
-		changes = append(changes, creation(t, e.level, upgraded))
+		changes = append(changes, creation(t, e.level, in))
 	}
 	record, err := appendRecord(nil, changes)
 	if err != nil || len(changes) == 0 {
@@ -75,21 +75,25 @@ func (w *manifestWriter) write(e edit, next *levels, upgraded bool) error {
 }
 
 // rewrite replaces the manifest by one with a single record. Older builds get no other: they take some torn records for damage.
-func (w *manifestWriter) rewrite(l *levels, upgraded bool) error {
+func (w *manifestWriter) rewrite(l *levels, in format) error {
 	changes := make([]*pb.ManifestChange, 0, l.len())
 	for level, tables := range l.tables {
 		for _, t := range tables {
-			changes = append(changes, creation(t, level, upgraded))
+			changes = append(changes, creation(t, level, in))
 		}
 	}
 	b, err := appendRecord([]byte(manifestMagic), changes)
 	if err != nil {
 		return err
 	}
-	if upgraded {
+	w.limit = 0 // after an error it is unknown which file a record would be appended to
+	if err := replaceFile(w.fs, w.path, b); err != nil {
+		return err
+	}
+	if in.upgraded {
 		w.size, w.limit = len(b), len(b)+max(len(b), leastAppendedBytes)
 	}
-	return replaceFile(w.fs, w.path, b)
+	return nil
 }
 
 func appendRecord(dst []byte, changes []*pb.ManifestChange) ([]byte, error) {
@@ -99,14 +103,17 @@ func appendRecord(dst []byte, changes []*pb.ManifestChange) ([]byte, error) {
 	return append(dst, b...), err
 }
 
-func creation(t *tableFile, level int, upgraded bool) *pb.ManifestChange {
+func creation(t *tableFile, level int, in format) *pb.ManifestChange {
 	c := &pb.ManifestChange{Id: t.id, Op: pb.ManifestChange_CREATE, Level: uint32(level)}
 	if t.compressed {
 		c.Compression = uint32(options.Snappy)
 	}
-	if upgraded && t.complete() {
+	if in.upgraded && t.complete() {
 		b := codec.AppendUvarints(nil, t.maxVersion, uint64(t.fileBytes), uint64(t.plainBytes), uint64(t.staleBytes), uint64(t.keys))
 		b = codec.AppendBytes(codec.AppendBytes(b, t.smallest), t.biggest)
+		if in.narrow && len(t.prefixes) > 0 {
+			b = codec.AppendBytes(b, t.prefixes)
+		}
 		c.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, summaryField, protowire.BytesType), b))
 	}
 	return c
@@ -122,6 +129,9 @@ func decodeSummary(fields []byte) (s summary, ok bool) {
 	d := codec.NewDecoder(b)
 	s = summary{maxVersion: d.Uvarint(), fileBytes: int64(d.Uint32()), plainBytes: int64(d.Uint32()), staleBytes: int(d.Uint32())}
 	s.keys, s.smallest, s.biggest = int(d.Uint32()), d.Bytes(), d.Bytes()
+	if len(d.Rest) > 0 {
+		s.prefixes = d.Bytes()
+	}
 	return s, ok && n == len(rest) && d.Finish() == nil && len(s.smallest) > timestampBytes && len(s.biggest) > timestampBytes
 }
 

@@ -7,14 +7,10 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/internal/bitflip"
-	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // This file finds out which keys a damaged block had. Without that, all keys between its first one and that of the next block are lost,
 // and on level 0 that can be nearly all keys of the engine. DESIGN.md says why the results can be trusted.
-
-// groupBytes is the length of the prefix by which keys are grouped. Between two keys of one group, a lost range is not split.
-const groupBytes = 3
 
 // mend gives a remnant the block that differs from data in one bit, if there is one and all else confirms it. index is that of its table.
 func (r *remnant) mend(data []byte, index *indexReader) {
@@ -23,11 +19,11 @@ func (r *remnant) mend(data []byte, index *indexReader) {
 	r.accept(b, at, index)
 }
 
-// maxCompressedMends limits the blocks of a table for which mendCompressed is tried. One of 4 KiB takes about a tenth of a second.
-const maxCompressedMends = 16
+// maxDecompressions ends the search for bits in a table. A block of 4 KiB takes up to 32,768, and about a tenth of a second.
+const maxDecompressions = 1 << 19
 
 // mendCompressed is mend for a bit of a block of Snappy, which can change many bytes of r.damaged or leave none. No checksum covers the
-// compressed bytes, so it tries each of their bits.
+// compressed bytes, so it tries each of their bits. That can take seconds, so only Glean does it.
 func (r *remnant) mendCompressed(stored []byte, index *indexReader) {
 	var (
 		b     *block
@@ -35,7 +31,7 @@ func (r *remnant) mendCompressed(stored []byte, index *indexReader) {
 	)
 	fixed := bytes.Clone(stored)
 	bitflip.Correct(fixed, bitflip.Between(0, len(fixed)), func() bool {
-		if data, ok := decompress(plain, fixed); ok {
+		if data, ok := r.decompress(plain, fixed); ok {
 			plain = data
 			b, _, _ = intactBlock(plain)
 		}
@@ -48,6 +44,11 @@ func (r *remnant) mendCompressed(stored []byte, index *indexReader) {
 		}
 	}
 	r.accept(b, at, index)
+}
+
+func (r *remnant) decompress(room, stored []byte) ([]byte, bool) {
+	r.decompressions++
+	return decompress(room, stored)
 }
 
 // accept takes a corrected block, unless that is nil or not confirmed. at is the position of its first corrected byte.
@@ -116,9 +117,13 @@ func hasOwnChecksum(versioned []byte, value y.ValueStruct) bool {
 	return err == nil && value.Meta&metaDelete == 0
 }
 
-// eachVerified calls fn for all entries of a damaged block, with a nil key for those that do not match their own checksum. That covers
+// eachLeft calls fn for the entries that are left of a block. Of a lost one, those are the entries that match their own checksum. That covers
 // key and value, but not the version. A deletion has none.
-func (r *remnant) eachVerified(fn func(versioned []byte, value y.ValueStruct)) {
+func (r *remnant) eachLeft(fn func(versioned []byte, value y.ValueStruct)) {
+	if r.block != nil {
+		r.block.each(fn)
+		return
+	}
 	body, _, ok := cutSized(bytes.Clone(r.damaged))
 	if !ok || len(body) < entryHeaderBytes+len(r.first)+lengthBytes {
 		return
@@ -126,37 +131,8 @@ func (r *remnant) eachVerified(fn func(versioned []byte, value y.ValueStruct)) {
 	copy(body[entryHeaderBytes:], r.first) // the other keys share its bytes
 	b, _ := splitBlock(body)
 	for i := range b.len() {
-		key, value, ok := b.entry(nil, i)
-		if !ok || !hasOwnChecksum(key, value) {
-			key = nil
-		}
-		fn(key, value)
-	}
-}
-
-// emptyGaps returns wide ranges in which a damaged block had no key: those between two adjacent entries that can be verified, and the one
-// after its last entry. All keys of the block are before end, unless that is nil.
-//
-// A sector of another table has such entries too. So it returns none unless all have the table's newest version, as in that of a commit.
-func (r *remnant) emptyGaps(end []byte) (gaps []engine.KeyRange) {
-	var last []byte
-	upTo := func(next []byte) {
-		if last != nil && (len(last) < groupBytes || !bytes.HasPrefix(next, last[:groupBytes])) {
-			gaps = append(gaps, engine.KeyRange{Start: keyAfter(last), End: next})
+		if key, value, ok := b.entry(nil, i); ok && hasOwnChecksum(key, value) {
+			fn(key, value)
 		}
 	}
-	own := true
-	r.eachVerified(func(versioned []byte, _ y.ValueStruct) {
-		key := y.ParseKey(versioned)
-		if key != nil {
-			upTo(key)
-			own = own && y.ParseTs(versioned) == r.tableVersion
-		}
-		last = key
-	})
-	if !own {
-		return nil
-	}
-	upTo(end)
-	return gaps
 }

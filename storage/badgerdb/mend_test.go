@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -29,19 +30,27 @@ func sparseTable(t *testing.T) []byte {
 	e, err := Open(quiet(t.TempDir()))
 	must(t, err)
 	defer e.Close()
-	must(t, e.WriteAll([]engine.Write{
+	must(t, e.WriteAll(sparseWrites()))
+	return e.tables()[0].contents()
+}
+
+func sparseWrites() []engine.Write {
+	return []engine.Write{
 		{Key: []byte("\x00\x03\x00m"), Value: []byte("bookkeeping")},
 		{Key: []byte("\x00\x03\x10gone"), Deleted: true},
 		{Key: []byte("\x00\x03\x10new"), Value: []byte("the newest value")},
 		{Key: []byte("\x00\x09\x10other"), Value: []byte("another value")},
 		{Key: []byte("\xff\xff\x00l"), Value: []byte("12345678")},
-	}))
-	return e.tables()[0].contents()
+	}
 }
 
 // salvaged returns the entries that Open would keep of a table, and the ranges that it would lose.
 func salvaged(image []byte) (kept map[string]string, lost []engine.KeyRange) {
-	kept, remnants := make(map[string]string), new(tableFile).remnants(image)
+	return keptOf(new(tableFile).remnants(image))
+}
+
+func keptOf(remnants []remnant) (kept map[string]string, lost []engine.KeyRange) {
+	kept = make(map[string]string)
 	for _, r := range remnants {
 		if r.block != nil {
 			r.block.each(func(key []byte, value y.ValueStruct) {
@@ -93,7 +102,7 @@ func TestOneBitLosesAtMostItsEntry(t *testing.T) {
 	}
 }
 
-func TestGarbageLosesNoRangeBetweenVerifiedEntries(t *testing.T) {
+func TestGarbageLeavesEachEntryKeptOrLost(t *testing.T) {
 	table, rng := sparseTable(t), rand.New(rand.NewChaCha8([32]byte{}))
 	whole, _ := salvaged(table)
 	for range 2000 {
@@ -104,12 +113,48 @@ func TestGarbageLosesNoRangeBetweenVerifiedEntries(t *testing.T) {
 		kept, lost := salvaged(image)
 		expectKeptOrLost(t, whole, kept, lost)
 	}
-	copy(table[bytes.Index(table, []byte("newest")):], "NEWEST")
-	_, lost := salvaged(table)
-	for _, key := range []string{"\x00\x01\x10a", "\x00\x0a\x10a", "\xff\xff\x10a"} {
-		if inRanges(lost, []byte(key)) {
-			t.Errorf("%q is in the lost ranges %q", key, lost)
+}
+
+func TestEachSectorLeavesEachEntryKeptOrLost(t *testing.T) {
+	for _, compressed := range []bool{false, true} {
+		for _, table := range [][]byte{sparseTable(t), newLayeredIn(t, 8, compressed).tables()[2].contents()} {
+			whole, _ := salvaged(table)
+			for at := 0; at < len(table); at += rot.SectorBytes {
+				image := bytes.Clone(table)
+				rot.Sector.Apply(image, at)
+				kept, lost := salvaged(image)
+				expectKeptOrLost(t, whole, kept, lost)
+			}
 		}
+	}
+}
+
+// Salvage holds up all merges, and the worker calls it. So one bad sector must not take seconds, also among large values.
+func TestSalvageOfACompressedTableIsQuick(t *testing.T) {
+	e, rng := openLikeANode(t, t.TempDir(), newOSFS()), rand.New(rand.NewPCG(1, 2))
+	e.Started()
+	var writes []engine.Write
+	for n := range 40 {
+		var value []byte
+		for len(value) < engine.MaxValueBytes {
+			value = fmt.Appendf(value, `{"id":%d,"user":"%x","state":"paid","sum":%d},`, rng.Uint32(), rng.Uint64(), rng.IntN(1000))
+		}
+		writes = append(writes, engine.Write{Key: []byte(modelKey(n)), Value: value[:engine.MaxValueBytes]})
+	}
+	must(t, e.WriteAll(writes))
+	must(t, e.Compact())
+	table := e.tables()[0]
+	must(t, rot.Sector.File(table.path, 20*rot.SectorBytes))
+	if e.Scrub(t.Context(), nil) == nil || !table.compressed {
+		t.Fatal("the table is intact, or not compressed")
+	}
+	for n, r := range table.remnants(table.contents()) {
+		if r.decompressions != 1 {
+			t.Errorf("block %d is decompressed %d times", n, r.decompressions)
+		}
+	}
+	if must(t, e.Salvage()); len(e.Lost()) != 1 {
+		t.Errorf("lost: %q", e.Lost())
 	}
 }
 
@@ -118,8 +163,10 @@ type noLinks struct{ fileSystem }
 
 func (noLinks) Link(_, _ string) error { return syscall.EXDEV }
 
-// A damaged table is replaced only when there is space to keep it. Glean finds the lost entry there.
-func TestDamagedTableIsSetAside(t *testing.T) {
+// A damaged table is replaced only when there is space to keep it. Glean finds an entry with a flipped bit there.
+func TestDamagedTableIsSetAside(t *testing.T) { rot.Each(t, testDamagedTableIsSetAside) }
+
+func testDamagedTableIsSetAside(t *testing.T, kind rot.Kind) {
 	for name, fs := range map[string]fileSystem{"link": newOSFS(), "copy": noLinks{newOSFS()}} {
 		for _, atOpen := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", at Open: ", atOpen), func(t *testing.T) {
@@ -138,7 +185,7 @@ func TestDamagedTableIsSetAside(t *testing.T) {
 				if !atOpen {
 					reopen()
 				}
-				flipBit(t, table.path, int64(at)*8)
+				spoil(t, kind, table.path, int64(at)*8)
 				damaged, err := os.ReadFile(table.path)
 				must(t, err)
 				if atOpen {
@@ -160,7 +207,14 @@ func TestDamagedTableIsSetAside(t *testing.T) {
 					t.Errorf("%s differs from the damaged table: %v", aside[0], err)
 				}
 				corrected, err := l.Glean(c.Aside)
-				if unreadable := l.expectOnlyLostFails(t); err != nil || len(unreadable) != 1 || fmt.Sprint(corrected) != fmt.Sprint(unreadable) {
+				unreadable := l.expectOnlyLostFails(t)
+				if kind == rot.Sector {
+					if err != nil || len(unreadable) == 0 || len(corrected) > 0 {
+						t.Fatalf("unreadable: %q; corrected: %q, %v", unreadable, corrected, err)
+					}
+					return
+				}
+				if err != nil || len(unreadable) != 1 || fmt.Sprint(corrected) != fmt.Sprint(unreadable) {
 					t.Fatalf("unreadable: %q; corrected: %q, %v", unreadable, corrected, err)
 				}
 				must(t, l.ForgetLost(engine.KeyRange{}))

@@ -189,6 +189,7 @@ func (s *step) contains(it y.Iterator) bool {
 func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 	b := m.tree.newBuilder()
 	defer b.close()
+	b.sizeFilter(m.level)
 	// What is compressed stays so when the engine shrinks. Otherwise a merge that frees space could fill the disk.
 	b.compress = m.tree.compresses(s.levels, m.level) || slices.ContainsFunc(s.inputs, func(t *tableFile) bool { return t.compressed })
 	m.pacer.resume()

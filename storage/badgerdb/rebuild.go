@@ -39,7 +39,7 @@ func (r *rebuilder) run() error {
 	if err != nil {
 		return err
 	}
-	t, err := newEmptyTree(r.dirFiles, Config{Dir: r.dir}, st.upgraded)
+	t, err := newEmptyTree(r.dirFiles, Config{Dir: r.dir}, st.format)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (r *rebuilder) run() error {
 		return err
 	}
 	if r.allLost || r.last < st.commit || st.phase == phaseLarge {
-		if err := t.recordLost(r.last, engine.KeyRange{}); err != nil {
+		if err := t.recordLost(r.last, noTable, engine.KeyRange{}); err != nil {
 			return err
 		}
 	}
@@ -66,7 +66,7 @@ func (r *rebuilder) run() error {
 	if err := t.install(e); err != nil {
 		return err
 	}
-	return replaceFile(r.fs, filepath.Join(r.dir, stateName), state{phase: phaseOpen, upgraded: t.upgraded.Load()}.encode())
+	return replaceFile(r.fs, filepath.Join(r.dir, stateName), state{phase: phaseOpen, format: t.format()}.encode())
 }
 
 // readLists reads those of the three files that are intact.
@@ -75,10 +75,12 @@ func (r *rebuilder) readLists() (st state, err error) {
 	if err != nil && !errors.Is(err, engine.ErrCorrupt) {
 		return st, err
 	}
-	st.upgraded = st.upgraded || !known // tables may be compressed
+	if !known {
+		st.format = format{upgraded: true, narrow: true} // tables may be compressed
+	}
 	if r.manifest {
 		// A last record that looks torn may be the damage.
-		m, err := readManifest(r.fs, r.dir, state{phase: phaseClosed, upgraded: st.upgraded})
+		m, err := readManifest(r.fs, r.dir, state{phase: phaseClosed, format: st.format})
 		if r.listed = m.listed; err != nil && !errors.Is(err, engine.ErrCorrupt) {
 			return st, err
 		}

@@ -19,9 +19,11 @@ type remnant struct {
 	block *block // nil if it is lost
 
 	// These are set only if the table has its index.
-	doubted      []byte // the key and version of an entry of block that is lost, because a bit of it had to be corrected
-	damaged      []byte // the bytes of a lost block
-	tableVersion uint64 // the newest one of the table
+	intact         bool   // block needed no correction
+	doubted        []byte // the key and version of an entry of block that is lost, because a bit of it had to be corrected
+	damaged        []byte // the bytes of a lost block
+	tableVersion   uint64 // the newest one of the table
+	decompressions int    // spent on the block
 }
 
 // salvage replaces a damaged table by one with its intact entries. Before that it records the keys of the others as lost, and sets the table
@@ -36,6 +38,7 @@ func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 	remnants := damaged.remnants(image)
 	b := t.newBuilder()
 	defer b.close()
+	b.sizeFilter(level)
 	b.compress = damaged.compressed && t.upgraded.Load()
 	if first := remnants[0]; first.block == nil && (first.first == nil || level == 0 || string(y.ParseKey(first.first)) == commitKey) {
 		b.addCommit(damaged.maxVersion) // Open needs the number of the last commit, and that may have been here
@@ -54,7 +57,8 @@ func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 		})
 	}
 	// The losses come first: the owner removes the tables that are set aside when it finds none.
-	if err := t.recordLost(damaged.maxVersion, lostRanges(remnants, damaged.maxVersion, end)...); err != nil {
+	lost := damaged.prefixes.narrow(lostRanges(remnants, damaged.maxVersion, end))
+	if err := t.recordLost(damaged.maxVersion, damaged.origin(), lost...); err != nil {
 		return err
 	}
 	if err := t.setAside(damaged, image); err != nil {
@@ -90,7 +94,7 @@ func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine
 	var lost losses
 	for i, r := range remnants {
 		if key := y.ParseKey(r.doubted); key != nil {
-			lost = append(lost, loss{KeyRange: engine.KeyRange{Start: key, End: keyAfter(key)}})
+			lost = append(lost, loss{KeyRange: onlyKey(key)})
 		}
 		if r.block != nil {
 			continue
@@ -102,11 +106,7 @@ func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine
 				end = keyAfter(end) // its newer versions come before it
 			}
 		}
-		ofBlock := losses{{KeyRange: engine.KeyRange{Start: y.ParseKey(r.first), End: end}}}
-		for _, gap := range r.emptyGaps(end) {
-			ofBlock = ofBlock.without(gap, 0)
-		}
-		lost = append(lost, ofBlock...)
+		lost = append(lost, loss{KeyRange: engine.KeyRange{Start: y.ParseKey(r.first), End: end}})
 	}
 	return lost.ranges()
 }
@@ -151,7 +151,7 @@ func (t *tableFile) image(disk *fileReader) ([]byte, error) {
 
 // remnants returns the blocks in the image of a damaged table in order, at least one.
 func (t *tableFile) remnants(image []byte) []remnant {
-	if remnants, ok := indexedBlocks(image); ok {
+	if remnants, ok := indexedBlocks(image, 0); ok {
 		if t.expect(&summary{smallest: remnants[0].first, maxVersion: remnants[0].tableVersion}) != nil {
 			return []remnant{{first: t.smallest}}
 		}
@@ -171,35 +171,45 @@ func (t *tableFile) remnants(image []byte) []remnant {
 	return remnants
 }
 
-// indexedBlocks returns the blocks in a private copy of a table, or false if its index is damaged.
-func indexedBlocks(image []byte) (remnants []remnant, ok bool) {
+// indexedBlocks returns the blocks in a private copy of a table, or false if its index is damaged. It searches compressed blocks for a
+// flipped bit until it has spent so many decompressions.
+func indexedBlocks(image []byte, decompressions int) (remnants []remnant, ok bool) {
 	t := privateTable("", image)
 	if !t.loadIndexOfCopy() {
 		return nil, false
 	}
-	index, mends := indexReader{table: t}, 0
+	index := indexReader{table: t}
 	for n := range t.index.blocks {
-		r := remnant{first: bytes.Clone(index.firstKey(n)), tableVersion: t.maxVersion}
 		at, size := index.place(n)
 		if index.err != nil {
 			return nil, false
 		}
-		data, readable := image[at:at+size], true
-		if t.compressed {
-			data, readable = decompress(nil, data)
-		}
-		if b, _, _ := intactBlock(data); b != nil && b.startsWith(r.first) {
-			r.block = b
-		} else if readable {
-			r.mend(data, &index)
-		}
-		if r.block == nil && t.compressed && mends < maxCompressedMends {
-			mends++
+		r := newRemnant(&index, n, image[at:at+size])
+		if r.block == nil && t.compressed && decompressions > 0 {
 			r.mendCompressed(image[at:at+size], &index)
+			decompressions -= r.decompressions
 		}
 		remnants = append(remnants, r)
 	}
+	if index.err != nil {
+		return nil, false
+	}
 	return remnants, true
+}
+
+// newRemnant returns what is left of block n of a table, whose bytes in the file are stored.
+func newRemnant(index *indexReader, n int, stored []byte) remnant {
+	r := remnant{first: bytes.Clone(index.firstKey(n)), tableVersion: index.table.maxVersion}
+	data, readable := stored, true
+	if index.table.compressed {
+		data, readable = r.decompress(nil, stored)
+	}
+	if b, _, _ := intactBlock(data); b != nil && b.startsWith(r.first) {
+		r.block, r.intact = b, true
+	} else if readable {
+		r.mend(data, index)
+	}
+	return r
 }
 
 // intactBlock returns a block and its first and last key, or nil if data is not an intact block.
@@ -258,7 +268,7 @@ func salvageDir(fs fileSystem, c Config) (salvaged bool, err error) {
 	if isNew, err := files.isNew(st, known); err != nil || isNew {
 		return false, err
 	}
-	t, err := newEmptyTree(files, c, st.upgraded)
+	t, err := newEmptyTree(files, c, st.format)
 	if err != nil {
 		return false, err
 	}

@@ -12,8 +12,13 @@ import (
 
 // Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks damaged tables
 // for Salvage, and returns a *CorruptError for the first. It does not report lost ranges. After each table Scrub calls pace, if it is not
-// nil, with the table's size, and returns its error. Scrub may be called from any goroutine.
+// nil, with the table's size, and returns its error. Scrub writes the engine's other files again. It may be called from any goroutine.
 func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {
+	if e.usable() == nil {
+		if err := errors.Join(e.tree.refresh(), e.state.refresh()); err != nil {
+			e.tree.logger.Warn("the scrub could not write MANIFEST, LOST or STATE again; the old file stays", "err", err)
+		}
+	}
 	for _, t := range e.tables() {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)

@@ -30,19 +30,31 @@ const (
 	phaseLarge  phase = 3 // as phaseOpen, and the file LARGE is being written; builds that do not know it refuse the directory
 )
 
-// upgradedFlag is added to the phase after Engine.Upgrade. To all older builds that is an unknown phase, so they refuse the directory
-// before they change anything.
-const upgradedFlag = 0x10
+// These flags are added to the phase. To builds that lack one it is an unknown phase, so they refuse the directory before they change anything.
+const (
+	upgradedFlag = 0x10
+	narrowFlag   = 0x20
+)
+
+// format says what the files may contain. A field that is set stays so.
+type format struct {
+	upgraded bool // see Engine.Upgrade
+	narrow   bool // summaries have prefixes, and losses have origins
+}
+
+func (f format) with(other format) format {
+	return format{upgraded: f.upgraded || other.upgraded, narrow: f.narrow || other.narrow}
+}
 
 // state is the content of the state file: [magic][phase u8][commit u64 BE][CRC-32C u32 BE].
 type state struct {
-	phase    phase
-	commit   uint64
-	upgraded bool
+	phase  phase
+	commit uint64
+	format
 }
 
 func (s state) encode() []byte {
-	b := append([]byte(stateMagic), byte(s.phase)|codec.BoolByte(s.upgraded)*upgradedFlag)
+	b := append([]byte(stateMagic), byte(s.phase)|codec.BoolByte(s.upgraded)*upgradedFlag|codec.BoolByte(s.narrow)*narrowFlag)
 	b = binary.BigEndian.AppendUint64(b, s.commit)
 	return binary.BigEndian.AppendUint32(b, codec.Checksum(b))
 }
@@ -75,20 +87,20 @@ func openStateFile(fs fileSystem, dir string, s state) (*stateFile, error) {
 	return sf, nil
 }
 
-// write writes s durably. The directory stays upgraded.
+// write writes s durably. The directory keeps its format.
 func (f *stateFile) write(s state) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.upgraded = s.upgraded || f.last.upgraded
+	s.format = s.with(f.last.format)
 	f.last = s
 	return f.writeLast()
 }
 
-// upgrade marks the directory as upgraded, durably.
-func (f *stateFile) upgrade() error {
+// upgrade marks the directory with a format, durably.
+func (f *stateFile) upgrade(to format) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.last.upgraded = true
+	f.last.format = f.last.with(to)
 	return f.writeLast()
 }
 
@@ -115,7 +127,8 @@ func readState(fs fileSystem, dir string) (state, bool, error) {
 		return state{}, false, corrupt(path, 0, "wrong checksum")
 	}
 	flags := b[len(stateMagic)]
-	s := state{phase: phase(flags &^ upgradedFlag), upgraded: flags&upgradedFlag != 0, commit: binary.BigEndian.Uint64(b[len(stateMagic)+1:])}
+	s := state{phase: phase(flags &^ (upgradedFlag | narrowFlag)), commit: binary.BigEndian.Uint64(b[len(stateMagic)+1:])}
+	s.format = format{upgraded: flags&upgradedFlag != 0, narrow: flags&narrowFlag != 0}
 	if s.phase < phaseOpen || s.phase > phaseLarge {
 		return state{}, false, corrupt(path, 0, "unknown phase %d", s.phase)
 	}

@@ -20,6 +20,7 @@ type summary struct {
 	staleBytes        int   // of deletions and overwritten versions, without compression
 	keys              int   // number of entries
 	compressed        bool
+	prefixes          prefixes // may be unknown also if the summary is complete
 }
 
 // complete reports whether all fields are known. Otherwise the table has not been read yet, or is damaged.

@@ -21,6 +21,7 @@ type tree struct {
 	buffers  sync.Pool        // of *[]byte, for the contents of files
 
 	upgraded     atomic.Bool // see Engine.Upgrade
+	narrow       atomic.Bool // see format
 	compressFrom int64       // compressFromBytes, but for tests
 	// salvageForRead, unless it is nil, replaces the damaged tables when a read has met one; see starting.go.
 	salvageForRead atomic.Pointer[func() error]
@@ -42,7 +43,7 @@ type tree struct {
 }
 
 // newEmptyTree returns a tree with the losses of a directory, and without its tables.
-func newEmptyTree(files *dirFiles, c Config, upgraded bool) (*tree, error) {
+func newEmptyTree(files *dirFiles, c Config, f format) (*tree, error) {
 	lost, err := readLosses(files.fs, files.dir)
 	if err != nil {
 		return nil, err
@@ -52,7 +53,7 @@ func newEmptyTree(files *dirFiles, c Config, upgraded bool) (*tree, error) {
 		manifest: newManifestWriter(files.fs, files.dir),
 		current:  newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
 	}
-	t.upgraded.Store(upgraded)
+	t.allow(f)
 	t.lastID.Store(slices.Max(append(files.tables, 0)))
 	return t, nil
 }
@@ -64,15 +65,15 @@ func openTree(fs fileSystem, c Config, found contents) (*tree, error) {
 		return nil, err
 	}
 	if !files.manifest {
-		if err := newManifestWriter(fs, c.Dir).rewrite(&levels{}, false); err != nil {
+		if err := newManifestWriter(fs, c.Dir).rewrite(&levels{}, format{}); err != nil {
 			return nil, err
 		}
 	}
-	m, err := readManifest(fs, c.Dir, state{upgraded: found.upgraded}) // a replay of logs may have added tables
+	m, err := readManifest(fs, c.Dir, state{format: found.format}) // a replay of logs may have added tables
 	if err != nil {
 		return nil, err
 	}
-	t, err := newEmptyTree(files, c, found.upgraded)
+	t, err := newEmptyTree(files, c, found.format)
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +99,14 @@ func openTree(fs fileSystem, c Config, found contents) (*tree, error) {
 	t.commit = t.current.commit
 	t.files.noteSize(t.current)
 	return t, nil
+}
+
+func (t *tree) format() format { return format{upgraded: t.upgraded.Load(), narrow: t.narrow.Load()} }
+
+// allow lets the tree write a format, which the state file must name already.
+func (t *tree) allow(f format) {
+	t.upgraded.CompareAndSwap(false, f.upgraded)
+	t.narrow.CompareAndSwap(false, f.narrow)
 }
 
 // acquire returns the current levels, which the caller must release. It returns engine.ErrClosed after close.
@@ -136,7 +145,7 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 		err = t.fs.SyncDir(t.dir) // or a power cut could keep the new manifest and lose the names of its tables
 	}
 	if err == nil {
-		err = t.manifest.write(e, next, t.upgraded.Load())
+		err = t.manifest.write(e, next, t.format())
 	}
 	if err != nil {
 		return nil, t.fail(err) // nothing has read the added tables, so they hold nothing
@@ -192,6 +201,10 @@ func (t *tree) failure() error {
 
 // close must not run beside a write or a compaction.
 func (t *tree) close() {
+	t.installing.Lock() // Scrub may be writing files
+	defer t.installing.Unlock()
+	t.recording.Lock()
+	defer t.recording.Unlock()
 	t.mu.Lock()
 	last := t.current
 	t.current = nil

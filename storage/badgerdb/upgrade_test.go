@@ -13,6 +13,7 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/klauspost/compress/s2"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -64,8 +65,10 @@ func FuzzSnappyLength(f *testing.F) {
 	})
 }
 
-// One bit in an appended manifest must lose no synced commit, and bring back no replaced table.
-func TestFlipsInAppendedManifest(t *testing.T) {
+// Damage to an appended manifest must lose no synced commit, and bring back no replaced table.
+func TestFlipsInAppendedManifest(t *testing.T) { rot.Each(t, testFlipsInAppendedManifest) }
+
+func testFlipsInAppendedManifest(t *testing.T, kind rot.Kind) {
 	tr := &trial{t: t, disk: newDisk(nil), allowed: []picture{picture{}.with(0, lossKeys, absent)}, upgrade: true}
 	tr.must(tr.open())
 	tr.write(0, 8, 'a')
@@ -77,12 +80,12 @@ func TestFlipsInAppendedManifest(t *testing.T) {
 	tr.must(tr.close())
 	intact, err := crashed.ReadFile(manifestName)
 	tr.must(err)
-	for at := range intact {
+	for at := 0; at < len(intact); {
 		after, flipped := tr.on(crashed.killed(), fmt.Sprint("byte ", at)), bytes.Clone(intact)
-		flipped[at] ^= 1 << (at % 8)
+		_, at = kind.Apply(flipped, at)
 		after.replaceFiles(image{manifestName: flipped})
 		if err := after.open(); !errors.Is(err, engine.ErrCorrupt) {
-			t.Fatalf("byte %d of %d: %v", at, len(intact), errors.Join(err, after.close()))
+			t.Fatalf("before byte %d of %d: %v", at, len(intact), errors.Join(err, after.close()))
 		}
 	}
 }
@@ -119,9 +122,10 @@ func TestStartSalvagesWhatItReads(t *testing.T) {
 		damage  func(table *tableFile, contents, other []byte) []byte
 		mayLose int // keys
 	}{
-		"index": {damage: func(table *tableFile, b, _ []byte) []byte { b[table.index.at+9] ^= 3; return b }},
-		"block": {damage: func(table *tableFile, b, _ []byte) []byte { clear(b[table.index.at/2:][:20]); return b }, mayLose: 30},
-		"other": {damage: func(_ *tableFile, _, other []byte) []byte { return other }, mayLose: 1000},
+		"index":  {damage: func(table *tableFile, b, _ []byte) []byte { b[table.index.at+9] ^= 3; return b }},
+		"block":  {damage: func(table *tableFile, b, _ []byte) []byte { clear(b[table.index.at/2:][:20]); return b }, mayLose: 30},
+		"sector": {damage: func(table *tableFile, b, _ []byte) []byte { rot.Sector.Apply(b, table.index.at); return b }, mayLose: 1000},
+		"other":  {damage: func(_ *tableFile, _, other []byte) []byte { return other }, mayLose: 1000},
 	} {
 		for _, read := range []string{"get", "scan", "reverse", "started"} {
 			l := newLayeredIn(t, 256, true)
@@ -184,7 +188,7 @@ func TestRebuildFindsCompressedTables(t *testing.T) {
 	l.expectWhole(t)
 }
 
-// A flipped bit in a block of Snappy can change many of its bytes, or its length.
+// A flipped bit in a block of Snappy can change many of its bytes, or its length. Only Glean searches for it.
 func TestOneBitOfACompressedBlockLosesAtMostAnEntry(t *testing.T) {
 	e := openLikeANode(t, t.TempDir(), &countingFS{fileSystem: newOSFS()})
 	must(t, errors.Join(e.WriteAll(writesOf(0, 3, 'a')), e.Compact()))
@@ -198,6 +202,9 @@ func TestOneBitOfACompressedBlockLosesAtMostAnEntry(t *testing.T) {
 		image := bytes.Clone(contents)
 		image[at] ^= 1 << (at % 8)
 		kept, lost := salvaged(image)
+		expectKeptOrLost(t, whole, kept, lost)
+		gleaned, _ := indexedBlocks(image, maxDecompressions)
+		kept, lost = keptOf(gleaned)
 		expectKeptOrLost(t, whole, kept, lost)
 		if len(lost) > 1 || len(lost) == 1 && !bytes.Equal(lost[0].End, keyAfter(lost[0].Start)) {
 			t.Fatalf("a bit of byte %d loses %q", at, lost)

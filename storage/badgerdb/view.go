@@ -61,6 +61,11 @@ func (v *view) getOnce(room, key []byte) ([]byte, error) {
 	if lost := v.tree.lossesSince(v.era).hiding(key, found.Version); lost != nil {
 		return nil, lost.err()
 	}
+	return valueOf(key, found)
+}
+
+// valueOf returns the result of a get that has found a version.
+func valueOf(key []byte, found y.ValueStruct) ([]byte, error) {
 	if found.Version == 0 || found.Meta&metaDelete != 0 {
 		return nil, engine.ErrNotFound
 	}

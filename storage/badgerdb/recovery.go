@@ -1,0 +1,186 @@
+package badgerdb
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/storage/engine"
+)
+
+// recovery is a view that also reads in lost ranges, by asking the tables that were set aside. Most keys in the range of a sparse block
+// were never in it. It is not safe for concurrent use.
+type recovery struct {
+	*view
+	opened  bool // the fields below are set
+	aside   []*asideTable
+	allOpen bool // no file in Config.Aside is left out
+	openErr error
+}
+
+// Recovery returns a view with the methods of recovery. Closing it closes v.
+func (v *view) Recovery() engine.View { return &recovery{view: v} }
+
+// Close implements engine.View.
+func (r *recovery) Close() {
+	for _, a := range r.aside {
+		a.release()
+	}
+	r.aside = nil
+	r.view.Close()
+}
+
+// Recover is Get. In a lost range it also succeeds if the damaged tables prove which version is the newest.
+//
+// head, unless it is nil, is a key that each commit writes which writes key. If the newest version of head is known, and key has one of
+// the same commit, that is its newest too. Otherwise a value of many chunks would be lost by a filter's error for any of them.
+func (r *recovery) Recover(key, head []byte) ([]byte, error) {
+	found, err := r.newest(key)
+	if err != nil {
+		return nil, err
+	}
+	if found.doubt != nil && head != nil && found.verified.Version > 0 {
+		other, err := r.newest(head)
+		if err != nil {
+			return nil, err
+		}
+		if other.doubt == nil && other.verified.Version == found.verified.Version {
+			found.doubt = nil
+		}
+	}
+	if found.doubt != nil {
+		return nil, found.doubt.err()
+	}
+	return valueOf(key, found.verified)
+}
+
+// Guess returns what a Get would return after Glean and ForgetLost. The value may be outdated or deleted: a node must not serve it.
+func (r *recovery) Guess(key []byte) ([]byte, error) {
+	found, err := r.newest(key)
+	if err != nil {
+		return nil, err
+	}
+	return valueOf(key, newer(found.verified, found.gleaned))
+}
+
+// versions are the newest versions of a key that are left. Version is 0 where there is none.
+type versions struct {
+	verified y.ValueStruct
+	gleaned  y.ValueStruct
+	doubt    *loss // may have taken a version after verified; nil if none has
+}
+
+func newer(a, b y.ValueStruct) y.ValueStruct {
+	if b.Version > a.Version {
+		return b
+	}
+	return a
+}
+
+func (r *recovery) newest(key []byte) (found versions, err error) {
+	l, err := r.acquire()
+	if err != nil {
+		return found, err
+	}
+	defer l.release()
+	if found.verified, err = l.getOutside(nil, key, r.commit); err != nil {
+		return found, err
+	}
+	lost := r.tree.lossesSince(r.era)
+	for i := 0; i < len(lost) && err == nil; i++ {
+		if lost[i].hides(key, found.verified.Version) {
+			err = r.consult(&lost[i], key, &found)
+		}
+	}
+	return found, err
+}
+
+// consult adds to found what the table of a loss says about a key.
+//
+// A loss of unknown origin may also stand for older ones, which an older build has dropped where it overlaps them. So all tables must be
+// readable and lack a newer version, and one with the version of the loss must have a damaged block at the key.
+func (r *recovery) consult(l *loss, key []byte, found *versions) error {
+	tables, err := r.tablesOf(l)
+	known := l.origin != unknownOrigin
+	explained := known && len(tables) > 0
+	for _, a := range tables {
+		version, sure, findErr := a.find(key)
+		switch err = errors.Join(err, findErr); {
+		case a.maxVersion <= found.verified.Version, sure && version.Version <= found.verified.Version:
+		case sure && known && version.Version <= r.commit:
+			found.verified = version
+		default:
+			found.gleaned = newer(found.gleaned, version)
+			found.doubt = l
+		}
+		if !explained && r.allOpen && a.maxVersion == l.version {
+			intact, readErr := a.each(onlyKey(key), nil)
+			explained = !intact
+			err = errors.Join(err, readErr)
+		}
+	}
+	if !explained {
+		found.doubt = l
+	}
+	return err
+}
+
+// tablesOf returns the tables in Config.Aside from which a loss may come.
+func (r *recovery) tablesOf(l *loss) ([]*asideTable, error) {
+	if !r.opened {
+		r.opened = true
+		r.aside, r.allOpen, r.openErr = r.tree.openAside()
+	}
+	if l.origin == unknownOrigin {
+		return r.aside, r.openErr
+	}
+	if i := slices.IndexFunc(r.aside, func(a *asideTable) bool { return a.origin == l.origin }); i >= 0 {
+		return r.aside[i : i+1], r.openErr
+	}
+	return nil, r.openErr
+}
+
+// ScanRemains is that of the view, with the lost keys that only the tables in Config.Aside have.
+func (r *recovery) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, error)) error {
+	extra, err := r.keysAside(keys)
+	if err != nil {
+		return err
+	}
+	more := true
+	visitUpTo := func(key []byte) {
+		for ; len(extra) > 0 && (key == nil || bytes.Compare(extra[0], key) <= 0) && more && err == nil; extra = extra[1:] {
+			if !bytes.Equal(extra[0], key) {
+				more, err = fn(extra[0])
+			}
+		}
+	}
+	err = r.view.ScanRemains(keys, func(key []byte) (bool, error) {
+		if visitUpTo(key); more && err == nil {
+			more, err = fn(key)
+		}
+		return more, err
+	})
+	visitUpTo(nil)
+	return err
+}
+
+// keysAside returns in order the keys that the tables in Config.Aside have in the lost parts of a range.
+func (r *recovery) keysAside(within engine.KeyRange) (keys [][]byte, err error) {
+	collect := func(versioned []byte, _ y.ValueStruct) { keys = append(keys, bytes.Clone(y.ParseKey(versioned))) }
+	for _, l := range r.tree.lossesSince(r.era) {
+		if !l.Overlaps(within) {
+			continue
+		}
+		tables, err := r.tablesOf(&l)
+		for i := 0; i < len(tables) && err == nil; i++ {
+			_, err = tables[i].each(overlap(l.KeyRange, within), collect)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return slices.CompactFunc(keys, bytes.Equal), nil
+}
