@@ -52,7 +52,8 @@ func (n *Node) openDisk() (err error) {
 	})
 	if err != nil {
 		if errors.Is(err, engine.ErrCorrupt) {
-			return fmt.Errorf("%w; move the data directory away and start the node with an empty one: it gets its replicas from the other nodes", err)
+			return fmt.Errorf("%w; move the data directory away and start the node with an empty one: it gets its replicas from the other nodes. "+
+				`Keep the directory: if no other node has its keys, "ringkv salvage" saves them`, err)
 		}
 		return inUse(err, dir)
 	}

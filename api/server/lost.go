@@ -86,7 +86,7 @@ func (n node) GiveUp(ctx context.Context, id string) (api.Loss, error) {
 func nodeLoss(l *cluster.Loss) api.Loss {
 	out := api.Loss{
 		Partition: l.Partition, Refusal: l.Refusal, ID: l.ID, Keys: l.Keys, KeptKeys: l.KeptKeys, MoreRanges: l.MoreRanges,
-		Locks: l.Locks, IdempotencyKeys: l.IdempotencyKeys, Transactions: l.Transactions, Outdated: l.Outdated,
+		Locks: l.Locks, IdempotencyKeys: l.IdempotencyKeys, Transactions: l.Transactions, Outdated: l.Outdated, SalvageKeys: l.SalvageKeys,
 	}
 	for _, r := range l.Ranges {
 		out.Ranges = append(out.Ranges, api.LostRange(r))

@@ -1231,7 +1231,7 @@ paths:
                   losses: {type: array, items: {$ref: "#/components/schemas/Loss"}}
               example:
                 losses:
-                  - {partition: 7, id: 7-5f3a9c01d2e4, keys: 2, kept_keys: 6120, ranges: [{start_b64: dXNlci80MQ==, end_b64: dXNlci80Mw==}]}
+                  - {partition: 7, id: 7-5f3a9c01d2e4, keys: 2, kept_keys: 6120, salvage_keys: 1, ranges: [{start_b64: dXNlci80MQ==, end_b64: dXNlci80Mw==}]}
                   - {partition: 9, keys: 0, kept_keys: 0, refusal: "n2 has a healthy replica, from which the others are repaired; wait for that"}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -2744,6 +2744,7 @@ components:
         id: {type: string, description: Changes with what is lost.}
         keys: {type: integer, description: How many keys become absent.}
         kept_keys: {type: integer}
+        salvage_keys: {type: integer, description: "About how many of `keys` `ringkv salvage` would save, some with older values. Only in a preview."}
         ranges:
           type: array
           description: "They contain the lost keys, and may contain others. Each is from its start on and before its end. An absent bound is none."

@@ -54,7 +54,7 @@ func Load(dir, name string) (Identity, error) {
 	}
 	for _, d := range []string{RaftLog(dir), Engine(dir)} {
 		if _, err := os.Stat(d); err == nil {
-			return Identity{}, fmt.Errorf("%s has no %s but a directory %s: restore the file, or move the directory away to start as a new node",
+			return Identity{}, fmt.Errorf("%s has no %s but a directory %s: restore the file, or move the directory away to start as a new node. "+keepDirectory,
 				dir, identityFile, filepath.Base(d))
 		}
 	}
@@ -62,10 +62,12 @@ func Load(dir, name string) (Identity, error) {
 	return id, id.Save(dir)
 }
 
+const keepDirectory = `Keep the directory: if no other node has its keys, "ringkv salvage" saves them`
+
 func parseIdentity(dir, name string, b []byte) (Identity, error) {
 	id, err := decodeIdentity(b)
 	if err != nil {
-		return Identity{}, fmt.Errorf("%s is damaged (%w): move %s away to start as a new node; it gets its replicas from the other nodes",
+		return Identity{}, fmt.Errorf("%s is damaged (%w): move %s away to start as a new node; it gets its replicas from the other nodes. "+keepDirectory,
 			filepath.Join(dir, identityFile), err, dir)
 	}
 	if name != "" && id.Member() && id.Name != name {

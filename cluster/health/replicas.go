@@ -200,7 +200,8 @@ func checkEquality(f *Facts) (Check, []Problem) {
 				{Text: "Start the nodes that are down, and wait until the replicas are copied."},
 				{Text: "If it remains, don't wipe the disk of " + list(f.names(damaged), "or") + ". The only copy of other keys may be there. " +
 					"Follow \"Damaged replicas\" in docs/troubleshooting.md."},
-				{Text: "If no node has a healthy copy, \"ringkv lost\" shows which keys are lost everywhere, and \"ringkv lost --yes\" gives them up."},
+				{Text: "If no node has a healthy copy, \"ringkv lost\" shows which keys are lost everywhere, and how many of them " +
+					"\"ringkv salvage\" would save. Read that first: \"ringkv lost --yes\" gives them up for good."},
 				{Text: "If it ends and comes back on the same node, replace that disk."},
 			},
 		})

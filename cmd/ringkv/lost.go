@@ -26,6 +26,10 @@ value returns. Each partition serves nothing while it is rebuilt, and its
 watchers list their keys again. With IDs, only those losses are given up, and
 only if they are still what was shown.
 
+The output says how many of those keys "ringkv salvage" would save, some with
+older values. After --yes it no longer can: to keep that choice, first stop the
+node and copy its data directory.
+
 A partition is refused while one of its replicas does not answer, or is healthy.
 If the command fails midway, run it again.`,
 		Example: examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
@@ -65,15 +69,37 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 			ids = append(ids, losses[i].ID)
 		}
 	}
+	advice := salvageAdvice(losses)
+	if yes && advice != "" {
+		if err := a.printf("%s\n", advice); err != nil {
+			return err
+		}
+	}
 	switch refused := len(losses) - len(ids); {
 	case !yes && len(ids) > 0:
-		return a.printf("Nothing was changed. To give this up for good: ringkv lost %s --yes\n", strings.Join(ids, " "))
+		return a.printf("%s To give this up for good: ringkv lost %s --yes\n", strings.TrimSpace("Nothing was changed. "+advice), strings.Join(ids, " "))
 	case !yes:
 		return nil
 	case refused > 0:
 		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("nothing was given up in %s; see above", counted(refused, "partition")))
 	}
 	return a.giveUpLosses(ctx, c, ids)
+}
+
+// salvageAdvice says what "ringkv salvage" would save of the lost keys. It is empty if no key is lost.
+func salvageAdvice(losses []api.Loss) string {
+	var lost, saved uint64
+	for i := range losses {
+		lost += losses[i].Keys
+		saved += losses[i].SalvageKeys
+	}
+	switch {
+	case lost == 0:
+		return ""
+	case saved == 0: // the node may not count them, and salvage also reads raft logs
+		return `Until they are given up, "ringkv salvage" may save lost keys, perhaps with older values (docs/disaster.md).`
+	}
+	return fmt.Sprintf(`"ringkv salvage" would save about %d of the %s, perhaps with older values (docs/disaster.md).`, saved, counted(int(lost), "lost key"))
 }
 
 // giveUpLosses goes on after a refusal, and stops at any other error: that partition may serve nothing.

@@ -11,7 +11,10 @@
 //
 // After a failure behind step 3 the partition serves nothing, and no replica has lost anything. The operator repeats the command.
 //
-// No older value returns. An engine answers a Get only if no newer version can be lost. A replica that has halted before the base gives only
+// No older value returns. An engine answers only if no newer version can be lost, for which it also asks the damaged tables that it has
+// set aside.
+//
+// A replica that has halted before the base gives only
 // keys that no entry since may have written, by its own log. If it has compacted those entries, it gives nothing. A halted base
 // is refused if an entry that it has yet to apply names a newer version than it has (checkUnapplied).
 package lostkeys
@@ -22,6 +25,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,6 +88,8 @@ type Loss struct {
 	KeptKeys   uint64
 	Ranges     []Range // have all lost keys, unless MoreRanges is set
 	MoreRanges bool
+	// SalvageKeys is about how many of Keys "ringkv salvage" would save, some with older values. Only Preview counts them.
+	SalvageKeys uint64 `json:",omitempty"`
 	// Records of these kinds may be lost.
 	Locks, IdempotencyKeys, Transactions bool
 	// Outdated are the nodes whose replicas are not used, because nothing shows which of their keys are current, or they are being
@@ -119,13 +125,16 @@ func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
 		return nil, err
 	}
 	var damaged []ring.PartitionID
-	for _, a := range s.askAll(ctx, 0, request{Step: stepDamaged}) {
+	in := s.newInquiry() // one for all partitions, so that they wait once for leaders and for silent nodes
+	answers := s.askAll(ctx, in.nodes, 0, request{Step: stepDamaged})
+	in.nodes = slices.Sorted(maps.Keys(answers))
+	for _, a := range answers {
 		damaged = append(damaged, a.Damaged...)
 	}
 	slices.Sort(damaged)
 	var losses []Loss
 	for _, p := range slices.Compact(damaged) {
-		loss, err := s.preview(ctx, p)
+		loss, err := s.preview(ctx, in, p)
 		if err != nil {
 			loss = Loss{Partition: p, Refusal: err.Error()}
 		}
@@ -134,11 +143,11 @@ func (s *Service) Preview(ctx context.Context) ([]Loss, error) {
 	return losses, context.Cause(ctx)
 }
 
-func (s *Service) preview(ctx context.Context, p ring.PartitionID) (Loss, error) {
+func (s *Service) preview(ctx context.Context, in inquiry, p ring.PartitionID) (Loss, error) {
 	if p == ring.MetaPartition {
 		return Loss{}, errors.New("the cluster's metadata cannot be given up; if no node repairs it, " + salvageAdvice)
 	}
-	v, err := s.survey(ctx, p)
+	v, err := s.survey(ctx, in, p)
 	if err != nil {
 		return Loss{}, err
 	}
@@ -172,9 +181,9 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 		return Loss{}, fmt.Errorf(`%w: %q names no loss; take an id that "ringkv lost" shows`, ErrRefused, id)
 	}
 	p := ring.PartitionID(n)
-	loss, err := s.preview(ctx, p)
+	loss, err := s.preview(ctx, s.newInquiry(), p)
 	if err == nil { // the preview may have taken long
-		_, err = s.survey(ctx, p)
+		_, err = s.survey(ctx, s.newInquiry(), p)
 	}
 	if err != nil {
 		return Loss{}, fmt.Errorf("%w: partition %d: %v", ErrRefused, p, err)
@@ -193,7 +202,7 @@ func (s *Service) GiveUp(ctx context.Context, id string) (Loss, error) {
 func (s *Service) giveUp(ctx context.Context, p ring.PartitionID, shown string) (Loss, error) {
 	var stopped response
 	err := poll(ctx, func() (uint64, error) {
-		v, err := s.survey(ctx, p)
+		v, err := s.survey(ctx, s.newInquiry(), p)
 		if err == nil {
 			stopped, err = s.call(ctx, v.leader, p, request{Step: stepStop})
 		}

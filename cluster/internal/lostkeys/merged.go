@@ -27,7 +27,7 @@ func (m *merged) Get(key []byte) ([]byte, error) {
 	if bytes.Equal(key, layout.MetaKey(m.base.p, layout.MetaRecord)) {
 		return layout.AppendMeta(nil, &m.base.Meta), nil
 	}
-	value, err := m.base.view.Get(key)
+	value, err := m.base.get(key)
 	if !errors.Is(err, engine.ErrCorrupt) {
 		return value, err
 	}
@@ -83,7 +83,7 @@ func (m *merged) Scan(start, end []byte, _ bool, fn func(key, value []byte) (boo
 	return err
 }
 
-// fill visits once each record in a hole that another replica gives. It leaves out those that the base has written or deleted since its loss.
+// fill visits once each record in a hole that another replica gives. It leaves out those of which the base knows the newest version.
 func (m *merged) fill(hole engine.KeyRange, fn func(key, value []byte) (bool, error)) (more bool, err error) {
 	cursors := make([]cursor, len(m.sources))
 	for i, read := range m.sources {
@@ -94,7 +94,7 @@ func (m *merged) fill(hole engine.KeyRange, fn func(key, value []byte) (bool, er
 		if next == nil {
 			return err == nil, err
 		}
-		switch _, err := m.base.view.Get(next.Key); {
+		switch _, err := m.base.get(next.Key); {
 		case errors.Is(err, engine.ErrCorrupt):
 			if more, err := fn(next.Key, next.Value); err != nil || !more {
 				return false, err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -97,8 +96,8 @@ func (s *Service) call(ctx context.Context, to ring.NodeID, p ring.PartitionID, 
 	return a, nil
 }
 
-// askAll returns the answers of the members that give one.
-func (s *Service) askAll(ctx context.Context, p ring.PartitionID, r request) map[ring.NodeID]response {
+// askAll returns the answers of the nodes that give one.
+func (s *Service) askAll(ctx context.Context, nodes []ring.NodeID, p ring.PartitionID, r request) map[ring.NodeID]response {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var (
@@ -106,15 +105,12 @@ func (s *Service) askAll(ctx context.Context, p ring.PartitionID, r request) map
 		mu      sync.Mutex
 		answers = make(map[ring.NodeID]response)
 	)
-	for _, n := range s.cfg.Router.State().Nodes {
-		if n.State == meta.Left {
-			continue
-		}
+	for _, id := range nodes {
 		calls.Go(func() {
-			if a, err := s.call(ctx, n.ID, p, r); err == nil {
+			if a, err := s.call(ctx, id, p, r); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				answers[n.ID] = a
+				answers[id] = a
 			}
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -95,6 +96,10 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 	if loss = describe(m, &rebuilt, outdated); err == nil && r.Through != 0 && loss.ID != r.Shown {
 		err = errors.New("the partition has lost something else than was shown")
 	}
+	understood := s.cfg.Level() >= feature.NarrowLosses || len(s.cfg.Router.State().Nodes) == 1 // a sole node sends no message
+	if err == nil && r.Through == 0 && loss.Keys > 0 && understood {
+		loss.SalvageKeys, err = countSalvageable(m, &loss)
+	}
 	if err == nil && r.Through != 0 {
 		file, err = s.write(rebuiltState{m, rebuilt.Meta, r.Through})
 	}
@@ -108,6 +113,14 @@ func (s *Service) build(ctx context.Context, p ring.PartitionID, r *request) (lo
 		return loss, file, meta, errMoreDamage
 	}
 	return loss, file, rebuilt.Meta, nil
+}
+
+// countSalvageable returns about how many keys of a loss "ringkv salvage" would save: it rebuilds once more, with all that the base has left.
+func countSalvageable(m *merged, loss *Loss) (uint64, error) {
+	m.base.guessing = true
+	defer func() { m.base.guessing = false }()
+	all, err := storage.Rebuild(m, m.base.p, m.base.Meta, 0, func(_, _ []byte) error { return nil })
+	return min(max(all.Meta.Keys, loss.KeptKeys)-loss.KeptKeys, loss.Keys), err
 }
 
 // checkUnapplied fails if a condition in the entries that a halted base has yet to apply names a newer version than it has. A replica that
@@ -204,10 +217,13 @@ type rebuiltState struct {
 func (r rebuiltState) Get([]byte) ([]byte, error) { return layout.AppendMeta(nil, &r.meta), nil }
 
 func (r rebuiltState) Scan(_, _ []byte, _ bool, fn func(key, value []byte) (bool, error)) error {
-	_, err := storage.Rebuild(r.from, r.from.base.p, r.from.base.Meta, r.through, func(key, value []byte) error {
+	again, err := storage.Rebuild(r.from, r.from.base.p, r.from.base.Meta, r.through, func(key, value []byte) error {
 		_, err := fn(key, value)
 		return err
 	})
+	if err == nil && (again.Meta.Keys != r.meta.Keys || again.Meta.Bytes != r.meta.Bytes) { // a table that was set aside has failed again
+		return errMoreDamage
+	}
 	return err
 }
 

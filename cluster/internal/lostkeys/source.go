@@ -28,9 +28,11 @@ const (
 	keepWritten = time.Minute // for the next pages
 )
 
-// tableView is a view of badgerdb.
+// tableView is a view of badgerdb that also reads the damaged tables that were set aside.
 type tableView interface {
 	engine.View
+	Recover(key, head []byte) ([]byte, error)
+	Guess(key []byte) ([]byte, error)
 	ScanRemains(r engine.KeyRange, fn func(key []byte) (bool, error)) error
 }
 
@@ -41,6 +43,8 @@ type replicaView struct {
 	view   engine.View
 	tables tableView
 	lost   []engine.KeyRange
+	// guessing has reads return lost records as "ringkv salvage" would. They may be outdated, so they serve only to count.
+	guessing bool
 }
 
 // open opens a view. For the first one of a rebuilding it replaces the tables that are known to be damaged, and syncs the engine, so that
@@ -57,7 +61,8 @@ func (s *Service) open(ctx context.Context, p ring.PartitionID, first bool) (*re
 		if v.Standing, _ = w.Standing(p); first {
 			syncErr = w.Sync()
 		}
-		v.view, v.tables = s.cfg.Engine.UncachedView(), s.cfg.Tables.View().(tableView)
+		v.view = s.cfg.Engine.UncachedView()
+		v.tables = s.cfg.Tables.View().(interface{ Recovery() engine.View }).Recovery().(tableView)
 	})
 	if err != nil {
 		return nil, err
@@ -83,11 +88,39 @@ func (s *Service) lost(p ring.PartitionID) []engine.KeyRange {
 
 var errMoreDamage = errors.New("more damage was found meanwhile; try again")
 
+// get returns a record. It returns engine.ErrCorrupt only if a damaged table may have had a newer version than those that are left.
+func (v *replicaView) get(key []byte) ([]byte, error) {
+	value, err := v.view.Get(key)
+	if !errors.Is(err, engine.ErrCorrupt) {
+		return value, err
+	}
+	var item []byte // is written whenever its chunks are
+	if name, ok := chunkOwner(key); ok {
+		item = layout.AppendItemKey(nil, v.p, name)
+	}
+	value, err = v.tables.Recover(key, item)
+	if v.guessing && errors.Is(err, engine.ErrCorrupt) {
+		if value, err := v.tables.Guess(key); !errors.Is(err, engine.ErrNotFound) {
+			return value, err
+		}
+	}
+	return value, err
+}
+
+// chunkOwner returns the client's key of whose value an engine key is a chunk, or false if it is none.
+func chunkOwner(k []byte) ([]byte, bool) {
+	const chunkNumberBytes = 4
+	if len(k) <= layout.PrefixBytes+chunkNumberBytes || layout.Bucket(k[layout.PrefixBytes-1]) != layout.BucketItemChunk {
+		return nil, false
+	}
+	return k[layout.PrefixBytes : len(k)-chunkNumberBytes], true
+}
+
 // scan calls fn in byte order for the keys in a range that are left. unreadable says that the key may exist, and that its value is lost.
 func (v *replicaView) scan(r engine.KeyRange, fn func(key, value []byte, unreadable bool) (bool, error)) error {
 	var failed error
 	err := v.tables.ScanRemains(r, func(key []byte) (more bool, _ error) {
-		switch value, err := v.view.Get(key); {
+		switch value, err := v.get(key); {
 		case errors.Is(err, engine.ErrNotFound):
 			more = true
 		case err == nil, errors.Is(err, engine.ErrCorrupt):
@@ -270,12 +303,10 @@ func (w *writtenKeys) addKey(key []byte, prefix bool) {
 
 // untouched reports whether an engine key is an item or a chunk that none of the entries has written. Other records may change without being named.
 func (w *writtenKeys) untouched(k []byte) bool {
-	const chunkNumberBytes = 4
-	key := k[layout.PrefixBytes:]
-	switch bucket := layout.Bucket(k[layout.PrefixBytes-1]); {
-	case bucket == layout.BucketItemChunk && len(key) > chunkNumberBytes:
-		key = key[:len(key)-chunkNumberBytes]
-	case bucket != layout.BucketItem:
+	key, isChunk := chunkOwner(k)
+	if layout.Bucket(k[layout.PrefixBytes-1]) == layout.BucketItem {
+		key = k[layout.PrefixBytes:]
+	} else if !isChunk {
 		return false
 	}
 	for n := 0; n <= len(key) && len(w.prefixes) > 0; n++ {

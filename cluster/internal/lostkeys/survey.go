@@ -21,7 +21,7 @@ import (
 const (
 	pollPause = 50 * time.Millisecond
 	patience  = 30 * time.Second // with a group that makes no progress
-	election  = 5 * time.Second  // for how long a survey waits for a leader
+	election  = 5 * time.Second  // for how long an inquiry waits for leaders
 )
 
 // survey is how the replicas of a group stand.
@@ -31,12 +31,28 @@ type survey struct {
 	removed  []ring.NodeID // members that have not answered, and whose nodes the operator removes
 }
 
+// inquiry says whom surveys ask, and until when they wait for a leader.
+type inquiry struct {
+	nodes []ring.NodeID
+	until time.Time
+}
+
+func (s *Service) newInquiry() inquiry {
+	in := inquiry{until: time.Now().Add(election)}
+	for _, n := range s.cfg.Router.State().Nodes {
+		if n.State != meta.Left {
+			in.nodes = append(in.nodes, n.ID)
+		}
+	}
+	return in
+}
+
 // survey fails unless the group has a leader, all its members have answered, and none installs a snapshot. It does not wait for a node that
 // the operator removes: a damaged group changes no members, so that node would stay one for ever.
-func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, error) {
-	for start := time.Now(); ; {
-		v, err := s.surveyOnce(ctx, p)
-		if !errors.Is(err, errNoLeader) || time.Since(start) > election || !routine.Sleep(ctx, pollPause) {
+func (s *Service) survey(ctx context.Context, in inquiry, p ring.PartitionID) (*survey, error) {
+	for {
+		v, err := s.surveyOnce(ctx, in.nodes, p)
+		if !errors.Is(err, errNoLeader) || time.Now().After(in.until) || !routine.Sleep(ctx, pollPause) {
 			return v, err
 		}
 	}
@@ -44,8 +60,8 @@ func (s *Service) survey(ctx context.Context, p ring.PartitionID) (*survey, erro
 
 var errNoLeader = errors.New("the partition has no leader; if it gets none, " + salvageAdvice)
 
-func (s *Service) surveyOnce(ctx context.Context, p ring.PartitionID) (*survey, error) {
-	answers := s.askAll(ctx, p, request{Step: stepStanding})
+func (s *Service) surveyOnce(ctx context.Context, nodes []ring.NodeID, p ring.PartitionID) (*survey, error) {
+	answers := s.askAll(ctx, nodes, p, request{Step: stepStanding})
 	v := &survey{replicas: make(map[ring.NodeID]*worker.Standing)}
 	members, term := s.cfg.Router.ReplicaNodes(p), uint64(0)
 	for id, a := range answers {
@@ -125,7 +141,7 @@ func (v *survey) others(base ring.NodeID) (following, unused []ring.NodeID) {
 // awaitHalted returns a survey once all replicas that follow know that an index is committed, and are halted.
 func (s *Service) awaitHalted(ctx context.Context, p ring.PartitionID, index uint64) (v *survey, err error) {
 	err = poll(ctx, func() (progress uint64, err error) {
-		if v, err = s.survey(ctx, p); err != nil {
+		if v, err = s.survey(ctx, s.newInquiry(), p); err != nil {
 			return 0, err
 		}
 		for _, id := range v.nodes() {
