@@ -25,7 +25,7 @@ func TestPrefixesCoverAllKeys(t *testing.T) {
 		for _, key := range keys {
 			c.add(key)
 		}
-		lost := engine.KeyRange{Start: keys[rng.IntN(len(keys))], End: append(keys, nil)[rng.IntN(len(keys)+1)]}
+		lost := engine.KeyRange{Start: keys[rng.IntN(len(keys))], End: slices.Concat(keys, [][]byte{nil})[rng.IntN(len(keys)+1)]}
 		parts := c.result().narrow([]engine.KeyRange{lost})
 		for _, key := range keys {
 			if inRanges(parts, key) != lost.Contains(key) {
