@@ -50,18 +50,26 @@ func parseName(name string) (File, bool) {
 	return f, cmp.Or(badNumber, badAfter, badTime) == nil && after <= number && (!f.Full || after == 0)
 }
 
+// compareCuts orders files by the cluster's history. An idle cluster keeps its number, so then the time decides.
+func compareCuts(a, b File) int {
+	return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time))
+}
+
 // FormatTime writes a time as --at takes it.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// Span is a time in which the archive has lost no change. Its ends are moments.
+// Span is a time in which the archive has lost no change, and has had no outage. Its ends are moments.
 type Span struct{ From, To time.Time }
 
 // Catalog is what the names of the files show.
 type Catalog struct {
 	Ignored []string // names that end like those of the archive's files, but do not have their form
+	Ended   bool     // an archiver has seen the cluster's history go back
 
-	files []File // the oldest first
-	links []link // by file
+	files      []File      // the oldest first
+	links      []link      // by file
+	lags       []lagRecord // the oldest first
+	lastNumber uint64      // at the archive's end; 0 without an end, or if its record is damaged
 }
 
 // link says how a file is restored.
@@ -79,16 +87,24 @@ func readCatalog(ctx context.Context, t Target) (*Catalog, error) {
 		if f, ok := parseName(name); ok {
 			f.Size = size
 			c.files = append(c.files, f)
+		} else if r, ok := parseLagRecord(name); ok {
+			c.lags = append(c.lags, r)
+		} else if name == endedName {
+			c.Ended = true
 		} else if ext := path.Ext(name); ext == ".backup" || ext == ".changes" {
 			c.Ignored = append(c.Ignored, name)
 		}
 	})
+	if err == nil && c.Ended {
+		c.lastNumber, err = readLastNumber(ctx, t)
+	}
 	if err != nil {
 		return nil, asTargetError(err)
 	}
 	slices.Sort(c.Ignored)
+	slices.SortFunc(c.lags, func(a, b lagRecord) int { return cmp.Or(compareCuts(a.from, b.from), cmp.Compare(a.maxLag, b.maxLag)) })
 	slices.SortFunc(c.files, func(a, b File) int { // a full backup has the lowest After
-		return cmp.Or(cmp.Compare(a.Number, b.Number), a.Time.Compare(b.Time), cmp.Compare(a.After, b.After), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(compareCuts(a, b), cmp.Compare(a.After, b.After), cmp.Compare(a.Name, b.Name))
 	})
 	c.linkChains()
 	c.linkSpans()
@@ -100,6 +116,9 @@ func (c *Catalog) linkChains() {
 	c.links = make([]link, len(c.files))
 	var restorable []int // since the last full backup, which is the first of them
 	for i, f := range c.files {
+		if c.isFirstAfterEnd(i) {
+			restorable = nil
+		}
 		k := sort.Search(len(restorable), func(k int) bool { return c.files[restorable[k]].Number >= f.After })
 		switch {
 		case f.Full:
@@ -112,7 +131,8 @@ func (c *Catalog) linkChains() {
 	}
 }
 
-// linkSpans ends a span at a file that cannot be restored, where the clock went back, and before a full backup that no changes lead to.
+// linkSpans ends a span at a file that cannot be restored, at an outage, where the clock went back, and before a full backup that no
+// changes lead to.
 func (c *Catalog) linkSpans() {
 	reach := uint64(math.MaxUint64) // the lowest number since which a file from i on has the changes
 	for i := len(c.files) - 1; i > 0; i-- {
@@ -120,7 +140,7 @@ func (c *Catalog) linkSpans() {
 		if reach = min(reach, f.Number); !f.Full {
 			reach = min(reach, f.After)
 		}
-		c.links[i].continues = c.restorable(i) && c.restorable(i-1) && reach <= before.Number && !f.Time.Before(before.Time)
+		c.links[i].continues = c.restorable(i) && c.restorable(i-1) && reach <= before.Number && !f.Time.Before(before.Time) && !c.followsOutage(i)
 	}
 }
 

@@ -233,6 +233,10 @@ func TestAnotherHistory(t *testing.T) {
 					}
 					w.pass(w.Interval)
 					wantError(t, p.exit(), archive.ErrOtherCluster, "name a new target")
+					if ended := w.open().Ended; ended != (name != "another cluster") {
+						t.Errorf("the archive has ended: %v", ended)
+					}
+					delete(w.target.files, "ended.json")
 					if !maps.EqualFunc(before, w.target.copy().files, slices.Equal) || len(w.cluster.reports) != reports {
 						t.Errorf("the archiver has written or reported: %v", w.target.names(""))
 					}

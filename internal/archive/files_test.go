@@ -304,6 +304,39 @@ func TestPrefixOfAMoment(t *testing.T) {
 	})
 }
 
+func TestShortenedTTLs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for key, ttl := range map[string]time.Duration{"shop/code": time.Minute, "shop/hat": 0, "other": time.Second} {
+			w.cluster.put(key, "x", ttl)
+		}
+		w.start()
+		w.work(5)
+		for age, want := range map[time.Duration]string{
+			-time.Hour:               "code 50s, hat 0s, 0 expired",
+			20 * time.Second:         "code 30s, hat 0s, 0 expired",
+			49999 * time.Millisecond: "code 1ms, hat 0s, 0 expired",
+			50 * time.Second:         "hat 0s, 1 expired",
+		} {
+			m, err := w.open().Moment(archive.When{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.ShortenTTLs(func() time.Time { return m.Time.Add(age) })
+			var file bytes.Buffer
+			written, err := m.Write(t.Context(), &file, "shop/", nil)
+			var items []string
+			for it, bad := range archive.Items(&file, "shop/", "") {
+				err = errors.Join(err, bad)
+				items = append(items, fmt.Sprint(it.Key, " ", it.TTL))
+			}
+			slices.Sort(items)
+			if got := fmt.Sprintf("%s, %d expired", strings.Join(items, ", "), written.Expired); got != want || err != nil {
+				t.Errorf("after %v: %s, %v; want %s", age, got, err, want)
+			}
+		}
+	})
+}
+
 // slowWriter notes the longest time without a write.
 type slowWriter struct {
 	bytes.Buffer

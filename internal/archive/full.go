@@ -55,6 +55,10 @@ func (w *writer) beginFull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := w.prepareStore(ctx, s.File); err != nil {
+		s.close()
+		return err
+	}
 	full, archive := &fullBackup{cut: s.cut, changedBefore: w.changed, done: make(chan fullResult, 1)}, w.archive
 	if w.running = full; w.since == nil {
 		w.since, w.provisional = &full.cut, true

@@ -14,6 +14,7 @@ import (
 // Contents counts the keys of a moment.
 type Contents struct {
 	Keys, Bytes uint64 // Bytes of keys and values
+	Expired     uint64 // further keys, which Moment.ShortenTTLs has left out
 }
 
 func (c *Contents) add(it *command.RestoredItem) {
@@ -105,9 +106,9 @@ func (m *merge) file(r *reader) (err error) {
 		m.whole[p] = true
 	}
 	if newest {
-		m.manifest, m.want = r.Manifest, Contents{r.Manifest.ClusterKeys, r.Manifest.ClusterBytes}
+		m.manifest, m.want = r.Manifest, Contents{Keys: r.Manifest.ClusterKeys, Bytes: r.Manifest.ClusterBytes}
 		if r.file.Full {
-			m.want = Contents{r.Manifest.Keys, r.Manifest.Bytes}
+			m.want = Contents{Keys: r.Manifest.Keys, Bytes: r.Manifest.Bytes}
 		}
 	}
 	return nil

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
@@ -21,9 +19,14 @@ const flushEvery = 5 * time.Second
 // Moment is a state of the cluster that the archive can restore. Its File is the newest of those that it consists of.
 type Moment struct {
 	File
-	archive *Archive
-	index   int
-	chain   []File
+	Damaged []*FileError // that Check has found
+
+	archive  *Archive
+	index    int  // of the file that was selected
+	byNumber bool // it was selected by its number
+	chain    []File
+	checked  bool             // Write need not call Check
+	now      func() time.Time // see ShortenTTLs; nil if TTLs stay
 }
 
 // Moment selects a moment. It reads no file. Errors: ErrNoMoment.
@@ -32,10 +35,14 @@ func (a *Archive) Moment(w When) (*Moment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.moment(i), nil
+	m := a.moment(i)
+	m.byNumber = w.number != nil
+	return m, nil
 }
 
-func (a *Archive) moment(i int) *Moment { return &Moment{a.files[i], a, i, a.chain(i)} }
+func (a *Archive) moment(i int) *Moment {
+	return &Moment{File: a.files[i], archive: a, index: i, chain: a.chain(i)}
+}
 
 // Stored returns the number of files that a merge reads, and their bytes.
 func (m *Moment) Stored() (files int, bytes int64) {
@@ -45,40 +52,37 @@ func (m *Moment) Stored() (files int, bytes int64) {
 	return len(m.chain), bytes
 }
 
-// Check merges the files without a result. Errors: *FileError, ErrMismatch.
-func (m *Moment) Check(ctx context.Context, progress Progress) (Contents, error) {
-	_, found, err := m.archive.merge(ctx, m.chain, progress, sink{
-		record: func(*command.RestoredRecord) error { return nil },
-		block:  func() error { return nil },
-	})
-	return found, m.offerEarlier(err)
-}
+// SkipCheck makes Write read the files only once. It is for a caller that can discard the result, and call Check and Write after a *FileError.
+func (m *Moment) SkipCheck() { m.checked = true }
 
-// offerEarlier adds to the error of a bad file the last moment before that file.
-func (m *Moment) offerEarlier(err error) error {
-	failed, ok := errors.AsType[*FileError](err)
-	if !ok || isTargetError(err) {
-		return err
+// ShortenTTLs makes Write subtract the moment's age from the TTL of each key, and leave out the keys that have expired. now is the wall
+// clock. Write reads it for each key, since a merge may take hours.
+func (m *Moment) ShortenTTLs(now func() time.Time) { m.now = now }
+
+// age returns by how much TTLs are shortened. A clock that is behind the archiver's lengthens none.
+func (m *Moment) age() command.Millis {
+	if m.now == nil {
+		return 0
 	}
-	files := m.archive.files
-	for i := slices.IndexFunc(files, func(f File) bool { return f.Name == failed.Name }) - 1; i >= 0; i-- {
-		if m.archive.restorable(i) {
-			return fmt.Errorf("%w\nThe last moment before that file is --at %s", err, FormatTime(files[i].Time))
-		}
-	}
-	return err
+	return command.Millis(max(m.now().Sub(m.Time), 0).Milliseconds())
 }
 
 // Write writes the moment as a backup. With a prefix, that has only the keys which begin with it. After an error the backup lacks its
-// manifest, so that no restore takes it. Errors: those of Check, and of w.
+// manifest, so that no restore takes it. Write cannot go around a damaged file once it has begun, so it calls Check unless the caller has.
+// Errors: those of Check, and of w.
 func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress Progress) (Contents, error) {
+	if !m.checked {
+		if _, err := m.Check(ctx, nil); err != nil {
+			return Contents{}, err
+		}
+	}
 	var h backupfile.Header
 	err := m.archive.read(ctx, m.File, nil, func(r *reader) error {
 		h = backupfile.Header{ID: r.Header.ID, Cluster: r.Header.Cluster, Keys: r.Header.Keys, Bytes: r.Header.Bytes}
 		return nil
 	})
 	if err != nil {
-		return Contents{}, m.offerEarlier(withoutFile(ctx, err))
+		return Contents{}, withoutFile(ctx, err)
 	}
 	if h.Prefix = []byte(prefix); prefix != "" {
 		h.Keys, h.Bytes = 0, 0
@@ -91,7 +95,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	started := m.archive.label.Started
 	sinceStart := max(m.Time.Sub(started), 0)
 	h.Created = started.Add(sinceStart)
-	out, err := newBackupWriter(w, h)
+	out, err := newBackupWriter(w, h, m.age)
 	if err != nil {
 		return Contents{}, err
 	}
@@ -100,7 +104,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 		err = out.flush()
 	}
 	if err != nil {
-		return Contents{}, m.offerEarlier(err)
+		return Contents{}, err
 	}
 	if prefix != "" {
 		manifest.Tokens = nil
@@ -119,7 +123,7 @@ func (m *Moment) highestLater(ctx context.Context) (highest uint64, err error) {
 			highest = r.Manifest.HighestVersion
 			return nil
 		})
-		if err == nil || isTargetError(err) && !errors.Is(err, fs.ErrNotExist) {
+		if err == nil || !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
 			return highest, withoutFile(ctx, err)
 		}
 	}
@@ -130,6 +134,7 @@ func (m *Moment) highestLater(ctx context.Context) (highest uint64, err error) {
 type backupWriter struct {
 	*backupfile.Writer
 	prefix  []byte
+	age     func() command.Millis
 	zstd    *backupfile.Compressor
 	records []byte
 	block   backupfile.Records // counts records
@@ -137,22 +142,19 @@ type backupWriter struct {
 	written Contents
 }
 
-func newBackupWriter(w io.Writer, h backupfile.Header) (*backupWriter, error) {
+func newBackupWriter(w io.Writer, h backupfile.Header, age func() command.Millis) (*backupWriter, error) {
 	zstd, err := backupfile.NewCompressor()
 	if err != nil {
 		return nil, err
 	}
 	file, err := backupfile.NewWriter(w, h)
-	return &backupWriter{Writer: file, prefix: h.Prefix, zstd: zstd, flushed: time.Now()}, err
+	return &backupWriter{Writer: file, prefix: h.Prefix, age: age, zstd: zstd, flushed: time.Now()}, err
 }
 
 func (w *backupWriter) add(r *command.RestoredRecord) error {
 	switch it := r.Item; {
 	case it != nil && bytes.HasPrefix(it.Key, w.prefix):
-		w.records = command.AppendRestoredItem(w.records, it)
-		w.block.Keys++
-		w.block.Bytes += uint64(len(it.Key) + len(it.Value))
-		w.written.add(it)
+		w.addItem(it)
 	case it == nil && len(w.prefix) == 0:
 		w.records = command.AppendRestoredResponse(w.records, r.Response)
 		w.block.Responses++
@@ -161,6 +163,21 @@ func (w *backupWriter) add(r *command.RestoredRecord) error {
 		return nil
 	}
 	return w.flush()
+}
+
+func (w *backupWriter) addItem(it *command.RestoredItem) {
+	if it.TTL > 0 {
+		age := w.age()
+		if it.TTL <= age {
+			w.written.Expired++
+			return
+		}
+		it.TTL -= age
+	}
+	w.records = command.AppendRestoredItem(w.records, it)
+	w.block.Keys++
+	w.block.Bytes += uint64(len(it.Key) + len(it.Value))
+	w.written.add(it)
 }
 
 func (w *backupWriter) flushIfDue() error {

@@ -57,8 +57,11 @@ func (s storedReader) Read(p []byte) (int, error) {
 	if s.progress != nil {
 		s.progress(n)
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = targetError{fmt.Errorf("read: %v", err)} // io.ErrUnexpectedEOF of a connection is no damage
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF): // that of a connection is no damage
+		err = targetError{fmt.Errorf("read: %v", err)}
+	case err != nil && !errors.Is(err, io.EOF):
+		err = targetError{fmt.Errorf("read: %w", err)}
 	}
 	return n, err
 }

@@ -36,6 +36,9 @@ func Run(ctx context.Context, cfg Config) error {
 			failures.note(ctx, nil)
 			err = w.run(ctx)
 		}
+		if errors.As(err, new(rollbackError)) {
+			a.endArchive(ctx, err)
+		}
 		if ctx.Err() == nil && a.isFinal(err) {
 			return err
 		}
@@ -72,7 +75,10 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 		return w, nil
 	case err != nil: // also an archive that has vanished: its disk may come back
 		return nil, err
+	case found.Ended:
+		return nil, endedError(a.Target)
 	}
+	w.recordedLag = found.lastMaxLag()
 	w.archive, a.label = &Archive{target: found.target, label: found.label, cipher: found.cipher}, &found.label
 	last, newest := found.lastRestorable(), len(found.files)-1
 	if last < newest {
@@ -97,9 +103,10 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 		w.resumed = slices.Clone(found.files[found.links[last].base : last+1])
 		if w.countSinceFull(found.Catalog, last); last < newest {
 			w.fullDue = time.Time{}
+			w.history = nil // the cluster must also follow the files behind the gap
 		}
 		a.Logger.Info("archive resumes", "target", a.Target.String(), "file", f.Name)
-		return w, nil
+		return w, w.learnHistory(ctx, found)
 	case isTargetError(err) || errors.Is(err, ErrForeignFile):
 		return nil, err
 	}

@@ -51,6 +51,12 @@ func (a *Archive) Verify(ctx context.Context, progress Progress) (problems []err
 	for _, m := range a.lastMoments() {
 		_, err := m.Check(ctx, progress)
 		note(err)
+		for _, failed := range m.Damaged {
+			note(failed)
+		}
+	}
+	if a.Ended && a.lastNumber == 0 {
+		note(&FileError{endedName, errors.New("it has no valid last_number. Do not move it out: write it again as docs/archive.md says")})
 	}
 	_, err = a.find(When{})
 	note(err)

@@ -85,6 +85,9 @@ func (c *Catalog) gapBefore(i int) error {
 	for i > 0 && !c.restorable(i-1) {
 		i--
 	}
+	if c.isFirstAfterEnd(i) {
+		return fmt.Errorf("%w: %s was added after the cluster's history had gone back, as %s records. %s", ErrNoMoment, c.files[i].Name, endedName, c.offer())
+	}
 	return fmt.Errorf("%w: a file before %s is missing, or its full backup is not complete: look for a name that begins with %012d. %s",
 		ErrNoMoment, c.files[i].Name, c.files[i].After, c.offer())
 }
@@ -103,12 +106,29 @@ func (c *Catalog) findTime(t time.Time) (int, error) {
 	}
 	switch len(numbers) {
 	case 0:
-		return none, fmt.Errorf("%w: %s is outside the archive's spans. %s", ErrNoMoment, FormatTime(t), c.offer())
+		return none, fmt.Errorf("%w: %s is outside the archive's spans. %s", ErrNoMoment, FormatTime(t), c.offerNear(t))
 	case 1:
 		return found, nil
 	}
 	return none, fmt.Errorf("%w: %s fits the files with the numbers %s, because a clock went back. Give --at one of these numbers",
 		ErrNoMoment, FormatTime(t), strings.Join(numbers, ", "))
+}
+
+// offerNear names the moments on both sides of a time between two spans. For any other time it says what can be restored.
+func (c *Catalog) offerNear(t time.Time) string {
+	var before, after time.Time
+	for _, s := range c.Spans() {
+		if s.To.Before(t) && s.To.After(before) {
+			before = s.To
+		}
+		if s.From.After(t) && (after.IsZero() || s.From.Before(after)) {
+			after = s.From
+		}
+	}
+	if before.IsZero() || after.IsZero() {
+		return c.offer()
+	}
+	return fmt.Sprintf("There is no moment between %s and %s: give --at one of these", FormatTime(before), FormatTime(after))
 }
 
 // offer says what can be restored.

@@ -28,6 +28,8 @@ type writer struct {
 	workers sync.WaitGroup
 	prune   chan struct{}
 
+	recordedLag time.Duration // the --max-lag that the target states for new files
+
 	// The changes:
 	since        *cut // where the next begin; nil if that is the next full backup
 	provisional  bool // since can be restored only when the running or next full backup is stored
@@ -94,9 +96,7 @@ func (w *writer) run(ctx context.Context) error {
 func (w *writer) turn(ctx context.Context) error {
 	var failed error
 	if w.since != nil {
-		if failed = w.checkBase(ctx); failed == nil {
-			failed = w.takeChanges(ctx)
-		}
+		failed = w.takeChanges(ctx)
 		if w.isFinal(failed) || errors.Is(failed, errVanished) {
 			return failed
 		}
@@ -132,15 +132,15 @@ func (w *writer) checkBase(ctx context.Context) error {
 func (w *writer) open(ctx context.Context, request func(context.Context) (io.ReadCloser, error)) (*stream, error) {
 	s, err := openStream(ctx, w.Now, request)
 	if errors.Is(err, api.ErrOtherHistory) {
-		return nil, fmt.Errorf("%v: %w (%v)", w.Target, ErrOtherCluster, err)
+		return nil, w.explainRefusal(ctx, err)
 	} else if err != nil {
 		return nil, err
 	}
 	if w.archive == nil {
 		err = w.create(ctx, &s.cut)
 	}
-	if err == nil && (s.position.Cluster != w.label.Cluster || w.history != nil && !precedes(w.history, s.position)) {
-		err = fmt.Errorf("%v: %w", w.Target, ErrOtherCluster)
+	if err == nil {
+		err = w.checkHistory(s.position)
 	}
 	if err != nil {
 		s.close()
@@ -148,6 +148,14 @@ func (w *writer) open(ctx context.Context, request func(context.Context) (io.Rea
 	}
 	w.history = s.position
 	return s, nil
+}
+
+// prepareStore must succeed before a file is stored.
+func (w *writer) prepareStore(ctx context.Context, f File) error {
+	if err := w.checkNotEnded(ctx); err != nil {
+		return err
+	}
+	return w.recordMaxLag(ctx, f)
 }
 
 func (w *writer) takeChanges(ctx context.Context) error {
@@ -159,9 +167,15 @@ func (w *writer) takeChanges(ctx context.Context) error {
 		return err
 	}
 	defer s.close()
+	if err := w.checkBase(ctx); err != nil { // after the request, so that an unreachable target hides no rollback
+		return err
+	}
 	if s.fill(smallFile); w.isUnchanged(s) && time.Since(w.lastStored) < w.MaxLag/2 {
 		w.broken = 0
 		return nil
+	}
+	if err := w.prepareStore(ctx, s.File); err != nil {
+		return err
 	}
 	if err := w.archive.store(ctx, s); err != nil {
 		if s.broken() != nil {

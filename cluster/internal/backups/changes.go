@@ -39,6 +39,7 @@ func (b *Taker) WriteChanges(ctx context.Context, encoded []byte, start func() i
 		return err
 	}
 	if since.Cluster != s.ClusterID || len(since.Partitions) != s.Partitions {
+		// An archiver looks for "is of cluster" with its id, to tell a wrong address from a rollback.
 		return fmt.Errorf("%w: it is of cluster %q, and this is %q", position.ErrOtherHistory, since.Cluster, s.ClusterID)
 	}
 	defer b.runningChanges.Add(-1)
