@@ -78,7 +78,8 @@ the cluster, with the right admin, and name several nodes.
 
 It continues an archive that exists, and repeats whatever fails. Beyond
 --max-lag the cluster's health warns. It exits with 1 if the archive is of
-another cluster, also after a restore: name a new target then.
+another cluster, also after a restore: name a new target then. If it sees that
+the cluster was put back to older data, it ends the archive for good.
 
 ` + targetHelp,
 		Example: examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 // archiveStatus is the JSON of "archive status".
 type archiveStatus struct {
 	Spans []archiveSpan `json:"spans"`
+	Ended bool          `json:"ended,omitempty"`
 }
 
 type archiveSpan struct {
@@ -38,7 +40,7 @@ This needs neither a cluster nor the key.`,
 			if err != nil {
 				return err
 			}
-			status := archiveStatus{Spans: []archiveSpan{}}
+			status := archiveStatus{Spans: []archiveSpan{}, Ended: c.Ended}
 			for _, s := range c.Spans() {
 				status.Spans = append(status.Spans, archiveSpan{archive.FormatTime(s.From), archive.FormatTime(s.To)})
 			}
@@ -66,6 +68,8 @@ func (a *app) listArchive(cmd *cobra.Command, name string, f *archiveFlags) (*ar
 	return opened.Catalog, nil
 }
 
+const endedNote = "the archive has ended, because its cluster was restored or put back to older data: later writes need a new target\n"
+
 func describeArchive(c *archive.Catalog) string {
 	text := "nothing can be restored: no full backup is complete\n"
 	if spans := c.Spans(); len(spans) > 0 {
@@ -80,6 +84,9 @@ func describeArchive(c *archive.Catalog) string {
 	}
 	if len(c.Ignored) > 0 {
 		text += fmt.Sprintf("files that are ignored, because no archiver writes such a name: %d, such as %s\n", len(c.Ignored), c.Ignored[0])
+	}
+	if c.Ended {
+		text += endedNote
 	}
 	return text
 }
@@ -159,11 +166,44 @@ func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out i
 	if err != nil {
 		return nil, err
 	}
-	m, err := opened.Moment(when)
-	if err == nil {
-		_, err = fmt.Fprintf(out, "moment %s, number %d\n", archive.FormatTime(m.Time), m.Number)
+	if opened.Ended {
+		_, _ = io.WriteString(a.stderr, endedNote)
 	}
-	return m, err
+	m, err := opened.Moment(when)
+	if err != nil {
+		return nil, err
+	}
+	return m, printMoment(out, m)
+}
+
+func printMoment(out io.Writer, m *archive.Moment) error {
+	_, err := fmt.Fprintf(out, "moment %s, number %d\n", archive.FormatTime(m.Time), m.Number)
+	return err
+}
+
+// checkMoment checks a moment, and names the damaged files. It names the moment on out again if a file of another time stands in.
+func (a *app) checkMoment(ctx context.Context, m *archive.Moment, out io.Writer) error {
+	selected := m.Time
+	_, stored := m.Stored()
+	p := a.newArchiveProgress("verified", stored)
+	_, err := m.Check(ctx, p.read)
+	p.end()
+	var damaged []error
+	for _, d := range m.Damaged {
+		if !errors.Is(err, d) {
+			damaged = append(damaged, d)
+		}
+	}
+	if err != nil {
+		return errors.Join(firstErrors(damaged), err)
+	}
+	if len(damaged) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "damaged files are left out, because others lead to the same moment:\n%v\n", firstErrors(damaged))
+	}
+	if m.Time.Equal(selected) {
+		return nil
+	}
+	return printMoment(out, m)
 }
 
 // writeMoment writes a moment as a backup, and shows the progress.
@@ -171,7 +211,7 @@ func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, p
 	_, stored := m.Stored()
 	p := a.newArchiveProgress(done, stored)
 	written, err := m.Write(ctx, w, prefix, p.read)
-	if p.end(); err == nil && prefix != "" && written.Keys == 0 {
+	if p.end(); err == nil && prefix != "" && written.Keys+written.Expired == 0 {
 		_, _ = fmt.Fprintf(a.stderr, "the moment has no key that begins with %q: check --prefix, or give --at an earlier time\n", prefix)
 	}
 	return written, err
@@ -212,10 +252,27 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 		written, err = a.writeMoment(cmd.Context(), m, out, "", "merged")
 		return err
 	}
-	if piped {
-		return write(a.stdout)
+	checkAndWrite := func(out io.Writer) error {
+		if err := a.checkMoment(cmd.Context(), m, notes); err != nil {
+			return err
+		}
+		return write(out)
 	}
-	if err := toFile(cmd.Context(), name, write); err != nil {
+	if piped {
+		return checkAndWrite(a.stdout)
+	}
+	// A regular file can be begun again, so an intact archive is read only once for it.
+	info, err := os.Stat(name)
+	needsCheck := err == nil && !info.Mode().IsRegular()
+	if !needsCheck {
+		m.SkipCheck()
+		err = toFile(cmd.Context(), name, write)
+		needsCheck = errors.As(err, new(*archive.FileError))
+	}
+	if needsCheck {
+		err = toFile(cmd.Context(), name, checkAndWrite)
+	}
+	if err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
 	return a.printf("%s: %s\n", name, contents(written.Keys, written.Bytes))

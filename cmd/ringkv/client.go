@@ -164,7 +164,7 @@ func (a *app) explain(err error, addrs []string) error {
 	case errors.Is(err, api.ErrRestoring):
 		return fmt.Errorf("%w\nIf that was interrupted, run \"ringkv restore\" again with the same backup, or give it up with --undo", err)
 	case errors.Is(err, api.ErrNotEmpty):
-		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix", err)
+		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix or --all-keys", err)
 	}
 	failed, ok := errors.AsType[*client.Error](err)
 	if !ok || errors.As(err, new(*api.Problem)) {

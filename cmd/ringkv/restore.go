@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,12 @@ interrupted, run it again with the same backup or moment, or give it up with
 With --prefix or --into, the keys with a prefix are written beside what the
 cluster has, and clients go on. Keys that exist are left as they are, unless you
 add --overwrite. With --into, another prefix takes the place of --prefix. The
-keys do not all appear at once.
+keys do not all appear at once. --all-keys does the same for every key, which
+undoes a FLUSHDB.
+
+With --at and --prefix or --all-keys, TTLs are shortened by the moment's age,
+and keys that have expired since are skipped. With --keep-ttl or --into, keys
+get the TTLs of the moment.
 
 ` + targetHelp
 
@@ -40,7 +46,8 @@ func (a *app) restoreCommand() *cobra.Command {
 		Short: "Restore a backup, or a moment of an archive",
 		Long:  restoreLong,
 		Example: examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
-			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/", "ringkv restore --undo"),
+			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/",
+			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --all-keys", "ringkv restore --undo"),
 		Args: usageArgs(func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return cobra.NoArgs(cmd, args)
@@ -49,8 +56,11 @@ func (a *app) restoreCommand() *cobra.Command {
 		}),
 		ValidArgsFunction: completeFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if move.allKeys && cmd.Flags().Changed("prefix") {
+				return usageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
+			}
 			if move.overwrite && !move.isPartial() {
-				return usageError(cmd, errors.New("--overwrite needs --prefix or --into: everything is restored only into an empty cluster"))
+				return usageError(cmd, errors.New("--overwrite needs --prefix, --into or --all-keys: without them, a restore needs an empty cluster"))
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
@@ -65,11 +75,13 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "only keys with this prefix, beside what is there")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that takes the place of --prefix (default: the same)")
-	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix or --into, also replace keys that exist")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into or --all-keys, also replace keys that exist")
+	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "every key, beside what is there")
+	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "take the TTLs of the moment, also for keys that have expired since")
 	cmd.Flags().BoolVar(&undo, "undo", false, "give up an interrupted restore, and delete what came")
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
-	for _, other := range []string{"prefix", "into", "at"} {
+	for _, other := range []string{"prefix", "into", "at", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}
 	return cmd
@@ -103,10 +115,18 @@ func (a *app) openBackup(name string) (in io.ReadCloser, length int64, err error
 // move says which keys to write beside those of a cluster. The zero value restores everything into an empty one.
 type move struct {
 	prefix, into string
+	allKeys      bool
 	overwrite    bool
+	keepTTL      bool
 }
 
-func (m move) isPartial() bool { return m.prefix != "" || m.into != "" }
+func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys }
+
+// shortensTTLs reports whether the keys of a moment return to where clients use them. An expired session or lock must not be valid there.
+func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.keepTTL }
+
+// writesItems reports whether the command writes the keys itself. A node's import replaces no key, and needs a prefix.
+func (m move) writesItems() bool { return m.overwrite || m.allKeys && m.into == "" }
 
 // restore verifies a file before it sends it.
 func (a *app) restore(ctx context.Context, c *client.Client, name string, m move) error {
@@ -122,8 +142,8 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
-	} else if m.overwrite {
-		return &codedError{code: exitUsage, err: errors.New("--overwrite verifies a backup before it replaces keys, so it needs a file and no pipe")}
+	} else if m.writesItems() {
+		return &codedError{code: exitUsage, err: errors.New("with --overwrite or --all-keys the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
 	p := a.newProgress("restored")
 	p.total = length
@@ -141,18 +161,23 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if err != nil {
 		return err
 	}
-	_, stored := moment.Stored()
-	p := a.newArchiveProgress("verified", stored)
-	_, err = moment.Check(ctx, p.read)
-	if p.end(); err != nil {
+	if err := a.checkMoment(ctx, moment, a.stdout); err != nil {
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
+	if m.shortensTTLs() {
+		moment.ShortenTTLs(time.Now)
+		if ahead := time.Until(moment.Time); ahead > time.Second {
+			_, _ = fmt.Fprintf(a.stderr, "the moment is %v ahead of this machine's clock, so TTLs are not shortened\n", ahead.Round(time.Second))
+		}
+	}
+	var written archive.Contents
 	backup, w := io.Pipe()
 	merging, stop := context.WithCancel(ctx)
 	defer stop()
 	merged := make(chan error, 1)
 	go func() {
-		_, err := a.writeMoment(merging, moment, w, m.prefix, "restored")
+		var err error
+		written, err = a.writeMoment(merging, moment, w, m.prefix, "restored")
 		merged <- err
 		w.CloseWithError(err)
 	}()
@@ -160,6 +185,9 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	stop()
 	_ = backup.Close()
 	if failed := <-merged; err == nil {
+		if written.Expired > 0 {
+			report += fmt.Sprintf("\nskipped %d keys that have expired since the moment; --keep-ttl restores them", written.Expired)
+		}
 		return a.printf("%s\n", report)
 	} else if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
 		return fmt.Errorf("%w\n%w", failed, err)
@@ -170,10 +198,13 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 // send sends a backup to the cluster, and says what that brought.
 func (m move) send(ctx context.Context, c *client.Client, backup io.Reader) (report string, err error) {
 	switch {
-	case m.overwrite:
-		done, err := c.Import(ctx, archive.Items(backup, m.prefix, cmp.Or(m.into, m.prefix)), client.ImportOptions{})
+	case m.writesItems():
+		done, err := c.Import(ctx, archive.Items(backup, m.prefix, cmp.Or(m.into, m.prefix)), client.ImportOptions{IfAbsent: !m.overwrite})
 		if err != nil {
 			return "", fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Written, err)
+		}
+		if !m.overwrite {
+			return fmt.Sprintf("restored %d keys; %d existed and were left as they are", done.Written, done.Existed), nil
 		}
 		return fmt.Sprintf("restored %d keys; those that existed were replaced", done.Written), nil
 	case m.isPartial():

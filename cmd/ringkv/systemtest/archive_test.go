@@ -383,8 +383,19 @@ func TestArchiverRefusesOldDirectories(t *testing.T) {
 	}
 	a.awaitMoment(c)
 	a.end(syscall.SIGKILL)
+	other, _ := startCluster(t, 1, "--partitions", "2")
+	a.refuses(other)
+	if status := a.must(f, "archive", "status", a.target); strings.Contains(status, "has ended") {
+		t.Errorf("after a wrong --node: %s", status)
+	}
 	p.kill()
+	newer := p.dir
 	p.dir = old
+	f.startReady(0)
+	a.refuses(f)
+
+	p.kill()
+	p.dir = newer // no index is behind the archive, as after enough new writes
 	f.startReady(0)
 	a.refuses(f)
 }

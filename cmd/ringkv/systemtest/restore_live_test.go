@@ -1,0 +1,109 @@
+package systemtest
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+// TestRestoreUndoesFlush restores a moment of two hours ago into a live cluster, after FLUSHDB.
+func TestRestoreUndoesFlush(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	addr, dir := freeport.ForTest(t, 1)[0], t.TempDir()
+	f, c := startCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
+	send := redisSender(t, addr)
+	send("SET user:1 10", "SET user:code 4711 EX 3600", "SET user:session x EX 18000", "HSET cart:7 hats 2", "SADD tags red")
+	large := bytes.Repeat([]byte{0xff}, 1<<20)
+	if _, err := c.Put(t.Context(), "\xfflarge", large); err != nil {
+		t.Fatal(err)
+	}
+	a := f.newArchiver(dir, dir, "--interval", "1h")
+	a.start()
+	f.eventually("a full backup", func() bool { return !a.last().IsZero() })
+	a.end(syscall.SIGTERM)
+	a.backdate(2 * time.Hour)
+
+	out, err := a.command(f, "restore", dir, "--at", "latest").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "--all-keys") {
+		t.Errorf("a restore into a cluster with keys: %v\n%s", err, out)
+	}
+	for _, want := range []struct {
+		flags, report, prefix string
+		replies               string
+		ttl                   time.Duration
+	}{
+		{"--prefix user:", "1 existed and were left as they are\nskipped 1 keys", "user:", ":20 :0 :0 :0", 3 * time.Hour},
+		{"--prefix user: --overwrite", "replaced\nskipped 1 keys", "user:", ":10 :0 :0 :0", 3 * time.Hour},
+		{"--prefix user: --keep-ttl", "restored 2 keys", "user:", ":20 :1 :0 :0", 5 * time.Hour},
+		{"--prefix user: --into old:", "restored 3 keys", "old:", ":20 :1 :0 :0", 5 * time.Hour},
+		{"--all-keys --into old:", "restored 6 keys", "old:user:", ":20 :1 :0 :0", 5 * time.Hour},
+		{"--all-keys --overwrite --keep-ttl", "restored 6 keys", "user:", ":10 :1 :1 :1", 5 * time.Hour},
+		{"--all-keys", "restored 4 keys; 1 existed and were left as they are\nskipped 1 keys", "user:", ":20 :0 :1 :1", 3 * time.Hour},
+	} {
+		send("FLUSHDB", "SET user:1 20")
+		report := a.must(f, append([]string{"restore", dir, "--at", "latest"}, strings.Fields(want.flags)...)...)
+		replies := send("INCRBY user:1 0", "EXISTS "+want.prefix+"code", "HEXISTS cart:7 hats", "SISMEMBER tags red")
+		session, err := c.Get(t.Context(), want.prefix+"session")
+		if !strings.Contains(report, want.report) || replies != want.replies || session.TTL.Round(time.Hour) != want.ttl {
+			t.Errorf("replies %s, TTL %v, %v, report %q\nwant %+v", replies, session.TTL, err, report, want)
+		}
+	}
+	if item, err := c.Get(t.Context(), "\xfflarge"); err != nil || !bytes.Equal(item.Value, large) {
+		t.Errorf("the large value has %d bytes: %v", len(item.Value), err)
+	}
+
+	file := filepath.Join(t.TempDir(), "moment.backup")
+	a.must(f, "archive", "extract", dir, file, "--at", "latest")
+	if report := a.must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
+		t.Errorf("from a backup file: %s", report)
+	}
+}
+
+// backdate gives the archive's only file an earlier time.
+func (a *archiver) backdate(by time.Duration) {
+	const layout = "20060102T150405.000Z"
+	name, at := a.files()[0], a.last()
+	if err := os.Rename(name, strings.Replace(name, at.Format(layout), at.Add(-by).Format(layout), 1)); err != nil {
+		a.f.t.Fatal(err)
+	}
+}
+
+// redisSender returns a function that sends Redis commands, and joins their replies. Each reply must be one line, and no error.
+func redisSender(t *testing.T, addr string) func(commands ...string) string {
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	in := bufio.NewReader(conn)
+	return func(commands ...string) string {
+		t.Helper()
+		var replies []string
+		for _, command := range commands {
+			args := strings.Fields(command)
+			request := fmt.Appendf(nil, "*%d\r\n", len(args))
+			for _, arg := range args {
+				request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
+			}
+			_, unsent := conn.Write(request)
+			reply, err := in.ReadString('\n')
+			if err := errors.Join(unsent, err); err != nil || reply[0] == '-' {
+				t.Fatalf("%s: %q, %v", command, reply, err)
+			}
+			replies = append(replies, strings.TrimSpace(reply))
+		}
+		return strings.Join(replies, " ")
+	}
+}
