@@ -40,6 +40,7 @@ This needs neither a cluster nor the key.`,
 			if err != nil {
 				return err
 			}
+			a.warnOfDamagedEnd(c)
 			status := archiveStatus{Spans: []archiveSpan{}, Ended: c.Ended}
 			for _, s := range c.Spans() {
 				status.Spans = append(status.Spans, archiveSpan{archive.FormatTime(s.From), archive.FormatTime(s.To)})
@@ -69,6 +70,12 @@ func (a *app) listArchive(cmd *cobra.Command, name string, f *archiveFlags) (*ar
 }
 
 const endedNote = "the archive has ended, because its cluster was restored or put back to older data: later writes need a new target\n"
+
+func (a *app) warnOfDamagedEnd(c *archive.Catalog) {
+	if err := c.CheckEndRecord(); err != nil {
+		_, _ = fmt.Fprintf(a.stderr, "warning: %v\n", err)
+	}
+}
 
 func describeArchive(c *archive.Catalog) string {
 	text := "nothing can be restored: no full backup is complete\n"
@@ -169,6 +176,7 @@ func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out i
 	if opened.Ended {
 		_, _ = io.WriteString(a.stderr, endedNote)
 	}
+	a.warnOfDamagedEnd(opened.Catalog)
 	m, err := opened.Moment(when)
 	if err != nil {
 		return nil, err

@@ -55,6 +55,15 @@ func readLastNumber(ctx context.Context, t Target) (uint64, error) {
 	return r.LastNumber, nil
 }
 
+// CheckEndRecord returns a *FileError if ended.json is damaged.
+func (c *Catalog) CheckEndRecord() error {
+	if !c.Ended || c.lastNumber > 0 {
+		return nil
+	}
+	return &FileError{endedName, errors.New("it has no valid last_number, so moments that were added after the end are not refused. " +
+		"Do not move it out: write it again as docs/archive.md says")}
+}
+
 // isFirstAfterEnd reports whether file i is the first that was added to an ended archive. An archiver of release 0.4.0 adds such files.
 func (c *Catalog) isFirstAfterEnd(i int) bool {
 	return c.lastNumber > 0 && i > 0 && c.files[i-1].Number <= c.lastNumber && c.lastNumber < c.files[i].Number

@@ -55,9 +55,7 @@ func (a *Archive) Verify(ctx context.Context, progress Progress) (problems []err
 			note(failed)
 		}
 	}
-	if a.Ended && a.lastNumber == 0 {
-		note(&FileError{endedName, errors.New("it has no valid last_number. Do not move it out: write it again as docs/archive.md says")})
-	}
+	note(a.CheckEndRecord())
 	_, err = a.find(When{})
 	note(err)
 	return a.withoutExpired(ctx, problems), ctx.Err()
