@@ -70,6 +70,10 @@ func (r *Readiness) Check(ctx context.Context) error {
 		return err
 	}
 	s := r.Router.State()
+	if s == nil && r.Process.IsMember() && r.Executor.Damaged(ring.MetaPartition) {
+		return fmt.Errorf(`%w: its copy of the cluster's metadata is damaged; if no other node repairs it, stop this one, `+
+			`and "ringkv salvage" saves its keys (docs/disaster.md)`, router.ErrNotMember)
+	}
 	if !r.Process.IsMember() || s == nil {
 		return r.NotMember()
 	}
