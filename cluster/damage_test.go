@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -71,10 +72,26 @@ func (c *testCluster) flush(i int) {
 	c.must("flush", err)
 }
 
-// damageLedger flips a bit in the new value of a key on the disk of node i.
-func (c *testCluster) damageLedger(i, key int) {
+// withEachDamage runs a test in virtual time for each kind of damage.
+func withEachDamage(t *testing.T, test func(*testing.T, rot.Kind)) {
+	t.Helper()
+	rot.Each(t, func(t *testing.T, kind rot.Kind) {
+		inVirtualTime(t, func(t *testing.T) { test(t, kind) })
+	})
+}
+
+// damageLedger damages the new value of a key on the disk of node i.
+func (c *testCluster) damageLedger(kind rot.Kind, i, key int) {
 	c.t.Helper()
-	flipInTables(c.t, datadir.Engine(c.nodes[i].cfg.DataDir), ledgerValue(key, "new")[:12])
+	damageInTables(c.t, kind, datadir.Engine(c.nodes[i].cfg.DataDir), ledgerValue(key, "new")[:12])
+}
+
+// ledgerLoss returns the keys that damageLedger destroys. The sector also holds the end of the previous key's block.
+func ledgerLoss(kind rot.Kind, key int) []int {
+	if kind == rot.Sector {
+		return []int{key - 1, key}
+	}
+	return []int{key}
 }
 
 func (c *testCluster) leaderIndex(p ring.PartitionID) int {
@@ -136,11 +153,11 @@ func (c *testCluster) wantRepaired(p ring.PartitionID, nodes ...int) {
 func TestReadsOfADamagedLeaderAreRight(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 3)
 		p := c.writeLedger()
 		leader := c.leaderIndex(p)
-		c.damageLedger(leader, 5)
+		c.damageLedger(kind, leader, 5)
 		c.wantLedger(leader, false)
 		c.wantRepaired(p, leader)
 	})
@@ -161,13 +178,13 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inVirtualTime(t, func(t *testing.T) {
+			withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 				c := newTestCluster(t, s.replicas, func(cfg *Config) { cfg.Replicas = s.replicas })
 				p := c.writeLedger()
 				var damaged []int
 				for _, d := range s.damaged {
 					damaged = append(damaged, (c.leaderIndex(p)+d)%s.replicas)
-					c.damageLedger(damaged[len(damaged)-1], 5)
+					c.damageLedger(kind, damaged[len(damaged)-1], 5)
 				}
 				create := Write{Key: ledgerKey(5), Value: []byte("wrong"), Cond: command.Condition{IfNoneMatchAny: true}}
 				_, _, err := c.nodes[0].Write(t.Context(), create)
@@ -184,7 +201,7 @@ func TestWriteThatMeetsDamage(t *testing.T) {
 func TestDamageFoundAtTheStart(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 3)
 		p := c.writeLedger()
 		c.restartAfter(2, func() {
@@ -192,7 +209,7 @@ func TestDamageFoundAtTheStart(t *testing.T) {
 			for _, path := range tables {
 				b, err := os.ReadFile(path)
 				for i := 0; i < len(b); i += 50 {
-					b[i] ^= 1
+					kind.Apply(b, i)
 				}
 				c.must("damage", errors.Join(err, os.WriteFile(path, b, 0o600)))
 			}
@@ -212,11 +229,11 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			t.Parallel()
-			inVirtualTime(t, func(t *testing.T) {
+			withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 				c := newTestCluster(t, replicas)
 				p := c.writeLedger()
 				for i := range c.nodes {
-					c.damageLedger(i, 5)
+					c.damageLedger(kind, i, 5)
 				}
 				if replicas > 1 { // a sole voter also finds it by a write
 					for _, n := range c.nodes {
@@ -231,8 +248,8 @@ func TestDamageWithoutAHealthyCopy(t *testing.T) {
 						t.Errorf("put of the lost key: %v", err)
 					}
 					c.must("put of another key", c.put(0, "{ledger}/other"))
-					c.wantLedger(0, false, 5)
-					c.wantLedger(0, true, 5)
+					c.wantLedger(0, false, ledgerLoss(kind, 5)...)
+					c.wantLedger(0, true, ledgerLoss(kind, 5)...)
 					if _, err := c.nodes[0].List(t.Context(), List{Start: ledgerKey(0), End: ledgerKey(ledgerKeys), Limit: 100, MaxBytes: 1 << 20}); !errors.Is(err, engine.ErrCorrupt) {
 						t.Errorf("listing: %v", err)
 					}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
 // TestImportBeside restores the keys of one prefix under another one, beside keys that clients use.
@@ -30,9 +32,10 @@ func TestImportBeside(t *testing.T) {
 		before, err := n.Get(t.Context(), []byte("new/7"), false)
 		c.must("get", err)
 
-		damaged := bytes.Clone(file)
-		damaged[len(damaged)-100] ^= 1
-		for what, bad := range map[string][]byte{"damaged": damaged, "cut off": file[:len(file)-1], "empty": nil} {
+		flipped, zeroed := bytes.Clone(file), bytes.Clone(file)
+		rot.Bit.Apply(flipped, len(file)-100)
+		rot.Sector.Apply(zeroed, len(file)-100)
+		for what, bad := range map[string][]byte{"a bit": flipped, "a sector": zeroed, "cut off": file[:len(file)-1], "empty": nil} {
 			if _, err := n.Import(t.Context(), bytes.NewReader(bad), []byte("old/"), []byte("new/")); !errors.Is(err, ErrBadBackup) {
 				t.Errorf("%s: %v", what, err)
 			}

@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 )
 
-// flipInIndex flips a bit in the entry of the key index that has a text. Its first copy in the only table is in the item's key.
-func flipInIndex(t *testing.T, dir string, text []byte) {
+// damageInIndex damages the entry of the key index that has a text. Its first copy in the only table is in the item's key.
+func damageInIndex(t *testing.T, kind rot.Kind, dir string, text []byte) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
 	if err != nil {
@@ -28,12 +29,7 @@ func flipInIndex(t *testing.T, dir string, text []byte) {
 		}
 		at := bytes.Index(b, text) + len(text)
 		at += bytes.Index(b[at:], text)
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = f.WriteAt([]byte{b[at] ^ 4}, int64(at))
-		if err := errors.Join(err, f.Close()); err != nil {
+		if err := kind.File(path, at); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -44,7 +40,7 @@ func flipInIndex(t *testing.T, dir string, text []byte) {
 // A single node has no other replica to repair anything from.
 func TestDamagedKeyIndexIsRebuilt(t *testing.T) {
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		const keys = 40
 		c := newTestCluster(t, 1)
 		suffix := func(i int) string { return strings.Repeat(fmt.Sprintf("<%02d>", i), 200) }
@@ -60,7 +56,7 @@ func TestDamagedKeyIndexIsRebuilt(t *testing.T) {
 			}
 			return err == nil
 		}
-		damage := func() { flipInIndex(t, datadir.Engine(c.nodes[0].cfg.DataDir), []byte(suffix(keys/2))) }
+		damage := func() { damageInIndex(t, kind, datadir.Engine(c.nodes[0].cfg.DataDir), []byte(suffix(keys/2))) }
 		for _, running := range []bool{true, false} {
 			c.flush(0)
 			c.must("compact", c.nodes[0].tables.Compact())

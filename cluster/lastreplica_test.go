@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -22,7 +23,7 @@ import (
 func TestTransactionOnADamagedValueLeavesTheSoleVoterRunning(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
 		p := c.writeLedger()
@@ -32,7 +33,7 @@ func TestTransactionOnADamagedValueLeavesTheSoleVoterRunning(t *testing.T) {
 		c.must("put", err)
 		c.flush(0)
 		c.must("compact", n.tables.Compact())
-		flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("middle of the value"))
+		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), []byte("middle of the value"))
 
 		incarnation, err := n.AwaitIncarnation(t.Context())
 		c.must("incarnation", err)
@@ -75,12 +76,12 @@ func bytesBelow(dir string) (sum int64) {
 func TestHaltedReplicaKeepsToTheLimitOfTheLog(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 2, func(cfg *Config) { cfg.Replicas, cfg.RaftLogBytes = 2, MinRaftLogBytes })
 		p := c.writeLedger()
 		lostAt := []int{3, 8}
 		for i := range c.nodes {
-			c.damageLedger(i, lostAt[i])
+			c.damageLedger(kind, i, lostAt[i])
 		}
 		for _, n := range c.nodes {
 			n.scrubber.Pass(t.Context())
@@ -98,7 +99,7 @@ func TestHaltedReplicaKeepsToTheLimitOfTheLog(t *testing.T) {
 		// The follower starts with a gap between its state and its log. Nothing shows any more that its copy of the leader's lost key is current.
 		c.restartAfter(follower, func() {})
 		c.wait("a write after the restart", func() bool { return c.put(leader, "{ledger}/other") == nil })
-		if loss := c.giveUp(leader, p); loss.Keys != 1 || !slices.Equal(loss.Outdated, []string{c.nodes[follower].cfg.Name}) {
+		if loss := c.giveUp(leader, p); int(loss.Keys) != len(ledgerLoss(kind, lostAt[leader])) || !slices.Equal(loss.Outdated, []string{c.nodes[follower].cfg.Name}) {
 			t.Errorf("given up: %+v", loss)
 		}
 		c.wantEqual(p)

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -94,10 +95,11 @@ func (c *testCluster) salvageOf(dir string) (map[string]string, string) {
 }
 
 // A large node does not verify its old tables at the start. A bit in the index of one loses nothing, and must not cost the only replicas.
+// The sector there also has the cluster's metadata. The node then names the way out, which saves all keys.
 func TestStartMeetsDamageThatItHasNotChecked(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 1)
 		want := c.oldKeysAndANewOne()
 		cfg := c.nodes[0].cfg
@@ -106,30 +108,40 @@ func TestStartMeetsDamageThatItHasNotChecked(t *testing.T) {
 		tables, _ := filepath.Glob(filepath.Join(datadir.Engine(cfg.DataDir), "*.sst"))
 		oldest, err := os.ReadFile(tables[0])
 		c.must("read the table", err)
-		oldest[len(oldest)-100] ^= 1
+		kind.Apply(oldest, len(oldest)-100)
 		c.must("damage the table", os.WriteFile(tables[0], oldest, 0o600))
 		n, err := Start(cfg)
 		c.must("start", err)
 		t.Cleanup(func() { c.close(0, n) })
 		c.nodes[0] = n
+		if _, err := os.Stat(tables[0]); len(tables) < 2 || !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the damaged one of %d tables is not replaced: %v", len(tables), err)
+		}
+		if kind == rot.Sector {
+			c.wait("the advice", func() bool { return strings.Contains(fmt.Sprint(n.Ready(t.Context())), "ringkv salvage") })
+			c.close(0, n)
+			want["new"] = newestValue
+			if got, report := c.salvageOf(cfg.DataDir); !maps.Equal(got, want) {
+				t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
+			}
+			return
+		}
 		for key, value := range want {
 			if it, err := n.Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
 				t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, n.tables.Lost())
 			}
 		}
-		if _, err := os.Stat(tables[0]); len(tables) < 2 || !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("the damaged one of %d tables is not replaced: %v", len(tables), err)
-		}
 	})
 }
 
+// TestOneSectorOfTheNewestTableCostsASoleNodeOnePartition is this test with a sector.
 func TestOneBitInTheNewestTableLosesOneKey(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
-		c.restartAfter(0, func() { flipInTables(t, datadir.Engine(dir), []byte(newestValue)) })
+		c.restartAfter(0, func() { damageInTables(t, rot.Bit, datadir.Engine(dir), []byte(newestValue)) })
 		for key, value := range want {
 			if it, err := c.nodes[0].Get(t.Context(), []byte(key), false); err != nil || string(it.Value) != value {
 				t.Fatalf("%s: %q, %v; lost: %q", key, it.Value, err, c.nodes[0].tables.Lost())
@@ -150,10 +162,10 @@ func TestOneBitInTheNewestTableLosesOneKey(t *testing.T) {
 func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 3)
 		c.oldKeysAndANewOne()
-		c.restartAfter(2, func() { flipInTables(t, datadir.Engine(c.nodes[2].cfg.DataDir), []byte(newestValue)) })
+		c.restartAfter(2, func() { damageInTables(t, kind, datadir.Engine(c.nodes[2].cfg.DataDir), []byte(newestValue)) })
 		c.wait("the repair", func() bool { st := c.nodes[2].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
 		if n, lost := c.nodes[2].scrubber.Stats().Restored, c.nodes[2].tables.Lost(); n > 2 || len(lost) > 0 { // a scrub may report it once more
 			t.Errorf("%d replicas were copied; still lost: %q", n, lost)
@@ -165,13 +177,13 @@ func TestOneBitInTheNewestTableCostsFewCopies(t *testing.T) {
 func TestOneBitInBookkeeping(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		for _, nodes := range []int{1, 3} {
 			c := newTestCluster(t, nodes)
 			want, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir
 			want["new"] = newestValue
 			p, _ := c.nodes[0].router.Partition([]byte("new"))
-			c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(p, layout.MetaRecord)) })
+			c.restartAfter(0, func() { c.damageInNewest(kind, dir, layout.MetaKey(p, layout.MetaRecord)) })
 			if nodes > 1 {
 				c.wait("the repair", func() bool { st := c.nodes[0].scrubber.Stats(); return st.Restored > 0 && st.Damaged == 0 })
 				c.wait("all keys", func() bool { return c.storedAt(0, want) == len(want) })
@@ -179,7 +191,8 @@ func TestOneBitInBookkeeping(t *testing.T) {
 			}
 			c.restartAfter(0, func() {
 				got, report := c.salvageOf(dir)
-				if !maps.Equal(got, want) || !strings.Contains(report, "The bookkeeping of a replica on n1") || strings.Contains(report, "started again") {
+				doubt := map[rot.Kind]string{rot.Bit: "The bookkeeping of a replica on n1", rot.Sector: `outdated: from "new" to "nex"`}[kind]
+				if !maps.Equal(got, want) || !strings.Contains(report, doubt) || strings.Contains(report, "started again") {
 					t.Errorf("%d of %d keys:\n%s", len(got), len(want), report)
 				}
 			})
@@ -190,19 +203,24 @@ func TestOneBitInBookkeeping(t *testing.T) {
 func TestOneBitInThePositionOfTheLogDamagesNoReplica(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 1)
 		c.oldKeysAndANewOne()
 		dir := c.nodes[0].cfg.DataDir
-		c.restartAfter(0, func() { c.flipInNewest(dir, layout.MetaKey(ring.MetaPartition, 'l')) })
-		if lost, st := c.nodes[0].tables.Lost(), c.nodes[0].scrubber.Stats(); len(lost) > 0 || st.Damaged > 0 {
+		c.restartAfter(0, func() { c.damageInNewest(kind, dir, layout.MetaKey(ring.MetaPartition, 'l')) })
+		lost, damaged := c.nodes[0].tables.Lost(), 0
+		if kind == rot.Sector { // it also has the newest key
+			p, _ := c.nodes[0].router.Partition([]byte("new"))
+			lost, damaged = slices.DeleteFunc(lost, layout.PartitionRange(p).Overlaps), 1
+		}
+		if st := c.nodes[0].scrubber.Stats(); len(lost) > 0 || int(st.Damaged) != damaged {
 			t.Errorf("%d replicas are damaged; lost: %q", st.Damaged, lost)
 		}
 	})
 }
 
-// flipInNewest flips a bit in the value of a key of layout.BucketMeta, in the newest table that has it.
-func (c *testCluster) flipInNewest(dir string, key []byte) {
+// damageInNewest damages the value of a key of layout.BucketMeta, in the newest table that has it.
+func (c *testCluster) damageInNewest(kind rot.Kind, dir string, key []byte) {
 	c.t.Helper()
 	const toValue = 3 + 8 + 3 // the rest of the key, version, flags
 	// The first byte may be shared with the table's first key. A version is stored inverted.
@@ -213,20 +231,19 @@ func (c *testCluster) flipInNewest(dir string, key []byte) {
 		b, err := os.ReadFile(path)
 		c.must("read a table", err)
 		if at := bytes.Index(b, text); at >= 0 {
-			b[at+toValue+1] ^= 1
-			c.must("flip", os.WriteFile(path, b, 0o600))
+			c.must("damage", kind.File(path, at+toValue+1))
 			return
 		}
 	}
 	c.t.Fatalf("no table has %q", key)
 }
 
-// TestSalvageWithEachFileDamaged flips one bit in each file of the only node in turn, and then removes each. The node was killed while
+// TestSalvageWithEachFileDamaged damages each file of the only node in turn, and then removes each. The node was killed while
 // its raft log had a key that its tables had not.
 func TestSalvageWithEachFileDamaged(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 1)
 		want, live, dir := c.oldKeysAndANewOne(), c.nodes[0].cfg.DataDir, t.TempDir()
 		want["new"], want["logged"] = newestValue, "v"
@@ -249,11 +266,13 @@ func TestSalvageWithEachFileDamaged(t *testing.T) {
 			}
 			seen[e.Name()], seen[filepath.Ext(path)] = true, true
 			for _, at := range []int{0, rng.IntN(used), used - 1} {
-				flipped := bytes.Clone(intact)
-				flipped[at] ^= 1 << rng.IntN(8)
-				c.must("flip", os.WriteFile(path, flipped, 0o600))
-				if got, report := c.salvageOf(dir); !maps.Equal(got, want) {
-					t.Errorf("a bit of byte %d of %s: %d of %d keys:\n%s", at, path, len(got), len(want), report)
+				damaged := bytes.Clone(intact)
+				kind.Apply(damaged, at)
+				c.must("damage", os.WriteFile(path, damaged, 0o600))
+				if kind == rot.Sector && filepath.Ext(path) == ".seg" { // nothing can correct that
+					c.wantSavedOrExplained(dir, path, want)
+				} else if got, report := c.salvageOf(dir); !maps.Equal(got, want) {
+					t.Errorf("damage at byte %d of %s: %d of %d keys:\n%s", at, path, len(got), len(want), report)
 				}
 			}
 			c.must("remove", os.Remove(path))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -110,7 +111,7 @@ func (c *testCluster) everywhere(format string, n int) {
 func TestDamagedTableIsReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 3)
 		n := c.nodes[2]
 		value := bytes.Repeat([]byte("unmistakable"), 400) // too long for the cache
@@ -121,7 +122,7 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 		c.everywhere("key/%d", 50)
 		c.flush(2)
 		c.must("compact", n.tables.Compact())
-		flipInTables(t, datadir.Engine(n.cfg.DataDir), value[:600])
+		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), value[:600])
 		for i := range 50 {
 			c.must("get", c.get(2, fmt.Sprintf("key/%d", i), true)) // from another replica if need be
 		}
@@ -144,7 +145,7 @@ func TestDamagedTableIsReplaced(t *testing.T) {
 func TestCompactionFindsDamage(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inVirtualTime(t, func(t *testing.T) {
+	withEachDamage(t, func(t *testing.T, kind rot.Kind) {
 		c := newTestCluster(t, 3)
 		n := c.nodes[2]
 		for i := range 50 {
@@ -153,7 +154,7 @@ func TestCompactionFindsDamage(t *testing.T) {
 		c.everywhere("%d/unmistakable", 50)
 		c.flush(2)
 		c.must("compact", n.tables.Compact())
-		flipInTables(t, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
+		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
 		c.must("put", c.put(2, "another"))
 		c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
 		c.flush(2)
@@ -167,8 +168,8 @@ func TestCompactionFindsDamage(t *testing.T) {
 	})
 }
 
-// flipInTables flips a bit in the first occurrence of text in each table.
-func flipInTables(t testing.TB, dir string, text []byte) {
+// damageInTables damages the first occurrence of text in each table.
+func damageInTables(t testing.TB, kind rot.Kind, dir string, text []byte) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
 	if err != nil {
@@ -183,12 +184,7 @@ func flipInTables(t testing.TB, dir string, text []byte) {
 		if at < 0 {
 			continue
 		}
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = f.WriteAt([]byte{b[at] ^ 4}, int64(at))
-		if err := errors.Join(err, f.Close()); err != nil {
+		if err := kind.File(path, at); err != nil {
 			t.Fatal(err)
 		}
 	}

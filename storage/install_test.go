@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -242,7 +243,7 @@ func TestLastPartition(t *testing.T) {
 	}
 }
 
-// TestDamagedSnapshot flips bits and truncates a snapshot everywhere. It is never accepted, and its install stays pending.
+// TestDamagedSnapshot damages and truncates a snapshot everywhere. It is never accepted, and its install stays pending.
 func TestDamagedSnapshot(t *testing.T) {
 	r := newReplica(t, 3)
 	for _, c := range slices.DeleteFunc(commands(), halts) {
@@ -264,9 +265,12 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 	}
 	for i := range good {
-		bad := bytes.Clone(good)
-		bad[i] ^= 1 << (i % 8)
-		refuse(fmt.Sprintf("flip at %d", i), bad)
+		for _, kind := range rot.Kinds() {
+			bad := bytes.Clone(good)
+			if from, _ := kind.Apply(bad, i); from == i { // once for each sector
+				refuse(fmt.Sprintf("%s at %d", kind, i), bad)
+			}
+		}
 		refuse(fmt.Sprintf("cut to %d", i), good[:i])
 	}
 	refuse("longer", append(bytes.Clone(good), 0))

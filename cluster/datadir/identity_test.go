@@ -5,9 +5,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
-// A flipped bit in the identity file is detected, or changes nothing.
+// A flipped bit in the identity file is detected, or changes nothing. A sector of zeros is detected.
 func TestIdentityDetectsBitFlips(t *testing.T) {
 	dir := t.TempDir()
 	want := Identity{UUID: "0f0e1d2c-3b4a-4596-8778-695a4b3c2d1e", Name: "n1", ClusterID: "9a8b7c6d-5e4f-4031-a213-041526374859", Node: 17}
@@ -43,6 +45,12 @@ func TestIdentityDetectsBitFlips(t *testing.T) {
 	}
 	if refused < len(whole)*6 {
 		t.Errorf("only %d of %d flips were refused", refused, 8*len(whole))
+	}
+	if err := rot.Sector.File(path, 0); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Load(dir, ""); err == nil || !strings.Contains(err.Error(), "node.json is damaged") {
+		t.Errorf("a sector of zeros: %+v, %v", got, err)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -58,58 +59,80 @@ func expectSalvaged(t *testing.T, found []*offline.Node, keys int, want ...strin
 
 // One replica is whole and old. The other has all writes, and has lost a key.
 func TestOlderReplicaFillsOnlyWhatANewerOneHasLost(t *testing.T) {
+	rot.Each(t, testOlderReplicaFillsOnlyWhatANewerOneHasLost)
+}
+
+func testOlderReplicaFillsOnlyWhatANewerOneHasLost(t *testing.T, kind rot.Kind) {
 	for name, c := range map[string]struct {
-		lost    int // the number of the key; the older replica has those up to 13
-		log     bool
-		missing int
-		want    string
+		lost int // the number of the key; the older replica has those up to 13
+		log  bool
+		want string
 	}{
-		"the newer log continues the older replica": {50, true, 0, "Nothing is missing"},
-		"the older replica has the key":             {10, false, 0, "deleted ones may be back, and transactions may be there in part"},
-		"no replica has the key":                    {50, false, 1, "SOME KEYS of partition 1 may be missing or outdated"},
+		"the newer log continues the older replica": {50, true, "Nothing is missing"},
+		"the older replica has the key":             {10, false, "deleted ones may be back, and transactions may be there in part"},
+		"no replica has the key":                    {50, false, "SOME KEYS of partition 1 may be missing or outdated"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, keys, _ := crowded(t)
-			newer, g := withDamagedTable(t, w, 0, keys[c.lost]), w.groups[1]
+			newer, g := withDamagedTable(t, kind, w, 0, keys[c.lost]), w.groups[1]
 			g.has[1], g.knows[1] = len(g.entries)-90, len(g.entries)-90
+			missing := 0
 			if !c.log {
 				forgetLog(t, newer)
+				missing = unreadable(t, kind, newer, keys[14:])
 			}
-			expectSalvaged(t, []*offline.Node{newer, w.stopped(1)}, len(keys)-c.missing, c.want)
+			expectSalvaged(t, []*offline.Node{newer, w.stopped(1)}, len(keys)-missing, c.want)
 		})
 	}
 }
 
 func TestReplicasWithDifferentBadBlocksGiveAllKeys(t *testing.T) {
+	rot.Each(t, testReplicasWithDifferentBadBlocksGiveAllKeys)
+}
+
+func testReplicasWithDifferentBadBlocksGiveAllKeys(t *testing.T, kind rot.Kind) {
 	w, keys, chunked := crowded(t)
-	found := []*offline.Node{forgetLog(t, withDamagedTable(t, w, 0, chunked)), forgetLog(t, withDamagedTable(t, w, 1, keys[70]))}
+	found := []*offline.Node{forgetLog(t, withDamagedTable(t, kind, w, 0, chunked)), forgetLog(t, withDamagedTable(t, kind, w, 1, keys[70]))}
 	expectSalvaged(t, found, len(keys), "Nothing is missing", "what other replicas lack of partition 1")
 }
 
 func TestLostKeyComesFromTheLog(t *testing.T) {
+	rot.Each(t, testLostKeyComesFromTheLog)
+}
+
+func testLostKeyComesFromTheLog(t *testing.T, kind rot.Kind) {
 	w, keys, chunked := crowded(t)
 	for _, key := range []string{keys[50], chunked} {
-		expectSalvaged(t, []*offline.Node{withDamagedTable(t, w, 0, key)}, len(keys), fmt.Sprintf("outdated: %q", key))
+		expectSalvaged(t, []*offline.Node{withDamagedTable(t, kind, w, 0, key)}, len(keys), doubt(kind, key, chunked))
 	}
 }
 
 func TestLostBookkeepingCostsNoKeys(t *testing.T) {
+	rot.Each(t, testLostBookkeepingCostsNoKeys)
+}
+
+func testLostBookkeepingCostsNoKeys(t *testing.T, kind rot.Kind) {
 	w, keys, _ := crowded(t)
 	for bucket, want := range map[layout.Bucket]string{
 		layout.BucketMeta: "", layout.BucketExpiry: "", layout.BucketLease: "",
 		layout.BucketTxn: "Transactions that were running in partition 1", layout.BucketIdempotencyKey: "Answers for idempotency keys of partition 1",
 	} {
-		n := forgetLog(t, withDamagedTable(t, w, 0, keys[50]))
+		n := forgetLog(t, withDamagedTable(t, kind, w, 0, keys[50]))
+		missing := unreadable(t, kind, n, keys)
 		start, end := layout.BucketRange(1, bucket)
 		if bucket == layout.BucketMeta {
 			remove(t, n.Engine, layout.MetaKey(1, layout.MetaRecord))
 		}
 		recordLost(t, n, start, end)
-		expectSalvaged(t, []*offline.Node{n}, len(keys)-1, want)
+		expectSalvaged(t, []*offline.Node{n}, len(keys)-missing, want)
 	}
 }
 
 func TestTokensThatMayBeRevokedAreLeftOut(t *testing.T) {
+	rot.Each(t, testTokensThatMayBeRevokedAreLeftOut)
+}
+
+func testTokensThatMayBeRevokedAreLeftOut(t *testing.T, kind rot.Kind) {
 	w, keys, _ := crowded(t)
 	token := func(name string) []byte {
 		return layout.AppendItemKey(nil, ring.MetaPartition, []byte(meta.TokenPrefix+name))
@@ -122,7 +145,7 @@ func TestTokensThatMayBeRevokedAreLeftOut(t *testing.T) {
 		"in a lost range":    {func(n *offline.Node) { recordLost(t, n, token("a"), token("b")) }, 1},
 		"the log is damaged": {func(n *offline.Node) { n.Log, n.LogDamage = nil, errors.New("gone") }, 0},
 	} {
-		n := withDamagedTable(t, w, 0, keys[50])
+		n := withDamagedTable(t, kind, w, 0, keys[50])
 		for _, name := range []string{"a", "b"} {
 			set(t, n.Engine, token(name), layout.AppendItem(nil, &layout.Item{Version: 1, Inline: []byte("{}")}))
 		}

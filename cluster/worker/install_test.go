@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -167,11 +168,17 @@ func TestInstallationIsGivenUpIfADamagedTableStays(t *testing.T) {
 
 // The received file is on the disk that has damaged the replica. Another copy helps.
 func TestDamagedSnapshotFileDoesNotStopTheNode(t *testing.T) {
+	rot.Each(t, testDamagedSnapshotFileDoesNotStopTheNode)
+}
+
+func testDamagedSnapshotFileDoesNotStopTheNode(t *testing.T, kind rot.Kind) {
 	for _, restart := range []bool{false, true} {
 		n := newInstaller(t)
-		n.deliverSnapshot("second", 40, 4)
+		long := put(0, "k", string(rot.Noise(rot.SectorBytes))) // so that the header is not in the last sector
+		md, received := n.snapshotOf(0, "second", long.Data, 40, 4, leader, follower, other)
+		n.deliverTo(0, follower, md, received)
 		file := n.snapshots["second"]
-		file[len(file)-1] ^= 1
+		kind.Apply(file, len(file)-1)
 		if restart {
 			n.must(n.turn())
 			n.start()
@@ -186,9 +193,13 @@ func TestDamagedSnapshotFileDoesNotStopTheNode(t *testing.T) {
 
 // A file that is unreadable from its first byte leaves the replica as it was.
 func TestUnreadableSnapshotFileChangesNothing(t *testing.T) {
+	rot.Each(t, testUnreadableSnapshotFileChangesNothing)
+}
+
+func testUnreadableSnapshotFileChangesNothing(t *testing.T, kind rot.Kind) {
 	n := newInstaller(t)
 	n.deliverSnapshot("second", 40, 4)
-	n.snapshots["second"][0] ^= 1
+	kind.Apply(n.snapshots["second"], 0)
 	n.run()
 	if n.worker.Damaged(0) || n.items() != 1 || len(n.snapshots) > 0 {
 		t.Fatalf("damaged: %t, %d keys, %d files", n.worker.Damaged(0), n.items(), len(n.snapshots))

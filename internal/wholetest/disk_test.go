@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
@@ -60,8 +61,8 @@ func (w *world) remains(d *disk) *disk {
 	return c
 }
 
-// flipBit flips one bit of the engine's tables in place, and returns where. All goroutines must be blocked.
-func (d *disk) flipBit(rng *rand.Rand) (table string, offset int64, err error) {
+// damageTable damages one of the engine's tables in place, and returns where. All goroutines must be blocked.
+func (d *disk) damageTable(kind rot.Kind, rng *rand.Rand) (table string, offset int64, err error) {
 	tables, err := filepath.Glob(filepath.Join(datadir.Engine(d.dir), "*.sst"))
 	var total int64
 	for _, name := range tables {
@@ -76,18 +77,8 @@ func (d *disk) flipBit(rng *rand.Rand) (table string, offset int64, err error) {
 	if table == "" {
 		return "", 0, err
 	}
-	f, err := os.OpenFile(table, os.O_RDWR, 0)
-	if err != nil {
-		return "", 0, err
-	}
-	defer f.Close()
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], offset); err != nil {
-		return "", 0, err
-	}
-	b[0] ^= 1 << rng.IntN(8)
-	_, err = f.WriteAt(b[:], offset)
-	return filepath.Base(table), offset, err
+	offset = max(0, offset-int64(rng.IntN(8))) // selects the bit
+	return filepath.Base(table), offset, kind.File(table, int(offset))
 }
 
 // inLog is the name of a file in disk.log. It does not depend on disk.dir, which differs in a copy.

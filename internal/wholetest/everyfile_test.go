@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -25,8 +26,12 @@ var stopsWith = map[string]string{
 	"log/*":         "is corrupt at offset",
 }
 
-// One bit flips in each file of one of three nodes in turn. Each turn begins with the same three disks.
-func TestOneFlippedBitInEachFile(t *testing.T) {
+func TestOneFlippedBitInEachFile(t *testing.T)   { damageEachFile(t, rot.Bit) }
+func TestOneZeroedSectorInEachFile(t *testing.T) { damageEachFile(t, rot.Sector) }
+
+// damageEachFile damages each file of one of three nodes in turn. Each turn begins with the same three disks. A node that refuses to
+// start gets an empty disk, as the manual says. Either way it must end with all keys.
+func damageEachFile(t *testing.T, kind rot.Kind) {
 	tier.Long(t)
 	runScript(t, quick(shape{nodes: 3, replicas: 3, partitions: 2}), func(w *world) {
 		if w.form(); !w.makeWhole() {
@@ -40,10 +45,12 @@ func TestOneFlippedBitInEachFile(t *testing.T) {
 			for i, n := range w.nodes {
 				n.disk = w.remains(saved[i])
 			}
-			w.flipInFile(victim.disk, name)
+			w.damageFile(kind, victim.disk, name)
 			if message := messageFor(name); message != "" {
 				w.wantRefusal(victim, message)
-			} else if w.makeWhole() {
+				w.giveEmptyDisk(victim)
+			}
+			if !w.failed() && w.makeWhole() {
 				w.wantAllKeysAt(victim, want)
 			}
 			if w.failed() {
@@ -110,21 +117,21 @@ func (w *world) filesOn(d *disk) (names []string) {
 	return names
 }
 
-// flipInFile flips a bit in the middle of a file. Zeros at its end do not count: they are space for later writes.
-func (w *world) flipInFile(d *disk, name string) {
-	flip := func(b []byte) []byte {
+// damageFile damages the middle of a file. Zeros at its end do not count: they are space for later writes.
+func (w *world) damageFile(kind rot.Kind, d *disk, name string) {
+	damage := func(b []byte) []byte {
 		at := len(bytes.TrimRight(b, "\x00")) / 2
-		w.event("flip a bit of %s, at byte %d of %d", name, at, len(b))
-		b[at] ^= 1
+		w.event("damage a %s of %s, at byte %d of %d", kind, name, at, len(b))
+		kind.Apply(b, at)
 		return b
 	}
 	if filepath.Dir(name) == "log" {
-		d.log.Replace(name, flip(bytes.Clone(d.log.Content(name))))
+		d.log.Replace(name, damage(bytes.Clone(d.log.Content(name))))
 		return
 	}
 	b, err := os.ReadFile(filepath.Join(d.dir, name))
 	w.must(err)
-	w.must(os.WriteFile(filepath.Join(d.dir, name), flip(b), 0o600))
+	w.must(os.WriteFile(filepath.Join(d.dir, name), damage(b), 0o600))
 }
 
 // wantRefusal expects that n does not start, and says why.

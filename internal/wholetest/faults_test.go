@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/memnet"
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
 // action is a fault, or something that the operator does. It reports false if it is not possible now. Its effect lasts until another
@@ -51,6 +52,7 @@ func actions() []action {
 		{"revoke-during-cut", (*world).revokeDuringCut},
 		{"fill-cluster", (*world).fillCluster},
 		{"expire-in-ranges", (*world).expireInRanges},
+		{"zero-sectors", (*world).zeroSectors},
 	}
 }
 
@@ -293,7 +295,10 @@ func (n *node) isSettled() bool {
 	return n.present() && !n.mayLeave && n.volume == nil && n.spare == nil
 }
 
-func (w *world) flipBits() bool {
+func (w *world) flipBits() bool    { return w.damageTables(rot.Bit) }
+func (w *world) zeroSectors() bool { return w.damageTables(rot.Sector) }
+
+func (w *world) damageTables(kind rot.Kind) bool {
 	n := w.flipped
 	if n == nil || w.shape.reckless {
 		if !w.mayDestroy() {
@@ -307,9 +312,9 @@ func (w *world) flipBits() bool {
 	w.flipped = n
 	synctest.Wait()
 	for range pick(w.rng, 1, 1, 3, 10) {
-		table, offset, err := n.disk.flipBit(w.rng)
+		table, offset, err := n.disk.damageTable(kind, w.rng)
 		w.must(err)
-		w.event("flip a bit of %v: table %q, offset %d", n, table, offset)
+		w.event("damage a %s of %v: table %q, offset %d", kind, n, table, offset)
 	}
 	return true
 }

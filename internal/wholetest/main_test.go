@@ -42,6 +42,7 @@ var fixedRuns = []struct {
 }{
 	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token"},
 	{"damage", 114, "flip-bits,kill,backup"},
+	{"lost sectors", 114, "zero-sectors,kill,backup"},
 	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -196,7 +197,15 @@ func TestCopyWaitsForRoomToInstallIt(t *testing.T) {
 // Copies are damaged after they were verified, while the worker waits for a slow fsync. The node fetches them again.
 func TestCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T) {
 	tier.Long(t)
+	rot.Each(t, testCopiesThatAreDamagedBeforeTheirInstallation)
+}
+
+func testCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T, kind rot.Kind) {
 	scriptOn(t, shape{nodes: 3, replicas: 3, partitions: 8}, func(w *world) {
+		for i := range 32 { // so that a copy's header is not in its last sector
+			_, err := w.nodes[0].admin.Put(w.within(patience), fmt.Sprint("large/", i), rot.Noise(rot.SectorBytes))
+			w.must(err)
+		}
 		n := w.addNode()
 		n.join = []string{w.nodes[0].gossip()}
 		n.disk.fsync.Store(int64(300 * time.Millisecond))
@@ -208,8 +217,8 @@ func TestCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T) {
 			w.must(err)
 			for _, path := range files {
 				if b, _ := os.ReadFile(path); len(b) > 0 && !damaged[path] {
-					b[len(b)-1], damaged[path] = b[len(b)-1]^1, true
-					w.must(os.WriteFile(path, b, 0o600))
+					damaged[path] = true
+					w.must(kind.File(path, len(b)-1))
 				}
 			}
 		}

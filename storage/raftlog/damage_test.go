@@ -1,12 +1,14 @@
 package raftlog_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -173,14 +175,19 @@ func TestSegmentOfAnotherLog(t *testing.T) {
 
 // Entries and Reclaim report damage that occurs while the log is open.
 func TestDamageUnderAnOpenLog(t *testing.T) {
+	rot.Each(t, testDamageUnderAnOpenLog)
+}
+
+func testDamageUnderAnOpenLog(t *testing.T, kind rot.Kind) {
 	fs, all, _ := sample(t)
 	l := open(t, fs, small)
 	for _, off := range []int{700, 1000, 3000} {
 		t.Run(fmt.Sprint(off), func(t *testing.T) {
 			f := must(fs.Open(segmentPath(1)))
-			b := make([]byte, 1)
-			_ = must(f.ReadAt(b, int64(off)))
-			_ = must(f.WriteAt([]byte{b[0] ^ 4}, int64(off)))
+			intact := bytes.Clone(fs.Content(segmentPath(1)))
+			damaged := bytes.Clone(intact)
+			kind.Apply(damaged, off)
+			_ = must(f.WriteAt(damaged, 0))
 			found, err := observe(l)
 			if err == nil && all.diff(found) != "" {
 				t.Fatal("damaged entries were returned")
@@ -189,7 +196,7 @@ func TestDamageUnderAnOpenLog(t *testing.T) {
 			if !errors.As(err, &corrupt) || corrupt.File != segmentPath(1) {
 				t.Fatalf("error %v", err)
 			}
-			_ = must(f.WriteAt(b, int64(off)))
+			_ = must(f.WriteAt(intact, 0))
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
 func sample(t *testing.T) []byte {
@@ -74,10 +75,12 @@ func TestRefuses(t *testing.T) {
 		}
 	}
 	for at := range whole {
-		changed := bytes.Clone(whole)
-		changed[at] ^= 4
-		if _, _, err := verify(bytes.NewReader(changed)); err == nil {
-			t.Fatalf("byte %d changed: accepted", at)
+		for _, kind := range rot.Kinds() {
+			changed := bytes.Clone(whole)
+			kind.Apply(changed, at)
+			if _, _, err := verify(bytes.NewReader(changed)); err == nil {
+				t.Fatalf("a damaged %s at byte %d: accepted", kind, at)
+			}
 		}
 	}
 	if _, _, err := verify(bytes.NewReader(append(bytes.Clone(whole), 0))); !errors.Is(err, backupfile.ErrDamaged) {

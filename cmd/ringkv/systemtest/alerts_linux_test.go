@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -316,8 +317,8 @@ func (w *alertWatch) refusedWrite() {
 	w.wants("RingkvRefusedWrites")
 }
 
-// damageTables flips a bit in each table of n1 that has the value of storeTables, and has n1 find that. Without the other nodes it
-// cannot replace the replica. It logs the key.
+// damageTables flips a bit and zeroes a sector in each table of n1 that has the value of storeTables, and has n1 find that. Without the
+// other nodes it cannot replace the replica. It logs the key.
 func (w *alertWatch) damageTables(own *client.Client) {
 	t := w.f.t
 	t.Helper()
@@ -331,13 +332,8 @@ func (w *alertWatch) damageTables(own *client.Client) {
 		if err != nil || at < 0 {
 			return err
 		}
-		file, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			return err
-		}
-		_, err = file.WriteAt([]byte{b[at] ^ 4}, int64(at))
 		flipped++
-		return errors.Join(err, file.Close())
+		return errors.Join(rot.Bit.File(path, at), rot.Sector.File(path, bytes.LastIndex(b, damagedValue[:600])))
 	})
 	if flipped == 0 {
 		t.Fatal("no table has the value")

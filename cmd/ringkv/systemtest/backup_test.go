@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -239,7 +240,7 @@ func TestBadBackups(t *testing.T) {
 	t.Parallel()
 	f, c := startCluster(t, 1)
 	for i := range 20 {
-		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), []byte("v")); err != nil {
+		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), rot.Noise(1000)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -252,13 +253,15 @@ func TestBadBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed := bytes.Clone(whole)
-	changed[len(changed)/2] ^= 1
+	changed, zeroed := bytes.Clone(whole), bytes.Clone(whole)
+	rot.Bit.Apply(changed, len(whole)/2)
+	rot.Sector.Apply(zeroed, len(whole)/2)
 	for name, bad := range map[string]struct {
 		content []byte
 		want    string
 	}{
 		"cut": {whole[:len(whole)-9], "incomplete"}, "changed": {changed, "damaged"}, "empty": {nil, "empty"}, "other": {[]byte("key;value\n"), "not a backup"},
+		"zeroed": {zeroed, "damaged"},
 	} {
 		file := filepath.Join(dir, name)
 		if err := os.WriteFile(file, bad.content, 0o600); err != nil {

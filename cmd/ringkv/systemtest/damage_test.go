@@ -11,15 +11,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits")
 
-// TestBankWithFlippedBits flips bits in the tables of one of three nodes while clients transfer money, and once while that node is
-// down. Every snapshot of all accounts has the same total, no node stops, and the node becomes whole without an operator.
+// TestBankWithFlippedBits flips bits or zeroes sectors in the tables of one of three nodes while clients transfer money, and once while
+// that node is down. Every snapshot of all accounts has the same total, no node stops, and the node becomes whole without an operator.
 func TestBankWithFlippedBits(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
+	rot.Each(t, testBankWithFlippedBits)
+}
+
+func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 	t.Parallel()
 	f := newFleet(t, 3)
 	f.extra = []string{"--partitions", "16", "--scrub-interval", "10s"}
@@ -39,9 +45,9 @@ func TestBankWithFlippedBits(t *testing.T) {
 	flips := 0
 	for round := 1; ctx.Err() == nil; round++ {
 		f.pause(time.Second)
-		if flips += victim.flipBits(); round%10 == 5 {
+		if flips += victim.damageTables(kind); round%10 == 5 {
 			victim.kill()
-			flips += victim.flipBits()
+			flips += victim.damageTables(kind)
 			f.start(1)
 			f.ready(1)
 		}
@@ -62,7 +68,7 @@ func TestBankWithFlippedBits(t *testing.T) {
 	default:
 	}
 	restored := strings.Count(victim.log.String(), "replica restored")
-	t.Logf("%d flips, %d replicas restored; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
+	t.Logf("%d damaged places, %d replicas restored; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
 		flips, restored, b.moved.Load(), b.refused.Load(), b.lost.Load(), b.reads.Load(), b.errs)
 	if restored == 0 || b.moved.Load() == 0 {
 		t.Error("too little happened to show anything")
@@ -73,25 +79,15 @@ func TestBankWithFlippedBits(t *testing.T) {
 	f.ringkv("check", victim.dir)
 }
 
-// flipBits flips one random bit in each table of a node, and returns their number. A merge may remove tables meanwhile.
-func (p *process) flipBits() (flips int) {
+// damageTables damages a random place in each table of a node, and returns their number. A merge may remove tables meanwhile.
+func (p *process) damageTables(kind rot.Kind) (damaged int) {
 	tables, _ := filepath.Glob(filepath.Join(p.dir, "data", "*.sst"))
 	for _, path := range tables {
-		file, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			continue
+		if info, err := os.Stat(path); err == nil && info.Size() > 0 && kind.File(path, rand.IntN(int(info.Size()))) == nil {
+			damaged++
 		}
-		if info, err := file.Stat(); err == nil && info.Size() > 0 {
-			b, at := []byte{0}, rand.Int64N(info.Size())
-			if _, err := file.ReadAt(b, at); err == nil {
-				b[0] ^= 1 << rand.IntN(8)
-				n, _ := file.WriteAt(b, at)
-				flips += n
-			}
-		}
-		_ = file.Close()
 	}
-	return flips
+	return damaged
 }
 
 // metricLine returns the value of a metric without labels, "" if there is none.

@@ -9,17 +9,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// One bit flips in a value of the only replica. An operator follows the error's advice.
+// A value of the only replica is damaged. An operator follows the error's advice.
 func TestLostKeyIsGivenUp(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testLostKeyIsGivenUp, secured, today)
+	inWay(t, func(t *testing.T) { rot.Each(t, testLostKeyIsGivenUp) }, secured, today)
 }
 
-func testLostKeyIsGivenUp(t *testing.T) {
+func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	const middle = "the middle of the value"
 	f := newFleet(t, 1)
 	want := func(succeeds bool, pattern string, args ...string) {
@@ -40,7 +41,7 @@ func testLostKeyIsGivenUp(t *testing.T) {
 	for _, path := range tables {
 		b, err := os.ReadFile(path)
 		if at := bytes.Index(b, []byte(middle)); at >= 0 {
-			b[at] ^= 1
+			kind.Apply(b, at)
 		}
 		if err := errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
 			t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -143,11 +144,14 @@ func TestStoppedDirectories(t *testing.T) {
 		unpack(t, archive, at(fmt.Sprint("released", i)))
 	}
 	for name, change := range map[string]func(dir string) error{
-		"bad-log":   func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000, 20001) },
-		"log-bit":   func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000) },
-		"bad-state": func(dir string) error { return flip(filepath.Join(dir, "data", "STATE"), 10) },
-		"bad-table": func(dir string) error { return flip(filepath.Join(dir, "data", "000002.sst"), 20000) },
-		"no-name":   func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
+		"bad-log":    func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000, 20001) },
+		"log-bit":    func(dir string) error { return flip(filepath.Join(dir, "log", "0000000001.seg"), 20000) },
+		"bad-state":  func(dir string) error { return flip(filepath.Join(dir, "data", "STATE"), 10) },
+		"bad-table":  func(dir string) error { return flip(filepath.Join(dir, "data", "000002.sst"), 20000) },
+		"zero-log":   func(dir string) error { return rot.Sector.File(filepath.Join(dir, "log", "0000000001.seg"), 20000) },
+		"zero-state": func(dir string) error { return rot.Sector.File(filepath.Join(dir, "data", "STATE"), 10) },
+		"zero-table": func(dir string) error { return rot.Sector.File(filepath.Join(dir, "data", "000002.sst"), 20000) },
+		"no-name":    func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
 	} {
 		unpack(t, filepath.Join(releasedDir, firstRelease, "stopped.tar.gz"), at(name)) // it has a table
 		if err := change(at(name)); err != nil {
@@ -180,6 +184,12 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage bad-table -o a", 0, "000002.sst is damaged at offset"},
 		{"salvage log-bit -o a", 0, "Nothing is missing."},
 		{"salvage bad-state -o a", 0, "Nothing is missing."},
+		{"salvage zero-log -o a", 0, "The newest writes of n1"},
+		{"salvage zero-state -o a", 0, "Nothing is missing."},
+		{"salvage zero-table -o a", 0, "000002.sst is damaged at offset"},
+		{"check zero-log", 1, "0000000001.seg is damaged"},
+		{"check zero-state", 1, "STATE is damaged"},
+		{"check zero-table", 1, "000002.sst is damaged at offset"},
 		{"check bad-log", 1, "move the directory away and start the"},
 		{"check log-bit", 1, "0000000001.seg is damaged"},
 		{"check bad-state", 1, "STATE is damaged"},

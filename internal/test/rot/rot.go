@@ -2,6 +2,7 @@
 package rot
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"testing"
@@ -57,4 +58,11 @@ func (k Kind) File(path string, at int) error {
 		_, err = f.WriteAt(sector[from:to], int64(start+from))
 	}
 	return errors.Join(err, f.Close())
+}
+
+// Noise returns n bytes that do not compress. Tests use it to make a file longer than a sector.
+func Noise(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // never fails
+	return b
 }
