@@ -11,36 +11,62 @@ import (
 // maxReplyDepth is how many tables within each other a script may return. A table may contain itself.
 const maxReplyDepth = 100
 
+var redisConstants = map[string]lua.LValue{
+	"LOG_DEBUG": lua.LNumber(0), "LOG_VERBOSE": lua.LNumber(1), "LOG_NOTICE": lua.LNumber(2), "LOG_WARNING": lua.LNumber(3),
+	"REPL_NONE": lua.LNumber(0), "REPL_AOF": lua.LNumber(1), "REPL_SLAVE": lua.LNumber(2), "REPL_REPLICA": lua.LNumber(2),
+	"REPL_ALL": lua.LNumber(3), "REDIS_VERSION": lua.LString("7.0.0"), "REDIS_VERSION_NUM": lua.LNumber(0x070000),
+}
+
 func redisFunctions() map[string]function {
 	return map[string]function{
-		"call": func(r *run, l *lua.LState) int {
+		"call": func(r *run, l *frame) int {
 			reply := r.command(l)
 			if reply.IsError() {
-				l.Error(r.fromReply(reply), 0)
+				r.throw(r.fromReply(reply))
 			}
-			return push(l, r.fromReply(reply))
+			return r.push(r.fromReply(reply))
 		},
-		"pcall":        func(r *run, l *lua.LState) int { return push(l, r.fromReply(r.command(l))) },
+		"pcall":        func(r *run, l *frame) int { return r.push(r.fromReply(r.command(l))) },
+		"log":          (*run).log,
 		"error_reply":  textReply(errorReply),
 		"status_reply": textReply(resp.Simple),
-		"sha1hex": func(r *run, l *lua.LState) int {
-			if l.GetTop() != 1 {
-				r.raise("wrong number of arguments")
+		"sha1hex": func(r *run, l *frame) int {
+			if l.args != 1 {
+				r.throwReply("ERR wrong number of arguments")
 			}
-			return push(l, r.newString(Digest([]byte(checkString(l, 1)))))
+			text := ""
+			if lua.LVCanConvToString(l.arg(1)) {
+				text = describe(l.arg(1))
+			}
+			return r.push(r.newString(Digest([]byte(text))))
 		},
-		"replicate_commands": func(_ *run, l *lua.LState) int { return push(l, lua.LTrue) },
+		"replicate_commands": func(r *run, l *frame) int { return r.push(lua.LTrue) },
 	}
 }
 
+func (r *run) throwReply(text string) { r.throw(r.fromReply(resp.Error(text))) }
+
+// log only checks its arguments. A script may run several times, and a client must not fill the node's log.
+func (r *run) log(l *frame) int {
+	switch level, ok := toNumber(l.arg(1)); {
+	case l.args < 2:
+		r.throwReply("ERR redis.log() requires two arguments or more.")
+	case !ok:
+		r.throwReply("ERR First argument must be a number (log level).")
+	case toInt64(level) < 0 || toInt64(level) > 3:
+		r.throwReply("ERR Invalid debug level.")
+	}
+	return 0
+}
+
 // command executes the command in the arguments.
-func (r *run) command(l *lua.LState) resp.Value {
-	if l.GetTop() == 0 {
+func (r *run) command(l *frame) resp.Value {
+	if l.args == 0 {
 		return resp.Error("ERR Please specify at least one argument for this redis lib call")
 	}
-	args, size := make([][]byte, l.GetTop()), 0
+	args, size := make([][]byte, l.args), 0
 	for i := range args {
-		switch v := l.Get(i + 1).(type) {
+		switch v := l.arg(i + 1).(type) {
 		case lua.LNumber:
 			args[i] = []byte(formatNumber(float64(v), exactDigits))
 		case lua.LString:
@@ -61,18 +87,18 @@ func (r *run) command(l *lua.LState) resp.Value {
 
 // textReply returns a function that turns its one argument into the table of a reply.
 func textReply(reply func(string) resp.Value) function {
-	return func(r *run, l *lua.LState) int {
-		text, ok := l.Get(1).(lua.LString)
-		if !ok || l.GetTop() != 1 {
-			return push(l, r.fromReply(resp.Error("ERR wrong number or type of arguments")))
+	return func(r *run, l *frame) int {
+		text, ok := l.arg(1).(lua.LString)
+		if !ok || l.args != 1 {
+			return r.push(r.fromReply(resp.Error("ERR wrong number or type of arguments")))
 		}
-		return push(l, r.fromReply(reply(string(text))))
+		return r.push(r.fromReply(reply(string(text))))
 	}
 }
 
 // errorReply takes the first of several words for the code of the error.
 func errorReply(text string) resp.Value {
-	if text = strings.TrimPrefix(text, "-"); !strings.Contains(text, " ") {
+	if text = strings.TrimPrefix(cString(text), "-"); !strings.Contains(text, " ") {
 		text = "ERR " + text
 	}
 	return resp.Error(strings.TrimRight(text, "\r\n"))
@@ -133,10 +159,10 @@ func (r *run) tableReply(t *lua.LTable, depth int) resp.Value {
 		r.refuse("its reply has more than %d tables within each other", maxReplyDepth)
 	}
 	if text, ok := stringField(t, "err"); ok {
-		return resp.Error(string(r.newString(text)))
+		return resp.Error(string(r.newString(cString(text))))
 	}
 	if text, ok := stringField(t, "ok"); ok {
-		return resp.Simple(string(r.newString(text)))
+		return resp.Simple(string(r.newString(cString(text))))
 	}
 	for _, name := range []string{"double", "big_number", "verbatim_string", "map", "set"} {
 		if t.RawGetString(name) != lua.LNil && t.Len() == 0 {

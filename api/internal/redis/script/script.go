@@ -1,8 +1,8 @@
-// Package script runs the Lua scripts of EVAL in gopher-lua. A script reaches nothing but the function that its caller passes to Run: no
-// file, no network, and no state of another run. Its instructions and allocations are bounded.
+// Package script runs the Lua scripts of EVAL. A script reaches nothing but the function that its caller passes to Run: no file, no
+// network, and no state of another run. Its instructions and allocations are bounded.
 //
-// gopher-lua bounds no memory and departs from Lua 5.1 in several places. So Compile rewrites the syntax tree into checked steps
-// (rewrite.go, steps.go), and this package has library functions of its own.
+// The parser, the values and the tables are those of gopher-lua. This package interprets the syntax tree, and has a library of its own.
+// DESIGN.md in the parent directory says why.
 package script
 
 import (
@@ -12,11 +12,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
@@ -28,7 +26,7 @@ const (
 	MaxInstructions = 1_000_000
 	MaxAllocated    = 16 << 20 // bytes of strings, tables and functions, whether they are still in use or not
 
-	// MaxMemory is the most that Compile or Run uses. Beside MaxAllocated a run has stacks, and up to 8 bytes for each instruction.
+	// MaxMemory is the most that Compile or Run uses. Beside MaxAllocated a run has stacks: see maxValues and maxLevels.
 	MaxMemory = 2 * MaxAllocated
 )
 
@@ -40,9 +38,10 @@ const chunkName = "user_script"
 
 // Script is a compiled script. Any number of goroutines may run it at the same time.
 type Script struct {
-	proto *lua.FunctionProto
-	sha   string
-	size  int
+	proto    *prototype
+	noWrites bool
+	sha      string
+	size     int
 }
 
 // Compile compiles a script. The text of an error suits a reply, behind the code ERR.
@@ -50,28 +49,62 @@ func Compile(source []byte) (s *Script, err error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrRefused, len(source), MaxSource)
 	}
+	code, noWrites, err := cutShebang(source)
+	if err != nil {
+		return nil, err
+	}
 	defer func() {
-		if cause := recover(); cause != nil { // the compiler panics on some trees that its parser accepts
+		if cause := recover(); cause != nil { // see compiler.fail
 			err = fmt.Errorf("%v", cause)
 		}
 		if err != nil {
 			s, err = nil, fmt.Errorf("Error compiling script (new function): %w", err) //nolint:staticcheck // the words of Redis
 		}
 	}()
-	chunk, err := parse.Parse(bytes.NewReader(source), chunkName)
+	chunk, err := parse.Parse(bytes.NewReader(code), chunkName)
 	if err != nil {
 		return nil, errors.New(strings.TrimSpace(err.Error()))
 	}
-	var w rewriter
-	if chunk = w.block(chunk); w.err != nil {
-		return nil, w.err
-	}
-	proto, err := lua.Compile(chunk, chunkName)
-	if err != nil {
-		return nil, err
-	}
-	return &Script{proto: proto, sha: Digest(source), size: len(source) + trim(proto)}, nil
+	var c compiler
+	proto := c.function(&ast.ParList{}, chunk)
+	return &Script{proto: proto, noWrites: noWrites, sha: Digest(source), size: len(source) + nodeSize*c.nodes}, nil
 }
+
+// cutShebang removes a first line such as "#!lua flags=no-writes". Its line break stays, so that errors name the right lines.
+//
+//nolint:staticcheck // the words of Redis
+func cutShebang(source []byte) (code []byte, noWrites bool, err error) {
+	if !bytes.HasPrefix(source, []byte("#!")) {
+		return source, false, nil
+	}
+	end := bytes.IndexByte(source, '\n')
+	if end < 0 {
+		return nil, false, errors.New("Invalid script shebang")
+	}
+	words := strings.Fields(string(source[:end]))
+	if words[0] != "#!lua" {
+		return nil, false, fmt.Errorf("Unexpected engine in script shebang: %s", words[0])
+	}
+	for _, option := range words[1:] {
+		flags, ok := strings.CutPrefix(option, "flags=")
+		if !ok {
+			return nil, false, fmt.Errorf("Unknown lua shebang option: %s", option)
+		}
+		for flag := range strings.SplitSeq(flags, ",") {
+			switch flag {
+			case "no-writes":
+				noWrites = true
+			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys": // for states that the port never has
+			default:
+				return nil, false, fmt.Errorf("Unexpected flag in script shebang: %s", flag)
+			}
+		}
+	}
+	return source[end:], noWrites, nil
+}
+
+// NoWrites reports whether the script has the flag no-writes. The Call of its runs must then answer each write with an error.
+func (s *Script) NoWrites() bool { return s.noWrites }
 
 // DigestLen is the length of a result of Digest.
 const DigestLen = 2 * sha1.Size
@@ -82,18 +115,6 @@ func Digest(source []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// trim frees the spare capacity that the compiler leaves in each function, and returns about how many bytes remain. It also turns off
-// the table "arg" of Lua 5.0, which each call would allocate without a check.
-func trim(p *lua.FunctionProto) int {
-	p.IsVarArg &^= lua.VarArgNeedsArg
-	p.Code, p.DbgSourcePositions = slices.Clone(p.Code), slices.Clone(p.DbgSourcePositions)
-	size := 8<<10 + 16*len(p.Code) + 96*(len(p.Constants)+len(p.DbgLocals)+len(p.DbgCalls))
-	for _, inner := range p.FunctionPrototypes {
-		size += trim(inner)
-	}
-	return size
-}
-
 // Size returns about how many bytes of memory s takes. That can be a hundred times the size of its source.
 func (s *Script) Size() int { return s.size }
 
@@ -102,33 +123,29 @@ type Call = func(args [][]byte) (resp.Value, error)
 
 // Run runs the script and returns its reply. If the script fails, as it would in Redis, the reply is an error. Run returns a Go error,
 // which no script can catch, if call returns one, if ctx ends, or with ErrRefused. The caller must then discard the script's writes.
-func (s *Script) Run(ctx context.Context, keys, args [][]byte, call Call) (resp.Value, error) {
+func (s *Script) Run(ctx context.Context, keys, args [][]byte, call Call) (reply resp.Value, err error) {
 	r := newRun(ctx, call)
-	defer r.close()
-	var reply resp.Value
-	_, failure := r.protect(goFunction(func(r *run, l *lua.LState) int {
-		r.keys, r.args = r.stringTable(keys), r.stringTable(args)
-		l.Push(&lua.LFunction{Env: r.lib.env, Proto: s.proto})
-		l.Call(0, 1)
-		reply = r.toReply(l.Get(-1), 0)
-		return 0
-	}))
-	switch {
-	case r.refusal != nil:
-		return resp.Value{}, r.refusal
-	case failure != nil:
-		return s.failureReply(failure), nil
+	defer func() {
+		if r.refusal != nil {
+			_ = recover() // of run.end
+			err = r.refusal
+		}
+	}()
+	r.work(0)
+	r.keys, r.args = r.stringTable(keys), r.stringTable(args)
+	r.push(&closure{proto: s.proto})
+	if e := r.protect(0); e != nil {
+		return s.failureReply(e), nil
 	}
-	return reply, nil
+	r.setTop(1)
+	return r.toReply(r.pop(), 0), nil
 }
 
-var lineOfTrace = regexp.MustCompile(chunkName + `:\d+`)
-
 // failureReply returns the reply for an error that the script has not caught.
-func (s *Script) failureReply(failure *lua.ApiError) resp.Value {
-	text, ok := stringField(failure.Object, "err")
+func (s *Script) failureReply(e *failure) resp.Value {
+	text, ok := stringField(e.value, "err")
 	if !ok {
-		text = "ERR " + describe(failure.Object)
+		text = "ERR " + describe(e.value)
 	}
-	return resp.Errorf("%s script: %s, on @%s.", text, s.sha, lineOfTrace.FindString(failure.StackTrace))
+	return resp.Errorf("%s script: %s, on @%s:%d.", cString(text), s.sha, chunkName, e.line)
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -50,39 +51,46 @@ func eval(ctx context.Context, source string) (resp.Value, error) {
 }
 
 func samples(t testing.TB) []string {
-	b, err := os.ReadFile("testdata/scripts.lua")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Split(strings.TrimSpace(string(b)), "\n")[1:]
+	return strings.Split(strings.TrimSpace(readFile(t, "testdata/scripts.lua")), "\n")[1:]
 }
 
 // TestAgainstRedis compares whole replies, but of an error only its code.
 func TestAgainstRedis(t *testing.T) {
 	tier.Long(t)
+	ask := askBoth(t)
+	for _, source := range samples(t) {
+		got, want := ask(source)
+		if sameCode := want[0] == '-' && strings.Fields(got)[0] == strings.Fields(want)[0]; !sameCode && got != want {
+			t.Errorf("%s\n got %q\nwant %q", source, got, want)
+		}
+	}
+}
+
+// askBoth returns a function that returns the encoded replies of this package and of a redis-server to a script.
+func askBoth(t *testing.T) func(source string) (got, want string) {
 	conn := startRedis(t)
 	in := bufio.NewReader(conn)
-	for _, source := range samples(t) {
+	return func(source string) (string, string) {
 		command := []resp.Value{resp.BulkString("EVAL"), resp.BulkString(source), resp.BulkString("1"), resp.Bulk(keys[0])}
 		for _, a := range args {
 			command = append(command, resp.Bulk(a))
 		}
-		conn.Write(append(resp.Array(command...).Append(nil, resp.RESP2), "ECHO end-of-reply\r\n"...))
-		const end = "$12\r\nend-of-reply\r\n"
+		conn.Write(append(resp.Array(command...).Append(nil, resp.RESP2), "SCRIPT FLUSH\r\nECHO end-of-reply\r\n"...))
+		const end = "+OK\r\n$12\r\nend-of-reply\r\n"
 		var want []byte
 		for !bytes.HasSuffix(want, []byte(end)) {
 			line, err := in.ReadBytes('\n')
 			if err != nil {
-				t.Fatal(err)
+				t.Fatalf("%v after:\n%s", err, source)
 			}
 			want = append(want, line...)
 		}
 		want = want[:len(want)-len(end)]
 		reply, err := eval(t.Context(), source)
-		got := reply.Append(nil, resp.RESP2)
-		if sameCode := want[0] == '-' && bytes.Equal(bytes.Fields(got)[0], bytes.Fields(want)[0]); err != nil || !sameCode && !bytes.Equal(got, want) {
-			t.Errorf("%s\n got %q, %v\nwant %q", source, got, err, want)
+		if err != nil {
+			return err.Error(), string(want)
 		}
+		return string(reply.Append(nil, resp.RESP2)), string(want)
 	}
 }
 
@@ -92,6 +100,7 @@ func startRedis(t *testing.T) net.Conn {
 	}
 	socket := filepath.Join(t.TempDir(), "socket")
 	cmd := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
+	cmd.Env = append(os.Environ(), "LC_ALL=C") // Redis orders strings by its locale
 	log, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -99,6 +108,7 @@ func startRedis(t *testing.T) net.Conn {
 	t.Cleanup(func() { cmd.Wait() })
 	for lines := bufio.NewScanner(log); lines.Scan() && !strings.Contains(lines.Text(), "eady to accept connections"); {
 	}
+	go io.Copy(io.Discard, log) // scripts write to it
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +120,7 @@ func startRedis(t *testing.T) net.Conn {
 func TestErrorsNameTheLine(t *testing.T) {
 	for source, want := range map[string]string{
 		"local a = 1\nerror('boom')":     "ERR user_script:2: boom script: ",
-		"local t\n\nt[1] = 2":            "ERR user_script:3: attempt to index a nil value script: ",
+		"local t\n\nt[1] = 2":            "ERR user_script:3: attempt to index local 't' (a nil value) script: ",
 		"\nredis.call('NOSUCH')\nreturn": ", on @user_script:2.",
 		"return +":                       "ERR Error compiling script (new function): user_script line:1",
 	} {
@@ -195,9 +205,9 @@ func TestErrorsOfTheCallerEndTheScript(t *testing.T) {
 
 func TestLimitsOfTheSource(t *testing.T) {
 	for name, source := range map[string]string{
-		"bytes":     strings.Repeat(" ", script.MaxSource+1),
-		"depth":     "return " + strings.Repeat("- ", 30000) + "1",
-		"functions": strings.Repeat("local function f() end do ", 501) + strings.Repeat("end ", 501),
+		"bytes":  strings.Repeat(" ", script.MaxSource+1),
+		"depth":  "return " + strings.Repeat("- ", 30000) + "1",
+		"locals": strings.Repeat("local function f() end do ", 501) + strings.Repeat("end ", 501),
 	} {
 		if _, err := script.Compile([]byte(source)); err == nil {
 			t.Errorf("%s: compiled", name)
