@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"iter"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -16,22 +17,46 @@ const (
 	setType  = "application/vnd.ringkv.set"
 )
 
-// collection is a hash or a set as it is stored: netstrings in the order of the names, such as "3:age,1:7,4:name,3:Ann,". In a hash a
-// value follows each name. Commands work on these bytes, since a parsed form would take many times their memory.
+// collection is a hash or a set. It is stored as netstrings in the order of the names, such as "3:age,1:7,4:name,3:Ann,". In a hash a
+// value follows each name. A parsed form would take many times the memory, so commands search these bytes and keep their changes aside.
+// It is a keyspace.Draft.
 type collection struct {
 	contentType string
 	data        []byte
-	length      int // number of elements
+	starts      []uint32 // of the elements in data
+	merged      bool     // data is no longer the value that was read, whose memory is counted elsewhere
+
+	edits      map[string]edit // by name; not yet in data
+	editMemory int
+
+	length, size int // the elements and their encoded bytes, with the edits
 }
+
+// edit is the new state of an element.
+type edit struct {
+	value  []byte
+	exists bool
+}
+
+const (
+	editOverhead = 96      // bytes of an entry of edits
+	mergeSlack   = 4 << 10 // see collection.set
+)
 
 // element is a field with its value, or a member.
 type element struct{ name, value []byte }
 
 // onCollection returns a command that runs on the collection at its key, which is empty if the key is absent.
-func onCollection(contentType string, run func(*keyspace.View, collection, Args) resp.Value) func(*keyspace.View, Args) resp.Value {
+func onCollection(contentType string, run func(*keyspace.View, *collection, Args) resp.Value) func(*keyspace.View, Args) resp.Value {
 	return func(v *keyspace.View, args Args) resp.Value {
-		it, c := v.Get(args[1]), collection{contentType: contentType}
-		if it.Exists && (it.ContentType != contentType || !c.parse(it.Value)) {
+		c, ok := v.Draft(args[1], func(it keyspace.Item) keyspace.Draft {
+			c := &collection{contentType: contentType}
+			if it.Exists && (it.ContentType != contentType || !c.parse(it.Value)) {
+				return nil
+			}
+			return c
+		}).(*collection)
+		if !ok || c.contentType != contentType {
 			return errWrongType
 		}
 		return run(v, c, args)
@@ -41,11 +66,13 @@ func onCollection(contentType string, run func(*keyspace.View, collection, Args)
 // parse reports whether data is well-formed. An empty collection is not: its key is deleted.
 func (c *collection) parse(data []byte) bool {
 	c.data = data
+	c.size = len(data)
 	for last := []byte(nil); len(data) > 0; c.length++ {
 		e, rest, ok := c.cut(data)
 		if !ok || c.length > 0 && bytes.Compare(last, e.name) >= 0 {
 			return false
 		}
+		c.starts = append(c.starts, uint32(c.size-len(data)))
 		last, data = e.name, rest
 	}
 	return c.length > 0
@@ -70,12 +97,23 @@ func cutNetstring(data []byte) (text, rest []byte, ok bool) {
 	return data[i+1 : end : end], data[end+1:], true
 }
 
-func (c *collection) appendElement(dst []byte, e element) []byte {
-	if dst = appendNetstring(dst, e.name); c.contentType == hashType {
-		dst = appendNetstring(dst, e.value)
+// add appends an element to data.
+func (c *collection) add(e element) {
+	c.starts = append(c.starts, uint32(len(c.data)))
+	c.data = appendNetstring(c.data, e.name)
+	if c.contentType == hashType {
+		c.data = appendNetstring(c.data, e.value)
 	}
-	return dst
 }
+
+func (c *collection) sizeOf(e element) int {
+	if c.contentType == hashType {
+		return netstringSize(e.name) + netstringSize(e.value)
+	}
+	return netstringSize(e.name)
+}
+
+func netstringSize(text []byte) int { return len(strconv.Itoa(len(text))) + len(text) + len(":,") }
 
 func appendNetstring(dst, text []byte) []byte {
 	dst = append(strconv.AppendInt(dst, int64(len(text)), 10), ':')
@@ -84,77 +122,126 @@ func appendNetstring(dst, text []byte) []byte {
 
 func (c *collection) all() iter.Seq[element] {
 	return func(yield func(element) bool) {
-		for e, rest, ok := c.cut(c.data); ok && yield(e); e, rest, ok = c.cut(rest) {
+		for e, rest, ok := c.cut(c.Encode()); ok && yield(e); e, rest, ok = c.cut(rest) {
 		}
 	}
+}
+
+func (c *collection) at(start uint32) element {
+	e, _, _ := c.cut(c.data[start:])
+	return e
 }
 
 func (c *collection) find(name []byte) (value []byte, found bool) {
-	for e := range c.all() {
-		if order := bytes.Compare(e.name, name); order >= 0 {
-			return e.value, order == 0
-		}
+	if e, ok := c.edits[string(name)]; ok {
+		return e.value, e.exists
 	}
-	return nil, false
+	i, found := slices.BinarySearchFunc(c.starts, name, func(start uint32, name []byte) int { return bytes.Compare(c.at(start).name, name) })
+	if !found {
+		return nil, false
+	}
+	return c.at(c.starts[i]).value, true
 }
 
-// with returns c with more elements, which it sorts. Of those with the same name, the last one counts.
-func (c *collection) with(more []element) collection {
-	slices.SortStableFunc(more, func(a, b element) int { return bytes.Compare(a.name, b.name) })
-	merged := collection{contentType: c.contentType, data: make([]byte, 0, len(c.data)+64)}
-	addFirst := func() {
-		if len(more) == 1 || !bytes.Equal(more[0].name, more[1].name) {
-			merged.add(more[0])
-		}
-		more = more[1:]
+// set adds, replaces or removes an element. It merges the edits once they and data take twice the size of the value. That bounds the
+// memory, and the edits since the last merge are in proportion to its cost.
+func (c *collection) set(name []byte, e edit) {
+	old, existed := c.find(name)
+	if existed == e.exists && bytes.Equal(old, e.value) {
+		return
 	}
-	for e := range c.all() {
-		for len(more) > 0 && bytes.Compare(more[0].name, e.name) < 0 {
-			addFirst()
-		}
-		if len(more) == 0 || !bytes.Equal(more[0].name, e.name) {
-			merged.add(e)
-		}
+	if existed {
+		c.length--
+		c.size -= c.sizeOf(element{name, old})
 	}
-	for len(more) > 0 {
-		addFirst()
+	if e.exists {
+		c.length++
+		c.size += c.sizeOf(element{name, e.value})
 	}
-	return merged
+	if c.edits == nil {
+		c.edits = make(map[string]edit)
+	}
+	c.edits[string(name)] = e
+	c.editMemory += editOverhead + len(name) + cap(e.value)
+	if len(c.data)+c.editMemory > 2*c.size+mergeSlack {
+		c.merge()
+	}
 }
 
-func (c *collection) add(e element) { c.data, c.length = c.appendElement(c.data, e), c.length+1 }
+// merge replaces data by a copy that has the edits.
+func (c *collection) merge() {
+	old := *c
+	*c = collection{
+		contentType: old.contentType, length: old.length, size: old.size, merged: true,
+		data: make([]byte, 0, old.size), starts: make([]uint32, 0, old.length),
+	}
+	rest := old.starts
+	for _, name := range slices.Sorted(maps.Keys(old.edits)) {
+		for ; len(rest) > 0 && string(old.at(rest[0]).name) <= name; rest = rest[1:] {
+			if e := old.at(rest[0]); string(e.name) != name {
+				c.add(e)
+			}
+		}
+		if e := old.edits[name]; e.exists {
+			c.add(element{[]byte(name), e.value})
+		}
+	}
+	for _, start := range rest {
+		c.add(old.at(start))
+	}
+}
+
+func (c *collection) Size() int { return c.size }
+
+// Memory includes the copy that a merge of the edits needs, since a command that only reads can cause one.
+func (c *collection) Memory() int {
+	n := 4*cap(c.starts) + c.editMemory
+	if c.merged || len(c.edits) > 0 {
+		n += len(c.data)
+	}
+	return n
+}
+
+func (c *collection) Encode() []byte {
+	if len(c.edits) > 0 {
+		c.merge()
+	}
+	return c.data
+}
 
 func (c *collection) store(v *keyspace.View, key []byte) {
 	if c.length == 0 {
 		v.Delete(key)
 	} else {
-		v.Put(key, c.data, c.contentType, keyspace.KeepTTL)
+		v.PutDraft(key, c, c.contentType)
 	}
 }
 
 // count is HLEN and SCARD.
-func count(_ *keyspace.View, c collection, _ Args) resp.Value { return resp.Integer(int64(c.length)) }
+func count(_ *keyspace.View, c *collection, _ Args) resp.Value { return resp.Integer(int64(c.length)) }
 
 // contains is HEXISTS and SISMEMBER.
-func contains(_ *keyspace.View, c collection, args Args) resp.Value {
+func contains(_ *keyspace.View, c *collection, args Args) resp.Value {
 	_, found := c.find(args[2])
 	return resp.Bool(found)
 }
 
 // remove is HDEL and SREM.
-func remove(v *keyspace.View, c collection, args Args) resp.Value {
+func remove(v *keyspace.View, c *collection, args Args) resp.Value {
+	return setExistence(v, c, args, false)
+}
+
+// setExistence adds or removes the elements that a command names. The reply is how many have changed.
+func setExistence(v *keyspace.View, c *collection, args Args, exists bool) resp.Value {
 	if !v.Reserve(len(args)) {
 		return null
 	}
-	names := slices.SortedFunc(slices.Values(args[2:]), bytes.Compare)
-	rest := collection{contentType: c.contentType, data: make([]byte, 0, len(c.data))}
-	for e := range c.all() {
-		if _, found := slices.BinarySearchFunc(names, e.name, bytes.Compare); !found {
-			rest.add(e)
-		}
+	before := c.length
+	for _, name := range args[2:] {
+		c.set(name, edit{exists: exists})
 	}
-	if rest.length < c.length {
-		rest.store(v, args[1])
+	if c.length != before {
+		c.store(v, args[1])
 	}
-	return resp.Integer(int64(c.length - rest.length))
+	return resp.Integer(int64(max(c.length-before, before-c.length)))
 }

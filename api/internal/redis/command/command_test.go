@@ -19,7 +19,7 @@ type noStore struct{ keyspace.Store }
 
 func (noStore) CheckValue(int) error { return nil }
 
-// TestMemoryOfAJob: each HSET makes a new copy of its hash. The budget must know the last copy, and replies must keep no earlier one alive.
+// TestMemoryOfAJob: HSET may make a new copy of its hash. The budget must know the last copy, and replies must keep no earlier one alive.
 func TestMemoryOfAJob(t *testing.T) {
 	timed, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()

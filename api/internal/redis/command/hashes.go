@@ -37,17 +37,16 @@ func hmset(v *keyspace.View, args Args) resp.Value {
 	return OK
 }
 
-func setFields(v *keyspace.View, c collection, args Args) resp.Value {
+func setFields(v *keyspace.View, c *collection, args Args) resp.Value {
 	if !v.Reserve(len(args)) {
 		return null
 	}
-	fields := make([]element, 0, len(args)/2)
+	before := c.length
 	for pair := range slices.Chunk(args[2:], 2) {
-		fields = append(fields, element{pair[0], pair[1]})
+		c.set(pair[0], edit{value: pair[1], exists: true})
 	}
-	changed := c.with(fields)
-	changed.store(v, args[1])
-	return resp.Integer(int64(changed.length - c.length))
+	c.store(v, args[1])
+	return resp.Integer(int64(c.length - before))
 }
 
 func hincrby(v *keyspace.View, args Args) resp.Value {
@@ -55,7 +54,7 @@ func hincrby(v *keyspace.View, args Args) resp.Value {
 	if !ok {
 		return ErrInteger
 	}
-	return onCollection(hashType, func(v *keyspace.View, c collection, args Args) resp.Value {
+	return onCollection(hashType, func(v *keyspace.View, c *collection, args Args) resp.Value {
 		n, ok := int64(0), true
 		if old, found := c.find(args[2]); found {
 			n, ok = resp.ParseInt(old)
@@ -66,46 +65,39 @@ func hincrby(v *keyspace.View, args Args) resp.Value {
 		if n, ok = sum(n, by); !ok {
 			return errOverflow
 		}
-		changed := c.with([]element{{args[2], strconv.AppendInt(nil, n, 10)}})
-		changed.store(v, args[1])
+		c.set(args[2], edit{value: strconv.AppendInt(nil, n, 10), exists: true})
+		c.store(v, args[1])
 		return resp.Integer(n)
 	})(v, args)
 }
 
 // hget and hmget return copies. In a transaction, each reply could otherwise keep another state of the whole hash alive.
-func hget(_ *keyspace.View, c collection, args Args) resp.Value {
+func hget(_ *keyspace.View, c *collection, args Args) resp.Value {
 	if value, found := c.find(args[2]); found {
 		return resp.Bulk(bytes.Clone(value))
 	}
 	return null
 }
 
-// hmget passes over the hash once, however many fields it is asked for.
-func hmget(v *keyspace.View, c collection, args Args) resp.Value {
+// hmget copies a field once, however often it is asked for.
+func hmget(v *keyspace.View, c *collection, args Args) resp.Value {
 	names := args[2:]
 	if !v.Reserve(2 * len(names)) {
 		return null
 	}
-	values, order := make([]resp.Value, len(names)), make([]int, len(names))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortFunc(order, func(a, b int) int { return bytes.Compare(names[a], names[b]) })
-	for e := range c.all() {
-		for len(order) > 0 && bytes.Compare(names[order[0]], e.name) < 0 {
-			order = order[1:]
-		}
-		for value := null; len(order) > 0 && bytes.Equal(names[order[0]], e.name); order = order[1:] {
-			if value.Kind == resp.KindNull {
-				value = resp.Bulk(bytes.Clone(e.value))
-			}
-			values[order[0]] = value
+	values, copies := make([]resp.Value, len(names)), make(map[string]resp.Value)
+	for i, name := range names {
+		if copied, ok := copies[string(name)]; ok {
+			values[i] = copied
+		} else if value, found := c.find(name); found {
+			values[i] = resp.Bulk(bytes.Clone(value))
+			copies[string(name)] = values[i]
 		}
 	}
 	return resp.Array(values...)
 }
 
-func hgetall(v *keyspace.View, c collection, _ Args) resp.Value {
+func hgetall(v *keyspace.View, c *collection, _ Args) resp.Value {
 	if !v.Reserve(2 * c.length) {
 		return null
 	}

@@ -22,7 +22,7 @@ func keyCommands() []Spec {
 func del(v *keyspace.View, args Args) resp.Value {
 	deleted := zero
 	for _, key := range args[1:] {
-		if v.Get(key).Exists {
+		if v.Exists(key) {
 			v.Delete(key)
 			deleted.Int++
 		}
@@ -49,13 +49,13 @@ func replyDeleted(results []store.OpResult) resp.Value {
 func exists(v *keyspace.View, args Args) resp.Value {
 	found := zero
 	for _, key := range args[1:] {
-		found.Int += resp.Bool(v.Get(key).Exists).Int
+		found.Int += resp.Bool(v.Exists(key)).Int
 	}
 	return found
 }
 
 func typeOf(v *keyspace.View, args Args) resp.Value {
-	switch it := v.Get(args[1]); {
+	switch it := v.Describe(args[1]); {
 	case !it.Exists:
 		return resp.Simple("none")
 	case it.ContentType == hashType:
@@ -67,7 +67,7 @@ func typeOf(v *keyspace.View, args Args) resp.Value {
 }
 
 func persist(v *keyspace.View, args Args) resp.Value {
-	expires := v.Get(args[1]).TTL != keyspace.Forever
+	expires := v.Describe(args[1]).TTL != keyspace.Forever
 	if expires {
 		v.SetTTL(args[1], keyspace.Forever)
 	}
@@ -75,7 +75,7 @@ func persist(v *keyspace.View, args Args) resp.Value {
 }
 
 func (u timeUnit) timeToLive(v *keyspace.View, args Args) resp.Value {
-	switch it := v.Get(args[1]); {
+	switch it := v.Describe(args[1]); {
 	case !it.Exists:
 		return resp.Integer(-2)
 	case it.TTL == keyspace.Forever:
@@ -143,7 +143,7 @@ func (u timeUnit) expire(v *keyspace.View, args Args) resp.Value {
 	if !ok {
 		return errExpireTime(args)
 	}
-	switch it := v.Get(args[1]); {
+	switch it := v.Describe(args[1]); {
 	case !it.Exists, !options.allow(it.TTL, ttl):
 		return zero
 	case ttl == past:

@@ -15,22 +15,11 @@ func setCommands() []Spec {
 	}
 }
 
-func sadd(v *keyspace.View, c collection, args Args) resp.Value {
-	if !v.Reserve(len(args)) {
-		return null
-	}
-	members := make([]element, len(args)-2)
-	for i, name := range args[2:] {
-		members[i].name = name
-	}
-	changed := c.with(members)
-	if changed.length > c.length {
-		changed.store(v, args[1])
-	}
-	return resp.Integer(int64(changed.length - c.length))
+func sadd(v *keyspace.View, c *collection, args Args) resp.Value {
+	return setExistence(v, c, args, true)
 }
 
-func smembers(v *keyspace.View, c collection, _ Args) resp.Value {
+func smembers(v *keyspace.View, c *collection, _ Args) resp.Value {
 	if !v.Reserve(c.length) {
 		return null
 	}

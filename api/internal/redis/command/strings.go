@@ -50,6 +50,7 @@ func mget(v *keyspace.View, args Args) resp.Value {
 	if !v.Reserve(len(args)) {
 		return null
 	}
+	v.Load(args[1:])
 	values := make([]resp.Value, len(args)-1)
 	for i, key := range args[1:] {
 		if it := v.Get(key); it.Exists && isString(it) {
@@ -197,7 +198,7 @@ func (a *assignment) run(v *keyspace.View, key []byte) resp.Value {
 		skipped = done
 	}
 	switch {
-	case a.ifAbsent && v.Get(key).Exists, a.ifExists && !v.Get(key).Exists:
+	case a.ifAbsent && v.Exists(key), a.ifExists && !v.Exists(key):
 		return skipped
 	case a.ttl == past:
 		v.Delete(key)

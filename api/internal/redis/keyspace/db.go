@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -67,6 +68,29 @@ func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Out
 	}
 	out, err := db.store.Transact(ctx, r)
 	return out, ErrorOf(err, len(r.Then) > 0)
+}
+
+// versions returns the versions of keys as of one moment, 0 for an absent one. It moves no values, but takes locks and a log entry.
+func (db *DB) versions(ctx context.Context, keys [][]byte) ([]command.Version, error) {
+	r, size := new(txn.Request), 0
+	for _, key := range keys {
+		r.Then = append(r.Then, command.TxnOp{Kind: command.OpStat, Key: key})
+		size += len(key)
+	}
+	out, err := db.transact(ctx, r, size)
+	if err != nil {
+		if AsError(err, false).Code == Unknown { // it writes nothing either way
+			err = errNoTime
+		}
+		return nil, err
+	}
+	versions := make([]command.Version, len(keys))
+	for i := range out.Results {
+		if out.Results[i].Exists {
+			versions[i] = out.Results[i].Version
+		}
+	}
+	return versions, nil
 }
 
 // AwaitMemory is budget.Claim.WaitWithin for memory that a client can ask for again and again. A pool would grant any amount to a claim

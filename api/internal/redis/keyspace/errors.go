@@ -20,6 +20,7 @@ const (
 	NoAuth    Code = "NOAUTH"    // the connection has no valid token
 	WrongPass Code = "WRONGPASS" // AUTH or HELLO has none
 	NoPerm    Code = "NOPERM"    // the token lacks a right
+	NoScript  Code = "NOSCRIPT"  // no node that answers has the script
 	Discarded Code = "EXECABORT" // EXEC, for one of the above
 	Aborted   Code = "ABORTED"   // nothing has happened, and another attempt may succeed
 	Unknown   Code = "UNKNOWN"   // the write may have happened, or may still

@@ -57,9 +57,7 @@ func (db *DB) Run(ctx context.Context, job Job) (resp.Value, error) {
 func (db *DB) attempt(ctx context.Context, job *Job) (v *View, reply resp.Value) {
 	err := budget.Of(ctx).Run(ctx, func() error {
 		v = &View{ctx: ctx, db: db, entries: make(map[string]*entry, len(job.Reads))}
-		if len(job.Reads) > 0 {
-			v.fetch(job.Reads)
-		}
+		v.prefetch(job.Reads)
 		if reply = resp.NullArray(); job.Watches.hold(v) && v.err == nil {
 			reply = job.Body(v)
 		}

@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -56,13 +55,14 @@ type View struct {
 	db  *DB
 	err error
 
-	entries map[string]*entry
-	used    []*entry // in the order of their first use
-	reads   int      // calls of the store; what one of them returns is of one moment
-	written int      // bytes of the keys in used, and of the values written
-	replied int      // bytes of the strings that Keep has seen
+	entries  map[string]*entry
+	used     []*entry // in the order of their first use
+	tooLarge [][]byte // see Prefetch
+	reads    int      // calls of the store; what one of them returns is of one moment
+	written  int      // bytes of the keys in used, and of the values written
+	replied  int      // bytes of the strings that Keep has seen
 
-	kept, scratch, taken int64 // memory: of replies, of the running command, and the most that both and written have had
+	held, kept, scratch, taken int64 // memory: of entries, of replies, of the running command, and the most that all three have had
 }
 
 // entry is what a View knows of a key.
@@ -76,6 +76,9 @@ type entry struct {
 	read    bool // the reply or the writes depend on version
 	// What the View has changed: the value or the existence, and the TTL.
 	newValue, newTTL bool
+
+	draft         Draft // if not nil, it has the value
+	written, held int   // the shares of the value in the sums of the View
 }
 
 // Err returns the first error, an *Error.
@@ -90,26 +93,39 @@ func (v *View) Fail(err error) {
 
 // Get returns the state of a key.
 func (v *View) Get(key []byte) Item {
+	it := v.Describe(key)
+	if it.Exists {
+		e := v.entry(key)
+		it.Value = e.value()
+		v.count(e)
+	}
+	return it
+}
+
+// Describe is Get without the value. It encodes no Draft.
+func (v *View) Describe(key []byte) Item {
 	e := v.use(key)
-	if v.err == nil && !e.fetched && !e.newValue {
-		v.fetch([][]byte{key})
+	if !e.fetched && !e.newValue {
+		v.Fail(v.fetch([][]byte{key}))
 	}
 	if v.err != nil {
 		return Item{}
 	}
 	e.read = e.read || !e.newValue
-	return e.Item
+	return Item{Exists: e.Exists, ContentType: e.ContentType, TTL: e.TTL}
 }
 
-// Prefetch reads at once those of some keys that Get would read one by one.
-func (v *View) Prefetch(keys [][]byte) {
-	if len(keys) < 2 || v.err != nil {
-		return
+// Exists reports whether a key exists. It does not read the values that Prefetch has found too large.
+func (v *View) Exists(key []byte) bool {
+	e := v.use(key)
+	if !e.known() {
+		v.fetchVersions()
 	}
-	known := func(key []byte) bool { e := v.use(key); return e.fetched || e.newValue }
-	if keys = slices.DeleteFunc(distinct(keys), known); len(keys) > 0 && v.err == nil {
-		v.fetch(keys)
+	if !e.known() || v.err != nil {
+		return v.Describe(key).Exists
 	}
+	e.read = e.read || !e.newValue
+	return e.Exists
 }
 
 // Put stores a value. It reads the key only for KeepTTL.
@@ -117,22 +133,22 @@ func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
 	v.Fail(v.db.store.CheckValue(len(value)))
 	e := v.use(key)
 	if ttl == KeepTTL {
-		ttl = v.Get(key).TTL
+		ttl = v.Describe(key).TTL
 	} else {
 		v.checkTTL(ttl)
 		e.newTTL = true
 	}
-	v.replace(e, Item{Exists: true, Value: value, ContentType: contentType, TTL: ttl})
+	v.replace(e, Item{Exists: true, Value: value, ContentType: contentType, TTL: ttl}, nil)
 }
 
 // Delete removes a key without reading it.
 func (v *View) Delete(key []byte) {
 	e := v.use(key)
 	e.newTTL = true
-	v.replace(e, Item{})
+	v.replace(e, Item{}, nil)
 }
 
-// SetTTL replaces the TTL of a key that Get has found.
+// SetTTL replaces the TTL of a key that Get or Describe has found.
 func (v *View) SetTTL(key []byte, ttl TTL) {
 	v.checkTTL(ttl)
 	e := v.use(key)
@@ -145,14 +161,31 @@ func (v *View) checkTTL(ttl TTL) {
 	}
 }
 
-func (v *View) replace(e *entry, item Item) {
-	if e.newValue {
-		v.written -= len(e.Value)
-	}
-	e.Item, e.newValue = item, true
-	if v.written += len(item.Value); v.written > MaxBytes {
+func (v *View) replace(e *entry, item Item, d Draft) {
+	e.Item = item
+	e.draft = d
+	e.newValue = true
+	v.count(e)
+	if v.written > MaxBytes {
 		v.Fail(errLargeWrites)
 	}
+}
+
+// count updates the sums after a change of e, and takes the memory.
+func (v *View) count(e *entry) {
+	written, held := 0, 0
+	if e.newValue {
+		written, held = len(e.Value), cap(e.Value)
+	}
+	if e.draft != nil {
+		held += e.draft.Memory()
+		if e.newValue {
+			written = e.draft.Size()
+		}
+	}
+	v.written += written - e.written
+	v.held += int64(held - e.held)
+	e.written, e.held = written, held
 	v.take()
 }
 
@@ -187,7 +220,7 @@ func stringBytes(v resp.Value) int {
 }
 
 func (v *View) take() {
-	if more := v.kept + v.scratch + int64(v.written) - v.taken; more > 0 && v.err == nil {
+	if more := v.kept + v.scratch + v.held - v.taken; more > 0 && v.err == nil {
 		v.taken += more
 		v.Fail(budget.Of(v.ctx).Take(more))
 	}
@@ -206,25 +239,12 @@ func (v *View) use(key []byte) *entry {
 	e := v.entry(key)
 	if !e.used {
 		e.used, v.used, v.written = true, append(v.used, e), v.written+len(key)
+		v.held += int64(len(key))
 		if len(v.used) > MaxKeys {
 			v.Fail(ErrTooManyKeys)
 		}
 	}
 	return e
-}
-
-// fetch reads keys that the View has not changed.
-func (v *View) fetch(keys [][]byte) {
-	items, err := v.db.store.Read(v.ctx, keys)
-	if v.Fail(err); err != nil {
-		return
-	}
-	v.reads++
-	for i := range items {
-		it, e := &items[i], v.entry(keys[i])
-		e.Item = Item{Exists: it.Version != 0, Value: it.Value, ContentType: it.ContentType, TTL: ttlOf(it.TTL)}
-		e.fetched, e.version = true, it.Version
-	}
 }
 
 // request returns the transaction that confirms the reads, and with writes also makes the changes.
@@ -253,9 +273,9 @@ func (e *entry) operation() command.TxnOp {
 	case !e.newValue:
 		return TouchOp(e.key, e.TTL)
 	}
-	op := PutOp(e.key, e.Value, KeepTTL)
+	op := PutOp(e.key, e.value(), KeepTTL)
 	if e.newTTL {
-		op = PutOp(e.key, e.Value, e.TTL)
+		op = PutOp(e.key, e.value(), e.TTL)
 	}
 	if e.ContentType != "" {
 		op.ContentType = []byte(e.ContentType)

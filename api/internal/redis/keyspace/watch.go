@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -45,7 +46,13 @@ func (db *DB) marksOf(ctx context.Context, keys [][]byte) ([]mark, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
 	items, err := db.store.ReadEach(ctx, keys)
+	if isTooLarge(err) {
+		claim.Reuse(before)
+		return db.marksOfLarge(ctx, keys)
+	}
 	marks := make([]mark, len(items))
 	for i := range items {
 		if marks[i].version = items[i].Version; items[i].Version == 0 {
@@ -53,6 +60,32 @@ func (db *DB) marksOf(ctx context.Context, keys [][]byte) ([]mark, error) {
 		}
 	}
 	return marks, ErrorOf(err, false)
+}
+
+// marksOfLarge is marksOf for keys whose values are too large for one read. It reads only the absent ones.
+func (db *DB) marksOfLarge(ctx context.Context, keys [][]byte) ([]mark, error) {
+	versions, err := db.versions(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	var absent [][]byte
+	for i, version := range versions {
+		if version == 0 {
+			absent = append(absent, keys[i])
+		}
+	}
+	rest, err := db.marksOf(ctx, absent)
+	if err != nil {
+		return nil, err
+	}
+	marks := make([]mark, len(keys))
+	for i, version := range versions {
+		marks[i].version = version
+		if version == 0 {
+			marks[i], rest = rest[0], rest[1:]
+		}
+	}
+	return marks, nil
 }
 
 // hold reports whether no watched key has changed. It reads the keys through v, whose commit then depends on their versions. The last
@@ -63,7 +96,7 @@ func (w *Watches) hold(v *View) bool {
 	}
 	var absent [][]byte
 	for _, key := range w.keys {
-		if !v.Get(key).Exists {
+		if !v.Exists(key) {
 			absent = append(absent, key)
 		}
 		if v.err != nil || v.entry(key).version != w.marks[string(key)].version {
