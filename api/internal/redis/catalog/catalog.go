@@ -93,21 +93,25 @@ func answerWith(data []byte, ok bool) []byte {
 }
 
 // askAll asks all other nodes, and passes their answers to enough until that returns true. A node that does not answer is left out.
-func (c *Catalog) askAll(ctx context.Context, question []byte, enough func(answer []byte) bool) {
+func (c *Catalog) askAll(ctx context.Context, question []byte, enough func(from ring.NodeID, answer []byte) bool) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	others := c.peers.OtherPorts()
-	answers := make(chan []byte, len(others))
+	type answered struct {
+		from   ring.NodeID
+		answer []byte
+	}
+	answers := make(chan answered, len(others))
 	for _, node := range others {
 		asking.Go(func() {
 			answer, _ := c.peers.AskPort(ctx, node, question)
-			answers <- answer
+			answers <- answered{node, answer}
 		})
 	}
 	for range others {
-		if answer := <-answers; len(answer) > 0 && enough(answer) {
+		if a := <-answers; len(a.answer) > 0 && enough(a.from, a.answer) {
 			return
 		}
 	}

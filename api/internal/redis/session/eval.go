@@ -17,14 +17,14 @@ const (
 	maxDigests     = 1000 // of SCRIPT EXISTS
 )
 
-var errNoScript = resp.Error("NOSCRIPT No matching script. Please use EVAL.") //nolint:gochecknoglobals // constant
+var errNoScript = &keyspace.Error{Code: keyspace.NoScript, Reason: "No matching script. Please use EVAL."}
 
 // planScript is plan for EVAL and EVALSHA. The declared keys are only a hint: a script may use others, and need not use these.
 func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (step, error) {
 	n, ok := resp.ParseInt(c.Args[2])
 	switch rest := int64(len(c.Args) - 3); {
 	case c.name == nameEvalSHA && len(c.Args[1]) != script.DigestLen:
-		return constant(errNoScript), nil
+		return nil, errNoScript
 	case !ok:
 		return constant(command.ErrInteger), nil
 	case n > rest:
@@ -34,9 +34,9 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 	case n > keyspace.MaxKeys:
 		return nil, keyspace.ErrTooManyKeys
 	}
-	compiled, reply, err := s.scriptOf(ctx, c)
-	if compiled == nil {
-		return constant(reply), err
+	compiled, err := s.scriptOf(ctx, c)
+	if err != nil {
+		return nil, err
 	}
 	keys, args := c.Args[3:3+n], c.Args[3+n:]
 	for _, key := range keys {
@@ -50,49 +50,50 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 	}
 	return func(v *keyspace.View) (reply resp.Value) {
 		v.Fail(s.asScript(ctx, func() (err error) {
-			reply, err = compiled.Run(ctx, keys, args, func(args [][]byte) (resp.Value, error) { return s.callFromScript(v, args) })
+			reply, err = compiled.Run(ctx, keys, args, func(args [][]byte) (resp.Value, error) { return s.callFromScript(v, compiled, args) })
 			return err
 		}))
 		return reply
 	}, nil
 }
 
-// scriptOf returns the script of EVAL or EVALSHA. If that is nil, there is an error or an error reply.
-func (s *Session) scriptOf(ctx context.Context, c *call) (*script.Script, resp.Value, error) {
+// scriptOf returns the script of EVAL or EVALSHA. One that is missing or does not compile is a refusal, which discards a transaction:
+// Redis might have kept it, or compiled it.
+func (s *Session) scriptOf(ctx context.Context, c *call) (*script.Script, error) {
 	if c.name == nameEval {
 		return s.compile(ctx, script.Digest(c.Args[1]), c.Args[1])
 	}
 	digest := string(resp.AppendLower(nil, c.Args[1]))
 	if compiled := s.catalog.Compiled(digest); compiled != nil {
-		return compiled, resp.Value{}, nil
+		return compiled, nil
 	}
 	source, ok := s.catalog.Source(ctx, digest)
 	if !ok {
-		return nil, errNoScript, nil
+		return nil, errNoScript
 	}
 	return s.compile(ctx, digest, source)
 }
 
-// compile compiles a script and adds it to the catalog, unless that has it. The results are those of scriptOf.
-func (s *Session) compile(ctx context.Context, digest string, source []byte) (compiled *script.Script, reply resp.Value, err error) {
+// compile compiles a script and adds it to the catalog, unless that has it.
+func (s *Session) compile(ctx context.Context, digest string, source []byte) (compiled *script.Script, err error) {
 	if compiled = s.catalog.Compiled(digest); compiled != nil {
-		return compiled, reply, nil
+		return compiled, nil
 	}
 	err = s.asScript(ctx, func() (err error) {
-		if compiled, err = script.Compile(source); err != nil && !errors.Is(err, script.ErrRefused) {
-			reply, err = resp.Errorf("ERR %v", err), nil
+		if compiled, err = script.Compile(source); err != nil {
+			return keyspace.Refusal("%v", err)
 		}
-		return err
+		return nil
 	})
-	if compiled == nil {
-		return nil, reply, err
+	if err != nil {
+		return nil, err
 	}
 	s.catalog.Add(digest, source, compiled)
 	// The command keeps the script, even if the catalog drops it.
 	if err := keyspace.AwaitMemory(ctx, int64(compiled.Size()), 0); err != nil {
-		return nil, reply, err
+		return nil, err
 	}
-	return compiled, reply, nil
+	return compiled, nil
 }
 
 // asScript calls run once the node has the memory and a place for a script.
@@ -116,7 +117,7 @@ func (s *Session) asScript(ctx context.Context, run func() error) error {
 }
 
 // callFromScript is redis.call.
-func (s *Session) callFromScript(v *keyspace.View, args command.Args) (resp.Value, error) {
+func (s *Session) callFromScript(v *keyspace.View, from *script.Script, args command.Args) (resp.Value, error) {
 	c, err := s.find(&resp.Command{Args: args})
 	if _, ok := errors.AsType[arityError](err); ok {
 		return resp.Error("ERR Wrong number of args calling Redis command from script"), nil
@@ -132,6 +133,9 @@ func (s *Session) callFromScript(v *keyspace.View, args command.Args) (resp.Valu
 	if err := s.permitKeys(&c); err != nil {
 		return resp.Value{}, err
 	}
+	if from.NoWrites() && c.writes() {
+		return resp.Error("ERR Write commands are not allowed from read-only scripts."), nil
+	}
 	v.Prefetch(c.inspected())
 	reply := c.data.Run(v, args)
 	v.Drop()
@@ -140,8 +144,8 @@ func (s *Session) callFromScript(v *keyspace.View, args command.Args) (resp.Valu
 
 func (s *Session) loadScript(ctx context.Context, c *call) (resp.Value, error) {
 	digest := script.Digest(c.Args[2])
-	if compiled, reply, err := s.compile(ctx, digest, c.Args[2]); compiled == nil {
-		return reply, err
+	if _, err := s.compile(ctx, digest, c.Args[2]); err != nil {
+		return resp.Value{}, err
 	}
 	return resp.BulkString(digest), nil
 }
