@@ -51,7 +51,7 @@ func (s *Server) openRedis(f promauto.Factory) error {
 	s.redis = redis.New(s.ctx, redis.Config{
 		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, backups: s.backups, monitor: s.monitor},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
-		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout,
+		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.cfg.IdleTimeout,
 		Open: func(sock net.Conn) redis.Client { return newRedisClient(s, metrics, sock) },
 		Panicked: func(reason any) {
 			s.metrics.panics.Inc()

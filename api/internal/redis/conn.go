@@ -39,10 +39,11 @@ type conn struct {
 	waited  time.Duration // for commands, since the session has halted
 	closing bool          // no further command is read
 
-	ending atomic.Bool // set with mu held
-	mu     sync.Mutex  // guards the fields below
-	idle   bool        // the goroutine waits for a command
-	since  time.Time   // when that began; zero inside a transaction
+	ending    atomic.Bool // set with mu held
+	mu        sync.Mutex  // guards the fields below
+	idle      bool        // the goroutine waits for a command
+	since     time.Time   // when that began; zero inside a transaction
+	idleTimer *time.Timer // calls endIfIdle; nil once the connection is closed
 }
 
 func newConn(p *Port, sock net.Conn) *conn {
@@ -52,6 +53,9 @@ func newConn(p *Port, sock net.Conn) *conn {
 	c.in.init(c.ctx, sock, c.client)
 	c.out.init(p.cfg.Memory, sock, c.client, c.serve)
 	c.session = p.commands.NewSession(c.client, c.out.add)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idleTimer = time.AfterFunc(p.cfg.IdleTimeout, c.endIfIdle)
 	return c
 }
 
@@ -151,6 +155,7 @@ func (c *conn) close() {
 		_, _ = c.sock.Write(resp.Errorf("ERR %v", c.in.broken).Append(nil, resp.RESP2))
 	}
 	_ = c.sock.Close()
+	c.stopIdleTimer()
 	c.cancel()
 	c.port.remove(c)
 	c.client.Release()
@@ -160,9 +165,35 @@ func (c *conn) close() {
 func (c *conn) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.endLocked()
+}
+
+func (c *conn) endLocked() {
 	if c.ending.Store(true); c.idle {
 		_ = c.sock.SetReadDeadline(time.Now())
 	}
+}
+
+// endIfIdle ends the connection if it has been idle for IdleTimeout. Otherwise it sets the timer again, so commands need not.
+func (c *conn) endIfIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	left := c.port.cfg.IdleTimeout
+	if !c.since.IsZero() {
+		left -= time.Since(c.since)
+	}
+	if left <= 0 {
+		c.endLocked()
+	} else if c.idleTimer != nil {
+		c.idleTimer.Reset(left)
+	}
+}
+
+func (c *conn) stopIdleTimer() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idleTimer.Stop()
+	c.idleTimer = nil
 }
 
 // beginIdle reports false if the connection is ending.

@@ -138,3 +138,22 @@ func TestNewCertificateWaitsForExec(t *testing.T) {
 		r.expect("nothing", "!closed")
 	})
 }
+
+func TestIdleTimeout(t *testing.T) {
+	inCluster(t, settings{nodes: 1, cfg: server.Config{IdleTimeout: time.Minute}}, func(c *testCluster) {
+		r, inMulti := c.dial(0), c.dial(0)
+		inMulti.run("MULTI → +OK")
+		r.run("PING → +PONG")
+		for range 2 {
+			time.Sleep(59 * time.Second)
+			r.run("PING → +PONG")
+		}
+		began := time.Now()
+		c.must(r.SetReadDeadline(began.Add(2 * time.Minute)))
+		r.expect("nothing", "!closed")
+		if idle := time.Since(began).Round(time.Second); idle != time.Minute {
+			c.t.Errorf("closed after %v", idle)
+		}
+		inMulti.run("INCR a → +QUEUED", "EXEC → *[:1]")
+	})
+}

@@ -29,6 +29,8 @@ type Config struct {
 	Flush bool
 	// HandshakeTimeout limits the handshake of TLS, and WriteTimeout the last replies of a connection.
 	HandshakeTimeout, WriteTimeout time.Duration
+	// IdleTimeout ends a connection that sends no command, unless MULTI or WATCH is open: its client might go on without them.
+	IdleTimeout time.Duration
 }
 
 // Client is a connection as the node knows it.
