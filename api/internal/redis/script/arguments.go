@@ -66,6 +66,7 @@ func checkString(l *frame, arg int) string {
 }
 
 func checkNumber(l *frame, arg int) float64 {
+	l.run.checkTime() // a call may have thousands of long strings to parse
 	n, ok := toNumber(l.arg(arg))
 	if !ok {
 		l.failType(arg, lua.LTNumber)

@@ -11,9 +11,10 @@ import (
 const (
 	maxValues = 256 << 10 // locals, arguments and results: 4 MiB
 	// maxLevels bounds the recursion of the interpreter. A running call takes callLevels, and one for each statement and expression
-	// that it stands in.
-	maxLevels  = 32 << 10
+	// that it stands in. Half as many fit into stackBytes. Beyond that Go doubles the stack, and the run is charged for it.
+	maxLevels  = 52 << 10
 	callLevels = 2
+	stackBytes = 8 << 20
 )
 
 // function is a function of the library. It takes its arguments from l, pushes its results, and returns their number.
@@ -122,6 +123,7 @@ func (r *run) drop(first, end int) { r.stack = append(r.stack[:first], r.stack[e
 
 // apply calls a function and returns its first result.
 func (r *run) apply(fn lua.LValue, args ...lua.LValue) lua.LValue {
+	r.checkTime()
 	first := r.top()
 	r.push(fn)
 	r.push(args...)
@@ -168,6 +170,10 @@ func (r *run) newFrame() *frame {
 	}
 	if levels > maxLevels {
 		r.refuse("it has too many calls within each other")
+	}
+	if levels > maxLevels/2 && !r.deep {
+		r.deep = true
+		r.allocate(stackBytes)
 	}
 	if caller.inner == nil {
 		caller.inner = new(frame)

@@ -11,7 +11,7 @@ import (
 const (
 	maxDepth  = 1000 // of the syntax tree, over which the compiler recurses
 	maxLocals = 200  // in scope in one function, as in Lua 5.1
-	nodeSize  = 160  // about the bytes that a compiled statement or expression takes
+	nodeSize  = 100  // about the bytes that a compiled statement or expression takes
 )
 
 // prototype is a compiled function of a script.
@@ -44,7 +44,7 @@ type variable struct {
 // site is the place of an instruction in the source.
 type site struct {
 	line   int
-	depth  int       // of the syntax tree within its function
+	depth  int       // of the syntax tree within its function; a loop counts twice, as it takes more of the stack
 	callee *variable // of a call, if it has a name
 }
 
@@ -80,7 +80,7 @@ func (c *compiler) enter(n ast.PositionHolder) {
 func (c *compiler) leave() { c.depth-- }
 
 // here returns the site behind what has been compiled last.
-func (c *compiler) here() *site { return &site{line: c.line, depth: c.depth - c.firstDepth} }
+func (c *compiler) here() *site { return &site{line: c.line, depth: c.depth - c.firstDepth + c.loops} }
 
 func (c *compiler) declare(names ...string) {
 	c.locals = append(c.locals, names...)

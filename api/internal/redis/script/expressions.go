@@ -226,6 +226,7 @@ func (c *compiler) keyedField(field *ast.Field, elements int) func(*frame, *lua.
 		n, _ := key.(lua.LNumber)
 		if i := arrayIndex(n); i > elements || i <= elements-elements%elementsPerBatch {
 			f.at = at
+			f.run.checkTime()
 			f.run.rawSet(t, key, value)
 		}
 	}

@@ -14,9 +14,10 @@ const (
 
 // library is the global variables of scripts. As in Redis, no script can change them. So all runs share one library.
 type library struct {
-	env        *lua.LTable // _G; its __index leads to the global variables
+	env        *lua.LTable // _G; its __index is globals
+	globals    *lua.LTable
 	stringMeta *lua.LTable
-	tables     map[*lua.LTable]bool // all that a script can reach from those two
+	tables     map[*lua.LTable]bool // all that a script can reach from those
 	state      *lua.LState          // runs nothing; only a state can create a table of a given capacity
 }
 
@@ -25,7 +26,7 @@ var sharedLibrary = sync.OnceValue(newLibrary) //nolint:gochecknoglobals // buil
 // leftOut has the global variables of Redis's scripts that are missing here.
 var leftOut = map[string]bool{
 	"bit": true, "cjson": true, "cmsgpack": true, "struct": true, "coroutine": true, "os": true, "gcinfo": true,
-	"load": true, "loadstring": true, "getfenv": true, "setfenv": true, "newproxy": true,
+	"load": true, "loadstring": true, "getfenv": true, "setfenv": true, "newproxy": true, "__redis__err__handler": true,
 }
 
 func newLibrary() *library {
@@ -48,6 +49,7 @@ func newLibrary() *library {
 	globals.RawSetString("_VERSION", lua.LString("Lua 5.1"))
 	envMeta := table(nil)
 	envMeta.RawSetString("__index", globals)
+	lib.globals = globals
 	lib.env = table(nil)
 	lib.env.Metatable = envMeta
 
@@ -115,7 +117,7 @@ func baseFunctions() map[string]function {
 		"pairs":          func(r *run, l *frame) int { return r.push(next, checkTable(l, 1), lua.LNil) },
 		"pcall":          (*run).pcall,
 		"rawequal":       func(r *run, l *frame) int { return r.push(lua.LBool(checkAny(l, 1) == checkAny(l, 2))) },
-		"rawget":         func(r *run, l *frame) int { return r.push(rawGet(checkTable(l, 1), checkAny(l, 2))) },
+		"rawget":         (*run).rawField,
 		"rawset": func(r *run, l *frame) int {
 			r.rawSet(checkTable(l, 1), checkAny(l, 2), checkAny(l, 3))
 			return r.push(l.arg(1))
@@ -128,6 +130,15 @@ func baseFunctions() map[string]function {
 		"unpack":       (*run).unpack,
 		"xpcall":       (*run).xpcall,
 	}
+}
+
+// rawField is rawget. Scripts use it on _G to ask whether a part of the library exists.
+func (r *run) rawField(l *frame) int {
+	t := checkTable(l, 1)
+	if t == r.lib.env {
+		t = r.lib.globals
+	}
+	return r.push(rawGet(t, checkAny(l, 2)))
 }
 
 func (r *run) selectArgs(l *frame) int {

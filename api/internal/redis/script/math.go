@@ -75,18 +75,28 @@ func log10(x float64) float64 {
 	return n
 }
 
-// power is C's pow. Go's rounds after each multiplication, so 1.05^30 would differ in its last digits. For a whole exponent, power
-// multiplies with twice the precision and rounds once.
+// power is C's pow. Go's rounds after each multiplication, so 1.05^30 would differ in its last digits, and 8^(1/3) be below 2.
+// power computes with twice the precision and rounds once. Each bit of the exponent stands for a square, or behind the point a root.
 func power(x, y float64) float64 {
 	rough := math.Pow(x, y)
-	if size := math.Abs(rough); y != math.Trunc(y) || math.Abs(y) > math.MaxInt32 || !(size > 1e-290 && size < 1e290) {
+	moderate := func(n float64) bool { return math.Abs(n) > 1e-290 && math.Abs(n) < 1e290 }
+	if !moderate(x) || !moderate(y) || !moderate(rough) || math.Abs(y) > math.MaxInt32 {
 		return rough
 	}
 	result, factor := wideFloat{1, 0}, wideFloat{x, 0}
 	if y < 0 {
 		factor = wideFloat{1 / x, math.FMA(-x, 1/x, 1) / x}
 	}
-	for n := int(math.Abs(y)); n > 0; n /= 2 {
+	whole, fraction := math.Modf(math.Abs(y))
+	for root := factor; fraction > 0; {
+		root = root.sqrt()
+		fraction *= 2
+		if fraction >= 1 {
+			result = result.times(root)
+			fraction--
+		}
+	}
+	for n := int(whole); n > 0; n /= 2 {
 		if n%2 == 1 {
 			result = result.times(factor)
 		}
@@ -103,6 +113,11 @@ func (a wideFloat) times(b wideFloat) wideFloat {
 	low := math.FMA(a.high, b.high, -high) + a.high*b.low + a.low*b.high
 	sum := high + low
 	return wideFloat{sum, low - (sum - high)}
+}
+
+func (a wideFloat) sqrt() wideFloat {
+	high := math.Sqrt(a.high)
+	return wideFloat{high, (math.FMA(-high, high, a.high) + a.low) / (2 * high)}
 }
 
 // mathRandom uses POSIX's lrand48, so that a seed gives the numbers that it gives in Redis.

@@ -98,10 +98,11 @@ func textReply(reply func(string) resp.Value) function {
 
 // errorReply takes the first of several words for the code of the error.
 func errorReply(text string) resp.Value {
-	if text = strings.TrimPrefix(cString(text), "-"); !strings.Contains(text, " ") {
-		text = "ERR " + text
+	code, message, found := strings.Cut(strings.TrimPrefix(cString(text), "-"), " ")
+	if !found {
+		code, message = "ERR", code
 	}
-	return resp.Error(strings.TrimRight(text, "\r\n"))
+	return resp.Error(code + " " + strings.Trim(message, "\r\n"))
 }
 
 func (r *run) stringTable(strs [][]byte) *lua.LTable {
@@ -154,6 +155,12 @@ func (r *run) toReply(v lua.LValue, depth int) resp.Value {
 	return resp.Null()
 }
 
+// resp3Fields make a table a reply of RESP3 in Redis.
+var resp3Fields = [...]struct {
+	name string
+	kind lua.LValueType
+}{{"double", lua.LTNumber}, {"big_number", lua.LTString}, {"verbatim_string", lua.LTTable}, {"map", lua.LTTable}, {"set", lua.LTTable}}
+
 func (r *run) tableReply(t *lua.LTable, depth int) resp.Value {
 	if depth > maxReplyDepth {
 		r.refuse("its reply has more than %d tables within each other", maxReplyDepth)
@@ -164,9 +171,9 @@ func (r *run) tableReply(t *lua.LTable, depth int) resp.Value {
 	if text, ok := stringField(t, "ok"); ok {
 		return resp.Simple(string(r.newString(cString(text))))
 	}
-	for _, name := range []string{"double", "big_number", "verbatim_string", "map", "set"} {
-		if t.RawGetString(name) != lua.LNil && t.Len() == 0 {
-			r.refuse("ringkv has no reply {%s=…}; return a string or an array", name)
+	for _, field := range resp3Fields {
+		if t.RawGetString(field.name).Type() == field.kind {
+			r.refuse("ringkv has no reply {%s=…}; return a string or an array", field.name)
 		}
 	}
 	var elems []resp.Value

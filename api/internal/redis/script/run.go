@@ -28,6 +28,7 @@ type run struct {
 
 	stack []lua.LValue
 	frame *frame // the innermost call
+	deep  bool   // see maxLevels
 
 	instructions, allocated int
 	refusal                 error // why the run must end, whatever the script catches
@@ -43,12 +44,17 @@ func newRun(ctx context.Context, call Call) *run {
 	}
 }
 
-// work counts n instructions: operators, calls, rounds of a loop, or steps of a library function. It ends a run that is out of time.
+// work counts n instructions: operators, calls, rounds of a loop, or steps of a library function.
 func (r *run) work(n int) {
 	r.instructions += n
 	if r.instructions > MaxInstructions {
 		r.refuse("it ran more than %d instructions", MaxInstructions)
 	}
+	r.checkTime()
+}
+
+// checkTime ends a run that is out of time. The work between two calls must be linear in the size of the values.
+func (r *run) checkTime() {
 	if r.ctx.Err() != nil {
 		r.end(context.Cause(r.ctx))
 	}

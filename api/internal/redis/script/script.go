@@ -131,7 +131,7 @@ func (s *Script) Run(ctx context.Context, keys, args [][]byte, call Call) (reply
 			err = r.refusal
 		}
 	}()
-	r.work(0)
+	r.checkTime()
 	r.keys, r.args = r.stringTable(keys), r.stringTable(args)
 	r.push(&closure{proto: s.proto})
 	if e := r.protect(0); e != nil {

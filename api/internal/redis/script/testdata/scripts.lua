@@ -80,3 +80,5 @@ return {redis.pcall("NOSUCH").err:sub(1, 3), select(2, pcall(redis.call, "NOSUCH
 return redis.pcall("NOSUCH")
 return +
 goto done; ::done::
+return {type(rawget(_G, "unpack")), {set = 1}, redis.error_reply("\na b\n").err, redis.error_reply("\na").err, 8 ^ (1 / 3), math.log10(1000)}
+local z = 0; return {tostring(1 / (z * -1)), #setmetatable({1}, {__len = error}), ({"a", [1] = "b"})[1]}
