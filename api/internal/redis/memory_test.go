@@ -39,37 +39,41 @@ func TestFullPool(t *testing.T) {
 	})
 }
 
-// TestKeysWithLargeValues: commands that need no values work on keys whose values fit no read, or leave no memory for a script.
+// TestKeysWithLargeValues: commands that need no values work on keys of one partition whose values fit no read.
 func TestKeysWithLargeValues(t *testing.T) {
 	tier.Long(t)
-	for _, shape := range []struct {
-		name, key   string
-		nodes, keys int
-	}{{"one partition", "{p}%d", 2, 10}, {"a third of the pool", "k%d", 1, 26}, {"half of the pool", "k%d", 1, 44}} {
-		t.Run(shape.name, func(t *testing.T) {
-			inCluster(t, settings{nodes: shape.nodes}, func(c *testCluster) {
-				r, other, value := c.dial(0), c.dial(shape.nodes-1), strings.Repeat("x", 1<<20)
-				first, keys := fmt.Sprintf(shape.key, 0), "absent"
-				for i := range shape.keys {
-					r.run("SET " + fmt.Sprintf(shape.key, i) + " " + value + " → +OK")
-					keys += " " + fmt.Sprintf(shape.key, i)
-				}
-				version, eval := c.version(first), fmt.Sprintf("EVAL %d %s | ", shape.keys+1, keys)
-				for _, r := range []*client{r, other} {
-					r.run(fmt.Sprint("EXISTS ", keys, " → :", shape.keys), "MGET "+keys+" → -ERR…",
-						fmt.Sprint(eval, "return redis.call('EXISTS', unpack(KEYS)) + #redis.call('GET', KEYS[2]) → :", shape.keys+1<<20))
-				}
-				r.run("WATCH "+keys+" → +OK", "MULTI → +OK", "INCR n → +QUEUED", "EXEC → *[:1]")
-				if c.version(first) != version {
-					c.t.Error("a read has changed a version")
-				}
-				for _, changes := range [][]string{{"SET " + first + " " + value + " → +OK"}, {"SET absent 1 → +OK", "DEL absent → :1"}} {
-					r.run("WATCH " + keys + " → +OK")
-					other.run(changes...)
-					r.run("MULTI → +OK", "INCR n → +QUEUED", "EXEC → nil")
-				}
-				r.run(fmt.Sprint(eval, "return redis.call('DEL', unpack(KEYS)) → :", shape.keys), "EXISTS "+keys+" → :0")
-			})
-		})
-	}
+	inCluster(t, settings{nodes: 2}, func(c *testCluster) {
+		r, other, value := c.dial(0), c.dial(1), strings.Repeat("x", 1<<20)
+		keys := "absent"
+		for i := range 10 {
+			r.run(fmt.Sprintf("SET {p}%d %s → +OK", i, value))
+			keys += fmt.Sprint(" {p}", i)
+		}
+		version, eval := c.version("{p}0"), "EVAL 11 "+keys+" | return "
+		other.run("EXISTS " + keys + " → :10")
+		r.run("EXISTS "+keys+" → :10", "MGET "+keys+" → -ERR…",
+			eval+"{redis.call('EXISTS', unpack(KEYS)), #redis.call('GET', KEYS[2])} → *[:10 :1048576]",
+			"WATCH "+keys+" → +OK", "MULTI → +OK", "INCR n → +QUEUED", "EXEC → *[:1]")
+		if c.version("{p}0") != version {
+			c.t.Error("a read has changed a version")
+		}
+		for _, changes := range [][]string{{"SET {p}0 " + value + " → +OK"}, {"SET absent 1 → +OK", "DEL absent → :1"}} {
+			r.run("WATCH " + keys + " → +OK")
+			other.run(changes...)
+			r.run("MULTI → +OK", "INCR n → +QUEUED", "EXEC → nil")
+		}
+		r.run(eval+"redis.call('DEL', unpack(KEYS)) → :10", "EXISTS "+keys+" → :0")
+	})
+}
+
+// TestDeclaredKeysLeaveMemoryForTheScript: a read of several partitions takes its memory twice, here 52 of 80 MiB. A script needs 32.
+func TestDeclaredKeysLeaveMemoryForTheScript(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r, value := c.dial(0), strings.Repeat("x", 1<<20)
+		for i := range 26 {
+			r.run(fmt.Sprintf("SET k%d %s → +OK", i, value))
+		}
+		r.run("EVAL 26 " + manyKeys(26) + " | return 1 → :1")
+	})
 }

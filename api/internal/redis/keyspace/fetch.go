@@ -46,7 +46,7 @@ func (v *View) unread(keys [][]byte) (unread [][]byte) {
 // fetch reads keys that the View has not changed.
 func (v *View) fetch(keys [][]byte) error {
 	if len(keys) == 0 || v.err != nil {
-		return nil
+		return v.err
 	}
 	claim := budget.Of(v.ctx)
 	memory := claim.Bytes()
