@@ -179,6 +179,8 @@ func (g *generator) transaction() [][]string {
 // watch has the other connection use the watched key only, and with no time in the past: the port departs from Redis otherwise.
 func (g *generator) watch(first, second pair) {
 	key := g.key()
+	// A partition may apply a deletion after its reply, which would fail the WATCH of an absent key. A read waits for that.
+	first.compare(append([]string{"EXISTS"}, allKeys...))
 	first.compare([]string{"WATCH", key})
 	g.onlyKey = key
 	second.compare(g.some(g.command)[:1]...)
@@ -260,11 +262,13 @@ func (g *generator) fill(forms []string) []string {
 	return args
 }
 
+var allKeys = []string{"a", "b", "ab", "abc", "b*", "c]", "{a}1", "\\-"}
+
 func (g *generator) key() string {
 	if g.onlyKey != "" {
 		return g.onlyKey
 	}
-	return g.pick("a", "b", "ab", "abc", "b*", "c]", "{a}1", "\\-")
+	return g.pick(allKeys...)
 }
 
 func (g *generator) pattern() (p string) {
