@@ -35,7 +35,8 @@ type CorruptError struct {
 
 func (e *CorruptError) Error() string {
 	return fmt.Sprintf("raftlog: %s is corrupt at offset %d: %s; this node's replicas cannot be trusted: "+
-		"move its data directory away and let the node be filled again from the other replicas", e.File, e.Offset, e.Reason)
+		"move its data directory away and let the node be filled again from the other replicas. "+
+		`Keep the directory: if no other node has its keys, "ringkv salvage" saves them`, e.File, e.Offset, e.Reason)
 }
 
 // Is reports whether target is ErrCorrupt.
