@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/archive"
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
 // TestBadFiles spoils each file of a chain in each way, with and without encryption.
@@ -31,13 +32,15 @@ func TestBadFiles(t *testing.T) {
 			foreign := slices.Concat(other.target.names(".backup"), other.target.names(".changes"))
 			for i, name := range names {
 				good := w.target.files[name]
-				flipped := bytes.Clone(good)
-				flipped[len(good)-5] ^= 1
+				flipped, zeroed := bytes.Clone(good), bytes.Clone(good)
+				rot.Bit.Apply(flipped, len(good)-5)
+				rot.Sector.Apply(zeroed, len(good)-5)
 				for how, bad := range map[string]struct {
 					content []byte
 					kinds   []error
 				}{
 					"damaged":         {flipped, []error{backupfile.ErrDamaged}},
+					"zeros":           {zeroed, []error{backupfile.ErrForeign, backupfile.ErrDamaged}},
 					"cut":             {good[:len(good)-20], []error{backupfile.ErrCut, backupfile.ErrDamaged}},
 					"empty":           {nil, []error{backupfile.ErrEmpty, backupfile.ErrDamaged}},
 					"longer":          {append(bytes.Clone(good), 0), []error{backupfile.ErrDamaged}},
