@@ -107,7 +107,7 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 		}
 		a.Logger.Info("archive resumes", "target", a.Target.String(), "file", f.Name)
 		return w, w.learnHistory(ctx, found)
-	case isTargetError(err) || errors.Is(err, ErrForeignFile):
+	case !isDamage(err) || errors.Is(err, ErrForeignFile):
 		return nil, err
 	}
 	a.Logger.Warn("the archive's last file is damaged, so a full backup follows", "error", err)
@@ -127,7 +127,7 @@ func (w *writer) learnHistory(ctx context.Context, found *Archive) error {
 			w.history = r.position
 			return nil
 		})
-		if isTargetError(err) || errors.Is(err, ErrForeignFile) {
+		if err != nil && !isDamage(err) || errors.Is(err, ErrForeignFile) {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -31,8 +32,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type memory struct {
 	mu          sync.Mutex // guards all
 	files       map[string][]byte
-	full        error // of every Put
-	unreachable error // of every call
+	full        error            // of every Put
+	unreachable error            // of every call
+	unreadable  map[string]error // of every read of a file
 	lists, puts int
 }
 
@@ -70,6 +72,9 @@ func (m *memory) GetFrom(_ context.Context, name string, offset int64) (io.ReadC
 		return nil, m.unreachable
 	} else if !ok {
 		return nil, fs.ErrNotExist
+	}
+	if err := m.unreadable[name]; err != nil {
+		return io.NopCloser(iotest.ErrReader(err)), nil
 	}
 	return io.NopCloser(bytes.NewReader(content[offset:])), nil
 }
