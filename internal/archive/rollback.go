@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"strings"
@@ -26,10 +27,18 @@ const (
 
 // endRecord is the content of ended.json. The file ends the archive whatever its content is.
 type endRecord struct {
-	LastNumber uint64    `json:"last_number"` // of the newest file at that time
-	Time       time.Time `json:"time"`        // for operators, like Cause
-	Cause      string    `json:"cause"`
+	endNumber
+	Time  time.Time `json:"time"` // when the archiver saw the rollback
+	Cause string    `json:"cause"`
 }
+
+// endNumber is the part of ended.json that restores read.
+type endNumber struct {
+	LastNumber uint64 `json:"last_number"` // of the newest file at that time; 0 means damage
+	CRC32      uint32 `json:"crc32"`       // of LastNumber's digits; 0 in a record that was written by hand
+}
+
+func (n endNumber) checksum() uint32 { return crc32.ChecksumIEEE(fmt.Append(nil, n.LastNumber)) }
 
 // rollbackError is an ErrOtherCluster that comes from the archive's own cluster.
 type rollbackError struct{ error }
@@ -46,11 +55,12 @@ func readLastNumber(ctx context.Context, t Target) (uint64, error) {
 	if err != nil && !isDamage(err) {
 		return 0, err
 	}
-	var r struct {
-		LastNumber uint64 `json:"last_number"`
-	}
+	var r endNumber
 	if text, err := textfile.Decode(text); err == nil {
 		_ = json.Unmarshal(text, &r)
+	}
+	if r.CRC32 != 0 && r.CRC32 != r.checksum() {
+		return 0, nil
 	}
 	return r.LastNumber, nil
 }
@@ -65,6 +75,7 @@ func (c *Catalog) CheckEndRecord() error {
 }
 
 // isFirstAfterEnd reports whether file i is the first that was added to an ended archive. An archiver of release 0.4.0 adds such files.
+// So does one that has missed the rollback, until the end is stored.
 func (c *Catalog) isFirstAfterEnd(i int) bool {
 	return c.lastNumber > 0 && i > 0 && c.files[i-1].Number <= c.lastNumber && c.lastNumber < c.files[i].Number
 }
@@ -116,35 +127,42 @@ func (w *writer) explainRefusal(ctx context.Context, refusal error) error {
 }
 
 // endArchive stores ended.json, and repeats that until ctx ends. If the archiver exited without it, a restart would forget the rollback.
-func (a *archiver) endArchive(ctx context.Context, cause error) {
-	a.Logger.Error("the cluster's history has gone back, so the archive ends", "error", cause)
-	r := endRecord{Time: a.Now().UTC(), Cause: cause.Error()}
-	failures := failureLog{log: a.Logger, failed: "the archive's end is not recorded yet", recovered: "the archive's end is recorded"}
+func (w *writer) endArchive(ctx context.Context, cause error) {
+	w.Logger.Error("the cluster's history has gone back, so the archive ends", "error", cause)
+	r := endRecord{Time: w.Now().UTC(), Cause: cause.Error()}
+	r.LastNumber = max(w.base.Number, 1) // this writer's files precede the end, also if the clock went back with the cluster
+	if w.since != nil {
+		r.LastNumber = max(r.LastNumber, w.since.Number)
+	}
+	failures := failureLog{log: w.Logger, failed: "the archive's end is not recorded yet", recovered: "the archive's end is recorded"}
 	for ctx.Err() == nil {
-		err := storeEnd(ctx, a.Target, r)
+		err := storeEnd(ctx, w.Target, r)
 		failures.note(ctx, err)
 		if err == nil {
 			return
 		}
-		routine.Sleep(ctx, failures.pause(a.Interval))
+		routine.Sleep(ctx, failures.pause(w.Interval))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), verdictTime)
 	defer cancel()
-	if err := storeEnd(ctx, a.Target, r); err != nil {
-		a.Logger.Error("the archive's end was not recorded: start no archiver with this target again", "target", a.Target.String(), "error", err)
+	if err := storeEnd(ctx, w.Target, r); err != nil {
+		w.Logger.Error("the archive's end was not recorded: start no archiver with this target again", "target", w.Target.String(), "error", err)
 	}
 }
 
-// storeEnd lists the target first, because another archiver may have stored newer files, or the end.
+// storeEnd lists the target first, because another archiver may have stored newer files, or the end. A file with a later time than the
+// end does not count: its archiver has missed the rollback.
 func storeEnd(ctx context.Context, t Target, r endRecord) error {
 	c, err := List(ctx, t)
 	if err != nil || c.Ended {
 		return err
 	}
-	r.LastNumber = 1 // 0 means damage
-	if len(c.files) > 0 {
-		r.LastNumber = c.files[len(c.files)-1].Number
+	for _, f := range c.files {
+		if !f.Time.After(r.Time) {
+			r.LastNumber = max(r.LastNumber, f.Number)
+		}
 	}
+	r.CRC32 = r.checksum()
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err

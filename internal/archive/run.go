@@ -37,7 +37,7 @@ func Run(ctx context.Context, cfg Config) error {
 			err = w.run(ctx)
 		}
 		if errors.As(err, new(rollbackError)) {
-			a.endArchive(ctx, err)
+			w.endArchive(ctx, err)
 		}
 		if ctx.Err() == nil && a.isFinal(err) {
 			return err
