@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -68,6 +70,44 @@ func TestRestoreUndoesFlush(t *testing.T) {
 	a.must(f, "archive", "extract", dir, file, "--at", "latest")
 	if report := a.must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
 		t.Errorf("from a backup file: %s", report)
+	}
+}
+
+// With --all-keys the command writes the keys itself, where --prefix leaves that to a node.
+func TestRestoreOfAllKeysKeepsAttributes(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	f, c := startCluster(t, 1, "--partitions", "4")
+	items := []client.Item{
+		{Key: "empty", ContentType: api.TypeOctetStream},
+		{Key: "\x00\xff", Value: []byte("{ no JSON"), ContentType: api.TypeJSON},
+		{Key: "coded", Value: []byte{0xff}, ContentType: "text/html; title=\xe4", ContentEncoding: "br"},
+		{Key: strings.Repeat("\x01", api.MaxKeyBytes), Value: bytes.Repeat([]byte{1}, 1<<20), ContentType: "text/plain"},
+		{Key: "lasting", Value: []byte("x"), ContentType: "text/plain", TTL: api.MaxTTL},
+	}
+	for _, it := range items {
+		opts := []client.PutOption{client.ContentType(it.ContentType), client.ContentEncoding(it.ContentEncoding)}
+		if it.TTL > 0 {
+			opts = append(opts, client.TTL(it.TTL))
+		}
+		if _, err := c.Put(t.Context(), it.Key, it.Value, opts...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	a := f.newArchiver(dir, dir, "--interval", "1h")
+	a.start()
+	f.eventually("a full backup", func() bool { return !a.last().IsZero() })
+	a.end(syscall.SIGTERM)
+
+	other, c := startCluster(t, 1, "--partitions", "2")
+	a.must(other, "restore", dir, "--at", "latest", "--all-keys", "--keep-ttl")
+	for i, want := range items {
+		got, err := c.Get(t.Context(), want.Key)
+		sameType := got.ContentType == want.ContentType && got.ContentEncoding == want.ContentEncoding
+		if err != nil || !bytes.Equal(got.Value, want.Value) || !sameType || got.TTL.Round(time.Hour) != want.TTL {
+			t.Errorf("item %d: %d bytes of %q in %q, TTL %v: %v", i, len(got.Value), got.ContentType, got.ContentEncoding, got.TTL, err)
+		}
 	}
 }
 
