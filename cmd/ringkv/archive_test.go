@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -59,4 +61,18 @@ func TestExtractLeavesOutADamagedFile(t *testing.T) {
 		t.Errorf("to a file: %d bytes, want %d, %v\n%s%s", len(got), len(want), err, out, notes)
 	}
 	run(1, "verify", dir)
+}
+
+// The archiver goes on, so a second run with --at latest would add keys of another moment to those of the first.
+func TestFailedLiveRestoreOfLatestNamesItsMoment(t *testing.T) {
+	node := httptest.NewServer(http.NotFoundHandler())
+	defer node.Close()
+	for _, keys := range []string{"--all-keys", "--prefix=shop/"} {
+		var stderr strings.Builder
+		a := &app{stdout: io.Discard, stderr: &stderr}
+		code := a.main([]string{"restore", "testdata/archive", "--at", "latest", keys, "--node", node.URL})
+		if code == 0 || !strings.Contains(stderr.String(), "--at 2026-12-27T05:05:13.348Z") {
+			t.Errorf("%s: exit code %d\n%s", keys, code, &stderr)
+		}
+	}
 }

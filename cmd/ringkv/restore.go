@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -184,13 +185,18 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	report, err := m.send(ctx, c, backup)
 	stop()
 	_ = backup.Close()
-	if failed := <-merged; err == nil {
+	failed := <-merged
+	if err == nil {
 		if written.Expired > 0 {
 			report += fmt.Sprintf("\nskipped %d keys that have expired since the moment; --keep-ttl restores them", written.Expired)
 		}
 		return a.printf("%s\n", report)
-	} else if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
-		return fmt.Errorf("%w\n%w", failed, err)
+	}
+	if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
+		err = fmt.Errorf("%w\n%w", failed, err)
+	}
+	if m.isPartial() && strings.EqualFold(strings.TrimSpace(f.at), "latest") {
+		return fmt.Errorf("%w\nTo repeat the command, give --at %s: latest may be another moment by then", err, archive.FormatTime(moment.Time))
 	}
 	return err
 }
