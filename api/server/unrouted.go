@@ -21,8 +21,8 @@ func (s *Server) handleUnrouted(_ error, c echo.Context) {
 	_ = s.wrap(s.metrics.unrouted, func(echo.Context) error { return err })(c)
 }
 
-// pathPrefix matches what people put before the name of a resource.
-var pathPrefix = regexp.MustCompile(`(?i)^/+(api/)?(v\d+/)?`)
+// pathPrefix matches what people put before the name of a resource. Paths below /v3 are etcd's: /v3/kv/put names no key.
+var pathPrefix = regexp.MustCompile(`(?i)^/+(api/)?(v[12]/)?`)
 
 // meantPath returns a path with a route that differs from path only in its prefix or a final slash, or else "".
 func (s *Server) meantPath(path string) string {
@@ -46,8 +46,13 @@ func (s *Server) meantPath(path string) string {
 func notAllowed(path string, methods []string) echo.HandlerFunc {
 	allow := []string{strings.Join(methods, ", ")}
 	err := fmt.Errorf("%w: %s takes %s", api.ErrMethod, path, allow[0])
-	if path == keyPath || path == api.PathKV {
-		err = fmt.Errorf("%w; write a key with PUT %s", err, keyPath)
+	switch path {
+	case keyPath:
+		err = fmt.Errorf("%w; write a key with PUT", err)
+	case api.PathKV:
+		err = fmt.Errorf("%w; PUT or DELETE a key at %s", err, keyPath)
+	case api.PathTxn + "/{id}":
+		err = fmt.Errorf("%w; POST a transaction to %s", err, api.PathTxn)
 	}
 	return func(c echo.Context) error {
 		c.Response().Header()[api.HeaderAllow] = allow
