@@ -15,7 +15,7 @@ const (
 node again: it gets its data from the others. Otherwise keep the directory, and see "ringkv salvage --help".`
 	startNodeAgain = `Start the node: it finds this damage by itself, replaces damaged partitions from the other nodes, and rebuilds a damaged
 key index. If damage comes back, replace the disk.
-If no other node has these partitions, keep the directory, and see "ringkv salvage --help".`
+If no other node has these partitions, keep the directory, and see "ringkv salvage --help" and "ringkv lost --help".`
 )
 
 // check verifies the data directory of a stopped node.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 
@@ -35,7 +36,7 @@ Run transactions, even while you kill a node:
 	if access.tls != nil {
 		fmt.Fprintf(&b, "  export RINGKV_SECRET_FILE=%s\n", shellQuote(access.secretFile))
 	}
-	fmt.Fprintf(&b, "  ringkv demo bank --node %s --node %s\n\n", first, last)
+	fmt.Fprintf(&b, "  %s demo bank --node %s --node %s\n\n", ownCommand(os.Args[0]), first, last)
 	b.WriteString(redisWelcome(redis, access))
 	if access.tls != nil {
 		fmt.Fprintf(&b, `A browser warns about the certificate. Continue, and log in with any user name
@@ -52,6 +53,14 @@ and the password that cat prints:
 	}
 	fmt.Fprintf(&b, "The data is in %s (%s). Ctrl-C stops all nodes.\n\n", dir, fate)
 	return b.String()
+}
+
+// ownCommand returns what the user types to run this program again. "go run" keeps it in a directory go-build, which is in no PATH.
+func ownCommand(program string) string {
+	if strings.Contains(program, "/go-build") && strings.HasSuffix(program, "/ringkv") {
+		return "go run ./cmd/ringkv"
+	}
+	return "ringkv"
 }
 
 // shellQuote quotes s for a shell if that is necessary.

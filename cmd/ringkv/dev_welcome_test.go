@@ -1,0 +1,16 @@
+package main
+
+import "testing"
+
+func TestOwnCommand(t *testing.T) {
+	for program, want := range map[string]string{
+		"ringkv":                               "ringkv",
+		"/usr/bin/ringkv":                      "ringkv",
+		"/tmp/go-build123/b001/exe/ringkv":     "go run ./cmd/ringkv",
+		"/var/cache/go-build/3f/3f1c-d/ringkv": "go run ./cmd/ringkv",
+	} {
+		if got := ownCommand(program); got != want {
+			t.Errorf("%s: %q, want %q", program, got, want)
+		}
+	}
+}
