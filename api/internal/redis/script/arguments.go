@@ -76,7 +76,7 @@ func checkNumber(l *frame, arg int) float64 {
 
 // checkInt returns an argument that is a position or a count. It is cut to a size at which the sum of two cannot overflow.
 func checkInt(l *frame, arg int) int {
-	const limit = 1<<30 - 1
+	const limit = min(math.MaxInt32, math.MaxInt/2)
 	return int(max(-limit, min(toInt64(math.Min(checkNumber(l, arg), limit)), limit)))
 }
 

@@ -123,7 +123,6 @@ func (r *run) drop(first, end int) { r.stack = append(r.stack[:first], r.stack[e
 
 // apply calls a function and returns its first result.
 func (r *run) apply(fn lua.LValue, args ...lua.LValue) lua.LValue {
-	r.checkTime()
 	first := r.top()
 	r.push(fn)
 	r.push(args...)
@@ -146,6 +145,7 @@ func (r *run) invoke(first int, from *variable) {
 	}
 	r.drop(first, f.results)
 	r.frame = f.caller
+	r.checkTime() // thousands of calls can return without an instruction between them
 }
 
 // callable returns the function at a position of the stack. If another value is there, it inserts the __call of that.

@@ -12,6 +12,9 @@ const (
 	maxDepth  = 1000 // of the syntax tree, over which the compiler recurses
 	maxLocals = 200  // in scope in one function, as in Lua 5.1
 	nodeSize  = 100  // about the bytes that a compiled statement or expression takes
+
+	// maxUpvalues bounds those of all functions together. One use of a local adds an upvalue to each function in between.
+	maxUpvalues = 100_000
 )
 
 // prototype is a compiled function of a script.
@@ -51,14 +54,15 @@ type site struct {
 // compiler turns each node of a syntax tree into a Go closure that executes it. It reports an error by a panic, which Compile recovers.
 type compiler struct {
 	*scope
-	line, depth, nodes int
+	line, depth, nodes, upvalues int
 }
 
 // scope is the function that is being compiled.
 type scope struct {
 	outer             *scope
 	proto             *prototype
-	locals            []string // in scope, in the order of the stack
+	locals            []string       // in scope, in the order of the stack
+	captured          map[string]int // the index of each upvalue
 	firstDepth, loops int
 	usesArg, usesDots bool
 	zero              lua.LValue // see compiler.intern
@@ -90,7 +94,7 @@ func (c *compiler) declare(names ...string) {
 }
 
 // resolve finds the variable with a name. A local of an enclosing function becomes an upvalue of all functions in between.
-func (s *scope) resolve(name string) variable {
+func (c *compiler) resolve(s *scope, name string) variable {
 	if s == nil {
 		return variable{kindGlobal, name, 0}
 	}
@@ -100,19 +104,25 @@ func (s *scope) resolve(name string) variable {
 			return variable{kindLocal, name, i}
 		}
 	}
-	outer := s.outer.resolve(name)
+	if i, ok := s.captured[name]; ok {
+		return variable{kindUpvalue, name, i}
+	}
+	outer := c.resolve(s.outer, name)
 	if outer.kind == kindGlobal {
 		return outer
 	}
-	if !slices.Contains(s.proto.captures, outer) {
-		s.proto.captures = append(s.proto.captures, outer)
+	c.upvalues++
+	if c.upvalues > maxUpvalues {
+		c.fail("the functions have more than %d upvalues in all", maxUpvalues)
 	}
-	return variable{kindUpvalue, name, slices.Index(s.proto.captures, outer)}
+	s.captured[name] = len(s.proto.captures)
+	s.proto.captures = append(s.proto.captures, outer)
+	return variable{kindUpvalue, name, s.captured[name]}
 }
 
 func (c *compiler) function(params *ast.ParList, body []ast.Stmt) *prototype {
 	p := &prototype{params: len(params.Names), variadic: params.HasVargs}
-	c.scope = &scope{outer: c.scope, proto: p, firstDepth: c.depth}
+	c.scope = &scope{outer: c.scope, proto: p, captured: make(map[string]int), firstDepth: c.depth}
 	c.declare(params.Names...)
 	if p.variadic {
 		c.declare("arg")

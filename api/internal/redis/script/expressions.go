@@ -59,7 +59,7 @@ func (c *compiler) fold(expr ast.Expr) operand {
 	case *ast.Comma3Expr:
 		return c.dots(e)
 	case *ast.IdentExpr:
-		return c.load(c.resolve(e.Value))
+		return c.load(c.resolve(c.scope, e.Value))
 	case *ast.AttrGetExpr:
 		return c.field(e)
 	case *ast.FuncCallExpr:

@@ -134,11 +134,14 @@ func baseFunctions() map[string]function {
 
 // rawField is rawget. Scripts use it on _G to ask whether a part of the library exists.
 func (r *run) rawField(l *frame) int {
-	t := checkTable(l, 1)
-	if t == r.lib.env {
-		t = r.lib.globals
+	switch t, key := checkTable(l, 1), checkAny(l, 2); {
+	case t != r.lib.env:
+		return r.push(rawGet(t, key))
+	case key == lua.LString("KEYS"), key == lua.LString("ARGV"):
+		return r.otherGlobal(l)
+	default:
+		return r.push(rawGet(r.lib.globals, key))
 	}
-	return r.push(rawGet(t, checkAny(l, 2)))
 }
 
 func (r *run) selectArgs(l *frame) int {

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -137,6 +138,7 @@ func TestBounds(t *testing.T) {
 		"loop":              `while true do end`,
 		"loop that catches": `while true do pcall(function() while true do end end) end`,
 		"handler":           `xpcall(error, function() while true do end end)`,
+		"order of a sort":   `for i = 1, 9 do table.sort({1, 2}, function() for j = 1, 2e5 do end end) end`,
 		"doubling":          `local s = "x" while true do s = s .. s end`,
 		"rep":               `return ("x"):rep(1e300)`,
 		"upper":             big + `local t = {} for i = 1, 99 do t[i] = s:upper() end`,
@@ -203,6 +205,24 @@ func TestErrorsOfTheCallerEndTheScript(t *testing.T) {
 	}
 }
 
+// TestTimeEndsWhileCallsReturn: assignments are no instructions, and these would take seconds.
+func TestTimeEndsWhileCallsReturn(t *testing.T) {
+	s, err := script.Compile([]byte("local function f(n) if n > 0 then f(n - 1) else redis.call('PING') end " +
+		strings.Repeat("n=n ", 16000) + "end f(10000)"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err = s.Run(ctx, nil, nil, func(args [][]byte) (resp.Value, error) {
+		cancel()
+		return call(args)
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got error %v", err)
+	}
+}
+
 func TestLimitsOfTheSource(t *testing.T) {
 	for name, source := range map[string]string{
 		"bytes":  strings.Repeat(" ", script.MaxSource+1),
@@ -212,6 +232,26 @@ func TestLimitsOfTheSource(t *testing.T) {
 		if _, err := script.Compile([]byte(source)); err == nil {
 			t.Errorf("%s: compiled", name)
 		}
+	}
+}
+
+// TestUpvaluesAreBounded: a local becomes an upvalue of each function between its declaration and its use.
+func TestUpvaluesAreBounded(t *testing.T) {
+	var names []string
+	var source strings.Builder
+	for i := range 1200 {
+		names = append(names, fmt.Sprint("v", i))
+	}
+	for params := range slices.Chunk(names, 200) {
+		fmt.Fprintf(&source, "return function(%s) ", strings.Join(params, ","))
+	}
+	source.WriteString(strings.Repeat("return function() ", 480) + "return " + strings.Join(names, ",") + strings.Repeat(" end", 486))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := script.Compile([]byte(source.String()))
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > script.MaxMemory || !strings.Contains(fmt.Sprint(err), "upvalues") {
+		t.Errorf("error %v, after allocating %d MiB", err, allocated>>20)
 	}
 }
 

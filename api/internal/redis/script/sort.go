@@ -38,10 +38,10 @@ func (s *sorter) less(a, b lua.LValue) (less bool) {
 	} else {
 		less = lua.LVAsBool(r.apply(s.order, a, b))
 	}
-	s.comparisons++
 	if s.comparisons%s.countEvery != 0 {
 		r.instructions = before
 	}
+	s.comparisons++
 	return less
 }
 

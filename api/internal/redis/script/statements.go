@@ -146,7 +146,7 @@ func (c *compiler) assignment(targets, values []ast.Expr) statement {
 	for i, target := range targets {
 		switch t := target.(type) {
 		case *ast.IdentExpr:
-			stores[i] = storeVariable(c.resolve(t.Value))
+			stores[i] = storeVariable(c.resolve(c.scope, t.Value))
 			for p := range parts {
 				parts[p].late = parts[p].late && parts[p].from.name != t.Value
 			}

@@ -82,3 +82,5 @@ return +
 goto done; ::done::
 return {type(rawget(_G, "unpack")), {set = 1}, redis.error_reply("\na b\n").err, redis.error_reply("\na").err, 8 ^ (1 / 3), math.log10(1000)}
 local z = 0; return {tostring(1 / (z * -1)), #setmetatable({1}, {__len = error}), ({"a", [1] = "b"})[1]}
+local t, now = {}, 1790000000 table.insert(t, now, "a") t[now + 1] = "b" return {t[now], table.concat(t, ",", now, now + 1), unpack(t, now, now + 1)}
+return {rawget(_G, "KEYS") == KEYS, rawget(_G, "ARGV") == ARGV, rawget(_G, "server") == nil}
