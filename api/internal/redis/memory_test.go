@@ -77,3 +77,42 @@ func TestDeclaredKeysLeaveMemoryForTheScript(t *testing.T) {
 		r.run("EVAL 26 " + manyKeys(26) + " | return 1 → :1")
 	})
 }
+
+// TestScriptReadsManyLargeSets: the sets and the script take 68 of 80 MiB, so the indexes of the sets must be small.
+func TestScriptReadsManyLargeSets(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		var set strings.Builder
+		for i := range 116_000 {
+			fmt.Fprintf(&set, "6:%06d,", i)
+		}
+		for i := range 36 {
+			c.http("PUT", fmt.Sprint("/v1/kv/s", i), set.String(), "Content-Type", "application/vnd.ringkv.set")
+		}
+		c.dial(0).run("EVAL 0 | local n = 0 for i = 0, 35 do n = n + redis.call('SISMEMBER', 's' .. i, 100000 + i) end return n → :36")
+	})
+}
+
+// TestVersionsAreOfOneMoment counts keys beside large values, while transactions move one key among the partitions.
+func TestVersionsAreOfOneMoment(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 2}, func(c *testCluster) {
+		r, mover, keys := c.dial(0), c.dial(1), manyKeys(8)
+		for i := range 10 {
+			r.run(fmt.Sprintf("SET {p}%d %s → +OK", i, strings.Repeat("x", 1<<20)))
+			keys += fmt.Sprint(" {p}", i)
+		}
+		r.run("SET k0 1 → +OK")
+		done := make(chan bool, 1)
+		go func() {
+			for i := range 40 {
+				mover.run(fmt.Sprintf("EVAL 2 k%d k%d | redis.call('SET', KEYS[2], 1) return redis.call('DEL', KEYS[1]) → :1", i%8, (i+1)%8))
+			}
+			done <- true
+		}()
+		for len(done) == 0 {
+			r.run("EXISTS "+keys+" → :11",
+				"EVAL 18 "+keys+" | return redis.call('EXISTS', 'k0') == #(redis.call('GET', 'k0') or '') → :1")
+		}
+	})
+}

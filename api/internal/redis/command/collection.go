@@ -23,7 +23,7 @@ const (
 type collection struct {
 	contentType string
 	data        []byte
-	starts      []uint32 // of the elements in data
+	starts      []uint32 // of some elements in data: see index
 	merged      bool     // data is no longer the value that was read, whose memory is counted elsewhere
 
 	edits      map[string]edit // by name; not yet in data
@@ -40,6 +40,7 @@ type edit struct {
 
 const (
 	editOverhead = 96      // bytes of an entry of edits
+	indexGap     = 256     // bytes: see collection.index
 	mergeSlack   = 4 << 10 // see collection.set
 )
 
@@ -72,10 +73,17 @@ func (c *collection) parse(data []byte) bool {
 		if !ok || c.length > 0 && bytes.Compare(last, e.name) >= 0 {
 			return false
 		}
-		c.starts = append(c.starts, uint32(c.size-len(data)))
+		c.index(c.size - len(data))
 		last, data = e.name, rest
 	}
 	return c.length > 0
+}
+
+// index notes where an element begins, unless one shortly before it is noted. So starts takes little memory beside small elements too.
+func (c *collection) index(start int) {
+	if start == 0 || start-int(c.starts[len(c.starts)-1]) >= indexGap {
+		c.starts = append(c.starts, uint32(start))
+	}
 }
 
 func (c *collection) cut(data []byte) (e element, rest []byte, ok bool) {
@@ -99,7 +107,7 @@ func cutNetstring(data []byte) (text, rest []byte, ok bool) {
 
 // add appends an element to data.
 func (c *collection) add(e element) {
-	c.starts = append(c.starts, uint32(len(c.data)))
+	c.index(len(c.data))
 	c.data = appendNetstring(c.data, e.name)
 	if c.contentType == hashType {
 		c.data = appendNetstring(c.data, e.value)
@@ -120,9 +128,11 @@ func appendNetstring(dst, text []byte) []byte {
 	return append(append(dst, text...), ',')
 }
 
-func (c *collection) all() iter.Seq[element] {
+func (c *collection) all() iter.Seq[element] { return c.elements(c.Encode()) }
+
+func (c *collection) elements(data []byte) iter.Seq[element] {
 	return func(yield func(element) bool) {
-		for e, rest, ok := c.cut(c.Encode()); ok && yield(e); e, rest, ok = c.cut(rest) {
+		for e, rest, ok := c.cut(data); ok && yield(e); e, rest, ok = c.cut(rest) {
 		}
 	}
 }
@@ -136,11 +146,19 @@ func (c *collection) find(name []byte) (value []byte, found bool) {
 	if e, ok := c.edits[string(name)]; ok {
 		return e.value, e.exists
 	}
-	i, found := slices.BinarySearchFunc(c.starts, name, func(start uint32, name []byte) int { return bytes.Compare(c.at(start).name, name) })
-	if !found {
+	i, _ := slices.BinarySearchFunc(c.starts, name, func(start uint32, name []byte) int { return bytes.Compare(c.at(start).name, name) })
+	if len(c.starts) == 0 {
 		return nil, false
 	}
-	return c.at(c.starts[i]).value, true
+	for e := range c.elements(c.data[c.starts[max(i-1, 0)]:]) {
+		switch bytes.Compare(e.name, name) {
+		case 0:
+			return e.value, true
+		case 1:
+			return nil, false
+		}
+	}
+	return nil, false
 }
 
 // set adds, replaces or removes an element. It merges the edits once they and data take twice the size of the value. That bounds the
@@ -173,21 +191,21 @@ func (c *collection) merge() {
 	old := *c
 	*c = collection{
 		contentType: old.contentType, length: old.length, size: old.size, merged: true,
-		data: make([]byte, 0, old.size), starts: make([]uint32, 0, old.length),
+		data: make([]byte, 0, old.size),
 	}
-	rest := old.starts
+	next, rest, more := c.cut(old.data)
 	for _, name := range slices.Sorted(maps.Keys(old.edits)) {
-		for ; len(rest) > 0 && string(old.at(rest[0]).name) <= name; rest = rest[1:] {
-			if e := old.at(rest[0]); string(e.name) != name {
-				c.add(e)
+		for ; more && string(next.name) <= name; next, rest, more = c.cut(rest) {
+			if string(next.name) != name {
+				c.add(next)
 			}
 		}
 		if e := old.edits[name]; e.exists {
 			c.add(element{[]byte(name), e.value})
 		}
 	}
-	for _, start := range rest {
-		c.add(old.at(start))
+	for ; more; next, rest, more = c.cut(rest) {
+		c.add(next)
 	}
 }
 
