@@ -43,7 +43,7 @@ type conn struct {
 	mu        sync.Mutex  // guards the fields below
 	idle      bool        // the goroutine waits for a command
 	since     time.Time   // when that began; zero inside a transaction
-	idleTimer *time.Timer // calls endIfIdle; nil once the connection is closed
+	idleTimer *time.Timer // calls endIfIdle; nil without IdleTimeout, and once the connection is closed
 }
 
 func newConn(p *Port, sock net.Conn) *conn {
@@ -55,7 +55,9 @@ func newConn(p *Port, sock net.Conn) *conn {
 	c.session = p.commands.NewSession(c.client, c.out.add)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.idleTimer = time.AfterFunc(p.cfg.IdleTimeout, c.endIfIdle)
+	if p.cfg.IdleTimeout > 0 {
+		c.idleTimer = time.AfterFunc(p.cfg.IdleTimeout, c.endIfIdle)
+	}
 	return c
 }
 
@@ -176,11 +178,12 @@ func (c *conn) endLocked() {
 
 // endIfIdle ends the connection if it has been idle for IdleTimeout. Otherwise it sets the timer again, so commands need not.
 func (c *conn) endIfIdle() {
+	quiet := c.out.quietFor()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	left := c.port.cfg.IdleTimeout
 	if !c.since.IsZero() {
-		left -= time.Since(c.since)
+		left -= min(time.Since(c.since), quiet)
 	}
 	if left <= 0 {
 		c.endLocked()
@@ -192,8 +195,10 @@ func (c *conn) endIfIdle() {
 func (c *conn) stopIdleTimer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.idleTimer.Stop()
-	c.idleTimer = nil
+	if c.idleTimer != nil {
+		c.idleTimer.Stop()
+		c.idleTimer = nil
+	}
 }
 
 // beginIdle reports false if the connection is ending.

@@ -157,3 +157,28 @@ func TestIdleTimeout(t *testing.T) {
 		inMulti.run("INCR a → +QUEUED", "EXEC → *[:1]")
 	})
 }
+
+// TestIdleConnectionsStayByDefault: Redis keeps them too, so many clients do not connect again.
+func TestIdleConnectionsStayByDefault(t *testing.T) {
+	tier.Long(t)
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r := c.dial(0)
+		r.run("PING → +PONG")
+		time.Sleep(server.DefaultIdleTimeout + time.Second)
+		r.run("PING → +PONG")
+	})
+}
+
+func TestSlowReaderIsNotIdle(t *testing.T) {
+	inCluster(t, settings{nodes: 1, cfg: server.Config{IdleTimeout: 5 * time.Second}}, func(c *testCluster) {
+		r := c.dial(0)
+		r.run("SET k " + strings.Repeat("x", 1<<20) + " → +OK")
+		r.send(slices.Repeat([]string{"GET k"}, 9)...)
+		for range 9 {
+			time.Sleep(time.Second)
+			r.expect("GET", `"xxx…`)
+		}
+		time.Sleep(3 * time.Second)
+		r.run("PING → +PONG")
+	})
+}

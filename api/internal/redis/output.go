@@ -42,8 +42,9 @@ type output struct {
 
 	mu      sync.Mutex // guards the fields below
 	backlog [][]byte
-	waiting int64 // memory of backlog and of the running write
-	writing bool  // a goroutine writes, and will write the backlog
+	waiting int64     // memory of backlog and of the running write
+	writing bool      // a goroutine writes, and will write the backlog
+	wrote   time.Time // when that has last ended
 	claim   budget.Claim
 	pace    *budget.Pace // while the claim holds memory
 }
@@ -123,6 +124,7 @@ func (o *output) next(written []byte) (chunk []byte) {
 		o.pace.Stop()
 	}
 	o.writing, o.backlog, o.pace = false, nil, nil
+	o.wrote = time.Now()
 	return nil
 }
 
@@ -174,6 +176,16 @@ func (o *output) wait() {
 	for o.isWriting() {
 		<-o.progress
 	}
+}
+
+// quietFor returns how long no reply has been waiting. Any goroutine may call it.
+func (o *output) quietFor() time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.writing {
+		return 0
+	}
+	return time.Since(o.wrote)
 }
 
 func (o *output) isWriting() bool {

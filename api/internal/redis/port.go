@@ -29,7 +29,8 @@ type Config struct {
 	Flush bool
 	// HandshakeTimeout limits the handshake of TLS, and WriteTimeout the last replies of a connection.
 	HandshakeTimeout, WriteTimeout time.Duration
-	// IdleTimeout ends a connection that sends no command, unless MULTI or WATCH is open: its client might go on without them.
+	// IdleTimeout ends a connection without commands and replies, unless MULTI or WATCH is open: its client might go on without them.
+	// 0 means never.
 	IdleTimeout time.Duration
 }
 
