@@ -61,7 +61,8 @@ type loss struct {
 func (l *loss) hides(key []byte, found uint64) bool { return l.version >= found && l.Contains(key) }
 
 // origin identifies the table that has caused a loss. It is a hash of what both the manifest and the table's index say, since the number
-// of a table may be used again, and a file may have the contents of another. The values are on disk.
+// of a table may be used again, and a file may have the contents of another. A merge can give its table the origin of one that it
+// replaces, if it changes only some values and no size. The values are on disk.
 type origin uint64
 
 const (
@@ -106,6 +107,15 @@ func (ls losses) readable(r engine.KeyRange, reverse bool) (_ engine.KeyRange, e
 	return r, err
 }
 
+func (ls losses) overlapping(r engine.KeyRange) (found losses) {
+	for _, l := range ls {
+		if l.Overlaps(r) {
+			found = append(found, l)
+		}
+	}
+	return found
+}
+
 // without subtracts a range from the losses.
 func (ls losses) without(r engine.KeyRange) (rest losses) {
 	for _, l := range ls {
@@ -142,8 +152,8 @@ func (ls losses) ranges() (union []engine.KeyRange) {
 // era is the time between two calls of ForgetLost. A view keeps the era in which it was opened, and so all losses that were forgotten
 // since. tree.mu guards the fields, which are set when the era ends.
 type era struct {
-	losses losses // at its end
-	next   *era
+	forgotten losses // by the call that has ended it
+	next      *era
 }
 
 func (t *tree) currentLosses() losses {
@@ -157,9 +167,9 @@ func (t *tree) currentLosses() losses {
 func (t *tree) lossesSince(e *era) losses {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.losses
+	all := slices.Clip(t.losses)
 	for ; e.next != nil; e = e.next {
-		all = slices.Concat(all, e.losses)
+		all = append(all, e.forgotten...)
 	}
 	return all
 }
@@ -168,14 +178,16 @@ func (t *tree) lossesSince(e *era) losses {
 func (t *tree) recordLost(version uint64, from origin, ranges ...engine.KeyRange) error {
 	t.recording.Lock()
 	defer t.recording.Unlock()
-	next, changed := slices.Clone(t.currentLosses()), false
+	next := slices.Clone(t.currentLosses())
+	changed := false
 	for _, r := range ranges {
 		r = engine.KeyRange{Start: []byte(max(string(r.Start), firstCallerKey)), End: bytes.Clone(r.End)}
 		repeated := func(l loss) bool {
 			return l.origin == from && l.version <= version && bytes.Equal(l.Start, r.Start) && bytes.Equal(l.End, r.End)
 		}
 		if r.Contains(r.Start) {
-			next, changed = append(slices.DeleteFunc(next, repeated), loss{r, version, from}), true
+			next = append(slices.DeleteFunc(next, repeated), loss{r, version, from})
+			changed = true
 		}
 	}
 	if !changed {
@@ -194,7 +206,8 @@ func (t *tree) forgetLost(r engine.KeyRange) error {
 	t.recording.Lock()
 	defer t.recording.Unlock()
 	old := t.currentLosses()
-	if !t.lossesInDoubt && !slices.ContainsFunc(old, func(l loss) bool { return l.Overlaps(r) }) {
+	forgotten := old.overlapping(r)
+	if !t.lossesInDoubt && len(forgotten) == 0 {
 		return nil
 	}
 	next := old.without(r)
@@ -203,7 +216,8 @@ func (t *tree) forgetLost(r engine.KeyRange) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.era.losses, t.era.next = old, new(era)
+	t.era.forgotten = forgotten
+	t.era.next = new(era)
 	t.losses, t.era = next, t.era.next
 	return nil
 }
@@ -223,7 +237,8 @@ func (t *tree) writeLosses(ls losses) (err error) {
 		}
 		return t.fs.SyncDir(t.dir)
 	}
-	b, withOrigins := []byte(lostMagic), t.narrow.Load()
+	b := []byte(lostMagic)
+	withOrigins := t.narrow.Load()
 	if withOrigins {
 		b = []byte(originsMagic)
 	}

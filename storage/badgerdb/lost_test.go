@@ -307,3 +307,21 @@ func TestErrorOfLossNamesNoKey(t *testing.T) {
 		t.Errorf("error %q, want %q", err, want)
 	}
 }
+
+// One table can cause a loss in each partition, and each repair forgets one. Every get of an open view searches its losses.
+func TestOldViewHasEachForgottenLossOnce(t *testing.T) {
+	e := openLikeANode(t, t.TempDir(), newOSFS())
+	var ranges []engine.KeyRange
+	for n := range maxPrefixes {
+		ranges = append(ranges, keyRange(2*n, 2*n+1))
+	}
+	must(t, e.tree.recordLost(1, noTable, ranges...))
+	v := e.view()
+	defer v.Close()
+	for _, r := range ranges[:20] {
+		must(t, e.ForgetLost(r))
+	}
+	if n := len(e.tree.lossesSince(v.era)); n != len(ranges) {
+		t.Errorf("the view has %d losses, want %d", n, len(ranges))
+	}
+}
