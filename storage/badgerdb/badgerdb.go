@@ -17,7 +17,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/datasync"
@@ -164,12 +163,11 @@ func (e *Engine) Raise(level feature.Level) error {
 	if err := e.usable(); err != nil || to == from {
 		return err
 	}
-	err := e.state.upgrade(to)
-	if err == nil {
-		e.tree.allow(to)
-		err = e.tree.refreshLosses() // their origins were only in memory
+	if err := e.state.upgrade(to); err != nil {
+		return e.tree.fail(fmt.Errorf("upgrade: %w", err))
 	}
-	if err != nil {
+	e.tree.allow(to)
+	if err := unlessDiskFull(e.tree.refreshLosses()); err != nil { // their origins were only in memory
 		return e.tree.fail(fmt.Errorf("upgrade: %w", err))
 	}
 	return nil
@@ -238,9 +236,7 @@ func (e *Engine) Close() error {
 	e.compactor.stop()
 	var err error
 	if e.tree.failure() == nil {
-		if err = e.tree.refresh(); errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			err = nil // the old files will do
-		}
+		err = unlessDiskFull(e.tree.refresh())
 		err = errors.Join(err, e.state.write(state{phase: phaseClosed, commit: e.lastCommit}))
 	}
 	if err := errors.Join(err, e.closeFiles()); err != nil {

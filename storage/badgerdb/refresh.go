@@ -1,12 +1,23 @@
 package badgerdb
 
-import "errors"
+import (
+	"errors"
+	"syscall"
+)
 
 // Only Open reads MANIFEST, LOST and STATE, and it refuses the directory if one of them is damaged. A running engine has their contents in
 // memory. So Scrub and Close write them again, which mends damage without looking for it.
 
 // refresh writes MANIFEST and LOST again. After an error each file is the old or the new one, and they say the same.
 func (t *tree) refresh() error { return errors.Join(t.refreshManifest(), t.refreshLosses()) }
+
+// unlessDiskFull returns the error of a refresh, or nil if that lacked space: the old file will do.
+func unlessDiskFull(err error) error {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return nil
+	}
+	return err
+}
 
 func (t *tree) refreshManifest() error {
 	t.installing.Lock()

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -77,4 +79,47 @@ func TestScrubAndCloseNeedNoSpace(t *testing.T) {
 	tr.must(tr.open())
 	tr.expect(tr.look())
 	tr.must(tr.close())
+}
+
+func TestRaiseNeedsNoSpace(t *testing.T) {
+	tr := newTrial(t)
+	tr.must(tr.RecordLost(keyRange(1, 2)))
+	tr.disk.before = func(op memfs.Op, _ string) error {
+		if op == memfs.OpCreate {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+	tr.must(tr.Raise(feature.Newest))
+	tr.disk.before = nil
+	tr.write(0, 1, 'b')
+	tr.must(tr.close())
+	tr.must(tr.open())
+	if lost := tr.tree.currentLosses(); len(lost) != 1 || lost[0].origin != noTable {
+		t.Errorf("lost: %v", lost)
+	}
+	tr.must(tr.close())
+}
+
+func TestScrubBesideCommitsAndClose(t *testing.T) {
+	c := quiet(t.TempDir())
+	for round := range 10 {
+		e, err := Open(c)
+		must(t, err)
+		if e.Commits() != uint64(round) || len(e.Lost()) != round {
+			t.Errorf("round %d: %d commits, lost %q", round, e.Commits(), e.Lost())
+		}
+		var scrubs sync.WaitGroup
+		scrubs.Go(func() {
+			for e.usable() == nil {
+				_ = e.Scrub(t.Context(), nil) // Close may end it
+			}
+		})
+		must(t, e.Raise(feature.Newest))
+		must(t, e.WriteAll(writesOf(0, 4, 'a')))
+		must(t, e.RecordLost(keyRange(2*round, 2*round+1)))
+		must(t, e.Sync())
+		must(t, e.Close())
+		scrubs.Wait()
+	}
 }

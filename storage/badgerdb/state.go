@@ -111,7 +111,11 @@ func (f *stateFile) writeLast() error {
 	return f.file.Sync()
 }
 
-func (f *stateFile) close() error { return f.file.Close() }
+func (f *stateFile) close() error {
+	f.mu.Lock() // Scrub may be syncing the file
+	defer f.mu.Unlock()
+	return f.file.Close()
+}
 
 // readState returns false if there is no state file.
 func readState(fs fileSystem, dir string) (state, bool, error) {
