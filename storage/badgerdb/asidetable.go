@@ -42,7 +42,8 @@ func (t *tree) openAside() (tables []*asideTable, all bool, err error) {
 			tables = append(tables, &asideTable{file, file.origin(), indexReader{table: file}, make(map[int]*remnant)})
 			continue
 		}
-		if file.release(); !errors.Is(err, engine.ErrCorrupt) {
+		file.release()
+		if !errors.Is(err, engine.ErrCorrupt) {
 			return tables, false, err
 		}
 		all = false
@@ -57,9 +58,8 @@ func (a *asideTable) find(key []byte) (newest y.ValueStruct, sure bool, err erro
 		return newest, a.reader.err == nil, a.reader.err
 	}
 	sure, err = a.each(onlyKey(key), func(versioned []byte, value y.ValueStruct) {
-		if value.Version = y.ParseTs(versioned); value.Version > newest.Version {
-			newest = value
-		}
+		value.Version = y.ParseTs(versioned)
+		newest = newer(newest, value)
 	})
 	return newest, sure, err
 }
@@ -75,7 +75,8 @@ func (a *asideTable) each(keys engine.KeyRange, fn func(versioned []byte, value 
 		if err != nil {
 			return false, err
 		}
-		if intact = intact && r.intact; fn == nil {
+		intact = intact && r.intact
+		if fn == nil {
 			continue
 		}
 		r.eachLeft(func(versioned []byte, value y.ValueStruct) {

@@ -2,7 +2,6 @@ package badgerdb
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4/y"
@@ -34,14 +33,15 @@ func (r *recovery) Close() {
 
 // Recover is Get. In a lost range it also succeeds if the damaged tables prove which version is the newest.
 //
-// head, unless it is nil, is a key that each commit writes which writes key. If the newest version of head is known, and key has one of
-// the same commit, that is its newest too. Otherwise a value of many chunks would be lost by a filter's error for any of them.
+// head, unless it is nil, is a key that each commit writes which writes key. If the newest version of head is known, and key has a value
+// of the same commit, that is its newest too. Otherwise a value of many chunks would be lost by a filter's error for any of them.
 func (r *recovery) Recover(key, head []byte) ([]byte, error) {
 	found, err := r.newest(key)
 	if err != nil {
 		return nil, err
 	}
-	if found.doubt != nil && head != nil && found.verified.Version > 0 {
+	hasValue := found.verified.Version > 0 && found.verified.Meta&metaDelete == 0
+	if found.doubt != nil && head != nil && hasValue {
 		other, err := r.newest(head)
 		if err != nil {
 			return nil, err
@@ -97,34 +97,59 @@ func (r *recovery) newest(key []byte) (found versions, err error) {
 	return found, err
 }
 
-// consult adds to found what the table of a loss says about a key.
-//
-// A loss of unknown origin may also stand for older ones, which an older build has dropped where it overlaps them. So all tables must be
-// readable and lack a newer version, and one with the version of the loss must have a damaged block at the key.
+// consult adds to found what the tables of a loss say about a key.
 func (r *recovery) consult(l *loss, key []byte, found *versions) error {
 	tables, err := r.tablesOf(l)
-	known := l.origin != unknownOrigin
-	explained := known && len(tables) > 0
+	if err != nil {
+		return err
+	}
+	explained, err := r.explains(tables, l, key)
+	if err != nil {
+		return err
+	}
+	if !explained {
+		found.doubt = l
+	}
 	for _, a := range tables {
-		version, sure, findErr := a.find(key)
-		switch err = errors.Join(err, findErr); {
-		case a.maxVersion <= found.verified.Version, sure && version.Version <= found.verified.Version:
-		case sure && known && version.Version <= r.commit:
+		if a.maxVersion <= found.verified.Version {
+			continue
+		}
+		version, sure, err := a.find(key)
+		switch {
+		case err != nil:
+			return err
+		case sure && version.Version <= found.verified.Version:
+		case sure && l.origin != unknownOrigin && len(tables) == 1 && version.Version <= r.commit:
+			// Only the table of the loss may give a version. A deletion that hid a version in another one may be dropped by now.
 			found.verified = version
 		default:
 			found.gleaned = newer(found.gleaned, version)
 			found.doubt = l
 		}
-		if !explained && r.allOpen && a.maxVersion == l.version {
-			intact, readErr := a.each(onlyKey(key), nil)
-			explained = !intact
-			err = errors.Join(err, readErr)
+	}
+	return nil
+}
+
+// explains reports whether tables include the one that has caused the loss of a key.
+//
+// An origin shows that if all files are readable. Otherwise an unreadable one may have had the same origin, so a table must also have a
+// damaged block at the key. A loss of unknown origin needs both: it may stand for older ones, which an older build has dropped.
+func (r *recovery) explains(tables []*asideTable, l *loss, key []byte) (bool, error) {
+	switch {
+	case l.origin != unknownOrigin && r.allOpen:
+		return len(tables) > 0, nil
+	case l.origin == unknownOrigin && !r.allOpen:
+		return false, nil
+	}
+	for _, a := range tables {
+		if a.maxVersion != l.version {
+			continue
+		}
+		if intact, err := a.each(onlyKey(key), nil); err != nil || !intact {
+			return err == nil, err
 		}
 	}
-	if !explained {
-		found.doubt = l
-	}
-	return err
+	return false, nil
 }
 
 // tablesOf returns the tables in Config.Aside from which a loss may come.
@@ -136,10 +161,7 @@ func (r *recovery) tablesOf(l *loss) ([]*asideTable, error) {
 	if l.origin == unknownOrigin {
 		return r.aside, r.openErr
 	}
-	if i := slices.IndexFunc(r.aside, func(a *asideTable) bool { return a.origin == l.origin }); i >= 0 {
-		return r.aside[i : i+1], r.openErr
-	}
-	return nil, r.openErr
+	return slices.DeleteFunc(slices.Clone(r.aside), func(a *asideTable) bool { return a.origin != l.origin }), r.openErr
 }
 
 // ScanRemains is that of the view, with the lost keys that only the tables in Config.Aside have.
@@ -157,7 +179,8 @@ func (r *recovery) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, 
 		}
 	}
 	err = r.view.ScanRemains(keys, func(key []byte) (bool, error) {
-		if visitUpTo(key); more && err == nil {
+		visitUpTo(key)
+		if more && err == nil {
 			more, err = fn(key)
 		}
 		return more, err
@@ -168,11 +191,10 @@ func (r *recovery) ScanRemains(keys engine.KeyRange, fn func(key []byte) (bool, 
 
 // keysAside returns in order the keys that the tables in Config.Aside have in the lost parts of a range.
 func (r *recovery) keysAside(within engine.KeyRange) (keys [][]byte, err error) {
-	collect := func(versioned []byte, _ y.ValueStruct) { keys = append(keys, bytes.Clone(y.ParseKey(versioned))) }
-	for _, l := range r.tree.lossesSince(r.era) {
-		if !l.Overlaps(within) {
-			continue
-		}
+	collect := func(versioned []byte, _ y.ValueStruct) {
+		keys = append(keys, bytes.Clone(y.ParseKey(versioned)))
+	}
+	for _, l := range r.tree.lossesSince(r.era).overlapping(within) {
 		tables, err := r.tablesOf(&l)
 		for i := 0; i < len(tables) && err == nil; i++ {
 			_, err = tables[i].each(overlap(l.KeyRange, within), collect)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dgraph-io/badger/v4/y"
+
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
@@ -240,4 +242,89 @@ func TestOnlyRaiseStoresPrefixesAndOrigins(t *testing.T) {
 			t.Errorf("marked, prefixes, origins: %v", got)
 		}
 	})
+}
+
+// A merge that overwrites values by others of their size can give its table the origin of the one that it replaces.
+func TestRecoveryTakesNoOlderTableOfTheSameOrigin(t *testing.T) {
+	s := &sparse{t: t, config: quiet(t.TempDir()), want: make(map[string]string)}
+	s.config.Salvage = true
+	s.config.Aside = t.TempDir()
+	s.restart()
+	t.Cleanup(func() { must(t, s.Close()) })
+	must(t, s.Raise(feature.Newest))
+	for range 3 {
+		must(t, s.WriteAll(writesOf(900, 901, 'a')))
+	}
+	tableOf := func(version uint64) *tableFile { // only key 10 has that version
+		b := s.tree.newBuilder()
+		defer b.close()
+		for n := range 40 {
+			key := []byte(modelKey(n))
+			commit := uint64(3)
+			if n == 10 {
+				commit = version
+			}
+			value := fmt.Appendf(nil, "%d%0501d", commit, n)
+			s.want[string(key)] = string(value)
+			b.add(y.KeyWithTs(key, commit), y.ValueStruct{Value: appendWithChecksum(nil, key, value)})
+		}
+		table, err := b.write()
+		must(t, err)
+		return table
+	}
+	older := tableOf(1)
+	must(t, s.tree.setAside(older, older.contents())) // as after damage in the page cache
+	must(t, s.tree.discard([]*tableFile{older}))
+	table := tableOf(2)
+	if table.origin() != older.origin() {
+		t.Fatal("the origins differ")
+	}
+	must(t, s.tree.install(edit{add: []*tableFile{table}, level: lastLevel}))
+	aside := s.lose(table, rot.SectorBytes)
+	if s.recoverAll().refused == 0 {
+		t.Error("no key is lost")
+	}
+	must(t, rot.Sector.File(aside, table.index.at))
+	s.recoverAll()
+}
+
+// The installation of a replica can delete a chunk and write its item in one commit, and write the chunk in the next one.
+func TestRecoveryTrustsNoDeletedChunk(t *testing.T) {
+	e := openLikeANode(t, t.TempDir(), newOSFS())
+	head, chunk := []byte(modelKey(0)), []byte(modelKey(1))
+	must(t, e.WriteAll([]engine.Write{{Key: head, Value: []byte("a")}, {Key: chunk, Deleted: true}}))
+	must(t, e.WriteAll(writesOf(2, 3, 'b')))
+	must(t, e.RecordLost(onlyKey(chunk)))
+	r := e.view().Recovery().(*recovery)
+	defer r.Close()
+	if _, err := r.Recover(chunk, head); !errors.Is(err, engine.ErrCorrupt) {
+		t.Errorf("%v; only after ErrCorrupt does the caller ask other replicas", err)
+	}
+}
+
+// Keys are deleted before and after their table is lost. Merges must keep those deletions, since the table may become whole.
+func TestRecoveryRevivesNoKeyWhoseDeletionWasMerged(t *testing.T) {
+	s := newSparse(t, feature.Newest, rand.New(rand.NewPCG(1, 2)))
+	deleteEveryThird := func(first int) {
+		var writes []engine.Write
+		for n := first; n < 5000; n += 3 {
+			writes = append(writes, engine.Write{Key: []byte(modelKey(n)), Deleted: true})
+			s.want[modelKey(n)] = ""
+		}
+		must(t, s.WriteAll(writes))
+	}
+	table := s.tables()[2]
+	whole := table.contents()
+	deleteEveryThird(0)
+	must(t, rot.Sector.File(table.path, 2*rot.SectorBytes))
+	if err := s.Compact(); !errors.Is(err, engine.ErrCorrupt) {
+		t.Fatalf("the merge into the damaged table: %v", err)
+	}
+	aside := s.lose(table, 3*rot.SectorBytes)
+	deleteEveryThird(1)
+	must(t, s.Compact())
+	must(t, os.WriteFile(aside, whole, 0o600))
+	if n := s.recoverAll(); n.refused > 0 || n.kept == 0 {
+		t.Errorf("%+v", n)
+	}
 }

@@ -205,7 +205,8 @@ func newRemnant(index *indexReader, n int, stored []byte) remnant {
 		data, readable = r.decompress(nil, stored)
 	}
 	if b, _, _ := intactBlock(data); b != nil && b.startsWith(r.first) {
-		r.block, r.intact = b, true
+		r.block = b
+		r.intact = true
 	} else if readable {
 		r.mend(data, index)
 	}
