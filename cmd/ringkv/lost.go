@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,12 +52,16 @@ If the command fails midway, run it again.`,
 }
 
 func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool) error {
-	if len(ids) > 0 {
-		return a.giveUpLosses(ctx, c, ids)
-	}
 	losses, err := c.Losses(ctx)
 	if err != nil {
 		return err
+	}
+	if len(ids) > 0 {
+		named := slices.DeleteFunc(losses, func(l api.Loss) bool { return !slices.Contains(ids, l.ID) })
+		if err := a.printf("%s", salvageAdvice(named)); err != nil {
+			return err
+		}
+		return a.giveUpLosses(ctx, c, ids)
 	}
 	if len(losses) == 0 {
 		return a.printf("no node that answers has a damaged replica\n")
@@ -69,15 +74,12 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 			ids = append(ids, losses[i].ID)
 		}
 	}
-	advice := salvageAdvice(losses)
-	if yes && advice != "" {
-		if err := a.printf("%s\n", advice); err != nil {
-			return err
-		}
+	if err := a.printf("%s", salvageAdvice(losses)); err != nil {
+		return err
 	}
 	switch refused := len(losses) - len(ids); {
 	case !yes && len(ids) > 0:
-		return a.printf("%s To give this up for good: ringkv lost %s --yes\n", strings.TrimSpace("Nothing was changed. "+advice), strings.Join(ids, " "))
+		return a.printf("Nothing was changed. To give this up for good: ringkv lost %s --yes\n", strings.Join(ids, " "))
 	case !yes:
 		return nil
 	case refused > 0:
@@ -86,20 +88,27 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 	return a.giveUpLosses(ctx, c, ids)
 }
 
-// salvageAdvice says what "ringkv salvage" would save of the lost keys. It is empty if no key is lost.
+// salvageAdvice returns lines that say what "ringkv salvage" would save of the lost keys. It is empty if no key is lost.
 func salvageAdvice(losses []api.Loss) string {
 	var lost, saved uint64
 	for i := range losses {
 		lost += losses[i].Keys
 		saved += losses[i].SalvageKeys
 	}
+	var saves string
 	switch {
 	case lost == 0:
 		return ""
 	case saved == 0: // the node may not count them, and salvage also reads raft logs
-		return `Until they are given up, "ringkv salvage" may save lost keys, perhaps with older values (docs/disaster.md).`
+		saves = "may save lost keys"
+	case lost == 1:
+		saves = "would probably save the lost key"
+	case saved == lost:
+		saves = fmt.Sprintf("would probably save all %d lost keys", lost)
+	default:
+		saves = fmt.Sprintf("would save about %d of the %d lost keys", saved, lost)
 	}
-	return fmt.Sprintf(`"ringkv salvage" would save about %d of the %s, perhaps with older values (docs/disaster.md).`, saved, counted(int(lost), "lost key"))
+	return fmt.Sprintf("\"ringkv salvage\" %s.\nIt may return older values, and works only before --yes (docs/disaster.md).\n", saves)
 }
 
 // giveUpLosses goes on after a refusal, and stops at any other error: that partition may serve nothing.
