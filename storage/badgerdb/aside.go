@@ -31,6 +31,12 @@ func (t *tree) setAside(damaged *tableFile, image []byte) error {
 	return t.fs.SyncDir(t.aside)
 }
 
+// numberAside returns the table's number in a name that setAside has given. Any other name gives 0, which no table has.
+func numberAside(name string) (number uint64) {
+	_, _ = fmt.Sscanf(name, "%d-", &number)
+	return number
+}
+
 // Glean adds to the lost ranges what the damaged tables in a directory have of them: the entries that match their own checksum, and those
 // in which one bit can be corrected. They stay hidden until ForgetLost. Glean returns the keys that have lost nothing but such a corrected
 // entry. It is for a copy from which data is rescued: a node must not serve these entries. It does not change the directory.

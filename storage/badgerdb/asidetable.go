@@ -39,7 +39,7 @@ func (t *tree) openAside() (tables []*asideTable, all bool, err error) {
 		file.path = filepath.Join(t.aside, name)
 		err := file.load() // fails too if only the last block is damaged
 		if file.indexed.Load() {
-			tables = append(tables, &asideTable{file, file.origin(), indexReader{table: file}, make(map[int]*remnant)})
+			tables = append(tables, &asideTable{file, file.origin(numberAside(name)), indexReader{table: file}, make(map[int]*remnant)})
 			continue
 		}
 		file.release()

@@ -60,9 +60,8 @@ type loss struct {
 // hides reports whether the loss may have taken a version of key after the one that was found. found is 0 if there is none.
 func (l *loss) hides(key []byte, found uint64) bool { return l.version >= found && l.Contains(key) }
 
-// origin identifies the table that has caused a loss. It is a hash of what both the manifest and the table's index say, since the number
-// of a table may be used again, and a file may have the contents of another. A merge can give its table the origin of one that it
-// replaces, if it changes only some values and no size. The values are on disk.
+// origin identifies the table that has caused a loss. It is a hash of the table's number, and of what both the manifest and the table's
+// index say: a number may be used again, and a file may have the contents of another. The values are on disk.
 type origin uint64
 
 const (
@@ -70,8 +69,8 @@ const (
 	noTable       origin = 1
 )
 
-func (s *summary) origin() origin {
-	sum := sha256.Sum256(append(codec.AppendUvarints(nil, s.maxVersion, uint64(s.fileBytes), uint64(s.keys)), s.smallest...))
+func (s *summary) origin(number uint64) origin {
+	sum := sha256.Sum256(append(codec.AppendUvarints(nil, number, s.maxVersion, uint64(s.fileBytes), uint64(s.keys)), s.smallest...))
 	return origin(binary.BigEndian.Uint64(sum[:]))
 }
 

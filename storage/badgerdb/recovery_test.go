@@ -244,7 +244,7 @@ func TestOnlyRaiseStoresPrefixesAndOrigins(t *testing.T) {
 	})
 }
 
-// A merge that overwrites values by others of their size can give its table the origin of the one that it replaces.
+// A merge that overwrites values by others of their size can give its table the summary of the one that it replaces.
 func TestRecoveryTakesNoOlderTableOfTheSameOrigin(t *testing.T) {
 	s := &sparse{t: t, config: quiet(t.TempDir()), want: make(map[string]string)}
 	s.config.Salvage = true
@@ -276,11 +276,18 @@ func TestRecoveryTakesNoOlderTableOfTheSameOrigin(t *testing.T) {
 	must(t, s.tree.setAside(older, older.contents())) // as after damage in the page cache
 	must(t, s.tree.discard([]*tableFile{older}))
 	table := tableOf(2)
-	if table.origin() != older.origin() {
-		t.Fatal("the origins differ")
+	if table.origin(1) != older.origin(1) {
+		t.Fatal("the summaries differ")
 	}
 	must(t, s.tree.install(edit{add: []*tableFile{table}, level: lastLevel}))
 	aside := s.lose(table, rot.SectorBytes)
+	must(t, os.Rename(aside, aside+".away"))
+	s.recoverAll()
+	must(t, os.Rename(aside+".away", aside))
+
+	files, err := filepath.Glob(filepath.Join(s.config.Aside, "*"))
+	must(t, err)
+	must(t, os.Rename(files[0], aside+tableSuffix)) // as if the older table had the same number
 	if s.recoverAll().refused == 0 {
 		t.Error("no key is lost")
 	}

@@ -58,7 +58,7 @@ func (t *tree) salvage(damaged *tableFile, level int, end []byte) error {
 	}
 	// The losses come first: the owner removes the tables that are set aside when it finds none.
 	lost := damaged.prefixes.narrow(lostRanges(remnants, damaged.maxVersion, end))
-	if err := t.recordLost(damaged.maxVersion, damaged.origin(), lost...); err != nil {
+	if err := t.recordLost(damaged.maxVersion, damaged.origin(damaged.id), lost...); err != nil {
 		return err
 	}
 	if err := t.setAside(damaged, image); err != nil {
