@@ -1232,7 +1232,7 @@ paths:
               example:
                 losses:
                   - {partition: 7, id: 7-5f3a9c01d2e4, keys: 2, kept_keys: 6120, salvage_keys: 1, ranges: [{start_b64: dXNlci80MQ==, end_b64: dXNlci80Mw==}]}
-                  - {partition: 9, keys: 0, kept_keys: 0, refusal: "n2 has a healthy replica, from which the others are repaired; wait for that"}
+                  - {partition: 9, keys: 0, kept_keys: 0, refusal: "n2 has a healthy replica, so no key is lost; any damaged replica is repaired from it"}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}

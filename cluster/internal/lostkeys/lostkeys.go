@@ -152,7 +152,7 @@ func (s *Service) preview(ctx context.Context, in inquiry, p ring.PartitionID) (
 		return Loss{}, err
 	}
 	if healthy := v.healthy(); healthy != 0 {
-		return Loss{}, fmt.Errorf("%s has a healthy replica, from which the others are repaired; wait for that", s.name(healthy))
+		return Loss{}, fmt.Errorf("%s has a healthy replica, so no key is lost; any damaged replica is repaired from it", s.name(healthy))
 	}
 	return s.rebuildAt(ctx, p, v, 0, "")
 }
