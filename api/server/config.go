@@ -26,7 +26,7 @@ type Config struct {
 	ReadHeaderTimeout time.Duration // default 5 s
 	ReadTimeout       time.Duration // for a request with its body; default 30 s
 	WriteTimeout      time.Duration // from the end of the header to the end of the response, or for each page of a stream; default 60 s
-	IdleTimeout       time.Duration // between two requests on a connection; default DefaultIdleTimeout
+	IdleTimeout       time.Duration // between two requests on a connection; default DefaultIdleTimeout, and none on the Redis port
 	MaxHeaderBytes    int           // default 32 KiB: three escaped keys and a cursor
 	MaxConns          int           // open connections of clients, beside up to 1,024 of strangers; default: half of the process's file limit, or what memory allows
 

@@ -47,15 +47,11 @@ func (s *Server) openRedis(f promauto.Factory) error {
 	if !reads || !asks {
 		return errNoRedis
 	}
-	idleTimeout := s.cfg.IdleTimeout
-	if idleTimeout == DefaultIdleTimeout { // Redis keeps idle connections by default, so many of its clients do not connect again
-		idleTimeout = 0
-	}
 	metrics := newRedisMetrics(f, s.metrics, s.monitor)
 	s.redis = redis.New(s.ctx, redis.Config{
 		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, backups: s.backups, monitor: s.monitor},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
-		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: idleTimeout,
+		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.redisIdle,
 		Open: func(sock net.Conn) redis.Client { return newRedisClient(s, metrics, sock) },
 		Panicked: func(reason any) {
 			s.metrics.panics.Inc()

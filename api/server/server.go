@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/labstack/echo/v4"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -27,8 +28,9 @@ type Server struct {
 	backups  Backups                // nil without WithBackups
 	diagnose func() api.Diagnostics // nil without WithDiagnostics
 
-	redisConfig *RedisConfig // nil without WithRedis
-	redis       *redis.Port  // nil without WithRedis
+	redisConfig *RedisConfig  // nil without WithRedis
+	redis       *redis.Port   // nil without WithRedis
+	redisIdle   time.Duration // Config.IdleTimeout without its default: Redis has none, so many of its clients do not reconnect
 
 	access    *access
 	guesses   *guesses
@@ -61,6 +63,7 @@ func WithTransactor(t Transactor) Option { return func(s *Server) { s.txns = t }
 func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	memory := budgetOf(store)
 	clients := cmp.Or(cfg.MaxConns, memory.Connections)
+	redisIdle := cfg.IdleTimeout
 	cfg = cfg.withDefaults()
 	origins, err := newOrigins(&cfg)
 	if err := cmp.Or(cfg.validate(), err); err != nil {
@@ -68,7 +71,7 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	}
 	s := &Server{
 		cfg: &cfg, store: store, guesses: newGuesses(), origins: origins, bodies: &bodies{cfg: &cfg, memory: memory, turns: newTurns()},
-		auditLog: auditLog{out: cfg.AuditLog}, echo: echo.New(), paths: make(map[string]string),
+		auditLog: auditLog{out: cfg.AuditLog}, echo: echo.New(), paths: make(map[string]string), redisIdle: redisIdle,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)

@@ -73,6 +73,9 @@ override variables, and variables override the file.`,
 			}
 			cfg.Settings = settingsOf(cmd.Flags())
 			cfg.DefaultPartitions, cfg.DefaultReplicas = !cmd.Flags().Changed("partitions"), !cmd.Flags().Changed("replicas")
+			if !cmd.Flags().Changed("idle-timeout") {
+				cfg.IdleTimeout = 0 // each port has its own default
+			}
 			return a.serve(cmd.Context(), cfg)
 		},
 	}

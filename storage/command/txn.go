@@ -135,7 +135,7 @@ const (
 	OpDelete OpKind = 3
 	OpAdd    OpKind = 4
 	OpTouch  OpKind = 5 // replaces the TTL of an existing key; since level 2
-	OpStat   OpKind = 6 // a get without the value, for a key that the transaction also writes; since level 2
+	OpStat   OpKind = 6 // a get without the value; since level 2
 
 	OpList        OpKind = 7 // the first keys of a range; since level 7
 	OpDeleteRange OpKind = 8 // deletes the first keys of a range, or all; since level 7
