@@ -99,7 +99,15 @@ func TestHaltedReplicaKeepsToTheLimitOfTheLog(t *testing.T) {
 		// The follower starts with a gap between its state and its log. Nothing shows any more that its copy of the leader's lost key is current.
 		c.restartAfter(follower, func() {})
 		c.wait("a write after the restart", func() bool { return c.put(leader, "{ledger}/other") == nil })
-		if loss := c.giveUp(leader, p); int(loss.Keys) != len(ledgerLoss(kind, lostAt[leader])) || !slices.Equal(loss.Outdated, []string{c.nodes[follower].cfg.Name}) {
+		loss, gone := c.giveUp(leader, p), 0
+		for _, k := range ledgerLoss(kind, lostAt[leader]) { // the sector has only the neighbour's old value, which the node may be able to prove
+			if it, err := c.nodes[leader].Get(t.Context(), ledgerKey(k), false); errors.Is(err, ErrNotFound) {
+				gone++
+			} else if k == lostAt[leader] || !bytes.Equal(it.Value, ledgerValue(k, "new")) {
+				t.Errorf("key %d: %.12q, %v", k, it.Value, err)
+			}
+		}
+		if int(loss.Keys) != gone || !slices.Equal(loss.Outdated, []string{c.nodes[follower].cfg.Name}) {
 			t.Errorf("given up: %+v", loss)
 		}
 		c.wantEqual(p)

@@ -213,7 +213,7 @@ func TestOneBitInThePositionOfTheLogDamagesNoReplica(t *testing.T) {
 			p, _ := c.nodes[0].router.Partition([]byte("new"))
 			lost, damaged = slices.DeleteFunc(lost, layout.PartitionRange(p).Overlaps), 1
 		}
-		if st := c.nodes[0].scrubber.Stats(); len(lost) > 0 || int(st.Damaged) != damaged {
+		if st := c.nodes[0].scrubber.Stats(); len(lost) > 0 || st.Damaged != damaged {
 			t.Errorf("%d replicas are damaged; lost: %q", st.Damaged, lost)
 		}
 	})

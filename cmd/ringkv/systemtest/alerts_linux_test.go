@@ -317,8 +317,8 @@ func (w *alertWatch) refusedWrite() {
 	w.wants("RingkvRefusedWrites")
 }
 
-// damageTables flips a bit and zeroes a sector in each table of n1 that has the value of storeTables, and has n1 find that. Without the
-// other nodes it cannot replace the replica. It logs the key.
+// damageTables flips a bit and zeroes a sector in each table of n1 that has several values of storeTables, and has n1 find that. Without
+// the other nodes it cannot replace the replica. It logs the key.
 func (w *alertWatch) damageTables(own *client.Client) {
 	t := w.f.t
 	t.Helper()
@@ -332,11 +332,16 @@ func (w *alertWatch) damageTables(own *client.Client) {
 		if err != nil || at < 0 {
 			return err
 		}
+		// The metadata follows the last value. If the sector reached it, n1 could not check the token of Prometheus without a leader.
+		last := bytes.LastIndex(b, damagedValue)
+		if last < at+4*rot.SectorBytes {
+			return nil
+		}
 		flipped++
-		return errors.Join(rot.Bit.File(path, at), rot.Sector.File(path, bytes.LastIndex(b, damagedValue[:600])))
+		return errors.Join(rot.Sector.File(path, at), rot.Bit.File(path, last))
 	})
 	if flipped == 0 {
-		t.Fatal("no table has the value")
+		t.Fatal("no table has several of the values")
 	}
 	for i := range storedValues {
 		_, _ = own.Get(t.Context(), fmt.Sprintf("damaged/%d", i), client.Stale()) // one of them is damaged
