@@ -41,11 +41,16 @@ type rig struct {
 
 // withRig runs a test with each transport.
 func withRig(t *testing.T, cfg client.Config, test func(t *testing.T, r *rig)) {
+	withRigAt(t, 100*time.Microsecond, cfg, test)
+}
+
+// withRigAt is withRig with this latency between client and node.
+func withRigAt(t *testing.T, latency time.Duration, cfg client.Config, test func(t *testing.T, r *rig)) {
 	for _, name := range []string{"lean", "net/http"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const addr = "10.0.0.1:80"
-				links := memnet.New(1, 100*time.Microsecond)
+				links := memnet.New(1, latency)
 				l, err := links.Host(netip.MustParseAddr("10.0.0.1")).Listen(addr)
 				if err != nil {
 					t.Fatal(err)

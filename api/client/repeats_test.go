@@ -100,7 +100,8 @@ func TestTransactionInDoubtEnds(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.txn.Add("a", 1)
-			withRig(t, client.Config{MaxAttempts: 30}, func(t *testing.T, r *rig) {
+			// Requests take no time. Otherwise the deadline could pass during one, after a random pause, and its outcome would be unknown.
+			withRigAt(t, 0, client.Config{MaxAttempts: 30}, func(t *testing.T, r *rig) {
 				r.node = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 					_, _ = fmt.Fprintf(w, `{"txn":"7","status":%q}`, c.state)
 				})
