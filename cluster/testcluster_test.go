@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/datasync"
 )

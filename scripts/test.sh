@@ -25,7 +25,7 @@ for package in $packages; do
 		storage/command | storage/layout | internal/codec | api | api/internal/batchwire | api/internal/strictjson | cmd/ringkv/importfile)
 		sequential+=("$package") ;;
 	storage | api/internal/redis/script) sequential+=("$package") few+=("$package") ;; # only their tests named ...Concurrently have goroutines
-	internal/wholetest) sequential+=("$package") whole+=("$package") ;; # the race detector gets one seed of its random runs
+	internal/test/wholetest) sequential+=("$package") whole+=("$package") ;; # the race detector gets one seed of its random runs
 	storage/badgerdb | cluster) raced+=("$package") with_exhaustive+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac

@@ -19,8 +19,8 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
 // failureCase is a row of testdata/failures.json, which explains the fields.

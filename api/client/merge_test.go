@@ -24,8 +24,8 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
 // rig is a client and one node in virtual time. A message takes 100 to 200 µs, so calls that begin together are under way together.

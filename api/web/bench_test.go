@@ -3,7 +3,7 @@ package web_test
 import (
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/test/browser"
 )
 
 // drawing draws a view into an empty element, with its layout, and returns the milliseconds. The copy of the ring's data makes the page

@@ -11,7 +11,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 

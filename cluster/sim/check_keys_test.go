@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/register"
+	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/ring"
 )
 

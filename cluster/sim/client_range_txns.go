@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
-	"github.com/ringkv/ringkv/internal/register"
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/register"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/internal/sched"
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/register"
+	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 	"github.com/ringkv/ringkv/txn/serial"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 )
 
 // crashNodes crashes up to n random nodes at the same time.

@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/register"
+	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/sched"
-	"github.com/ringkv/ringkv/internal/sortedmap"
+	"github.com/ringkv/ringkv/internal/test/check/sortedmap"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"

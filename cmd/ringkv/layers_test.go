@@ -11,27 +11,27 @@ type layer struct {
 // import between our packages changes the architecture: add it here, and explain it in the commit message.
 var layers = []layer{
 	{pkg: "internal/codec"},
-	{pkg: "internal/feature"},   // numbers only
-	{pkg: "internal/freeport"},  // for tests and local clusters
-	{pkg: "internal/testlog"},   // for tests
-	{pkg: "internal/tier"},      // all tests may import it
-	{pkg: "internal/test/rot"},  // all tests may import it
-	{pkg: "internal/register"},  // for tests
-	{pkg: "internal/sortedmap"}, // for tests
-	{pkg: "internal/browser"},   // for tests
-	{pkg: "internal/sizetest"},  // for tests
+	{pkg: "internal/feature"},               // numbers only
+	{pkg: "internal/freeport"},              // for tests and local clusters
+	{pkg: "internal/testlog"},               // for tests
+	{pkg: "internal/tier"},                  // all tests may import it
+	{pkg: "internal/test/rot"},              // all tests may import it
+	{pkg: "internal/test/check/register"},   // for tests
+	{pkg: "internal/test/check/sortedmap"},  // for tests
+	{pkg: "internal/test/browser"},          // for tests
+	{pkg: "internal/test/measure/sizetest"}, // for tests
 	{pkg: "internal/bitflip", deps: []string{"internal/codec"}},
 	{pkg: "internal/routine"},
 	{pkg: "internal/textfile"},
 	{pkg: "internal/secret", deps: []string{"internal/routine", "internal/textfile"}, tests: []string{"internal/testlog"}},
 	{pkg: "internal/certfile", tests: []string{"internal/testlog"}, deps: []string{"internal/routine", "internal/textfile", "internal/secret"}},
 	{pkg: "internal/mixedtls"},
-	{pkg: "internal/mutation"}, // runs the tests of other packages
+	{pkg: "internal/test/mutation"}, // runs the tests of other packages
 	{pkg: "internal/sched"},
 	{pkg: "internal/metric"}, // samples only, without the Prometheus client
 	{pkg: "internal/budget", deps: []string{"internal/metric"}},
 	{pkg: "internal/network"},
-	{pkg: "internal/memnet"}, // for tests
+	{pkg: "internal/test/memnet"}, // for tests
 	{pkg: "ring"},
 
 	{pkg: "storage/engine"},
@@ -66,7 +66,7 @@ var layers = []layer{
 		pkg:  "storage/badgerdb",
 		deps: []string{"internal/codec", "internal/bitflip", "internal/feature", "storage/engine", "storage/datasync", "storage/raftlog"},
 		tests: []string{"ring", "storage/command", "storage", "storage/enginetest", "storage/writeback", "storage/raftlog/memfs",
-			"internal/sizetest", "storage/layout", "storage/snapshot"},
+			"internal/test/measure/sizetest", "storage/layout", "storage/snapshot"},
 	},
 	{
 		pkg:   "storage/writeback",
@@ -270,7 +270,7 @@ var layers = []layer{
 		},
 		tests: []string{
 			"cluster/internal/keyread",
-			"internal/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck", "internal/position",
+			"internal/test/memnet", "storage/snapshot", "storage", "storage/datasync", "cluster/backup/backupfile", "cluster/replicacheck", "internal/position",
 			"cluster/offline",
 		},
 	},
@@ -286,7 +286,7 @@ var layers = []layer{
 			"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/writeback", "storage/raftlog",
 			"storage/raftlog/memfs", "cluster/wire", "cluster/replica", "cluster/meta", "cluster/readindex", "cluster/worker",
 			"cluster/backup", "cluster/replicacheck", "txn", "txn/serial", "txn/service", "internal/sched", "cluster/internal/control",
-			"internal/register", "internal/sortedmap", "cluster/internal/rangeread", "cluster/internal/keyread", "storage/change",
+			"internal/test/check/register", "internal/test/check/sortedmap", "cluster/internal/rangeread", "cluster/internal/keyread", "storage/change",
 		},
 	},
 
@@ -296,7 +296,7 @@ var layers = []layer{
 	{pkg: "api/internal/strictjson"},
 	{pkg: "api", deps: []string{"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"}}, // wire types only: a client that imports it pulls in no server
 	{pkg: "api/internal/batchwire", deps: []string{"internal/codec", "api/internal/mediatype", "api"}},
-	{pkg: "api/client", deps: []string{"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/memnet", "api/client/clienttest"}},
+	{pkg: "api/client", deps: []string{"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency", "api/internal/mediatype", "api"}, tests: []string{"internal/test/memnet", "api/client/clienttest"}},
 	{pkg: "api/internal/redis/resp"},
 	{pkg: "api/internal/redis/script", deps: []string{"api/internal/redis/resp"}},
 	{pkg: "api/internal/redis/catalog", deps: []string{"internal/budget", "ring", "api/internal/redis/script"}},
@@ -316,14 +316,14 @@ var layers = []layer{
 			"api/internal/redis/session",
 		},
 		tests: []string{
-			"internal/testlog", "internal/secret", "internal/network", "internal/memnet", "internal/machine", "cluster", "api/server",
+			"internal/testlog", "internal/secret", "internal/network", "internal/test/memnet", "internal/machine", "cluster", "api/server",
 			"internal/wholenode",
 		},
 	},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
 	{pkg: "api/server/internal/conns", deps: []string{"internal/routine", "internal/metric"}},
-	{pkg: "api/web", tests: []string{"internal/browser", "ring", "api"}}, // files only
-	{pkg: "api/python", tests: []string{"internal/freeport"}},            // a Go test that runs those in Python
+	{pkg: "api/web", tests: []string{"internal/test/browser", "ring", "api"}}, // files only
+	{pkg: "api/python", tests: []string{"internal/freeport"}},                 // a Go test that runs those in Python
 	{
 		pkg: "api/server",
 		deps: []string{
@@ -345,8 +345,8 @@ var layers = []layer{
 		tests: []string{"api/client"},
 	},
 
-	{pkg: "internal/s3test", deps: []string{"internal/freeport", "internal/testlog"}}, // for tests
-	{pkg: "internal/archive/target", deps: []string{"storage/datasync"}, tests: []string{"internal/s3test"}},
+	{pkg: "internal/test/s3test", deps: []string{"internal/freeport", "internal/testlog"}}, // for tests
+	{pkg: "internal/archive/target", deps: []string{"storage/datasync"}, tests: []string{"internal/test/s3test"}},
 	{
 		pkg:  "internal/archive", // a client of the cluster
 		deps: []string{"internal/routine", "internal/textfile", "internal/position", "ring", "storage/command", "cluster/backup/backupfile", "api", "api/client"},
@@ -371,14 +371,14 @@ var layers = []layer{
 		},
 		tests: []string{"api/client/clienttest"},
 	},
-	{pkg: "internal/watchcheck", deps: []string{"ring", "api", "api/client"}}, // for tests
+	{pkg: "internal/test/check/watchcheck", deps: []string{"ring", "api", "api/client"}}, // for tests
 	{
-		pkg: "internal/wholetest",
+		pkg: "internal/test/wholetest",
 		tests: []string{
-			"internal/secret", "internal/network", "internal/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
+			"internal/secret", "internal/network", "internal/test/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
 			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/wholenode",
-			"api", "api/client", "api/server", "storage/command", "internal/register", "internal/sortedmap", "internal/feature", "internal/budget",
-			"internal/archive", "internal/archive/target", "internal/watchcheck",
+			"api", "api/client", "api/server", "storage/command", "internal/test/check/register", "internal/test/check/sortedmap", "internal/feature", "internal/budget",
+			"internal/archive", "internal/archive/target", "internal/test/check/watchcheck",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
@@ -391,7 +391,7 @@ var layers = []layer{
 	{pkg: "recipes/rooms", deps: []string{"api/client"}},
 	{pkg: "recipes/seats", deps: []string{"api/client"}},
 	{pkg: "recipes/sessions", deps: []string{"api/client"}},
-	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/feature", "internal/s3test", "internal/position", "internal/sizetest", "internal/browser", "internal/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/watchcheck", "ring", "storage/command", "storage/engine", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest", "cmd/ringkv/bench"}}, // sees a cluster as users do; damages directories
+	{pkg: "cmd/ringkv/systemtest", tests: []string{"internal/feature", "internal/test/s3test", "internal/position", "internal/test/measure/sizetest", "internal/test/browser", "internal/test/check/register", "internal/freeport", "internal/secret", "internal/testlog", "internal/test/check/watchcheck", "ring", "storage/command", "storage/engine", "storage/layout", "storage/badgerdb", "cluster/datadir", "cluster/backup/backupfile", "api", "api/client", "api/client/clienttest", "cmd/ringkv/bench"}}, // sees a cluster as users do; damages directories
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
@@ -424,8 +424,8 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"internal/archive", "internal/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
-	{"golang.org/x/sys", []string{"internal/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sync", []string{"internal/archive", "internal/test/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }
@@ -433,9 +433,9 @@ var vendors = []vendor{
 // testVendors may be imported by all _test.go files, and by the named packages, which are test support themselves.
 var testVendors = []vendor{
 	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim"}},
-	{"github.com/anishathalye/porcupine", []string{"internal/register"}},
+	{"github.com/anishathalye/porcupine", []string{"internal/test/check/register"}},
 	{"go.uber.org/goleak", nil},
-	{"github.com/chromedp", []string{"internal/browser"}},
+	{"github.com/chromedp", []string{"internal/test/browser"}},
 	{"github.com/cockroachdb/datadriven", nil},
 	{"github.com/creack/pty", nil},
 	{"github.com/rogpeppe/go-internal", nil},

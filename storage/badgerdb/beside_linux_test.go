@@ -21,7 +21,7 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/ristretto/v2/z"
 
-	"github.com/ringkv/ringkv/internal/sizetest"
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"

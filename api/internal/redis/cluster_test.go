@@ -19,8 +19,8 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/machine"
-	"github.com/ringkv/ringkv/internal/memnet"
 	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/wholenode"
 )
 

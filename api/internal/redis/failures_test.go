@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
-	"github.com/ringkv/ringkv/internal/memnet"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/memnet"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
 // wholeTransfer debits a by a command and credits b by a script. Both or neither must happen.

@@ -18,7 +18,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/position"
-	"github.com/ringkv/ringkv/internal/s3test"
+	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

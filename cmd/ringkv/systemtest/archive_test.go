@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/s3test"
+	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )

@@ -90,7 +90,7 @@ var raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build w
 
 // withRaceDetector reports whether a node of a test runs with the race detector, which makes it five to ten times as slow. A data race
 // lies within one process, and all nodes run the same code. So with go test -race one node has it, in the tests with the most concurrency.
-// Packages cluster and internal/wholetest run whole nodes with it too.
+// Packages cluster and internal/test/wholetest run whole nodes with it too.
 func withRaceDetector(t *testing.T, node int) bool {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	return *raceNodes || raceEnabled && node == 1 && slices.Contains([]string{

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/test/browser"
 )
 
 var pageCostFlag = flag.Duration("page-cost", 0, "how long TestDashboardCost measures with and without an open page; 0: not at all")

@@ -14,7 +14,7 @@ import (
 	"unicode"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/browser"
+	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/register"
+	"github.com/ringkv/ringkv/internal/test/check/register"
 )
 
 // history records the operations of clients by key.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/register"
+	"github.com/ringkv/ringkv/internal/test/check/register"
 )
 
 // load runs clients that read and write keys and records the history. It changes to new keys regularly, to limit the

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/datadir"
-	"github.com/ringkv/ringkv/internal/sizetest"
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"

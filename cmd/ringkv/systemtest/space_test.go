@@ -14,7 +14,7 @@ import (
 var spaceValueKiB = flag.Int("space-value-kib", 0, "size of the values with which TestDeletedSpaceComesBack writes 300 MiB; 0: it does not run")
 
 // TestDeletedSpaceComesBack deletes 300 MiB on three nodes with default settings. Without further requests, each data directory must
-// shrink to a fifth within two minutes. internal/wholetest has a smaller version in virtual time.
+// shrink to a fifth within two minutes. internal/test/wholetest has a smaller version in virtual time.
 func TestDeletedSpaceComesBack(t *testing.T) {
 	if *spaceValueKiB == 0 {
 		t.Skip("needs -space-value-kib")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/watchcheck"
+	"github.com/ringkv/ringkv/internal/test/check/watchcheck"
 )
 
 // watchReader watches a prefix, and continues at another node again and again. It keeps only the cursor.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/check/watchcheck"
 	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/internal/watchcheck"
 	"github.com/ringkv/ringkv/ring"
 )
 

@@ -22,7 +22,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/s3test"
+	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 

@@ -1,0 +1,214 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+var (
+	seedFlag     = flag.Uint64("seed", 0, "run this seed; with -runs or -for, begin with it")
+	runsFlag     = flag.Int("runs", 0, "run so many seeds")
+	durationFlag = flag.Duration("for", 0, "run seeds for so long")
+	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
+	onlyFlag     = flag.String("only", "", "draw only from these actions, separated by commas")
+	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
+	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
+	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
+)
+
+// fixedRuns run without flags.
+var fixedRuns = []struct {
+	name string
+	seed uint64
+	only string
+}{
+	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token"},
+	{"damage", 114, "flip-bits,kill,backup"},
+	{"lost sectors", 114, "zero-sectors,kill,backup"},
+	{"members", 186, "turnover,remove,drain,stop,full-disk"},
+	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
+	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
+	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
+}
+
+// Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
+const (
+	countBatched = "operations that nodes got in batches"
+	countMany    = "operations of GetMany and PutMany"
+	leastMerged  = 20
+)
+
+// countsPrefix begins the line in which a run reports its counts.
+const countsPrefix = "counts: "
+
+func TestWholeNodes(t *testing.T) {
+	for name := range strings.SplitSeq(*onlyFlag, ",") {
+		if name != "" && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
+			t.Fatalf("-only: there is no action %q; DESIGN.md lists them", name)
+		}
+	}
+	switch {
+	case *runsFlag > 0 || *durationFlag > 0:
+		hunt(t)
+	case *seedFlag != 0 && *largeFlag:
+		s := drawLargeShape(*seedFlag, *onlyFlag)
+		runHere(t, s.shape, s.run)
+	case *seedFlag != 0:
+		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
+	default:
+		runs := fixedRuns
+		if !tier.IsLong(t) || detectsRaces() {
+			runs = runs[:1]
+		}
+		for _, r := range runs {
+			t.Run(r.name, func(t *testing.T) {
+				total := counts{}
+				passed := runInChild(t, r.seed, r.only, total)
+				merged := total[countBatched] - total[countMany]
+				if t.Logf("at least %d calls were merged", merged); passed && merged < leastMerged {
+					t.Errorf("at least %d calls were merged, want %d", merged, leastMerged)
+				}
+				if passed && total[countRedisWrites] == 0 {
+					t.Error("the Redis port has acknowledged no write")
+				}
+			})
+		}
+	}
+}
+
+// detectsRaces reports whether the race detector is on, which multiplies the time of a run.
+func detectsRaces() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+// hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.
+func hunt(t *testing.T) {
+	seed := *seedFlag
+	if seed == 0 {
+		seed = 1 + rand.Uint64N(1e9)
+	}
+	total, start, printed := counts{}, time.Now(), time.Now()
+	fmt.Println("first seed:", seed)
+	for total["failed runs"] < *failuresFlag && (*runsFlag == 0 || total["runs"] < *runsFlag) && (*durationFlag == 0 || time.Since(start) < *durationFlag) {
+		total["runs"]++
+		if !runInChild(t, seed, *onlyFlag, total) {
+			total["failed runs"]++
+		}
+		if !*repeatFlag {
+			seed++
+		}
+		if time.Since(printed) > time.Minute {
+			fmt.Println(total.headline())
+			printed = time.Now()
+		}
+	}
+	fmt.Println(total.headline())
+	for _, name := range slices.Sorted(maps.Keys(total)) {
+		fmt.Printf("%9d  %s\n", total[name], name)
+	}
+}
+
+// runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
+func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
+		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag))
+	scratch := scratchDir(t)
+	defer os.RemoveAll(scratch)
+	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
+	out, err := child.CombinedOutput()
+	if child.ProcessState != nil {
+		total["CPU milliseconds"] += int((child.ProcessState.UserTime() + child.ProcessState.SystemTime()).Milliseconds())
+	}
+	var report bytes.Buffer
+	for line := range bytes.Lines(out) {
+		var c counts
+		if text, ok := bytes.CutPrefix(line, []byte(countsPrefix)); !ok || json.Unmarshal(text, &c) != nil {
+			report.Write(line)
+		}
+		for name, n := range c {
+			total[name] += n
+		}
+	}
+	if err != nil {
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t\n%s",
+			seed, err, seed, only, *largeFlag, &report)
+	}
+	return err == nil
+}
+
+// scratchVariable names the directory in which a child keeps the disks of its nodes. The parent deletes it, also after a panic.
+const scratchVariable = "RINGKV_WHOLETEST_SCRATCH"
+
+// scratchDir creates a directory, in memory if the system has a place for it: a real fsync takes long and proves nothing here.
+func scratchDir(t *testing.T) string {
+	parents := []string{os.Getenv(scratchVariable), "/dev/shm", os.TempDir()}
+	for _, parent := range slices.DeleteFunc(parents, func(p string) bool { return p == "" }) {
+		if free, err := freeBytes(parent); err != nil || free < 2<<30 && parent == "/dev/shm" { // containers have 64 MiB there
+			continue
+		}
+		if dir, err := os.MkdirTemp(parent, "ringkv-whole-"); err == nil { //nolint:usetesting // t.TempDir cannot be told where
+			return dir
+		}
+	}
+	return t.TempDir()
+}
+
+// runHere plays a run in this process.
+func runHere(t *testing.T, s shape, play func(*world)) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.threads))
+	defer debug.SetGCPercent(debug.SetGCPercent(300))
+	scratch := scratchDir(t)
+	defer os.RemoveAll(scratch)
+	path := filepath.Join(os.TempDir(), fmt.Sprintf("ringkv-whole-%d-%d.log", s.seed, os.Getpid()))
+	file, err := os.Create(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", s.seed, s, path)
+	tr := &trace{file: file, counts: counts{}}
+	defer watchClock(tr, s.nodes)()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, s, tr, scratch)
+		play(w)
+		w.end()
+		line, _ := json.Marshal(tr.counts)
+		fmt.Printf("%s%s\n", countsPrefix, line)
+	})
+	if !t.Failed() && !*keepFlag {
+		os.Remove(path)
+	}
+}
+
+// counts says how often something happened.
+type counts map[string]int
+
+func (c counts) headline() string {
+	faults := 0
+	for name, n := range c {
+		if strings.HasPrefix(name, "action: ") {
+			faults += n
+		}
+	}
+	return fmt.Sprintf("%d runs, %d failed, %v simulated in %v of CPU, %d faults and actions of the operator", c["runs"], c["failed runs"],
+		time.Duration(c["simulated seconds"])*time.Second, time.Duration(c["CPU milliseconds"]/1000)*time.Second, faults)
+}

@@ -1,0 +1,235 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/memnet"
+)
+
+const (
+	redisPort        = "6379"
+	redisWorkers     = 2
+	countRedisWrites = "writes acknowledged at the Redis port"
+)
+
+// redisClients uses the registers and the bank through the Redis port. Its requests join their histories, beside those over HTTP.
+type redisClients struct {
+	*trace
+	registers *registers
+	bank      *bank
+	host      *memnet.Host
+	nodes     int
+	secret    *secret.Secret // nil without TLS
+}
+
+func (w *world) newRedisClients(r *registers, b *bank) *redisClients {
+	c := &redisClients{trace: w.trace, registers: r, bank: b, host: w.net.Host(clientIP(1)), nodes: w.shape.nodes + 1}
+	if w.shape.tls {
+		c.secret = &w.secret
+	}
+	return c
+}
+
+func (*redisClients) setUp(context.Context, *worker) error                        { return nil }
+func (*redisClients) readAll(context.Context, *worker) error                      { return nil }
+func (*redisClients) sawSnapshot(map[string][]byte, time.Duration, time.Duration) {}
+func (*redisClients) check()                                                      {}
+
+// step connects to one of the first nodes, or to the first that joins, and sends some requests.
+func (r *redisClients) step(ctx context.Context, c *worker) {
+	sock, err := r.host.Dial(ctx, net.JoinHostPort(nodeIP(1+c.rng.IntN(r.nodes)).String(), redisPort))
+	if err != nil {
+		return
+	}
+	defer sock.Close()
+	deadline, _ := ctx.Deadline()
+	_ = sock.SetDeadline(deadline)
+	if r.secret != nil {
+		sock = tls.Client(sock, secret.ClientTLS([]secret.Secret{*r.secret}))
+	}
+	conn := &redisConn{trace: r.trace, out: sock, in: bufio.NewReader(sock)}
+	if r.secret != nil {
+		_, _ = conn.do("AUTH", r.secret.Operator())
+	}
+	for i := 0; i < 3 && conn.broken == nil; i++ {
+		pick(c.rng, r.pipeline, r.pipeline, r.pipeline, r.transferIfUnchanged, r.transferByScript, r.audit)(conn, c)
+	}
+}
+
+// pipeline sends up to three commands on registers at once. The port merges their writes.
+func (r *redisClients) pipeline(conn *redisConn, c *worker) {
+	var ops []*registerOp
+	var commands [][]string
+	for range 1 + c.rng.IntN(3) {
+		key, id := r.registers.next(c)
+		op, command := &registerOp{kind: pick(c.rng, "get", "get", "put", "put", "put if", "delete"), key: key, began: r.now()}, []string{"GET", key}
+		switch value := string(valueOf(id, 32)); op.kind {
+		case "put":
+			op.value, command = id, []string{"SET", key, value}
+		case "put if":
+			op.value, command = id, []string{"SET", key, value, "NX"}
+		case "delete":
+			command[0] = "DEL"
+		}
+		ops, commands = append(ops, op), append(commands, command)
+	}
+	conn.send(commands...)
+	for _, op := range ops {
+		reply, err := conn.receive()
+		switch {
+		case err != nil:
+		case op.kind == "get" && reply != nil:
+			op.value = r.registers.read(op.key, []byte(reply.(string)))
+		case op.kind == "put if" && reply == nil:
+			op.refused, err = true, client.ErrConditionFailed
+		case op.kind != "get":
+			r.add(countRedisWrites, 1)
+		}
+		r.registers.record(c, op, err)
+	}
+}
+
+func (r *redisClients) transferIfUnchanged(conn *redisConn, c *worker) {
+	r.bank.transfer(c, "transfer by WATCH", func(from, to string, amount int64) error {
+		_, err := conn.do("WATCH", from, to)
+		reply, readErr := conn.do("MGET", from, to)
+		if err = errors.Join(err, readErr); err != nil {
+			_, _ = conn.do("UNWATCH")
+			return errors.New(err.Error()) // nothing was sent that writes
+		}
+		var balances [2]int64
+		for i, balance := range reply.([]any) {
+			balances[i], _ = strconv.ParseInt(fmt.Sprint(balance), 10, 64)
+		}
+		amount = min(amount, balances[0])
+		conn.send([]string{"MULTI"}, []string{"SET", from, fmt.Sprint(balances[0] - amount)}, []string{"SET", to, fmt.Sprint(balances[1] + amount)},
+			[]string{"INCR", transfersKey}, []string{"EXEC"})
+		for range 4 {
+			_, _ = conn.receive()
+		}
+		return r.unlessNull(conn.receive())
+	})
+}
+
+const transferScript = `
+	if tonumber(redis.call("GET", KEYS[1])) < tonumber(ARGV[1]) then return false end
+	redis.call("DECRBY", KEYS[1], ARGV[1])
+	redis.call("INCRBY", KEYS[2], ARGV[1])
+	return redis.call("INCR", KEYS[3])`
+
+func (r *redisClients) transferByScript(conn *redisConn, c *worker) {
+	r.bank.transfer(c, "transfer by script", func(from, to string, amount int64) error {
+		return r.unlessNull(conn.do("EVAL", transferScript, "3", from, to, transfersKey, fmt.Sprint(amount)))
+	})
+}
+
+// unlessNull returns the error of a transfer, which is refused if its reply is null.
+func (r *redisClients) unlessNull(reply any, err error) error {
+	if err == nil && reply == nil {
+		return client.ErrConditionFailed
+	}
+	if err == nil {
+		r.add(countRedisWrites, 1)
+	}
+	return err
+}
+
+func (r *redisClients) audit(conn *redisConn, c *worker) {
+	began, least := r.now(), r.bank.committed.Load()
+	reply, err := conn.do(append([]string{"MGET"}, bankKeys()...)...)
+	if r.request(c, "audit by MGET", began, err, "%v", reply); err != nil {
+		return
+	}
+	values := map[string][]byte{}
+	for i, value := range reply.([]any) {
+		values[bankKeys()[i]] = fmt.Append(nil, value)
+	}
+	r.bank.audit(values, least)
+}
+
+// redisConn is a client of RESP2 that repeats nothing.
+type redisConn struct {
+	*trace
+	out    io.Writer
+	in     *bufio.Reader
+	broken error
+}
+
+func (c *redisConn) do(args ...string) (any, error) {
+	c.send(args)
+	return c.receive()
+}
+
+func (c *redisConn) send(commands ...[]string) {
+	var b []byte
+	for _, args := range commands {
+		b = fmt.Appendf(b, "*%d\r\n", len(args))
+		for _, arg := range args {
+			b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(arg), arg)
+		}
+	}
+	if c.broken == nil {
+		_, c.broken = c.out.Write(b)
+	}
+}
+
+// receive returns nil, a string or a slice. Its error is an ErrUnknownOutcome unless the port has said that nothing happened.
+func (c *redisConn) receive() (reply any, err error) {
+	if c.broken == nil {
+		reply, c.broken = c.read()
+	}
+	if c.broken != nil {
+		return nil, fmt.Errorf("%w: %w", client.ErrUnknownOutcome, c.broken)
+	}
+	refusal, ok := reply.(error)
+	if !ok {
+		return reply, nil
+	}
+	switch code, _, _ := strings.Cut(refusal.Error(), " "); code {
+	case "UNKNOWN":
+		return nil, fmt.Errorf("%w: %w", client.ErrUnknownOutcome, refusal)
+	case "ABORTED", "EXECABORT":
+	default:
+		c.fail("a valid Redis command is refused: %v", refusal)
+	}
+	return nil, refusal
+}
+
+func (c *redisConn) read() (any, error) {
+	line, err := c.in.ReadString('\n')
+	if err != nil {
+		return nil, err
+	}
+	text := strings.TrimSuffix(line[1:], "\r\n")
+	switch n, _ := strconv.Atoi(text); {
+	case line[0] == '-':
+		return errors.New(text), nil
+	case line[0] != '$' && line[0] != '*':
+		return text, nil
+	case n < 0:
+		return nil, nil
+	case line[0] == '$':
+		b := make([]byte, n+2)
+		_, err := io.ReadFull(c.in, b)
+		return string(b[:n]), err
+	default:
+		elems := make([]any, n)
+		for i := 0; i < n && err == nil; i++ {
+			elems[i], err = c.read()
+		}
+		return elems, err
+	}
+}
