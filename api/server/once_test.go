@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
-	"github.com/ringkv/ringkv/internal/wholenode"
+	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/txn"
 )
 

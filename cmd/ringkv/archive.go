@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/archive"
-	"github.com/ringkv/ringkv/internal/archive/target"
+	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/app/archive/target"
 )
 
 const targetHelp = `TARGET is a directory, or a bucket: s3://bucket/path?endpoint=URL&region=R.

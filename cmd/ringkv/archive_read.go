@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringkv/ringkv/internal/archive"
+	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
 // archiveStatus is the JSON of "archive status".

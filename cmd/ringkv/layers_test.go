@@ -277,7 +277,7 @@ var layers = []layer{
 	{
 		pkg:   "txn/service",
 		deps:  []string{"internal/metric", "internal/budget", "internal/feature", "internal/sched", "ring", "storage/engine", "storage/command", "storage", "txn", "cluster"},
-		tests: []string{"storage/memdb", "internal/wholenode"},
+		tests: []string{"storage/memdb", "internal/app/wholenode"},
 	},
 	{
 		pkg: "cluster/sim",
@@ -317,7 +317,7 @@ var layers = []layer{
 		},
 		tests: []string{
 			"internal/testlog", "internal/secret", "internal/network", "internal/test/memnet", "internal/machine", "cluster", "api/server",
-			"internal/wholenode",
+			"internal/app/wholenode",
 		},
 	},
 	{pkg: "api/server/http1", deps: []string{"internal/routine"}},
@@ -334,7 +334,7 @@ var layers = []layer{
 			"internal/routine", "internal/budget", "internal/codec", "internal/mixedtls", "ring", "storage/engine", "storage/command", "cluster/watch", "cluster/history",
 			"cluster/health", "cluster/monitor", "txn", "cluster", "api/internal/idempotency", "api/internal/mediatype", "api/internal/jsontext", "api", "api/server/http1", "api/web",
 		},
-		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service", "internal/wholenode", "cluster/backup/backupfile"},
+		tests: []string{"internal/secret", "internal/testlog", "storage/change", "txn/service", "internal/app/wholenode", "cluster/backup/backupfile"},
 	},
 	{
 		pkg: "api/client/clienttest", // the server over one state machine in memory
@@ -346,13 +346,13 @@ var layers = []layer{
 	},
 
 	{pkg: "internal/test/s3test", deps: []string{"internal/freeport", "internal/testlog"}}, // for tests
-	{pkg: "internal/archive/target", deps: []string{"storage/datasync"}, tests: []string{"internal/test/s3test"}},
+	{pkg: "internal/app/archive/target", deps: []string{"storage/datasync"}, tests: []string{"internal/test/s3test"}},
 	{
-		pkg:  "internal/archive", // a client of the cluster
+		pkg:  "internal/app/archive", // a client of the cluster
 		deps: []string{"internal/routine", "internal/textfile", "internal/position", "ring", "storage/command", "cluster/backup/backupfile", "api", "api/client"},
 	},
 
-	{pkg: "internal/wholenode", deps: []string{"cluster", "txn/service", "api/server"}},
+	{pkg: "internal/app/wholenode", deps: []string{"cluster", "txn/service", "api/server"}},
 	{pkg: "cmd/ringkv/demo", deps: []string{"internal/routine", "api", "api/client"}, tests: []string{"api/client/clienttest"}},
 	{pkg: "cmd/ringkv/output", deps: []string{"internal/routine"}},
 	{pkg: "cmd/ringkv/internal/sysmem"},
@@ -365,9 +365,9 @@ var layers = []layer{
 	{
 		pkg: "cmd/ringkv",
 		deps: []string{
-			"internal/routine", "internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "internal/wholenode", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
+			"internal/routine", "internal/secret", "internal/certfile", "cluster/backup/backupfile", "cluster/offline", "cluster", "internal/app/wholenode", "api", "api/client", "api/server", "cmd/ringkv/demo", "cmd/ringkv/output",
 			"cmd/ringkv/internal/watchdog", "cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "internal/textfile",
-			"internal/budget", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units", "internal/archive", "internal/archive/target",
+			"internal/budget", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units", "internal/app/archive", "internal/app/archive/target",
 		},
 		tests: []string{"api/client/clienttest"},
 	},
@@ -376,9 +376,9 @@ var layers = []layer{
 		pkg: "internal/test/wholetest",
 		tests: []string{
 			"internal/secret", "internal/network", "internal/test/memnet", "internal/machine", "ring", "storage/engine", "storage/datasync",
-			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/wholenode",
+			"storage/raftlog", "storage/raftlog/memfs", "cluster/datadir", "cluster/backup/backupfile", "cluster", "txn/serial", "internal/app/wholenode",
 			"api", "api/client", "api/server", "storage/command", "internal/test/check/register", "internal/test/check/sortedmap", "internal/feature", "internal/budget",
-			"internal/archive", "internal/archive/target", "internal/test/check/watchcheck",
+			"internal/app/archive", "internal/app/archive/target", "internal/test/check/watchcheck",
 		},
 	},
 	{pkg: "docs/boxoffice", deps: []string{"api/client"}},
@@ -415,8 +415,8 @@ var vendors = []vendor{
 	{"google.golang.org/protobuf", append([]string{"storage/badgerdb"}, replicators...)}, // Badger's manifest, raft's messages
 	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}},
 	{"github.com/klauspost/compress", []string{"cluster/backup/backupfile", "storage/badgerdb"}},
-	{"github.com/minio/minio-go/v7", []string{"internal/archive/target"}},
-	{"filippo.io/age", []string{"internal/archive"}},
+	{"github.com/minio/minio-go/v7", []string{"internal/app/archive/target"}},
+	{"filippo.io/age", []string{"internal/app/archive"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
 	{"github.com/prometheus", []string{"api/server"}},
@@ -424,7 +424,7 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sync", []string{"internal/archive", "internal/test/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
+	{"golang.org/x/sync", []string{"internal/app/archive", "internal/test/wholetest", "cluster", "cluster/internal/membership", "cluster/internal/upkeep", "cluster/internal/keys", "cluster/internal/backups", "cluster/monitor", "cluster/gossip", "cluster/transport", "api/client", "cmd/ringkv"}},
 	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/archive"
-	"github.com/ringkv/ringkv/internal/archive/target"
+	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/app/archive/target"
 )
 
 const restoreLong = `Restore a backup, or with --at a moment of an archive, into a cluster that has no

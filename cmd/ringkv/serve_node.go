@@ -13,8 +13,8 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/internal/wholenode"
 )
 
 // Limits and defaults of a node. Other files use these constants, because only this file may import packages that do not compile for

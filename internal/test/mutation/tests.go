@@ -36,7 +36,7 @@ func tests() []test {
 		rapid("cluster/meta", "TestInvariantsOfChanges"),
 		rapid("cluster/readindex", "TestReadsAreLinearizable"),
 		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
-		rapid("internal/archive", "TestMomentsAgainstModel"),
+		rapid("internal/app/archive", "TestMomentsAgainstModel"),
 		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),

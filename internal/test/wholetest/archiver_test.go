@@ -21,8 +21,8 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	archives "github.com/ringkv/ringkv/internal/archive"
-	"github.com/ringkv/ringkv/internal/archive/target"
+	archives "github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/app/archive/target"
 	"github.com/ringkv/ringkv/storage/command"
 )
 

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/archive"
+	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
 // TestMomentsAgainstModel runs archivers through random writes and faults. Each moment must be exactly the state of its cut. Each report

@@ -23,7 +23,7 @@ import (
 	"filippo.io/age"
 	"go.uber.org/goleak"
 
-	"github.com/ringkv/ringkv/internal/archive"
+	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/archive"
+	"github.com/ringkv/ringkv/internal/app/archive"
 )
 
 // No archiver runs for three days. It is started again after the mistake, and the operator asks for the minute before that.
