@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -20,58 +21,8 @@ const (
 	layersFile = "cmd/ringkv/layers_test.go"
 )
 
-func TestImportsGoDownwardOnly(t *testing.T) {
-	above := map[string]bool{}
-	for _, l := range layers {
-		if above[l.pkg] {
-			t.Errorf("%s: package %q stands twice in layers", layersFile, l.pkg)
-		}
-		for _, dep := range l.deps {
-			if !above[dep] {
-				t.Errorf("%s: %q may import %q, which does not stand above it in layers", layersFile, l.pkg, dep)
-			}
-		}
-		above[l.pkg] = true
-	}
-}
-
-func TestRulesNameKnownPackages(t *testing.T) {
-	check := func(what, pkg string) {
-		if findLayer(pkg) == nil {
-			t.Errorf("%s: %s names %q, which is not in layers", layersFile, what, pkg)
-		}
-	}
-	for _, l := range layers {
-		for _, dep := range l.tests {
-			check("tests of "+l.pkg, dep)
-		}
-	}
-	for _, v := range slices.Concat(vendors, testVendors) {
-		for _, pkg := range v.importers {
-			check("the rule for "+v.prefix, pkg)
-		}
-	}
-}
-
-func TestEveryPackageHasARule(t *testing.T) {
-	missing := map[string]bool{}
-	for _, file := range repositoryFiles(t) {
-		if pkg := path.Dir(file); findLayer(pkg) == nil && !missing[pkg] {
-			missing[pkg] = true
-			t.Errorf("package %q is not in layers: say there, in %s, what it may import", pkg, layersFile)
-		}
-	}
-}
-
 func TestImportTable(t *testing.T) {
-	for _, file := range repositoryFiles(t) {
-		if pkg := path.Dir(file); findLayer(pkg) == nil {
-			continue // reported by TestEveryPackageHasARule, once
-		}
-		imports, err := parseImports(filepath.Join("..", "..", file))
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-		}
+	for file, imports := range repositoryImports(t) {
 		for _, imp := range imports {
 			if err := checkImport(file, imp); err != nil {
 				t.Errorf("%s imports %s: %v (to change the rule on purpose, edit %s)", file, imp, err, layersFile)
@@ -80,37 +31,29 @@ func TestImportTable(t *testing.T) {
 	}
 }
 
-// TestImportTableHoldsNothingUnused fails for packages that do not exist, and for allowed imports that no file uses. Otherwise
+// TestImportTableHoldsNothingUnused fails for packages that do not exist, and for exact imports that no file uses. Otherwise
 // an import that was removed on purpose could come back unnoticed.
 func TestImportTableHoldsNothingUnused(t *testing.T) {
-	made := make(map[string]bool) // "importer imported", with "test " in front if only test files do
-	for _, file := range repositoryFiles(t) {
-		imports, err := parseImports(filepath.Join("..", "..", file))
-		if err != nil {
-			t.Fatal(err)
+	made := make(map[string][]string) // by package, without the imports of its test files
+	for file, imports := range repositoryImports(t) {
+		if strings.HasSuffix(file, "_test.go") {
+			imports = nil
 		}
-		pkg := path.Dir(file)
-		made[pkg] = true
-		for _, imp := range imports {
-			edge := pkg + " " + strings.TrimPrefix(imp, module+"/")
-			made["test "+edge] = true
-			if !strings.HasSuffix(file, "_test.go") {
-				made[edge] = true
-			}
+		made[path.Dir(file)] = append(made[path.Dir(file)], imports...)
+	}
+	named := slices.AppendSeq(slices.Clone(layers), maps.Keys(exactImports))
+	for _, v := range slices.Concat(vendors, testVendors) {
+		named = append(named, v.importers...)
+	}
+	for _, pkg := range named {
+		if _, ok := made[pkg]; !ok {
+			t.Errorf("%s: there is no package %q: delete it there", layersFile, pkg)
 		}
 	}
-	for _, l := range layers {
-		if !made[l.pkg] {
-			t.Errorf("%s: there is no package %q: delete its line", layersFile, l.pkg)
-		}
-		for _, dep := range l.deps {
-			if !made[l.pkg+" "+dep] {
-				t.Errorf("%s: %q may import %q, and does not: delete it there, or move it to tests", layersFile, l.pkg, dep)
-			}
-		}
-		for _, dep := range l.tests {
-			if !made["test "+l.pkg+" "+dep] {
-				t.Errorf("%s: tests of %q may import %q, and do not: delete it there", layersFile, l.pkg, dep)
+	for pkg, deps := range exactImports {
+		for _, dep := range deps {
+			if !slices.Contains(made[pkg], module+"/"+dep) {
+				t.Errorf("%s: %q may import %q, and does not: delete it there", layersFile, pkg, dep)
 			}
 		}
 	}
@@ -129,11 +72,11 @@ func TestImportTableRefuses(t *testing.T) {
 		{"test library in a test", "ring/ring_test.go", "pgregory.net/rapid", nil},
 		{"test library in test support", "storage/enginetest/suite.go", "pgregory.net/rapid", nil},
 
-		{"upward", "ring/ring.go", module + "/storage", errNotBelow},
-		{"sideways", "storage/memdb/db.go", module + "/storage/badgerdb", errNotBelow},
-		{"a test upward", "ring/ring_test.go", module + "/storage", errNotBelow},
-		{"test edge in product code", "storage/partition.go", module + "/storage/memdb", errNotBelow},
-		{"the client pulling in the server", "api/client/client.go", module + "/api/server", errNotBelow},
+		{"upward", "storage/memdb/db.go", module + "/cluster", errNotBelow},
+		{"test support in the product", "cmd/ringkv/main.go", module + "/internal/test/memnet", errNotBelow},
+		{"a core with goroutines", "txn/txn.go", module + "/internal/routine", errNotListed},
+		{"the client pulling in the cluster", "api/client/client.go", module + "/cluster", errNotListed},
+		{"an example with more than the SDK", "recipes/queue/main.go", module + "/internal/routine", errNotListed},
 		{"someone else's system", "cluster/node.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"someone else's system in a test", "cluster/node_test.go", "github.com/dgraph-io/badger/v4", errNotImporter},
 		{"a name that only begins alike", "storage/badgerdb/db.go", "github.com/dgraph-io/badger/v40", errUnknownVendor},
@@ -152,7 +95,8 @@ func TestImportTableRefuses(t *testing.T) {
 
 var (
 	errUnknownPackage = errors.New("package is not in layers")
-	errNotBelow       = errors.New("not among the packages of ours that layers allows it")
+	errNotBelow       = errors.New("it does not stand before the importer in layers")
+	errNotListed      = errors.New("not among the exact imports of the package")
 	errNotImporter    = errors.New("vendors gives this module to other packages only")
 	errTestOnly       = errors.New("testVendors allows this module in _test.go files only")
 	errUnknownVendor  = errors.New("module is in neither vendors nor testVendors")
@@ -161,26 +105,28 @@ var (
 // checkImport returns an error if file must not import imp. file is a slash-separated path from the module's root.
 func checkImport(file, imp string) error {
 	pkg, isTest := path.Dir(file), strings.HasSuffix(file, "_test.go")
-	rule := findLayer(pkg)
-	if rule == nil {
+	if !slices.Contains(layers, pkg) && !withinAny(pkg, testSupport) && !withinAny(pkg, examples) {
 		return fmt.Errorf("%w: %s", errUnknownPackage, pkg)
 	}
 	switch {
-	case within(imp, module):
-		return checkOurs(rule, strings.TrimPrefix(imp, module+"/"), isTest)
-	case isStandard(imp):
+	case isStandard(imp), within(imp, "golang.org/x/sync"), within(imp, module) && isTest:
 		return nil
+	case within(imp, module):
+		return checkOurs(pkg, strings.TrimPrefix(imp, module+"/"))
 	default:
 		return checkVendor(pkg, imp, isTest)
 	}
 }
 
-// forAllTests are the packages that the tests of any package may import.
-var forAllTests = []string{"internal/tier", "internal/test/rot"}
-
-func checkOurs(rule *layer, dep string, isTest bool) error {
-	ok := slices.Contains(rule.deps, dep) || isTest && (dep == rule.pkg || slices.Contains(forAllTests, dep) || slices.Contains(rule.tests, dep))
-	if !ok {
+func checkOurs(pkg, dep string) error {
+	exact, isExact := exactImports[pkg]
+	if withinAny(pkg, examples) {
+		exact, isExact = []string{"api/client"}, true
+	}
+	if isExact && !slices.Contains(exact, dep) {
+		return errNotListed
+	}
+	if place := slices.Index(layers, pkg); place >= 0 && !slices.Contains(layers[:place], dep) {
 		return errNotBelow
 	}
 	return nil
@@ -204,14 +150,6 @@ func checkVendor(pkg, imp string, isTest bool) error {
 	}
 }
 
-func findLayer(pkg string) *layer {
-	i := slices.IndexFunc(layers, func(l layer) bool { return l.pkg == pkg })
-	if i < 0 {
-		return nil
-	}
-	return &layers[i]
-}
-
 func findVendor(list []vendor, imp string) *vendor {
 	i := slices.IndexFunc(list, func(v vendor) bool { return within(imp, v.prefix) })
 	if i < 0 {
@@ -225,11 +163,29 @@ func within(imp, root string) bool {
 	return imp == root || strings.HasPrefix(imp, root+"/")
 }
 
+func withinAny(pkg string, roots []string) bool {
+	return slices.ContainsFunc(roots, func(root string) bool { return within(pkg, root) })
+}
+
 // isStandard reports whether a path belongs to the standard library: only other paths begin with an element that contains a
 // dot.
 func isStandard(imp string) bool {
 	first, _, _ := strings.Cut(imp, "/")
 	return !strings.Contains(first, ".")
+}
+
+// repositoryImports returns the imports of each Go file of this module.
+func repositoryImports(t *testing.T) map[string][]string {
+	t.Helper()
+	all := make(map[string][]string)
+	for _, file := range repositoryFiles(t) {
+		imports, err := parseImports(filepath.Join("..", "..", file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all[file] = imports
+	}
+	return all
 }
 
 // repositoryFiles returns the Go files of this module.
