@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/workload"
 )
 
 // Free bytes at fullness 1 and 2.
@@ -72,7 +73,7 @@ func (w *world) emptyLogs(c *client.Client, dir string) {
 		}
 		return fmt.Errorf("want 507, got %v", err)
 	}
-	tag, protocol := client.Range{Prefix: logs + "{t}"}, anyProtocol(&worker{rng: w.rng})
+	tag, protocol := client.Range{Prefix: logs + "{t}"}, workload.AnyProtocol(w.rng)
 	for _, step := range []struct {
 		name string
 		do   func() error

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -84,7 +85,7 @@ func (s largeShape) run(w *world) {
 	if !w.formInTime() {
 		return
 	}
-	w.load = w.startWorkload()
+	w.load = w.startWorkload(workload.All &^ workload.Archiver)
 	steps := []func(){w.takeNode, w.removeNode, w.drainAndRefill, w.changeReplicasInTime}
 	w.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	for _, step := range slices.Insert(steps[:2], 0, w.readInTime) {

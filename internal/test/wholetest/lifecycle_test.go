@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -47,7 +48,8 @@ func TestLifecycle(t *testing.T) {
 		if w.foundingLevel = feature.Newest - 1; !w.formInTime() {
 			return
 		}
-		w.foundingLevel, w.load = 0, w.startWorkload()
+		w.load = w.startWorkload(workload.All &^ workload.Archiver)
+		w.foundingLevel = 0
 		for _, step := range []func(){w.upgrade, w.takeNode, w.loseZone, w.replaceDiskInTime, w.removeNode, w.changeReplicasInTime, w.readInTime} {
 			if step(); w.failed() || !w.transfers() {
 				break
@@ -59,17 +61,8 @@ func TestLifecycle(t *testing.T) {
 
 // transfers requires that the bank commits a transfer and passes an audit. It reports whether it has.
 func (w *world) transfers() bool {
-	c, before := &worker{w.filter((*node).running)[0].admin, 100, w.rng}, w.load.bank.committed.Load()
 	return w.inTime("a transfer and an audit", actionLimit, func(within time.Duration) error {
-		return w.awaitUntil(time.Now().Add(within), func() error {
-			for try := 0; try < 10 && w.load.bank.committed.Load() == before; try++ { // a step may be an audit, or overdraw an account
-				w.load.bank.step(w.within(patience), c)
-			}
-			if w.load.bank.committed.Load() == before {
-				return fmt.Errorf("the bank stands at %d transfers", before)
-			}
-			return w.load.bank.readAll(w.within(patience), c)
-		})
+		return w.awaitUntil(time.Now().Add(within), w.load.Progress(workload.Bank, 1))
 	})
 }
 
@@ -108,6 +101,7 @@ func (w *world) upgrade() {
 		}
 		return w.awaitUntil(time.Now().Add(within), func() error { return atLevel(feature.Newest) })
 	})
+	w.load.Raise(feature.Newest)
 }
 
 // loseZone cuts the power of a zone. The others must serve all partitions, and then it returns.

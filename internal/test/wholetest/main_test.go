@@ -20,6 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -52,7 +53,6 @@ var fixedRuns = []struct {
 // Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
 const (
 	countBatched = "operations that nodes got in batches"
-	countMany    = "operations of GetMany and PutMany"
 	leastMerged  = 20
 )
 
@@ -82,11 +82,11 @@ func TestWholeNodes(t *testing.T) {
 			t.Run(r.name, func(t *testing.T) {
 				total := counts{}
 				passed := runInChild(t, r.seed, r.only, total)
-				merged := total[countBatched] - total[countMany]
+				merged := total[countBatched] - total[workload.CountMany]
 				if t.Logf("at least %d calls were merged", merged); passed && merged < leastMerged {
 					t.Errorf("at least %d calls were merged, want %d", merged, leastMerged)
 				}
-				if passed && total[countRedisWrites] == 0 {
+				if passed && total[workload.CountRedisWrites] == 0 {
 					t.Error("the Redis port has acknowledged no write")
 				}
 			})
@@ -185,13 +185,13 @@ func runHere(t *testing.T, s shape, play func(*world)) {
 	}
 	defer file.Close()
 	fmt.Printf("seed %d: %+v\ntrace with the history and the logs of the nodes: %s\n", s.seed, s, path)
-	tr := &trace{file: file, counts: counts{}}
+	tr := newTrace(file)
 	defer watchClock(tr, s.nodes)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, s, tr, scratch)
 		play(w)
 		w.end()
-		line, _ := json.Marshal(tr.counts)
+		line, _ := json.Marshal(tr.Counts())
 		fmt.Printf("%s%s\n", countsPrefix, line)
 	})
 	if !t.Failed() && !*keepFlag {

@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
-	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/internal/test/workload"
 )
 
 const patience = 5 * time.Second // of the operator, for a request
@@ -214,36 +214,10 @@ func (w *world) checkBackups() {
 	for i, b := range w.backups {
 		if i == len(w.backups)-1 {
 			w.restore(b)
-		} else if values, err := b.read(); err != nil {
+		} else if values, err := workload.ValuesOf(b.file); err != nil {
 			w.fail("read a backup that verifies: %v", err)
 		} else {
-			w.load.sawSnapshot(values, b.began, b.end)
-		}
-	}
-}
-
-func (b *backup) read() (map[string][]byte, error) {
-	r, err := backupfile.NewReader(bytes.NewReader(b.file))
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	values := map[string][]byte{}
-	for {
-		records, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return values, nil
-		}
-		if err == nil {
-			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				if r.Item != nil {
-					values[string(r.Item.Key)] = bytes.Clone(r.Item.Value)
-				}
-				return nil
-			})
-		}
-		if err != nil {
-			return nil, err
+			w.load.SawSnapshot(values, b.began, b.end)
 		}
 	}
 }
@@ -269,6 +243,6 @@ func (w *world) restore(b *backup) {
 		}
 		values[item.Key] = item.Value
 	}
-	w.load.sawSnapshot(values, b.began, b.end)
+	w.load.SawSnapshot(values, b.began, b.end)
 	w.add("restored backups", 1)
 }

@@ -43,7 +43,7 @@ type process struct {
 func (w *world) startProcess(n *node) *process {
 	p := &process{host: w.net.Host(n.ip), disk: n.disk, trace: w.trace, ended: make(chan struct{})}
 	var abandoned io.Closer
-	log := w.logger(n.name, &p.killed)
+	log := w.Logger(n.name, &p.killed)
 	cfg := cluster.Config{
 		Name: n.name, DataDir: p.disk.dir, Zone: n.zone, Weight: w.shape.weights[n.name], Join: n.join, Expect: n.expect,
 		HTTP: n.http(), Peer: n.addr("7947"), Gossip: n.gossip(),

@@ -139,7 +139,7 @@ func (w *world) readInTime() {
 			}
 			values[item.Key] = item.Value
 		}
-		w.load.sawSnapshot(values, began, w.now())
+		w.load.SawSnapshot(values, began, w.now())
 		return nil
 	})
 	w.inTime("a backup", backupLimit, func(within time.Duration) error {

@@ -38,7 +38,7 @@ func watchClock(tr *trace, nodes int) (stop func()) {
 				return
 			case <-time.After(2 * time.Second):
 			}
-			if now := tr.beats.Load(); now != last {
+			if now := tr.Beats.Load(); now != last {
 				last, since = now, cpuTime()
 				continue
 			}
@@ -48,7 +48,7 @@ func watchClock(tr *trace, nodes int) (stop func()) {
 			buf := make([]byte, 16<<20)
 			all := string(buf[:runtime.Stack(buf, true)])
 			if awake, stuck := keepingTime(all); stuck || cpuTime()-since > maxBusy {
-				fmt.Fprint(tr.file, all)
+				fmt.Fprint(tr.File, all)
 				fmt.Printf("FAILURE: virtual time stands still because of these goroutines; the trace has all:\n%s", awake)
 				os.Exit(1)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -44,8 +45,7 @@ type world struct {
 	processes sync.WaitGroup
 	desk      *memnet.Host // the operator's; no fault cuts it off
 	clients   []*client.Client
-	load      *workload
-	archiver  *archiver // nil in scripted runs
+	load      *workload.Workload
 	tokens    []*token
 	backups   []*backup // those that succeeded
 
@@ -96,7 +96,7 @@ func clientIP(i int) netip.Addr { return netip.AddrFrom4([4]byte{198, 51, 100, b
 
 func newWorld(t *testing.T, s shape, tr *trace, scratch string) *world {
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // virtual time begins before certificates are valid
-	tr.start = time.Now()
+	tr.Start = time.Now()
 	w := &world{trace: tr, t: t, shape: s, replicas: s.replicas, scratch: scratch, net: memnet.New(s.seed, s.latency), secret: secret.New()}
 	w.rng = rand.New(rand.NewPCG(s.seed, 1))
 	w.desk = w.net.Host(clientIP(200))
@@ -114,8 +114,7 @@ func (w *world) run() {
 	if !w.makeWhole() {
 		return
 	}
-	w.load = w.startWorkload()
-	w.archiver = w.startArchiver()
+	w.load = w.startWorkload(workload.All)
 	w.playFaults()
 }
 
@@ -128,16 +127,12 @@ func (w *world) playFaults() {
 	}
 	w.pass(3 * time.Second)
 	whole := !w.failed() && w.makeWhole()
-	w.load.stop()
-	if w.archiver != nil {
-		w.archiver.finish(whole)
-	}
+	w.load.Stop()
 	if !w.failed() {
-		w.load.readEverything(whole)
-		w.load.stopWatches() // their clients have the address that the restored cluster gets
+		w.readEverything(whole) // it ends the watches, whose clients have the address that the restored cluster gets
 		w.checkBackups()
 	}
-	w.load.check()
+	w.load.Check()
 }
 
 // end stops everything. synctest then fails the run if a goroutine is left.
@@ -228,7 +223,7 @@ func (w *world) any(keep func(*node) bool) *node {
 
 // within returns a context for a request of the operator.
 func (w *world) within(d time.Duration) context.Context {
-	w.beats.Add(1)
+	w.Beats.Add(1)
 	ctx, cancel := context.WithTimeout(w.t.Context(), d)
 	w.t.Cleanup(cancel)
 	return ctx
@@ -268,7 +263,7 @@ func (w *world) kill(n *node, powerLoss bool) {
 // pass lets time pass. Meanwhile nodes that stopped by themselves are started again, as a service manager would.
 func (w *world) pass(d time.Duration) {
 	for end := time.Now().Add(d); ; {
-		w.beats.Add(1)
+		w.Beats.Add(1)
 		for _, n := range w.nodes {
 			if w.reap(n); n.down() && !n.restartAt.IsZero() && time.Now().After(n.restartAt) {
 				w.start(n)

@@ -18,7 +18,10 @@ import (
 type Writer struct {
 	// Timeout limits each write. A short one makes many outcomes unknown. Default: only the client's limits.
 	Timeout time.Duration
+	// Ended, if set, is called with the result of the write of each key.
+	Ended func(key string, began time.Time, err error)
 
+	began     time.Time // of the last write
 	prefix    string
 	history   *History
 	rng       *rand.Rand
@@ -161,6 +164,7 @@ func (s *Writer) remove(ctx context.Context, key string, found presence, opts ..
 
 // bounded returns the context of one write. The write is finished even if ctx ends.
 func (s *Writer) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	s.began = time.Now()
 	ctx = context.WithoutCancel(ctx)
 	if s.Timeout > 0 {
 		return context.WithTimeout(ctx, s.Timeout)
@@ -170,6 +174,9 @@ func (s *Writer) bounded(ctx context.Context) (context.Context, context.CancelFu
 
 // record records the result of a write.
 func (s *Writer) record(key string, d *write, err error) {
+	if s.Ended != nil {
+		s.Ended(key, s.began, err)
+	}
 	d.result = s.result(err)
 	s.last[key] = api.Version(d.version)
 	if d.result == aborted && errors.Is(err, client.ErrConditionFailed) {

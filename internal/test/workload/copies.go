@@ -1,13 +1,10 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -26,10 +23,9 @@ const (
 // copies checks watches that begin with the state: of a prefix, of a tag and of a single key. Every put is conditional, and its value
 // names the version that it replaces. So each event shows whether the copy was right before it.
 type copies struct {
-	*trace
-	shape                 shape
-	stopWrites, stopReads context.CancelFunc
-	writers, readers      sync.WaitGroup
+	*run
+	stopWrites       context.CancelFunc
+	writers, readers sync.WaitGroup
 
 	lock  sync.Mutex // guards what follows, and the states of the copies
 	all   []*keyCopy
@@ -61,38 +57,34 @@ func (k *keyCopy) has(key string) bool {
 	return key == k.name || !k.exact && strings.HasPrefix(key, k.name)
 }
 
-func startCopies(ctx context.Context, t *trace, s shape, c *worker) *copies {
-	p := &copies{trace: t, shape: s, all: []*keyCopy{{name: copyPrefix}, {name: copyPrefix + "{t}/"}, {name: copyPrefix + "0", exact: true}}}
+func startCopies(ctx context.Context, s *run, c *worker) *copies {
+	p := &copies{run: s, all: []*keyCopy{{name: copyPrefix}, {name: copyPrefix + "{t}/"}, {name: copyPrefix + "0", exact: true}}}
 	writing, stopWrites := context.WithCancel(ctx)
-	reading, stopReads := context.WithCancel(ctx)
-	p.stopWrites, p.stopReads = stopWrites, stopReads
-	own := func(i int) *worker { return &worker{c.Client, c.id, rand.New(rand.NewPCG(s.seed, uint64(2000+i)))} }
-	for i, keys := range [][]string{{copyPrefix + "0", copyPrefix + "{t}/0"}, {copyPrefix + "00", copyPrefix + "{t}/1"}} {
+	p.stopWrites = stopWrites
+	for _, keys := range [][]string{{copyPrefix + "0", copyPrefix + "{t}/0"}, {copyPrefix + "00", copyPrefix + "{t}/1"}} {
+		writer := c.fork()
 		p.writers.Go(func() {
-			for c := own(i); ; p.burst(ctx, c, keys) {
-				select {
-				case <-writing.Done():
-					return
-				case <-time.After(p.untilRound()):
-				}
+			for sleep(writing, p.untilRound()) {
+				p.burst(ctx, writer, keys)
 			}
 		})
 	}
-	for i, k := range p.all {
-		p.readers.Go(func() { p.follow(reading, writing, own(10+i), k) })
+	for _, k := range p.all {
+		reader := c.fork()
+		p.readers.Go(func() { p.follow(ctx, writing, reader, k) })
 	}
 	return p
 }
 
-func (p *copies) untilRound() time.Duration { return copyRound - p.now()%copyRound }
+func (p *copies) untilRound() time.Duration { return copyRound - p.Now()%copyRound }
 
 // burst changes two keys a few times in a row: by puts, some with a TTL, by deletes, and by transactions.
 func (p *copies) burst(ctx context.Context, c *worker, keys []string) {
-	ctx, cancel := context.WithTimeout(ctx, copyRound)
+	ctx, cancel := context.WithTimeout(ctx, p.limit(copyRound))
 	defer cancel()
 	seen, err := getAll(ctx, c, keys)
 	for n := 0; n < 4 && err == nil; n++ {
-		began, one := p.now(), c.rng.IntN(len(seen))
+		began, one := p.Now(), c.rng.IntN(len(seen))
 		written, txn := seen[one:one+1], client.NewTxn()
 		if c.rng.IntN(3) == 0 {
 			written = seen
@@ -104,7 +96,7 @@ func (p *copies) burst(ctx context.Context, c *worker, keys []string) {
 			} else {
 				txn.IfVersion(old.Key, old.Version)
 			}
-			value := valueOf(uint64(old.Version), pick(c.rng, 8, 8, 8, 8, 8, 8, 8, min(p.shape.largestValue, 128<<10)))
+			value := valueOf(uint64(old.Version), pick(c.rng, 8, 8, 8, 8, 8, 8, 8, min(p.LargestValue, 128<<10)))
 			switch {
 			case deletes:
 				txn.Delete(old.Key)
@@ -124,7 +116,7 @@ func (p *copies) burst(ctx context.Context, c *worker, keys []string) {
 		for i := range written {
 			if written[i].Version = 0; !deletes {
 				written[i].Version = result.Results[i].Version
-				p.acked = append(p.acked, ackedPut{written[i].Key, written[i].Version, began, p.now()})
+				p.acked = append(p.acked, ackedPut{written[i].Key, written[i].Version, began, p.Now()})
 			}
 		}
 		p.lock.Unlock()
@@ -134,7 +126,7 @@ func (p *copies) burst(ctx context.Context, c *worker, keys []string) {
 // follow keeps a copy until ctx ends. Each round has a new watch, at the next node. Until writing ends, half of them ask for the state.
 func (p *copies) follow(ctx, writing context.Context, c *worker, k *keyCopy) {
 	for cursor := ""; ctx.Err() == nil; {
-		time.Sleep(between(c.rng, time.Microsecond, 16*p.shape.latency+4*p.shape.fsync))
+		time.Sleep(between(c.rng, time.Microsecond, 16*p.Latency+4*p.Fsync))
 		if writing.Err() == nil && c.rng.IntN(2) == 0 {
 			cursor = ""
 		}
@@ -147,7 +139,7 @@ func (p *copies) follow(ctx, writing context.Context, c *worker, k *keyCopy) {
 			length += 4 * copyRound
 		}
 		round, cancel := context.WithTimeout(ctx, length)
-		asked := p.now()
+		asked := p.Now()
 		stream, err := c.Watch(round, k.name, opts...)
 		for err == nil {
 			var e client.Event
@@ -160,7 +152,7 @@ func (p *copies) follow(ctx, writing context.Context, c *worker, k *keyCopy) {
 			stream.Close()
 		}
 		if errors.Is(err, client.ErrInvalid) || errors.Is(err, client.ErrCursorTooOld) || errors.Is(err, client.ErrUpgradePending) {
-			p.fail("the watch for the copy of %s ended: %v", k.name, err)
+			p.Fail("the watch for the copy of %s ended: %v", k.name, err)
 		}
 		<-round.Done()
 		cancel()
@@ -168,7 +160,7 @@ func (p *copies) follow(ctx, writing context.Context, c *worker, k *keyCopy) {
 }
 
 func (p *copies) saw(k *keyCopy, e *client.Event, asked time.Duration) {
-	p.line("copy of %s: %s %s version %d", k.name, e.Kind, e.Key, e.Version)
+	p.Line("copy of %s: %s %s version %d", k.name, e.Kind, e.Key, e.Version)
 	p.lock.Lock()
 	defer p.lock.Unlock()
 	if e.Kind == client.EventReset {
@@ -178,25 +170,25 @@ func (p *copies) saw(k *keyCopy, e *client.Event, asked time.Duration) {
 	s := k.states[len(k.states)-1]
 	if e.Kind == client.EventReady {
 		if s.ready == 0 {
-			s.ready, s.atReady = p.now(), maps.Clone(s.keys)
-			p.add("copies that were filled", 1)
+			s.ready, s.atReady = p.Now(), maps.Clone(s.keys)
+			p.Add("copies that were filled", 1)
 		}
 		return
 	}
 	old, intact := idOf(e.Value)
 	switch put := e.Kind == client.EventPut; {
 	case !k.has(e.Key) || (e.Cursor == "") != (s.ready == 0):
-		p.fail("the copy of %s gets %s with the cursor %q", k.name, e.Key, e.Cursor)
+		p.Fail("the copy of %s gets %s with the cursor %q", k.name, e.Key, e.Cursor)
 	case put && !intact && (e.Value != nil || s.ready == 0):
-		p.fail("the copy of %s gets version %d of %s with a value that nobody wrote", k.name, e.Version, e.Key)
+		p.Fail("the copy of %s gets version %d of %s with a value that nobody wrote", k.name, e.Version, e.Key)
 	case s.ready == 0:
 	case e.Version <= s.keys[e.Key] || !put && s.keys[e.Key] == 0:
-		p.fail("a repetition after ready: the copy of %s gets %s of %s version %d, and has version %d", k.name, e.Kind, e.Key, e.Version, s.keys[e.Key])
+		p.Fail("a repetition after ready: the copy of %s gets %s of %s version %d, and has version %d", k.name, e.Kind, e.Key, e.Version, s.keys[e.Key])
 	case intact && api.Version(old) != s.keys[e.Key]:
-		p.fail("the copy of %s is wrong: it has version %d of %s, but version %d has replaced %d", k.name, s.keys[e.Key], e.Key, e.Version, old)
+		p.Fail("the copy of %s is wrong: it has version %d of %s, but version %d has replaced %d", k.name, s.keys[e.Key], e.Key, e.Version, old)
 	default:
 		s.changes[e.Key] = append(s.changes[e.Key], e.Version)
-		p.add("changes of copies after ready", 1)
+		p.Add(countChanges, 1)
 	}
 	if s.keys[e.Key] = e.Version; e.Kind != client.EventPut {
 		delete(s.keys, e.Key)
@@ -241,9 +233,9 @@ func (p *copies) check() {
 				switch {
 				case s.ready == 0 || !k.has(put.key):
 				case put.end < s.asked && had != 0 && had < put.version:
-					p.fail("the copy of %s at %v has version %d of %s, but %d was acknowledged before", k.name, s.ready, had, put.key, put.version)
+					p.Fail("the copy of %s at %v has version %d of %s, but %d was acknowledged before", k.name, s.ready, had, put.key, put.version)
 				case put.began > s.ready && len(changes) > 0 && put.version < slices.Max(changes) && !slices.Contains(changes, put.version):
-					p.fail("a gap: the copy of %s since %v lacks version %d of %s", k.name, s.ready, put.version, put.key)
+					p.Fail("a gap: the copy of %s since %v lacks version %d of %s", k.name, s.ready, put.version, put.key)
 				}
 			}
 		}

@@ -1,6 +1,4 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"bytes"
@@ -26,9 +24,9 @@ const (
 	maxSearchSteps      = 300_000
 )
 
-// ranges checks that ranges in transactions, snapshots and listings have no phantoms. Its transactions are in rangetxns_test.go.
+// ranges checks that ranges in transactions, snapshots and listings have no phantoms. Its transactions are in rangetxns.go.
 type ranges struct {
-	*trace
+	*run
 	largest int           // value
 	think   time.Duration // the longest pause before a commit, and the longest TTL
 	lastID  atomic.Uint64 // of a value
@@ -47,9 +45,9 @@ type directory struct {
 	backups []sortedmap.Txn
 }
 
-func newRanges(t *trace, s shape) *ranges {
+func newRanges(s *run) *ranges {
 	const chunked = 64 << 10 // a snapshot reads values of this length in a round of their own
-	return &ranges{trace: t, largest: min(s.largestValue, chunked), think: 12*s.latency + 3*s.fsync}
+	return &ranges{run: s, largest: min(s.LargestValue, chunked), think: 12*s.Latency + 3*s.Fsync}
 }
 
 func newDirectory(number int, now func() time.Duration) *directory {
@@ -78,7 +76,7 @@ func (r *ranges) next() *directory {
 			return d
 		}
 	}
-	r.dirs = append(r.dirs, newDirectory(len(r.dirs), r.now))
+	r.dirs = append(r.dirs, newDirectory(len(r.dirs), r.Now))
 	return r.dirs[len(r.dirs)-1]
 }
 
@@ -97,7 +95,7 @@ func (r *ranges) item(key string, value []byte, keysOnly bool) sortedmap.Item {
 	}
 	id, intact := idOf(value)
 	if !intact {
-		r.fail("%s has a value of %d bytes that nobody wrote", key, len(value))
+		r.Fail("%s has a value of %d bytes that nobody wrote", key, len(value))
 	}
 	return sortedmap.Item{Key: key, Value: fmt.Sprint(id)}
 }
@@ -129,7 +127,7 @@ func found(items []sortedmap.Item) sortedmap.Response {
 // write puts or deletes a key without a transaction.
 func (r *ranges) write(ctx context.Context, c *worker, d *directory) {
 	op := r.drawWrite(c, d)
-	began, call := r.now(), d.Begin(c.id, sortedmap.Do(op.Op))
+	began, call := r.Now(), d.Begin(c.id, sortedmap.Do(op.Op))
 	var err error
 	switch {
 	case op.Kind == sortedmap.OpDelete:
@@ -180,7 +178,7 @@ func spanOf(r client.Range) sortedmap.Span {
 }
 
 func (r *ranges) get(ctx context.Context, c *worker, d *directory, key string) {
-	began, call := r.now(), d.Begin(c.id, sortedmap.Do(sortedmap.Get(key)))
+	began, call := r.Now(), d.Begin(c.id, sortedmap.Do(sortedmap.Get(key)))
 	var items []sortedmap.Item
 	it, err := c.Get(ctx, key)
 	if err == nil {
@@ -222,7 +220,7 @@ func (r *ranges) list(ctx context.Context, c *worker, d *directory, l listing) e
 			slices.Reverse(reads)
 		}
 	}
-	began, calls := r.now(), make([]*sortedmap.Call, len(reads))
+	began, calls := r.Now(), make([]*sortedmap.Call, len(reads))
 	for i := range reads {
 		calls[i] = d.Begin(c.id, sortedmap.Do(reads[i]))
 	}
@@ -241,7 +239,7 @@ func (r *ranges) list(ctx context.Context, c *worker, d *directory, l listing) e
 		items = items[n:]
 	}
 	if len(items) > 0 {
-		r.fail("a listing has %s out of order or out of its range:\n%s", items[0].Key, line)
+		r.Fail("a listing has %s out of order or out of its range:\n%s", items[0].Key, line)
 	}
 	return nil
 }
@@ -290,6 +288,8 @@ func (r *ranges) readAll(ctx context.Context, c *worker) error {
 
 // sawSnapshot leaves out the keys with TTLs, which go on expiring in a restored cluster.
 func (r *ranges) sawSnapshot(values map[string][]byte, began, end time.Duration) {
+	r.lock.Lock()
+	defer r.lock.Unlock()
 	for _, d := range r.dirs {
 		t := sortedmap.Txn{Call: began, Return: end, Response: sortedmap.Response{Status: sortedmap.Then}}
 		for _, key := range slices.DeleteFunc(slices.Clone(d.keys), mayExpire) {
@@ -299,21 +299,21 @@ func (r *ranges) sawSnapshot(values map[string][]byte, began, end time.Duration)
 			}
 			t.Request.Then, t.Response.Results = append(t.Request.Then, sortedmap.Get(key)), append(t.Response.Results, result)
 		}
-		r.line("backup: %v", t)
+		r.Line("backup: %v", t)
 		d.backups = append(d.backups, t)
 	}
 }
 
 func (r *ranges) check() {
 	for _, d := range r.dirs {
-		r.beats.Add(1)
+		r.Beats.Add(1)
 		switch err := sortedmap.Check(append(d.History(), d.backups...), maxSearchSteps); {
 		case err == nil:
-			r.add("histories of ranges, in order", 1)
+			r.Add(CountDecided, 1)
 		case errors.Is(err, sortedmap.ErrUndecided):
-			r.add("histories of ranges, undecided", 1)
+			r.Add(CountUndecided, 1)
 		default:
-			r.fail("%s: %v", d.prefix, err)
+			r.Fail("%s: %v", d.prefix, err)
 		}
 	}
 }

@@ -1,12 +1,9 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -27,27 +24,25 @@ type watch struct {
 
 // watcher checks that a watch has exactly the events of the writes. It begins anew, with other keys, if its cursor is too old.
 type watcher struct {
-	*trace
-	shape                 shape
-	stopWrites, stopReads context.CancelFunc
-	writing, reading      sync.WaitGroup
+	*run
+	stopWrites       context.CancelFunc
+	writing, reading sync.WaitGroup
 
 	guard   sync.Mutex // guards what follows, and the events
 	watches []*watch
 	open    *watch // the last one, or nil
 }
 
-func startWatcher(ctx context.Context, t *trace, s shape, c *worker) *watcher {
+func startWatcher(ctx context.Context, s *run, c *worker) *watcher {
 	writing, stopWrites := context.WithCancel(ctx)
-	reading, stopReads := context.WithCancel(ctx)
-	w := &watcher{trace: t, shape: s, stopWrites: stopWrites, stopReads: stopReads}
+	w := &watcher{run: s, stopWrites: stopWrites}
 	for i := range watchWriters {
 		w.writing.Go(func() { w.write(writing, i) })
 	}
 	w.reading.Go(func() {
-		for n := 0; reading.Err() == nil; n++ {
-			w.follow(reading, c, fmt.Sprintf("watched/%d/", n))
-			time.Sleep(time.Second)
+		for n := 0; ctx.Err() == nil; n++ {
+			w.follow(ctx, c, fmt.Sprintf("watched/%d/", n))
+			sleep(ctx, time.Second)
 		}
 	})
 	return w
@@ -55,14 +50,13 @@ func startWatcher(ctx context.Context, t *trace, s shape, c *worker) *watcher {
 
 // write sends bursts of writes to the keys of the open watch. Some get too little time, so that their outcome is unknown.
 func (w *watcher) write(ctx context.Context, i int) {
-	s, rng := w.shape, rand.New(rand.NewPCG(w.shape.seed, uint64(3000+i)))
-	for ctx.Err() == nil {
-		time.Sleep(between(rng, 0, 4*s.pause))
+	rng := w.stream(5000 + i)
+	for sleep(ctx, between(rng, 0, max(4*w.Pause, 10*time.Millisecond))) {
 		w.guard.Lock()
 		open := w.open
 		w.guard.Unlock()
 		for n := 0; n < 3 && open != nil && ctx.Err() == nil; n++ {
-			open.writers[i].Timeout = pick(rng, between(rng, time.Microsecond, 8*s.latency+2*s.fsync), time.Second, 3*time.Second, 3*time.Second)
+			open.writers[i].Timeout = w.limit(pick(rng, w.shortLimit(rng), time.Second, 3*time.Second, 3*time.Second))
 			open.writers[i].Step(ctx)
 		}
 	}
@@ -81,9 +75,12 @@ func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
 	}
 	current := &watch{prefix: prefix, events: watchcheck.Events{}}
 	for i := range current.writers {
-		current.writers[i] = current.writes.NewWriter(c.Client, fmt.Sprint(prefix, i, "/"), rand.New(rand.NewPCG(c.rng.Uint64(), 0)))
+		current.writers[i] = current.writes.NewWriter(c.Client, fmt.Sprint(prefix, i, "/"), c.fork().rng)
+		current.writers[i].Ended = func(key string, began time.Time, err error) {
+			w.request(c, "write of a watched key", began.Sub(w.Start), err, "%s", key)
+		}
 	}
-	w.line("watch of %s begins", prefix)
+	w.Line("watch of %s begins", prefix)
 	w.guard.Lock()
 	w.watches, w.open = append(w.watches, current), current
 	w.guard.Unlock()
@@ -97,14 +94,14 @@ func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
 		}
 	}
 	stream.Close()
-	w.line("watch ends: %v", err)
+	w.Line("watch ends: %v", err)
 	w.guard.Lock()
 	w.open = nil
 	w.guard.Unlock()
 	if errors.Is(err, client.ErrCursorTooOld) {
-		w.add("watches whose cursor was too old", 1)
+		w.Add("watches whose cursor was too old", 1)
 	} else if ctx.Err() == nil {
-		w.fail("the watch ended: %v", err)
+		w.Fail("the watch ended: %v", err)
 	}
 }
 
@@ -112,11 +109,11 @@ func (w *watcher) follow(ctx context.Context, c *worker, prefix string) {
 func (w *watcher) resume(ctx context.Context, c *worker, prefix string, old *client.Watcher) (*client.Watcher, error) {
 	old.Close()
 	for {
-		time.Sleep(between(c.rng, 0, time.Second))
+		sleep(ctx, between(c.rng, 0, min(time.Second, 5*w.Pause+10*time.Millisecond))) // short enough to keep up with the writers
 		stream, err := c.Watch(ctx, prefix, client.WatchFrom(old.Cursor()))
 		switch {
 		case err == nil:
-			w.add("watches resumed at a cursor", 1)
+			w.Add("watches resumed at a cursor", 1)
 			return stream, nil
 		case errors.Is(err, client.ErrCursorTooOld), ctx.Err() != nil:
 			return old, err
@@ -125,8 +122,8 @@ func (w *watcher) resume(ctx context.Context, c *worker, prefix string, old *cli
 }
 
 func (w *watcher) saw(current *watch, e client.Event) {
-	w.line("watch: %s %s version %d", e.Kind, e.Key, e.Version)
-	w.add("events of watches", 1)
+	w.Line("watch: %s %s version %d", e.Kind, e.Key, e.Version)
+	w.Add(countEvents, 1)
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	current.events.Add(e)
@@ -142,11 +139,11 @@ func (w *watcher) caughtUp() error {
 	return w.open.writes.Check(w.open.prefix, w.open.events)
 }
 
-// check ends the watch, and judges all. Their last events may be missing: that is for caughtUp to find.
+// check judges all watches. Their last events may be missing: that is for caughtUp to find.
 func (w *watcher) check() {
 	for _, in := range w.watches {
 		if err := in.writes.Check(in.prefix, in.events); err != nil && !errors.Is(err, watchcheck.ErrMissing) {
-			w.fail("the watch of %s: %v", in.prefix, err)
+			w.Fail("the watch of %s: %v", in.prefix, err)
 		}
 	}
 }

@@ -1,6 +1,4 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
@@ -10,19 +8,20 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/txn/serial"
 )
 
 const (
 	receiptPrefix = "receipt/"
 	volley        = 8    // puts of one step
-	maxReceipts   = 1500 // in a run
+	manyReceipts  = 1500 // from then on a step has one put, so that long runs stay cheap
 )
 
 // receipts checks keys that one request creates and nobody changes. The next write to a register hides what the last one did, but
 // here every write shows that was repeated, lost, or wrongly reported as failed. They leave in volleys, so that faults meet some.
 type receipts struct {
-	*trace
+	*run
 	spread time.Duration // of a volley
 
 	lock  sync.Mutex // guards what follows
@@ -36,39 +35,42 @@ type receipt struct {
 	line    string
 }
 
-func newReceipts(t *trace, s shape) *receipts {
-	return &receipts{trace: t, spread: 4*s.latency + s.fsync, ended: map[string]receipt{}}
+func newReceipts(s *run) *receipts {
+	return &receipts{run: s, spread: 4*s.Latency + s.Fsync, ended: map[string]receipt{}}
 }
 
 func (r *receipts) setUp(context.Context, *worker) error { return nil }
 
 func (r *receipts) step(ctx context.Context, c *worker) {
 	r.lock.Lock()
-	first := r.last
-	r.last += volley
+	first, n := r.last, volley
+	if first >= manyReceipts {
+		n = 1
+	}
+	r.last += n
 	r.lock.Unlock()
 	var puts sync.WaitGroup
 	var many []client.KeyValue
-	spread, inBatch := pick(c.rng, 0, r.spread, r.spread), c.rng.IntN(3) == 0 && c.direct() // the client merges puts that begin together
-	for i := first; i < min(first+volley, maxReceipts); i++ {
+	spread, inBatch := pick(c.rng, 0, r.spread, r.spread), c.rng.IntN(3) == 0 && c.direct // the client merges puts that begin together
+	for i := first; i < first+n; i++ {
 		key, delay, opts := fmt.Sprint(receiptPrefix, i), between(c.rng, 0, spread), []client.PutOption{client.IfAbsent()}
 		if inBatch {
 			many = append(many, client.KeyValue{Key: key, Options: opts})
 			continue
 		}
-		if spread > 0 && c.rng.IntN(3) == 0 {
+		if spread > 0 && c.rng.IntN(3) == 0 && r.has(feature.IdempotentWrites) {
 			opts = append(opts, client.IdempotencyKey(key))
 		}
 		puts.Go(func() {
 			time.Sleep(delay)
-			began := r.now()
+			began := r.Now()
 			_, err := c.Put(ctx, key, nil, opts...)
 			r.record(c, key, began, err)
 		})
 	}
-	began := r.now()
+	began := r.Now()
 	results, _ := c.PutMany(ctx, many)
-	r.add(countMany, len(many))
+	r.Add(CountMany, len(many))
 	for i, res := range results {
 		r.record(c, many[i].Key, began, res.Err)
 	}
@@ -78,22 +80,22 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 func (r *receipts) record(c *worker, key string, began time.Duration, err error) {
 	line := r.request(c, "put of a new key", began, err, "%s", key)
 	if errors.Is(err, client.ErrConditionFailed) {
-		r.fail("the only put of %s has met its own effect: %v", key, err)
+		r.Fail("the only put of %s has met its own effect: %v", key, err)
 	}
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	r.ended[key] = receipt{outcomeOf(err), r.now(), line}
+	r.ended[key] = receipt{outcomeOf(err), r.Now(), line}
 }
 
 func (r *receipts) readAll(ctx context.Context, c *worker) error {
-	values, began := map[string][]byte{}, r.now()
+	values, began := map[string][]byte{}, r.Now()
 	for item, err := range c.List(ctx, client.ListOptions{Prefix: receiptPrefix}) {
 		if err != nil {
 			return err
 		}
 		values[item.Key] = item.Value
 	}
-	r.sawSnapshot(values, began, r.now())
+	r.sawSnapshot(values, began, r.Now())
 	return nil
 }
 
@@ -103,9 +105,9 @@ func (r *receipts) sawSnapshot(values map[string][]byte, began, _ time.Duration)
 	for key, put := range r.ended {
 		switch _, exists := values[key]; {
 		case exists && put.outcome == serial.Aborted:
-			r.fail("%s exists, but its put was reported as failed:\n%s", key, put.line)
+			r.Fail("%s exists, but its put was reported as failed:\n%s", key, put.line)
 		case !exists && put.outcome == serial.Committed && put.end < began:
-			r.fail("%s is missing at %v, but its put was acknowledged:\n%s", key, began, put.line)
+			r.Fail("%s is missing at %v, but its put was acknowledged:\n%s", key, began, put.line)
 		}
 	}
 }

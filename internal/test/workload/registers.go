@@ -1,6 +1,4 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"bytes"
@@ -18,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/check/register"
 	"github.com/ringkv/ringkv/txn/serial"
 )
@@ -44,7 +43,6 @@ const registerPrefix = "reg/"
 
 // A register is replaced by a new one after so many operations, or so many with an unknown outcome. That bounds the checker's search.
 const (
-	liveRegisters = 3
 	maxOperations = 150
 	maxUnknown    = 4
 )
@@ -65,8 +63,7 @@ func (op *registerOp) isPut() bool { return op.kind == "put" || op.kind == "put 
 
 // registers checks that single keys are linearizable.
 type registers struct {
-	*trace
-	largest int
+	*run
 
 	lock    sync.Mutex // guards what follows
 	live    []string
@@ -75,8 +72,8 @@ type registers struct {
 	lastID  uint64
 }
 
-func newRegisters(t *trace, largest int) *registers {
-	return &registers{trace: t, largest: largest, live: make([]string, liveRegisters), ops: map[string][]*registerOp{}, unknown: map[string]int{}}
+func newRegisters(s *run) *registers {
+	return &registers{run: s, live: make([]string, s.Keys), ops: map[string][]*registerOp{}, unknown: map[string]int{}}
 }
 
 func (r *registers) setUp(context.Context, *worker) error { return nil }
@@ -99,11 +96,11 @@ func (r *registers) step(ctx context.Context, c *worker) {
 	case n == 0:
 		var calls sync.WaitGroup
 		for range 8 {
-			caller := &worker{c.Client, c.id, rand.New(rand.NewPCG(c.rng.Uint64(), 0))}
+			caller := c.fork()
 			calls.Go(func() { r.call(ctx, caller) })
 		}
 		calls.Wait()
-	case n == 1 && c.direct():
+	case n == 1 && c.direct:
 		r.getMany(ctx, c)
 	default:
 		r.call(ctx, c)
@@ -111,13 +108,13 @@ func (r *registers) step(ctx context.Context, c *worker) {
 }
 
 func (r *registers) getMany(ctx context.Context, c *worker) {
-	keys := make([]string, liveRegisters)
+	keys := make([]string, 3)
 	for i := range keys {
 		keys[i], _ = r.next(c)
 	}
-	began := r.now()
+	began := r.Now()
 	results, _ := c.GetMany(ctx, keys)
-	r.add(countMany, len(keys))
+	r.Add(CountMany, len(keys))
 	for i, res := range results {
 		_ = r.recordGet(c, &registerOp{kind: "get", key: keys[i], began: began}, res.Item, res.Err)
 	}
@@ -127,9 +124,9 @@ func (r *registers) call(ctx context.Context, c *worker) {
 	key, id := r.next(c)
 	switch c.rng.IntN(10) {
 	case 0, 1, 2:
-		r.get(ctx, c, key, "get")
+		_, _ = r.get(ctx, c, key, "get")
 	case 3:
-		r.get(ctx, c, key, "stale get", client.Stale())
+		_, _ = r.get(ctx, c, key, "stale get", client.Stale())
 	case 4, 5, 6:
 		r.put(ctx, c, &registerOp{kind: "put", key: key, value: id})
 	case 7, 8:
@@ -143,13 +140,13 @@ func (r *registers) call(ctx context.Context, c *worker) {
 		}
 		r.put(ctx, c, &registerOp{kind: "put if", key: key, value: id, old: seen.version}, condition)
 	default:
-		op := &registerOp{kind: "delete", key: key, began: r.now()}
+		op := &registerOp{kind: "delete", key: key, began: r.Now()}
 		r.record(c, op, c.Delete(ctx, key))
 	}
 }
 
 func (r *registers) get(ctx context.Context, c *worker, key, kind string, opts ...client.GetOption) (*registerOp, error) {
-	op := &registerOp{kind: kind, key: key, began: r.now()}
+	op := &registerOp{kind: kind, key: key, began: r.Now()}
 	item, err := c.Get(ctx, key, opts...)
 	return op, r.recordGet(c, op, item, err)
 }
@@ -168,30 +165,30 @@ func (r *registers) recordGet(c *worker, op *registerOp, item client.Item, err e
 func (r *registers) read(key string, value []byte) uint64 {
 	id, intact := idOf(value)
 	if !intact {
-		r.fail("%s has a value of %d bytes that nobody wrote: %x…", key, len(value), value[:min(len(value), 32)])
+		r.Fail("%s has a value of %d bytes that nobody wrote: %x…", key, len(value), value[:min(len(value), 32)])
 	}
 	return id
 }
 
 func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...client.PutOption) {
-	length := 16 + c.rng.IntN(min(r.largest, 1<<10)-15)
+	length := 16 + c.rng.IntN(min(r.LargestValue, 1<<10)-15)
 	if c.rng.IntN(8) == 0 {
-		length = r.largest
+		length = r.LargestValue
 	}
-	if c.rng.IntN(4) == 0 {
+	if c.rng.IntN(4) == 0 && r.has(feature.IdempotentWrites) {
 		opts = append(opts, client.IdempotencyKey(fmt.Sprint("put-", op.value)))
 	}
-	op.began = r.now()
+	op.began = r.Now()
 	result, err := c.Put(ctx, op.key, valueOf(op.value, length), opts...)
 	op.version, op.refused = result.Version, errors.Is(err, client.ErrConditionFailed)
 	r.record(c, op, err)
 	if c.rng.IntN(2) == 0 { // at once, before followers have caught up, and before the next write hides what this one did
-		r.get(ctx, c, op.key, "get")
+		_, _ = r.get(ctx, c, op.key, "get")
 	}
 }
 
 func (r *registers) record(c *worker, op *registerOp, err error) {
-	op.end, op.outcome = r.now(), outcomeOf(err)
+	op.end, op.outcome = r.Now(), outcomeOf(err)
 	op.line = r.request(c, op.kind, op.began, err, "%s value %d (if version %d) version %d", op.key, op.value, op.old, op.version)
 	r.keep(op)
 }
@@ -226,7 +223,7 @@ func (r *registers) sawSnapshot(values map[string][]byte, began, end time.Durati
 		if value, ok := values[key]; ok {
 			op.value = r.read(key, value)
 		}
-		op.line = r.line("backup from %.4f to %.4f has %s value %d", began.Seconds(), end.Seconds(), key, op.value)
+		op.line = r.Line("backup from %.4f to %.4f has %s value %d", began.Seconds(), end.Seconds(), key, op.value)
 		r.keep(op)
 	}
 }
@@ -239,7 +236,7 @@ func (r *registers) check() {
 			for _, op := range history[key] {
 				lines.WriteString(op.line)
 			}
-			r.fail("%s: %v. Its history:\n%s", key, err, &lines)
+			r.Fail("%s: %v. Its history:\n%s", key, err, &lines)
 		}
 	}
 }

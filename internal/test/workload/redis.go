@@ -1,46 +1,25 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/secret"
-	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
-const (
-	redisPort        = "6379"
-	redisWorkers     = 2
-	countRedisWrites = "writes acknowledged at the Redis port"
-)
+const redisWorkers = 2
 
 // redisClients uses the registers and the bank through the Redis port. Its requests join their histories, beside those over HTTP.
 type redisClients struct {
-	*trace
+	*run
 	registers *registers
 	bank      *bank
-	host      *memnet.Host
-	nodes     int
-	secret    *secret.Secret // nil without TLS
-}
-
-func (w *world) newRedisClients(r *registers, b *bank) *redisClients {
-	c := &redisClients{trace: w.trace, registers: r, bank: b, host: w.net.Host(clientIP(1)), nodes: w.shape.nodes + 1}
-	if w.shape.tls {
-		c.secret = &w.secret
-	}
-	return c
 }
 
 func (*redisClients) setUp(context.Context, *worker) error                        { return nil }
@@ -48,21 +27,19 @@ func (*redisClients) readAll(context.Context, *worker) error                    
 func (*redisClients) sawSnapshot(map[string][]byte, time.Duration, time.Duration) {}
 func (*redisClients) check()                                                      {}
 
-// step connects to one of the first nodes, or to the first that joins, and sends some requests.
+// step connects to some node, and sends some requests.
 func (r *redisClients) step(ctx context.Context, c *worker) {
-	sock, err := r.host.Dial(ctx, net.JoinHostPort(nodeIP(1+c.rng.IntN(r.nodes)).String(), redisPort))
+	sock, err := r.DialRedis(ctx, c.rng)
 	if err != nil {
+		sleep(ctx, 10*time.Millisecond) // clients without a pause would spin while the nodes are down
 		return
 	}
 	defer sock.Close()
 	deadline, _ := ctx.Deadline()
 	_ = sock.SetDeadline(deadline)
-	if r.secret != nil {
-		sock = tls.Client(sock, secret.ClientTLS([]secret.Secret{*r.secret}))
-	}
-	conn := &redisConn{trace: r.trace, out: sock, in: bufio.NewReader(sock)}
-	if r.secret != nil {
-		_, _ = conn.do("AUTH", r.secret.Operator())
+	conn := &redisConn{run: r.run, out: sock, in: bufio.NewReader(sock)}
+	if r.RedisPassword != "" {
+		_, _ = conn.do("AUTH", r.RedisPassword)
 	}
 	for i := 0; i < 3 && conn.broken == nil; i++ {
 		pick(c.rng, r.pipeline, r.pipeline, r.pipeline, r.transferIfUnchanged, r.transferByScript, r.audit)(conn, c)
@@ -75,7 +52,7 @@ func (r *redisClients) pipeline(conn *redisConn, c *worker) {
 	var commands [][]string
 	for range 1 + c.rng.IntN(3) {
 		key, id := r.registers.next(c)
-		op, command := &registerOp{kind: pick(c.rng, "get", "get", "put", "put", "put if", "delete"), key: key, began: r.now()}, []string{"GET", key}
+		op, command := &registerOp{kind: pick(c.rng, "get", "get", "put", "put", "put if", "delete"), key: key, began: r.Now()}, []string{"GET", key}
 		switch value := string(valueOf(id, 32)); op.kind {
 		case "put":
 			op.value, command = id, []string{"SET", key, value}
@@ -96,7 +73,7 @@ func (r *redisClients) pipeline(conn *redisConn, c *worker) {
 		case op.kind == "put if" && reply == nil:
 			op.refused, err = true, client.ErrConditionFailed
 		case op.kind != "get":
-			r.add(countRedisWrites, 1)
+			r.Add(CountRedisWrites, 1)
 		}
 		r.registers.record(c, op, err)
 	}
@@ -142,13 +119,13 @@ func (r *redisClients) unlessNull(reply any, err error) error {
 		return client.ErrConditionFailed
 	}
 	if err == nil {
-		r.add(countRedisWrites, 1)
+		r.Add(CountRedisWrites, 1)
 	}
 	return err
 }
 
 func (r *redisClients) audit(conn *redisConn, c *worker) {
-	began, least := r.now(), r.bank.committed.Load()
+	began, least := r.Now(), r.bank.committed.Load()
 	reply, err := conn.do(append([]string{"MGET"}, bankKeys()...)...)
 	if r.request(c, "audit by MGET", began, err, "%v", reply); err != nil {
 		return
@@ -162,7 +139,7 @@ func (r *redisClients) audit(conn *redisConn, c *worker) {
 
 // redisConn is a client of RESP2 that repeats nothing.
 type redisConn struct {
-	*trace
+	*run
 	out    io.Writer
 	in     *bufio.Reader
 	broken error
@@ -203,7 +180,7 @@ func (c *redisConn) receive() (reply any, err error) {
 		return nil, fmt.Errorf("%w: %w", client.ErrUnknownOutcome, refusal)
 	case "ABORTED", "EXECABORT":
 	default:
-		c.fail("a valid Redis command is refused: %v", refusal)
+		c.Fail("a valid Redis command is refused: %v", refusal)
 	}
 	return nil, refusal
 }

@@ -1,6 +1,4 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
@@ -157,8 +155,8 @@ func (b branch) add(ops []rangeOp) {
 
 // send sends t and records it. A false condition is no error.
 func (r *ranges) send(ctx context.Context, c *worker, d *directory, t *rangeTxn) error {
-	txn, in := t.build(anyProtocol(c))
-	began, call := r.now(), d.Begin(c.id, in)
+	txn, in := t.build(AnyProtocol(c.rng))
+	began, call := r.Now(), d.Begin(c.id, in)
 	result, err := c.Transact(ctx, txn)
 	var out sortedmap.Response
 	if refused, ok := errors.AsType[*client.TxnFailedError](err); ok {
@@ -169,7 +167,7 @@ func (r *ranges) send(ctx context.Context, c *worker, d *directory, t *rangeTxn)
 	} else if err == nil {
 		out = r.response(t, result)
 	}
-	r.request(c, "range transaction", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.now(), Request: in, Response: out})
+	r.request(c, "range transaction", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.Now(), Request: in, Response: out})
 	r.end(call, out, err)
 	return err
 }
@@ -187,7 +185,7 @@ func (r *ranges) response(t *rangeTxn, result *client.TxnResult) (out sortedmap.
 		return out
 	}
 	if len(result.Results) != len(ops) {
-		r.fail("%d results for the operations %v", len(result.Results), modelOps(ops))
+		r.Fail("%d results for the operations %v", len(result.Results), modelOps(ops))
 		return out
 	}
 	for i, got := range result.Results {
@@ -207,7 +205,7 @@ func (r *ranges) readAndCommit(ctx context.Context, c *worker, d *directory) {
 		ops = append(ops, pick(c.rng, d.drawRead(c), r.drawWrite(c, d)))
 	}
 	in, out := sortedmap.Do(modelOps(ops)...), sortedmap.Response{Status: sortedmap.Then}
-	began, call := r.now(), d.Begin(c.id, in)
+	began, call := r.Now(), d.Begin(c.id, in)
 	err := c.Txn(ctx, func(tx *client.Tx) (err error) {
 		out.Results = make([]sortedmap.Result, len(ops))
 		for i := 0; i < len(ops) && err == nil; i++ {
@@ -215,8 +213,8 @@ func (r *ranges) readAndCommit(ctx context.Context, c *worker, d *directory) {
 		}
 		time.Sleep(between(c.rng, 0, r.think))
 		return err
-	}, anyProtocol(c)...)
-	r.request(c, "tx.List", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.now(), Request: in, Response: out})
+	}, AnyProtocol(c.rng)...)
+	r.request(c, "tx.List", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.Now(), Request: in, Response: out})
 	r.end(call, out, err)
 }
 

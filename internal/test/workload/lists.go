@@ -1,11 +1,10 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +23,7 @@ const (
 
 // lists checks that transactions are strictly serializable. They append to lists and read them, as package serial needs it.
 type lists struct {
-	*trace
+	*run
 	recorder *serial.Recorder
 
 	lock      sync.Mutex // guards what follows
@@ -34,9 +33,9 @@ type lists struct {
 	snapshots []serial.Txn
 }
 
-func newLists(t *trace) *lists {
-	now := func() serial.Time { return serial.Time(t.now()) }
-	return &lists{trace: t, recorder: serial.NewRecorder(now), live: make([]string, liveLists), appends: map[string]int{}}
+func newLists(s *run) *lists {
+	now := func() serial.Time { return serial.Time(s.Now()) }
+	return &lists{run: s, recorder: serial.NewRecorder(now), live: make([]string, liveLists), appends: map[string]int{}}
 }
 
 func (l *lists) setUp(context.Context, *worker) error { return nil }
@@ -61,17 +60,19 @@ func (l *lists) parse(key string, value []byte) (list []serial.Value) {
 	for field := range strings.FieldsSeq(string(value)) {
 		n, err := strconv.ParseInt(field, 10, 64)
 		if err != nil {
-			l.fail("%s has a value that nobody wrote: %q", key, value)
+			l.Fail("%s has a value that nobody wrote: %q", key, value)
 		}
 		list = append(list, serial.Value(n))
 	}
 	return list
 }
 
-// anyProtocol draws the options of a transaction that writes.
-func anyProtocol(c *worker) []client.TxnOption {
-	opts := []client.TxnOption{client.Protocol(pick(c.rng, api.ProtocolAuto, api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC))}
-	if c.rng.IntN(3) == 0 {
+// AnyProtocol draws the options of a transaction that writes.
+func AnyProtocol(rng *rand.Rand) []client.TxnOption { return drawProtocol(rng, rng.IntN(3) == 0) }
+
+func drawProtocol(rng *rand.Rand, exactlyOnce bool) []client.TxnOption {
+	opts := []client.TxnOption{client.Protocol(pick(rng, api.ProtocolAuto, api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC))}
+	if exactlyOnce {
 		opts = append(opts, client.ExactlyOnce())
 	}
 	return opts
@@ -84,7 +85,7 @@ func (l *lists) step(ctx context.Context, c *worker) {
 	if err != nil || c.rng.IntN(4) == 0 {
 		return
 	}
-	txn := client.NewTxn(anyProtocol(c)...)
+	txn := client.NewTxn(AnyProtocol(c.rng)...)
 	var ops []serial.Op
 	var reads [][]serial.Value
 	written := 1 + c.rng.IntN(len(keys))
@@ -103,7 +104,7 @@ func (l *lists) step(ctx context.Context, c *worker) {
 		txn.Put(key, fmt.Appendf(seen[i].Value, " %d", v))
 		ops = append(ops, serial.Append(serial.Key(key), v))
 	}
-	began, h := l.now(), l.recorder.Begin(serial.Client(c.id), ops...)
+	began, h := l.Now(), l.recorder.Begin(serial.Client(c.id), ops...)
 	result, err := c.Transact(ctx, txn)
 	l.request(c, "append", began, err, "%d to %v, read %v", v, keys[:written], keys[written:])
 	switch {
@@ -128,7 +129,7 @@ func (l *lists) read(ctx context.Context, c *worker, keys []string) ([]client.Op
 	for _, key := range keys {
 		ops = append(ops, serial.Read(serial.Key(key)))
 	}
-	began, h := l.now(), l.recorder.Begin(serial.Client(c.id), ops...)
+	began, h := l.Now(), l.recorder.Begin(serial.Client(c.id), ops...)
 	results, err := getAll(ctx, c, keys)
 	var reads [][]serial.Value
 	for _, r := range results {
@@ -144,7 +145,7 @@ func (l *lists) read(ctx context.Context, c *worker, keys []string) ([]client.Op
 }
 
 // getAll reads several keys in a transaction, and a single one with a GET.
-func getAll(ctx context.Context, c *worker, keys []string) ([]client.OpResult, error) {
+func getAll(ctx context.Context, c *worker, keys []string, opts ...client.TxnOption) ([]client.OpResult, error) {
 	if len(keys) == 1 {
 		item, err := c.Get(ctx, keys[0])
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
@@ -152,7 +153,7 @@ func getAll(ctx context.Context, c *worker, keys []string) ([]client.OpResult, e
 		}
 		return []client.OpResult{{Key: keys[0], Exists: err == nil, Value: item.Value, Version: item.Version}}, nil
 	}
-	txn := client.NewTxn()
+	txn := client.NewTxn(opts...)
 	for _, key := range keys {
 		txn.Get(key)
 	}
@@ -173,22 +174,24 @@ func (l *lists) readAll(ctx context.Context, c *worker) error {
 }
 
 func (l *lists) sawSnapshot(values map[string][]byte, began, end time.Duration) {
+	l.lock.Lock()
+	defer l.lock.Unlock()
 	t := serial.Txn{ID: 1<<40 + serial.TxnID(len(l.snapshots)), Invoked: serial.Time(began), Returned: serial.Time(end), Outcome: serial.Committed}
 	for _, key := range l.all {
 		t.Ops = append(t.Ops, serial.Read(serial.Key(key), l.parse(key, values[key])...))
 	}
-	l.line("backup: %v", t)
+	l.Line("backup: %v", t)
 	l.snapshots = append(l.snapshots, t)
 }
 
 func (l *lists) check() {
 	history, err := l.recorder.History()
 	if err != nil {
-		l.fail("%v", err)
+		l.Fail("%v", err)
 	}
 	if report, err := serial.Check(append(history, l.snapshots...)); err != nil {
-		l.fail("the history of transactions cannot be checked: %v", err)
+		l.Fail("the history of transactions cannot be checked: %v", err)
 	} else if len(report.Findings) > 0 {
-		l.fail("transactions are not strictly serializable:\n%v", report)
+		l.Fail("transactions are not strictly serializable:\n%v", report)
 	}
 }

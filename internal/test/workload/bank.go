@@ -1,6 +1,4 @@
-//go:build unix
-
-package wholetest
+package workload
 
 import (
 	"context"
@@ -14,21 +12,23 @@ import (
 )
 
 const (
-	accounts       = 6
+	hotAccounts    = 6
 	openingBalance = 100
 	transfersKey   = "bank/transfers"
 )
 
 // bank checks that transfers keep the total, overdraw no account, and happen once: each also counts itself.
 type bank struct {
-	*trace
+	*run
 	committed atomic.Int64 // transfers that were acknowledged
 	possible  atomic.Int64 // transfers that have begun and were not reported as failed
 }
 
+func newBank(r *run) *bank { return &bank{run: r} }
+
 // bankKeys returns the accounts, and the counter at the end.
 func bankKeys() (keys []string) {
-	for i := range accounts {
+	for i := range hotAccounts {
 		keys = append(keys, fmt.Sprint("bank/", i))
 	}
 	return append(keys, transfersKey)
@@ -36,7 +36,7 @@ func bankKeys() (keys []string) {
 
 func (b *bank) setUp(ctx context.Context, c *worker) error {
 	txn := client.NewTxn().IfAbsent(transfersKey).Put(transfersKey, []byte("0"))
-	for _, key := range bankKeys()[:accounts] {
+	for _, key := range bankKeys()[:hotAccounts] {
 		txn.Put(key, []byte(strconv.Itoa(openingBalance)))
 	}
 	_, err := c.Transact(ctx, txn.Else())
@@ -49,15 +49,15 @@ func (b *bank) step(ctx context.Context, c *worker) {
 		return
 	}
 	b.transfer(c, "transfer", func(from, to string, amount int64) error {
-		_, err := c.Transact(ctx, client.NewTxn(anyProtocol(c)...).Add(from, -amount, client.AtLeast(0)).Add(to, amount).Add(transfersKey, 1))
+		_, err := c.Transact(ctx, client.NewTxn(AnyProtocol(c.rng)...).Add(from, -amount, client.AtLeast(0)).Add(to, amount).Add(transfersKey, 1))
 		return err
 	})
 }
 
 // transfer draws a transfer, has send make it, and counts it by its outcome.
 func (b *bank) transfer(c *worker, kind string, send func(from, to string, amount int64) error) {
-	keys, two, amount := bankKeys(), c.rng.Perm(accounts), 1+c.rng.Int64N(openingBalance)
-	from, to, began := keys[two[0]], keys[two[1]], b.now()
+	keys, two, amount := bankKeys(), c.rng.Perm(hotAccounts), 1+c.rng.Int64N(openingBalance)
+	from, to, began := keys[two[0]], keys[two[1]], b.Now()
 	b.possible.Add(1)
 	err := send(from, to, amount)
 	b.request(c, kind, began, err, "%d from %s to %s", amount, from, to)
@@ -70,7 +70,7 @@ func (b *bank) transfer(c *worker, kind string, send func(from, to string, amoun
 }
 
 func (b *bank) readAll(ctx context.Context, c *worker) error {
-	began, least := b.now(), b.committed.Load()
+	began, least := b.Now(), b.committed.Load()
 	results, err := getAll(ctx, c, bankKeys())
 	values := map[string][]byte{}
 	for _, r := range results {
@@ -89,16 +89,16 @@ func (b *bank) audit(values map[string][]byte, leastTransfers int64) {
 	for _, key := range bankKeys() {
 		n, err := strconv.ParseInt(string(values[key]), 10, 64)
 		if err != nil || n < 0 {
-			b.fail("%s is %q", key, values[key])
+			b.Fail("%s is %q", key, values[key])
 		}
 		numbers, total = append(numbers, n), total+n
 	}
-	transfers := numbers[accounts]
-	if total -= transfers; total != accounts*openingBalance {
-		b.fail("the accounts %v have %d, want %d", numbers[:accounts], total, accounts*openingBalance)
+	transfers := numbers[hotAccounts]
+	if total -= transfers; total != hotAccounts*openingBalance {
+		b.Fail("the accounts %v have %d, want %d", numbers[:hotAccounts], total, hotAccounts*openingBalance)
 	}
 	if most := b.possible.Load(); transfers < leastTransfers || transfers > most {
-		b.fail("the bank counts %d transfers, want %d to %d", transfers, leastTransfers, most)
+		b.Fail("the bank counts %d transfers, want %d to %d", transfers, leastTransfers, most)
 	}
 }
 
