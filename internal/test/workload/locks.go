@@ -2,6 +2,8 @@ package workload
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -10,10 +12,10 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const (
-	lockName = "lock"
-	fenceKey = "fence" // the token of the last holder that wrote
-)
+const lockName = "lock"
+
+// fencedKeys have the token of the last holder that wrote.
+var fencedKeys = [...]string{"fence/a", "fence/b"}
 
 // locks checks that a lock has one holder, that its tokens grow, and that a former holder cannot write.
 type locks struct {
@@ -22,9 +24,12 @@ type locks struct {
 	lock    sync.Mutex   // guards what follows
 	holder  *client.Lock // the last one, until it begins to unlock
 	highest api.FencingToken
+	stored  [len(fencedKeys)]map[api.Version]uint64 // the tokens that each key was seen with
 }
 
-func newLocks(r *run) *locks { return &locks{run: r} }
+func newLocks(r *run) *locks {
+	return &locks{run: r, stored: [...]map[api.Version]uint64{{}, {}}}
+}
 
 func (l *locks) setUp(context.Context, *worker) error { return nil }
 
@@ -32,7 +37,11 @@ func (l *locks) step(ctx context.Context, c *worker) { _ = l.hold(ctx, c) }
 
 func (l *locks) hold(ctx context.Context, c *worker) error {
 	began := l.Now()
-	held, err := c.Lock(ctx, lockName, client.LockTTL(pick(c.rng, time.Second, 3*time.Second, 10*time.Second)))
+	ttl := pick(c.rng, time.Second, 3*time.Second, 10*time.Second)
+	if l.Strict {
+		ttl = 30 * time.Second // a holder that loses its lock cannot unlock it
+	}
+	held, err := c.Lock(ctx, lockName, client.LockTTL(ttl))
 	if err != nil {
 		l.request(c, "lock", began, err, "")
 		return err
@@ -56,22 +65,23 @@ func (l *locks) hold(ctx context.Context, c *worker) error {
 	return nil
 }
 
-func isLost(l *client.Lock) bool {
+func (l *locks) isLost(held *client.Lock) bool {
 	select {
-	case <-l.Lost():
+	case <-held.Lost():
 		return true
 	default:
-		return false
+		until, _ := held.ValidUntil()
+		return l.RealTime && time.Now().After(until) // the timer of Lost is late
 	}
 }
 
 func (l *locks) granted(held *client.Lock) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
-	if isLost(held) {
+	if l.isLost(held) {
 		return
 	}
-	if l.holder != nil && !isLost(l.holder) {
+	if l.holder != nil && !l.isLost(l.holder) {
 		l.Fail("the lock has two holders, with the tokens %d and %d", l.holder.Token(), held.Token())
 	}
 	if held.Token() <= l.highest {
@@ -86,11 +96,35 @@ func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) {
 	l.lock.Lock()
 	highest := l.highest
 	l.lock.Unlock()
-	result, err := c.Transact(ctx, client.NewTxn().IfLock(lockName, token).Put(fenceKey, strconv.AppendUint(nil, uint64(token), 10)))
+	txn, value := client.NewTxn().IfLock(lockName, token), strconv.AppendUint(nil, uint64(token), 10)
+	for _, key := range fencedKeys {
+		txn.Get(key).Put(key, value)
+	}
+	result, err := c.Transact(ctx, txn)
 	l.request(c, "fenced write", began, err, "token %d", token)
 	if err == nil && token < highest {
 		l.Fail("transaction %s wrote with token %d after token %d was granted", result.ID, token, highest)
 	}
+	if err != nil || result.Lost {
+		return
+	}
+	for i := range fencedKeys {
+		if old := result.Results[2*i]; old.Exists { // perhaps of a write whose outcome was unknown
+			l.saw(i, old.Version, old.Value)
+		}
+		l.saw(i, result.Results[2*i+1].Version, value)
+	}
+}
+
+// saw records a version of the i-th fenced key.
+func (l *locks) saw(i int, version api.Version, value []byte) {
+	token, err := strconv.ParseUint(string(value), 10, 64)
+	l.lock.Lock()
+	defer l.lock.Unlock()
+	if known, ok := l.stored[i][version]; err != nil || ok && known != token {
+		l.Fail("version %d of %s has %q, which nobody wrote there", version, fencedKeys[i], value)
+	}
+	l.stored[i][version] = token
 }
 
 // readAll requires that the lock becomes free.
@@ -98,4 +132,15 @@ func (l *locks) readAll(ctx context.Context, c *worker) error { return l.hold(ct
 
 func (l *locks) sawSnapshot(map[string][]byte, time.Duration, time.Duration) {}
 
-func (l *locks) check() {}
+// check requires that the tokens in each key never fall from version to version.
+func (l *locks) check() {
+	for i, tokens := range l.stored {
+		var last uint64
+		for _, version := range slices.Sorted(maps.Keys(tokens)) {
+			if tokens[version] < last {
+				l.Fail("token %d wrote version %d of %s, after token %d", tokens[version], version, fencedKeys[i], last)
+			}
+			last = tokens[version]
+		}
+	}
+}

@@ -88,15 +88,23 @@ func (r *receipts) record(c *worker, key string, began time.Duration, err error)
 }
 
 func (r *receipts) readAll(ctx context.Context, c *worker) error {
-	values, began := map[string][]byte{}, r.Now()
-	for item, err := range c.List(ctx, client.ListOptions{Prefix: receiptPrefix}) {
+	began := r.Now()
+	values, err := listValues(ctx, c, receiptPrefix)
+	if err == nil {
+		r.sawSnapshot(values, began, r.Now())
+	}
+	return err
+}
+
+func listValues(ctx context.Context, c *worker, prefix string) (map[string][]byte, error) {
+	values := map[string][]byte{}
+	for item, err := range c.List(ctx, client.ListOptions{Prefix: prefix}) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		values[item.Key] = item.Value
 	}
-	r.sawSnapshot(values, began, r.Now())
-	return nil
+	return values, nil
 }
 
 func (r *receipts) sawSnapshot(values map[string][]byte, began, _ time.Duration) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +36,7 @@ func (r *redisClients) step(ctx context.Context, c *worker) {
 		return
 	}
 	defer sock.Close()
+	defer context.AfterFunc(r.ctx, func() { _ = sock.Close() })()
 	deadline, _ := ctx.Deadline()
 	_ = sock.SetDeadline(deadline)
 	conn := &redisConn{run: r.run, out: sock, in: bufio.NewReader(sock)}
@@ -80,9 +82,9 @@ func (r *redisClients) pipeline(conn *redisConn, c *worker) {
 }
 
 func (r *redisClients) transferIfUnchanged(conn *redisConn, c *worker) {
-	r.bank.transfer(c, "transfer by WATCH", func(from, to string, amount int64) error {
-		_, err := conn.do("WATCH", from, to)
-		reply, readErr := conn.do("MGET", from, to)
+	r.bank.transfer(c, "transfer by WATCH", func(t *transfer) error {
+		_, err := conn.do("WATCH", t.from, t.to)
+		reply, readErr := conn.do("MGET", t.from, t.to)
 		if err = errors.Join(err, readErr); err != nil {
 			_, _ = conn.do("UNWATCH")
 			return errors.New(err.Error()) // nothing was sent that writes
@@ -91,10 +93,16 @@ func (r *redisClients) transferIfUnchanged(conn *redisConn, c *worker) {
 		for i, balance := range reply.([]any) {
 			balances[i], _ = strconv.ParseInt(fmt.Sprint(balance), 10, 64)
 		}
-		amount = min(amount, balances[0])
-		conn.send([]string{"MULTI"}, []string{"SET", from, fmt.Sprint(balances[0] - amount)}, []string{"SET", to, fmt.Sprint(balances[1] + amount)},
-			[]string{"INCR", transfersKey}, []string{"EXEC"})
-		for range 4 {
+		if balances[0] < t.amount {
+			_, _ = conn.do("UNWATCH")
+			return client.ErrConditionFailed
+		}
+		queued := [][]string{{"MULTI"}, {"SET", t.from, fmt.Sprint(balances[0] - t.amount)}, {"SET", t.to, fmt.Sprint(balances[1] + t.amount)}}
+		for _, key := range t.counters {
+			queued = append(queued, []string{"INCR", key})
+		}
+		conn.send(append(queued, []string{"EXEC"})...)
+		for range queued {
 			_, _ = conn.receive()
 		}
 		return r.unlessNull(conn.receive())
@@ -105,11 +113,13 @@ const transferScript = `
 	if tonumber(redis.call("GET", KEYS[1])) < tonumber(ARGV[1]) then return false end
 	redis.call("DECRBY", KEYS[1], ARGV[1])
 	redis.call("INCRBY", KEYS[2], ARGV[1])
-	return redis.call("INCR", KEYS[3])`
+	for i = 3, #KEYS do redis.call("INCR", KEYS[i]) end
+	return 1`
 
 func (r *redisClients) transferByScript(conn *redisConn, c *worker) {
-	r.bank.transfer(c, "transfer by script", func(from, to string, amount int64) error {
-		return r.unlessNull(conn.do("EVAL", transferScript, "3", from, to, transfersKey, fmt.Sprint(amount)))
+	r.bank.transfer(c, "transfer by script", func(t *transfer) error {
+		eval := []string{"EVAL", transferScript, fmt.Sprint(2 + len(t.counters)), t.from, t.to}
+		return r.unlessNull(conn.do(slices.Concat(eval, t.counters, []string{fmt.Sprint(t.amount)})...))
 	})
 }
 
@@ -126,15 +136,15 @@ func (r *redisClients) unlessNull(reply any, err error) error {
 
 func (r *redisClients) audit(conn *redisConn, c *worker) {
 	began, least := r.Now(), r.bank.committed.Load()
-	reply, err := conn.do(append([]string{"MGET"}, bankKeys()...)...)
-	if r.request(c, "audit by MGET", began, err, "%v", reply); err != nil {
+	reply, err := conn.do(append([]string{"MGET"}, r.bank.keys...)...)
+	if r.request(c, "audit by MGET", began, err, "%.200s", fmt.Sprint(reply)); err != nil {
 		return
 	}
 	values := map[string][]byte{}
 	for i, value := range reply.([]any) {
-		values[bankKeys()[i]] = fmt.Append(nil, value)
+		values[r.bank.keys[i]] = fmt.Append(nil, value)
 	}
-	r.bank.audit(values, least)
+	r.bank.checkSums(values, least)
 }
 
 // redisConn is a client of RESP2 that repeats nothing.
