@@ -117,7 +117,7 @@ var vendors = []vendor{
 var testVendors = []vendor{
 	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim"}},
 	{"github.com/anishathalye/porcupine", []string{"internal/test/check/register"}},
-	{"go.uber.org/goleak", nil},
+	{"go.uber.org/goleak", []string{"internal/test/fleet"}},
 	{"github.com/chromedp", []string{"internal/test/browser"}},
 	{"github.com/cockroachdb/datadriven", nil},
 	{"github.com/creack/pty", nil},

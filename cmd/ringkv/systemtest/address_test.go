@@ -11,32 +11,33 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // changeAddresses gives nodes new addresses. They join with the address of the first one.
-func (f *fleet) changeAddresses(nodes ...*process) {
-	f.t.Helper()
-	ports := freeport.ForTest(f.t, 3*len(nodes))
+func changeAddresses(f *fleet.Fleet, nodes ...*fleet.Node) {
+	f.T.Helper()
+	ports := freeport.ForTest(f.T, 3*len(nodes))
 	for i, p := range nodes {
-		p.http, p.peer, p.gossip = ports[3*i], ports[3*i+1], ports[3*i+2]
-		p.join = nodes[0].gossip
+		p.HTTP, p.Peer, p.Gossip = ports[3*i], ports[3*i+1], ports[3*i+2]
+		p.Join = nodes[0].Gossip
 	}
 }
 
 // startThreeWithKeys starts a cluster of three nodes with n keys.
-func startThreeWithKeys(t *testing.T, n int) *fleet {
+func startThreeWithKeys(t *testing.T, n int) *fleet.Fleet {
 	t.Helper()
-	f := newFleet(t, 3)
-	f.extra = []string{"--partitions", "8"}
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	c := f.client()
+	f := fleet.New(t, 3)
+	f.Extra = []string{"--partitions", "8"}
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	defer c.Close()
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	fill(t, c, n)
 	return f
 }
@@ -46,46 +47,46 @@ func startThreeWithKeys(t *testing.T, n int) *fleet {
 func TestNewAddresses(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testNewAddresses, secured, today)
+	fleet.InWay(t, testNewAddresses, fleet.Secured, fleet.Today)
 }
 
 func testNewAddresses(t *testing.T) {
 	f := startThreeWithKeys(t, 50)
-	a, b, d := f.nodes[0], f.nodes[1], f.nodes[2]
-	f.restartElsewhere("all nodes at new addresses, found by --join alone", func() { f.changeAddresses(a, b, d) }, 0, 1, 2)
-	f.restartElsewhere("all nodes at each other's addresses", func() {
-		a.http, b.http, d.http = b.http, d.http, a.http
-		a.peer, b.peer, d.peer = b.peer, d.peer, a.peer
-		a.gossip, b.gossip, d.gossip = b.gossip, d.gossip, a.gossip
-		a.join, b.join, d.join = "", "", ""
+	a, b, d := f.Nodes[0], f.Nodes[1], f.Nodes[2]
+	restartElsewhere(f, "all nodes at new addresses, found by --join alone", func() { changeAddresses(f, a, b, d) }, 0, 1, 2)
+	restartElsewhere(f, "all nodes at each other's addresses", func() {
+		a.HTTP, b.HTTP, d.HTTP = b.HTTP, d.HTTP, a.HTTP
+		a.Peer, b.Peer, d.Peer = b.Peer, d.Peer, a.Peer
+		a.Gossip, b.Gossip, d.Gossip = b.Gossip, d.Gossip, a.Gossip
+		a.Join, b.Join, d.Join = "", "", ""
 	}, 0, 1, 2)
-	f.restartElsewhere("two nodes at new addresses while the third runs", func() {
-		f.changeAddresses(b, d)
-		b.join, d.join = "", ""
+	restartElsewhere(f, "two nodes at new addresses while the third runs", func() {
+		changeAddresses(f, b, d)
+		b.Join, d.Join = "", ""
 	}, 1, 2)
 }
 
 // restartElsewhere kills nodes, calls changeAddresses, starts them again, and checks the data and the addresses.
-func (f *fleet) restartElsewhere(what string, changeAddresses func(), nodes ...int) {
-	f.t.Helper()
+func restartElsewhere(f *fleet.Fleet, what string, changeAddresses func(), nodes ...int) {
+	f.T.Helper()
 	for _, i := range nodes {
-		f.nodes[i].kill()
+		f.Nodes[i].Kill()
 	}
 	changeAddresses()
 	begun := time.Now()
 	for _, i := range nodes {
-		f.start(i)
+		f.Start(i)
 	}
-	f.ready(0, 1, 2)
-	f.t.Logf("%s: ready after %v", what, time.Since(begun).Round(time.Millisecond))
-	c := f.client()
+	f.Ready(0, 1, 2)
+	f.T.Logf("%s: ready after %v", what, time.Since(begun).Round(time.Millisecond))
+	c := f.Client()
 	defer c.Close()
-	check(f.t, c, 50)
-	if _, err := c.Put(f.t.Context(), "after", []byte(what)); err != nil {
-		f.t.Errorf("%s: put: %v", what, err)
+	check(f.T, c, 50)
+	if _, err := c.Put(f.T.Context(), "after", []byte(what)); err != nil {
+		f.T.Errorf("%s: put: %v", what, err)
 	}
-	for _, p := range f.nodes {
-		f.awaitAddresses(p)
+	for _, p := range f.Nodes {
+		awaitAddresses(f, p)
 	}
 }
 
@@ -95,22 +96,23 @@ func (f *fleet) restartElsewhere(what string, changeAddresses func(), nodes ...i
 func TestCopyOfAHangingNode(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testCopyOfAHangingNode, today, secured)
+	fleet.InWay(t, testCopyOfAHangingNode, fleet.Today, fleet.Secured)
 }
 
 func testCopyOfAHangingNode(t *testing.T) {
 	f := startThreeWithKeys(t, 10)
-	original, other := f.nodes[2], &process{name: "n3", binary: binary, dir: filepath.Join(t.TempDir(), "copy"), secured: f.nodes[2].secured}
-	f.nodes[1].kill()
-	original.signal(syscall.SIGSTOP)
-	if err := os.CopyFS(other.dir, os.DirFS(original.dir)); err != nil {
+	original := f.Nodes[2]
+	other := &fleet.Node{Name: "n3", Binary: fleet.Binary(t), Dir: filepath.Join(t.TempDir(), "copy"), Secured: f.Nodes[2].Secured}
+	f.Nodes[1].Kill()
+	original.Signal(syscall.SIGSTOP)
+	if err := os.CopyFS(other.Dir, os.DirFS(original.Dir)); err != nil {
 		t.Fatal(err)
 	}
-	f.changeAddresses(other)
-	other.join = f.nodes[0].gossip
-	f.nodes = append(f.nodes, other)
-	f.start(3)
-	c, err := f.nodes[0].connect(client.Config{}) // the others hang, or end under a request
+	changeAddresses(f, other)
+	other.Join = f.Nodes[0].Gossip
+	f.Nodes = append(f.Nodes, other)
+	f.Start(3)
+	c, err := f.Nodes[0].Connect(client.Config{}) // the others hang, or end under a request
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,8 +122,8 @@ func testCopyOfAHangingNode(t *testing.T) {
 	if _, err := c.Put(ctx, "k", []byte("v")); err == nil {
 		t.Error("a put was acknowledged without a majority")
 	}
-	original.signal(syscall.SIGCONT)
-	deadline := time.Now().Add(patience)
+	original.Signal(syscall.SIGCONT)
+	deadline := time.Now().Add(fleet.Patience)
 	for {
 		_, err := c.Put(t.Context(), "k", []byte("w"))
 		if err == nil {
@@ -130,41 +132,41 @@ func testCopyOfAHangingNode(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("put with the original: %v", err)
 		}
-		f.pause(50 * time.Millisecond)
+		f.Pause(50 * time.Millisecond)
 	}
 	select {
-	case <-other.exited:
-	case <-time.After(patience):
+	case <-other.Exited():
+	case <-time.After(fleet.Patience):
 		t.Fatal("the copy runs beside the original")
 	}
-	if !strings.Contains(other.log.String(), "another process runs with this node's identity") {
+	if !strings.Contains(other.Log.String(), "another process runs with this node's identity") {
 		t.Error("the copy does not say why it stopped")
 	}
 }
 
 // awaitAddresses waits until a node has applied the current addresses of all nodes. It then knows them after a kill too.
-func (f *fleet) awaitAddresses(p *process) {
-	f.t.Helper()
-	c, err := p.connect(client.Config{Direct: true})
+func awaitAddresses(f *fleet.Fleet, p *fleet.Node) {
+	f.T.Helper()
+	c, err := p.Connect(client.Config{Direct: true})
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	defer c.Close()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(fleet.Patience)
 	for {
-		cl, err := c.Cluster(f.t.Context())
+		cl, err := c.Cluster(f.T.Context())
 		stale := err != nil
 		if err == nil {
 			for i, n := range cl.Nodes {
-				stale = stale || n.HTTP != f.nodes[i].http
+				stale = stale || n.HTTP != f.Nodes[i].HTTP
 			}
 		}
 		if !stale {
 			return
 		}
 		if time.Now().After(deadline) {
-			f.t.Fatalf("the cluster state has old addresses: %+v, %v", cl.Nodes, err)
+			f.T.Fatalf("the cluster state has old addresses: %+v, %v", cl.Nodes, err)
 		}
-		f.pause(50 * time.Millisecond)
+		f.Pause(50 * time.Millisecond)
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -33,16 +34,16 @@ func TestAlerts(t *testing.T) {
 	needProgram(t, "prometheus")
 	needProgram(t, "strace")
 	f := newSecuredFleet(t, 3)
-	f.useSmallDisks()
-	f.extra = append(f.extra, "--scrub-interval", "10s") // the shortest; replicas are compared as often
+	useSmallDisks(f)
+	f.Extra = append(f.Extra, "--scrub-interval", "10s") // the shortest; replicas are compared as often
 	w := alertWatch{f: f, fired: make(map[string]bool)}
 	other := make(chan error, 1)
 	otherBinary := filepath.Join(t.TempDir(), "ringkv")
-	go func() { other <- build("", otherBinary, "-ldflags=-X main.version=v0.0.1") }()
+	go func() { other <- fleet.Build("", otherBinary, "-ldflags=-X main.version=v0.0.1") }()
 
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
 	w.prometheus = newPrometheus(f)
 	w.interruptRestore(c)
@@ -52,37 +53,37 @@ func TestAlerts(t *testing.T) {
 	if err := <-other; err != nil {
 		t.Fatal(err)
 	}
-	f.start(1)
-	f.start(2)
-	f.ready(1, 2)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(1, 2)
 	w.load(c)
-	w.alter(f.nodes[2])
-	f.start(2)
+	w.alter(f.Nodes[2])
+	f.Start(2)
 	w.wants("RingkvReplacedReplicas")
-	checkPrivate(t, f.nodes[2].dir) // with the former state of the replica
-	w.alter(f.nodes[2])
+	checkPrivate(t, f.Nodes[2].Dir) // with the former state of the replica
+	w.alter(f.Nodes[2])
 	replaceCertificate := w.startOther(2, otherBinary) // a replica of another build is not replaced
-	f.ready(2)
+	f.Ready(2)
 	w.wants("RingkvCertificateExpires")
 	replaceCertificate(15 * time.Second) // the node reads its files every 10 s
 	w.wantsSame("RingkvMixedVersions")
 	w.wants("RingkvUnequalReplicas")
 	w.delayArchive(c)
-	w.slowDown(c, f.nodes[2])
+	w.slowDown(c, f.Nodes[2])
 	w.panelsHaveData()
 
-	f.fill(f.nodes[1], diskReserve+100*mib)
+	fillDisk(f, f.Nodes[1], diskReserve+100*mib)
 	w.wants("RingkvDiskFillsUp")
-	f.fill(f.nodes[1], diskReserve-16*mib)
+	fillDisk(f, f.Nodes[1], diskReserve-16*mib)
 	w.wants("RingkvDiskNearlyFull")
-	f.fill(f.nodes[0], diskReserve-16*mib)
+	fillDisk(f, f.Nodes[0], diskReserve-16*mib)
 	w.wants("RingkvRefusesPuts")
-	f.fill(f.nodes[0], diskBytes)
-	f.nodes[1].signal(syscall.SIGSTOP)
+	fillDisk(f, f.Nodes[0], diskBytes)
+	f.Nodes[1].Signal(syscall.SIGSTOP)
 	w.wants("RingkvNodeSilent")
-	f.nodes[1].signal(syscall.SIGCONT)
+	f.Nodes[1].Signal(syscall.SIGCONT)
 	w.wants("RingkvCertificateExpired")
-	f.ready(1)
+	f.Ready(1)
 
 	w.stopNodes()
 	w.everyAlertFired()
@@ -90,23 +91,23 @@ func TestAlerts(t *testing.T) {
 
 // alertWatch knows which alerts have fired.
 type alertWatch struct {
-	f          *fleet
+	f          *fleet.Fleet
 	prometheus *prometheus
 	fired      map[string]bool
 }
 
 func (w *alertWatch) wants(name string) string {
-	w.f.t.Helper()
+	w.f.T.Helper()
 	w.fired[name] = true
 	return w.prometheus.fires(name)
 }
 
 // wantsSame wants an alert whose summary is also that of a problem on the dashboard.
 func (w *alertWatch) wantsSame(name string) {
-	w.f.t.Helper()
-	summary, c := w.wants(name), w.f.clientOf(0)
-	w.f.within(20*time.Second, "the dashboard to say: "+summary, func() bool {
-		h, _ := c.Health(w.f.t.Context()) // asked again after an error
+	w.f.T.Helper()
+	summary, c := w.wants(name), w.f.ClientOf(0)
+	w.f.Within(20*time.Second, "the dashboard to say: "+summary, func() bool {
+		h, _ := c.Health(w.f.T.Context()) // asked again after an error
 		for i := range h.Problems {
 			if h.Problems[i].Summary == summary {
 				return true
@@ -118,7 +119,7 @@ func (w *alertWatch) wantsSame(name string) {
 
 // interruptRestore restores a backup that was cut off, until the alert fires.
 func (w *alertWatch) interruptRestore(c *client.Client) {
-	t := w.f.t
+	t := w.f.T
 	t.Helper()
 	backup, err := c.Backup(t.Context(), "")
 	if err != nil {
@@ -139,9 +140,11 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 
 // delayArchive reports an archive that is behind until the alert fires, and then one that has caught up.
 func (w *alertWatch) delayArchive(c *client.Client) {
-	w.f.t.Helper()
+	w.f.T.Helper()
 	report := func(lag time.Duration) {
-		w.f.within(20*time.Second, "the report of an archive", func() bool { return c.ReportArchive(w.f.t.Context(), "default", lag, time.Hour) == nil })
+		w.f.Within(20*time.Second, "the report of an archive", func() bool {
+			return c.ReportArchive(w.f.T.Context(), "default", lag, time.Hour) == nil
+		})
 	}
 	report(2 * time.Hour)
 	w.wants("RingkvArchiveBehind")
@@ -155,50 +158,50 @@ const storedValues = 50
 
 // storeTables has n1 write values into tables on its disk, as it does when it stops.
 func (w *alertWatch) storeTables(c *client.Client) {
-	w.f.t.Helper()
+	w.f.T.Helper()
 	for i := range storedValues {
-		if _, err := c.Put(w.f.t.Context(), fmt.Sprintf("damaged/%d", i), damagedValue); err != nil {
-			w.f.t.Fatal(err)
+		if _, err := c.Put(w.f.T.Context(), fmt.Sprintf("damaged/%d", i), damagedValue); err != nil {
+			w.f.T.Fatal(err)
 		}
 	}
-	if err := w.f.nodes[0].stop(); err != nil {
-		w.f.t.Fatal(err)
+	if err := w.f.Nodes[0].Stop(); err != nil {
+		w.f.T.Fatal(err)
 	}
-	w.f.start(0)
-	w.f.ready(0)
+	w.f.Start(0)
+	w.f.Ready(0)
 }
 
 // alter stops a node and changes a value in each of its replicas, so that one of them is compared soon.
-func (w *alertWatch) alter(p *process) {
-	w.f.t.Helper()
-	if err := errors.Join(p.stop(), alterDirectory(p.dir, keyOfEachPartition(w.f.t, 64))); err != nil {
-		w.f.t.Fatal(err)
+func (w *alertWatch) alter(p *fleet.Node) {
+	w.f.T.Helper()
+	if err := errors.Join(p.Stop(), alterDirectory(p.Dir, keyOfEachPartition(w.f.T, 64))); err != nil {
+		w.f.T.Fatal(err)
 	}
 }
 
 // startOther starts a node of another version, with a certificate that expires in a week. The result replaces the certificate.
 func (w *alertWatch) startOther(node int, otherBinary string) (replace func(valid time.Duration)) {
-	t, dir := w.f.t, w.f.t.TempDir()
+	t, dir := w.f.T, w.f.T.TempDir()
 	t.Helper()
 	outside := company{[]secret.Secret{secret.New()}}
 	certPath, keyPath := filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
 	replace = func(valid time.Duration) { outside.writeOldCertificate(t, certPath, keyPath, 365*24*time.Hour-valid) }
 	replace(7 * 24 * time.Hour)
 
-	w.f.use(otherBinary, node)
-	before := w.f.extra
-	w.f.extra = append(before[:len(before):len(before)], "--tls-cert", certPath, "--tls-key", keyPath)
-	w.f.start(node)
-	w.f.extra = before
+	w.f.Use(otherBinary, node)
+	before := w.f.Extra
+	w.f.Extra = append(before[:len(before):len(before)], "--tls-cert", certPath, "--tls-key", keyPath)
+	w.f.Start(node)
+	w.f.Extra = before
 	return replace
 }
 
 // slowDown delays the fsyncs of a node by 200 ms while it gets writes, until the alerts fire.
-func (w *alertWatch) slowDown(c *client.Client, p *process) {
-	t := w.f.t
+func (w *alertWatch) slowDown(c *client.Client, p *fleet.Node) {
+	t := w.f.T
 	t.Helper()
 	tracer := exec.Command("strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_exit=200000",
-		"-p", strconv.Itoa(p.cmd.Process.Pid))
+		"-p", strconv.Itoa(p.PID()))
 	if err := tracer.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +210,7 @@ func (w *alertWatch) slowDown(c *client.Client, p *process) {
 		_ = tracer.Wait()
 	}()
 	for _, alert := range []string{"RingkvSlowFsync", "RingkvNodeSick"} {
-		for end := time.Now().Add(patience); w.prometheus.firing(alert) == nil && time.Now().Before(end); {
+		for end := time.Now().Add(fleet.Patience); w.prometheus.firing(alert) == nil && time.Now().Before(end); {
 			fill(t, c, 5)
 		}
 		w.wants(alert)
@@ -216,7 +219,7 @@ func (w *alertWatch) slowDown(c *client.Client, p *process) {
 
 // load sends requests of all kinds that the dashboard counts.
 func (w *alertWatch) load(c *client.Client) {
-	t := w.f.t
+	t := w.f.T
 	t.Helper()
 	for _, key := range keyOfEachPartition(t, 64) {
 		if _, err := c.Put(t.Context(), key, []byte("right")); err != nil {
@@ -226,13 +229,13 @@ func (w *alertWatch) load(c *client.Client) {
 	fill(t, c, 10)
 	check(t, c, 10)
 	for _, args := range [][]string{{"txn", "--put", "fill/1=x", "--put", "fill/2=x"}, {"lock", "alerts", "--", "true"}} {
-		w.f.ringkv(args...)
+		w.f.Ringkv(args...)
 	}
 }
 
 // panelsHaveData runs every query of the Grafana dashboard.
 func (w *alertWatch) panelsHaveData() {
-	t := w.f.t
+	t := w.f.T
 	t.Helper()
 	b, err := os.ReadFile(deployed + "grafana/ringkv.json")
 	var dashboard struct {
@@ -259,7 +262,7 @@ func (w *alertWatch) panelsHaveData() {
 		for _, target := range p.Targets {
 			n := 0
 			var err error
-			w.f.within(10*time.Second, fmt.Sprintf("data in the panel %q: %s", p.Title, target.Expr), func() bool {
+			w.f.Within(10*time.Second, fmt.Sprintf("data in the panel %q: %s", p.Title, target.Expr), func() bool {
 				n, err = w.prometheus.series(variables.Replace(target.Expr), time.Now())
 				return n > 0
 			})
@@ -273,43 +276,43 @@ func (w *alertWatch) panelsHaveData() {
 // stopNodes stops one node after the other, until none answers.
 func (w *alertWatch) stopNodes() {
 	f := w.f
-	f.t.Helper()
-	f.nodes[2].kill()
+	f.T.Helper()
+	f.Nodes[2].Kill()
 	w.wantsSame("RingkvNodeDown")
 	w.fired["RingkvNoLeader"] = true
 	for seen := false; !seen; { // n1 takes a node for alive for 3 s after it has stopped to answer
-		f.ready(1)
-		f.nodes[1].signal(syscall.SIGSTOP)
-		f.within(time.Minute, "a partition without a leader", func() bool {
+		f.Ready(1)
+		f.Nodes[1].Signal(syscall.SIGSTOP)
+		f.Within(time.Minute, "a partition without a leader", func() bool {
 			seen = seen || w.prometheus.firing("RingkvNoLeader") != nil
 			return seen || w.prometheus.firing("RingkvNoQuorum") != nil
 		})
 		if !seen { // Prometheus or this test were too late
-			f.nodes[1].signal(syscall.SIGCONT)
+			f.Nodes[1].Signal(syscall.SIGCONT)
 		}
 	}
 	w.wantsSame("RingkvNoQuorum")
 	w.wantsSame("RingkvNoMetadataQuorum")
 	w.refusedWrite()
-	w.damageTables(f.clientOf(0))
+	w.damageTables(f.ClientOf(0))
 
-	f.nodes[0].kill()
-	f.nodes[1].kill()
+	f.Nodes[0].Kill()
+	f.Nodes[1].Kill()
 	w.wants("RingkvNoNodeAnswers")
 }
 
 // refusedWrite has n1 refuse a write, as it does once it knows that no leader is left.
 func (w *alertWatch) refusedWrite() {
-	n1 := w.f.nodes[0]
-	w.f.t.Helper()
-	w.f.eventually("n1 refuses a write", func() bool {
-		r, err := http.NewRequestWithContext(w.f.t.Context(), http.MethodPut, n1.url("/v1/kv/fill/1?timeout=500ms"), http.NoBody)
+	n1 := w.f.Nodes[0]
+	w.f.T.Helper()
+	w.f.Eventually("n1 refuses a write", func() bool {
+		r, err := http.NewRequestWithContext(w.f.T.Context(), http.MethodPut, n1.URL("/v1/kv/fill/1?timeout=500ms"), http.NoBody)
 		if err != nil {
-			w.f.t.Fatal(err)
+			w.f.T.Fatal(err)
 		}
-		resp, err := n1.httpClient(time.Minute).Do(r)
+		resp, err := n1.HTTPClient(time.Minute).Do(r)
 		if err != nil {
-			w.f.t.Fatal(err)
+			w.f.T.Fatal(err)
 		}
 		_ = resp.Body.Close()
 		return resp.StatusCode == http.StatusServiceUnavailable
@@ -320,10 +323,10 @@ func (w *alertWatch) refusedWrite() {
 // damageTables flips a bit and zeroes a sector in each table of n1 that has several values of storeTables, and has n1 find that. Without
 // the other nodes it cannot replace the replica. It logs the key.
 func (w *alertWatch) damageTables(own *client.Client) {
-	t := w.f.t
+	t := w.f.T
 	t.Helper()
 	flipped := 0
-	_ = filepath.WalkDir(w.f.nodes[0].dir, func(path string, _ fs.DirEntry, _ error) error {
+	_ = filepath.WalkDir(w.f.Nodes[0].Dir, func(path string, _ fs.DirEntry, _ error) error {
 		if filepath.Ext(path) != ".sst" {
 			return nil
 		}
@@ -349,7 +352,7 @@ func (w *alertWatch) damageTables(own *client.Client) {
 	w.wants("RingkvDamagedReplicas")
 
 	path := filepath.Join(t.TempDir(), "report.tar.gz")
-	w.f.ringkv("doctor", path, "--timeout", "3s")
+	w.f.Ringkv("doctor", path, "--timeout", "3s")
 	log := unpackReport(t, path)["n1/log.txt"]
 	if !strings.Contains(log, "path=/v1/kv/#") || strings.Contains(log, "damaged/") || strings.Contains(log, fmt.Sprintf("%x", "damaged/")) {
 		t.Errorf("a bug report should have marks for the keys that n1 has logged:\n%s", log)
@@ -358,7 +361,7 @@ func (w *alertWatch) damageTables(own *client.Client) {
 
 // everyAlertFired wants that no alert was forgotten, and that each links to a section of the manual.
 func (w *alertWatch) everyAlertFired() {
-	t := w.f.t
+	t := w.f.T
 	t.Helper()
 	rules, err := os.ReadFile(deployed + "prometheus/ringkv.rules.yml")
 	manual, manualErr := os.ReadFile("../../../docs/troubleshooting.md")

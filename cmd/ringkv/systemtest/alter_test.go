@@ -2,10 +2,10 @@ package systemtest
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -13,25 +13,7 @@ import (
 
 func keyOfEachPartition(t *testing.T, partitions int) []string {
 	t.Helper()
-	return keysWithPrefix(t, "key/", partitions)
-}
-
-// keysWithPrefix returns one key of each partition.
-func keysWithPrefix(t *testing.T, prefix string, partitions int) []string {
-	t.Helper()
-	r, err := ring.New(partitions)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys := make([]string, partitions)
-	for i, missing := 0, partitions; missing > 0; i++ {
-		key := fmt.Sprint(prefix, i)
-		if p := r.Partition([]byte(key)); keys[p] == "" {
-			keys[p] = key
-			missing--
-		}
-	}
-	return keys
+	return fleet.KeysWithPrefix(t, "key/", partitions)
 }
 
 func alterDirectory(dir string, keys []string) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/position"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/s3test"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -55,8 +56,8 @@ func randomValue(size int) []byte {
 }
 
 // archivedCluster returns three nodes with keys, and an archiver that has stored its full backup.
-func archivedCluster(t *testing.T, keys int) (*fleet, *client.Client, *archiver) {
-	f, c := startCluster(t, 3)
+func archivedCluster(t *testing.T, keys int) (*fleet.Fleet, *client.Client, *fleet.Archiver) {
+	f, c := fleet.StartCluster(t, 3)
 	_, err := c.Import(t.Context(), func(yield func(client.Item, error) bool) {
 		for i := 0; i < keys && yield(client.Item{Key: costKey(i), Value: randomValue(costValue)}, nil); i++ {
 		}
@@ -65,23 +66,17 @@ func archivedCluster(t *testing.T, keys int) (*fleet, *client.Client, *archiver)
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	a := f.newArchiver(dir, dir)
-	a.start()
-	a.awaitMoment(c)
+	a := f.NewArchiver(dir, dir)
+	a.Start()
+	a.AwaitMoment(c)
 	return f, c, a
 }
 
 func measureIdleArchive(t *testing.T) {
 	f, _, a := archivedCluster(t, 1000)
-	all := &fleet{t: t, nodes: append(slices.Clone(f.nodes), &process{cmd: a.cmd})}
-	percent := func(f *fleet) float64 {
-		before, start := f.cpuTime(), time.Now()
-		f.pause(*archiveCost)
-		return 100 * float64(f.cpuTime()-before) / float64(time.Since(start))
-	}
-	with := percent(all)
-	a.end(syscall.SIGTERM)
-	without := percent(f)
+	with := percentOfCore(f, *archiveCost, a.Cmd.Process.Pid)
+	a.End(syscall.SIGTERM)
+	without := percentOfCore(f, *archiveCost)
 	t.Logf("%.2f %% of a core for nodes and archiver together (%.2f %% with it, %.2f %% without)", with-without, with, without)
 }
 
@@ -114,7 +109,7 @@ func measureArchiveLatency(t *testing.T) {
 	}
 	for range max(*archiveCost/window, 1) {
 		for _, s := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
-			_ = a.cmd.Process.Signal(s)
+			_ = a.Cmd.Process.Signal(s)
 			got := putAtRate(t, c, keys, window+time.Second/2)[costRate/2:]
 			latencies[s], p99s[s] = append(latencies[s], got...), append(p99s[s], percentile(got, 99))
 		}
@@ -128,7 +123,7 @@ func measureArchiveLatency(t *testing.T) {
 func measureArchiveGrowth(t *testing.T, keys int) {
 	_, c, a := archivedCluster(t, keys)
 	size := func() (sum int64) {
-		for _, name := range a.files() {
+		for _, name := range a.Files() {
 			if info, err := os.Stat(name); err == nil {
 				sum += info.Size()
 			}
@@ -137,7 +132,7 @@ func measureArchiveGrowth(t *testing.T, keys int) {
 	}
 	before := size()
 	changed := len(putAtRate(t, c, keys, *archiveCost)) * (len(costKey(0)) + costValue)
-	a.awaitMoment(c)
+	a.AwaitMoment(c)
 	grown := size() - before
 	t.Logf("%d bytes of keys and values were written; the archive of %d bytes has grown by %d, %.2f times that", changed, before, grown, float64(grown)/float64(changed))
 }
@@ -151,9 +146,10 @@ func TestRestoreOfADay(t *testing.T) {
 	s3 := s3test.Start(t)
 	dir := filepath.Join(s3.Dir, "day")
 	writeDay(t, dir, *dayKeys)
-	f, _ := startCluster(t, 3)
+	f, _ := fleet.StartCluster(t, 3)
+	a := f.NewArchiver(dir, dir)
 	measure := func(args ...string) {
-		cmd, start := new(archiver).command(f, args...), time.Now()
+		cmd, start := a.Command(f, args...), time.Now()
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)

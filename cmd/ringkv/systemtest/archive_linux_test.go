@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -21,33 +22,34 @@ func TestArchiveOnAFullDisk(t *testing.T) {
 		t.Fatalf("mount a tmpfs: %v: in CI a full target must be tested: run as root with CAP_SYS_ADMIN", err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })
-	f, c := startCluster(t, 1, "--partitions", "2")
-	a := f.newArchiver(filepath.Join(disk, "archive"), "", "--interval", "50ms", "--max-lag", "1s", "--name", "small")
-	a.start()
-	a.awaitMoment(c)
-	warns := func() bool { return strings.Contains(a.must(f, "status", "--json"), "archive_behind") }
+	f, c := fleet.StartCluster(t, 1, "--partitions", "2")
+	a := f.NewArchiver(filepath.Join(disk, "archive"), "", "--interval", "50ms", "--max-lag", "1s", "--name", "small")
+	a.Start()
+	a.AwaitMoment(c)
+	warns := func() bool { return strings.Contains(a.Must(f, "status", "--json"), "archive_behind") }
 
 	ballast := filepath.Join(disk, "ballast")
-	f.eventually("a warning that the disk is full", func() bool {
+	f.Eventually("a warning that the disk is full", func() bool {
 		_ = os.WriteFile(ballast, make([]byte, 8<<20), 0o600)
-		return strings.Contains(a.log.String(), "no space left on device")
+		return strings.Contains(a.Log.String(), "no space left on device")
 	})
 	if _, err := c.Put(t.Context(), "meanwhile", []byte("written")); err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("health warns", warns)
+	f.Eventually("health warns", warns)
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
-	a.awaitMoment(c)
-	f.eventually("the warning ends", func() bool { return !warns() })
-	a.must(f, "archive", "verify", a.target)
-	if out := a.must(f, "restore", a.target, "--at", "latest", "--prefix", "meanwhile", "--into", "copy"); !strings.Contains(out, "restored 1 keys") {
+	a.AwaitMoment(c)
+	f.Eventually("the warning ends", func() bool { return !warns() })
+	a.Must(f, "archive", "verify", a.Target)
+	if out := a.Must(f, "restore", a.Target, "--at", "latest",
+		"--prefix", "meanwhile", "--into", "copy"); !strings.Contains(out, "restored 1 keys") {
 		t.Errorf("restore: %s", out)
 	}
 
-	a.end(syscall.SIGTERM)
-	f.eventually("health warns without an archiver", warns)
-	a.must(f, "archive", "forget", "small")
-	f.eventually("the archive is forgotten", func() bool { return !warns() })
+	a.End(syscall.SIGTERM)
+	f.Eventually("health warns without an archiver", warns)
+	a.Must(f, "archive", "forget", "small")
+	f.Eventually("the archive is forgotten", func() bool { return !warns() })
 }

@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -18,8 +17,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/s3test"
-	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -31,115 +30,18 @@ var (
 // archiveKey is an age identity that was made for these tests.
 const archiveKey = "AGE-SECRET-KEY-13QF6Q3CJ3G9CWF896RNWP5N7XJC9PHHK2J37WVG4FNJY06HNQ2JQQYEL6U\n"
 
-// archiver is a "ringkv archive run".
-type archiver struct {
-	f      *fleet
-	target string
-	dir    string   // has the target's files
-	key    []string // --key-file, if any
-	flags  []string
-	binary string // the program that it runs
-
-	cmd   *exec.Cmd
-	ended chan struct{}
-	log   testlog.Log
-}
-
-func (f *fleet) newArchiver(target, dir string, flags ...string) *archiver {
-	a := &archiver{f: f, target: target, dir: dir, flags: flags, binary: binary}
-	f.t.Cleanup(func() {
-		if a.end(syscall.SIGKILL); f.t.Failed() {
-			f.t.Logf("log of the archiver to %s:\n%s", target, tail(a.log.String(), 30))
-		}
-	})
-	return a
-}
-
-// command returns a command for the archive and the nodes of f.
-func (a *archiver) command(f *fleet, args ...string) *exec.Cmd {
-	cmd := f.command(context.WithoutCancel(f.t.Context()), f.nodes, slices.Concat(args, a.key)...)
-	cmd.Path = a.binary
-	cmd.Env = append(cmd.Env, s3test.Env()...)
-	return cmd
-}
-
-func (a *archiver) must(f *fleet, args ...string) string {
-	f.t.Helper()
-	out, err := a.command(f, args...).CombinedOutput()
-	if err != nil {
-		f.t.Fatalf("ringkv %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return string(out)
-}
-
-func (a *archiver) start() {
-	cmd, ended := a.command(a.f, slices.Concat([]string{"archive", "run", a.target}, a.flags)...), make(chan struct{})
-	cmd.Stdout, cmd.Stderr = &a.log, &a.log
-	if err := cmd.Start(); err != nil {
-		a.f.t.Error(err)
-		return
-	}
-	a.cmd, a.ended = cmd, ended
-	go func() {
-		_ = cmd.Wait()
-		close(ended)
-	}()
-}
-
-// end sends a signal, and returns the exit code.
-func (a *archiver) end(s syscall.Signal) int {
-	if a.cmd == nil {
-		return 0
-	}
-	_ = a.cmd.Process.Signal(s)
-	<-a.ended
-	return a.cmd.ProcessState.ExitCode()
-}
-
-// refuses requires that the archiver ends by itself, because the cluster is another one.
-func (a *archiver) refuses(f *fleet) {
-	f.t.Helper()
-	a.f = f
-	a.start()
+// archiverRefuses requires that the archiver ends by itself, because the cluster is another one.
+func archiverRefuses(a *fleet.Archiver, f *fleet.Fleet) {
+	f.T.Helper()
+	a.Fleet = f
+	a.Start()
 	select {
-	case <-a.ended:
-	case <-time.After(patience):
+	case <-a.Ended:
+	case <-time.After(fleet.Patience):
 	}
-	if code := a.end(syscall.SIGKILL); code != 1 || !strings.Contains(tail(a.log.String(), 3), "name a new target") {
-		f.t.Errorf("the archiver has ended with %d", code)
+	if code := a.End(syscall.SIGKILL); code != 1 || !strings.Contains(fleet.Tail(a.Log.String(), 3), "name a new target") {
+		f.T.Errorf("the archiver has ended with %d", code)
 	}
-}
-
-// last returns the time of the last moment, the zero time if there is none.
-func (a *archiver) last() time.Time {
-	var status struct {
-		Spans []struct{ From, To time.Time }
-	}
-	out, _ := a.command(a.f, "archive", "status", a.target, "--json").Output()
-	if json.Unmarshal(out, &status) != nil || len(status.Spans) == 0 {
-		return time.Time{}
-	}
-	return status.Spans[len(status.Spans)-1].To
-}
-
-// awaitMoment waits for a moment that has everything that was acknowledged before the call, and returns its time. A cut may have begun
-// before the call, so that is the second moment.
-func (a *archiver) awaitMoment(c *client.Client) (at time.Time) {
-	a.f.t.Helper()
-	for range 2 {
-		after := time.Now()
-		a.f.eventually("a new moment", func() bool {
-			_, _ = c.Put(a.f.t.Context(), "tick", nil) // a file without changes is not stored
-			at = a.last()
-			return at.After(after)
-		})
-	}
-	return at
-}
-
-func (a *archiver) files() []string {
-	files, _ := filepath.Glob(filepath.Join(a.dir, "2*", "*"))
-	return files
 }
 
 // TestArchiveDrill keeps two archives, one in a directory and an encrypted one in a bucket, while clients transfer money and nodes and
@@ -147,33 +49,33 @@ func (a *archiver) files() []string {
 func TestArchiveDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testArchiveDrill, secured, today)
+	fleet.InWay(t, testArchiveDrill, fleet.Secured, fleet.Today)
 }
 
 func testArchiveDrill(t *testing.T) {
 	s3, dir := s3test.Start(t), t.TempDir()
-	old := newFleet(t, 3)
-	old.startReady(0, 1, 2)
-	c := old.client()
+	old := fleet.New(t, 3)
+	old.StartReady(0, 1, 2)
+	c := old.Client()
 	defer c.Close()
 	b := newBank(old)
 	b.open(t)
-	archivers := []*archiver{
-		old.newArchiver(filepath.Join(dir, "archive"), filepath.Join(dir, "archive"), "--name", "near"),
-		old.newArchiver(s3.URL("shop"), filepath.Join(s3.Dir, "shop"), "--name", "far", "--full-every", "10s"),
+	archivers := []*fleet.Archiver{
+		old.NewArchiver(filepath.Join(dir, "archive"), filepath.Join(dir, "archive"), "--name", "near"),
+		old.NewArchiver(s3.URL("shop"), filepath.Join(s3.Dir, "shop"), "--name", "far", "--full-every", "10s"),
 	}
-	archivers[1].key = []string{"--key-file", filepath.Join(dir, "key")}
+	archivers[1].Key = []string{"--key-file", filepath.Join(dir, "key")}
 	if err := os.WriteFile(filepath.Join(dir, "key"), []byte(archiveKey), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range archivers {
 		if *archiveCalm == 0 {
-			a.flags = append(a.flags, "--interval", "500ms")
+			a.Flags = append(a.Flags, "--interval", "500ms")
 		}
-		a.start()
+		a.Start()
 	}
-	archivers[0].awaitMoment(c)
-	once, before := old.order(t, "before the disaster"), old.useEverything(t) // only the changes have these
+	archivers[0].AwaitMoment(c)
+	once, before := placeOrder(t, old, "before the disaster"), useEverything(t, old) // only the changes have these
 
 	ctx, endWork := context.WithCancel(t.Context())
 	var working sync.WaitGroup
@@ -184,34 +86,34 @@ func testArchiveDrill(t *testing.T) {
 	}
 	kills := b.killWithArchivers(archivers)
 	for _, a := range archivers {
-		a.awaitMoment(c)
+		a.AwaitMoment(c)
 	}
-	lastWrite := old.writeTime(c, *archiveCalm)
+	lastWrite := writeTime(old, c, *archiveCalm)
 	endWork()
-	for _, p := range old.nodes {
-		p.signal(syscall.SIGKILL)
+	for _, p := range old.Nodes {
+		p.Signal(syscall.SIGKILL)
 	}
 	for _, a := range archivers {
-		if code := a.end(syscall.SIGTERM); code != 0 {
+		if code := a.End(syscall.SIGTERM); code != 0 {
 			t.Errorf("SIGTERM has ended an archiver with %d", code)
 		}
-		a.must(old, "archive", "verify", a.target)
-		t.Logf("%s: %d moments sum right; %d kills of nodes, %d transfers", a.flags[1], a.checkMoments(), kills, b.moved.Load())
+		a.Must(old, "archive", "verify", a.Target)
+		t.Logf("%s: %d moments sum right; %d kills of nodes, %d transfers", a.Flags[1], checkMoments(a), kills, b.moved.Load())
 		if *archiveCalm > 0 {
-			t.Logf("%s lacks the last %v", a.flags[1], lastWrite.Sub(a.archivedTime()).Round(time.Millisecond))
+			t.Logf("%s lacks the last %v", a.Flags[1], lastWrite.Sub(archivedTime(a)).Round(time.Millisecond))
 		}
 	}
 
-	f := newFleet(t, 1)
-	f.extra = []string{"--partitions", "4"}
-	f.startReady(0)
-	archivers[1].must(f, "restore", archivers[1].target, "--at", "latest")
+	f := fleet.New(t, 1)
+	f.Extra = []string{"--partitions", "4"}
+	f.StartReady(0)
+	archivers[1].Must(f, "restore", archivers[1].Target, "--at", "latest")
 	newBank(f).snapshotThroughEachNode(t)
-	if again := f.order(t, "before the disaster"); again != once {
+	if again := placeOrder(t, f, "before the disaster"); again != once {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
 	before.goOn(t, f)
-	archivers[0].refuses(f)
+	archiverRefuses(archivers[0], f)
 }
 
 func pickByFlag(flag time.Duration, without, with int) int {
@@ -222,19 +124,19 @@ func pickByFlag(flag time.Duration, without, with int) int {
 }
 
 // killWithArchivers kills at least one node, and meanwhile the archivers in turn.
-func (b *bank) killWithArchivers(archivers []*archiver) (kills int) {
-	ctx, cancel := context.WithCancel(b.f.t.Context())
+func (b *bank) killWithArchivers(archivers []*fleet.Archiver) (kills int) {
+	ctx, cancel := context.WithCancel(b.f.T.Context())
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	defer cancel()
 	killing.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			b.f.pause(time.Second + rand.N(time.Second+*archiveFor/10))
+			b.f.Pause(time.Second + rand.N(time.Second+*archiveFor/10))
 			a := archivers[i%len(archivers)]
-			if code := a.end(syscall.SIGKILL); code != -1 {
-				b.f.t.Errorf("an archiver has ended by itself, with %d", code)
+			if code := a.End(syscall.SIGKILL); code != -1 {
+				b.f.T.Errorf("an archiver has ended by itself, with %d", code)
 			}
-			a.start()
+			a.Start()
 		}
 	})
 	for begun := time.Now(); kills == 0 || time.Since(begun) < *archiveFor; kills++ {
@@ -244,10 +146,10 @@ func (b *bank) killWithArchivers(archivers []*archiver) (kills int) {
 }
 
 // writeTime writes the time into a key for so long, and returns the last one that was acknowledged.
-func (f *fleet) writeTime(c *client.Client, d time.Duration) (last time.Time) {
-	for begun := time.Now(); time.Since(begun) < d; f.pause(10 * time.Millisecond) {
+func writeTime(f *fleet.Fleet, c *client.Client, d time.Duration) (last time.Time) {
+	for begun := time.Now(); time.Since(begun) < d; f.Pause(10 * time.Millisecond) {
 		now := time.Now()
-		if _, err := c.Put(f.t.Context(), "time", []byte(now.Format(time.RFC3339Nano))); err == nil {
+		if _, err := c.Put(f.T.Context(), "time", []byte(now.Format(time.RFC3339Nano))); err == nil {
 			last = now
 		}
 	}
@@ -255,27 +157,27 @@ func (f *fleet) writeTime(c *client.Client, d time.Duration) (last time.Time) {
 }
 
 // archivedTime returns what writeTime had written at the latest moment.
-func (a *archiver) archivedTime() time.Time {
-	f := newFleet(a.f.t, 1)
-	f.startReady(0)
-	defer f.nodes[0].kill()
-	a.must(f, "restore", a.target, "--at", "latest", "--prefix", "time")
-	c := f.client()
+func archivedTime(a *fleet.Archiver) time.Time {
+	f := fleet.New(a.Fleet.T, 1)
+	f.StartReady(0)
+	defer f.Nodes[0].Kill()
+	a.Must(f, "restore", a.Target, "--at", "latest", "--prefix", "time")
+	c := f.Client()
 	defer c.Close()
-	item, err := c.Get(f.t.Context(), "time")
+	item, err := c.Get(f.T.Context(), "time")
 	archived, bad := time.Parse(time.RFC3339Nano, string(item.Value))
 	if err := errors.Join(err, bad); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	return archived
 }
 
 // checkMoments sums the accounts of each moment. A file is no moment if a kill has broken the full backup before it.
-func (a *archiver) checkMoments() (moments int) {
-	t, file := a.f.t, filepath.Join(a.f.t.TempDir(), "moment.backup")
-	for _, name := range a.files() {
+func checkMoments(a *fleet.Archiver) (moments int) {
+	t, file := a.Fleet.T, filepath.Join(a.Fleet.T.TempDir(), "moment.backup")
+	for _, name := range a.Files() {
 		number, _, _ := strings.Cut(filepath.Base(name), "-")
-		out, err := a.command(a.f, "archive", "extract", a.target, file, "--at", number).CombinedOutput()
+		out, err := a.Command(a.Fleet, "archive", "extract", a.Target, file, "--at", number).CombinedOutput()
 		if err != nil && strings.Contains(string(out), "full backup is not complete") {
 			continue
 		} else if err != nil {
@@ -287,7 +189,7 @@ func (a *archiver) checkMoments() (moments int) {
 		moments++
 	}
 	if moments < 2 {
-		t.Errorf("%s has %d moments", a.target, moments)
+		t.Errorf("%s has %d moments", a.Target, moments)
 	}
 	return moments
 }
@@ -302,10 +204,10 @@ func TestDisasterCommands(t *testing.T) {
 		t.Fatalf("the page has %d blocks of commands, and this test knows 3", len(steps))
 	}
 	safe := t.TempDir()
-	f, c := startCluster(t, 1, "--partitions", "4")
-	a := f.newArchiver(filepath.Join(safe, "ringkv"), "", "--interval", "50ms")
-	a.start()
-	a.awaitMoment(c)
+	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
+	a := f.NewArchiver(filepath.Join(safe, "ringkv"), "", "--interval", "50ms")
+	a.Start()
+	a.AwaitMoment(c)
 	put := func(key, value string, opts ...client.PutOption) {
 		if _, err := c.Put(t.Context(), key, []byte(value), opts...); err != nil {
 			t.Fatal(err)
@@ -315,24 +217,24 @@ func TestDisasterCommands(t *testing.T) {
 	put("shop/\xff", "")
 	put("shop/till", "100")
 	put("other", "old")
-	good := a.awaitMoment(c)
-	a.must(f, "delete", "--prefix", "shop/")
+	good := a.AwaitMoment(c)
+	a.Must(f, "delete", "--prefix", "shop/")
 	put("shop/till", "0")
 	put("shop/new", "since")
 	put("other", "new")
-	a.awaitMoment(c)
+	a.AwaitMoment(c)
 
-	run := func(f *fleet, block string) {
+	run := func(f *fleet.Fleet, block string) {
 		t.Helper()
 		block = strings.NewReplacer("/mnt/safe", safe, "2030-01-31T14:04:00Z", good.Format(time.RFC3339Nano)).Replace(block)
 		for line := range strings.Lines(block) {
 			line, _, _ = strings.Cut(line, "#")
 			if args := strings.Fields(line)[1:]; slices.Contains(args, "run") {
-				next := f.newArchiver(args[2], "", append(args[3:], "--interval", "50ms")...)
-				next.start()
-				f.eventually("a new archive", func() bool { return !next.last().IsZero() })
+				next := f.NewArchiver(args[2], "", append(args[3:], "--interval", "50ms")...)
+				next.Start()
+				f.Eventually("a new archive", func() bool { return !next.Last().IsZero() })
 			} else {
-				a.must(f, args...)
+				a.Must(f, args...)
 			}
 		}
 	}
@@ -356,9 +258,9 @@ func TestDisasterCommands(t *testing.T) {
 	const mended = "check/hat=red check/till=100 check/\xff= other=new shop/hat=red shop/new=since shop/till=100 shop/\xff="
 	has(c, mended)
 
-	a.awaitMoment(c)
-	f.nodes[0].kill()
-	second, c := startCluster(t, 1, "--partitions", "2")
+	a.AwaitMoment(c)
+	f.Nodes[0].Kill()
+	second, c := fleet.StartCluster(t, 1, "--partitions", "2")
 	run(second, steps[2])
 	has(c, mended)
 }
@@ -367,35 +269,35 @@ func TestDisasterCommands(t *testing.T) {
 func TestArchiverRefusesOldDirectories(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	f, c := startCluster(t, 1, "--partitions", "2")
-	p, old := f.nodes[0], filepath.Join(t.TempDir(), "old")
-	a := f.newArchiver(t.TempDir(), "", "--interval", "50ms")
-	a.start()
-	a.awaitMoment(c)
-	if err := errors.Join(p.stop(), exec.Command("cp", "-a", p.dir, old).Run()); err != nil {
+	f, c := fleet.StartCluster(t, 1, "--partitions", "2")
+	p, old := f.Nodes[0], filepath.Join(t.TempDir(), "old")
+	a := f.NewArchiver(t.TempDir(), "", "--interval", "50ms")
+	a.Start()
+	a.AwaitMoment(c)
+	if err := errors.Join(p.Stop(), exec.Command("cp", "-a", p.Dir, old).Run()); err != nil {
 		t.Fatal(err)
 	}
-	f.startReady(0)
+	f.StartReady(0)
 	for range 100 {
 		if _, err := c.Put(t.Context(), "key", nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	a.awaitMoment(c)
-	a.end(syscall.SIGKILL)
-	other, _ := startCluster(t, 1, "--partitions", "2")
-	a.refuses(other)
-	if status := a.must(f, "archive", "status", a.target); strings.Contains(status, "has ended") {
+	a.AwaitMoment(c)
+	a.End(syscall.SIGKILL)
+	other, _ := fleet.StartCluster(t, 1, "--partitions", "2")
+	archiverRefuses(a, other)
+	if status := a.Must(f, "archive", "status", a.Target); strings.Contains(status, "has ended") {
 		t.Errorf("after a wrong --node: %s", status)
 	}
-	p.kill()
-	newer := p.dir
-	p.dir = old
-	f.startReady(0)
-	a.refuses(f)
+	p.Kill()
+	newer := p.Dir
+	p.Dir = old
+	f.StartReady(0)
+	archiverRefuses(a, f)
 
-	p.kill()
-	p.dir = newer // no index is behind the archive, as after enough new writes
-	f.startReady(0)
-	a.refuses(f)
+	p.Kill()
+	p.Dir = newer // no index is behind the archive, as after enough new writes
+	f.StartReady(0)
+	archiverRefuses(a, f)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/command"
@@ -33,17 +34,17 @@ var backupsFlag = flag.Int("backups", 4, "how many backups TestDisasterDrill tak
 func TestDisasterDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDisasterDrill, secured, today)
+	fleet.InWay(t, testDisasterDrill, fleet.Secured, fleet.Today)
 }
 
 func testDisasterDrill(t *testing.T) {
-	old := newFleet(t, 3)
+	old := fleet.New(t, 3)
 	for i := range 3 {
-		old.start(i)
-		old.ready(i)
+		old.Start(i)
+		old.Ready(i)
 	}
-	once := old.order(t, "before the disaster")
-	before := old.useEverything(t)
+	once := placeOrder(t, old, "before the disaster")
+	before := useEverything(t, old)
 	b := newBank(old)
 	b.open(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -58,8 +59,8 @@ func testDisasterDrill(t *testing.T) {
 	})
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
 	for n := range *backupsFlag {
-		old.eventually("a backup", func() bool {
-			out, err := old.against("backup", file)
+		old.Eventually("a backup", func() bool {
+			out, err := runAgainst(old, "backup", file)
 			if err != nil {
 				t.Logf("backup %d: %s", n, out)
 			}
@@ -71,26 +72,26 @@ func testDisasterDrill(t *testing.T) {
 	}
 	cancel()
 	wg.Wait()
-	for _, p := range old.nodes {
-		p.kill()
+	for _, p := range old.Nodes {
+		p.Kill()
 	}
 
-	f := newFleet(t, 5)
-	f.extra = []string{"--partitions", "16", "--replicas", "5"}
+	f := fleet.New(t, 5)
+	f.Extra = []string{"--partitions", "16", "--replicas", "5"}
 	for i := range 5 {
-		f.start(i)
-		f.ready(i)
+		f.Start(i)
+		f.Ready(i)
 	}
-	if out, err := f.against("restore", file); err != nil {
+	if out, err := runAgainst(f, "restore", file); err != nil {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
 	nb := newBank(f)
 	nb.finalAudit(t)
-	if again := f.order(t, "before the disaster"); again != once {
+	if again := placeOrder(t, f, "before the disaster"); again != once {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
 	before.goOn(t, f)
-	if out, err := f.against("restore", file); err == nil || !strings.Contains(out, "not empty") {
+	if out, err := runAgainst(f, "restore", file); err == nil || !strings.Contains(out, "not empty") {
 		t.Errorf("restored again: %v\n%s", err, out)
 	}
 }
@@ -104,9 +105,9 @@ type remains struct {
 }
 
 // useEverything uses what a backup has beside plain keys.
-func (f *fleet) useEverything(t *testing.T) (r remains) {
+func useEverything(t *testing.T, f *fleet.Fleet) (r remains) {
 	t.Helper()
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	must := func(err error) {
 		t.Helper()
@@ -114,7 +115,7 @@ func (f *fleet) useEverything(t *testing.T) (r remains) {
 			t.Fatal(err)
 		}
 	}
-	if f.nodes[0].secured {
+	if f.Nodes[0].Secured {
 		token, err := c.CreateToken(t.Context(), api.TokenRequest{Name: "shop", Read: []string{"shop/"}, Write: []string{"shop/"}})
 		must(err)
 		r.token = token.Token
@@ -134,13 +135,13 @@ func (f *fleet) useEverything(t *testing.T) (r remains) {
 }
 
 // goOn uses the restored cluster with what clients had before.
-func (r remains) goOn(t *testing.T, f *fleet) {
+func (r remains) goOn(t *testing.T, f *fleet.Fleet) {
 	t.Helper()
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	if r.token != "" {
-		tlsConfig, _ := credentials()
-		shop, err := client.New(client.Config{Nodes: []string{f.nodes[0].http}, TLS: tlsConfig, Token: r.token})
+		tlsConfig, _ := fleet.Credentials()
+		shop, err := client.New(client.Config{Nodes: []string{f.Nodes[0].HTTP}, TLS: tlsConfig, Token: r.token})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -167,31 +168,31 @@ func (r remains) goOn(t *testing.T, f *fleet) {
 	}
 }
 
-// against runs a command with the addresses of all nodes.
-func (f *fleet) against(args ...string) (string, error) {
-	for _, p := range f.nodes {
-		args = append(args, "--node", p.http)
+// runAgainst runs a command with the addresses of all nodes.
+func runAgainst(f *fleet.Fleet, args ...string) (string, error) {
+	for _, p := range f.Nodes {
+		args = append(args, "--node", p.HTTP)
 	}
-	if f.nodes[0].secured {
-		args = append(args, "--secret-file", secretFile())
+	if f.Nodes[0].Secured {
+		args = append(args, "--secret-file", fleet.SecretFile())
 	}
-	out, err := exec.CommandContext(f.t.Context(), binary, args...).CombinedOutput()
+	out, err := exec.CommandContext(f.T.Context(), fleet.Binary(f.T), args...).CombinedOutput()
 	return string(out), err
 }
 
-// order adds 1 to two counters with an idempotency key, and returns the answer.
-func (f *fleet) order(t *testing.T, key string) string {
+// placeOrder adds 1 to two counters with an idempotency key, and returns the answer.
+func placeOrder(t *testing.T, f *fleet.Fleet, key string) string {
 	t.Helper()
 	var answer string
-	f.eventually("an answer", func() bool {
-		p := f.nodes[0]
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url("/v1/txn"),
+	f.Eventually("an answer", func() bool {
+		p := f.Nodes[0]
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.URL("/v1/txn"),
 			strings.NewReader(`{"then":[{"op":"add","key":"orders/a","by":1},{"op":"add","key":"orders/b","by":1}]}`))
 		if err != nil {
 			t.Fatal(err)
 		}
 		req.Header.Set("Idempotency-Key", key)
-		resp, err := p.httpClient(patience).Do(req)
+		resp, err := p.HTTPClient(fleet.Patience).Do(req)
 		if err != nil {
 			return false
 		}
@@ -238,7 +239,7 @@ func totalOf(name string) (total int, err error) {
 // TestBadBackups shows what the commands say about files that are no complete backups.
 func TestBadBackups(t *testing.T) {
 	t.Parallel()
-	f, c := startCluster(t, 1)
+	f, c := fleet.StartCluster(t, 1)
 	for i := range 20 {
 		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), rot.Noise(1000)); err != nil {
 			t.Fatal(err)
@@ -246,7 +247,7 @@ func TestBadBackups(t *testing.T) {
 	}
 	dir := t.TempDir()
 	good := filepath.Join(dir, "good")
-	if out, err := f.against("backup", good); err != nil || !strings.Contains(out, "20 keys") {
+	if out, err := runAgainst(f, "backup", good); err != nil || !strings.Contains(out, "20 keys") {
 		t.Fatalf("backup: %v\n%s", err, out)
 	}
 	whole, err := os.ReadFile(good)
@@ -267,14 +268,15 @@ func TestBadBackups(t *testing.T) {
 		if err := os.WriteFile(file, bad.content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if out, err := exec.Command(binary, "backup", "verify", file).CombinedOutput(); err == nil || !strings.Contains(string(out), bad.want) {
+		out, err := exec.Command(fleet.Binary(t), "backup", "verify", file).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), bad.want) {
 			t.Errorf("verify %s: %v, %s; want %q", name, err, out, bad.want)
 		}
-		if out, err := f.against("restore", file); err == nil || !strings.Contains(out, "Nothing was restored") {
+		if out, err := runAgainst(f, "restore", file); err == nil || !strings.Contains(out, "Nothing was restored") {
 			t.Errorf("restore %s: %v, %s", name, err, out)
 		}
 	}
-	if out, err := exec.Command(binary, "backup", "verify", good).CombinedOutput(); err != nil {
+	if out, err := exec.Command(fleet.Binary(t), "backup", "verify", good).CombinedOutput(); err != nil {
 		t.Errorf("verify: %v, %s", err, out)
 	}
 	if _, err := c.Get(t.Context(), "k1"); err != nil && !errors.Is(err, client.ErrNotFound) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -26,7 +27,7 @@ const (
 
 // bank runs clients that transfer money between accounts. The sum of all accounts must not change.
 type bank struct {
-	f                           *fleet
+	f                           *fleet.Fleet
 	moved, refused, lost, reads atomic.Int64
 	cut                         atomic.Int64 // transfers whose outcome is unknown because a node of the released build stopped
 	releasedStops               atomic.Bool  // a node of the released build is stopping
@@ -35,7 +36,7 @@ type bank struct {
 	errs                        map[string]int
 }
 
-func newBank(f *fleet) *bank {
+func newBank(f *fleet.Fleet) *bank {
 	return &bank{f: f, failure: make(chan error, 1), errs: make(map[string]int)}
 }
 
@@ -46,14 +47,14 @@ func account(i int) string { return fmt.Sprintf("bank/%d", i) }
 func TestBank(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testBank, today, mixed, secured)
+	fleet.InWay(t, testBank, fleet.Today, fleet.Mixed, fleet.Secured)
 }
 
 func testBank(t *testing.T) {
-	f := newFleet(t, 3)
+	f := fleet.New(t, 3)
 	for i := range 3 {
-		f.start(i)
-		f.ready(i)
+		f.Start(i)
+		f.Ready(i)
 	}
 	b := newBank(f)
 	b.open(t)
@@ -66,12 +67,12 @@ func testBank(t *testing.T) {
 	wg.Go(func() { b.audit(ctx) })
 	kills, begun := 0, time.Now()
 	enough := func() bool { return kills >= 3 && b.moved.Load() >= 100 && b.reads.Load() >= 1 }
-	for ; time.Since(begun) < *bankFor || !enough() && time.Since(begun) < patience; kills++ {
+	for ; time.Since(begun) < *bankFor || !enough() && time.Since(begun) < fleet.Patience; kills++ {
 		b.killOne()
 	}
 	cancel()
 	wg.Wait()
-	f.ready(0, 1, 2)
+	f.Ready(0, 1, 2)
 	b.finalAudit(t)
 	select {
 	case err := <-b.failure:
@@ -87,7 +88,7 @@ func testBank(t *testing.T) {
 
 func (b *bank) open(t *testing.T) {
 	t.Helper()
-	c := b.f.client()
+	c := b.f.Client()
 	defer c.Close()
 	for i := 0; i < bankAccounts; i += 250 {
 		tx := client.NewTxn()
@@ -102,16 +103,16 @@ func (b *bank) open(t *testing.T) {
 
 // killOne kills and restarts a random node, after a pause.
 func (b *bank) killOne() {
-	b.f.pause(4 * time.Second)
+	b.f.Pause(4 * time.Second)
 	i := rand.IntN(3)
-	b.f.nodes[i].kill()
-	b.f.pause(time.Duration(rand.IntN(3000)) * time.Millisecond)
-	b.f.start(i)
-	b.f.ready(i)
+	b.f.Nodes[i].Kill()
+	b.f.Pause(time.Duration(rand.IntN(3000)) * time.Millisecond)
+	b.f.Start(i)
+	b.f.Ready(i)
 }
 
 func (b *bank) work(ctx context.Context, id int) {
-	c := b.f.client()
+	c := b.f.Client()
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(uint64(id), 7))
 	for ctx.Err() == nil {
@@ -193,7 +194,7 @@ func (b *bank) remember(text string) {
 
 // audit repeatedly reads all accounts in a read-only transaction.
 func (b *bank) audit(ctx context.Context) {
-	c := b.f.client()
+	c := b.f.Client()
 	defer c.Close()
 	for ctx.Err() == nil {
 		err := b.snapshot(c)
@@ -205,7 +206,7 @@ func (b *bank) audit(ctx context.Context) {
 		default:
 			b.remember("snapshot: " + err.Error())
 		}
-		b.f.pause(100 * time.Millisecond)
+		b.f.Pause(100 * time.Millisecond)
 	}
 }
 
@@ -247,19 +248,19 @@ func (b *bank) fail(err error) {
 func (b *bank) finalAudit(t *testing.T) {
 	t.Helper()
 	b.snapshotThroughEachNode(t)
-	b.f.pause(5 * time.Second)
+	b.f.Pause(5 * time.Second)
 	b.snapshotThroughEachNode(t)
 }
 
 func (b *bank) snapshotThroughEachNode(t *testing.T) {
 	t.Helper()
-	for _, p := range b.f.nodes {
-		c, err := p.connect(client.Config{})
+	for _, p := range b.f.Nodes {
+		c, err := p.Connect(client.Config{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := b.snapshot(c); err != nil {
-			t.Errorf("final snapshot through %s: %v", p.name, err)
+			t.Errorf("final snapshot through %s: %v", p.Name, err)
 		}
 		c.Close()
 	}

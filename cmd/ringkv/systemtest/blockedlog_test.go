@@ -8,19 +8,21 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // TestBlockedLog shows that a node serves requests and ends on SIGTERM although its standard error is a full pipe
 // that is never read.
 func TestBlockedLog(t *testing.T) {
 	t.Parallel()
-	inWay(t, testBlockedLog, today, secured)
+	fleet.InWay(t, testBlockedLog, fleet.Today, fleet.Secured)
 }
 
 func testBlockedLog(t *testing.T) {
-	f := newFleet(t, 1)
-	n := f.nodes[0]
-	cmd := n.serve("--partitions", "8", "--log-level", "debug")
+	f := fleet.New(t, 1)
+	n := f.Nodes[0]
+	cmd := n.Serve("--partitions", "8", "--log-level", "debug")
 	cmd.Stderr = fullPipe(t)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -29,10 +31,10 @@ func testBlockedLog(t *testing.T) {
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 
-	f.ready(0)
-	c := n.httpClient(30 * time.Second)
+	f.Ready(0)
+	c := n.HTTPClient(30 * time.Second)
 	for i := range 32 {
-		req, err := http.NewRequest(http.MethodPut, n.url(fmt.Sprintf("/v1/kv/key%d", i)), strings.NewReader("value"))
+		req, err := http.NewRequest(http.MethodPut, n.URL(fmt.Sprintf("/v1/kv/key%d", i)), strings.NewReader("value"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -17,21 +18,22 @@ func TestDocumentedClients(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 1)
-	f.start(0)
-	f.ready(0)
+	f.Start(0)
+	f.Ready(0)
 	dir := t.TempDir()
 	shell := func(script string) string {
 		t.Helper()
 		cmd := exec.Command("bash", "-ec", script)
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "RINGKV_NODES="+f.nodes[0].http, "NODE="+f.nodes[0].http)
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+os.Getenv("PATH"),
+			"RINGKV_NODES="+f.Nodes[0].HTTP, "NODE="+f.Nodes[0].HTTP)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
 		return string(out)
 	}
-	shell("cp " + secretFile() + " cluster.secret")
+	shell("cp " + fleet.SecretFile() + " cluster.secret")
 	shell("ringkv token create shop --read shop/ --write shop/ --ttl 720h --secret-file cluster.secret > shop.token")
 	shell("ringkv ca --secret-file cluster.secret > ca.pem")
 	shell("ringkv put shop/a 1 --token-file shop.token --ca ca.pem")
@@ -47,7 +49,7 @@ func TestDocumentedClients(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
 	c, err := client.New(client.Config{
-		Nodes: []string{f.nodes[0].http},
+		Nodes: []string{f.Nodes[0].HTTP},
 		TLS:   &tls.Config{RootCAs: roots, ServerName: "ringkv.internal"},
 		Token: shell("tr -d '\\n' < shop.token"),
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var jobRounds = flag.Int("job-rounds", 3, "of each job in TestJobsBesideCommit")
@@ -24,15 +25,15 @@ func TestJobsBesideCommit(t *testing.T) {
 		t.Skip("needs -cpu-commit")
 	}
 	keys, expiring := writeCSV(t, "key/", *cpuKeys, ""), writeCSV(t, "expiring/", *cpuKeys/5, "3s")
-	fleets := []*fleet{loadedFleet(t, buildOf(t, *cpuCommit), keys), loadedFleet(t, binary, keys)}
+	fleets := []*fleet.Fleet{loadedFleet(t, fleet.BuildOf(t, *cpuCommit), keys), loadedFleet(t, fleet.Binary(t), keys)}
 	for _, job := range []struct {
 		name string
-		run  func(*fleet)
+		run  func(*fleet.Fleet)
 	}{
-		{"rebalance", (*fleet).drainAndRefill},
-		{"backup", func(f *fleet) { f.ringkv("backup", filepath.Join(f.t.TempDir(), "backup")) }},
-		{"import", func(f *fleet) { f.ringkv("import", keys) }},
-		{"expire", func(f *fleet) { f.ringkv("import", expiring); f.awaitNoKey("expiring/") }},
+		{"rebalance", drainAndRefill},
+		{"backup", func(f *fleet.Fleet) { f.Ringkv("backup", filepath.Join(f.T.TempDir(), "backup")) }},
+		{"import", func(f *fleet.Fleet) { f.Ringkv("import", keys) }},
+		{"expire", func(f *fleet.Fleet) { f.Ringkv("import", expiring); awaitNoKey(f, "expiring/") }},
 	} {
 		t.Run(job.name, func(t *testing.T) {
 			var other, this float64
@@ -47,17 +48,17 @@ func TestJobsBesideCommit(t *testing.T) {
 }
 
 // cpuOfJob runs a job on all fleets at once, and returns the seconds of CPU time of each. They include the merges of the next three seconds.
-func cpuOfJob(fleets []*fleet, job func(*fleet)) []float64 {
+func cpuOfJob(fleets []*fleet.Fleet, job func(*fleet.Fleet)) []float64 {
 	seconds := make([]float64, len(fleets))
 	var wg sync.WaitGroup
 	for i, f := range fleets {
-		seconds[i] = -f.cpuTime().Seconds()
+		seconds[i] = -cpuTime(f).Seconds()
 		wg.Go(func() { job(f) })
 	}
 	wg.Wait()
-	fleets[0].pause(3 * time.Second)
+	fleets[0].Pause(3 * time.Second)
 	for i, f := range fleets {
-		seconds[i] += f.cpuTime().Seconds()
+		seconds[i] += cpuTime(f).Seconds()
 	}
 	return seconds
 }
@@ -77,36 +78,36 @@ func writeCSV(t *testing.T, prefix string, n int, ttl string) string {
 }
 
 // loadedFleet starts four nodes of a program, and imports a file.
-func loadedFleet(t *testing.T, program, file string) *fleet {
-	f := newFleet(t, 4)
-	f.use(program, 0, 1, 2, 3)
-	f.startReady(0, 1, 2, 3)
-	c := f.client()
+func loadedFleet(t *testing.T, program, file string) *fleet.Fleet {
+	f := fleet.New(t, 4)
+	f.Use(program, 0, 1, 2, 3)
+	f.StartReady(0, 1, 2, 3)
+	c := f.Client()
 	defer c.Close()
-	f.settled(c, 4)
-	f.ringkv("import", file)
+	f.Settled(c, 4)
+	f.Ringkv("import", file)
 	return f
 }
 
 // drainAndRefill moves all replicas of the fourth node away, and back.
-func (f *fleet) drainAndRefill() {
-	c := f.client()
+func drainAndRefill(f *fleet.Fleet) {
+	c := f.Client()
 	defer c.Close()
-	f.ringkv("drain", "n4")
-	f.ringkv("drain", "n4", "--undo")
-	f.settled(c, 4)
-	f.eventually("no replica moves", func() bool {
-		moves, err := c.Moves(f.t.Context())
+	f.Ringkv("drain", "n4")
+	f.Ringkv("drain", "n4", "--undo")
+	f.Settled(c, 4)
+	f.Eventually("no replica moves", func() bool {
+		moves, err := c.Moves(f.T.Context())
 		return err == nil && len(moves) == 0
 	})
 }
 
-func (f *fleet) awaitNoKey(prefix string) {
-	c := f.client()
+func awaitNoKey(f *fleet.Fleet, prefix string) {
+	c := f.Client()
 	defer c.Close()
-	f.eventually("the keys have expired", func() bool {
-		f.pause(time.Second) // few listings, since their CPU time counts too
-		for range c.List(f.t.Context(), client.ListOptions{Prefix: prefix}) {
+	f.Eventually("the keys have expired", func() bool {
+		f.Pause(time.Second) // few listings, since their CPU time counts too
+		for range c.List(f.T.Context(), client.ListOptions{Prefix: prefix}) {
 			return false
 		}
 		return true

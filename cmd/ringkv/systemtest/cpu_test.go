@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/bench"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var (
@@ -23,7 +24,7 @@ func TestCPUBesideCommit(t *testing.T) {
 	if *cpuCommit == "" {
 		t.Skip("needs -cpu-commit")
 	}
-	other, this := benchedCluster(t, buildOf(t, *cpuCommit)), benchedCluster(t, binary)
+	other, this := benchedCluster(t, fleet.BuildOf(t, *cpuCommit)), benchedCluster(t, fleet.Binary(t))
 	for workload := range strings.SplitSeq(*cpuWorkloads, ",") {
 		other.Workloads = []string{workload}
 		this.Workloads = other.Workloads
@@ -40,16 +41,16 @@ func TestCPUBesideCommit(t *testing.T) {
 // benchedCluster starts three nodes of a program, and returns the default load of "ringkv bench" for them.
 func benchedCluster(t *testing.T, program string) bench.Config {
 	const partitions = 64
-	f := newFleet(t, 3)
-	f.use(program, 0, 1, 2)
-	f.extra = append(f.extra, "--partitions", fmt.Sprint(partitions))
+	f := fleet.New(t, 3)
+	f.Use(program, 0, 1, 2)
+	f.Extra = append(f.Extra, "--partitions", fmt.Sprint(partitions))
 	c := bench.Config{Partitions: partitions, Clients: 64, ValueBytes: 256, Keys: *cpuKeys, Warmup: time.Second / 4, Duration: 3 * time.Second}
 	c.Progress = func(string) {}
-	for i, n := range f.nodes {
-		f.start(i)
-		c.Nodes, c.PIDs = append(c.Nodes, n.http), append(c.PIDs, n.cmd.Process.Pid)
+	for i, n := range f.Nodes {
+		f.Start(i)
+		c.Nodes, c.PIDs = append(c.Nodes, n.HTTP), append(c.PIDs, n.PID())
 	}
-	f.ready(0, 1, 2)
-	f.settled(f.client(), 3)
+	f.Ready(0, 1, 2)
+	f.Settled(f.Client(), 3)
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -27,13 +28,13 @@ func TestBankWithFlippedBits(t *testing.T) {
 
 func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 	t.Parallel()
-	f := newFleet(t, 3)
-	f.extra = []string{"--partitions", "16", "--scrub-interval", "10s"}
+	f := fleet.New(t, 3)
+	f.Extra = []string{"--partitions", "16", "--scrub-interval", "10s"}
 	for i := range 3 {
-		f.start(i)
-		f.ready(i)
+		f.Start(i)
+		f.Ready(i)
 	}
-	b, victim := newBank(f), f.nodes[1]
+	b, victim := newBank(f), f.Nodes[1]
 	b.open(t)
 	ctx, cancel := context.WithTimeout(t.Context(), *flipFor)
 	defer cancel()
@@ -44,44 +45,44 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 	wg.Go(func() { b.audit(ctx) })
 	flips := 0
 	for round := 1; ctx.Err() == nil; round++ {
-		f.pause(time.Second)
-		if flips += victim.damageTables(kind); round%10 == 5 {
-			victim.kill()
-			flips += victim.damageTables(kind)
-			f.start(1)
-			f.ready(1)
+		f.Pause(time.Second)
+		if flips += damageTables(victim, kind); round%10 == 5 {
+			victim.Kill()
+			flips += damageTables(victim, kind)
+			f.Start(1)
+			f.Ready(1)
 		}
 	}
 	wg.Wait()
 
-	f.ready(0, 1, 2)
-	passes := func() string { return metricLine(victim.metrics(), "ringkv_scrub_passes_total") }
+	f.Ready(0, 1, 2)
+	passes := func() string { return metricLine(victim.Metrics(), "ringkv_scrub_passes_total") }
 	for range 2 { // the second one has begun after the last flip
 		last := passes()
-		f.eventually("a scrub", func() bool { return passes() != last })
+		f.Eventually("a scrub", func() bool { return passes() != last })
 	}
-	f.eventually("n2 is whole", func() bool { return metricLine(victim.metrics(), "ringkv_damaged_replicas") == "0" })
+	f.Eventually("n2 is whole", func() bool { return metricLine(victim.Metrics(), "ringkv_damaged_replicas") == "0" })
 	b.snapshotThroughEachNode(t)
 	select {
 	case err := <-b.failure:
 		t.Error(err)
 	default:
 	}
-	restored := strings.Count(victim.log.String(), "replica restored")
+	restored := strings.Count(victim.Log.String(), "replica restored")
 	t.Logf("%d damaged places, %d replicas restored; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
 		flips, restored, b.moved.Load(), b.refused.Load(), b.lost.Load(), b.reads.Load(), b.errs)
 	if restored == 0 || b.moved.Load() == 0 {
 		t.Error("too little happened to show anything")
 	}
-	if err := victim.stop(); err != nil {
+	if err := victim.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	f.ringkv("check", victim.dir)
+	f.Ringkv("check", victim.Dir)
 }
 
 // damageTables damages a random place in each table of a node, and returns their number. A merge may remove tables meanwhile.
-func (p *process) damageTables(kind rot.Kind) (damaged int) {
-	tables, _ := filepath.Glob(filepath.Join(p.dir, "data", "*.sst"))
+func damageTables(p *fleet.Node, kind rot.Kind) (damaged int) {
+	tables, _ := filepath.Glob(filepath.Join(p.Dir, "data", "*.sst"))
 	for _, path := range tables {
 		if info, err := os.Stat(path); err == nil && info.Size() > 0 && kind.File(path, rand.IntN(int(info.Size()))) == nil {
 			damaged++

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/browser"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -24,22 +25,22 @@ var picturesFlag = flag.String("pictures", "", "existing directory in which Test
 func TestDashboardStates(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDashboardStates, today, secured)
+	fleet.InWay(t, testDashboardStates, fleet.Today, fleet.Secured)
 }
 
 func testDashboardStates(t *testing.T) {
-	f := newFleet(t, 4)
-	f.useSmallDisks()
-	slow := slowDisk(t, f.nodes[2].binary)
-	f.extra = append(f.extra, "--copy-bytes-per-second", fmt.Sprint(mib))
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	c := f.client()
+	f := fleet.New(t, 4)
+	useSmallDisks(f)
+	slow := slowDisk(t, f.Nodes[2].Binary)
+	f.Extra = append(f.Extra, "--copy-bytes-per-second", fmt.Sprint(mib))
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	for i := range 12 {
 		if _, err := c.Put(t.Context(), fmt.Sprintf("large/%d", i), make([]byte, mib)); err != nil {
 			t.Fatal(err)
@@ -47,22 +48,22 @@ func testDashboardStates(t *testing.T) {
 	}
 
 	b := browser.New(t)
-	now := b.Open(t, f.nodes[0].pageURL("now"), browser.Look{Width: 1400, Height: 900})
-	ring := b.Open(t, f.nodes[1].pageURL("ring"), browser.Look{Width: 1400, Height: 900})
+	now := b.Open(t, pageURL(f.Nodes[0], "now"), browser.Look{Width: 1400, Height: 900})
+	ring := b.Open(t, pageURL(f.Nodes[1], "ring"), browser.Look{Width: 1400, Height: 900})
 	says(now, "All is well.", "Every partition has 3 replicas. Any one node can fail and all keys stay available.")
 
 	ring.Click("Plan a change…")
 	ring.Click("Add a node")
 	ring.UntilText("Adding n4 would move 48 replicas")
 	ring.UntilText("ringkv serve --name n4")
-	f.start(3)
+	f.Start(3)
 	says(now, "All is well.", "n4 has ")
 	ring.Click("Close the plan")
 	ring.UntilText("moving to n4")
 	ring.Until("a copy under way", `[...document.querySelectorAll(".panel .bar")].some(b => b.ariaValueNow > 0 && b.ariaValueNow < 100)`)
 	keepPicture(ring, "ring of a moving cluster")
 	ring.UntilText("on 4 nodes, and nothing moves.")
-	f.settled(c, 4)
+	f.Settled(c, 4)
 	says(now, "All is well.", "Every partition has 3 replicas.")
 	ring.Until("the planned replicas on n4", `[...document.querySelectorAll("tr")].some(r => /^n4\s.*\s48\s/.test(r.innerText))`)
 
@@ -74,36 +75,36 @@ func testDashboardStates(t *testing.T) {
 	ring.Click("Drain n4")
 	says(now, "All is well.", "n4 is being drained: ")
 	says(now, "All is well.", "n4 is drained: it holds no data and can be stopped.")
-	f.nodes[3].kill()
+	f.Nodes[3].Kill()
 	says(now, "All is well.", "Every partition has 3 replicas.")
 	fill(t, c, 100)
 
-	f.nodes[2].kill() // its fsyncs take 200 ms from now on, which takes half a minute to judge
-	f.use(slow, 2)
-	f.start(2)
-	f.ready(2)
+	f.Nodes[2].Kill() // its fsyncs take 200 ms from now on, which takes half a minute to judge
+	f.Use(slow, 2)
+	f.Start(2)
+	f.Ready(2)
 	stop := keepWriting(t, c)
-	f.fill(f.nodes[1], diskReserve-16*mib)
+	fillDisk(f, f.Nodes[1], diskReserve-16*mib)
 	says(now, "The disk of n2 is nearly full: ", "Other nodes lead its partitions now, and clients are not affected.")
 	now.UntilText("Free space on the disk of n2, or enlarge it.")
-	f.eventually("others to lead the partitions of n2", func() bool {
+	f.Eventually("others to lead the partitions of n2", func() bool {
 		cl, err := c.Cluster(t.Context())
 		return err == nil && cl.Nodes[1].Name == "n2" && cl.Nodes[1].Leaders == 0
 	})
-	f.fill(f.nodes[1], diskBytes)
+	fillDisk(f, f.Nodes[1], diskBytes)
 	says(now, "n3 is slow: its fsyncs take up to ", "No data is at risk.")
 	now.UntilText("Look at its disk")
 	now.UntilText("n3 is sick with a slow disk: its fsyncs take ")
 	stop()
 
-	f.nodes[2].kill()
+	f.Nodes[2].Kill()
 	says(now, "n3 is down. All keys are available and no data is lost.", "")
 	now.UntilText("Find out why n3 stopped.")
 	fill(t, c, 100)
-	f.nodes[1].kill()
+	f.Nodes[1].Kill()
 	says(now, "64 of 64 partitions are unavailable because n2 and n3 are down.", "No key can be read or written.")
 	now.UntilText("Start n2 or n3.")
-	f.start(1)
+	f.Start(1)
 	says(now, "n3 is down. All keys are available and no data is lost.", "")
 	fill(t, c, 100)
 }

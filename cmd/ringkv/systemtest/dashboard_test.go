@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/browser"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -16,22 +17,22 @@ import (
 func TestDashboard(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDashboard, secured, today)
+	fleet.InWay(t, testDashboard, fleet.Secured, fleet.Today)
 }
 
 func testDashboard(t *testing.T) {
-	f := newFleet(t, 3)
-	for i := range f.nodes {
-		f.start(i)
+	f := fleet.New(t, 3)
+	for i := range f.Nodes {
+		f.Start(i)
 	}
-	f.ready(0, 1, 2)
-	c := f.client()
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	defer c.Close()
 	fill(t, c, 20)
 
 	b := browser.New(t)
 	open := func(t *testing.T, page string) *browser.Tab {
-		return b.Open(t, f.nodes[0].pageURL(page), browser.Look{Width: 1400, Height: 900})
+		return b.Open(t, pageURL(f.Nodes[0], page), browser.Look{Width: 1400, Height: 900})
 	}
 	t.Run("change a key that another client has changed", func(t *testing.T) { editChanged(t, c, open(t, "keys?key=fill/7")) })
 	t.Run("markup stays text", func(t *testing.T) { markupStaysText(t, c, open) })
@@ -43,14 +44,14 @@ func testDashboard(t *testing.T) {
 func TestDashboardLogin(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDashboardLogin, secured)
+	fleet.InWay(t, testDashboardLogin, fleet.Secured)
 }
 
 func testDashboardLogin(t *testing.T) {
-	f := newFleet(t, 1)
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f := fleet.New(t, 1)
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	defer c.Close()
 	for _, key := range []string{"stock/1", "wages/1"} {
 		if _, err := c.Put(t.Context(), key, []byte("1")); err != nil {
@@ -62,21 +63,21 @@ func testDashboardLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := browser.New(t)
-	tab := b.Open(t, f.nodes[0].pageURLAs(shop.Token, "keys"), browser.Look{Width: 1400, Height: 900})
+	tab := b.Open(t, pageURLAs(f.Nodes[0], shop.Token, "keys"), browser.Look{Width: 1400, Height: 900})
 	tab.UntilText("It may read stock/.")
 	tab.Click("Use another token")
 	setField(tab, "dialog input", "ringkv_wrong")
 	tab.Click("Use it")
 	tab.UntilText("This token is unknown, expired or revoked.")
-	_, operator := credentials()
+	_, operator := fleet.Credentials()
 	setField(tab, "dialog input", operator)
 	tab.Click("Use it")
 	shows := func(tab *browser.Tab, text string) { // while the page is loaded again
-		f.within(browser.Patience, text, func() bool { return strings.Contains(tab.Text(), text) })
+		f.Within(browser.Patience, text, func() bool { return strings.Contains(tab.Text(), text) })
 	}
 	shows(tab, "wages/")
 
-	tab = b.Open(t, "https://"+f.nodes[0].http+"/ui/#keys", browser.Look{Width: 1400, Height: 900}) // the browser has kept the token
+	tab = b.Open(t, "https://"+f.Nodes[0].HTTP+"/ui/#keys", browser.Look{Width: 1400, Height: 900}) // the browser has kept the token
 	tab.UntilText("wages/")
 	tab.Click("operator")
 	setField(tab, "dialog input", shop.Token)
@@ -85,16 +86,16 @@ func testDashboardLogin(t *testing.T) {
 }
 
 // pageURL returns the address of a view of the dashboard, with the credentials that a browser would otherwise ask for.
-func (p *process) pageURL(view string) string {
-	if !p.secured {
-		return (&url.URL{Scheme: "http", Host: p.http, Path: "/ui/", Fragment: view}).String()
+func pageURL(p *fleet.Node, view string) string {
+	if !p.Secured {
+		return (&url.URL{Scheme: "http", Host: p.HTTP, Path: "/ui/", Fragment: view}).String()
 	}
-	_, token := credentials()
-	return p.pageURLAs(token, view)
+	_, token := fleet.Credentials()
+	return pageURLAs(p, token, view)
 }
 
-func (p *process) pageURLAs(token, view string) string {
-	return (&url.URL{Scheme: "https", User: url.UserPassword("anybody", token), Host: p.http, Path: "/ui/", Fragment: view}).String()
+func pageURLAs(p *fleet.Node, token, view string) string {
+	return (&url.URL{Scheme: "https", User: url.UserPassword("anybody", token), Host: p.HTTP, Path: "/ui/", Fragment: view}).String()
 }
 
 func editChanged(t *testing.T, c *client.Client, tab *browser.Tab) {
@@ -117,7 +118,7 @@ func editChanged(t *testing.T, c *client.Client, tab *browser.Tab) {
 	}
 }
 
-func watchRestarted(t *testing.T, f *fleet, c *client.Client, tab *browser.Tab) {
+func watchRestarted(t *testing.T, f *fleet.Fleet, c *client.Client, tab *browser.Tab) {
 	put := func(i int) {
 		if _, err := c.Put(t.Context(), fmt.Sprintf("seen/%d", i), []byte("x")); err != nil {
 			t.Fatal(err)
@@ -126,10 +127,10 @@ func watchRestarted(t *testing.T, f *fleet, c *client.Client, tab *browser.Tab) 
 	tab.UntilText("Connected.")
 	put(1)
 	tab.UntilText("seen/1")
-	f.nodes[0].kill()
+	f.Nodes[0].Kill()
 	put(2) // while the page has no node
-	f.start(0)
-	f.ready(0)
+	f.Start(0)
+	f.Ready(0)
 	put(3)
 	tab.UntilText("seen/3")
 	tab.UntilText("nothing missed")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -23,23 +24,23 @@ func TestSecureDev(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), `it's "dev"`)
 	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }
 	ports := freeport.ForTest(t, 4)
-	f := &fleet{t: t}
+	f := &fleet.Fleet{T: t}
 	for round := range 2 {
 		var out testlog.Log
-		dev := exec.Command(binary, "dev", "--secure", "--dir", dir, "--nodes", "1",
+		dev := exec.Command(fleet.Binary(t), "dev", "--secure", "--dir", dir, "--nodes", "1",
 			"--http-port", port(ports[0]), "--peer-port", port(ports[1]), "--gossip-port", port(ports[2]), "--redis-port", port(ports[3]))
 		dev.Stdout, dev.Stderr = &out, &out
 		if err := dev.Start(); err != nil {
 			t.Fatal(err)
 		}
-		f.eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
+		f.Eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
 		password, err := os.ReadFile(filepath.Join(dir, "password"))
 		if err != nil {
 			t.Error(err)
 		}
 		var script []string
 		for line := range strings.Lines(out.String()) {
-			if command := runnable(line); command != "" {
+			if command := runnable(t, line); command != "" {
 				script = append(script, command)
 			}
 		}
@@ -57,15 +58,15 @@ func TestSecureDev(t *testing.T) {
 		if err := dev.Process.Signal(syscall.SIGINT); err != nil {
 			t.Error(err)
 		}
-		ended := time.AfterFunc(patience, func() { _ = dev.Process.Kill() })
+		ended := time.AfterFunc(fleet.Patience, func() { _ = dev.Process.Kill() })
 		if err := dev.Wait(); err != nil || !ended.Stop() {
-			t.Errorf("dev ended with %v:\n%s", err, tail(out.String(), 20))
+			t.Errorf("dev ended with %v:\n%s", err, fleet.Tail(out.String(), 20))
 		}
 	}
 }
 
 // runnable returns the command in a line that dev printed, or "".
-func runnable(line string) string {
+func runnable(t *testing.T, line string) string {
 	command, indented := strings.CutPrefix(line, "  ")
 	name, args, _ := strings.Cut(strings.TrimSpace(command), " ")
 	switch {
@@ -74,7 +75,7 @@ func runnable(line string) string {
 	case name == "curl":
 		return "curl -fsS " + args
 	case name == "ringkv":
-		return binary + " " + args + " --count 20"
+		return fleet.Binary(t) + " " + args + " --count 20"
 	case strings.HasPrefix(name, "https://"): // for a browser, which sends the password like this
 		return `curl -fsSk -K <(echo "user = any:$(cat "$PASSWORD_FILE")") ` + name
 	}

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -13,18 +14,18 @@ import (
 func TestDiscovery(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDiscovery, mixed, today)
+	fleet.InWay(t, testDiscovery, fleet.Mixed, fleet.Today)
 }
 
 func testDiscovery(t *testing.T) {
-	if wayOf(t) == secured {
+	if fleet.WayOf(t) == fleet.Secured {
 		t.Skip("the programs get no token")
 	}
 	python, err := exec.LookPath("python3")
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
-	r := recipes{fleet: newFleet(t, 1), dir: t.TempDir() + "/"}
+	r := recipes{Fleet: fleet.New(t, 1), dir: t.TempDir() + "/"}
 	build := exec.Command("go", "build", "-o", r.dir, "./recipes/discovery")
 	build.Dir = "../../.."
 	if out, err := build.CombinedOutput(); err != nil {
@@ -34,8 +35,8 @@ func testDiscovery(t *testing.T) {
 	if err := os.WriteFile(r.dir+"discovery.py", []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r.start(0)
-	r.ready(0)
+	r.Start(0)
+	r.Ready(0)
 
 	finders := []*program{r.run(nil, "discovery", "find", "shop"), r.run(nil, "discovery.py", "find", "shop")}
 	found := func(want string) {
@@ -50,7 +51,7 @@ func testDiscovery(t *testing.T) {
 	}
 	found("instances: a:1 b:1 c:1 d:1")
 
-	c := r.client()
+	c := r.Client()
 	defer c.Close()
 	for _, key := range []string{"services/shop/c:1", "services/shop/d:1"} {
 		first, err := c.Get(t.Context(), key)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -26,52 +27,52 @@ const (
 
 // useSmallDisks gives every node its own file system of diskBytes. This needs root privileges. Without them the test
 // is skipped, or fails if it runs in CI.
-func (f *fleet) useSmallDisks() {
-	f.t.Helper()
-	f.extra = append(f.extra, "--min-free-bytes", fmt.Sprint(diskReserve))
-	for _, p := range f.nodes {
-		dir := f.t.TempDir()
+func useSmallDisks(f *fleet.Fleet) {
+	f.T.Helper()
+	f.Extra = append(f.Extra, "--min-free-bytes", fmt.Sprint(diskReserve))
+	for _, p := range f.Nodes {
+		dir := f.T.TempDir()
 		err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", diskBytes))
 		switch {
 		case err != nil && os.Getenv("CI") != "":
-			f.t.Fatalf("mount a tmpfs: %v: full disks cannot be tested here, and in CI they must be: run as root with CAP_SYS_ADMIN", err)
+			f.T.Fatalf("mount a tmpfs: %v: full disks cannot be tested here, and in CI they must be: run as root with CAP_SYS_ADMIN", err)
 		case err != nil:
-			f.t.Skipf("NOT TESTED: full disks: mount a tmpfs: %v: run as root with CAP_SYS_ADMIN", err)
+			f.T.Skipf("NOT TESTED: full disks: mount a tmpfs: %v: run as root with CAP_SYS_ADMIN", err)
 		}
-		f.t.Cleanup(func() {
-			p.kill()
+		f.T.Cleanup(func() {
+			p.Kill()
 			if err := syscall.Unmount(dir, 0); err != nil {
-				f.t.Errorf("unmount %s: %v", dir, err)
+				f.T.Errorf("unmount %s: %v", dir, err)
 			}
 		})
-		p.dir = filepath.Join(dir, "data")
+		p.Dir = filepath.Join(dir, "data")
 	}
 }
 
-// fill leaves free bytes on a node's disk, by changing the size of a file next to its data directory.
-func (f *fleet) fill(p *process, free int64) {
-	f.t.Helper()
-	mount := filepath.Dir(p.dir)
+// fillDisk leaves free bytes on a node's disk, by changing the size of a file next to its data directory.
+func fillDisk(f *fleet.Fleet, p *fleet.Node, free int64) {
+	f.T.Helper()
+	mount := filepath.Dir(p.Dir)
 	ballast, err := os.OpenFile(filepath.Join(mount, "ballast"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	defer ballast.Close()
 	info, err := ballast.Stat()
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	size := info.Size()
-	if more := f.available(mount) - free; more < 0 {
+	if more := available(f, mount) - free; more < 0 {
 		size = max(0, size+more)
 		if err := ballast.Truncate(size); err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 		return
 	}
 	// The steps get smaller, because the node writes at the same time.
 	for step := int64(256 * mib); step >= 4096; {
-		if f.available(mount)-step < free && free > 0 {
+		if available(f, mount)-step < free && free > 0 {
 			step /= 2
 			continue
 		}
@@ -81,25 +82,25 @@ func (f *fleet) fill(p *process, free int64) {
 		case errors.Is(err, syscall.ENOSPC):
 			step /= 2
 		default:
-			f.t.Fatalf("fill the disk of %s: %v", p.name, err)
+			f.T.Fatalf("fill the disk of %s: %v", p.Name, err)
 		}
 	}
 }
 
-func (f *fleet) available(dir string) int64 {
-	f.t.Helper()
+func available(f *fleet.Fleet, dir string) int64 {
+	f.T.Helper()
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	return int64(st.Bavail) * st.Bsize
 }
 
 // awaitFullness waits until the metrics of a node report a level of disk fullness.
-func (f *fleet) awaitFullness(p *process, want string) {
-	f.t.Helper()
-	f.within(90*time.Second, p.name+" to notice", func() bool {
-		return strings.Contains(p.metrics(), "\nringkv_disk_fullness "+want+"\n")
+func awaitFullness(f *fleet.Fleet, p *fleet.Node, want string) {
+	f.T.Helper()
+	f.Within(90*time.Second, p.Name+" to notice", func() bool {
+		return strings.Contains(p.Metrics(), "\nringkv_disk_fullness "+want+"\n")
 	})
 }
 
@@ -108,36 +109,36 @@ func (f *fleet) awaitFullness(p *process, want string) {
 func TestFullDisks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testFullDisks, secured, today)
+	fleet.InWay(t, testFullDisks, fleet.Secured, fleet.Today)
 }
 
 func testFullDisks(t *testing.T) {
-	f := newFleet(t, 3)
-	f.useSmallDisks()
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	c := f.client()
+	f := fleet.New(t, 3)
+	useSmallDisks(f)
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	fill(t, c, 100)
 
-	f.fill(f.nodes[2], 20*mib)
-	f.awaitFullness(f.nodes[2], "3")
+	fillDisk(f, f.Nodes[2], 20*mib)
+	awaitFullness(f, f.Nodes[2], "3")
 	fill(t, c, 100)
 	check(t, c, 100)
-	own := f.clientOf(2)
+	own := f.ClientOf(2)
 	if _, err := own.Get(t.Context(), "fill/1", client.Stale()); err != nil {
 		t.Errorf("stale read at a full node: %v", err)
 	}
 
-	for _, p := range f.nodes {
-		f.fill(p, diskReserve/2-16*mib)
+	for _, p := range f.Nodes {
+		fillDisk(f, p, diskReserve/2-16*mib)
 	}
-	for _, p := range f.nodes {
-		f.awaitFullness(p, "2")
+	for _, p := range f.Nodes {
+		awaitFullness(f, p, "2")
 	}
 	if _, err := c.Put(t.Context(), "fill/1", []byte("more")); !errors.Is(err, api.ErrDiskFull) {
 		t.Errorf("put on full disks: %v", err)
@@ -147,28 +148,17 @@ func testFullDisks(t *testing.T) {
 		t.Errorf("delete on full disks: %v", err)
 	}
 
-	for _, p := range f.nodes {
-		f.fill(p, diskBytes)
-		f.awaitFullness(p, "0")
+	for _, p := range f.Nodes {
+		fillDisk(f, p, diskBytes)
+		awaitFullness(f, p, "0")
 	}
-	f.within(20*time.Second, "puts with space again", func() bool {
+	f.Within(20*time.Second, "puts with space again", func() bool {
 		_, err := c.Put(t.Context(), "fill/0", []byte("value 0"))
 		return err == nil
 	})
 	fill(t, c, 100)
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	check(t, c, 100)
-}
-
-// clientOf returns a client that uses only one node, without retries.
-func (f *fleet) clientOf(i int) *client.Client {
-	f.t.Helper()
-	c, err := f.nodes[i].connect(client.Config{Direct: true, MaxAttempts: 1})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(func() { _ = c.Close() })
-	return c
 }
 
 // TestDeletesFreeSpace fills a node until it rejects writes. It shows that deleting the keys frees enough space for
@@ -176,15 +166,15 @@ func (f *fleet) clientOf(i int) *client.Client {
 func TestDeletesFreeSpace(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDeletesFreeSpace, today, secured)
+	fleet.InWay(t, testDeletesFreeSpace, fleet.Today, fleet.Secured)
 }
 
 func testDeletesFreeSpace(t *testing.T) {
-	f := newFleet(t, 1)
-	f.useSmallDisks()
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f := fleet.New(t, 1)
+	useSmallDisks(f)
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
 	value := bytes.Repeat([]byte{'x'}, mib)
 	n := 0
@@ -193,7 +183,7 @@ func testDeletesFreeSpace(t *testing.T) {
 		switch {
 		case errors.Is(err, api.ErrDiskFull):
 			refused++
-			f.pause(500 * time.Millisecond)
+			f.Pause(500 * time.Millisecond)
 		case err != nil || n > diskBytes/mib:
 			t.Fatalf("put %d: %v", n, err)
 		default:
@@ -206,7 +196,7 @@ func testDeletesFreeSpace(t *testing.T) {
 		err := c.Delete(t.Context(), fmt.Sprintf("large/%d", i))
 		// While tables are merged, there may be no space even for deletes, but not for long.
 		for end := time.Now().Add(time.Minute); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
-			f.pause(500 * time.Millisecond)
+			f.Pause(500 * time.Millisecond)
 			err = c.Delete(t.Context(), fmt.Sprintf("large/%d", i))
 		}
 		if err != nil {
@@ -214,12 +204,12 @@ func testDeletesFreeSpace(t *testing.T) {
 		}
 	}
 	begun := time.Now()
-	f.awaitFullness(f.nodes[0], "0")
+	awaitFullness(f, f.Nodes[0], "0")
 	t.Logf("space again after %v", time.Since(begun))
 	// Compaction needs space for a short time, so the disk may be full again, but not for long.
 	_, err := c.Put(t.Context(), "large/0", value)
 	for end := begun.Add(time.Minute); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
-		f.pause(500 * time.Millisecond)
+		f.Pause(500 * time.Millisecond)
 		_, err = c.Put(t.Context(), "large/0", value)
 	}
 	if err != nil {
@@ -232,7 +222,7 @@ func testDeletesFreeSpace(t *testing.T) {
 // space, and that no acknowledged write is lost.
 func TestNoSpaceLeft(t *testing.T) {
 	tier.Long(t)
-	inWay(t, testNoSpaceLeft, today, secured)
+	fleet.InWay(t, testNoSpaceLeft, fleet.Today, fleet.Secured)
 }
 
 func testNoSpaceLeft(t *testing.T) {
@@ -242,49 +232,49 @@ func testNoSpaceLeft(t *testing.T) {
 }
 
 func testNoSpaceLeftOnce(t *testing.T) {
-	f := newFleet(t, 1)
-	f.useSmallDisks()
-	f.start(0)
-	f.ready(0)
-	p := f.nodes[0]
+	f := fleet.New(t, 1)
+	useSmallDisks(f)
+	f.Start(0)
+	f.Ready(0)
+	p := f.Nodes[0]
 	w := newCounterLoad(f)
 	w.awaitWrites(t, 500)
-	f.fill(p, 0)
-	f.pause(2 * time.Second)
+	fillDisk(f, p, 0)
+	f.Pause(2 * time.Second)
 	w.stop()
-	if log := p.log.String(); strings.Contains(log, "SIGBUS") || strings.Contains(log, "fault") {
+	if log := p.Log.String(); strings.Contains(log, "SIGBUS") || strings.Contains(log, "fault") {
 		t.Fatal("killed by a fault in memory")
 	}
 	select {
-	case <-p.exited:
+	case <-p.Exited():
 		t.Log("it gave up")
-		if !strings.Contains(p.log.String(), "free some space under") {
+		if !strings.Contains(p.Log.String(), "free some space under") {
 			t.Error("without saying what to do")
 		}
 	default:
 		t.Log("it goes on")
-		if err := p.stop(); err != nil {
+		if err := p.Stop(); err != nil {
 			t.Error(err)
 		}
 	}
 
-	f.start(0)
-	f.within(20*time.Second, "the start on a full disk to be refused", func() bool {
-		return strings.Contains(p.log.String(), "free some space there, then start it again")
+	f.Start(0)
+	f.Within(20*time.Second, "the start on a full disk to be refused", func() bool {
+		return strings.Contains(p.Log.String(), "free some space there, then start it again")
 	})
-	<-p.exited
-	f.fill(p, diskBytes)
-	f.start(0)
-	f.ready(0)
+	<-p.Exited()
+	fillDisk(f, p, diskBytes)
+	f.Start(0)
+	f.Ready(0)
 	w.check(t)
-	if log := p.log.String(); strings.Contains(log, "SIGBUS") {
+	if log := p.Log.String(); strings.Contains(log, "SIGBUS") {
 		t.Fatal("killed by a fault in memory")
 	}
 }
 
 // counterLoad runs clients that each write increasing numbers to one key.
 type counterLoad struct {
-	f      *fleet
+	f      *fleet.Fleet
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -294,10 +284,10 @@ type counterLoad struct {
 	total int
 }
 
-func newCounterLoad(f *fleet) *counterLoad {
+func newCounterLoad(f *fleet.Fleet) *counterLoad {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &counterLoad{f: f, cancel: cancel, acked: make(map[string]int), sent: make(map[string]int)}
-	f.t.Cleanup(a.stop)
+	f.T.Cleanup(a.stop)
 	for i := range 8 {
 		a.wg.Go(func() { a.write(ctx, fmt.Sprintf("counterLoad/%d", i)) })
 	}
@@ -313,7 +303,7 @@ func (a *counterLoad) stop() {
 var padding = strings.Repeat("x", 2000)
 
 func (a *counterLoad) write(ctx context.Context, key string) {
-	c := a.f.client()
+	c := a.f.Client()
 	defer c.Close()
 	for i := 1; ctx.Err() == nil; i++ {
 		a.mu.Lock()
@@ -335,7 +325,7 @@ func (a *counterLoad) write(ctx context.Context, key string) {
 // awaitWrites waits until the given number of writes are acknowledged.
 func (a *counterLoad) awaitWrites(t *testing.T, writes int) {
 	t.Helper()
-	a.f.within(30*time.Second, "writes", func() bool {
+	a.f.Within(30*time.Second, "writes", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return a.total >= writes
@@ -345,7 +335,7 @@ func (a *counterLoad) awaitWrites(t *testing.T, writes int) {
 // check checks that each key has the last acknowledged number, or a later one that was sent.
 func (a *counterLoad) check(t *testing.T) {
 	t.Helper()
-	c := a.f.client()
+	c := a.f.Client()
 	defer c.Close()
 	for key, acked := range a.acked {
 		item, err := c.Get(t.Context(), key)

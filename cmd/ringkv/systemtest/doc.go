@@ -2,10 +2,11 @@
 // kill, pause and restart nodes, fill or delete their disks, and mix builds. Files without a test in their name contain the load and
 // the checks that several tests share.
 //
-// TestMain builds the program. To run one test: go test ./cmd/ringkv/systemtest -run TestKill -v
+// Package internal/test/fleet builds the program and runs the nodes.
+// To run one test: go test ./cmd/ringkv/systemtest -run TestKill -v
 //
 // Tests whose only time limits are long ones run after the others, three at a time. The others allow no request to fail, or must
 // get something done in a fixed time.
 //
-// Most tests can run in several ways, and have a usual one: see inWay. Add -secured to run them with TLS and credentials.
+// Most tests can run in several ways, and have a usual one: see fleet.InWay. Add -secured to run them with TLS and credentials.
 package systemtest

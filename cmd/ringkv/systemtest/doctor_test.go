@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -21,35 +22,35 @@ func TestDoctor(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	c := f.client()
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	t.Cleanup(func() { _ = c.Close() })
 	planted := []string{"planted-key", "planted-value", "planted-lock", "planted-owner", fmt.Sprintf("%x", "planted-")}
 	if _, err := c.Put(t.Context(), "planted-key", []byte("planted-value")); err != nil {
 		t.Fatal(err)
 	}
-	f.ringkv("lock", "planted-lock", "--owner", "planted-owner", "--", "true")
-	token, err := f.command(t.Context(), f.nodes[:1], "token", "create", "planted-key", "--read", "planted-key").Output()
+	f.Ringkv("lock", "planted-lock", "--owner", "planted-owner", "--", "true")
+	token, err := f.Command(t.Context(), f.Nodes[:1], "token", "create", "planted-key", "--read", "planted-key").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	secrets, err := secret.Read(secretFile())
+	secrets, err := secret.Read(fleet.SecretFile())
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(secretFile())
+	text, err := os.ReadFile(fleet.SecretFile())
 	if err != nil {
 		t.Fatal(err)
 	}
 	planted = append(planted, strings.TrimSpace(string(token)), secrets[0].Operator(), strings.TrimSpace(string(text)))
 
-	f.nodes[2].kill()
+	f.Nodes[2].Kill()
 	path := filepath.Join(t.TempDir(), "report.tar.gz")
-	out := f.ringkv("doctor", path, "--profile", "1s")
+	out := f.Ringkv("doctor", path, "--profile", "1s")
 	t.Log(out)
 	for _, want := range []string{"n1 ", "goroutines", " lines)", "n3 ", "no answer: ", "no values, keys, tokens or secrets"} {
 		if !strings.Contains(out, want) {
@@ -68,7 +69,7 @@ func TestDoctor(t *testing.T) {
 	} {
 		for _, node := range []string{"n1/", "n2/"} {
 			if !strings.Contains(files[node+name], want) {
-				t.Errorf("%s%s lacks %q:\n%s", node, name, want, tail(files[node+name], 10))
+				t.Errorf("%s%s lacks %q:\n%s", node, name, want, fleet.Tail(files[node+name], 10))
 			}
 		}
 	}
@@ -79,7 +80,7 @@ func TestDoctor(t *testing.T) {
 			}
 		}
 	}
-	if _, err := f.command(t.Context(), f.nodes[:1], "doctor", path).CombinedOutput(); err == nil {
+	if _, err := f.Command(t.Context(), f.Nodes[:1], "doctor", path).CombinedOutput(); err == nil {
 		t.Error("it has replaced a file")
 	}
 }

@@ -9,25 +9,26 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // TestFailover kills each node in turn, and shows that the other nodes serve all keys that it led. With -v it logs
 // how long the first reads take.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	inWay(t, testFailover, today, mixed, secured)
+	fleet.InWay(t, testFailover, fleet.Today, fleet.Mixed, fleet.Secured)
 }
 
 func testFailover(t *testing.T) {
-	f := newFleet(t, 3)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	c := f.client()
+	f := fleet.New(t, 3)
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	defer c.Close()
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	var keys []string
 	for i := range 200 {
 		key := fmt.Sprintf("key/%d", i)
@@ -36,29 +37,29 @@ func testFailover(t *testing.T) {
 		}
 		keys = append(keys, key)
 	}
-	for i, p := range f.nodes {
-		led := f.keysLedBy(c, p.name, keys)
+	for i, p := range f.Nodes {
+		led := keysLedBy(f, c, p.Name, keys)
 		if len(led) == 0 {
-			t.Fatalf("%s leads none of %d keys", p.name, len(keys))
+			t.Fatalf("%s leads none of %d keys", p.Name, len(keys))
 		}
-		p.kill()
-		took := f.readAll(c, led)
+		p.Kill()
+		took := readAll(f, c, led)
 		t.Logf("%s killed: %d keys that it led were read again, half of them within %v, all within %v",
-			p.name, len(led), took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
-		f.start(i)
-		f.ready(i)
-		f.settled(c, 3)
+			p.Name, len(led), took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+		f.Start(i)
+		f.Ready(i)
+		f.Settled(c, 3)
 	}
 }
 
 // keysLedBy returns the keys whose partitions the named node leads.
-func (f *fleet) keysLedBy(c *client.Client, name string, keys []string) []string {
-	f.t.Helper()
+func keysLedBy(f *fleet.Fleet, c *client.Client, name string, keys []string) []string {
+	f.T.Helper()
 	var led []string
 	for _, key := range keys {
-		at, err := c.Locate(f.t.Context(), key)
+		at, err := c.Locate(f.T.Context(), key)
 		if err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 		if at.Leader == name {
 			led = append(led, key)
@@ -68,9 +69,9 @@ func (f *fleet) keysLedBy(c *client.Client, name string, keys []string) []string
 }
 
 // readAll reads all keys in parallel, and returns the sorted latencies.
-func (f *fleet) readAll(c *client.Client, keys []string) []time.Duration {
-	f.t.Helper()
-	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+func readAll(f *fleet.Fleet, c *client.Client, keys []string) []time.Duration {
+	f.T.Helper()
+	ctx, cancel := context.WithTimeout(f.T.Context(), fleet.Patience)
 	defer cancel()
 	took := make([]time.Duration, len(keys))
 	errs := make([]error, len(keys))
@@ -88,7 +89,7 @@ func (f *fleet) readAll(c *client.Client, keys []string) []time.Duration {
 	wg.Wait()
 	for i, err := range errs {
 		if err != nil {
-			f.t.Fatalf("get %s after the kill of its leader: %v", keys[i], err)
+			f.T.Fatalf("get %s after the kill of its leader: %v", keys[i], err)
 		}
 	}
 	slices.Sort(took)

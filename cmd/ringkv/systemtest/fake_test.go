@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // TestFakeAnswersLikeANode sends the requests in testdata/fake.txt to a real node and to the fake one that programs are tested
@@ -22,12 +23,12 @@ func TestFakeAnswersLikeANode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFleet(t, 1)
-	f.start(0)
-	f.ready(0)
+	f := fleet.New(t, 1)
+	f.Start(0)
+	f.Ready(0)
 	fake := clienttest.New(1)
 	defer fake.Close()
-	node := &transcript{url: f.nodes[0].url("")}
+	node := &transcript{url: f.Nodes[0].URL("")}
 	faked := &transcript{url: "http://" + fake.Addrs()[0]}
 	for line := range strings.Lines(string(script)) {
 		line = strings.TrimSpace(line)

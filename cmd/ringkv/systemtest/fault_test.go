@@ -9,51 +9,31 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
-
-// startCluster starts n nodes, and waits until they share all partitions.
-func startCluster(t *testing.T, n int, extra ...string) (*fleet, *client.Client) {
-	t.Helper()
-	f := newFleet(t, n)
-	f.extra = extra
-	return f, f.startAll()
-}
-
-// startAll starts one node after the other, and waits until they share all partitions.
-func (f *fleet) startAll() *client.Client {
-	f.t.Helper()
-	for i := range f.nodes {
-		f.start(i)
-		f.ready(i)
-	}
-	c := f.client()
-	f.t.Cleanup(func() { _ = c.Close() })
-	f.settled(c, len(f.nodes))
-	return c
-}
 
 // TestPausedNodes pauses each node for longer than an election takes. It shows that a leader that was paused does not
 // serve data that a newer leader has overwritten.
 func TestPausedNodes(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testPausedNodes, mixed, today, secured)
+	fleet.InWay(t, testPausedNodes, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testPausedNodes(t *testing.T) {
-	f, _ := startCluster(t, 3)
+	f, _ := fleet.StartCluster(t, 3)
 	l := newLoad(f, 30, 5*time.Second)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wg sync.WaitGroup
 	wg.Go(func() { l.run(ctx, 6) })
 	for i := range 3 {
-		f.pause(500 * time.Millisecond)
-		f.nodes[i].signal(syscall.SIGSTOP)
-		f.pause(5 * time.Second)
-		f.nodes[i].signal(syscall.SIGCONT)
-		f.ready(i)
+		f.Pause(500 * time.Millisecond)
+		f.Nodes[i].Signal(syscall.SIGSTOP)
+		f.Pause(5 * time.Second)
+		f.Nodes[i].Signal(syscall.SIGCONT)
+		f.Ready(i)
 	}
 	cancel()
 	wg.Wait()
@@ -69,14 +49,14 @@ func testPausedNodes(t *testing.T) {
 func TestDeadNodeIsReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDeadNodeIsReplaced, mixed, today, secured)
+	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testDeadNodeIsReplaced(t *testing.T) {
-	f, c := startCluster(t, 4, "--dead-after", "10s")
+	f, c := fleet.StartCluster(t, 4, "--dead-after", "10s")
 	fill(t, c, 300)
-	f.nodes[3].kill()
-	deadline := time.Now().Add(patience)
+	f.Nodes[3].Kill()
+	deadline := time.Now().Add(fleet.Patience)
 	for {
 		state, ok := placedOn(t.Context(), c, "n1", "n2", "n3")
 		if ok {
@@ -85,14 +65,14 @@ func testDeadNodeIsReplaced(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("replicas of n4 were not placed elsewhere: %s", state)
 		}
-		f.pause(200 * time.Millisecond)
+		f.Pause(200 * time.Millisecond)
 	}
-	f.within(patience, "the replicas to arrive", func() bool {
+	f.Within(fleet.Patience, "the replicas to arrive", func() bool {
 		moves, err := c.Moves(t.Context())
 		return err == nil && len(moves) == 0
 	})
 	check(t, c, 300)
-	f.nodes[2].kill()
+	f.Nodes[2].Kill()
 	check(t, c, 300)
 	if _, err := c.Put(t.Context(), "after", []byte("two losses")); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -17,14 +18,14 @@ import (
 // loses its disk, and its replacement gets the data from the others, so that another node can fail.
 func TestAddNodesUnderLoad(t *testing.T) {
 	tier.Long(t)
-	inWay(t, testAddNodesUnderLoad, mixed, today, secured)
+	fleet.InWay(t, testAddNodesUnderLoad, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testAddNodesUnderLoad(t *testing.T) {
-	f := newFleet(t, 3)
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f := fleet.New(t, 3)
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	defer c.Close()
 	fill(t, c, 500)
 
@@ -33,11 +34,11 @@ func testAddNodesUnderLoad(t *testing.T) {
 	defer cancel()
 	var wg sync.WaitGroup
 	wg.Go(func() { l.run(ctx, 8) })
-	f.start(1)
-	f.ready(1)
-	f.start(2)
-	f.ready(2)
-	f.settled(c, 3)
+	f.Start(1)
+	f.Ready(1)
+	f.Start(2)
+	f.Ready(2)
+	f.Settled(c, 3)
 	cancel()
 	wg.Wait()
 	t.Logf("grown to three nodes: %d writes acknowledged", l.acked.Load())
@@ -45,14 +46,14 @@ func testAddNodesUnderLoad(t *testing.T) {
 		t.Errorf("%d requests failed while the cluster grew: %v", n, l.errs)
 	}
 
-	f.nodes[1].kill()
-	if err := os.RemoveAll(f.nodes[1].dir); err != nil {
+	f.Nodes[1].Kill()
+	if err := os.RemoveAll(f.Nodes[1].Dir); err != nil {
 		t.Fatal(err)
 	}
-	f.start(1)
-	f.ready(1)
-	f.settled(c, 3)
-	f.nodes[0].kill()
+	f.Start(1)
+	f.Ready(1)
+	f.Settled(c, 3)
+	f.Nodes[0].Kill()
 	check(t, c, 500)
 	if err := l.readAll(t.Context()); err != nil {
 		t.Fatal(err)
@@ -84,21 +85,21 @@ func check(t *testing.T, c *client.Client, n int) {
 func TestDuplicateNodeName(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testDuplicateNodeName, mixed, today, secured)
+	fleet.InWay(t, testDuplicateNodeName, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testDuplicateNodeName(t *testing.T) {
-	f := newFleet(t, 2)
-	f.nodes[1].name = f.nodes[0].name
-	f.start(0)
-	f.ready(0)
-	f.start(1)
+	f := fleet.New(t, 2)
+	f.Nodes[1].Name = f.Nodes[0].Name
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
 	select {
-	case <-f.nodes[1].exited:
+	case <-f.Nodes[1].Exited():
 	case <-time.After(60 * time.Second):
 		t.Fatal("a second node with the same name still runs after a minute")
 	}
-	if ok, reason := f.nodes[0].isReady(); !ok {
+	if ok, reason := f.Nodes[0].IsReady(); !ok {
 		t.Errorf("the first node is not ready any more: %s", reason)
 	}
 }
@@ -106,23 +107,23 @@ func testDuplicateNodeName(t *testing.T) {
 // TestStopAndRestart shows that a node ends soon after SIGTERM, and has all data when it starts again.
 func TestStopAndRestart(t *testing.T) {
 	t.Parallel()
-	inWay(t, testStopAndRestart, secured, today)
+	fleet.InWay(t, testStopAndRestart, fleet.Secured, fleet.Today)
 }
 
 func testStopAndRestart(t *testing.T) {
-	f := newFleet(t, 1)
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f := fleet.New(t, 1)
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	defer c.Close()
 	fill(t, c, 100)
-	if err := f.nodes[0].stop(); err != nil {
+	if err := f.Nodes[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Get(t.Context(), "fill/1"); !errors.Is(err, client.ErrUnavailable) {
 		t.Errorf("get from a stopped cluster: %v, want ErrUnavailable", err)
 	}
-	f.start(0)
-	f.ready(0)
+	f.Start(0)
+	f.Ready(0)
 	check(t, c, 100)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -17,16 +18,16 @@ var killFor = flag.Duration("kill-for", 20*time.Second, "how long TestKill kills
 func TestKill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testKill, secured, today, mixed)
+	fleet.InWay(t, testKill, fleet.Secured, fleet.Today, fleet.Mixed)
 }
 
 func testKill(t *testing.T) {
-	f := newFleet(t, 3)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
+	f := fleet.New(t, 3)
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
 
 	l := newLoad(f, 60, 3*time.Second)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -35,23 +36,23 @@ func testKill(t *testing.T) {
 	wg.Go(func() { l.run(ctx, 8) })
 	kills := 0
 	for round, begun := 0, time.Now(); round < 4 || time.Since(begun) < *killFor; round++ { // four rounds have each kind of kill
-		f.pause(time.Second)
+		f.Pause(time.Second)
 		if round%4 == 3 {
 			restartAll(f)
 			kills += 3
 			continue
 		}
 		i := round % 4
-		f.nodes[i].kill()
+		f.Nodes[i].Kill()
 		kills++
-		f.pause(time.Second)
-		f.start(i)
-		f.ready(i)
+		f.Pause(time.Second)
+		f.Start(i)
+		f.Ready(i)
 	}
-	f.eventually("100 writes are acknowledged", func() bool { return l.acked.Load() >= 100 })
+	f.Eventually("100 writes are acknowledged", func() bool { return l.acked.Load() >= 100 })
 	cancel()
 	wg.Wait()
-	f.ready(0, 1, 2)
+	f.Ready(0, 1, 2)
 	if err := l.readAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -60,12 +61,12 @@ func testKill(t *testing.T) {
 }
 
 // restartAll kills all nodes, as a power failure would, and starts them again.
-func restartAll(f *fleet) {
-	for _, p := range f.nodes {
-		p.kill()
+func restartAll(f *fleet.Fleet) {
+	for _, p := range f.Nodes {
+		p.Kill()
 	}
-	for i := range f.nodes {
-		f.start(i)
+	for i := range f.Nodes {
+		f.Start(i)
 	}
-	f.ready(0, 1, 2)
+	f.Ready(0, 1, 2)
 }

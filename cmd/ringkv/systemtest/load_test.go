@@ -12,12 +12,13 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/check/register"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // load runs clients that read and write keys and records the history. It changes to new keys regularly, to limit the
 // length of each key's history.
 type load struct {
-	f       *fleet
+	f       *fleet.Fleet
 	history history
 	keys    int           // number of keys in use at a time
 	every   time.Duration // how long each set of keys is used
@@ -31,7 +32,7 @@ type load struct {
 	errs []error         // the first of the refused requests' errors
 }
 
-func newLoad(f *fleet, keys int, every time.Duration) *load {
+func newLoad(f *fleet.Fleet, keys int, every time.Duration) *load {
 	return &load{f: f, keys: keys, every: every, history: history{begun: time.Now(), ops: make(map[string][]register.Op)}, all: make(map[string]bool)}
 }
 
@@ -40,7 +41,7 @@ func (l *load) run(ctx context.Context, n int) {
 	var wg sync.WaitGroup
 	for id := range n {
 		wg.Go(func() {
-			c := l.f.client()
+			c := l.f.Client()
 			defer c.Close()
 			rng := rand.New(rand.NewPCG(uint64(id), 1))
 			for i := 0; ctx.Err() == nil; i++ {
@@ -134,7 +135,7 @@ func (l *load) refuse(err error) {
 
 // readAll reads every key that was used, so that the history ends with the stored values.
 func (l *load) readAll(ctx context.Context) error {
-	c := l.f.client()
+	c := l.f.Client()
 	defer c.Close()
 	for key := range l.all {
 		before := l.refused.Load()

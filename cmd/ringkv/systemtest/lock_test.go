@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -28,7 +29,7 @@ const (
 
 // lockTest is the state of TestLocksUnderFaults.
 type lockTest struct {
-	f                                 *fleet
+	f                                 *fleet.Fleet
 	taken, wrote, refused, lost, errs atomic.Int64
 	paused                            atomic.Int64 // holders that were paused
 	seq                               atomic.Int64
@@ -45,7 +46,7 @@ type guardedWrite struct {
 	seq   int64
 }
 
-func newLockTest(f *fleet) *lockTest {
+func newLockTest(f *fleet.Fleet) *lockTest {
 	return &lockTest{
 		f: f, failure: make(chan error, 1),
 		tokens: make(map[string]api.FencingToken), writes: make(map[string]map[api.Version]guardedWrite),
@@ -64,11 +65,11 @@ func (w *lockTest) fail(format string, args ...any) {
 // an election takes, and holders are paused for longer than the TTL of their locks.
 func TestLocksUnderFaults(t *testing.T) {
 	tier.Long(t)
-	inWay(t, testLocksUnderFaults, mixed, today, secured)
+	fleet.InWay(t, testLocksUnderFaults, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testLocksUnderFaults(t *testing.T) {
-	f, c := startCluster(t, 3)
+	f, c := fleet.StartCluster(t, 3)
 	w := newLockTest(f)
 	ctx, cancel := context.WithTimeout(t.Context(), lockDuration)
 	defer cancel()
@@ -83,7 +84,7 @@ func testLocksUnderFaults(t *testing.T) {
 		w.breakNode(i)
 	}
 	wg.Wait()
-	f.ready(0, 1, 2)
+	f.Ready(0, 1, 2)
 	w.finalReads(t, c)
 	w.check()
 	select {
@@ -101,21 +102,21 @@ func testLocksUnderFaults(t *testing.T) {
 // breakNode kills a node, or pauses it until other nodes lead.
 func (w *lockTest) breakNode(i int) {
 	n := i % 3
-	w.f.pause(time.Second)
+	w.f.Pause(time.Second)
 	if i%2 == 0 {
-		w.f.nodes[n].kill()
-		w.f.start(n)
+		w.f.Nodes[n].Kill()
+		w.f.Start(n)
 	} else {
-		w.f.nodes[n].signal(syscall.SIGSTOP)
-		w.f.pause(4 * time.Second)
-		w.f.nodes[n].signal(syscall.SIGCONT)
+		w.f.Nodes[n].Signal(syscall.SIGSTOP)
+		w.f.Pause(4 * time.Second)
+		w.f.Nodes[n].Signal(syscall.SIGCONT)
 	}
-	w.f.ready(n)
+	w.f.Ready(n)
 }
 
 // contend acquires random locks and writes the keys that they guard.
 func (w *lockTest) contend(ctx context.Context, id int) {
-	c := w.f.client()
+	c := w.f.Client()
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(uint64(id), 11))
 	for ctx.Err() == nil {
@@ -251,7 +252,7 @@ func (w *lockTest) check() {
 // pauseHolders runs `ringkv lock` again and again, and pauses it for longer than the TTL of the lock. Afterwards its
 // command must end, and a write with its token must have no effect.
 func (w *lockTest) pauseHolders(ctx context.Context, i int) {
-	c := w.f.client()
+	c := w.f.Client()
 	defer c.Close()
 	name := fmt.Sprintf("lock/%d", i)
 	for ctx.Err() == nil {
@@ -259,13 +260,13 @@ func (w *lockTest) pauseHolders(ctx context.Context, i int) {
 			w.fail("paused holder of %s: %w", name, err)
 			return
 		}
-		w.f.pause(500 * time.Millisecond)
+		w.f.Pause(500 * time.Millisecond)
 	}
 }
 
 func (w *lockTest) pauseHolder(c *client.Client, name string) error {
 	before := w.newestToken(name)
-	cmd := w.f.command(context.Background(), w.f.nodes, "lock", name, "--ttl", lockTTL.String(),
+	cmd := w.f.Command(context.Background(), w.f.Nodes, "lock", name, "--ttl", lockTTL.String(),
 		"--", "sh", "-c", "echo $RINGKV_LOCK_TOKEN; exec sleep 300")
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -17,27 +18,27 @@ import (
 func TestLostKeyIsGivenUp(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, func(t *testing.T) { rot.Each(t, testLostKeyIsGivenUp) }, secured, today)
+	fleet.InWay(t, func(t *testing.T) { rot.Each(t, testLostKeyIsGivenUp) }, fleet.Secured, fleet.Today)
 }
 
 func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	const middle = "the middle of the value"
-	f := newFleet(t, 1)
+	f := fleet.New(t, 1)
 	want := func(succeeds bool, pattern string, args ...string) {
 		t.Helper()
-		if out, err := f.against(args...); (err == nil) != succeeds || !regexp.MustCompile(pattern).MatchString(out) {
+		if out, err := runAgainst(f, args...); (err == nil) != succeeds || !regexp.MustCompile(pattern).MatchString(out) {
 			t.Fatalf("ringkv %.40s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, pattern)
 		}
 	}
-	f.start(0)
-	f.ready(0)
+	f.Start(0)
+	f.Ready(0)
 	want(true, "created", "put", "{a}/long", strings.Repeat("a", 50_000)+middle+strings.Repeat("b", 50_000))
 	want(true, "created", "put", "{a}/other", "kept")
 	want(true, "^no node that answers has a damaged replica\n$", "lost")
-	if err := f.nodes[0].stop(); err != nil {
+	if err := f.Nodes[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	tables, _ := filepath.Glob(filepath.Join(f.nodes[0].dir, "data", "*.sst"))
+	tables, _ := filepath.Glob(filepath.Join(f.Nodes[0].Dir, "data", "*.sst"))
 	for _, path := range tables {
 		b, err := os.ReadFile(path)
 		if at := bytes.Index(b, []byte(middle)); at >= 0 {
@@ -47,8 +48,8 @@ func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 			t.Fatal(err)
 		}
 	}
-	f.start(0)
-	f.ready(0)
+	f.Start(0)
+	f.Ready(0)
 
 	const advice = `"ringkv lost" shows what is lost`
 	const salvage = `"ringkv salvage" .* save .*\n.*\n`
@@ -64,7 +65,7 @@ func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	if kind == rot.Bit { // each kind of damage tries one form of the command
 		want(true, `would give up 1 key.*\n.*\n`+gaveUp, "lost", "--yes")
 	} else {
-		shown, _ := f.against("lost")
+		shown, _ := runAgainst(f, "lost")
 		want(true, "^"+gaveUp, "lost", regexp.MustCompile(`\d+-\w{12}`).FindString(shown), "--yes")
 	}
 	want(true, "^1\n$", "count")

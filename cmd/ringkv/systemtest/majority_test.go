@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -30,26 +31,26 @@ func TestLostMajority(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	needProgram(t, "python3")
-	f := newFleet(t, 3)
-	for i := range f.nodes {
-		f.start(i)
+	f := fleet.New(t, 3)
+	for i := range f.Nodes {
+		f.Start(i)
 	}
-	f.ready(0, 1, 2)
-	c := f.client()
+	f.Ready(0, 1, 2)
+	c := f.Client()
 	defer func() { _ = c.Close() }()
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	fill(t, c, 1)
-	one, err := f.nodes[0].connect(client.Config{Direct: true, MaxAttempts: 1})
+	one, err := f.Nodes[0].Connect(client.Config{Direct: true, MaxAttempts: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer one.Close()
-	f.eventually("n1 has the key", func() bool { _, err := one.Get(t.Context(), "fill/0", client.Stale()); return err == nil })
+	f.Eventually("n1 has the key", func() bool { _, err := one.Get(t.Context(), "fill/0", client.Stale()); return err == nil })
 	for _, i := range []int{1, 2} {
-		f.nodes[i].kill()
+		f.Nodes[i].Kill()
 	}
 	get := func() string {
-		resp, err := f.nodes[0].httpClient(time.Minute).Get(f.nodes[0].url("/v1/kv/k"))
+		resp, err := f.Nodes[0].HTTPClient(time.Minute).Get(f.Nodes[0].URL("/v1/kv/k"))
 		if err != nil {
 			return err.Error()
 		}
@@ -58,24 +59,25 @@ func TestLostMajority(t *testing.T) {
 		return resp.Status + " " + string(b)
 	}
 	want := []string{"n2 and n3 are down", "Start n2 or n3", "ringkv salvage"}
-	f.eventually("the remaining node names the others", func() bool { return missing(get(), append(want, "503 ")) == "" })
-	f.everyClient(c, want, want)
+	f.Eventually("the remaining node names the others", func() bool { return missing(get(), append(want, "503 ")) == "" })
+	everyClient(f, c, want, want)
 	if item, err := one.Get(t.Context(), "fill/0", client.Stale()); err != nil || string(item.Value) != "value 0" {
 		t.Errorf("stale read: %q, %v", item.Value, err)
 	}
 
-	f.nodes[0].kill()
+	f.Nodes[0].Kill()
 	// Only a client that has reached the cluster knows that the addresses are right.
-	addrs := []string{f.nodes[0].http, f.nodes[1].http, f.nodes[2].http}
-	f.everyClient(c, append([]string{"Start ", "again", "ringkv salvage"}, addrs...), append([]string{"Check the addresses", "ringkv dev"}, addrs...))
+	addrs := []string{f.Nodes[0].HTTP, f.Nodes[1].HTTP, f.Nodes[2].HTTP}
+	everyClient(f, c, append([]string{"Start ", "again", "ringkv salvage"}, addrs...),
+		append([]string{"Check the addresses", "ringkv dev"}, addrs...))
 }
 
 // everyClient has each client read a key, and expects texts in its error: ofOld in that of c, and ofNew in those of new processes.
-func (f *fleet) everyClient(c *client.Client, ofOld, ofNew []string) {
-	f.t.Helper()
+func everyClient(f *fleet.Fleet, c *client.Client, ofOld, ofNew []string) {
+	f.T.Helper()
 	var addrs []string
-	for _, p := range f.nodes {
-		addrs = append(addrs, p.http)
+	for _, p := range f.Nodes {
+		addrs = append(addrs, p.HTTP)
 	}
 	run := func(cmd *exec.Cmd) string {
 		out, _ := cmd.CombinedOutput() // that it fails is part of the test
@@ -84,7 +86,7 @@ func (f *fleet) everyClient(c *client.Client, ofOld, ofNew []string) {
 	var clients sync.WaitGroup
 	for name, read := range map[string]func() string{
 		"Go SDK": func() string {
-			ctx, cancel := context.WithTimeout(f.t.Context(), 3*time.Second)
+			ctx, cancel := context.WithTimeout(f.T.Context(), 3*time.Second)
 			defer cancel()
 			_, err := c.Get(ctx, "k")
 			if err == nil {
@@ -93,7 +95,7 @@ func (f *fleet) everyClient(c *client.Client, ofOld, ofNew []string) {
 			return err.Error()
 		},
 		"command line": func() string {
-			return run(exec.Command(binary, "get", "k", "--timeout", "3s", "--node", strings.Join(addrs, ",")))
+			return run(exec.Command(fleet.Binary(f.T), "get", "k", "--timeout", "3s", "--node", strings.Join(addrs, ",")))
 		},
 		"Python": func() string {
 			cmd := exec.Command("python3", append([]string{"-c", readInPython}, addrs...)...)
@@ -107,7 +109,7 @@ func (f *fleet) everyClient(c *client.Client, ofOld, ofNew []string) {
 				want = ofOld
 			}
 			if lacks := missing(text, want); lacks != "" {
-				f.t.Errorf("%s: %q is missing in: %s", name, lacks, text)
+				f.T.Errorf("%s: %q is missing in: %s", name, lacks, text)
 			}
 		})
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -115,7 +116,8 @@ var devPIDs = regexp.MustCompile(`(?m)^  n\d +http\S+ +pid (\d+)`)
 func startManualCluster(t *testing.T) *manualCluster {
 	httpPort, redisPort := threePorts(t), threePorts(t)
 	var out testlog.Log
-	dev := exec.Command(binary, "dev", "--restart=false", "--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
+	dev := exec.Command(fleet.Binary(t), "dev", "--restart=false",
+		"--redis-port", strconv.Itoa(redisPort), "--http-port", strconv.Itoa(httpPort),
 		"--peer-port", strconv.Itoa(threePorts(t)), "--gossip-port", strconv.Itoa(threePorts(t)))
 	dev.Stdout, dev.Stderr = &out, &out
 	if err := dev.Start(); err != nil {
@@ -124,10 +126,10 @@ func startManualCluster(t *testing.T) *manualCluster {
 	t.Cleanup(func() {
 		_ = dev.Process.Signal(syscall.SIGINT)
 		if err := dev.Wait(); err != nil || t.Failed() {
-			t.Errorf("dev ended with %v:\n%s", err, tail(out.String(), 30))
+			t.Errorf("dev ended with %v:\n%s", err, fleet.Tail(out.String(), 30))
 		}
 	})
-	(&fleet{t: t}).eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
+	(&fleet.Fleet{T: t}).Eventually("the cluster is up", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all nodes") })
 
 	m := &manualCluster{welcome: out.String(), dir: t.TempDir()}
 	var nodes []string
@@ -141,7 +143,7 @@ func startManualCluster(t *testing.T) *manualCluster {
 	if err := cmp.Or(err, os.WriteFile(filepath.Join(bin, ".curlrc"), []byte("silent\nshow-error\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	m.env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
+	m.env = append(os.Environ(), "PATH="+filepath.Dir(fleet.Binary(t))+":"+bin+":"+os.Getenv("PATH"), "GOBIN="+bin, "CURL_HOME="+bin,
 		"RINGKV_NODES="+strings.Join(nodes, ","), "PYTHONPATH="+python, "PYTHONDONTWRITEBYTECODE=1",
 		"FAKETTY=1") // redis-cli then prints as in a terminal
 	return m
@@ -182,7 +184,7 @@ func (m *manualCluster) runConsole(t *testing.T, block string) {
 		case command == "echo $?":
 			got, exitCode = strconv.Itoa(exitCode), 0
 		case strings.HasPrefix(command, "ringkv status"): // it takes the nodes some seconds to notice a change
-			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < patience; {
+			for start := time.Now(); !sameOutput(want, got) && time.Since(start) < fleet.Patience; {
 				got, exitCode = m.shell(t, command, nil)
 			}
 		case endless:
@@ -225,9 +227,9 @@ func (m *manualCluster) shell(t *testing.T, command string, enough func(output s
 	cmd := exec.Command("bash", "-c", command)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = m.dir, m.env, &out, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	limit := 2 * patience
+	limit := 2 * fleet.Patience
 	if strings.HasPrefix(command, "go ") {
-		cmd.Dir, limit = checkout, 10*patience // it may have to compile
+		cmd.Dir, limit = checkout, 10*fleet.Patience // it may have to compile
 	}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

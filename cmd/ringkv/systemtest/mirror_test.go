@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -19,16 +20,16 @@ import (
 func TestMirror(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testMirror, mixed, today, secured)
+	fleet.InWay(t, testMirror, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testMirror(t *testing.T) {
-	f := newFleet(t, 3)
+	f := fleet.New(t, 3)
 	for i := range 3 {
-		f.start(i)
-		f.ready(i)
+		f.Start(i)
+		f.Ready(i)
 	}
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	m, err := c.Mirror(t.Context(), "m/")
 	if err != nil {
@@ -43,13 +44,13 @@ func testMirror(t *testing.T) {
 			writers.Go(func() { churn(writing, t, c) })
 		}
 		next := m.Changed()
-		f.nodes[victim].kill()
+		f.Nodes[victim].Kill()
 		<-next // the copy follows the remaining nodes
-		f.start(victim)
-		f.ready(victim)
+		f.Start(victim)
+		f.Ready(victim)
 		stop()
 		writers.Wait()
-		f.eventually("the copy equals the listing", func() bool {
+		f.Eventually("the copy equals the listing", func() bool {
 			want, err := listed(t.Context(), c)
 			return err == nil && want == mirrored(m) && strings.Contains(want, "m/")
 		})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var (
@@ -81,26 +82,26 @@ func compareCosts(small, large *clusterCost) string {
 }
 
 func measureCluster(t *testing.T, nodes int) clusterCost {
-	f := newFleet(t, nodes)
-	f.extra = []string{"--partitions", strconv.Itoa(costPartitions), "--expect", strconv.Itoa(nodes)}
+	f := fleet.New(t, nodes)
+	f.Extra = []string{"--partitions", strconv.Itoa(costPartitions), "--expect", strconv.Itoa(nodes)}
 	var addrs []string
-	for _, p := range f.nodes {
-		addrs = append(addrs, p.gossip)
+	for _, p := range f.Nodes {
+		addrs = append(addrs, p.Gossip)
 	}
-	for i, p := range f.nodes {
-		p.binary, p.join = cmp.Or(*costBinaryFlag, p.binary), strings.Join(addrs, ",")
-		f.start(i)
+	for i, p := range f.Nodes {
+		p.Binary, p.Join = cmp.Or(*costBinaryFlag, p.Binary), strings.Join(addrs, ",")
+		f.Start(i)
 	}
-	for i := range f.nodes {
-		f.ready(i)
+	for i := range f.Nodes {
+		f.Ready(i)
 	}
-	c := f.client()
-	f.settled(c, nodes)
+	c := f.Client()
+	f.Settled(c, nodes)
 	c.Close()
-	f.pause(5 * time.Second) // until the storage has written everything
+	f.Pause(5 * time.Second) // until the storage has written everything
 
 	cost := clusterCost{nodes: nodes}
-	cost.idle = f.spentDuring(func() { f.pause(2 * *costForFlag) }, spent{}).times(0.5 / costForFlag.Seconds())
+	cost.idle = spentDuring(f, func() { f.Pause(2 * *costForFlag) }, spent{}).times(0.5 / costForFlag.Seconds())
 	t.Logf("idle, each node: %.2f %% of a core, %.0f frames a second", cost.idle.micros/1e4/float64(nodes), cost.idle.frames/float64(nodes))
 	value := strings.Repeat("v", 256)
 	put := func() (method, path, body string) {
@@ -109,25 +110,25 @@ func measureCluster(t *testing.T, nodes int) clusterCost {
 	list := func() (method, path, body string) {
 		return http.MethodGet, fmt.Sprintf("%s?limit=10&start=k%05d", api.PathKV, rand.IntN(costKeys*9/10)), ""
 	}
-	cost.put = f.costOf("put", costClients, cost.idle, put)
-	cost.putAlone = f.costOf("put", 1, cost.idle, put)
-	f.pause(2 * time.Second)
-	cost.listing = f.costOf("listing of ten keys", costClients, cost.idle, list)
-	cost.listingAlone = f.costOf("listing of ten keys", 1, cost.idle, list)
+	cost.put = costOf(f, "put", costClients, cost.idle, put)
+	cost.putAlone = costOf(f, "put", 1, cost.idle, put)
+	f.Pause(2 * time.Second)
+	cost.listing = costOf(f, "listing of ten keys", costClients, cost.idle, list)
+	cost.listingAlone = costOf(f, "listing of ten keys", 1, cost.idle, list)
 	return cost
 }
 
 // costOf has clients send plain HTTP requests to any node, and returns the cost of one.
-func (f *fleet) costOf(name string, clients int, idle spent, request func() (method, path, body string)) spent {
+func costOf(f *fleet.Fleet, name string, clients int, idle spent, request func() (method, path, body string)) spent {
 	c := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
 	defer c.CloseIdleConnections()
 	var done atomic.Int64
-	total := f.spentDuring(func() {
+	total := spentDuring(f, func() {
 		var running sync.WaitGroup
 		end := time.Now().Add(*costForFlag)
 		for range clients {
 			running.Go(func() {
-				for time.Now().Before(end) && f.send(c, request) {
+				for time.Now().Before(end) && send(f, c, request) {
 					done.Add(1)
 				}
 			})
@@ -135,45 +136,45 @@ func (f *fleet) costOf(name string, clients int, idle spent, request func() (met
 		running.Wait()
 	}, idle)
 	each := total.times(1 / float64(done.Load()))
-	f.t.Logf("%-19s %2d clients: %v; %d requests", name, clients, each, done.Load())
+	f.T.Logf("%-19s %2d clients: %v; %d requests", name, clients, each, done.Load())
 	return each
 }
 
-func (f *fleet) send(c *http.Client, request func() (method, path, body string)) bool {
+func send(f *fleet.Fleet, c *http.Client, request func() (method, path, body string)) bool {
 	method, path, body := request()
-	r, err := http.NewRequestWithContext(f.t.Context(), method, f.nodes[rand.IntN(len(f.nodes))].url(path), strings.NewReader(body))
+	r, err := http.NewRequestWithContext(f.T.Context(), method, f.Nodes[rand.IntN(len(f.Nodes))].URL(path), strings.NewReader(body))
 	if err != nil {
-		f.t.Error(err)
+		f.T.Error(err)
 		return false
 	}
 	resp, err := c.Do(r)
 	if err != nil {
-		f.t.Error(err)
+		f.T.Error(err)
 		return false
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode/100 != 2 {
-		f.t.Errorf("%s %s: status %d, %s, %v", method, path, resp.StatusCode, answer, err)
+		f.T.Errorf("%s %s: status %d, %s, %v", method, path, resp.StatusCode, answer, err)
 	}
-	return !f.t.Failed()
+	return !f.T.Failed()
 }
 
 // spentDuring returns what the nodes spend while work runs, less idle for each second of it.
-func (f *fleet) spentDuring(work func(), idle spent) spent {
-	before := f.counted()
-	cpu, start := f.cpuTime(), time.Now()
+func spentDuring(f *fleet.Fleet, work func(), idle spent) spent {
+	before := counted(f)
+	cpu, start := cpuTime(f), time.Now()
 	work()
-	cpu, took := f.cpuTime()-cpu, time.Since(start)
-	s := f.counted().minus(before)
+	cpu, took := cpuTime(f)-cpu, time.Since(start)
+	s := counted(f).minus(before)
 	s.micros = float64(cpu.Microseconds())
 	return s.minus(idle.times(took.Seconds()))
 }
 
 // counted returns the fsyncs and frames of all nodes since their start.
-func (f *fleet) counted() (s spent) {
-	for _, p := range f.nodes {
-		metrics := p.metrics()
+func counted(f *fleet.Fleet) (s spent) {
+	for _, p := range f.Nodes {
+		metrics := p.Metrics()
 		value := func(name string) (n float64) {
 			_, rest, _ := strings.Cut(metrics, "\n"+name+" ")
 			_, _ = fmt.Sscan(rest, &n) // 0 for a build without it

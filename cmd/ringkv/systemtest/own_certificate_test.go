@@ -64,21 +64,21 @@ func TestOwnCertificate(t *testing.T) {
 	certPath, keyPath := filepath.Join(t.TempDir(), "tls.crt"), filepath.Join(t.TempDir(), "tls.key")
 	outside.writeCertificate(t, certPath, keyPath)
 	f := newSecuredFleet(t, 1)
-	f.extra = []string{"--tls-cert", certPath, "--tls-key", keyPath}
-	f.start(0)
-	f.ready(0)
-	c := f.client()
+	f.Extra = []string{"--tls-cert", certPath, "--tls-key", keyPath}
+	f.Start(0)
+	f.Ready(0)
+	c := f.Client()
 	defer c.Close()
 	if _, err := c.Put(t.Context(), "a", []byte("1")); err != nil {
 		t.Errorf("a client that trusts the cluster's authority: %v", err)
 	}
-	first, err := outside.serial(f.nodes[0].http)
+	first, err := outside.serial(f.Nodes[0].HTTP)
 	if err != nil {
 		t.Fatalf("a client that trusts the other authority: %v", err)
 	}
 	outside.writeCertificate(t, certPath, keyPath)
-	f.eventually("the new certificate is served", func() bool {
-		serial, err := outside.serial(f.nodes[0].http)
+	f.Eventually("the new certificate is served", func() bool {
+		serial, err := outside.serial(f.Nodes[0].HTTP)
 		return err == nil && serial != first
 	})
 	if _, err := c.Put(t.Context(), "a", []byte("2")); err != nil {

@@ -6,20 +6,22 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 func TestNewDataDirectoryIsPrivate(t *testing.T) {
 	t.Parallel()
-	f, _ := startCluster(t, 1)
-	c := f.client()
+	f, _ := fleet.StartCluster(t, 1)
+	c := f.Client()
 	defer c.Close()
 	if _, err := c.Put(t.Context(), "secret", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.nodes[0].stop(); err != nil {
+	if err := f.Nodes[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	checkPrivate(t, f.nodes[0].dir)
+	checkPrivate(t, f.Nodes[0].Dir)
 }
 
 // checkPrivate fails if other users have any permission on dir or on something in it.

@@ -16,12 +16,13 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 // prometheus is a running Prometheus, which scrapes the nodes of a fleet as deploy/prometheus says.
 type prometheus struct {
-	f     *fleet
+	f     *fleet.Fleet
 	url   string
 	begun time.Time
 	log   testlog.Log
@@ -43,12 +44,12 @@ func needProgram(t *testing.T, name string) {
 
 // newPrometheus starts Prometheus with the deployed configuration, but for addresses, intervals and the time until an alert fires. A node
 // must run, and give out a token.
-func newPrometheus(f *fleet) *prometheus {
-	f.t.Helper()
-	dir := f.t.TempDir()
-	targets := make([]string, 0, len(f.nodes))
-	for _, p := range f.nodes {
-		targets = append(targets, p.http)
+func newPrometheus(f *fleet.Fleet) *prometheus {
+	f.T.Helper()
+	dir := f.T.TempDir()
+	targets := make([]string, 0, len(f.Nodes))
+	for _, p := range f.Nodes {
+		targets = append(targets, p.HTTP)
 	}
 	edited := func(name string, edits ...string) {
 		b, err := os.ReadFile(deployed + "prometheus/" + name)
@@ -56,37 +57,37 @@ func newPrometheus(f *fleet) *prometheus {
 			before := b
 			b = regexp.MustCompile(edits[i]).ReplaceAll(b, []byte(edits[i+1]))
 			if bytes.Equal(b, before) {
-				f.t.Fatalf("%s has no %s", name, edits[i])
+				f.T.Fatalf("%s has no %s", name, edits[i])
 			}
 		}
 		if err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), b, 0o600)); err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 	}
 	edited("ringkv.rules.yml", `for: .*`, "for: 0s")
 	edited("prometheus.yml", `(scrape|evaluation)_interval: 15s`, "${1}_interval: 1s", `targets: .*`, "targets: ["+strings.Join(targets, ", ")+"]")
 	for name, command := range map[string][]string{
-		"prometheus.token": {"token", "create", "prometheus", "--monitor"}, "ca.pem": {"ca", "--secret-file", secretFile()},
+		"prometheus.token": {"token", "create", "prometheus", "--monitor"}, "ca.pem": {"ca", "--secret-file", fleet.SecretFile()},
 	} {
-		text, err := f.command(f.t.Context(), f.nodes[:1], command...).Output()
+		text, err := f.Command(f.T.Context(), f.Nodes[:1], command...).Output()
 		if err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o600)); err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 	}
 
-	addr := freeport.ForTest(f.t, 1)[0]
+	addr := freeport.ForTest(f.T, 1)[0]
 	p := &prometheus{f: f, url: "http://" + addr, begun: time.Now()}
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", addr, "--log.level", "warn")
 	cmd.Stdout, cmd.Stderr = &p.log, &p.log
 	if err := cmd.Start(); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
-	f.t.Cleanup(func() {
+	f.T.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it was killed
-		if f.t.Failed() {
-			f.t.Logf("log of Prometheus:\n%s", tail(p.log.String(), 30))
+		if f.T.Failed() {
+			f.T.Logf("log of Prometheus:\n%s", fleet.Tail(p.log.String(), 30))
 		}
 	})
 	return p
@@ -139,12 +140,12 @@ func (p *prometheus) firing(name string) *alert {
 
 // fires waits until an alert fires, and returns its summary.
 func (p *prometheus) fires(name string) string {
-	p.f.t.Helper()
+	p.f.T.Helper()
 	var a *alert
-	p.f.within(time.Minute, name, func() bool {
+	p.f.Within(time.Minute, name, func() bool {
 		a = p.firing(name)
 		return a != nil
 	})
-	p.f.t.Logf("%v: %s: %s", time.Since(p.begun).Round(time.Millisecond), name, a.Annotations["summary"])
+	p.f.T.Logf("%v: %s: %s", time.Since(p.begun).Round(time.Millisecond), name, a.Annotations["summary"])
 	return a.Annotations["summary"]
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var queueJobs = flag.Int("queue-jobs", 0, "how many jobs TestQueueSpeed passes through a queue, at least 50,000; 0: it does not run")
@@ -27,7 +28,7 @@ type popCosts struct {
 
 // measuredQueue is a queue whose jobs have consecutive numbers.
 type measuredQueue struct {
-	f            *fleet
+	f            *fleet.Fleet
 	c            *client.Client
 	added, taken int
 }
@@ -40,7 +41,7 @@ func TestQueueSpeed(t *testing.T) {
 	if rounds < 10 {
 		t.Skip("a measurement, not a test: give -queue-jobs a number, such as 300000, on a quiet machine")
 	}
-	f, c := startCluster(t, 3)
+	f, c := fleet.StartCluster(t, 3)
 	q := &measuredQueue{f: f, c: c}
 	first, last := &popCosts{name: "first tenth"}, &popCosts{name: "last tenth"}
 	firstWithStart, lastWithStart := &popCosts{name: "first tenth, with start"}, &popCosts{name: "last tenth, with start"}
@@ -68,9 +69,9 @@ func TestQueueSpeed(t *testing.T) {
 func jobKey(n int) string { return fmt.Sprintf("{jobs}/%09d", n) }
 
 func (q *measuredQueue) transact(t *client.Txn) *client.TxnResult {
-	r, err := q.c.Transact(q.f.t.Context(), t)
+	r, err := q.c.Transact(q.f.T.Context(), t)
 	if err != nil || r.Lost {
-		q.f.t.Fatalf("%+v, %v", r, err)
+		q.f.T.Fatalf("%+v, %v", r, err)
 	}
 	return r
 }
@@ -95,7 +96,7 @@ func (q *measuredQueue) drainTo(left int) {
 }
 
 func (q *measuredQueue) measure(costs *popCosts, withStart bool) {
-	before := q.f.cpuTime()
+	before := cpuTime(q.f)
 	for range queuePops {
 		queue := client.Range{Prefix: "{jobs}/"}
 		if withStart {
@@ -105,9 +106,9 @@ func (q *measuredQueue) measure(costs *popCosts, withStart bool) {
 		jobs := q.transact(client.NewTxn().List(queue, 1).DeleteFirst(queue, 1)).Results[0].Items
 		costs.latencies = append(costs.latencies, time.Since(began))
 		if len(jobs) != 1 || jobs[0].Key != jobKey(q.taken) {
-			q.f.t.Fatalf("got %+v in place of job %d", jobs, q.taken)
+			q.f.T.Fatalf("got %+v in place of job %d", jobs, q.taken)
 		}
 		q.taken++
 	}
-	costs.cpu += q.f.cpuTime() - before
+	costs.cpu += cpuTime(q.f) - before
 }

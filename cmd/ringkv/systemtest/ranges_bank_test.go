@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // The bank of TestRanges. Its accounts have no tag, so they lie in many partitions. Some of them are closed at any time.
@@ -41,7 +42,7 @@ func (l *rangeLoad) runBank() {
 // moveMoney pays half of an account into another, which it opens if need be; or it pays all, and closes the account. Any outcome
 // keeps the total.
 func (l *rangeLoad) moveMoney(from, to string) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), fleet.Patience)
 	defer cancel()
 	moved := false
 	err := l.c.Txn(ctx, func(tx *client.Tx) error {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -32,17 +33,17 @@ type rangeLoad struct {
 func TestRanges(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testRanges, today, secured)
+	fleet.InWay(t, testRanges, fleet.Today, fleet.Secured)
 }
 
 func testRanges(t *testing.T) {
-	f := newFleet(t, 3)
-	f.extra = []string{"--partitions", "16"}
-	for i := range f.nodes {
-		f.start(i)
-		f.ready(i)
+	f := fleet.New(t, 3)
+	f.Extra = []string{"--partitions", "16"}
+	for i := range f.Nodes {
+		f.Start(i)
+		f.Ready(i)
 	}
-	l := &rangeLoad{t: t, c: f.client()}
+	l := &rangeLoad{t: t, c: f.Client()}
 	defer l.c.Close()
 	var all sync.WaitGroup
 	defer func() {
@@ -55,19 +56,19 @@ func testRanges(t *testing.T) {
 	all.Go(l.runBank)
 	l.awaitProgress(f)
 	for n := range *rangeKills {
-		i := n % len(f.nodes)
-		f.nodes[i].kill()
+		i := n % len(f.Nodes)
+		f.Nodes[i].Kill()
 		l.awaitProgress(f)
-		f.start(i)
-		f.ready(i)
+		f.Start(i)
+		f.Ready(i)
 	}
 	l.awaitProgress(f)
 }
 
 // awaitProgress waits until each kind of client has done some more.
-func (l *rangeLoad) awaitProgress(f *fleet) {
+func (l *rangeLoad) awaitProgress(f *fleet.Fleet) {
 	hours, jobs, pages, payments := l.hours.Load(), l.jobs.Load(), l.pages.Load(), l.payments.Load()
-	f.eventually("all clients make progress", func() bool {
+	f.Eventually("all clients make progress", func() bool {
 		return l.t.Failed() || l.hours.Load() > hours+3 && l.jobs.Load() > jobs+20 && l.pages.Load() > pages+3 && l.payments.Load() > payments+10
 	})
 }
@@ -75,7 +76,7 @@ func (l *rangeLoad) awaitProgress(f *fleet) {
 // untilDecided repeats a read, or a write with ExactlyOnce, while it fails without effect. It returns nil or a false condition; other errors fail
 // the test.
 func (l *rangeLoad) untilDecided(call func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), fleet.Patience)
 	defer cancel()
 	for {
 		err := call(ctx)

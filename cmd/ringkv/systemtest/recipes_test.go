@@ -17,13 +17,14 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // recipes is a cluster for the programs in the directory recipes.
 type recipes struct {
-	*fleet
+	*fleet.Fleet
 	c   *client.Client
 	dir string // has the programs
 }
@@ -31,17 +32,17 @@ type recipes struct {
 // TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
 func TestRecipes(t *testing.T) {
 	tier.Long(t)
-	r := recipes{fleet: newFleet(t, 3), dir: t.TempDir() + "/"}
+	r := recipes{Fleet: fleet.New(t, 3), dir: t.TempDir() + "/"}
 	build := exec.Command("go", "build", "-o", r.dir, "./recipes/...")
 	build.Dir = "../../.."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for i := range 3 {
-		r.start(i)
-		r.ready(i)
+		r.Start(i)
+		r.Ready(i)
 	}
-	r.c = r.client()
+	r.c = r.Client()
 	defer r.c.Close()
 	for _, seat := range []string{"money/Ada", "money/Bob", "money/Cy"} {
 		if _, err := r.c.Put(t.Context(), seat, []byte("55")); err != nil {
@@ -55,9 +56,9 @@ func TestRecipes(t *testing.T) {
 		all.Go(try)
 	}
 	for i := range 3 {
-		r.nodes[i].kill()
-		r.start(i)
-		r.ready(i)
+		r.Nodes[i].Kill()
+		r.Start(i)
+		r.Ready(i)
 	}
 }
 
@@ -71,15 +72,15 @@ type program struct {
 func (r *recipes) run(input io.Reader, name string, args ...string) *program {
 	p := &program{Cmd: exec.Command(filepath.Join(r.dir, name), args...)}
 	var nodes []string
-	for _, n := range r.nodes {
-		nodes = append(nodes, n.http)
+	for _, n := range r.Nodes {
+		nodes = append(nodes, n.HTTP)
 	}
 	p.Env = append(os.Environ(), "RINGKV_NODES="+strings.Join(nodes, ","))
 	p.Stdin, p.Stdout, p.Stderr = input, &p.out, os.Stderr
 	if err := p.Start(); err != nil {
-		r.t.Error(err)
+		r.T.Error(err)
 	}
-	r.t.Cleanup(p.kill)
+	r.T.Cleanup(p.kill)
 	return p
 }
 
@@ -87,7 +88,7 @@ func (r *recipes) run(input io.Reader, name string, args ...string) *program {
 func (r *recipes) finish(name string, args ...string) *program {
 	for {
 		p := r.run(nil, name, args...)
-		if err := p.Wait(); err == nil || r.t.Context().Err() != nil {
+		if err := p.Wait(); err == nil || r.T.Context().Err() != nil {
 			return p
 		}
 	}
@@ -102,9 +103,9 @@ func (p *program) lines() []string { return strings.Split(strings.TrimSpace(p.ou
 
 // eventually waits until so returns true. Unlike the fleet's, it may run in any goroutine.
 func (r *recipes) eventually(what string, so func() bool) {
-	for deadline := time.Now().Add(patience); !so(); r.pause(50 * time.Millisecond) {
-		if time.Now().After(deadline) || r.t.Context().Err() != nil {
-			r.t.Errorf("not within %v: %s", patience, what)
+	for deadline := time.Now().Add(fleet.Patience); !so(); r.Pause(50 * time.Millisecond) {
+		if time.Now().After(deadline) || r.T.Context().Err() != nil {
+			r.T.Errorf("not within %v: %s", fleet.Patience, what)
 			return
 		}
 	}
@@ -130,7 +131,7 @@ func (r *recipes) number(key string) int64 {
 	}
 	n, err := item.Int()
 	if err != nil {
-		r.t.Error(err)
+		r.T.Error(err)
 	}
 	return n
 }
@@ -146,12 +147,12 @@ func (r *recipes) queue() {
 	workers[0].kill()
 	r.eventually("no job is left", func() bool { left := r.values("jobs/"); return left != nil && len(left) == 0 })
 	if got := r.values("results/"); !slices.Equal(got, results) || r.number("jobs-done") != int64(len(jobs)) {
-		r.t.Errorf("%d jobs done, with results %q", r.number("jobs-done"), got)
+		r.T.Errorf("%d jobs done, with results %q", r.number("jobs-done"), got)
 	}
 }
 
 func (r *recipes) sessions() {
-	addr, cookie := freeport.ForTest(r.t, 1)[0], ""
+	addr, cookie := freeport.ForTest(r.T, 1)[0], ""
 	call := func(method, path, body string) string {
 		req, err := http.NewRequest(method, "http://"+addr+path, strings.NewReader(body))
 		if err != nil {
@@ -192,7 +193,7 @@ func (r *recipes) rateLimit() {
 		allowed += strings.Count(p.out.String(), "Ada may go on")
 	}
 	if allowed > 10 || allowed < 5 { // after the death of a node, requests are counted but not allowed
-		r.t.Errorf("%d requests in a minute", allowed)
+		r.T.Errorf("%d requests in a minute", allowed)
 	}
 }
 
@@ -217,11 +218,11 @@ func (r *recipes) seats() {
 		}
 		sold += seats
 		if left := r.number("money/" + name); left != int64(55-10*seats) || left < 0 {
-			r.t.Errorf("%s has %d left, and %d seats", name, left, seats)
+			r.T.Errorf("%s has %d left, and %d seats", name, left, seats)
 		}
 	}
 	if r.number("till") != int64(10*sold) || sold < 10 { // a customer without money may free a seat that the others have passed
-		r.t.Errorf("%d in the till for %q", r.number("till"), taken)
+		r.T.Errorf("%d in the till for %q", r.number("till"), taken)
 	}
 }
 
@@ -244,7 +245,7 @@ func (r *recipes) rooms() {
 		book("Ed", "12:00", "13:00"), book("Flo", "14:00", "15:00"), book("Gus", "08:00", "16:00"),
 	}
 	if won.Load() != 1 || !slices.Equal(got, []bool{true, true, false, true, true, false}) {
-		r.t.Errorf("%d overlapping bookings have won, then %v: %q", won.Load(), got, r.values("rooms/"))
+		r.T.Errorf("%d overlapping bookings have won, then %v: %q", won.Load(), got, r.values("rooms/"))
 	}
 }
 
@@ -255,7 +256,7 @@ func (r *recipes) leader() {
 		r.eventually("there is a leader", func() bool { return p.out.String() != "" })
 		var token int64
 		if _, err := fmt.Sscanf(p.lines()[0], "leader, with token %d", &token); err != nil || token <= last {
-			r.t.Errorf("%q after token %d: %v", p.lines(), last, err)
+			r.T.Errorf("%q after token %d: %v", p.lines(), last, err)
 		}
 		steps := r.number("leader/steps")
 		r.eventually("it works", func() bool { return r.number("leader/steps") > steps })
@@ -289,6 +290,6 @@ func (r *recipes) outbox() {
 		got = append(got, text)
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
-		r.t.Errorf("sent %q", got)
+		r.T.Errorf("sent %q", got)
 	}
 }

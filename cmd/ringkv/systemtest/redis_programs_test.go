@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -22,16 +23,16 @@ func TestRedisPrograms(t *testing.T) {
 	if _, err := exec.LookPath("redis-cli"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs the packages redis-tools and python3-redis")
 	}
-	f := newFleet(t, 3)
-	addrs := freeport.ForTest(t, len(f.nodes))
+	f := fleet.New(t, 3)
+	addrs := freeport.ForTest(t, len(f.Nodes))
 	for i, addr := range addrs {
-		f.extra = []string{"--partitions", "8", "--redis", addr}
-		f.start(i)
-		f.ready(i)
+		f.Extra = []string{"--partitions", "8", "--redis", addr}
+		f.Start(i)
+		f.Ready(i)
 	}
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
-	f.settled(c, len(f.nodes))
+	f.Settled(c, len(f.Nodes))
 
 	for i, p := range []struct {
 		name, command, output string

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -33,73 +34,73 @@ func TestReleasedArchives(t *testing.T) {
 	for _, file := range packed {
 		release, name := filepath.Dir(filepath.Dir(file)), strings.TrimSuffix(filepath.Base(file), ".tar.gz")
 		t.Run(filepath.Base(release)+"/"+name, func(t *testing.T) {
-			f := newFleet(t, 1)
-			a := f.releasedArchiver(name)
-			unpack(t, file, a.dir)
-			a.must(f, "archive", "verify", a.target)
+			f := fleet.New(t, 1)
+			a := releasedArchiver(f, name)
+			unpack(t, file, a.Dir)
+			a.Must(f, "archive", "verify", a.Target)
 			states := readRecord(t, filepath.Join(release, "stopped.json")).Archives[name]
 			if len(states) == 0 {
 				t.Fatal("the record has no state of this archive")
 			}
 			for _, s := range states {
-				a.wantRestored(s.At.Format(time.RFC3339Nano), s.Keys)
+				wantRestored(a, s.At.Format(time.RFC3339Nano), s.Keys)
 			}
 
-			unpack(t, filepath.Join(release, "stopped.tar.gz"), f.nodes[0].dir) // it has transfers that the archive lacks
-			f.startReady(0)
-			a.start()
-			latest := a.awaitState()
-			a.end(syscall.SIGTERM)
-			a.wantRestored("latest", latest.Keys)
+			unpack(t, filepath.Join(release, "stopped.tar.gz"), f.Nodes[0].Dir) // it has transfers that the archive lacks
+			f.StartReady(0)
+			a.Start()
+			latest := awaitState(a)
+			a.End(syscall.SIGTERM)
+			wantRestored(a, "latest", latest.Keys)
 		})
 	}
 }
 
 // releasedArchiver returns an archiver to a new directory. Its name is "plain" or "encrypted".
-func (f *fleet) releasedArchiver(name string) *archiver {
-	dir := f.t.TempDir()
-	a := f.newArchiver(dir, dir, "--name", name, "--interval", "200ms")
+func releasedArchiver(f *fleet.Fleet, name string) *fleet.Archiver {
+	dir := f.T.TempDir()
+	a := f.NewArchiver(dir, dir, "--name", name, "--interval", "200ms")
 	if name == "encrypted" {
-		a.key = []string{"--key-file", filepath.Join(f.t.TempDir(), "key")}
-		if err := os.WriteFile(a.key[1], []byte(archiveKey), 0o600); err != nil {
-			f.t.Fatal(err)
+		a.Key = []string{"--key-file", filepath.Join(f.T.TempDir(), "key")}
+		if err := os.WriteFile(a.Key[1], []byte(archiveKey), 0o600); err != nil {
+			f.T.Fatal(err)
 		}
 	}
 	return a
 }
 
 // awaitState waits until the archive has the present state of the cluster, and returns that.
-func (a *archiver) awaitState() archivedState {
-	c := a.f.client()
+func awaitState(a *fleet.Archiver) archivedState {
+	c := a.Fleet.Client()
 	defer c.Close()
-	return archivedState{At: a.awaitMoment(c), Keys: a.f.describeKeys()}
+	return archivedState{At: a.AwaitMoment(c), Keys: describeKeys(a.Fleet)}
 }
 
 // wantRestored restores a point in time into a new cluster, and compares its keys.
-func (a *archiver) wantRestored(at string, want map[string]string) {
-	t := a.f.t
+func wantRestored(a *fleet.Archiver, at string, want map[string]string) {
+	t := a.Fleet.T
 	t.Helper()
-	f := newFleet(t, 1)
-	f.extra = []string{"--partitions", "2"}
-	f.startReady(0)
-	defer f.nodes[0].kill()
-	a.must(f, "restore", a.target, "--at", at)
-	if got := f.describeKeys(); !maps.Equal(got, want) {
+	f := fleet.New(t, 1)
+	f.Extra = []string{"--partitions", "2"}
+	f.StartReady(0)
+	defer f.Nodes[0].Kill()
+	a.Must(f, "restore", a.Target, "--at", at)
+	if got := describeKeys(f); !maps.Equal(got, want) {
 		t.Errorf("restored at %s:\n%q\nwant\n%q", at, got, want)
 	}
 }
 
 // describeKeys returns the content type, the TTL in hours and a hash of the value of each key, by the key's path.
-func (f *fleet) describeKeys() map[string]string {
-	c := f.client()
+func describeKeys(f *fleet.Fleet) map[string]string {
+	c := f.Client()
 	defer c.Close()
 	keys := make(map[string]string)
-	for item, err := range c.List(f.t.Context(), client.ListOptions{}) {
+	for item, err := range c.List(f.T.Context(), client.ListOptions{}) {
 		if err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
 		x := exchange{Method: http.MethodGet, Path: keyPath(item.Key)}
-		a := x.send(f.t, f)
+		a := x.send(f.T, f)
 		keys[x.Path] = fmt.Sprintf("%.4x, %s, %s", sha256.Sum256([]byte(a.Body)), a.Header["Content-Type"], hours(a.Header[ttlHeader]))
 	}
 	return keys
@@ -112,11 +113,11 @@ func (w *writer) archives(dir string, change func()) {
 	w.put("archived/deleted", "", "text/plain", "old")
 	w.put("archived/updated", "", "text/plain", "old")
 	w.record.Archives = make(map[string][]archivedState)
-	archivers := map[string]*archiver{"plain": w.f.releasedArchiver("plain"), "encrypted": w.f.releasedArchiver("encrypted")}
+	archivers := map[string]*fleet.Archiver{"plain": releasedArchiver(w.f, "plain"), "encrypted": releasedArchiver(w.f, "encrypted")}
 	for name, a := range archivers {
-		a.binary = released(w.t)
-		a.start()
-		w.record.Archives[name] = append(w.record.Archives[name], a.awaitState())
+		a.Binary = fleet.Released(w.t)
+		a.Start()
+		w.record.Archives[name] = append(w.record.Archives[name], awaitState(a))
 	}
 	w.do(http.StatusNoContent, exchange{Method: http.MethodDelete, Path: keyPath("archived/deleted")})
 	w.put("archived/updated", "?ttl=100h", "text/html", "new")
@@ -125,8 +126,8 @@ func (w *writer) archives(dir string, change func()) {
 		w.t.Fatal(err)
 	}
 	for name, a := range archivers {
-		w.record.Archives[name] = append(w.record.Archives[name], a.awaitState())
-		a.end(syscall.SIGTERM)
-		pack(w.t, a.dir, filepath.Join(dir, name+".tar.gz"))
+		w.record.Archives[name] = append(w.record.Archives[name], awaitState(a))
+		a.End(syscall.SIGTERM)
+		pack(w.t, a.Dir, filepath.Join(dir, name+".tar.gz"))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var writeReleased = flag.Bool("write-released-data", false, "have TestWriteReleasedData write test data with the build of -released")
@@ -35,7 +36,7 @@ type record struct {
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
 // same data. It also makes them private.
 func TestReleasedData(t *testing.T) {
-	inWay(t, testReleasedData, today, secured)
+	fleet.InWay(t, testReleasedData, fleet.Today, fleet.Secured)
 }
 
 func testReleasedData(t *testing.T) {
@@ -47,16 +48,16 @@ func testReleasedData(t *testing.T) {
 		name := strings.TrimSuffix(archive, ".tar.gz")
 		t.Run(strings.TrimPrefix(filepath.ToSlash(name), releasedDir+"/"), func(t *testing.T) {
 			t.Parallel()
-			f := newFleet(t, 1)
-			unpack(t, archive, f.nodes[0].dir)
-			openToAll(t, f.nodes[0].dir)
-			redis := f.openRedisPort()
-			f.start(0)
-			f.ready(0)
+			f := fleet.New(t, 1)
+			unpack(t, archive, f.Nodes[0].Dir)
+			openToAll(t, f.Nodes[0].Dir)
+			redis := openRedisPort(f)
+			f.Start(0)
+			f.Ready(0)
 			r := readRecord(t, name+".json")
 			checkRedisValues(t, f, redis, r)
 			checkRecord(t, f, r)
-			checkPrivate(t, f.nodes[0].dir)
+			checkPrivate(t, f.Nodes[0].Dir)
 		})
 	}
 }
@@ -74,7 +75,7 @@ func readRecord(t *testing.T, name string) *record {
 	return &r
 }
 
-func checkRecord(t *testing.T, f *fleet, r *record) {
+func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 	t.Helper()
 	for _, x := range r.Exchanges {
 		got := x.send(t, f)
@@ -82,7 +83,7 @@ func checkRecord(t *testing.T, f *fleet, r *record) {
 			t.Errorf("%s %s: %s", x.Method, x.Path, diff)
 		}
 	}
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	checkTransfers(t, c, r.Transfers)
 	for key, before := range r.Versions {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // exchange is a request with its response.
@@ -33,16 +35,16 @@ const ttlHeader = "Ringkv-Ttl-Ms"
 var answerHeaders = []string{"Content-Type", "Etag", "Idempotency-Replayed", ttlHeader}
 
 // send sends the request to the first node.
-func (x *exchange) send(t *testing.T, f *fleet) answer {
+func (x *exchange) send(t *testing.T, f *fleet.Fleet) answer {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), x.Method, f.nodes[0].url(x.Path), strings.NewReader(x.Body))
+	req, err := http.NewRequestWithContext(t.Context(), x.Method, f.Nodes[0].URL(x.Path), strings.NewReader(x.Body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, value := range x.Header {
 		req.Header.Set(name, value)
 	}
-	resp, err := f.nodes[0].httpClient(time.Minute).Do(req)
+	resp, err := f.Nodes[0].HTTPClient(time.Minute).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

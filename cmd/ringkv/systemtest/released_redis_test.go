@@ -11,25 +11,26 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // openRedisPort gives the only node of f a Redis port from its next start on, and returns the address.
-func (f *fleet) openRedisPort() string {
-	addr := freeport.ForTest(f.t, 1)[0]
-	f.extra = append(f.extra, "--redis", addr)
+func openRedisPort(f *fleet.Fleet) string {
+	addr := freeport.ForTest(f.T, 1)[0]
+	f.Extra = append(f.Extra, "--redis", addr)
 	return addr
 }
 
 // redisReply sends a command, whose arguments are separated by single spaces, and returns the reply in RESP2.
-func (f *fleet) redisReply(addr, command string) string {
-	f.t.Helper()
+func redisReply(f *fleet.Fleet, addr, command string) string {
+	f.T.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	defer conn.Close()
-	tlsConfig, password := credentials() // a node without a secret takes any password
-	if f.nodes[0].secured {
+	tlsConfig, password := fleet.Credentials() // a node without a secret takes any password
+	if f.Nodes[0].Secured {
 		conn = tls.Client(conn, tlsConfig)
 	}
 	var request []byte
@@ -39,15 +40,15 @@ func (f *fleet) redisReply(addr, command string) string {
 			request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
 		}
 	}
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
-		f.t.Fatal(err)
+	if err := conn.SetDeadline(time.Now().Add(fleet.Patience)); err != nil {
+		f.T.Fatal(err)
 	}
 	if _, err := conn.Write(request); err != nil {
-		f.t.Fatal(err)
+		f.T.Fatal(err)
 	}
 	replies, err := io.ReadAll(conn)
 	if err != nil {
-		f.t.Fatalf("%s: %v", command, err)
+		f.T.Fatalf("%s: %v", command, err)
 	}
 	const ok = "+OK\r\n"
 	return strings.TrimSuffix(strings.TrimPrefix(string(replies), ok), ok)
@@ -57,7 +58,7 @@ func (f *fleet) redisReply(addr, command string) string {
 func (w *writer) redisValues(addr string) {
 	w.t.Helper()
 	do := func(command string) string {
-		reply := w.f.redisReply(addr, command)
+		reply := redisReply(w.f, addr, command)
 		if strings.HasPrefix(reply, "-") {
 			w.t.Fatalf("%s: %s", command, reply)
 		}
@@ -80,12 +81,12 @@ func (w *writer) redisValues(addr string) {
 	}
 }
 
-func checkRedisValues(t *testing.T, f *fleet, addr string, r *record) {
+func checkRedisValues(t *testing.T, f *fleet.Fleet, addr string, r *record) {
 	t.Helper()
 	for command, want := range r.Redis {
 		var got string
-		f.eventually("the node has time for "+command, func() bool {
-			got = f.redisReply(addr, command)
+		f.Eventually("the node has time for "+command, func() bool {
+			got = redisReply(f, addr, command)
 			return !strings.HasPrefix(got, "-ABORTED")
 		})
 		if got != want {

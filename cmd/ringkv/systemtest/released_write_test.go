@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 const (
@@ -27,10 +28,10 @@ func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worke
 // TestWriteReleasedData writes the data of TestReleasedData and TestReleasedArchives with a release from 0.4.0 on. It is not a test;
 // scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
-	if !*writeReleased || *releasedCommit == "" {
+	if !*writeReleased || fleet.ReleasedFlag() == "" {
 		t.Skip("only with -write-released-data and -released")
 	}
-	dir := filepath.Join(releasedDir, *releasedCommit)
+	dir := filepath.Join(releasedDir, fleet.ReleasedFlag())
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +40,12 @@ func TestWriteReleasedData(t *testing.T) {
 		if killed {
 			name = filepath.Join(dir, "killed") // its raft log has entries that the engine lacks
 		}
-		f := newFleet(t, 1)
-		f.use(released(t), 0)
-		f.extra = []string{"--partitions", "4"}
-		redis := f.openRedisPort()
-		f.start(0)
-		f.ready(0)
+		f := fleet.New(t, 1)
+		f.Use(fleet.Released(t), 0)
+		f.Extra = []string{"--partitions", "4"}
+		redis := openRedisPort(f)
+		f.Start(0)
+		f.Ready(0)
 		w := writer{t: t, f: f, record: record{Versions: make(map[string]int64)}}
 		w.keys()
 		rest := func() {
@@ -65,14 +66,14 @@ func TestWriteReleasedData(t *testing.T) {
 		if err := os.WriteFile(name+".json", append(b, '\n'), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		pack(t, f.nodes[0].dir, name+".tar.gz")
+		pack(t, f.Nodes[0].Dir, name+".tar.gz")
 	}
 }
 
 // writer fills a data directory and records what is in it.
 type writer struct {
 	t      *testing.T
-	f      *fleet
+	f      *fleet.Fleet
 	record record
 }
 
@@ -126,7 +127,7 @@ func (w *writer) keys() {
 	w.put("data/deleted", "", "text/plain", "deleted")
 	w.do(http.StatusNoContent, exchange{Method: http.MethodDelete, Path: keyPath("data/deleted")})
 	w.put("data/expired", "?ttl=1ms", "text/plain", "expired")
-	w.f.eventually("the key has expired", func() bool {
+	w.f.Eventually("the key has expired", func() bool {
 		x := exchange{Method: http.MethodGet, Path: keyPath("data/expired")}
 		return x.send(w.t, w.f).Status == http.StatusNotFound
 	})
@@ -196,7 +197,7 @@ func (w *writer) transfers(kill bool) {
 	ctx, stop := context.WithCancel(w.t.Context())
 	defer stop()
 	w.record.Transfers = make([]int, transferWorkers)
-	c := w.f.client()
+	c := w.f.Client()
 	defer c.Close()
 	var wg sync.WaitGroup
 	for i := range transferWorkers {
@@ -211,14 +212,14 @@ func (w *writer) transfers(kill bool) {
 			}
 		})
 	}
-	w.f.pause(300 * time.Millisecond)
+	w.f.Pause(300 * time.Millisecond)
 	if kill {
-		w.f.nodes[0].kill()
+		w.f.Nodes[0].Kill()
 	}
 	stop()
 	wg.Wait()
 	if !kill {
-		if err := w.f.nodes[0].stop(); err != nil {
+		if err := w.f.Nodes[0].Stop(); err != nil {
 			w.t.Fatal(err)
 		}
 	}

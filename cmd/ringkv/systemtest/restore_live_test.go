@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -24,20 +25,20 @@ func TestRestoreUndoesFlush(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	addr, dir := freeport.ForTest(t, 1)[0], t.TempDir()
-	f, c := startCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
+	f, c := fleet.StartCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
 	send := redisSender(t, addr)
 	send("SET user:1 10", "SET user:code 4711 EX 3600", "SET user:session x EX 18000", "HSET cart:7 hats 2", "SADD tags red")
 	large := bytes.Repeat([]byte{0xff}, 1<<20)
 	if _, err := c.Put(t.Context(), "\xfflarge", large); err != nil {
 		t.Fatal(err)
 	}
-	a := f.newArchiver(dir, dir, "--interval", "1h")
-	a.start()
-	f.eventually("a full backup", func() bool { return !a.last().IsZero() })
-	a.end(syscall.SIGTERM)
-	a.backdate(2 * time.Hour)
+	a := f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
+	backdate(a, 2*time.Hour)
 
-	out, err := a.command(f, "restore", dir, "--at", "latest").CombinedOutput()
+	out, err := a.Command(f, "restore", dir, "--at", "latest").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "--all-keys") {
 		t.Errorf("a restore into a cluster with keys: %v\n%s", err, out)
 	}
@@ -55,7 +56,7 @@ func TestRestoreUndoesFlush(t *testing.T) {
 		{"--all-keys", "restored 4 keys; 1 existed and were left as they are\nskipped 1 keys", "user:", ":20 :0 :1 :1", 3 * time.Hour},
 	} {
 		send("FLUSHDB", "SET user:1 20")
-		report := a.must(f, append([]string{"restore", dir, "--at", "latest"}, strings.Fields(want.flags)...)...)
+		report := a.Must(f, append([]string{"restore", dir, "--at", "latest"}, strings.Fields(want.flags)...)...)
 		replies := send("INCRBY user:1 0", "EXISTS "+want.prefix+"code", "HEXISTS cart:7 hats", "SISMEMBER tags red")
 		session, err := c.Get(t.Context(), want.prefix+"session")
 		if !strings.Contains(report, want.report) || replies != want.replies || session.TTL.Round(time.Hour) != want.ttl {
@@ -67,8 +68,8 @@ func TestRestoreUndoesFlush(t *testing.T) {
 	}
 
 	file := filepath.Join(t.TempDir(), "moment.backup")
-	a.must(f, "archive", "extract", dir, file, "--at", "latest")
-	if report := a.must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
+	a.Must(f, "archive", "extract", dir, file, "--at", "latest")
+	if report := a.Must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
 		t.Errorf("from a backup file: %s", report)
 	}
 }
@@ -77,7 +78,7 @@ func TestRestoreUndoesFlush(t *testing.T) {
 func TestRestoreOfAllKeysKeepsAttributes(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	f, c := startCluster(t, 1, "--partitions", "4")
+	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
 	items := []client.Item{
 		{Key: "empty", ContentType: api.TypeOctetStream},
 		{Key: "\x00\xff", Value: []byte("{ no JSON"), ContentType: api.TypeJSON},
@@ -95,13 +96,13 @@ func TestRestoreOfAllKeysKeepsAttributes(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	a := f.newArchiver(dir, dir, "--interval", "1h")
-	a.start()
-	f.eventually("a full backup", func() bool { return !a.last().IsZero() })
-	a.end(syscall.SIGTERM)
+	a := f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
 
-	other, c := startCluster(t, 1, "--partitions", "2")
-	a.must(other, "restore", dir, "--at", "latest", "--all-keys", "--keep-ttl")
+	other, c := fleet.StartCluster(t, 1, "--partitions", "2")
+	a.Must(other, "restore", dir, "--at", "latest", "--all-keys", "--keep-ttl")
 	for i, want := range items {
 		got, err := c.Get(t.Context(), want.Key)
 		sameType := got.ContentType == want.ContentType && got.ContentEncoding == want.ContentEncoding
@@ -112,11 +113,11 @@ func TestRestoreOfAllKeysKeepsAttributes(t *testing.T) {
 }
 
 // backdate gives the archive's only file an earlier time.
-func (a *archiver) backdate(by time.Duration) {
+func backdate(a *fleet.Archiver, by time.Duration) {
 	const layout = "20060102T150405.000Z"
-	name, at := a.files()[0], a.last()
+	name, at := a.Files()[0], a.Last()
 	if err := os.Rename(name, strings.Replace(name, at.Format(layout), at.Add(-by).Format(layout), 1)); err != nil {
-		a.f.t.Fatal(err)
+		a.Fleet.T.Fatal(err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -17,9 +18,9 @@ import (
 // after the other, without a restart.
 func TestReplaceSecret(t *testing.T) {
 	tier.Long(t)
-	f := newFleet(t, 3)
+	f := fleet.New(t, 3)
 	old, next := secret.New(), secret.New()
-	files := make([]string, len(f.nodes))
+	files := make([]string, len(f.Nodes))
 	write := func(i int, secrets ...secret.Secret) {
 		var lines strings.Builder
 		for _, s := range secrets {
@@ -29,19 +30,19 @@ func TestReplaceSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i := range f.nodes {
+	for i := range f.Nodes {
 		files[i] = filepath.Join(t.TempDir(), "cluster.secret")
 		write(i, old)
-		f.extra = []string{"--secret-file", files[i]}
-		f.start(i)
+		f.Extra = []string{"--secret-file", files[i]}
+		f.Start(i)
 	}
 	l := newSteadyLoad(f)
 	oldClient, nextClient := l.clientWith(old), l.clientWith(next, old)
-	f.settled(oldClient, 3)
+	f.Settled(oldClient, 3)
 	l.use(old)
 	kept := http.Client{Transport: &http.Transport{TLSClientConfig: secret.ClientTLS([]secret.Secret{old}), MaxConnsPerHost: 1}}
 	defer kept.CloseIdleConnections()
-	if endsAfter(t, &kept, f.nodes[0]) {
+	if endsAfter(t, &kept, f.Nodes[0]) {
 		t.Error("a client's connection ends while its secret is valid")
 	}
 
@@ -59,37 +60,37 @@ func TestReplaceSecret(t *testing.T) {
 			asked = nextClient
 		}
 		want := "on " + strings.Join(secret.IDs(step.secrets), " ")
-		for i, p := range f.nodes {
+		for i, p := range f.Nodes {
 			write(i, step.secrets...)
-			f.eventually(p.name+" has taken over the file", func() bool {
+			f.Eventually(p.Name+" has taken over the file", func() bool {
 				cluster, err := asked.Cluster(t.Context())
 				return err == nil && len(cluster.Nodes) == 3 && cluster.Nodes[i].Security == want
 			})
 		}
-		f.eventually("ringkv secret status says: "+step.says, func() bool { // the node hears of the others by gossip
-			out, err := exec.Command(binary, "secret", "status", "--node", f.nodes[0].http, "--secret-file", files[0]).CombinedOutput()
+		f.Eventually("ringkv secret status says: "+step.says, func() bool { // the node hears of the others by gossip
+			out, err := exec.Command(fleet.Binary(t), "secret", "status", "--node", f.Nodes[0].HTTP, "--secret-file", files[0]).CombinedOutput()
 			return err == nil && strings.Contains(string(out), step.says)
 		})
 	}
-	if !endsAfter(t, &kept, f.nodes[0]) {
+	if !endsAfter(t, &kept, f.Nodes[0]) {
 		t.Error("a client's connection stays open after its secret was deleted")
 	}
 	l.check(nextClient)
 	if _, err := oldClient.Get(t.Context(), "a"); err == nil {
 		t.Error("the old secret is still accepted")
 	}
-	for _, p := range f.nodes {
-		_, log, _ := strings.Cut(p.log.String(), "took over the changed secret file")
+	for _, p := range f.Nodes {
+		_, log, _ := strings.Cut(p.Log.String(), "took over the changed secret file")
 		if strings.Contains(log, "no stream to a peer") || strings.Contains(log, "closed a peer's stream") {
-			t.Errorf("%s lost a connection:\n%s", p.name, log)
+			t.Errorf("%s lost a connection:\n%s", p.Name, log)
 		}
 	}
 }
 
 // endsAfter sends a request, and reports whether the node ends the connection with its response.
-func endsAfter(t *testing.T, c *http.Client, p *process) bool {
+func endsAfter(t *testing.T, c *http.Client, p *fleet.Node) bool {
 	t.Helper()
-	resp, err := c.Get("https://" + p.http + "/healthz")
+	resp, err := c.Get("https://" + p.HTTP + "/healthz")
 	if err != nil {
 		t.Fatal(err) // also if the client needs a new connection, because it does not trust the new certificate
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -25,32 +26,32 @@ import (
 func TestSalvageDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testSalvageDrill, today, secured)
+	fleet.InWay(t, testSalvageDrill, fleet.Today, fleet.Secured)
 }
 
 func testSalvageDrill(t *testing.T) {
-	old := newFleet(t, 3)
+	old := fleet.New(t, 3)
 	for i := range 3 {
-		old.start(i)
+		old.Start(i)
 	}
-	old.ready(0, 1, 2)
-	c := old.client()
-	old.settled(c, 3) // each node has a replica of each partition
+	old.Ready(0, 1, 2)
+	c := old.Client()
+	old.Settled(c, 3) // each node has a replica of each partition
 	c.Close()
-	once := old.order(t, "before the disaster")
-	before := old.useEverything(t)
+	once := placeOrder(t, old, "before the disaster")
+	before := useEverything(t, old)
 	newBank(old).open(t)
-	old.killDuringTransfers(t, 1000)
+	killDuringTransfers(t, old, 1000)
 
-	left := old.nodes[rand.IntN(3)]
-	was := hashOf(t, left.dir)
+	left := old.Nodes[rand.IntN(3)]
+	was := hashOf(t, left.Dir)
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
-	out, err := exec.Command(binary, "salvage", left.dir, "-o", file).CombinedOutput()
+	out, err := exec.Command(fleet.Binary(t), "salvage", left.Dir, "-o", file).CombinedOutput()
 	if err != nil {
 		t.Fatalf("salvage: %v\n%s", err, out)
 	}
 	t.Logf("%s", out)
-	if hashOf(t, left.dir) != was {
+	if hashOf(t, left.Dir) != was {
 		t.Errorf("salvage has changed the directory")
 	}
 	total, err := totalOf(file)
@@ -58,20 +59,20 @@ func testSalvageDrill(t *testing.T) {
 		t.Errorf("%d in all accounts, %v; want %d, or a report of the transactions that are there in part", total, err, bankAccounts*bankOpening)
 	}
 
-	f := newFleet(t, 1)
-	f.start(0)
-	f.ready(0)
-	if out, err := f.against("restore", file); err != nil {
+	f := fleet.New(t, 1)
+	f.Start(0)
+	f.Ready(0)
+	if out, err := runAgainst(f, "restore", file); err != nil {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
-	if again := f.order(t, "before the disaster"); again != once {
+	if again := placeOrder(t, f, "before the disaster"); again != once {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
 	before.goOn(t, f)
 }
 
 // killDuringTransfers kills all nodes at once after some transfers, while others run.
-func (f *fleet) killDuringTransfers(t *testing.T, transfers int64) {
+func killDuringTransfers(t *testing.T, f *fleet.Fleet, transfers int64) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -82,7 +83,7 @@ func (f *fleet) killDuringTransfers(t *testing.T, transfers int64) {
 	)
 	for range 8 {
 		clients.Go(func() {
-			c := f.client()
+			c := f.Client()
 			defer c.Close()
 			for ctx.Err() == nil {
 				from := rand.IntN(bankAccounts)
@@ -96,8 +97,8 @@ func (f *fleet) killDuringTransfers(t *testing.T, transfers int64) {
 	}
 	<-enough
 	var kills sync.WaitGroup
-	for _, p := range f.nodes {
-		kills.Go(p.kill)
+	for _, p := range f.Nodes {
+		kills.Go(p.Kill)
 	}
 	kills.Wait()
 	cancel()
@@ -153,7 +154,7 @@ func TestStoppedDirectories(t *testing.T) {
 		"zero-table": func(dir string) error { return rot.Sector.File(filepath.Join(dir, "data", "000002.sst"), 20000) },
 		"no-name":    func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
 	} {
-		unpack(t, filepath.Join(releasedDir, firstRelease, "stopped.tar.gz"), at(name)) // it has a table
+		unpack(t, filepath.Join(releasedDir, fleet.FirstRelease, "stopped.tar.gz"), at(name)) // it has a table
 		if err := change(at(name)); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +162,7 @@ func TestStoppedDirectories(t *testing.T) {
 	if err := os.Mkdir(at("empty"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	running, _ := startCluster(t, 1)
+	running, _ := fleet.StartCluster(t, 1)
 	type run struct {
 		args string
 		code int
@@ -178,7 +179,7 @@ func TestStoppedDirectories(t *testing.T) {
 		{"salvage released0/data -o a", 1, "name the directory that serve got as --data-dir"},
 		{"salvage released0 empty -o a", 1, "is empty"},
 		{"salvage none -o a", 1, "no such file"},
-		{"salvage " + running.nodes[0].dir + " -o a", 1, "stop it first"},
+		{"salvage " + running.Nodes[0].Dir + " -o a", 1, "stop it first"},
 		{"salvage bad-log -o a", 0, "The newest writes of n1"},
 		{"salvage no-name -o a", 0, "Nothing is missing."},
 		{"salvage bad-table -o a", 0, "000002.sst is damaged at offset"},
@@ -195,9 +196,9 @@ func TestStoppedDirectories(t *testing.T) {
 		{"check bad-state", 1, "STATE is damaged"},
 		{"check bad-table", 1, "000002.sst is damaged at offset"},
 		{"check no-name", 1, "node.json is damaged"},
-		{"check " + running.nodes[0].dir, 1, "stop it first"},
+		{"check " + running.Nodes[0].Dir, 1, "stop it first"},
 	}...) {
-		cmd := exec.Command(binary, strings.Fields(c.args)...)
+		cmd := exec.Command(fleet.Binary(t), strings.Fields(c.args)...)
 		cmd.Dir = dir
 		out, _ := cmd.CombinedOutput()
 		if code := cmd.ProcessState.ExitCode(); code != c.code || !strings.Contains(string(out), c.want) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -14,20 +15,20 @@ import (
 // is dead. It shows that no request fails when a running node leaves, and that no data is lost.
 func TestRemoveNodesUnderLoad(t *testing.T) {
 	tier.Long(t)
-	inWay(t, testRemoveNodesUnderLoad, secured, today, mixed)
+	fleet.InWay(t, testRemoveNodesUnderLoad, fleet.Secured, fleet.Today, fleet.Mixed)
 }
 
 func testRemoveNodesUnderLoad(t *testing.T) {
-	f := newFleet(t, 4)
-	f.start(0)
-	f.ready(0)
-	for i := range f.nodes[1:] {
-		f.start(i + 1)
+	f := fleet.New(t, 4)
+	f.Start(0)
+	f.Ready(0)
+	for i := range f.Nodes[1:] {
+		f.Start(i + 1)
 	}
-	f.ready(0, 1, 2, 3)
-	c := f.client()
+	f.Ready(0, 1, 2, 3)
+	c := f.Client()
 	defer c.Close()
-	f.settled(c, 4)
+	f.Settled(c, 4)
 	fill(t, c, 500)
 
 	l := newLoad(f, 60, 3*time.Second)
@@ -36,42 +37,30 @@ func testRemoveNodesUnderLoad(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() { l.run(ctx, 8) })
 	for _, args := range [][]string{{"drain", "n4"}, {"drain", "n4", "--undo"}, {"remove", "n4"}} {
-		t.Log(strings.TrimSpace(f.ringkv(args...)))
+		t.Log(strings.TrimSpace(f.Ringkv(args...)))
 	}
 	select {
-	case <-f.nodes[3].exited:
-	case <-time.After(patience):
+	case <-f.Nodes[3].Exited():
+	case <-time.After(fleet.Patience):
 		t.Fatal("the process of the node that left still runs")
 	}
-	f.settled(c, 3)
+	f.Settled(c, 3)
 	cancel()
 	wg.Wait()
 	t.Logf("a node has left: %d writes acknowledged meanwhile", l.acked.Load())
 	if n := l.unknown.Load() + l.refused.Load(); n > 0 {
 		t.Errorf("%d requests failed while a node left: %v", n, l.errs)
 	}
-	if log := f.nodes[3].log.String(); strings.Contains(log, "level=ERROR") {
+	if log := f.Nodes[3].Log.String(); strings.Contains(log, "level=ERROR") {
 		t.Errorf("the node that left says\n%s", log)
 	}
 
-	f.nodes[2].kill()
-	f.ringkv("remove", "n3")
-	f.settled(c, 2)
+	f.Nodes[2].Kill()
+	f.Ringkv("remove", "n3")
+	f.Settled(c, 2)
 	check(t, c, 500)
 	if err := l.readAll(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	l.history.check(t)
-}
-
-// ringkv runs a client command with the first node, and returns its output.
-func (f *fleet) ringkv(args ...string) string {
-	f.t.Helper()
-	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
-	defer cancel()
-	out, err := f.command(ctx, f.nodes[:1], args...).CombinedOutput()
-	if err != nil {
-		f.t.Fatalf("ringkv %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return string(out)
 }

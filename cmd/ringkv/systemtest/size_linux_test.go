@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -33,8 +34,8 @@ const sizeValueBytes, sizePartitions = 4000, 64
 
 // sizedNode is the only node of a cluster, in a cgroup.
 type sizedNode struct {
-	*fleet
-	*process
+	*fleet.Fleet
+	*fleet.Node
 	c    *client.Client
 	tags [sizePartitions]string // of each partition
 	keys int
@@ -46,15 +47,15 @@ func TestNodeAtSize(t *testing.T) {
 	if *sizesMB == "" {
 		t.Skip("needs -sizes-mb")
 	}
-	cgroup, f := sizetest.NewCgroup(t, *cgroupMiB<<20), newFleet(t, 1)
-	n := &sizedNode{fleet: f, process: f.nodes[0]}
-	f.use(cgroup.Confine(t, binary), 0)
-	f.extra = append(f.extra, "--partitions", fmt.Sprint(sizePartitions))
-	n.dir = cmp.Or(*sizeDir, n.dir)
+	cgroup, f := sizetest.NewCgroup(t, *cgroupMiB<<20), fleet.New(t, 1)
+	n := &sizedNode{Fleet: f, Node: f.Nodes[0]}
+	f.Use(cgroup.Confine(t, fleet.Binary(t)), 0)
+	f.Extra = append(f.Extra, "--partitions", fmt.Sprint(sizePartitions))
+	n.Dir = cmp.Or(*sizeDir, n.Dir)
 	n.findTags()
-	f.start(0)
-	f.ready(0)
-	n.c = n.clientOf(0)
+	f.Start(0)
+	f.Ready(0)
+	n.c = n.ClientOf(0)
 	for size := range strings.SplitSeq(*sizesMB, ",") {
 		mb, err := strconv.Atoi(size)
 		if err != nil {
@@ -82,18 +83,18 @@ func (n *sizedNode) findTags() {
 }
 
 func (n *sizedNode) must(err error) {
-	n.t.Helper()
+	n.T.Helper()
 	if err != nil {
-		n.t.Fatal(err)
+		n.T.Fatal(err)
 	}
 }
 
-func (n *sizedNode) usage() sizetest.Usage { return sizetest.UsageOf(n.cmd.Process.Pid) }
+func (n *sizedNode) usage() sizetest.Usage { return sizetest.UsageOf(n.PID()) }
 
 // load stops the node, and adds keys to its engine in their order. That takes a fifth of the time of an import.
 func (n *sizedNode) load(keys int) {
-	n.must(n.stop())
-	e, err := badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(n.dir), CheckBytes: 1})
+	n.must(n.Stop())
+	e, err := badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(n.Dir), CheckBytes: 1})
 	n.must(err)
 	n.must(e.Upgrade())
 	for p := range sizePartitions {
@@ -142,14 +143,14 @@ func (n *sizedNode) loadIndex(e *badgerdb.Engine) {
 }
 
 func (n *sizedNode) restart() {
-	tables := sizetest.Evict(n.t, datadir.Engine(n.dir))
-	logs := sizetest.Evict(n.t, n.dir) - tables
-	files, _ := filepath.Glob(filepath.Join(datadir.Engine(n.dir), "*.sst"))
-	_, _ = os.ReadFile(binary) // so that the program does not count as read
+	tables := sizetest.Evict(n.T, datadir.Engine(n.Dir))
+	logs := sizetest.Evict(n.T, n.Dir) - tables
+	files, _ := filepath.Glob(filepath.Join(datadir.Engine(n.Dir), "*.sst"))
+	_, _ = os.ReadFile(fleet.Binary(n.T)) // so that the program does not count as read
 	start := time.Now()
-	n.start(0)
-	n.ready(0)
-	n.t.Logf("  start: %.1f s, %.1f MB read; the disk has %.0f MB in %d tables, and %.1f MB of logs", time.Since(start).Seconds(),
+	n.Start(0)
+	n.Ready(0)
+	n.T.Logf("  start: %.1f s, %.1f MB read; the disk has %.0f MB in %d tables, and %.1f MB of logs", time.Since(start).Seconds(),
 		float64(n.usage().Read)/1e6, float64(tables)/1e6, len(files), float64(logs)/1e6)
 }
 
@@ -160,16 +161,16 @@ func (n *sizedNode) settle() {
 		before = n.usage().Read
 		n.putFor(4)
 	}
-	n.t.Logf("  first commits: %.0f MB read", float64(n.usage().Read-start)/1e6)
+	n.T.Logf("  first commits: %.0f MB read", float64(n.usage().Read-start)/1e6)
 }
 
 // putFor puts four random keys in each of so many seconds.
 func (n *sizedNode) putFor(seconds int) {
 	for range 4 * seconds {
 		i := rand.N(n.keys)
-		_, err := n.c.Put(n.t.Context(), n.key(i), sizetest.Value(i, sizeValueBytes))
+		_, err := n.c.Put(n.T.Context(), n.key(i), sizetest.Value(i, sizeValueBytes))
 		n.must(err)
-		n.pause(time.Second / 4)
+		n.Pause(time.Second / 4)
 	}
 }
 
@@ -181,8 +182,8 @@ func (n *sizedNode) coldGets() {
 		before, start := n.usage(), time.Now()
 		for range count {
 			i := rand.N(n.keys)
-			if item, err := n.c.Get(n.t.Context(), n.key(i)); err != nil || !bytes.Equal(item.Value, sizetest.Value(i, sizeValueBytes)) {
-				n.t.Fatalf("key %d has %.40q: %v", i, item.Value, err)
+			if item, err := n.c.Get(n.T.Context(), n.key(i)); err != nil || !bytes.Equal(item.Value, sizetest.Value(i, sizeValueBytes)) {
+				n.T.Fatalf("key %d has %.40q: %v", i, item.Value, err)
 			}
 		}
 		return n.usage().Read - before.Read, time.Since(start)
@@ -192,11 +193,11 @@ func (n *sizedNode) coldGets() {
 	var read int64
 	var took time.Duration
 	for range rounds {
-		sizetest.Evict(n.t, datadir.Engine(n.dir))
+		sizetest.Evict(n.T, datadir.Engine(n.Dir))
 		r, d := get(perRound)
 		read, took = read+r, took+d
 	}
-	n.t.Logf("  cold get: %.1f KiB read, %v; the first ones %.1f KiB", float64(read)/1024/rounds/perRound, took/rounds/perRound,
+	n.T.Logf("  cold get: %.1f KiB read, %v; the first ones %.1f KiB", float64(read)/1024/rounds/perRound, took/rounds/perRound,
 		float64(first)/1024/perRound)
 }
 
@@ -205,15 +206,15 @@ func (n *sizedNode) commits() {
 	before, start := n.usage(), time.Now()
 	n.putFor(30)
 	after, took := n.usage(), time.Since(start)
-	n.t.Logf("  a second with four puts and a commit: %.1f ms of CPU", (after.CPU-before.CPU).Seconds()*1e3/took.Seconds())
-	n.t.Logf("  heap: %.0f MB now, %.0f MB at the next collection; all memory but the page cache: %.0f MB",
+	n.T.Logf("  a second with four puts and a commit: %.1f ms of CPU", (after.CPU-before.CPU).Seconds()*1e3/took.Seconds())
+	n.T.Logf("  heap: %.0f MB now, %.0f MB at the next collection; all memory but the page cache: %.0f MB",
 		n.megabytes("go_memstats_heap_inuse_bytes"), n.megabytes("go_memstats_next_gc_bytes"), float64(n.usage().Memory)/1e6)
 }
 
 func (n *sizedNode) megabytes(metric string) (mb float64) {
-	_, text, _ := strings.Cut(n.metrics(), "\n"+metric+" ")
+	_, text, _ := strings.Cut(n.Metrics(), "\n"+metric+" ")
 	if _, err := fmt.Sscan(text, &mb); err != nil {
-		n.t.Fatalf("metric %s: %v", metric, err)
+		n.T.Fatalf("metric %s: %v", metric, err)
 	}
 	return mb / 1e6
 }

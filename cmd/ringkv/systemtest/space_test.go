@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 var spaceValueKiB = flag.Int("space-value-kib", 0, "size of the values with which TestDeletedSpaceComesBack writes 300 MiB; 0: it does not run")
@@ -19,7 +21,7 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 	if *spaceValueKiB == 0 {
 		t.Skip("needs -space-value-kib")
 	}
-	f, c := startCluster(t, 3)
+	f, c := fleet.StartCluster(t, 3)
 	value := make([]byte, *spaceValueKiB<<10)
 	_, _ = rand.Read(value)
 	forEachKey := func(do func(key string) error) {
@@ -43,21 +45,21 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 		return err
 	})
 	var before []int64
-	for _, p := range f.nodes {
-		before = append(before, bytesIn(p.dir))
+	for _, p := range f.Nodes {
+		before = append(before, bytesIn(p.Dir))
 	}
 	forEachKey(func(key string) error { return c.Delete(t.Context(), key) })
 	deleted, poll := time.Now(), time.Tick(time.Second)
-	for i, p := range f.nodes {
-		for bytesIn(p.dir) > before[i]/5 && time.Since(deleted) < 2*time.Minute {
+	for i, p := range f.Nodes {
+		for bytesIn(p.Dir) > before[i]/5 && time.Since(deleted) < 2*time.Minute {
 			<-poll
 		}
-		in := func(dir string) int64 { return bytesIn(filepath.Join(p.dir, dir)) >> 20 }
-		after := bytesIn(p.dir)
-		t.Logf("%s: %d MiB, and %d MiB after %.0f s: engine %d, raft log %d, change log %d", p.name, before[i]>>20, after>>20,
+		in := func(dir string) int64 { return bytesIn(filepath.Join(p.Dir, dir)) >> 20 }
+		after := bytesIn(p.Dir)
+		t.Logf("%s: %d MiB, and %d MiB after %.0f s: engine %d, raft log %d, change log %d", p.Name, before[i]>>20, after>>20,
 			time.Since(deleted).Seconds(), in("data"), in("log"), in("changes"))
 		if after > before[i]/5 {
-			t.Errorf("%s: more than a fifth is left", p.name)
+			t.Errorf("%s: more than a fifth is left", p.Name)
 		}
 	}
 }

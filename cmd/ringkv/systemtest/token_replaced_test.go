@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -21,9 +22,9 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 1)
-	c := f.startAll()
+	c := f.StartAll()
 	file, ca := filepath.Join(t.TempDir(), "token"), filepath.Join(t.TempDir(), "ca.pem")
-	pem, err := f.command(t.Context(), f.nodes, "ca").Output()
+	pem, err := f.Command(t.Context(), f.Nodes, "ca").Output()
 	if err = errors.Join(err, os.WriteFile(ca, pem, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +36,7 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 		return token.ID
 	}
 	command := func(name string, args ...string) (*exec.Cmd, *testlog.Log) {
-		cmd, out := f.command(t.Context(), f.nodes, append([]string{name, "--token-file", file, "--ca", ca}, args...)...), &testlog.Log{}
+		cmd, out := f.Command(t.Context(), f.Nodes, append([]string{name, "--token-file", file, "--ca", ca}, args...)...), &testlog.Log{}
 		cmd.Stdout, cmd.Stderr = out, out
 		return cmd, out
 	}
@@ -49,28 +50,28 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 	}
 	defer func() { _, _ = watch.Process.Kill(), watch.Wait() }()
 	sees := func(key string) {
-		f.eventually("the watch prints "+key, func() bool {
+		f.Eventually("the watch prints "+key, func() bool {
 			_, _ = c.Put(t.Context(), key, nil)
 			return strings.Contains(changes.String(), key)
 		})
 	}
 	sees("k-before")
-	f.awaitQueue(c, "m", 0)
+	awaitQueue(f, c, "m", 0)
 	if err := waiter.Start(); err != nil {
 		t.Fatal(err)
 	}
-	f.awaitQueue(c, "m", 1)
+	awaitQueue(f, c, "m", 1)
 
 	newToken()
 	if err := c.RevokeToken(t.Context(), old); err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("all three were refused", func() bool {
-		metrics := f.nodes[0].metrics()
+	f.Eventually("all three were refused", func() bool {
+		metrics := f.Nodes[0].Metrics()
 		return strings.Contains(metrics, `route="/v1/locks/{name}",status="401"} 1`) && strings.Contains(metrics, `route="none",status="401"} 2`)
 	})
 	sees("k-after")
-	f.awaitQueue(c, "m", 1)
+	awaitQueue(f, c, "m", 1)
 	if err := errors.Join(input.Close(), holder.Wait(), waiter.Wait()); err != nil {
 		t.Errorf("%v\nholder: %s\nwaiter: %s", err, held.String(), waited.String())
 	}
@@ -80,8 +81,8 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 func TestGivingUpOnALock(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	f := newFleet(t, 1)
-	c := f.startAll()
+	f := fleet.New(t, 1)
+	c := f.StartAll()
 	if _, err := c.Lock(t.Context(), "m"); err != nil {
 		t.Fatal(err)
 	}
@@ -95,26 +96,26 @@ func TestGivingUpOnALock(t *testing.T) {
 			ended <- err
 		}()
 	}
-	f.awaitQueue(c, "m", callers)
+	awaitQueue(f, c, "m", callers)
 	giveUp()
 	for range callers {
 		if err := <-ended; !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrUnavailable) {
 			t.Error(err)
 		}
 	}
-	f.eventually("the node counts them", func() bool {
-		return strings.Contains(f.nodes[0].metrics(), `ringkv_http_requests_total{method="POST",route="/v1/locks/{name}",status="499"} 20`)
+	f.Eventually("the node counts them", func() bool {
+		return strings.Contains(f.Nodes[0].Metrics(), `ringkv_http_requests_total{method="POST",route="/v1/locks/{name}",status="499"} 20`)
 	})
-	if !strings.Contains(f.nodes[0].metrics(), "ringkv_refused_writes_total 0\n") {
+	if !strings.Contains(f.Nodes[0].Metrics(), "ringkv_refused_writes_total 0\n") {
 		t.Error("the node counts refused writes")
 	}
 }
 
 // awaitQueue waits until a lock is held, and n requests wait for it.
-func (f *fleet) awaitQueue(c *client.Client, name string, n int) {
-	f.t.Helper()
-	f.eventually(fmt.Sprintf("%d wait for lock %s", n, name), func() bool {
-		l, err := c.LockState(f.t.Context(), name)
+func awaitQueue(f *fleet.Fleet, c *client.Client, name string, n int) {
+	f.T.Helper()
+	f.Eventually(fmt.Sprintf("%d wait for lock %s", n, name), func() bool {
+		l, err := c.LockState(f.T.Context(), name)
 		return err == nil && *l.Waiters == n
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -16,35 +17,35 @@ func TestTokens(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	operator := f.client()
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	operator := f.Client()
 	defer operator.Close()
 	token, err := operator.CreateToken(t.Context(), api.TokenRequest{Name: "shop", Read: []string{"shop/"}, Write: []string{"shop/"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.nodes[2].kill()
-	f.start(2)
-	f.ready(2)
+	f.Nodes[2].Kill()
+	f.Start(2)
+	f.Ready(2)
 
-	tlsConfig, _ := credentials()
+	tlsConfig, _ := fleet.Credentials()
 	var last *client.Client
-	for _, p := range f.nodes {
-		c, err := client.New(client.Config{Nodes: []string{p.http}, Direct: true, MaxAttempts: 1, TLS: tlsConfig, Token: token.Token})
+	for _, p := range f.Nodes {
+		c, err := client.New(client.Config{Nodes: []string{p.HTTP}, Direct: true, MaxAttempts: 1, TLS: tlsConfig, Token: token.Token})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		f.eventually(p.name+" knows the token", func() bool { _, err := c.Cluster(t.Context()); return err == nil })
+		f.Eventually(p.Name+" knows the token", func() bool { _, err := c.Cluster(t.Context()); return err == nil })
 		if _, err := c.Put(t.Context(), "shop/a", []byte("1")); err != nil {
-			t.Errorf("%s: %v", p.name, err)
+			t.Errorf("%s: %v", p.Name, err)
 		}
 		if _, err := c.Get(t.Context(), "other"); !errors.Is(err, api.ErrForbidden) {
-			t.Errorf("%s: a key outside the prefix: %v", p.name, err)
+			t.Errorf("%s: a key outside the prefix: %v", p.Name, err)
 		}
 		for name, tx := range map[string]*client.Txn{
 			"read":      client.NewTxn().Get("other"),
@@ -53,7 +54,7 @@ func TestTokens(t *testing.T) {
 			"else":      client.NewTxn().IfAbsent("shop/b").ElsePut("other", nil),
 		} {
 			if _, err := c.Transact(t.Context(), tx); !errors.Is(err, api.ErrForbidden) {
-				t.Errorf("%s: a transaction with a forbidden %s: %v", p.name, name, err)
+				t.Errorf("%s: a transaction with a forbidden %s: %v", p.Name, name, err)
 			}
 		}
 		last = c

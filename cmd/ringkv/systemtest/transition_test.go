@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -24,10 +25,10 @@ type steadyLoad struct {
 	workers sync.WaitGroup
 }
 
-func newSteadyLoad(f *fleet) *steadyLoad {
-	l := &steadyLoad{load: newLoad(f, 30, 5*time.Second), t: f.t, stop: func() {}}
-	for _, p := range f.nodes {
-		l.nodes = append(l.nodes, p.http)
+func newSteadyLoad(f *fleet.Fleet) *steadyLoad {
+	l := &steadyLoad{load: newLoad(f, 30, 5*time.Second), t: f.T, stop: func() {}}
+	for _, p := range f.Nodes {
+		l.nodes = append(l.nodes, p.HTTP)
 	}
 	return l
 }
@@ -80,16 +81,16 @@ func (l *steadyLoad) check(last *client.Client) {
 	l.history.check(l.t)
 }
 
-// restartAll restarts the nodes one by one with further flags.
-func (f *fleet) restartAll(c *client.Client, flags ...string) {
-	f.t.Helper()
-	f.extra = flags
-	for i, p := range f.nodes {
-		if err := p.stop(); err != nil {
-			f.t.Fatal(err)
+// restartEach restarts the nodes one by one with further flags.
+func restartEach(f *fleet.Fleet, c *client.Client, flags ...string) {
+	f.T.Helper()
+	f.Extra = flags
+	for i, p := range f.Nodes {
+		if err := p.Stop(); err != nil {
+			f.T.Fatal(err)
 		}
-		f.start(i)
-		f.eventually(p.name+" serves again", func() bool { _, whole := describe(f.t.Context(), c, len(f.nodes)); return whole })
+		f.Start(i)
+		f.Eventually(p.Name+" serves again", func() bool { _, whole := fleet.Describe(f.T.Context(), c, len(f.Nodes)); return whole })
 	}
 }
 
@@ -101,54 +102,54 @@ func TestTransition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFleet(t, 3)
+	f := fleet.New(t, 3)
 	l := newSteadyLoad(f)
 	plain, secured := l.clientWith(), l.clientWith(s)
-	for i := range f.nodes {
-		f.start(i)
+	for i := range f.Nodes {
+		f.Start(i)
 	}
-	f.settled(plain, 3)
-	if !f.nodes[0].answersPing(t) {
+	f.Settled(plain, 3)
+	if !answersPing(t, f.Nodes[0]) {
 		t.Fatal("the gossip port does not answer a plain ping while the cluster is not secured")
 	}
 	l.use()
 
-	f.restartAll(plain, "--secret-file", path, "--transition", "accept")
+	restartEach(f, plain, "--secret-file", path, "--transition", "accept")
 	l.use(s)
-	f.restartAll(secured, "--secret-file", path, "--transition", "send")
-	f.restartAll(secured, "--secret-file", path)
-	for _, p := range f.nodes {
-		p.refusesPlain(t)
+	restartEach(f, secured, "--secret-file", path, "--transition", "send")
+	restartEach(f, secured, "--secret-file", path)
+	for _, p := range f.Nodes {
+		refusesPlain(t, p)
 	}
-	f.restartAll(secured, "--secret-file", path, "--transition", "send")
+	restartEach(f, secured, "--secret-file", path, "--transition", "send")
 	l.use()
-	f.restartAll(plain, "--secret-file", path, "--transition", "accept")
-	f.restartAll(plain)
+	restartEach(f, plain, "--secret-file", path, "--transition", "accept")
+	restartEach(f, plain)
 	l.check(plain)
 }
 
 // refusesPlain checks that no port of a node answers to a request without TLS or encryption.
-func (p *process) refusesPlain(t *testing.T) {
+func refusesPlain(t *testing.T, p *fleet.Node) {
 	t.Helper()
-	for port, addr := range map[string]string{"http": p.http, "peer": p.peer} {
+	for port, addr := range map[string]string{"http": p.HTTP, "peer": p.Peer} {
 		resp, err := http.Get("http://" + addr + "/v1/cluster")
 		if err != nil {
 			continue
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusBadRequest { // net/http tells clients that they should use HTTPS
-			t.Errorf("%s: the %s port answers a plain request with %s", p.name, port, resp.Status)
+			t.Errorf("%s: the %s port answers a plain request with %s", p.Name, port, resp.Status)
 		}
 	}
-	if p.answersPing(t) {
-		t.Errorf("%s: the gossip port answers a plain ping", p.name)
+	if answersPing(t, p) {
+		t.Errorf("%s: the gossip port answers a plain ping", p.Name)
 	}
 }
 
 // answersPing reports whether the gossip port answers a ping without encryption.
-func (p *process) answersPing(t *testing.T) bool {
+func answersPing(t *testing.T, p *fleet.Node) bool {
 	t.Helper()
-	conn, err := net.Dial("tcp", p.gossip)
+	conn, err := net.Dial("tcp", p.Gossip)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // TestUnit runs the command of the Debian package's systemd unit with its settings file, and is systemd for it: it passes the secret
@@ -18,7 +19,7 @@ import (
 func TestUnit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	data, err := os.ReadFile(secretFile())
+	data, err := os.ReadFile(fleet.SecretFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,22 +33,22 @@ func TestUnit(t *testing.T) {
 	defer socket.Close()
 
 	ports := freeport.ForTest(t, 3)
-	p := &process{name: "unit", http: ports[0], secured: true}
+	p := &fleet.Node{Name: "unit", HTTP: ports[0], Secured: true}
 	args := strings.Fields(setting(t, "ExecStart"))
 	for i, arg := range args {
 		args[i] = strings.Replace(arg, "/etc/ringkv/", "../../../deploy/debian/", 1)
 	}
-	cmd := exec.Command(binary, args[1:]...)
+	cmd := exec.Command(fleet.Binary(t), args[1:]...)
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket.LocalAddr().String(), "CREDENTIALS_DIRECTORY="+dir,
 		"RINGKV_HTTP="+ports[0], "RINGKV_PEER="+ports[1], "RINGKV_GOSSIP="+ports[2], "RINGKV_DATA_DIR="+filepath.Join(dir, "data"))
-	cmd.Stdout, cmd.Stderr = &p.log, &p.log
+	cmd.Stdout, cmd.Stderr = &p.Log, &p.Log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = cmd.Process.Kill() }()
 
 	expect(t, socket, p, "READY=1")
-	if resp, err := p.httpClient(time.Minute).Get(p.url("/healthz")); err != nil {
+	if resp, err := p.HTTPClient(time.Minute).Get(p.URL("/healthz")); err != nil {
 		t.Errorf("the node said that it is ready: %v", err)
 	} else {
 		_ = resp.Body.Close()
@@ -57,7 +58,7 @@ func TestUnit(t *testing.T) {
 	}
 	expect(t, socket, p, "STOPPING=1")
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("the node ended with %v:\n%s", err, p.log.String())
+		t.Errorf("the node ended with %v:\n%s", err, p.Log.String())
 	}
 }
 
@@ -77,14 +78,14 @@ func setting(t *testing.T, key string) string {
 }
 
 // expect reads the next message of a node to its service manager, whose first line must be want.
-func expect(t *testing.T, socket *net.UnixConn, p *process, want string) {
+func expect(t *testing.T, socket *net.UnixConn, p *fleet.Node, want string) {
 	t.Helper()
-	if err := socket.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := socket.SetReadDeadline(time.Now().Add(fleet.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	b := make([]byte, 4096)
 	n, err := socket.Read(b)
 	if got, _, _ := strings.Cut(string(b[:n]), "\n"); err != nil || got != want {
-		t.Fatalf("the node notified its manager of %q, %v, want %s:\n%s", got, err, want, p.log.String())
+		t.Fatalf("the node notified its manager of %q, %v, want %s:\n%s", got, err, want, p.Log.String())
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -28,24 +29,24 @@ func TestUpgrade(t *testing.T) {
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // with each other only
-			if strings.HasPrefix(commit, firstRelease) {
-				upgradeFrom(t, released(t))
+			if strings.HasPrefix(commit, fleet.FirstRelease) {
+				upgradeFrom(t, fleet.Released(t))
 				return
 			}
-			inWay(t, func(t *testing.T) { upgradeFrom(t, buildOf(t, commit)) }, secured, today)
+			fleet.InWay(t, func(t *testing.T) { upgradeFrom(t, fleet.BuildOf(t, commit)) }, fleet.Secured, fleet.Today)
 		})
 	}
 }
 
 func upgradeFrom(t *testing.T, old string) {
-	f := newFleet(t, 3)
-	f.use(old, 0, 1, 2)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.start(2)
-	f.ready(0, 1, 2)
-	rises := !f.atLevel(uint32(feature.Newest))
+	f := fleet.New(t, 3)
+	f.Use(old, 0, 1, 2)
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Start(2)
+	f.Ready(0, 1, 2)
+	rises := !atLevel(f, uint32(feature.Newest))
 	b := newBank(f)
 	b.open(t)
 
@@ -55,10 +56,10 @@ func upgradeFrom(t *testing.T, old string) {
 		wg.Go(func() { b.work(ctx, id) })
 	}
 	wg.Go(func() { b.audit(ctx) })
-	for _, path := range []string{binary, old, binary} {
-		for i := range f.nodes {
-			b.releasedStops.Store(f.nodes[i].binary == old)
-			f.replace(i, path)
+	for _, path := range []string{fleet.Binary(t), old, fleet.Binary(t)} {
+		for i := range f.Nodes {
+			b.releasedStops.Store(f.Nodes[i].Binary == old)
+			replaceBuild(f, i, path)
 		}
 	}
 	stop()
@@ -83,23 +84,23 @@ func upgradeFrom(t *testing.T, old string) {
 	}
 }
 
-// replace stops a node, and starts another build in its place.
-func (f *fleet) replace(i int, path string) {
-	f.t.Helper()
-	if err := f.nodes[i].stop(); err != nil {
-		f.t.Fatal(err)
+// replaceBuild stops a node, and starts another build in its place.
+func replaceBuild(f *fleet.Fleet, i int, path string) {
+	f.T.Helper()
+	if err := f.Nodes[i].Stop(); err != nil {
+		f.T.Fatal(err)
 	}
-	f.use(path, i)
-	f.start(i)
-	f.ready(i)
+	f.Use(path, i)
+	f.Start(i)
+	f.Ready(i)
 }
 
 // sameReplicas compares the replicas of all accounts. Each of the three nodes has a replica of every partition.
-func sameReplicas(t *testing.T, f *fleet) {
+func sameReplicas(t *testing.T, f *fleet.Fleet) {
 	t.Helper()
 	var clients []*client.Client
-	for _, p := range f.nodes {
-		c, err := p.connect(client.Config{Direct: true})
+	for _, p := range f.Nodes {
+		c, err := p.Connect(client.Config{Direct: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,48 +116,48 @@ func sameReplicas(t *testing.T, f *fleet) {
 			got, err := c.Get(t.Context(), account(i), client.Stale())
 			if err != nil || string(got.Value) != string(want.Value) || got.Version != want.Version {
 				t.Fatalf("%s: %s has %s at version %d, n1 has %s at version %d (%v)",
-					account(i), f.nodes[n+1].name, got.Value, got.Version, want.Value, want.Version, err)
+					account(i), f.Nodes[n+1].Name, got.Value, got.Version, want.Value, want.Version, err)
 			}
 		}
 	}
 }
 
 // finishUpgrade raises the feature level, and checks that a node cannot go back afterwards.
-func finishUpgrade(t *testing.T, f *fleet, old string) {
+func finishUpgrade(t *testing.T, f *fleet.Fleet, old string) {
 	t.Helper()
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	if err := c.FinishUpgrade(t.Context()); err != nil { // right after the last node is ready
 		t.Fatal(err)
 	}
-	f.eventually("every node is at the newest feature level", func() bool { return f.atLevel(uint32(feature.Newest)) })
+	f.Eventually("every node is at the newest feature level", func() bool { return atLevel(f, uint32(feature.Newest)) })
 	if _, err := c.Put(t.Context(), "after", []byte("1")); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range f.nodes {
-		f.eventually("the node has built its key index", func() bool { return metricLine(p.metrics(), "ringkv_key_index_complete") == "1" })
+	for _, p := range f.Nodes {
+		f.Eventually("the node has built its key index", func() bool { return metricLine(p.Metrics(), "ringkv_key_index_complete") == "1" })
 	}
-	last := f.nodes[2]
-	if err := last.stop(); err != nil {
+	last := f.Nodes[2]
+	if err := last.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	before := engineFiles(t, last.dir)
-	f.use(old, 2)
-	f.start(2)
+	before := engineFiles(t, last.Dir)
+	f.Use(old, 2)
+	f.Start(2)
 	select {
-	case <-last.exited:
-	case <-time.After(patience):
+	case <-last.Exited():
+	case <-time.After(fleet.Patience):
 		t.Fatal("the released build serves in a cluster of a higher feature level")
 	}
-	if log := last.log.String(); !strings.Contains(log, "STATE") || !strings.Contains(log, "unknown phase") {
-		t.Errorf("the released build does not say why it refuses to start:\n%s", tail(log, 5))
+	if log := last.Log.String(); !strings.Contains(log, "STATE") || !strings.Contains(log, "unknown phase") {
+		t.Errorf("the released build does not say why it refuses to start:\n%s", fleet.Tail(log, 5))
 	}
-	if after := engineFiles(t, last.dir); !maps.Equal(before, after) {
+	if after := engineFiles(t, last.Dir); !maps.Equal(before, after) {
 		t.Errorf("the released build has changed the engine's files from %v to %v", slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
 	}
-	f.use(binary, 2)
-	f.start(2)
-	f.ready(2)
+	f.Use(fleet.Binary(t), 2)
+	f.Start(2)
+	f.Ready(2)
 }
 
 // engineFiles returns the contents of the files of a node's engine, by their names.
@@ -177,13 +178,13 @@ func engineFiles(t *testing.T, dataDir string) map[string]string {
 	return files
 }
 
-func (f *fleet) atLevel(level uint32) bool {
-	for _, p := range f.nodes {
-		c, err := p.connect(client.Config{})
+func atLevel(f *fleet.Fleet, level uint32) bool {
+	for _, p := range f.Nodes {
+		c, err := p.Connect(client.Config{})
 		if err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
-		cluster, err := c.Cluster(f.t.Context())
+		cluster, err := c.Cluster(f.T.Context())
 		_ = c.Close()
 		if err != nil || cluster.Upgrade == nil || cluster.Upgrade.Level != level {
 			return false
@@ -197,16 +198,16 @@ func (f *fleet) atLevel(level uint32) bool {
 func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	f := newFleet(t, 2)
-	f.use(binary, 0)
-	f.use(released(t), 1)
-	f.start(0)
-	f.ready(0)
-	f.start(1)
-	f.eventually("the released build says why it is not admitted", func() bool {
-		return strings.Contains(f.nodes[1].log.String(), "start a newer build of ringkv")
+	f := fleet.New(t, 2)
+	f.Use(fleet.Binary(t), 0)
+	f.Use(fleet.Released(t), 1)
+	f.Start(0)
+	f.Ready(0)
+	f.Start(1)
+	f.Eventually("the released build says why it is not admitted", func() bool {
+		return strings.Contains(f.Nodes[1].Log.String(), "start a newer build of ringkv")
 	})
-	c := f.client()
+	c := f.Client()
 	defer c.Close()
 	cluster, err := c.Cluster(t.Context())
 	if err != nil {
@@ -215,4 +216,22 @@ func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
 	if len(cluster.Nodes) != 1 || cluster.Nodes[0].State != api.NodeActive {
 		t.Errorf("members: %+v", cluster.Nodes)
 	}
+}
+
+// releases returns the commit of -released, or else all released commits.
+func releases(t *testing.T) (commits []string) {
+	t.Helper()
+	if fleet.ReleasedFlag() != "" {
+		return []string{fleet.ReleasedFlag()}
+	}
+	entries, err := os.ReadDir(releasedDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		if e.IsDir() {
+			commits = append(commits, e.Name())
+		}
+	}
+	return commits
 }

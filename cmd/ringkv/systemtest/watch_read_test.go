@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/check/watchcheck"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // watchReader watches a prefix, and continues at another node again and again. It keeps only the cursor.
@@ -36,15 +37,15 @@ type watchReader struct {
 	err    error // why it gave up
 }
 
-func newWatchReader(f *fleet, id int, prefix string) *watchReader {
-	f.t.Helper()
+func newWatchReader(f *fleet.Fleet, id int, prefix string) *watchReader {
+	f.T.Helper()
 	fo := &watchReader{prefix: prefix, rng: rand.New(rand.NewPCG(uint64(id), 4)), node: -1, events: watchcheck.Events{}}
-	for _, p := range f.nodes {
-		c, err := p.connect(client.Config{Direct: true, MaxAttempts: 1, DialTimeout: 500 * time.Millisecond})
+	for _, p := range f.Nodes {
+		c, err := p.Connect(client.Config{Direct: true, MaxAttempts: 1, DialTimeout: 500 * time.Millisecond})
 		if err != nil {
-			f.t.Fatal(err)
+			f.T.Fatal(err)
 		}
-		f.t.Cleanup(func() { _ = c.Close() })
+		f.T.Cleanup(func() { _ = c.Close() })
 		fo.clients = append(fo.clients, c)
 	}
 	return fo

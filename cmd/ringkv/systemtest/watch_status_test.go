@@ -6,11 +6,13 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // observer counts from the nodes' metrics how often leaders changed and replicas moved.
 type observer struct {
-	f *fleet
+	f *fleet.Fleet
 
 	mu            sync.Mutex // guards the fields below
 	leaders       map[string]leadership
@@ -33,7 +35,7 @@ type replica struct {
 	partition  string
 }
 
-func newObserver(f *fleet) *observer {
+func newObserver(f *fleet.Fleet) *observer {
 	return &observer{f: f, leaders: make(map[string]leadership), replicas: make(map[replica]bool), generations: make(map[string]int)}
 }
 
@@ -57,12 +59,12 @@ func (o *observer) run(ctx context.Context) {
 }
 
 func (o *observer) poll() {
-	for _, p := range o.f.nodes {
+	for _, p := range o.f.Nodes {
 		o.mu.Lock()
-		generation := o.generations[p.name]
+		generation := o.generations[p.Name]
 		o.mu.Unlock()
-		roles, terms := replicasOf(p.metrics())
-		o.add(p.name, generation, roles, terms)
+		roles, terms := replicasOf(p.Metrics())
+		o.add(p.Name, generation, roles, terms)
 	}
 }
 

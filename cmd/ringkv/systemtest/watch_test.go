@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/check/watchcheck"
+	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -35,7 +36,7 @@ const (
 // watchTest is the state of TestWatch.
 type watchTest struct {
 	t        *testing.T
-	f        *fleet
+	f        *fleet.Fleet
 	writes   watchcheck.History
 	readers  []*watchReader
 	observer *observer
@@ -49,18 +50,18 @@ type watchTest struct {
 func TestWatch(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	inWay(t, testWatch, secured, today, mixed)
+	fleet.InWay(t, testWatch, fleet.Secured, fleet.Today, fleet.Mixed)
 }
 
 func testWatch(t *testing.T) {
-	w := &watchTest{t: t, f: newFleet(t, 4), begun: time.Now()}
+	w := &watchTest{t: t, f: fleet.New(t, 4), begun: time.Now()}
 	for i := range 3 {
-		w.f.start(i)
-		w.f.ready(i)
+		w.f.Start(i)
+		w.f.Ready(i)
 	}
-	c := w.f.client()
+	c := w.f.Client()
 	defer c.Close()
-	w.f.settled(c, 3)
+	w.f.Settled(c, 3)
 	w.reached("three nodes")
 	w.observer = newObserver(w.f)
 	w.observer.begin()
@@ -78,7 +79,7 @@ func testWatch(t *testing.T) {
 
 	writers := w.write()
 	w.reached("enough faults")
-	w.f.settled(c, 4)
+	w.f.Settled(c, 4)
 	w.reached("four nodes")
 	w.writeToAllPartitions(writers[1])
 	w.catchUp()
@@ -100,7 +101,7 @@ func (w *watchTest) startReaders() {
 	w.t.Helper()
 	for i, prefix := range []string{"w/", "w/", "w/1/", "w/2/txn", ""} {
 		fo := newWatchReader(w.f, i, prefix)
-		w.f.within(patience, "the first watch", func() bool { return fo.begin(w.t.Context(), i%3) == nil })
+		w.f.Within(fleet.Patience, "the first watch", func() bool { return fo.begin(w.t.Context(), i%3) == nil })
 		w.readers = append(w.readers, fo)
 	}
 }
@@ -128,10 +129,10 @@ func (w *watchTest) write() []*watchcheck.Writer {
 
 func (w *watchTest) newWriter(id int) *watchcheck.Writer {
 	var nodes []string
-	for _, p := range w.f.nodes {
-		nodes = append(nodes, p.http)
+	for _, p := range w.f.Nodes {
+		nodes = append(nodes, p.HTTP)
 	}
-	c, err := w.f.nodes[0].connect(client.Config{Nodes: nodes, WriteTimeout: 6 * time.Second})
+	c, err := w.f.Nodes[0].Connect(client.Config{Nodes: nodes, WriteTimeout: 6 * time.Second})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -146,9 +147,9 @@ func (w *watchTest) newWriter(id int) *watchcheck.Writer {
 // breakNodes adds a fourth node, and then makes one node after the other fail.
 func (w *watchTest) breakNodes() {
 	begun := time.Now()
-	w.f.pause(time.Second)
-	w.f.start(3)
-	w.f.ready(3)
+	w.f.Pause(time.Second)
+	w.f.Start(3)
+	w.f.Ready(3)
 	ways := []struct {
 		node int
 		do   func(i int)
@@ -158,10 +159,10 @@ func (w *watchTest) breakNodes() {
 			w.t.Fatalf("too little happens: %s", w.summary())
 		}
 		w.checkReaders()
-		w.f.pause(time.Second)
+		w.f.Pause(time.Second)
 		next := ways[w.breaks%len(ways)]
 		next.do(next.node)
-		w.f.ready(next.node)
+		w.f.Ready(next.node)
 	}
 }
 
@@ -176,27 +177,27 @@ func (w *watchTest) checkReaders() {
 }
 
 func (w *watchTest) killNode(i int) {
-	w.f.nodes[i].kill()
-	w.f.pause(500 * time.Millisecond)
-	w.f.start(i)
+	w.f.Nodes[i].Kill()
+	w.f.Pause(500 * time.Millisecond)
+	w.f.Start(i)
 }
 
 // pauseNode stops a node for longer than an election takes, and then continues it.
 func (w *watchTest) pauseNode(i int) {
-	w.f.nodes[i].signal(syscall.SIGSTOP)
-	w.f.pause(4 * time.Second)
-	w.f.nodes[i].signal(syscall.SIGCONT)
+	w.f.Nodes[i].Signal(syscall.SIGSTOP)
+	w.f.Pause(4 * time.Second)
+	w.f.Nodes[i].Signal(syscall.SIGCONT)
 }
 
 // emptyDisk kills a node, deletes its data, and starts it as a new node.
 func (w *watchTest) emptyDisk(i int) {
-	p := w.f.nodes[i]
-	p.kill()
-	if err := os.RemoveAll(p.dir); err != nil {
+	p := w.f.Nodes[i]
+	p.Kill()
+	if err := os.RemoveAll(p.Dir); err != nil {
 		w.t.Fatal(err)
 	}
-	w.observer.diskEmptied(p.name)
-	w.f.start(i)
+	w.observer.diskEmptied(p.Name)
+	w.f.Start(i)
 }
 
 func (w *watchTest) hops() (n int) {
@@ -227,14 +228,14 @@ func (w *watchTest) writeToAllPartitions(s *watchcheck.Writer) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := s.WriteToAllPartitions(w.t.Context(), r, patience); err != nil {
+	if err := s.WriteToAllPartitions(w.t.Context(), r, fleet.Patience); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
 // catchUp waits until no reader misses an event, and then for two more hops, which must not bring new events.
 func (w *watchTest) catchUp() {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(fleet.Patience)
 	for {
 		err := w.checkAll()
 		if err == nil {
@@ -243,11 +244,11 @@ func (w *watchTest) catchUp() {
 		if time.Now().After(deadline) {
 			w.t.Fatal(err)
 		}
-		w.f.pause(200 * time.Millisecond)
+		w.f.Pause(200 * time.Millisecond)
 	}
 	for _, fo := range w.readers {
 		target := fo.hops.Load() + 2
-		w.f.within(patience, "a reader to continue", func() bool { return fo.hops.Load() >= target })
+		w.f.Within(fleet.Patience, "a reader to continue", func() bool { return fo.hops.Load() >= target })
 	}
 }
 
@@ -259,7 +260,7 @@ func (w *watchTest) compare(c *client.Client) {
 			w.t.Log(last)
 		}
 	}()
-	w.f.within(patience, "the events to match the stored keys", func() bool {
+	w.f.Within(fleet.Patience, "the events to match the stored keys", func() bool {
 		var stored map[string]uint64
 		if stored, last = w.stored(c); last != nil {
 			return false

@@ -1,9 +1,10 @@
-package systemtest
+package fleet
 
 import (
 	"cmp"
 	"flag"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"os"
 	"os/exec"
@@ -14,54 +15,62 @@ import (
 	"testing"
 )
 
-// firstRelease has no TLS, and is at feature level 0.
-const firstRelease = "8608a3a"
+// FirstRelease has no TLS, and is at feature level 0.
+const FirstRelease = "8608a3a"
 
-var releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: "+
-	"the first release, in TestUpgrade every release")
+//nolint:gochecknoglobals // flags of go test
+var (
+	releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: "+
+		"the first release, in TestUpgrade every release")
+	raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
+)
 
-// commitBuilds has a function for each commit that builds it on first use.
-var commitBuilds sync.Map
+// builds has a function for the path of each program, which builds it on first use.
+var builds sync.Map //nolint:gochecknoglobals // all tests of a process share the builds
 
-// released returns the path of the released build that serves in mixed clusters.
-func released(t *testing.T) string {
-	t.Helper()
-	if *securedFlag {
-		t.Skip("the released build has no TLS")
-	}
-	return buildOf(t, cmp.Or(*releasedCommit, firstRelease))
+// buildOnce returns the path of the named program. Only the first call for a name builds it; the others wait for that.
+func buildOnce(name string, build func(path string) error) (string, error) {
+	path := runFile(name)
+	once, _ := builds.LoadOrStore(path, sync.OnceValue(func() error { return build(path) }))
+	return path, once.(func() error)()
 }
 
-// buildOf returns the path of the build of a commit.
-func buildOf(t *testing.T, commit string) string {
+// Binary returns the path of today's build, without the race detector. The file's name is ringkv.
+func Binary(t *testing.T) string {
 	t.Helper()
-	if _, err := git("cat-file", "-e", commit); err != nil && os.Getenv("CI") == "" {
-		t.Skipf("NOT TESTED: the build of commit %s, which needs the history of the repository: %v", commit, err)
-	}
-	path := filepath.Join(filepath.Dir(binary), "ringkv-"+url.PathEscape(commit))
-	once, _ := commitBuilds.LoadOrStore(commit, sync.OnceValue(func() error { return buildCommit(commit, path) }))
-	if err := once.(func() error)(); err != nil {
-		t.Fatalf("build commit %s: %v\nThe test needs the history of the repository: git fetch --unshallow gets it.", commit, err)
+	path, err := buildOnce("ringkv", func(path string) error {
+		listSources()
+		return Build("", path)
+	})
+	if err != nil {
+		t.Fatalf("build ringkv: %v", err)
 	}
 	return path
 }
 
-// releases returns the commit of -released, or else all released commits.
-func releases(t *testing.T) (commits []string) {
+// ReleasedFlag returns the commit that -released names, or "".
+func ReleasedFlag() string { return *releasedCommit }
+
+// Released returns the path of the released build that serves in mixed clusters.
+func Released(t *testing.T) string {
 	t.Helper()
-	if *releasedCommit != "" {
-		return []string{*releasedCommit}
+	if *securedFlag {
+		t.Skip("the released build has no TLS")
 	}
-	entries, err := os.ReadDir(releasedDir)
+	return BuildOf(t, cmp.Or(*releasedCommit, FirstRelease))
+}
+
+// BuildOf returns the path of the build of a commit.
+func BuildOf(t *testing.T, commit string) string {
+	t.Helper()
+	if _, err := git("cat-file", "-e", commit); err != nil && os.Getenv("CI") == "" {
+		t.Skipf("NOT TESTED: the build of commit %s, which needs the history of the repository: %v", commit, err)
+	}
+	path, err := buildOnce("ringkv-"+url.PathEscape(commit), func(path string) error { return buildCommit(commit, path) })
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("build commit %s: %v\nThe test needs the history of the repository: git fetch --unshallow gets it.", commit, err)
 	}
-	for _, e := range entries {
-		if e.IsDir() {
-			commits = append(commits, e.Name())
-		}
-	}
-	return commits
+	return path
 }
 
 // buildCommit builds ringkv from a commit, without changing the working tree.
@@ -70,7 +79,7 @@ func buildCommit(commit, path string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(src)
+	defer func() { _ = os.RemoveAll(src) }()
 	root, err := git("rev-parse", "--show-toplevel")
 	if err != nil {
 		return err
@@ -83,10 +92,8 @@ func buildCommit(commit, path string) error {
 		return fmt.Errorf("unpack: %w: %s", err, out)
 	}
 	// With -trimpath the build cache knows the commit's packages again, whatever directory they are in.
-	return build(src, path, "-trimpath")
+	return Build(src, path, "-trimpath")
 }
-
-var raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
 
 // withRaceDetector reports whether a node of a test runs with the race detector, which makes it five to ten times as slow. A data race
 // lies within one process, and all nodes run the same code. So with go test -race one node has it, in the tests with the most concurrency.
@@ -98,19 +105,18 @@ func withRaceDetector(t *testing.T, node int) bool {
 	}, test)
 }
 
-var buildRaced = sync.OnceValue(func() error { return build("", binary+"-race", "-race") })
-
 // racedBuild returns the path of today's build with the race detector.
 func racedBuild(t *testing.T) string {
 	t.Helper()
-	if err := buildRaced(); err != nil {
+	path, err := buildOnce("ringkv-race", func(path string) error { return Build("", path, "-race") })
+	if err != nil {
 		t.Fatalf("build ringkv with the race detector: %v", err)
 	}
-	return binary + "-race"
+	return path
 }
 
-// build builds the ringkv in dir. It leaves out the data for debuggers, which takes half the time of the linker.
-func build(dir, path string, flags ...string) error {
+// Build builds the ringkv in dir. It leaves out the data for debuggers, which takes half the time of the linker.
+func Build(dir, path string, flags ...string) error {
 	// Git refuses to describe a checkout of another user, which would fail the build.
 	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "github.com/ringkv/ringkv/cmd/ringkv")...)
@@ -130,4 +136,16 @@ func git(args ...string) (string, error) {
 		return "", fmt.Errorf("git %s: %w: %s", args[0], err, &stderr)
 	}
 	return strings.TrimSpace(string(out)), nil
+}
+
+// listSources lists the directories of the repository. A listing makes go test's cache of results depend on the files in it.
+// Without that the cache would not notice a change of the program, which the tests build and do not import.
+// The package of the tests must lie three directories below the root.
+func listSources() {
+	_ = filepath.WalkDir("../../..", func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() && d.Name() != ".." && strings.HasPrefix(d.Name(), ".") {
+			return fs.SkipDir
+		}
+		return nil
+	})
 }

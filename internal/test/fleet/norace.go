@@ -1,5 +1,5 @@
 //go:build !race
 
-package systemtest
+package fleet
 
 const raceEnabled = false

@@ -1,0 +1,141 @@
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// Patience is the time limit for waiting. It is much longer than necessary, because the machine may be busy.
+const Patience = 4 * time.Minute
+
+// Ready waits until the nodes report that they are ready.
+func (f *Fleet) Ready(nodes ...int) {
+	f.T.Helper()
+	deadline := time.Now().Add(Patience)
+	for _, i := range nodes {
+		var last string
+		for {
+			ok, reason := f.Nodes[i].IsReady()
+			if ok {
+				break
+			}
+			last = reason
+			if time.Now().After(deadline) {
+				f.T.Fatalf("%s is not ready; its last warning: %s; /readyz: %s", f.Nodes[i].Name, f.Nodes[i].lastWarning(), last)
+			}
+			f.Pause(50 * time.Millisecond)
+		}
+	}
+}
+
+// Eventually waits until so returns true.
+func (f *Fleet) Eventually(what string, so func() bool) {
+	f.T.Helper()
+	for deadline := time.Now().Add(Patience); !so(); f.Pause(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			f.T.Fatalf("not within %v: %s", Patience, what)
+		}
+	}
+}
+
+// Within waits at most d until ok returns true.
+func (f *Fleet) Within(d time.Duration, what string, ok func() bool) {
+	f.T.Helper()
+	deadline := time.Now().Add(d)
+	for !ok() {
+		if time.Now().After(deadline) {
+			f.T.Fatalf("waited in vain for %s", what)
+		}
+		f.Pause(20 * time.Millisecond)
+	}
+}
+
+// Pause waits for d or the end of the test.
+func (f *Fleet) Pause(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-f.T.Context().Done():
+	}
+}
+
+// Settled waits until the cluster has n active nodes that share the partitions evenly.
+func (f *Fleet) Settled(c *client.Client, n int) {
+	f.T.Helper()
+	deadline := time.Now().Add(Patience)
+	for round := 1; ; round++ {
+		state, ok := Describe(f.T.Context(), c, n)
+		if ok || round%100 == 0 {
+			if err := f.endJointConfigurations(c); err != nil {
+				state = err.Error()
+			} else if ok {
+				return
+			}
+		}
+		if time.Now().After(deadline) {
+			f.T.Fatalf("cluster does not settle on %d nodes: %s", n, state)
+		}
+		f.Pause(100 * time.Millisecond)
+	}
+}
+
+// endJointConfigurations works around a bug of the first release, in a cluster with such a node. After a failed leadership transfer its
+// leaders stay in a joint configuration until they apply another entry. Such a group needs its old voters too, and does not reconfigure.
+// The first round of deletions, of keys that do not exist, ends that. The second is committed behind the entry that ends it.
+func (f *Fleet) endJointConfigurations(c *client.Client) error {
+	if WayOf(f.T) != Mixed {
+		return nil
+	}
+	cl, err := c.Cluster(f.T.Context())
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Repeat(KeysWithPrefix(f.T, "absent/", cl.Partitions), 2) {
+		if err := c.Delete(f.T.Context(), key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// KeysWithPrefix returns one key of each partition.
+func KeysWithPrefix(t *testing.T, prefix string, partitions int) []string {
+	t.Helper()
+	r, err := ring.New(partitions)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := make([]string, partitions)
+	for i, missing := 0, partitions; missing > 0; i++ {
+		key := fmt.Sprint(prefix, i)
+		if p := r.Partition([]byte(key)); keys[p] == "" {
+			keys[p] = key
+			missing--
+		}
+	}
+	return keys
+}
+
+// Describe returns the state of the nodes as text, and whether n are active and lead even shares of the partitions.
+func Describe(ctx context.Context, c *client.Client, n int) (string, bool) {
+	cl, err := c.Cluster(ctx)
+	if err != nil {
+		return err.Error(), false
+	}
+	active, leaders := 0, 0
+	for _, node := range cl.Nodes {
+		if node.State != "active" || !node.Alive {
+			continue
+		}
+		active++
+		if low := cl.Partitions / n; node.Leaders >= low && node.Leaders <= low+1 {
+			leaders += node.Leaders
+		}
+	}
+	return fmt.Sprintf("%+v", cl.Nodes), active == n && leaders == cl.Partitions
+}
