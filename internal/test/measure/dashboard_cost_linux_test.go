@@ -1,4 +1,4 @@
-package systemtest
+package measure
 
 import (
 	"flag"
