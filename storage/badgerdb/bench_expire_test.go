@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -39,10 +40,10 @@ func benchExpire(b *testing.B, keys, partitions int, purge bool) {
 	step.Limit = uint32(keys)
 	b.ReportAllocs()
 	b.ResetTimer()
-	cpu := cpuTime()
+	cpu := process.OwnCPU()
 	p.work(&step, n, partitions)
 	b.StopTimer()
-	b.ReportMetric(float64(cpuTime()-cpu)/float64(n), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-cpu)/float64(n), "cpu-ns/op")
 	if err := p.e.Close(); err != nil {
 		b.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -37,9 +38,9 @@ func BenchmarkFirstRange(b *testing.B) {
 			}
 			p.sync()
 			for i, unit := range []string{"first-cpu-ms", "second-cpu-ms"} {
-				cpu := cpuTime()
+				cpu := process.OwnCPU()
 				p.applyAlone(countOfTag(uint64(i + 1)))
-				b.ReportMetric(float64(cpuTime()-cpu)/float64(time.Millisecond), unit)
+				b.ReportMetric(float64(process.OwnCPU()-cpu)/float64(time.Millisecond), unit)
 			}
 			if err := p.e.Close(); err != nil {
 				b.Fatal(err)

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"syscall"
 	"testing"
-	"time"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -59,25 +58,19 @@ func BenchmarkReads(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			runtime.GC()
-			before := processorTime()
+			before := process.OwnCPU()
 			for b.Loop() {
 				check(b, c.read(rand.N(keys)))
 			}
-			b.ReportMetric(float64(processorTime()-before)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64(process.OwnCPU()-before)/float64(b.N), "cpu-ns/op")
 		})
 	}
 	b.Run("merge", func(b *testing.B) {
-		before := processorTime()
+		before := process.OwnCPU()
 		for b.Loop() {
 			commit(0, keys/perCommit)
 			check(b, e.Compact())
 		}
-		b.ReportMetric(float64(processorTime()-before)/float64(b.N)/keys, "cpu-ns/key")
+		b.ReportMetric(float64(process.OwnCPU()-before)/float64(b.N)/keys, "cpu-ns/key")
 	})
-}
-
-func processorTime() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails only for a bad argument
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

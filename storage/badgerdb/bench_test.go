@@ -6,10 +6,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -91,7 +91,7 @@ func BenchmarkPut(b *testing.B) {
 	p.fill()
 	keys := make([]int, 64)
 	b.ReportAllocs()
-	cpu, synced := cpuTime(), time.Now()
+	cpu, synced := process.OwnCPU(), time.Now()
 	var slowest time.Duration
 	b.ResetTimer()
 	for n := 0; n < b.N; n += len(keys) {
@@ -108,7 +108,7 @@ func BenchmarkPut(b *testing.B) {
 		p.put(keys)
 	}
 	b.StopTimer()
-	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-cpu)/float64(b.N), "cpu-ns/op")
 	b.ReportMetric(float64(slowest)/float64(time.Millisecond), "slowest-sync-ms")
 	b.ReportMetric(float64(residentKiB(b, "VmHWM"))/1024, "peak-MiB")
 	b.ReportMetric(float64(residentKiB(b, "VmRSS"))/1024, "rss-MiB")
@@ -140,15 +140,6 @@ func BenchmarkGet(b *testing.B) {
 	if err := p.e.Close(); err != nil {
 		b.Fatal(err)
 	}
-}
-
-// cpuTime returns the CPU time of the process in nanoseconds.
-func cpuTime() int64 {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return u.Utime.Nano() + u.Stime.Nano()
 }
 
 // residentKiB returns a value of /proc/self/status, or 0 if there is no such file.

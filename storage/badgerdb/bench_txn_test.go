@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -77,7 +78,7 @@ func benchTxn(b *testing.B, protocol command.Protocol, in []ring.PartitionID) {
 		}
 	}
 	b.ReportAllocs()
-	cpu := cpuTime()
+	cpu := process.OwnCPU()
 	b.ResetTimer()
 	for n := 0; n < b.N; n += 64 {
 		c.clock += storage.PastDecisionTTL / 100
@@ -103,7 +104,7 @@ func benchTxn(b *testing.B, protocol command.Protocol, in []ring.PartitionID) {
 		c.seq += 64
 	}
 	b.StopTimer()
-	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-cpu)/float64(b.N), "cpu-ns/op")
 	if err := c.e.Close(); err != nil {
 		b.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -117,17 +118,12 @@ func addTinyTables(t *testing.T, e *Engine, count int) {
 
 // cpuOf returns the processor time of one of n calls.
 func cpuOf(n int, fn func(i int)) time.Duration {
-	now := func() time.Duration {
-		var u syscall.Rusage
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails only for a bad argument
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-	}
 	runtime.GC()
-	before := now()
+	before := process.OwnCPU()
 	for i := range n {
 		fn(i)
 	}
-	return (now() - before) / time.Duration(n)
+	return (process.OwnCPU() - before) / time.Duration(n)
 }
 
 func liveHeap() int64 {

@@ -3,9 +3,9 @@
 package raftlog_test
 
 import (
-	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
@@ -17,7 +17,7 @@ func batches(b *testing.B, sync bool) {
 	var batch raftlog.Batch
 	b.ReportAllocs()
 	b.ResetTimer()
-	before := cpu(b)
+	before := process.OwnCPU()
 	for n := 0; n < b.N; n += groups {
 		batch.Clear()
 		index := uint64(n/groups) + 1
@@ -37,17 +37,8 @@ func batches(b *testing.B, sync bool) {
 			}
 		}
 	}
-	b.ReportMetric(float64(cpu(b)-before)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-before)/float64(b.N), "cpu-ns/op")
 	b.ReportMetric(float64(l.Stats().Segments), "segments")
-}
-
-// cpu returns the CPU time of the process in nanoseconds.
-func cpu(b *testing.B) int64 {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return u.Utime.Nano() + u.Stime.Nano()
 }
 
 // BenchmarkWriteEntry writes batches of 64 entries of 256 bytes without an fsync. On two cores of an AMD EPYC, an entry takes 0.7 µs.

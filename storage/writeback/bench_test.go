@@ -3,9 +3,9 @@ package writeback_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"syscall"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -224,7 +224,7 @@ func benchReplica(b *testing.B, kind string, step func(r *replicas)) {
 	}
 	r.must(e.Sync())
 	b.ReportAllocs()
-	cpu, before := cpuTime(), *count
+	cpu, before := process.OwnCPU(), *count
 	b.ResetTimer()
 	for range b.N {
 		step(r)
@@ -234,17 +234,8 @@ func benchReplica(b *testing.B, kind string, step func(r *replicas)) {
 	}
 	r.must(e.Sync())
 	b.StopTimer()
-	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-cpu)/float64(b.N), "cpu-ns/op")
 	b.ReportMetric(float64(count.writes-before.writes)/float64(b.N), "cells/op")
 	b.ReportMetric(float64(count.bytes-before.bytes)/float64(b.N), "written-B/op")
 	r.must(e.Close())
-}
-
-// cpuTime returns the CPU time of the process in nanoseconds.
-func cpuTime() int64 {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return u.Utime.Nano() + u.Stime.Nano()
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -44,11 +45,11 @@ func (r *replicas) finishBatch() {
 func measure(b *testing.B, step func(i int)) {
 	b.Helper()
 	b.ReportAllocs()
-	start, i := cpuTime(), 0
+	start, i := process.OwnCPU(), 0
 	for ; b.Loop(); i++ {
 		step(i)
 	}
-	b.ReportMetric(float64(cpuTime()-start)/float64(i), "cpu-ns/op")
+	b.ReportMetric(float64(process.OwnCPU()-start)/float64(i), "cpu-ns/op")
 }
 
 // BenchmarkIndexedWrites measures what the key index adds to puts.

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/process"
 )
 
 // BenchmarkRequest sends requests over a loopback socket. It reports the CPU time of both sides including system time. The client
@@ -49,7 +49,7 @@ func benchmark(b *testing.B, n *node, texts [][]byte) {
 	conn := n.dial(b)
 	answer := make([]byte, 4096)
 	b.ReportAllocs()
-	before := cpu(b)
+	before := process.OwnCPU()
 	for i := 0; b.Loop(); i++ {
 		if _, err := conn.Write(texts[i%len(texts)]); err != nil {
 			b.Fatal(err)
@@ -58,14 +58,5 @@ func benchmark(b *testing.B, n *node, texts [][]byte) {
 			b.Fatal(n, err)
 		}
 	}
-	b.ReportMetric(float64(cpu(b)-before)/float64(b.N), "cpu-ns/op")
-}
-
-// cpu returns the CPU time that this process has used so far.
-func cpu(b *testing.B) time.Duration {
-	var used syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+	b.ReportMetric(float64(process.OwnCPU()-before)/float64(b.N), "cpu-ns/op")
 }
