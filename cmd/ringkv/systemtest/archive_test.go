@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/s3test"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -45,7 +46,7 @@ func archiverRefuses(a *fleet.Archiver, f *fleet.Fleet) {
 }
 
 // TestArchiveDrill keeps two archives, one in a directory and an encrypted one in a bucket, while clients transfer money and nodes and
-// archivers are killed. Every moment must have the right total. Then all nodes are lost, and a cluster of another shape is restored.
+// archivers are killed. Every moment must fit the histories. Then all nodes are lost, and a cluster of another shape is restored.
 func TestArchiveDrill(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -58,8 +59,7 @@ func testArchiveDrill(t *testing.T) {
 	old.StartReady(0, 1, 2)
 	c := old.Client()
 	defer c.Close()
-	b := newBank(old)
-	b.open(t)
+	l := startLoad(old, workload.Config{Parts: workload.Bank | workload.Lists | workload.Receipts, Clients: pickByFlag(*archiveFor, 2, 8)})
 	archivers := []*fleet.Archiver{
 		old.NewArchiver(filepath.Join(dir, "archive"), filepath.Join(dir, "archive"), "--name", "near"),
 		old.NewArchiver(s3.URL("shop"), filepath.Join(s3.Dir, "shop"), "--name", "far", "--full-every", "10s"),
@@ -77,19 +77,14 @@ func testArchiveDrill(t *testing.T) {
 	archivers[0].AwaitMoment(c)
 	once, before := placeOrder(t, old, "before the disaster"), useEverything(t, old) // only the changes have these
 
-	ctx, endWork := context.WithCancel(t.Context())
-	var working sync.WaitGroup
-	defer working.Wait()
-	defer endWork()
-	for id := range pickByFlag(*archiveFor, 2, 8) {
-		working.Go(func() { b.work(ctx, id) })
-	}
-	kills := b.killWithArchivers(archivers)
+	kills := killWithArchivers(old, archivers)
+	l.require(l.enough)
+	archived := l.trace.Now() // the latest moment must have all that was acknowledged until now
 	for _, a := range archivers {
 		a.AwaitMoment(c)
 	}
 	lastWrite := writeTime(old, c, *archiveCalm)
-	endWork()
+	l.Close()
 	for _, p := range old.Nodes {
 		p.Signal(syscall.SIGKILL)
 	}
@@ -98,7 +93,7 @@ func testArchiveDrill(t *testing.T) {
 			t.Errorf("SIGTERM has ended an archiver with %d", code)
 		}
 		a.Must(old, "archive", "verify", a.Target)
-		t.Logf("%s: %d moments sum right; %d kills of nodes, %d transfers", a.Flags[1], checkMoments(a), kills, b.moved.Load())
+		t.Logf("%s: %d moments were checked; %d kills of nodes", a.Flags[1], checkMoments(a, l), kills)
 		if *archiveCalm > 0 {
 			t.Logf("%s lacks the last %v", a.Flags[1], lastWrite.Sub(archivedTime(a)).Round(time.Millisecond))
 		}
@@ -108,7 +103,8 @@ func testArchiveDrill(t *testing.T) {
 	f.Extra = []string{"--partitions", "4"}
 	f.StartReady(0)
 	archivers[1].Must(f, "restore", archivers[1].Target, "--at", "latest")
-	newBank(f).snapshotThroughEachNode(t)
+	l.sawRestored(f, archived, l.trace.Now())
+	l.check()
 	if again := placeOrder(t, f, "before the disaster"); again != once {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
@@ -124,23 +120,24 @@ func pickByFlag(flag time.Duration, without, with int) int {
 }
 
 // killWithArchivers kills at least one node, and meanwhile the archivers in turn.
-func (b *bank) killWithArchivers(archivers []*fleet.Archiver) (kills int) {
-	ctx, cancel := context.WithCancel(b.f.T.Context())
+func killWithArchivers(f *fleet.Fleet, archivers []*fleet.Archiver) (kills int) {
+	ctx, cancel := context.WithCancel(f.T.Context())
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	defer cancel()
 	killing.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			b.f.Pause(time.Second + rand.N(time.Second+*archiveFor/10))
+			f.Pause(time.Second + rand.N(time.Second+*archiveFor/10))
 			a := archivers[i%len(archivers)]
 			if code := a.End(syscall.SIGKILL); code != -1 {
-				b.f.T.Errorf("an archiver has ended by itself, with %d", code)
+				f.T.Errorf("an archiver has ended by itself, with %d", code)
 			}
 			a.Start()
 		}
 	})
 	for begun := time.Now(); kills == 0 || time.Since(begun) < *archiveFor; kills++ {
-		b.killOne()
+		f.Pause(4 * time.Second)
+		killOne(f)
 	}
 	return kills
 }
@@ -172,8 +169,8 @@ func archivedTime(a *fleet.Archiver) time.Time {
 	return archived
 }
 
-// checkMoments sums the accounts of each moment. A file is no moment if a kill has broken the full backup before it.
-func checkMoments(a *fleet.Archiver) (moments int) {
+// checkMoments adds each moment to the histories. A file is no moment if a kill has broken the full backup before it.
+func checkMoments(a *fleet.Archiver, l *load) (moments int) {
 	t, file := a.Fleet.T, filepath.Join(a.Fleet.T.TempDir(), "moment.backup")
 	for _, name := range a.Files() {
 		number, _, _ := strings.Cut(filepath.Base(name), "-")
@@ -183,9 +180,7 @@ func checkMoments(a *fleet.Archiver) (moments int) {
 		} else if err != nil {
 			t.Fatalf("extract %s: %v\n%s", name, err, out)
 		}
-		if total, err := totalOf(file); err != nil || total != bankAccounts*bankOpening {
-			t.Errorf("%s: %d in all accounts, %v; want %d", name, total, err, bankAccounts*bankOpening)
-		}
+		l.sawBackup(file, 0, l.trace.Now())
 		moments++
 	}
 	if moments < 2 {

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -19,16 +18,15 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
-	"github.com/ringkv/ringkv/storage/command"
 )
 
 var backupsFlag = flag.Int("backups", 4, "how many backups TestDisasterDrill takes while it moves money and kills nodes")
 
-// TestDisasterDrill takes backups while clients transfer money and nodes are killed. Each must have the right total. Then all nodes are
+// TestDisasterDrill takes backups while the workload runs and nodes are killed. Each must fit all its histories. Then all nodes are
 // lost, and the last backup is restored into five new ones with other settings. Clients go on with their access tokens and idempotency
 // keys. docs/operations.md describes the drill.
 func TestDisasterDrill(t *testing.T) {
@@ -45,33 +43,37 @@ func testDisasterDrill(t *testing.T) {
 	}
 	once := placeOrder(t, old, "before the disaster")
 	before := useEverything(t, old)
-	b := newBank(old)
-	b.open(t)
+	l := startLoad(old, workload.Config{Pause: calmPause})
+	l.goOn()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	for id := range 8 {
-		wg.Go(func() { b.work(ctx, id) })
-	}
+	defer wg.Wait()
+	defer cancel()
 	wg.Go(func() {
 		for ctx.Err() == nil {
-			b.killOne()
+			old.Pause(4 * time.Second)
+			killOne(old)
 		}
 	})
+	var began, end time.Duration // of the last backup
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
 	for n := range *backupsFlag {
 		old.Eventually("a backup", func() bool {
+			began = l.trace.Now()
 			out, err := runAgainst(old, "backup", file)
 			if err != nil {
 				t.Logf("backup %d: %s", n, out)
 			}
 			return err == nil
 		})
-		if total, err := totalOf(file); err != nil || total != bankAccounts*bankOpening {
-			t.Errorf("backup %d: %d in all accounts, %v; want %d", n, total, err, bankAccounts*bankOpening)
-		}
+		end = l.trace.Now()
+		l.sawBackup(file, began, end)
+		l.goOn()
 	}
 	cancel()
 	wg.Wait()
+	l.stop()
+	l.ReadAll(true, clientsOfEach(old, old.Nodes[:1])...)
 	for _, p := range old.Nodes {
 		p.Kill()
 	}
@@ -85,8 +87,8 @@ func testDisasterDrill(t *testing.T) {
 	if out, err := runAgainst(f, "restore", file); err != nil {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
-	nb := newBank(f)
-	nb.finalAudit(t)
+	l.sawRestored(f, began, end)
+	l.check()
 	if again := placeOrder(t, f, "before the disaster"); again != once {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
@@ -202,38 +204,6 @@ func placeOrder(t *testing.T, f *fleet.Fleet, key string) string {
 		return err == nil && resp.StatusCode == http.StatusOK
 	})
 	return answer
-}
-
-// totalOf returns the sum of all accounts in a backup.
-func totalOf(name string) (total int, err error) {
-	b, err := os.ReadFile(name)
-	if err != nil {
-		return 0, err
-	}
-	r, err := backupfile.NewReader(bytes.NewReader(b))
-	if err != nil {
-		return 0, err
-	}
-	defer r.Close()
-	for {
-		records, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return total, nil
-		}
-		if err == nil {
-			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
-				if r.Item == nil || !strings.HasPrefix(string(r.Item.Key), "bank/") {
-					return nil
-				}
-				n, err := strconv.Atoi(string(r.Item.Value))
-				total += n
-				return err
-			})
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
 }
 
 // TestBadBackups shows what the commands say about files that are no complete backups.

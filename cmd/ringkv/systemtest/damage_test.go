@@ -1,25 +1,24 @@
 package systemtest
 
 import (
-	"context"
 	"flag"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits")
 
 // TestBankWithFlippedBits flips bits or zeroes sectors in the tables of one of three nodes while clients transfer money, and once while
-// that node is down. Every snapshot of all accounts has the same total, no node stops, and the node becomes whole without an operator.
+// that node is down. Every answer is right, no node stops, and the node becomes whole without an operator.
 func TestBankWithFlippedBits(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -34,17 +33,9 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 		f.Start(i)
 		f.Ready(i)
 	}
-	b, victim := newBank(f), f.Nodes[1]
-	b.open(t)
-	ctx, cancel := context.WithTimeout(t.Context(), *flipFor)
-	defer cancel()
-	var wg sync.WaitGroup
-	for id := range 8 {
-		wg.Go(func() { b.work(ctx, id) })
-	}
-	wg.Go(func() { b.audit(ctx) })
+	l, victim := startLoad(f, workload.Config{Parts: workload.Bank | workload.Registers | workload.OldKeys}), f.Nodes[1]
 	flips := 0
-	for round := 1; ctx.Err() == nil; round++ {
+	for round, begun := 1, time.Now(); time.Since(begun) < *flipFor; round++ {
 		f.Pause(time.Second)
 		if flips += damageTables(victim, kind); round%10 == 5 {
 			victim.Kill()
@@ -53,7 +44,7 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 			f.Ready(1)
 		}
 	}
-	wg.Wait()
+	l.stop()
 
 	f.Ready(0, 1, 2)
 	passes := func() string { return metricLine(victim.Metrics(), "ringkv_scrub_passes_total") }
@@ -62,16 +53,10 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 		f.Eventually("a scrub", func() bool { return passes() != last })
 	}
 	f.Eventually("n2 is whole", func() bool { return metricLine(victim.Metrics(), "ringkv_damaged_replicas") == "0" })
-	b.snapshotThroughEachNode(t)
-	select {
-	case err := <-b.failure:
-		t.Error(err)
-	default:
-	}
+	l.finish(f.Nodes...)
 	restored := strings.Count(victim.Log.String(), "replica restored")
-	t.Logf("%d damaged places, %d replicas restored; %d transfers, %d refused, %d of unknown outcome; %d snapshots of all accounts; errors %v",
-		flips, restored, b.moved.Load(), b.refused.Load(), b.lost.Load(), b.reads.Load(), b.errs)
-	if restored == 0 || b.moved.Load() == 0 {
+	t.Logf("%d damaged places, %d replicas restored", flips, restored)
+	if restored == 0 {
 		t.Error("too little happened to show anything")
 	}
 	if err := victim.Stop(); err != nil {

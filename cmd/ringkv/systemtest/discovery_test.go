@@ -14,7 +14,7 @@ import (
 func TestDiscovery(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	fleet.InWay(t, testDiscovery, fleet.Mixed, fleet.Today)
+	fleet.InWay(t, testDiscovery, fleet.Oldest, fleet.Mixed, fleet.Today)
 }
 
 func testDiscovery(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package systemtest tests clusters of real ringkv processes with real disks, through the Go client and the HTTP API. The tests
-// kill, pause and restart nodes, fill or delete their disks, and mix builds. Files without a test in their name contain the load and
-// the checks that several tests share.
+// kill, pause and restart nodes, fill or delete their disks, and mix builds. The clients and their checks are those of
+// internal/test/workload; load_test.go connects them to the nodes.
 //
 // Package internal/test/fleet builds the program and runs the nodes.
 // To run one test: go test ./cmd/ringkv/systemtest -run TestKill -v

@@ -3,13 +3,13 @@ package systemtest
 import (
 	"context"
 	"fmt"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -22,26 +22,18 @@ func TestPausedNodes(t *testing.T) {
 }
 
 func testPausedNodes(t *testing.T) {
-	f, _ := fleet.StartCluster(t, 3)
-	l := newLoad(f, 30, 5*time.Second)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var wg sync.WaitGroup
-	wg.Go(func() { l.run(ctx, 6) })
+	f := fleet.New(t, 3)
+	f.OpenRedisPorts()
+	f.StartAll()
+	l := startLoad(f, workload.Config{Clients: 12, Pause: calmPause})
 	for i := range 3 {
-		f.Pause(500 * time.Millisecond)
+		l.goOn()
 		f.Nodes[i].Signal(syscall.SIGSTOP)
 		f.Pause(5 * time.Second)
 		f.Nodes[i].Signal(syscall.SIGCONT)
 		f.Ready(i)
 	}
-	cancel()
-	wg.Wait()
-	if err := l.readAll(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%d writes acknowledged, %d unknown, %d refused %v", l.acked.Load(), l.unknown.Load(), l.refused.Load(), l.errs)
-	l.history.check(t)
+	l.finish(f.Nodes...)
 }
 
 // TestDeadNodeIsReplaced shows that the replicas of a node that is dead for longer than --dead-after are replaced, so
@@ -49,7 +41,7 @@ func testPausedNodes(t *testing.T) {
 func TestDeadNodeIsReplaced(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Mixed, fleet.Today, fleet.Secured)
+	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Oldest, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
 func testDeadNodeIsReplaced(t *testing.T) {

@@ -1,16 +1,15 @@
 package systemtest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -29,22 +28,13 @@ func testAddNodesUnderLoad(t *testing.T) {
 	defer c.Close()
 	fill(t, c, 500)
 
-	l := newLoad(f, 60, 3*time.Second)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var wg sync.WaitGroup
-	wg.Go(func() { l.run(ctx, 8) })
+	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause})
 	f.Start(1)
 	f.Ready(1)
 	f.Start(2)
 	f.Ready(2)
 	f.Settled(c, 3)
-	cancel()
-	wg.Wait()
-	t.Logf("grown to three nodes: %d writes acknowledged", l.acked.Load())
-	if n := l.unknown.Load() + l.refused.Load(); n > 0 {
-		t.Errorf("%d requests failed while the cluster grew: %v", n, l.errs)
-	}
+	l.stop()
 
 	f.Nodes[1].Kill()
 	if err := os.RemoveAll(f.Nodes[1].Dir); err != nil {
@@ -55,10 +45,7 @@ func testAddNodesUnderLoad(t *testing.T) {
 	f.Settled(c, 3)
 	f.Nodes[0].Kill()
 	check(t, c, 500)
-	if err := l.readAll(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	l.history.check(t)
+	l.finish(f.Nodes[1:]...)
 }
 
 func fill(t *testing.T, c *client.Client, n int) {

@@ -1,148 +1,201 @@
 package systemtest
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/test/check/register"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 )
 
-// load runs clients that read and write keys and records the history. It changes to new keys regularly, to limit the
-// length of each key's history.
+var seedFlag = flag.Uint64("seed", 0, "seed of the clients' requests; default: a random one")
+
+// load is the checked workload on a fleet.
 type load struct {
-	f       *fleet.Fleet
-	history history
-	keys    int           // number of keys in use at a time
-	every   time.Duration // how long each set of keys is used
-
-	acked   atomic.Int64 // acknowledged writes
-	unknown atomic.Int64
-	refused atomic.Int64 // failed requests that had no effect
-
-	mu   sync.Mutex
-	all  map[string]bool // all keys that were ever used
-	errs []error         // the first of the refused requests' errors
+	*workload.Workload
+	f      *fleet.Fleet
+	trace  *workload.Trace
+	enough func() error // passes once each part has shown that it works
 }
 
-func newLoad(f *fleet.Fleet, keys int, every time.Duration) *load {
-	return &load{f: f, keys: keys, every: every, history: history{begun: time.Now(), ops: make(map[string][]register.Op)}, all: make(map[string]bool)}
-}
+// leastSuccesses is how often each main kind of request must succeed in every test.
+const leastSuccesses = 5
 
-// run runs n clients until ctx ends.
-func (l *load) run(ctx context.Context, n int) {
-	var wg sync.WaitGroup
-	for id := range n {
-		wg.Go(func() {
-			c := l.f.Client()
-			defer c.Close()
-			rng := rand.New(rand.NewPCG(uint64(id), 1))
-			for i := 0; ctx.Err() == nil; i++ {
-				l.step(c, id, i, rng)
-			}
-		})
-	}
-	wg.Wait()
-}
+// prompt are the parts that neither wait for the expiry of a lock nor write only every few seconds.
+const prompt = workload.All &^ (workload.Locks | workload.Copies)
 
-func (l *load) step(c *client.Client, id, i int, rng *rand.Rand) {
-	epoch := time.Since(l.history.begun) / l.every
-	key := fmt.Sprintf("load/%d/%d", epoch, rng.IntN(l.keys))
-	l.mu.Lock()
-	l.all[key] = true
-	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	value := fmt.Sprintf("%d-%d", id, i)
-	switch n := rng.IntN(10); {
-	case n < 4:
-		l.get(ctx, c, id, key)
-	case n < 8:
-		l.put(ctx, c, id, key, value, 0)
-	case n < 9:
-		if item, found := l.get(ctx, c, id, key); found {
-			l.put(ctx, c, id, key, value, item.Version)
-		}
-	default:
-		l.delete(ctx, c, id, key)
-	}
-}
+// calmPause is a pace of the clients that leaves the processors to the nodes, and to other tests.
+const calmPause = 50 * time.Millisecond
 
-func (l *load) get(ctx context.Context, c *client.Client, id int, key string) (client.Item, bool) {
-	done := l.history.begin(id, key, register.Request{Kind: register.Get})
-	item, err := c.Get(ctx, key)
-	switch {
-	case err == nil:
-		done(register.Response{Status: register.Found, Value: string(item.Value), Version: uint64(item.Version)})
-		return item, true
-	case errors.Is(err, client.ErrNotFound):
-		done(register.Response{Status: register.Absent})
-	default:
-		l.refuse(err) // a failed read is not part of the history
-	}
-	return client.Item{}, false
-}
-
-// put is conditional unless match is 0.
-func (l *load) put(ctx context.Context, c *client.Client, id int, key, value string, match api.Version) {
-	in := register.Request{Kind: register.Put, Value: value}
-	var opts []client.PutOption
-	if match != 0 {
-		in.Cond, in.Version = register.IfVersion, uint64(match)
-		opts = append(opts, client.IfMatch(match))
-	}
-	done := l.history.begin(id, key, in)
-	res, err := c.Put(ctx, key, []byte(value), opts...)
-	l.wrote(done, uint64(res.Version), err)
-}
-
-func (l *load) delete(ctx context.Context, c *client.Client, id int, key string) {
-	done := l.history.begin(id, key, register.Request{Kind: register.Delete})
-	l.wrote(done, 0, c.Delete(ctx, key))
-}
-
-func (l *load) wrote(done func(register.Response), version uint64, err error) {
-	switch {
-	case err == nil:
-		l.acked.Add(1)
-		done(register.Response{Status: register.Done, Version: version})
-	case errors.Is(err, client.ErrConditionFailed):
-		done(register.Response{Status: register.Refused})
-	case errors.Is(err, client.ErrUnknownOutcome):
-		l.unknown.Add(1)
-		done(register.Response{Status: register.Unknown})
-	default:
-		l.refuse(err)
-	}
-}
-
-// refuse counts a failed request that had no effect.
-func (l *load) refuse(err error) {
-	l.refused.Add(1)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.errs) < 5 {
-		l.errs = append(l.errs, err)
-	}
-}
-
-// readAll reads every key that was used, so that the history ends with the stored values.
-func (l *load) readAll(ctx context.Context) error {
-	c := l.f.Client()
-	defer c.Close()
-	for key := range l.all {
-		before := l.refused.Load()
-		l.get(ctx, c, 1<<20, key)
-		if l.refused.Load() != before {
-			return fmt.Errorf("read %s at the end: %w", key, l.errs[0])
+// startLoad completes cfg for a fleet, and starts the workload. The Redis clients take part after Fleet.OpenRedisPorts.
+func startLoad(f *fleet.Fleet, cfg workload.Config) *load {
+	f.T.Helper()
+	l := &load{f: f, trace: newTrace(f.T)}
+	cfg.Trace, cfg.Await, cfg.RealTime = l.trace, l.await, true
+	cfg.Seed = cmp.Or(*seedFlag, rand.Uint64())
+	cfg.Latency, cfg.Fsync = time.Millisecond, 2*time.Millisecond
+	cfg.Keys, cfg.Accounts = 12, cmp.Or(cfg.Accounts, 1000)
+	if cfg.Connect == nil {
+		cfg.Connect = func(_ int, direct bool, rng *rand.Rand) *client.Client {
+			return connect(f, client.Config{Nodes: shuffledAddrs(f, rng), Direct: direct})
 		}
 	}
-	return nil
+	if f.Nodes[0].Redis != "" {
+		_, cfg.RedisPassword = fleet.Credentials() // a node without a secret takes any password
+		cfg.DialRedis = func(ctx context.Context, rng *rand.Rand) (net.Conn, error) {
+			return f.Nodes[rng.IntN(len(f.Nodes))].DialRedis(ctx)
+		}
+	}
+	cfg.Level = levelOf(f, cfg.Connect(0, false, rand.New(rand.NewPCG(0, 0))))
+	f.T.Logf("the load begins at feature level %d, with -seed %d", cfg.Level, cfg.Seed)
+	l.Workload = workload.Start(f.T.Context(), cfg)
+	f.T.Cleanup(l.Close)
+	l.enough = l.Progress(workload.All, leastSuccesses)
+	return l
+}
+
+// newTrace returns a trace whose failures are those of the test. Its file stays if the test fails.
+func newTrace(t *testing.T) *workload.Trace {
+	file, err := os.CreateTemp("", "ringkv-load-*.log") //nolint:usetesting // it must outlive the test
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		file.Close()
+		if t.Failed() {
+			t.Log("all requests are in", file.Name())
+		} else {
+			os.Remove(file.Name())
+		}
+	})
+	return &workload.Trace{File: file, Report: func(line string) { t.Error(line) }, Start: time.Now()}
+}
+
+// connect returns a client that lasts until the end of the test.
+func connect(f *fleet.Fleet, cfg client.Config) *client.Client {
+	c, err := f.Nodes[0].Connect(cfg)
+	if err != nil {
+		f.T.Fatal(err)
+	}
+	f.T.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func shuffledAddrs(f *fleet.Fleet, rng *rand.Rand) []string {
+	addrs := f.Addrs()
+	rng.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs
+}
+
+// clientsOfEach returns for each node a client that asks no other.
+func clientsOfEach(f *fleet.Fleet, nodes []*fleet.Node) (clients []*client.Client) {
+	for _, p := range nodes {
+		clients = append(clients, connect(f, client.Config{Nodes: []string{p.HTTP}, Direct: true}))
+	}
+	return clients
+}
+
+func levelOf(f *fleet.Fleet, c *client.Client) (level feature.Level) {
+	f.Eventually("a node tells the feature level", func() bool {
+		cluster, err := c.Cluster(f.T.Context())
+		if err == nil && cluster.Upgrade != nil { // the first release names no level
+			level = feature.Level(cluster.Upgrade.Level)
+		}
+		return err == nil
+	})
+	return level
+}
+
+// await repeats check until it passes. It ends the test as soon as the workload has found a broken promise.
+func (l *load) await(check func() error) error {
+	for end := time.Now().Add(fleet.Patience); ; l.f.Pause(100 * time.Millisecond) {
+		if l.trace.Failed() {
+			l.f.T.FailNow()
+		}
+		if err := check(); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+func (l *load) require(progress func() error) {
+	l.f.T.Helper()
+	if err := l.await(progress); err != nil {
+		l.f.T.Fatalf("the clients make no progress: %v", err)
+	}
+}
+
+// goOn waits until the clients have done some more.
+func (l *load) goOn() {
+	l.f.T.Helper()
+	l.require(l.Progress(prompt, 2))
+}
+
+// stop ends the writes, once enough has succeeded to show anything.
+func (l *load) stop() {
+	l.f.T.Helper()
+	l.require(l.enough)
+	l.Stop()
+}
+
+// finish ends the writes, reads everything through each of the nodes, and judges the histories.
+func (l *load) finish(through ...*fleet.Node) {
+	l.f.T.Helper()
+	l.stop()
+	l.ReadAll(true, clientsOfEach(l.f, through)...)
+	l.check()
+}
+
+// check judges the histories, and logs what has happened.
+func (l *load) check() {
+	t := l.f.T
+	t.Helper()
+	l.Check()
+	counts := l.trace.Counts()
+	var lines strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(&lines, "\n%7d %s", counts[name], name)
+	}
+	t.Log(&lines)
+	if decided, undecided := counts[workload.CountDecided], counts[workload.CountUndecided]; undecided > decided {
+		t.Errorf("the search has given up %d histories of ranges, and decided only %d", undecided, decided)
+	}
+}
+
+// sawBackup adds a backup to the histories, as one read between two times of the trace.
+func (l *load) sawBackup(path string, began, end time.Duration) {
+	l.f.T.Helper()
+	file, err := os.ReadFile(path)
+	if err != nil {
+		l.f.T.Fatal(err)
+	}
+	values, err := workload.ValuesOf(file)
+	if err != nil {
+		l.f.T.Fatalf("read %s: %v", path, err)
+	}
+	l.SawSnapshot(values, began, end)
+}
+
+// sawRestored does the same with the keys that each node of a restored cluster lists.
+func (l *load) sawRestored(f *fleet.Fleet, began, end time.Duration) {
+	f.T.Helper()
+	for _, c := range clientsOfEach(f, f.Nodes) {
+		values, err := workload.ListValues(f.T.Context(), c, "")
+		if err != nil {
+			f.T.Fatalf("list the restored keys: %v", err)
+		}
+		l.SawSnapshot(values, began, end)
+	}
 }

@@ -6,17 +6,17 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// TestChangeReplicas takes five nodes from 1 replica to 3, 5 and 3 while money moves. It kills a node during each change, and afterwards
-// as many as the new number tolerates. It shows that the total holds, and that no acknowledged write is lost.
+// TestChangeReplicas takes five nodes from 1 replica to 3, 5 and 3 beside the workload. It kills a node during each change, and afterwards
+// as many as the new number tolerates. It shows that every answer is right, and that no acknowledged write is lost.
 func TestChangeReplicas(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -32,44 +32,17 @@ func TestChangeReplicas(t *testing.T) {
 	c := f.Client()
 	defer c.Close()
 	f.Settled(c, 5)
-	b := newBank(f)
-	b.open(t)
 	prints(f, "1 replica of each partition", "replicas")
 	prints(f, "32 replicas, ", "plan", "--replicas", "3")
 	refuses(f, "the cluster has 5. Start 1 more", "replicas", "6")
 	refuses(f, "want 1 to 9", "replicas", "0")
 
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	defer func() { cancel(); wg.Wait() }()
-	for id := range 8 {
-		wg.Go(func() { b.work(ctx, id) })
-	}
-	wg.Go(func() { b.audit(ctx) })
-	var receipts []string
-	wg.Go(func() { receipts = writeReceipts(ctx, f, c) })
+	l := startLoad(f, workload.Config{Pause: calmPause})
 	for _, n := range []int{3, 5, 3} {
 		changeReplicasWithKill(f, c, n)
-		b.survives((n - 1) / 2)
+		survives(l, (n-1)/2)
 	}
-	cancel()
-	wg.Wait()
-
-	b.snapshotThroughEachNode(t)
-	select {
-	case err := <-b.failure:
-		t.Error(err)
-	default:
-	}
-	for _, key := range receipts {
-		if _, err := c.Get(t.Context(), key); err != nil {
-			t.Fatalf("the acknowledged key %s: %v", key, err)
-		}
-	}
-	t.Logf("%d transfers, %d of unknown outcome; %d snapshots of all accounts; %d receipts", b.moved.Load(), b.lost.Load(), b.reads.Load(), len(receipts))
-	if len(receipts) == 0 {
-		t.Error("no receipt was acknowledged")
-	}
+	l.finish(f.Nodes...)
 	prints(f, "set to 3 replicas already", "replicas", "3")
 	checkIgnoredFlags(f)
 }
@@ -102,18 +75,6 @@ func refuses(f *fleet.Fleet, want string, args ...string) {
 	}
 }
 
-// writeReceipts writes new keys until ctx ends, and returns those that were acknowledged. The bank's total would not show a lost transfer.
-func writeReceipts(ctx context.Context, f *fleet.Fleet, c *client.Client) (acked []string) {
-	for i := 0; ctx.Err() == nil; i++ {
-		key := fmt.Sprint("receipt/", i)
-		if _, err := c.Put(ctx, key, nil); err == nil {
-			acked = append(acked, key)
-		}
-		f.Pause(10 * time.Millisecond)
-	}
-	return acked
-}
-
 // changeReplicasWithKill begins a change, kills a node while replicas move, and waits for the end.
 func changeReplicasWithKill(f *fleet.Fleet, c *client.Client, n int) {
 	f.T.Helper()
@@ -136,16 +97,15 @@ func changeReplicasWithKill(f *fleet.Fleet, c *client.Client, n int) {
 	})
 }
 
-// survives kills the first nodes, and requires that the accounts and the metadata group stay available. n1 began as the only voter of that.
-func (b *bank) survives(kills int) {
-	f := b.f
+// survives kills the first nodes, and requires that the keys and the metadata group stay available. n1 began as the only voter of that.
+func survives(l *load, kills int) {
+	f := l.f
 	f.T.Helper()
 	dead := []int{0, 1}[:kills]
 	for _, i := range dead {
 		f.Nodes[i].Kill()
 	}
-	moved, reads := b.moved.Load(), b.reads.Load()
-	f.Eventually("transfers and snapshots succeed", func() bool { return b.moved.Load() > moved+50 && b.reads.Load() > reads+1 })
+	l.goOn()
 	f.Eventually("a change is refused because n1 is down", func() bool { // that takes a read of the metadata group
 		out, _ := tryCommand(f, "plan", "--replicas", "4")
 		return strings.Contains(out, "down or do not answer: n1")

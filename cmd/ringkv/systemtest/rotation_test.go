@@ -36,7 +36,7 @@ func TestReplaceSecret(t *testing.T) {
 		f.Extra = []string{"--secret-file", files[i]}
 		f.Start(i)
 	}
-	l := newSteadyLoad(f)
+	l := &steadyLoad{f: f}
 	oldClient, nextClient := l.clientWith(old), l.clientWith(next, old)
 	f.Settled(oldClient, 3)
 	l.use(old)

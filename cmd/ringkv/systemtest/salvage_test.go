@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -12,12 +11,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
-	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -40,8 +39,14 @@ func testSalvageDrill(t *testing.T) {
 	c.Close()
 	once := placeOrder(t, old, "before the disaster")
 	before := useEverything(t, old)
-	newBank(old).open(t)
-	killDuringTransfers(t, old, 1000)
+	l := startLoad(old, workload.Config{Parts: workload.Bank, Clients: 8})
+	l.require(l.Progress(workload.Bank, 50)) // that many audits come with several hundred transfers
+	var kills sync.WaitGroup
+	for _, p := range old.Nodes {
+		kills.Go(p.Kill)
+	}
+	kills.Wait()
+	l.Close()
 
 	left := old.Nodes[rand.IntN(3)]
 	was := hashOf(t, left.Dir)
@@ -54,9 +59,8 @@ func testSalvageDrill(t *testing.T) {
 	if hashOf(t, left.Dir) != was {
 		t.Errorf("salvage has changed the directory")
 	}
-	total, err := totalOf(file)
-	if err != nil || total != bankAccounts*bankOpening && !strings.Contains(string(out), "is there in part") {
-		t.Errorf("%d in all accounts, %v; want %d, or a report of the transactions that are there in part", total, err, bankAccounts*bankOpening)
+	if !strings.Contains(string(out), "is there in part") {
+		l.sawBackup(file, 0, l.trace.Now()) // one directory may lack the newest transfers
 	}
 
 	f := fleet.New(t, 1)
@@ -69,40 +73,6 @@ func testSalvageDrill(t *testing.T) {
 		t.Errorf("the same idempotency key again:\n%s\nwant\n%s", again, once)
 	}
 	before.goOn(t, f)
-}
-
-// killDuringTransfers kills all nodes at once after some transfers, while others run.
-func killDuringTransfers(t *testing.T, f *fleet.Fleet, transfers int64) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var (
-		done    atomic.Int64
-		enough  = make(chan struct{})
-		clients sync.WaitGroup
-	)
-	for range 8 {
-		clients.Go(func() {
-			c := f.Client()
-			defer c.Close()
-			for ctx.Err() == nil {
-				from := rand.IntN(bankAccounts)
-				to := (from + 1 + rand.IntN(bankAccounts-1)) % bankAccounts
-				tx := client.NewTxn().Add(account(from), -1, client.AtLeast(0)).Add(account(to), 1)
-				if _, err := c.Transact(ctx, tx); err == nil && done.Add(1) == transfers {
-					close(enough)
-				}
-			}
-		})
-	}
-	<-enough
-	var kills sync.WaitGroup
-	for _, p := range f.Nodes {
-		kills.Go(p.Kill)
-	}
-	kills.Wait()
-	cancel()
-	clients.Wait()
 }
 
 // hashOf returns a hash of all files of a directory.
@@ -154,7 +124,7 @@ func TestStoppedDirectories(t *testing.T) {
 		"zero-table": func(dir string) error { return rot.Sector.File(filepath.Join(dir, "data", "000002.sst"), 20000) },
 		"no-name":    func(dir string) error { return os.Remove(filepath.Join(dir, "node.json")) },
 	} {
-		unpack(t, filepath.Join(releasedDir, fleet.FirstRelease, "stopped.tar.gz"), at(name)) // it has a table
+		unpack(t, filepath.Join(releasedDir, release.First, "stopped.tar.gz"), at(name)) // it has a table
 		if err := change(at(name)); err != nil {
 			t.Fatal(err)
 		}

@@ -1,13 +1,12 @@
 package systemtest
 
 import (
-	"context"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -31,11 +30,7 @@ func testRemoveNodesUnderLoad(t *testing.T) {
 	f.Settled(c, 4)
 	fill(t, c, 500)
 
-	l := newLoad(f, 60, 3*time.Second)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var wg sync.WaitGroup
-	wg.Go(func() { l.run(ctx, 8) })
+	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause})
 	for _, args := range [][]string{{"drain", "n4"}, {"drain", "n4", "--undo"}, {"remove", "n4"}} {
 		t.Log(strings.TrimSpace(f.Ringkv(args...)))
 	}
@@ -45,12 +40,7 @@ func testRemoveNodesUnderLoad(t *testing.T) {
 		t.Fatal("the process of the node that left still runs")
 	}
 	f.Settled(c, 3)
-	cancel()
-	wg.Wait()
-	t.Logf("a node has left: %d writes acknowledged meanwhile", l.acked.Load())
-	if n := l.unknown.Load() + l.refused.Load(); n > 0 {
-		t.Errorf("%d requests failed while a node left: %v", n, l.errs)
-	}
+	l.stop()
 	if log := f.Nodes[3].Log.String(); strings.Contains(log, "level=ERROR") {
 		t.Errorf("the node that left says\n%s", log)
 	}
@@ -59,8 +49,5 @@ func testRemoveNodesUnderLoad(t *testing.T) {
 	f.Ringkv("remove", "n3")
 	f.Settled(c, 2)
 	check(t, c, 500)
-	if err := l.readAll(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	l.history.check(t)
+	l.finish(f.Nodes[:2]...)
 }

@@ -1,84 +1,59 @@
 package systemtest
 
 import (
-	"context"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // steadyLoad is a load whose clients may change their credentials, and of which every request must succeed.
 type steadyLoad struct {
-	*load
-	t       *testing.T
-	nodes   []string
-	stop    context.CancelFunc
-	workers sync.WaitGroup
+	f       *fleet.Fleet
+	secrets []secret.Secret // of the current clients
+	load    *load
 }
 
-func newSteadyLoad(f *fleet.Fleet) *steadyLoad {
-	l := &steadyLoad{load: newLoad(f, 30, 5*time.Second), t: f.T, stop: func() {}}
-	for _, p := range f.Nodes {
-		l.nodes = append(l.nodes, p.HTTP)
-	}
-	return l
-}
-
-// clientWith returns a client that trusts nodes with any of the secrets and has the credential of the first one, or a plain one without
-// secrets.
-func (l *steadyLoad) clientWith(secrets ...secret.Secret) *client.Client {
-	l.t.Helper()
-	cfg := client.Config{Nodes: l.nodes}
+// withSecrets makes a client trust nodes with any of the secrets, and gives it the credential of the first one. Without any it is plain.
+func withSecrets(cfg client.Config, secrets []secret.Secret) client.Config {
 	if len(secrets) > 0 {
 		cfg.TLS, cfg.Token = secret.ClientTLS(secrets), secrets[0].Operator()
 	}
-	c, err := client.New(cfg)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	l.t.Cleanup(func() { _ = c.Close() })
-	return c
+	return cfg
 }
 
-// use replaces the clients by others, as clientWith makes them. The old ones end after their current requests.
+func (l *steadyLoad) clientWith(secrets ...secret.Secret) *client.Client {
+	return connect(l.f, withSecrets(client.Config{Nodes: l.f.Addrs()}, secrets))
+}
+
+// use starts the load with clients that have the secrets, or replaces its clients by such.
 func (l *steadyLoad) use(secrets ...secret.Secret) {
-	l.t.Helper()
-	l.stop()
-	ctx, cancel := context.WithCancel(l.t.Context())
-	l.stop = cancel
-	for id := range 4 {
-		c := l.clientWith(secrets...)
-		l.workers.Go(func() {
-			rng := rand.New(rand.NewPCG(uint64(id), 1))
-			for i := 0; ctx.Err() == nil; i++ {
-				l.step(c, id, i, rng)
-			}
-		})
+	l.secrets = secrets
+	if l.load != nil {
+		l.load.Reconnect()
+		return
 	}
+	l.load = startLoad(l.f, workload.Config{
+		Parts: workload.Registers | workload.Lists | workload.Bank | workload.Receipts, Clients: 4, Strict: true,
+		Connect: func(_ int, direct bool, rng *rand.Rand) *client.Client {
+			return connect(l.f, withSecrets(client.Config{Nodes: shuffledAddrs(l.f, rng), Direct: direct}, l.secrets))
+		},
+	})
 }
 
 // check ends the load. It fails the test if a request was not answered, or an answer was wrong.
 func (l *steadyLoad) check(last *client.Client) {
-	l.t.Helper()
-	l.stop()
-	l.workers.Wait()
-	for key := range l.all {
-		l.get(l.t.Context(), last, 1<<20, key)
-	}
-	if l.refused.Load()+l.unknown.Load() > 0 {
-		l.t.Errorf("%d requests refused, %d of unknown outcome: %v", l.refused.Load(), l.unknown.Load(), l.errs)
-	}
-	l.t.Logf("%d writes acknowledged", l.acked.Load())
-	l.history.check(l.t)
+	l.load.stop()
+	l.load.ReadAll(true, last)
+	l.load.check()
 }
 
 // restartEach restarts the nodes one by one with further flags.
@@ -103,7 +78,7 @@ func TestTransition(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := fleet.New(t, 3)
-	l := newSteadyLoad(f)
+	l := &steadyLoad{f: f}
 	plain, secured := l.clientWith(), l.clientWith(s)
 	for i := range f.Nodes {
 		f.Start(i)

@@ -1,13 +1,13 @@
 package systemtest
 
 import (
-	"context"
+	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,71 +16,61 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// TestUpgrade replaces each released build by today's build on one node at a time, goes back, and upgrades again,
-// while clients transfer money. It shows that every request gets a response, that no money is lost, and that all
-// replicas are the same. Only a node of a released build may stop without a response, and only for requests without
-// an idempotency key: such a node closes an idle connection without a word, while a request may be on its way.
-// If today's build has a higher feature level, that rises at the end. Then the released build must not start any more.
+// TestUpgrade replaces each released build by today's build on one node at a time, goes back, upgrades again, and raises the feature
+// level. The workload runs through all of that, with the parts that the level allows. Every answer must be right, no request may fail, and
+// all replicas must be the same. Then the released build must not start any more.
+//
+// Only a stopping node of a released build may leave a request without a response: it closes an idle connection without a word, while a
+// request may be on its way.
 func TestUpgrade(t *testing.T) {
 	tier.Long(t)
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // with each other only
-			if strings.HasPrefix(commit, fleet.FirstRelease) {
-				upgradeFrom(t, fleet.Released(t))
+			if strings.HasPrefix(commit, release.First) {
+				upgradeFrom(t, commit)
 				return
 			}
-			fleet.InWay(t, func(t *testing.T) { upgradeFrom(t, fleet.BuildOf(t, commit)) }, fleet.Secured, fleet.Today)
+			fleet.InWay(t, func(t *testing.T) { upgradeFrom(t, commit) }, fleet.Secured, fleet.Today)
 		})
 	}
 }
 
-func upgradeFrom(t *testing.T, old string) {
+func upgradeFrom(t *testing.T, commit string) {
+	old, today := fleet.BuildOf(t, commit), fleet.Binary(t)
 	f := fleet.New(t, 3)
+	f.OpenRedisPorts()
 	f.Use(old, 0, 1, 2)
-	f.Start(0)
-	f.Ready(0)
-	f.Start(1)
-	f.Start(2)
-	f.Ready(0, 1, 2)
-	rises := !atLevel(f, uint32(feature.Newest))
-	b := newBank(f)
-	b.open(t)
-
-	ctx, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	for id := range 8 {
-		wg.Go(func() { b.work(ctx, id) })
+	c := f.StartAll()
+	level := levelOf(f, c)
+	if fleet.ReleasedFlag() == "" && (level > release.LatestLevel || commit == release.Latest && level != release.LatestLevel) {
+		t.Errorf("%s is at level %d: update package release", commit, level)
 	}
-	wg.Go(func() { b.audit(ctx) })
-	for _, path := range []string{fleet.Binary(t), old, fleet.Binary(t)} {
-		for i := range f.Nodes {
-			b.releasedStops.Store(f.Nodes[i].Binary == old)
-			replaceBuild(f, i, path)
+	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause, Accounts: 500, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
+	for _, path := range []string{today, old, today} {
+		for i, p := range f.Nodes {
+			l.goOn()
+			if p.Binary == old {
+				l.Excuse(func() { replaceBuild(f, i, path) })
+			} else {
+				replaceBuild(f, i, path)
+			}
 		}
 	}
-	stop()
-	wg.Wait()
-	b.finalAudit(t)
-	select {
-	case err := <-b.failure:
-		t.Error(err)
-	default:
+	if level < feature.Newest {
+		raiseLevel(f, c)
+		l.Raise(feature.Newest)
 	}
-	t.Logf("%d transfers, %d refused, %d cut off by the released build; %d snapshots",
-		b.moved.Load(), b.refused.Load(), b.cut.Load(), b.reads.Load())
-	if b.lost.Load() > 0 || len(b.errs) > 0 {
-		t.Errorf("requests failed: %v", b.errs)
-	}
-	if b.moved.Load() < 100 {
-		t.Error("too few transfers to show anything")
-	}
-	sameReplicas(t, f)
-	if rises {
-		finishUpgrade(t, f, old)
+	l.require(l.Progress(workload.All, 2))
+	l.finish(f.Nodes...)
+	sameReplicas(f)
+	if level < feature.Newest {
+		cannotGoBack(t, f, old)
 	}
 }
 
@@ -95,48 +85,43 @@ func replaceBuild(f *fleet.Fleet, i int, path string) {
 	f.Ready(i)
 }
 
-// sameReplicas compares the replicas of all accounts. Each of the three nodes has a replica of every partition.
-func sameReplicas(t *testing.T, f *fleet.Fleet) {
+// sameReplicas compares the replicas of the bank's keys. Each of the three nodes has a replica of every partition.
+func sameReplicas(f *fleet.Fleet) {
+	t, clients := f.T, clientsOfEach(f, f.Nodes)
 	t.Helper()
-	var clients []*client.Client
-	for _, p := range f.Nodes {
-		c, err := p.Connect(client.Config{Direct: true})
+	for want, err := range clients[0].List(t.Context(), client.ListOptions{Prefix: workload.BankPrefix}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-		clients = append(clients, c)
-	}
-	for i := range bankAccounts {
-		want, err := clients[0].Get(t.Context(), account(i), client.Stale())
-		if err != nil {
-			t.Fatal(err)
-		}
-		for n, c := range clients[1:] {
-			got, err := c.Get(t.Context(), account(i), client.Stale())
-			if err != nil || string(got.Value) != string(want.Value) || got.Version != want.Version {
-				t.Fatalf("%s: %s has %s at version %d, n1 has %s at version %d (%v)",
-					account(i), f.Nodes[n+1].Name, got.Value, got.Version, want.Value, want.Version, err)
+		for i, c := range clients {
+			var got client.Item
+			f.Eventually(fmt.Sprintf("%s has version %d of %s", f.Nodes[i].Name, want.Version, want.Key), func() bool {
+				got, err = c.Get(t.Context(), want.Key, client.Stale())
+				return err == nil && got.Version >= want.Version
+			})
+			if string(got.Value) != string(want.Value) || got.Version != want.Version {
+				t.Fatalf("%s: %s has %s at version %d, the leader has %s at version %d",
+					want.Key, f.Nodes[i].Name, got.Value, got.Version, want.Value, want.Version)
 			}
 		}
 	}
 }
 
-// finishUpgrade raises the feature level, and checks that a node cannot go back afterwards.
-func finishUpgrade(t *testing.T, f *fleet.Fleet, old string) {
-	t.Helper()
-	c := f.Client()
-	defer c.Close()
-	if err := c.FinishUpgrade(t.Context()); err != nil { // right after the last node is ready
-		t.Fatal(err)
+// raiseLevel finishes the upgrade right after the last node is ready.
+func raiseLevel(f *fleet.Fleet, c *client.Client) {
+	f.T.Helper()
+	if err := c.FinishUpgrade(f.T.Context()); err != nil {
+		f.T.Fatal(err)
 	}
 	f.Eventually("every node is at the newest feature level", func() bool { return atLevel(f, uint32(feature.Newest)) })
-	if _, err := c.Put(t.Context(), "after", []byte("1")); err != nil {
-		t.Fatal(err)
-	}
 	for _, p := range f.Nodes {
 		f.Eventually("the node has built its key index", func() bool { return metricLine(p.Metrics(), "ringkv_key_index_complete") == "1" })
 	}
+}
+
+// cannotGoBack checks that a released build refuses a directory of a higher feature level, and leaves it as it is.
+func cannotGoBack(t *testing.T, f *fleet.Fleet, old string) {
+	t.Helper()
 	last := f.Nodes[2]
 	if err := last.Stop(); err != nil {
 		t.Fatal(err)
@@ -200,7 +185,7 @@ func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, 2)
 	f.Use(fleet.Binary(t), 0)
-	f.Use(fleet.Released(t), 1)
+	f.Use(fleet.BuildOf(t, cmp.Or(fleet.ReleasedFlag(), release.First)), 1)
 	f.Start(0)
 	f.Ready(0)
 	f.Start(1)

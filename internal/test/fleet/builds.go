@@ -13,15 +13,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
-)
 
-// FirstRelease has no TLS, and is at feature level 0.
-const FirstRelease = "8608a3a"
+	"github.com/ringkv/ringkv/internal/test/release"
+)
 
 //nolint:gochecknoglobals // flags of go test
 var (
 	releasedCommit = flag.String("released", "", "commit of this repository whose build serves beside today's; default: "+
-		"the first release, in TestUpgrade every release")
+		"the latest release, in TestUpgrade every release")
 	raceNodes = flag.Bool("race-nodes", false, "run all nodes of today's build with the race detector")
 )
 
@@ -54,10 +53,7 @@ func ReleasedFlag() string { return *releasedCommit }
 // Released returns the path of the released build that serves in mixed clusters.
 func Released(t *testing.T) string {
 	t.Helper()
-	if *securedFlag {
-		t.Skip("the released build has no TLS")
-	}
-	return BuildOf(t, cmp.Or(*releasedCommit, FirstRelease))
+	return BuildOf(t, cmp.Or(*releasedCommit, release.Latest))
 }
 
 // BuildOf returns the path of the build of a commit.
@@ -101,7 +97,7 @@ func buildCommit(commit, path string) error {
 func withRaceDetector(t *testing.T, node int) bool {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	return *raceNodes || raceEnabled && node == 1 && slices.Contains([]string{
-		"TestBank", "TestKill", "TestWatch", "TestRanges", "TestLocksUnderFaults", "TestDisasterDrill", "TestReplaceSecret",
+		"TestKill", "TestWatch", "TestLocksUnderFaults", "TestDisasterDrill", "TestReplaceSecret",
 	}, test)
 }
 

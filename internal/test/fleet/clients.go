@@ -35,14 +35,18 @@ func Credentials() (*tls.Config, string) {
 	return secret.ClientTLS(secrets), secrets[0].Operator()
 }
 
+// Addrs returns the HTTP addresses of all nodes.
+func (f *Fleet) Addrs() (addrs []string) {
+	for _, p := range f.Nodes {
+		addrs = append(addrs, p.HTTP)
+	}
+	return addrs
+}
+
 // Client returns a client for all nodes. The caller closes it.
 func (f *Fleet) Client() *client.Client {
 	f.T.Helper()
-	var nodes []string
-	for _, p := range f.Nodes {
-		nodes = append(nodes, p.HTTP)
-	}
-	c, err := f.Nodes[0].Connect(client.Config{Nodes: nodes})
+	c, err := f.Nodes[0].Connect(client.Config{Nodes: f.Addrs()})
 	if err != nil {
 		f.T.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/release"
 )
 
 // Fleet is the nodes of one test cluster. Its methods name a node by its index in Nodes, and fail T on an error.
@@ -40,8 +41,11 @@ func New(t *testing.T, n int) *Fleet {
 			p.Binary = racedBuild(t)
 		}
 	}
-	if runs == Mixed {
-		f.Use(Released(t), 0) // it forms the cluster, so the feature level stays 0
+	switch runs { // n1 forms the cluster, so the feature level stays that of its build
+	case Mixed:
+		f.Use(Released(t), 0)
+	case Oldest:
+		f.Use(BuildOf(t, release.First), 0)
 	}
 	t.Cleanup(f.end)
 	return f

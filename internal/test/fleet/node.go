@@ -20,6 +20,7 @@ type Node struct {
 	Dir                string
 	Binary             string // the program that it runs
 	HTTP, Peer, Gossip string // listening addresses
+	Redis              string // "" until Fleet.OpenRedisPorts
 	Join               string // the value of --join, if any
 	Secured            bool   // runs with --secret-file
 
@@ -35,6 +36,9 @@ func (p *Node) Serve(extra ...string) *exec.Cmd {
 	args := []string{"serve", "--name", p.Name, "--data-dir", p.Dir, "--http", p.HTTP, "--peer", p.Peer, "--gossip", p.Gossip}
 	if p.Join != "" {
 		args = append(args, "--join", p.Join)
+	}
+	if p.Redis != "" && hasRedisPort(p.Binary) {
+		args = append(args, "--redis", p.Redis)
 	}
 	if p.Secured {
 		args = append(args, "--secret-file", SecretFile())

@@ -3,11 +3,14 @@ package fleet
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -88,7 +91,7 @@ func (f *Fleet) Settled(c *client.Client, n int) {
 // leaders stay in a joint configuration until they apply another entry. Such a group needs its old voters too, and does not reconfigure.
 // The first round of deletions, of keys that do not exist, ends that. The second is committed behind the entry that ends it.
 func (f *Fleet) endJointConfigurations(c *client.Client) error {
-	if WayOf(f.T) != Mixed {
+	if !strings.HasPrefix(filepath.Base(f.Nodes[0].Binary), "ringkv-"+release.First) {
 		return nil
 	}
 	cl, err := c.Cluster(f.T.Context())

@@ -13,19 +13,20 @@ type Way string
 // The ways in which a test can run.
 const (
 	Today   Way = "today"   // today's build, without TLS
-	Mixed   Way = "mixed"   // n1 runs the released build, the others today's
+	Mixed   Way = "mixed"   // n1 runs the latest release, the others today's build
+	Oldest  Way = "oldest"  // n1 runs the first release
 	Secured Way = "secured" // today's build with --secret-file
 )
 
 //nolint:gochecknoglobals // flags of go test
 var (
-	buildsFlag = flag.String("builds", "usual", `builds in the clusters of most tests: "today"; "mixed", where n1 runs the released build; `+
-		`"usual": each test runs in its usual way, which may be secured`)
+	buildsFlag = flag.String("builds", "usual", `builds in the clusters of most tests: "today"; "mixed", where n1 runs the latest release; `+
+		`"oldest", where it runs the first; "usual": each test runs in its usual way, which may be secured`)
 	securedFlag = flag.Bool("secured", false, "run the nodes of all tests with --secret-file")
 )
 
 // InWay runs a test in one of the given ways. The flags, or -run with the name of a subtest like TestKill/secured, select the way.
-// Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that CI covers all three.
+// Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that CI covers all.
 func InWay(t *testing.T, test func(*testing.T), ways ...Way) {
 	t.Helper()
 	if run := flag.Lookup("test.run").Value.String(); *securedFlag || !strings.Contains(run, "/") {
@@ -52,12 +53,13 @@ func choose(t *testing.T, ways []Way) Way {
 		return Secured
 	case *buildsFlag == "today":
 		return Today
-	case *buildsFlag == "mixed" && slices.Contains(ways, Mixed):
-		return Mixed
-	case *buildsFlag == "mixed":
+	case *buildsFlag == "mixed" || *buildsFlag == "oldest":
+		if slices.Contains(ways, Mixed) {
+			return Way(*buildsFlag)
+		}
 		return Today
 	case *buildsFlag != "usual":
-		t.Fatalf("-builds=%s: want today, mixed or usual", *buildsFlag)
+		t.Fatalf("-builds=%s: want today, mixed, oldest or usual", *buildsFlag)
 	}
 	return ways[0]
 }
@@ -65,7 +67,7 @@ func choose(t *testing.T, ways []Way) Way {
 // WayOf returns the way in which InWay runs a test; today's for other tests.
 func WayOf(t *testing.T) Way {
 	for _, name := range strings.Split(t.Name(), "/")[1:] {
-		if w := Way(name); w == Mixed || w == Secured {
+		if w := Way(name); w == Mixed || w == Oldest || w == Secured {
 			return w
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -45,7 +46,7 @@ func TestLifecycle(t *testing.T) {
 	}
 	runScript(t, s, func(w *world) {
 		w.enlarge(d)
-		if w.foundingLevel = feature.Newest - 1; !w.formInTime() {
+		if w.foundingLevel = release.LatestLevel; !w.formInTime() {
 			return
 		}
 		w.load = w.startWorkload(workload.All &^ workload.Archiver)
@@ -89,11 +90,11 @@ func (w *world) upgrade() {
 			return nil
 		})
 	}
-	if w.failed() {
+	if w.failed() || release.LatestLevel == feature.Newest {
 		return
 	}
 	w.inTime("the feature level rises", actionLimit, func(within time.Duration) error {
-		if err := atLevel(feature.Newest - 1); err != nil {
+		if err := atLevel(release.LatestLevel); err != nil {
 			return err
 		}
 		if err := w.nodes[0].admin.FinishUpgrade(w.within(within)); err != nil {

@@ -13,6 +13,9 @@ import (
 	"github.com/ringkv/ringkv/txn/serial"
 )
 
+// BankPrefix begins the keys of the accounts.
+const BankPrefix = "bank/"
+
 const (
 	hotAccounts    = 6 // the first ones. At least a quarter of the transfers are among them
 	openingBalance = 100
@@ -32,7 +35,7 @@ type bank struct {
 func newBank(r *run) *bank {
 	b := &bank{run: r}
 	for i := range r.Accounts {
-		b.keys = append(b.keys, fmt.Sprint("bank/", i))
+		b.keys = append(b.keys, fmt.Sprint(BankPrefix, i))
 	}
 	b.keys = append(b.keys, counterKey)
 	return b
@@ -165,7 +168,7 @@ func (b *bank) checkSums(values map[string][]byte, leastTransfers int64) {
 // lists the keys of the transfers before and after an audit. They only grow: if both listings are equal, they held during the audit too.
 func (b *bank) readAll(ctx context.Context, c *worker) error {
 	began := b.Now()
-	before, err := listValues(ctx, c, transferPrefix)
+	before, err := ListValues(ctx, c.Client, transferPrefix)
 	if err != nil {
 		return err
 	}
@@ -173,7 +176,7 @@ func (b *bank) readAll(ctx context.Context, c *worker) error {
 	if err != nil {
 		return err
 	}
-	after, err := listValues(ctx, c, transferPrefix)
+	after, err := ListValues(ctx, c.Client, transferPrefix)
 	if err != nil {
 		return err
 	}

@@ -89,14 +89,15 @@ func (r *receipts) record(c *worker, key string, began time.Duration, err error)
 
 func (r *receipts) readAll(ctx context.Context, c *worker) error {
 	began := r.Now()
-	values, err := listValues(ctx, c, receiptPrefix)
+	values, err := ListValues(ctx, c.Client, receiptPrefix)
 	if err == nil {
 		r.sawSnapshot(values, began, r.Now())
 	}
 	return err
 }
 
-func listValues(ctx context.Context, c *worker, prefix string) (map[string][]byte, error) {
+// ListValues lists the keys with a prefix, with their values.
+func ListValues(ctx context.Context, c *client.Client, prefix string) (map[string][]byte, error) {
 	values := map[string][]byte{}
 	for item, err := range c.List(ctx, client.ListOptions{Prefix: prefix}) {
 		if err != nil {

@@ -135,6 +135,10 @@ func (r *redisClients) unlessNull(reply any, err error) error {
 }
 
 func (r *redisClients) audit(conn *redisConn, c *worker) {
+	const maxKeys = 512 // of a command
+	if len(r.bank.keys) > maxKeys || c.rng.IntN(1+r.Accounts/100) > 0 {
+		return
+	}
 	began, least := r.Now(), r.bank.committed.Load()
 	reply, err := conn.do(append([]string{"MGET"}, r.bank.keys...)...)
 	if r.request(c, "audit by MGET", began, err, "%.200s", fmt.Sprint(reply)); err != nil {
