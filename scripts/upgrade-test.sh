@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Usage: scripts/upgrade-test.sh [COMMIT]
 #
-# Builds COMMIT (default: each released commit) from the history and starts three nodes of it. While clients move money, it
-# replaces the nodes by this checkout's build one at a time, replaces them back, and upgrades them again. It fails if a request
-# is refused or has no answer, money is lost, or replicas differ. Only a stopping node of the first release may leave a client
-# without an answer, if the request had no idempotency key.
+# Builds COMMIT (default: each released commit) from the history and starts three nodes of it. Beside the checked workload, it
+# replaces the nodes by this checkout's build one at a time, replaces them back, upgrades them again, and raises the feature level.
+# It fails if an answer is wrong, a request is refused or has no answer, or replicas differ. Only a stopping node of a released
+# build may leave a client without an answer.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
