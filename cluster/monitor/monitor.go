@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -195,13 +196,11 @@ func (m *Monitor) ask(ctx context.Context, s *meta.State, q query) []answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	out := m.members(s)
-	var calls sync.WaitGroup
-	for i := range out {
-		if a := &out[i]; a.alive {
-			calls.Go(func() { m.askNode(ctx, a, q) })
+	fanout.All(len(out), func(i int) {
+		if out[i].alive {
+			m.askNode(ctx, &out[i], q)
 		}
-	}
-	calls.Wait()
+	})
 	return out
 }
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replicacheck"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -45,7 +45,7 @@ func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck
 	}
 	index := uint64(applied.Version)
 	answers := make([]replicacheck.Answer, len(voters))
-	c.each(voters, func(i int) { answers[i] = c.ask(ctx, voters[i], p, index) })
+	fanout.All(len(voters), func(i int) { answers[i] = c.ask(ctx, voters[i], p, index) })
 	if ctx.Err() != nil {
 		return replicacheck.Result{}, context.Cause(ctx)
 	}
@@ -57,16 +57,8 @@ func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck
 		c.cfg.Logger.Error("the replicas of a partition differ", "partition", p, "index", index, "unequal", c.names(r.Unequal),
 			"majority", c.names(r.Majority), "replace", r.Replace)
 	}
-	c.each(voters, func(i int) { c.tell(ctx, voters[i], p, question{index, &outcome{r.Unequal, r.Majority, r.Replace}}) })
+	fanout.All(len(voters), func(i int) { c.tell(ctx, voters[i], p, question{index, &outcome{r.Unequal, r.Majority, r.Replace}}) })
 	return r, nil
-}
-
-func (c *Checker) each(voters []ring.NodeID, call func(i int)) {
-	var calls sync.WaitGroup
-	for i := range voters {
-		calls.Go(func() { call(i) })
-	}
-	calls.Wait()
 }
 
 // ask waits for the hash of one voter, as long as it makes progress.

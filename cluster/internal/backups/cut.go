@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringkv/ringkv/cluster/backup"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -118,11 +118,8 @@ func (t *taken) openViews(ctx context.Context) error {
 
 // eachNode calls fn for all nodes that have a view, at once.
 func (t *taken) eachNode(ctx context.Context, fn func(ctx context.Context, node ring.NodeID, led []worker.Led) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for node, led := range t.shares {
-		g.Go(func() error { return fn(ctx, node, led) })
-	}
-	return g.Wait()
+	nodes := slices.Collect(maps.Keys(t.shares))
+	return fanout.Each(ctx, len(nodes), func(ctx context.Context, i int) error { return fn(ctx, nodes[i], t.shares[nodes[i]]) })
 }
 
 // close closes the views. Nodes that do not hear it close theirs later.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -19,14 +20,9 @@ import (
 
 // What older builds need: as nodes that answer, and as writers of stored records.
 
-// knows reports whether a node's build understands a feature level.
-func (c *Config) knows(node ring.NodeID, level feature.Level) bool {
-	return node == c.Router.Self() || c.Router.Level(node) >= level
-}
-
 // sendScan sends a scan to another node. Builds from level 1 on may or may not know sizes, so it asks again without them if need be.
 func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest) ([]byte, error) {
-	req.sizes = req.KeysOnly && r.cfg.knows(to, feature.SmallListings)
+	req.sizes = req.KeysOnly && fanout.Understands(r.cfg.Router, to, feature.SmallListings)
 	b, err := r.cfg.Router.Send(ctx, to, router.NumberScan, req.append(nil))
 	if req.sizes && errors.Is(router.DecodeError(req.partitions[0], err), router.ErrMalformed) {
 		req.sizes = false

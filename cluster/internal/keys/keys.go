@@ -9,12 +9,8 @@
 package keys
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keyread"
@@ -79,25 +75,4 @@ type Executor interface {
 func read[Req, Resp any](ctx context.Context, r *router.Router, m *router.Method[Req, Resp], p ring.PartitionID, req Req) (Resp, error) {
 	resp, err := router.Call(ctx, r, m, p, router.Options{Repeatable: true}, req)
 	return resp, router.ReadError(err)
-}
-
-// forEach calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned.
-//
-// A lack of memory cancels nothing. The other nodes answer in any case, and their answers tell the claim how much the next run needs.
-func forEach(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
-	if n == 1 {
-		return fn(ctx, 0)
-	}
-	calls, ctx := errgroup.WithContext(ctx)
-	exhausted := make([]error, n)
-	for i := range n {
-		calls.Go(func() error {
-			err := fn(ctx, i)
-			if errors.Is(err, budget.ErrExhausted) {
-				exhausted[i], err = err, nil
-			}
-			return err
-		})
-	}
-	return cmp.Or(calls.Wait(), cmp.Or(exhausted...))
 }

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -129,32 +127,30 @@ func (r *Lister) scanAll(ctx context.Context, partitions []ring.PartitionID, l L
 		damage  router.DamageRetries
 	)
 	claim := budget.Of(ctx)
-	open, ask, before, begin := partitions, l, claim.Bytes(), time.Now()
-	for attempt, pause := 0, router.MinPause; ; attempt, pause = attempt+1, min(2*pause, router.MaxPause) {
-		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, attempt), ask, entries, open == nil && attempt == 0)
+	open, ask, before := partitions, l, claim.Bytes()
+	loop := fanout.NewLoop(r.cfg.Router, router.MinPause)
+	for {
+		got, rest, err := r.scanLeaders(ctx, r.cfg.Router.Shares(open, loop.Attempt), ask, entries, open == nil && loop.Attempt == 0)
 		switch {
 		case damage.Retry(err):
 		case err != nil:
 			return Page{}, err
 		case len(rest) == 0 && dropped:
-			open, ask, dropped, pause = partitions, l, false, router.MinPause
+			open, ask, dropped, loop.Pause = partitions, l, false, router.MinPause
 		case len(rest) == 0:
 			return merge(append(parts, got...), l), nil
-		case dropped || pause == router.MaxPause && claim.Bytes() > before+budget.Small:
+		case dropped || loop.Pause == router.MaxPause && claim.Bytes() > before+budget.Small:
 			parts, open, dropped = nil, rest, true
 			ask.Limit, ask.KeysOnly = 1, true
 			claim.Set(before)
 		default:
 			parts, open = append(parts, got...), rest
-			if pause == router.MaxPause {
+			if loop.Pause == router.MaxPause {
 				claim.Set(claim.Bytes()) // gives back what it was granted in advance
 			}
 		}
-		if err := r.cfg.Router.CheckMajority(begin, rest); err != nil {
+		if err := loop.Next(ctx, rest); err != nil {
 			return Page{}, err
-		}
-		if !routine.Sleep(ctx, pause) {
-			return Page{}, cmp.Or(r.cfg.Router.CheckMajority(time.Time{}, rest), router.ErrNoLeader)
 		}
 	}
 }
@@ -170,28 +166,26 @@ func (r *Lister) scanLeaders(
 	for _, s := range shares {
 		total += len(s.Partitions)
 	}
-	var mu sync.Mutex // guards rest and testimonies
-	parts = make([]Page, len(shares))
-	err = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
-		to, ps := shares[i].Node, shares[i].Partitions
+	var mu sync.Mutex // guards testimonies
+	parts, rest, err = fanout.Round(ctx, shares, func(ctx context.Context, s router.Share) (Page, []ring.PartitionID, error) {
+		to, ps := s.Node, s.Partitions
 		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
-			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && r.cfg.knows(to, feature.SmallListings)}
-			if len(ps) > 1 && r.cfg.knows(to, feature.KeyIndex) {
+			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && fanout.Understands(r.cfg.Router, to, feature.SmallListings)}
+			if len(ps) > 1 && fanout.Understands(r.cfg.Router, to, feature.KeyIndex) {
 				req.entries = entries
 			}
 			req.witnessed = witnessed
 			return r.scanNode(ctx, to, req, &t)
 		}
-		if l.Delimiter != "" && !r.cfg.knows(to, feature.FoldedListings) {
+		if l.Delimiter != "" && !fanout.Understands(r.cfg.Router, to, feature.FoldedListings) {
 			scan = folderWalk{scan, ps}.run
 		}
 		got, left, err := scan(l.share(len(ps), total))
 		mu.Lock()
 		defer mu.Unlock()
-		rest = append(rest, left...)
-		parts[i], testimonies[to] = got, t
-		return err
+		testimonies[to] = t
+		return got, left, err
 	})
 	for i, s := range shares {
 		if witnessed && !testimonies[s.Node].confirmedBy(testimonies) {
@@ -214,17 +208,14 @@ func (l *List) share(some, all int) List {
 // scanNode asks one node for its partitions. It returns those that must be asked for again. It sets t if the node answers.
 func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
-	if to == 0 {
-		return Page{}, ps, nil
-	}
-	if req.Reverse && !r.cfg.knows(to, feature.ReversedListings) {
+	if req.Reverse && !fanout.Understands(r.cfg.Router, to, feature.ReversedListings) {
 		return Page{}, nil, ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
 	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {
 		return Page{}, ps, nil // its build was just replaced by an older one, which the next attempt knows
 	}
-	again := r.notLed(to, ps, &resp, err)
+	again := fanout.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: ps}, resp.notLed, resp.leaders, err)
 	switch {
 	case err == nil:
 		*t = resp.testimony
@@ -233,32 +224,6 @@ func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, 
 		return Page{}, again, nil
 	}
 	return Page{}, nil, err
-}
-
-// notLed returns the partitions for which another attempt may succeed after a node's response or error, and tells the router.
-func (r *Lister) notLed(to ring.NodeID, asked []ring.PartitionID, resp *scanResponse, err error) []ring.PartitionID {
-	if err == nil {
-		for i, p := range resp.notLed {
-			r.cfg.Router.Invalidate(p, to, resp.leaders[i])
-		}
-		// An attempt of a snapshot needs all leaders at once, so it cannot find them by turns as other requests do.
-		for _, p := range asked {
-			if !slices.Contains(resp.notLed, p) {
-				r.cfg.Router.Invalidate(p, 0, to)
-			}
-		}
-		return resp.notLed
-	}
-	if !r.cfg.Router.ShouldRetry(asked[0], to, router.Options{Repeatable: true}, err) {
-		return nil
-	}
-	if errors.Is(err, transport.ErrExpired) { // says nothing about the node: another node's refusal may have canceled the call
-		return asked
-	}
-	for _, p := range asked {
-		r.cfg.Router.Invalidate(p, to, 0)
-	}
-	return asked
 }
 
 func (r *Lister) scanAt(ctx context.Context, to ring.NodeID, req scanRequest) (scanResponse, error) {

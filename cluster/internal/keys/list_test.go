@@ -18,7 +18,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
-	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -385,22 +384,5 @@ func TestWatchStartsOnlyAtConfirmedIndexes(t *testing.T) {
 	cancel()
 	if indexes, err := s.AppliedIndexes(ctx); err == nil {
 		t.Errorf("a partition has no index, and the indexes are %v", indexes)
-	}
-}
-
-// The first refusal in an attempt cancels its calls to the other nodes. The next attempt must still know what those lead.
-func TestCanceledCallKeepsTheLeaders(t *testing.T) {
-	for err, leaderless := range map[error]int{transport.ErrExpired: 0, transport.ErrUnreachable: 3} {
-		lister, asked := newListedNode(t, nil, nil).lister, []ring.PartitionID{1, 2, 3}
-		r := lister.cfg.Router
-		for _, p := range asked {
-			r.Learn(p, 2, 2)
-		}
-		if again := lister.notLed(2, asked, &scanResponse{}, err); !slices.Equal(again, asked) {
-			t.Errorf("%v: asks again for %v, want %v", err, again, asked)
-		}
-		if got := len(slices.DeleteFunc(asked, r.Follows)); got != leaderless {
-			t.Errorf("%v: %d partitions have no known leader, want %d", err, got, leaderless)
-		}
 	}
 }

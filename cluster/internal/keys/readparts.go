@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -80,7 +81,7 @@ func (t *Txns) byLeader(reads []executor.KeysRead) (all []*leaderParts) {
 		leader := t.cfg.Router.Leader(r.Partition)
 		n := slices.IndexFunc(all, func(a *leaderParts) bool { return a.leader == leader })
 		if n < 0 {
-			if leader == 0 || !t.cfg.knows(leader, feature.PartReads) {
+			if leader == 0 || !fanout.Understands(t.cfg.Router, leader, feature.PartReads) {
 				continue
 			}
 			n, all = len(all), append(all, &leaderParts{leader: leader})

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -108,7 +109,7 @@ func (s *SnapshotStream) page(ctx context.Context, l List) (Page, error) {
 	for _, share := range s.shares {
 		total += len(share.Partitions)
 	}
-	err := forEach(ctx, len(s.shares), func(ctx context.Context, i int) error {
+	err := fanout.Each(ctx, len(s.shares), func(ctx context.Context, i int) error {
 		node, ps := s.shares[i].Node, s.shares[i].Partitions
 		req := snapshotRequest{step: stepPage, id: s.id, scanRequest: scanRequest{List: l.share(len(ps), total), partitions: ps, entries: l.entries()}}
 		req.MaxBytes = max(l.MaxBytes/len(s.shares), 1)
@@ -175,7 +176,8 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 		return snapshotResponse{}, s.noLeader(req.partitions)
 	}
 	resp, err := r.callSnapshot(ctx, to, req)
-	switch again := r.notLed(to, req.partitions, &resp.scanResponse, err); {
+	again := fanout.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: req.partitions}, resp.notLed, resp.leaders, err)
+	switch {
 	case len(again) > 0:
 		return resp, s.noLeader(again)
 	case s.retriesDamage(err):

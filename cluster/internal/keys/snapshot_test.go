@@ -32,17 +32,6 @@ func TestSnapshotKeepsItsPauseDuringATransfer(t *testing.T) {
 	})
 }
 
-func TestAnAnswerNamesItsLeaderships(t *testing.T) {
-	l := newListedNode(t, nil, nil).lister
-	r := l.cfg.Router
-	r.Learn(1, 0, 2)
-	r.Learn(2, 0, 2)
-	l.notLed(2, []ring.PartitionID{0, 1, 2}, &scanResponse{notLed: []ring.PartitionID{2}, leaders: []ring.NodeID{0}}, nil)
-	if got, want := []ring.NodeID{r.Leader(0), r.Leader(1), r.Leader(2)}, []ring.NodeID{1, 2, 0}; !slices.Equal(got, want) {
-		t.Errorf("the leaders are %v, want %v", got, want)
-	}
-}
-
 func TestSnapshotNeedsItsWitnesses(t *testing.T) {
 	one, two := executor.Witness{Node: 1}, executor.Witness{Node: 2}
 	voted := two

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -14,17 +15,8 @@ import (
 
 // AppliedIndexes implements watch.Cluster. It asks each leading node once (L2), and then one by one for the partitions that are left.
 func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
-	indexes := s.LeaderIndexes(ctx, nil)
-	if len(indexes) == 0 {
-		return nil, nil
-	}
-	var left []ring.PartitionID
-	for p, index := range indexes {
-		if index == 0 {
-			left = append(left, ring.PartitionID(p))
-		}
-	}
-	err := forEach(ctx, len(left), func(ctx context.Context, i int) (err error) {
+	indexes, left := s.askLeaders(ctx, nil)
+	err := fanout.Each(ctx, len(left), func(ctx context.Context, i int) (err error) {
 		indexes[left[i]], err = s.AppliedIndex(ctx, left[i])
 		return err
 	})
@@ -37,24 +29,40 @@ func (s *WatchSource) AppliedIndexes(ctx context.Context) ([]uint64, error) {
 // LeaderIndexes asks each node that leads some of the partitions once for their AppliedIndex; nil stands for all. The result is by partition,
 // and has 0 for those without an answer.
 func (s *WatchSource) LeaderIndexes(ctx context.Context, asked []ring.PartitionID) []uint64 {
-	indexes := make([]uint64, s.Partitions())
+	indexes, _ := s.askLeaders(ctx, asked)
+	return indexes
+}
+
+// askLeaders is LeaderIndexes, and also returns the partitions without an answer.
+func (s *WatchSource) askLeaders(ctx context.Context, asked []ring.PartitionID) (indexes []uint64, left []ring.PartitionID) {
+	indexes = make([]uint64, s.Partitions())
 	if len(indexes) == 0 {
-		return nil
+		return nil, nil
 	}
 	shares := s.cfg.Router.Shares(asked, 0)
-	_ = forEach(ctx, len(shares), func(ctx context.Context, i int) error {
-		node, partitions := shares[i].Node, shares[i].Partitions
-		if node == 0 || !s.cfg.knows(node, feature.WatchStarts) {
-			return nil
+	answers, left, _ := fanout.Round(ctx, shares, s.askLeader)
+	for i, got := range answers {
+		for j, index := range got {
+			indexes[shares[i].Partitions[j]] = index
 		}
-		if got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions); err == nil && len(got) == len(partitions) {
-			for j, p := range partitions {
-				indexes[p] = got[j]
-			}
+	}
+	return indexes, left
+}
+
+// askLeader returns the indexes of a share. It returns no error, which would cancel the calls to the other nodes.
+func (s *WatchSource) askLeader(ctx context.Context, share router.Share) (indexes []uint64, left []ring.PartitionID, _ error) {
+	if fanout.Understands(s.cfg.Router, share.Node, feature.WatchStarts) {
+		indexes, _ = router.CallNode(ctx, s.cfg.Router, share.Node, &s.appliedIndexes, 0, share.Partitions) // none after an error
+	}
+	if len(indexes) != len(share.Partitions) {
+		return nil, share.Partitions, nil
+	}
+	for i, p := range share.Partitions {
+		if indexes[i] == 0 {
+			left = append(left, p)
 		}
-		return nil
-	})
-	return indexes
+	}
+	return indexes, left, nil
 }
 
 // PartitionIndex is AppliedIndexes for a watch of one partition.

@@ -3,10 +3,10 @@ package lostkeys
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/ring"
@@ -100,20 +100,5 @@ func (s *Service) call(ctx context.Context, to ring.NodeID, p ring.PartitionID, 
 func (s *Service) askAll(ctx context.Context, nodes []ring.NodeID, p ring.PartitionID, r request) map[ring.NodeID]response {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	var (
-		calls   sync.WaitGroup
-		mu      sync.Mutex
-		answers = make(map[ring.NodeID]response)
-	)
-	for _, id := range nodes {
-		calls.Go(func() {
-			if a, err := s.call(ctx, id, p, r); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[id] = a
-			}
-		})
-	}
-	calls.Wait()
-	return answers
+	return fanout.Collect(nodes, func(id ring.NodeID) (response, error) { return s.call(ctx, id, p, r) })
 }

@@ -6,18 +6,15 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -41,36 +38,41 @@ type groupsAnswer struct {
 	Survey []worker.GroupMembers       `json:"survey,omitempty"`
 }
 
+type groupMembers = map[ring.PartitionID]worker.Members
+
 // Members asks each node once which replicas the groups have that it leads. A group is in the result only if its leader has confirmed
 // during the call that a majority follows it. Nothing is known of the others.
 func (g *Groups) Members(ctx context.Context, groups []ring.PartitionID) map[ring.PartitionID]worker.Members {
-	found := make(map[ring.PartitionID]worker.Members, len(groups))
-	if len(groups) == 0 {
-		return found
-	}
-	ctx, cancel := context.WithTimeout(ctx, g.router.Allow(answerTime, answerRoundTrips))
-	defer cancel()
-	var mu sync.Mutex // guards found
-	var calls sync.WaitGroup
-	for _, share := range g.router.Shares(groups, rand.N(MaxReplicas)) { // where no leader is known, each call tries another replica
-		calls.Go(func() {
-			led := g.askLeader(ctx, share)
-			mu.Lock()
-			defer mu.Unlock()
-			maps.Copy(found, led)
-		})
-	}
-	calls.Wait()
+	found := make(groupMembers, len(groups))
+	g.askLeaders(ctx, groups, found)
 	return found
 }
 
+// askLeaders adds the result of Members to found, and returns the groups that it lacks.
+func (g *Groups) askLeaders(ctx context.Context, groups []ring.PartitionID, found groupMembers) []ring.PartitionID {
+	if len(groups) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.router.Allow(answerTime, answerRoundTrips))
+	defer cancel()
+	shares := g.router.Shares(groups, rand.N(MaxReplicas)) // where no leader is known, each call tries another replica
+	answers, left, _ := fanout.Round(ctx, shares, func(ctx context.Context, s router.Share) (groupMembers, []ring.PartitionID, error) {
+		led := g.askLeader(ctx, s)
+		return led, slices.DeleteFunc(slices.Clone(s.Partitions), func(p ring.PartitionID) bool { _, ok := led[p]; return ok }), nil
+	})
+	for _, led := range answers {
+		maps.Copy(found, led)
+	}
+	return left
+}
+
 // awaitMembers repeats Members for the groups that are missing. It returns those too, once ctx ends or one has lost its majority.
-func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (found map[ring.PartitionID]worker.Members, missing []ring.PartitionID) {
-	found, missing = make(map[ring.PartitionID]worker.Members), slices.Clone(groups)
-	for begin := time.Now(); ; {
-		maps.Copy(found, g.Members(ctx, missing))
-		missing = slices.DeleteFunc(missing, func(p ring.PartitionID) bool { _, ok := found[p]; return ok })
-		if len(missing) == 0 || g.router.CheckMajority(begin, missing) != nil || !routine.Sleep(ctx, router.MaxPause) {
+func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (found groupMembers, missing []ring.PartitionID) {
+	found, missing = make(groupMembers), groups
+	loop := fanout.NewLoop(g.router, router.MaxPause)
+	for {
+		missing = g.askLeaders(ctx, missing, found)
+		if len(missing) == 0 || loop.Next(ctx, missing) != nil {
 			return found, missing
 		}
 	}
@@ -78,10 +80,7 @@ func (g *Groups) awaitMembers(ctx context.Context, groups []ring.PartitionID) (f
 
 // askLeader returns the members of those groups of a share that its node confirms to lead.
 func (g *Groups) askLeader(ctx context.Context, share router.Share) map[ring.PartitionID]worker.Members {
-	if share.Node == 0 {
-		return nil
-	}
-	if !understands(g.router, share.Node, feature.GroupQueries) {
+	if !fanout.Understands(g.router, share.Node, feature.GroupQueries) {
 		return g.askForEach(ctx, share)
 	}
 	answer, err := router.CallNode(ctx, g.router, share.Node, &g.query, 0, groupsQuery{Led: share.Partitions})
@@ -95,11 +94,6 @@ func (g *Groups) askLeader(ctx context.Context, share router.Share) map[ring.Par
 		}
 	}
 	return led
-}
-
-// understands reports whether the build of a node, which may be this one, has the methods of a level.
-func understands(r *router.Router, id ring.NodeID, level feature.Level) bool {
-	return id == r.Self() || r.Level(id) >= level
 }
 
 func (g *Groups) answer(ctx context.Context, _ ring.PartitionID, q groupsQuery) (groupsAnswer, error) {
@@ -150,17 +144,14 @@ func (g *Groups) Lost(ctx context.Context, s *meta.State, dead ring.NodeID, part
 	ctx, cancel := context.WithTimeout(ctx, g.router.Allow(answerTime, answerRoundTrips))
 	defer cancel()
 	answers := make([]groupsAnswer, len(others))
-	calls, ctx := errgroup.WithContext(ctx)
-	for i, m := range others {
-		calls.Go(func() (err error) {
-			if !understands(g.router, m.ID, feature.GroupQueries) {
-				return errOlderBuild
-			}
-			answers[i], err = router.CallNode(ctx, g.router, m.ID, &g.query, 0, groupsQuery{Survey: true})
-			return err
-		})
-	}
-	if calls.Wait() != nil {
+	err := fanout.Each(ctx, len(others), func(ctx context.Context, i int) (err error) {
+		if !fanout.Understands(g.router, others[i].ID, feature.GroupQueries) {
+			return errOlderBuild
+		}
+		answers[i], err = router.CallNode(ctx, g.router, others[i].ID, &g.query, 0, groupsQuery{Survey: true})
+		return err
+	})
+	if err != nil {
 		return nil
 	}
 	var reports []worker.GroupMembers

@@ -32,8 +32,12 @@ func areas() []area {
 		{
 			"reads",
 			slices.Concat(in("cluster/internal/keyread", "*"), in("cluster/executor", "reads view* follower batch leaderships request"),
+				in("cluster/internal/fanout", "*"),
 				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal snapshotviews tokens* watchstart")),
-			[]string{"cluster/internal/keyread", "cluster/executor", "cluster/internal/keys", "cluster"},
+			[]string{
+				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout",
+				"cluster/internal/keys", "cluster",
+			},
 		},
 		{"access", in("api/server", "access dispatch origin plain token longrequest"), []string{"api/server"}},
 		{"repeats", in("api/client", "attempt outcome transact merge many* batch learned credential update"), []string{"api/client"}},

@@ -1,0 +1,68 @@
+// Package fanout makes concurrent calls to many nodes: one to each member (All, Each, Collect), or one to each node that leads some of
+// many partitions (Round, Loop). For a single partition, use router.Route.
+//
+// Every function returns only after all its calls have returned. Messages, time limits and memory accounting are the caller's.
+package fanout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// All calls fn with 0 to n-1 concurrently.
+func All(n int, fn func(i int)) {
+	var calls sync.WaitGroup
+	for i := range n {
+		calls.Go(func() { fn(i) })
+	}
+	calls.Wait()
+}
+
+// Each calls fn with 0 to n-1 concurrently, and waits for all calls. The first error cancels the others, and is returned.
+//
+// A lack of memory cancels nothing. The other nodes answer in any case, and their answers tell the claim how much the next run needs.
+func Each(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
+	if n == 1 {
+		return fn(ctx, 0)
+	}
+	calls, ctx := errgroup.WithContext(ctx)
+	exhausted := make([]error, n)
+	for i := range n {
+		calls.Go(func() error {
+			err := fn(ctx, i)
+			if errors.Is(err, budget.ErrExhausted) {
+				exhausted[i], err = err, nil
+			}
+			return err
+		})
+	}
+	return cmp.Or(calls.Wait(), cmp.Or(exhausted...))
+}
+
+// Collect calls all nodes concurrently, and returns the answers of the calls that succeed.
+func Collect[T any](nodes []ring.NodeID, call func(ring.NodeID) (T, error)) map[ring.NodeID]T {
+	var mu sync.Mutex // guards answers
+	answers := make(map[ring.NodeID]T)
+	All(len(nodes), func(i int) {
+		if a, err := call(nodes[i]); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			answers[nodes[i]] = a
+		}
+	})
+	return answers
+}
+
+// Understands reports whether the build of a node, which may be this one, has the methods of a level.
+func Understands(r *router.Router, id ring.NodeID, level feature.Level) bool {
+	return id == r.Self() || r.Level(id) >= level
+}

@@ -1,0 +1,88 @@
+package fanout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
+)
+
+// Round calls ask for each share, as Each does. ask returns its node's answer, and the partitions that the answer lacks. Round returns
+// the answers in the order of the shares, and in ascending order the partitions that are left: these, and those without a known node.
+func Round[T any](
+	ctx context.Context, shares []router.Share, ask func(context.Context, router.Share) (T, []ring.PartitionID, error),
+) (answers []T, left []ring.PartitionID, err error) {
+	answers = make([]T, len(shares))
+	lacking := make([][]ring.PartitionID, len(shares))
+	err = Each(ctx, len(shares), func(ctx context.Context, i int) (err error) {
+		lacking[i] = shares[i].Partitions
+		if shares[i].Node != 0 {
+			answers[i], lacking[i], err = ask(ctx, shares[i])
+		}
+		return err
+	})
+	left = slices.Concat(lacking...)
+	slices.Sort(left)
+	return answers, left, err
+}
+
+// Reroute updates the router after a repeatable call for a share, and returns the partitions for which another attempt may succeed.
+// Unless the call has failed with err, the node leads all of the share but notLed. For those it has named leaders, 0 if it knows none.
+func Reroute(r *router.Router, asked router.Share, notLed []ring.PartitionID, leaders []ring.NodeID, err error) []ring.PartitionID {
+	if err == nil {
+		for i, p := range notLed {
+			r.Invalidate(p, asked.Node, leaders[i])
+		}
+		// An attempt of a snapshot needs all leaders at once, so it cannot find them by turns as other requests do.
+		for _, p := range asked.Partitions {
+			if !slices.Contains(notLed, p) {
+				r.Invalidate(p, 0, asked.Node)
+			}
+		}
+		return notLed
+	}
+	if !r.ShouldRetry(asked.Partitions[0], asked.Node, router.Options{Repeatable: true}, err) {
+		return nil
+	}
+	if errors.Is(err, transport.ErrExpired) { // says nothing about the node: another node's refusal may have canceled the call
+		return asked.Partitions
+	}
+	for _, p := range asked.Partitions {
+		r.Invalidate(p, asked.Node, 0)
+	}
+	return asked.Partitions
+}
+
+// Loop paces the rounds of one request, and decides when it gives up.
+type Loop struct {
+	Attempt int           // the number of the present round, from 0
+	Pause   time.Duration // after the present round; it doubles up to router.MaxPause
+
+	router *router.Router
+	begin  time.Time
+}
+
+// NewLoop returns the Loop of a request that begins now, with its first pause.
+func NewLoop(r *router.Router, pause time.Duration) *Loop {
+	return &Loop{Pause: pause, router: r, begin: time.Now()}
+}
+
+// Next waits for the next round. It returns a router.ErrNoLeader if ctx ends, or if one of the partitions that are left has lost its
+// majority: see Router.CheckMajority.
+func (l *Loop) Next(ctx context.Context, left []ring.PartitionID) error {
+	if err := l.router.CheckMajority(l.begin, left); err != nil {
+		return err
+	}
+	if !routine.Sleep(ctx, l.Pause) {
+		return cmp.Or(l.router.CheckMajority(time.Time{}, left), router.ErrNoLeader)
+	}
+	l.Attempt++
+	l.Pause = min(2*l.Pause, router.MaxPause)
+	return nil
+}
