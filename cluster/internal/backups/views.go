@@ -7,17 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/pinned"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/position"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -89,14 +88,18 @@ type Views struct {
 	cfg    Config
 	method router.Method[Request, []byte]
 	pace   pace
-
-	mu   sync.Mutex // guards open
-	open map[uint64]*backupView
+	open   *pinned.Registry[*backupView]
 }
 
 // NewViews returns the Views of a node.
 func NewViews(cfg Config) *Views {
-	b := &Views{cfg: cfg, open: make(map[uint64]*backupView)}
+	b := &Views{cfg: cfg}
+	// There is no pool: the Taker limits the backups, and snapshot streams that fill theirs must not keep a backup from running.
+	b.open = pinned.New[*backupView](pinned.Config{
+		Context: cfg.Context, Go: cfg.Go, DiskUsage: cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
+		ErrIdle:     errors.New("the backup was not read for too long"),
+		ErrDiskFull: fmt.Errorf("%w: node %s gave up the backup, because a backup keeps old data on the disk", diskspace.ErrFull, cfg.Name),
+	})
 	b.method = router.Register(cfg.Router, router.NumberBackup,
 		router.EncodeJSON[Request], router.DecodeJSON[Request], router.SameBytes, router.DecodeBytes, b.handle)
 	return b
@@ -107,19 +110,15 @@ func (b *Views) Ask(ctx context.Context, to ring.NodeID, r Request) ([]byte, err
 	return router.CallNode(ctx, b.cfg.Router, to, &b.method, 0, r)
 }
 
-// backupView is the view of one backup.
+// backupView is the view of one backup. One step uses it at a time.
 type backupView struct {
-	used    chan struct{} // receives a token at every use
-	closing context.CancelCauseFunc
-
-	// reading has a token while the view is read, and guards what follows. It is no mutex, since a step may wait for other nodes.
-	reading chan struct{}
-	view    engine.View
-	zstd    *backupfile.Compressor
-	err     error      // why the view is closed
-	parts   []viewPart // in ascending order
-	prefix  []byte     // of the readPlan
+	view   engine.View
+	zstd   *backupfile.Compressor
+	parts  []viewPart // in ascending order
+	prefix []byte     // of the readPlan
 }
+
+func (v *backupView) Close() { v.view.Close() }
 
 // viewPart is a partition in a view.
 type viewPart struct {
@@ -155,22 +154,16 @@ func (b *Views) handle(ctx context.Context, _ ring.PartitionID, r Request) ([]by
 		b.close(r.ID)
 		return nil, nil
 	}
-	b.mu.Lock()
-	v := b.open[r.ID]
-	b.mu.Unlock()
-	if v == nil {
-		return nil, errNoView
-	}
-	routine.Signal(v.used)
-	select {
-	case v.reading <- struct{}{}:
-		defer func() { <-v.reading }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	if v.err != nil {
-		return nil, v.err
-	}
+	var answer []byte
+	err := b.open.Use(ctx, r.ID, func(v *backupView) (err error) {
+		answer, err = b.readStep(ctx, v, r)
+		return err
+	})
+	return answer, err
+}
+
+// readStep executes a step that reads a view.
+func (b *Views) readStep(ctx context.Context, v *backupView, r Request) ([]byte, error) {
 	switch r.Step {
 	case stepInDoubt:
 		return v.describe()
@@ -220,7 +213,7 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	err := b.confirm(ctx, led)
 	zstd, zstdErr := backupfile.NewCompressor()
 	err = errors.Join(err, zstdErr)
-	v := &backupView{used: make(chan struct{}, 1), reading: make(chan struct{}, 1), zstd: zstd}
+	v := &backupView{zstd: zstd}
 	opened := make(chan engine.View, 1)
 	if !b.cfg.Executor.Do(func(w *worker.Worker) {
 		defer b.pace.end(id)
@@ -247,13 +240,7 @@ func (b *Views) openView(ctx context.Context, id uint64, led []worker.Led) error
 	for _, l := range led {
 		v.parts = append(v.parts, viewPart{Led: l})
 	}
-	viewCtx, cancel := context.WithCancelCause(b.cfg.Context)
-	v.closing = cancel
-	b.mu.Lock()
-	b.open[id] = v
-	b.mu.Unlock()
-	b.cfg.Go(func() { b.watch(viewCtx, id, v) })
-	return nil
+	return b.open.Keep(id, v)
 }
 
 // confirm is ReadIndex for all partitions at once. ViewHeld finds their terms unchanged since the hold, so it was in these terms.
@@ -269,41 +256,8 @@ func (b *Views) confirm(ctx context.Context, led []worker.Led) error {
 	return err
 }
 
-// watch closes a view at its end, if nobody reads it, or if the disk fills up: the engine cannot reclaim what a view shows.
-func (b *Views) watch(ctx context.Context, id uint64, v *backupView) {
-	ticks := time.Tick(time.Second)
-	why := errNoView
-	for used := time.Now(); ctx.Err() == nil && errors.Is(why, errNoView); {
-		select {
-		case <-ctx.Done():
-		case <-v.used:
-			used = time.Now()
-		case <-ticks:
-			switch {
-			case time.Since(used) > maxViewIdle:
-				why = errors.New("the backup was not read for too long")
-			case b.cfg.DiskUsage() >= worker.Tight:
-				why = fmt.Errorf("%w: node %s gave up the backup, because a backup keeps old data on the disk", diskspace.ErrFull, b.cfg.Name)
-			}
-		}
-	}
-	v.reading <- struct{}{}
-	v.err = why
-	v.view.Close()
-	<-v.reading
-	routine.Sleep(ctx, time.Minute) // unless the backup has ended, it hears why
-	b.mu.Lock()
-	delete(b.open, id)
-	b.mu.Unlock()
-}
-
 func (b *Views) close(id uint64) {
-	b.mu.Lock()
-	v := b.open[id]
-	b.mu.Unlock()
-	if v != nil {
-		v.closing(errNoView)
-	}
+	b.open.Close(id)
 	b.cfg.Executor.Do(func(w *worker.Worker) {
 		w.Release(id)
 		b.pace.end(id)

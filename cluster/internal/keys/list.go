@@ -9,10 +9,12 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/internal/pinned"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // List asks for one page of the keys in [Start, End), in byte order over all partitions.
@@ -53,15 +55,17 @@ type Page struct {
 type Lister struct {
 	cfg          Config
 	store        *Store
-	views        openViews
+	views        *pinned.Registry[engine.View] // of the streams of all nodes (S4)
 	snapshotStep router.Method[snapshotRequest, snapshotResponse]
 }
 
 // NewLister returns the Lister of a node.
 func NewLister(store *Store) *Lister {
 	r := &Lister{cfg: store.cfg, store: store}
-	r.cfg.Views = cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views)
-	r.views.cfg, r.views.views = &r.cfg, make(map[uint64]*openView)
+	r.views = pinned.New[engine.View](pinned.Config{
+		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
+		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),
+	})
 	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
 	r.snapshotStep = router.Register(r.cfg.Router, router.NumberSnapshot,
 		encodeSnapshotRequest, decodeSnapshotRequest, encodeSnapshotResponse, decodeSnapshotResponse, r.snapshotLocal)

@@ -19,6 +19,12 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
+// maxViewIdle is how long the view of a stream stays open without a request. Between two pages its node may wait a minute for the
+// client, and another for memory.
+const maxViewIdle = 150 * time.Second
+
+var errNoView = errors.New("a node has closed its view of the snapshot: it restarted, its disk is nearly full, or the stream stalled")
+
 // snapshotStep is what the reader of a snapshot asks a leader for. The numbers travel between nodes.
 type snapshotStep uint8
 
@@ -57,7 +63,9 @@ func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snap
 // viewLocal executes a step that opens or reads a view.
 func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snapshotResponse, err error) {
 	if req.step == stepPage {
-		err = r.views.use(req.id, func(v engine.View) error { return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse) })
+		err = r.views.Use(context.WithoutCancel(ctx), req.id, func(v engine.View) error { // it waits only for a local scan
+			return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse)
+		})
 		if err == nil && len(resp.notLed) > 0 { // openMarked has seen all replicas in this view
 			err = fmt.Errorf("the view of a snapshot lacks partition %d", resp.notLed[0])
 		}
@@ -68,7 +76,7 @@ func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snaps
 	case v == nil:
 		return resp, err
 	case req.step == stepOpen:
-		return resp, r.views.keep(req.id, v)
+		return resp, r.views.Keep(req.id, v)
 	}
 	defer v.Close()
 	err = r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse)
@@ -172,7 +180,7 @@ func (r *Lister) noticeLocal(n notice) {
 			r.delayExpiry(0)
 		}
 	case noticeClose:
-		r.views.close(n.id)
+		r.views.Close(n.id)
 	}
 }
 

@@ -32,10 +32,10 @@ func areas() []area {
 		{
 			"reads",
 			slices.Concat(in("cluster/internal/keyread", "*"), in("cluster/executor", "reads view* follower batch leaderships request"),
-				in("cluster/internal/fanout", "*"),
-				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal snapshotviews tokens* watchstart")),
+				in("cluster/internal/fanout", "*"), in("cluster/internal/pinned", "*"),
+				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal tokens* watchstart")),
 			[]string{
-				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout",
+				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout", "cluster/internal/pinned",
 				"cluster/internal/keys", "cluster",
 			},
 		},
