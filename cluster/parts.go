@@ -48,10 +48,10 @@ func (n *Node) buildParts() (err error) {
 		Context: n.ctx, Go: n.tasks.Go,
 	}
 	n.store = keys.NewStore(data)
-	n.lister = keys.NewLister(n.store)
+	n.lister = keys.NewLister(data, n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
-	n.tokens = keys.NewTokens(n.lister, n.txns)
+	n.tokens = keys.NewTokens(data, n.store, n.lister, n.txns)
 	n.buildMonitor()
 	n.buildMembership()
 	n.batches = keys.NewBatches(n.store)

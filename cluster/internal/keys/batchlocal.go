@@ -96,7 +96,7 @@ func (b *batch) read(ctx context.Context, groups []*executor.GroupRead) {
 			if it.ExpiresAt > 0 {
 				clock, _ = g.Shows(v) // Open has made its check
 			}
-			b.Ops[i].Item = newItem(it, g.Partition, clock)
+			b.Ops[i].Item = NewItem(it, g.Partition, clock)
 			b.end(i, nil)
 		}
 	}

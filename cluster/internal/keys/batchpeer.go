@@ -94,7 +94,7 @@ func (b *batch) takeResults(claim *budget.Claim, m *message, answer []byte) (tic
 		}
 		m.ops[at] = -1
 	}
-	return decoded(&d, ticket)
+	return Decoded(&d, ticket)
 }
 
 // takeResult takes one result, which is a part of an answer of so many bytes.
@@ -150,7 +150,7 @@ func (bs *Batches) serve(ctx context.Context, _ ring.NodeID, _ ring.PartitionID,
 // serveRest answers a request for further results.
 func (bs *Batches) serveRest(ctx context.Context, _ ring.NodeID, _ ring.PartitionID, body []byte) ([]byte, error) {
 	d := codec.NewDecoder(body)
-	ticket, err := decoded(&d, d.Uvarint())
+	ticket, err := Decoded(&d, d.Uvarint())
 	if err != nil {
 		return nil, err
 	}
@@ -232,13 +232,13 @@ func decodeMessage(body []byte) (req Batch, lockWait time.Duration, err error) {
 	req.Ops = make([]BatchOp, n)
 	for i := range req.Ops {
 		op := &req.Ops[i]
-		if op.Item.Partition, op.Get = nextPartition(&d), d.Bool(); op.Get {
+		if op.Item.Partition, op.Get = NextPartition(&d), d.Bool(); op.Get {
 			op.Key = bytes.Clone(d.NonEmpty())
 		} else {
 			op.cmd = bytes.Clone(d.NonEmpty())
 		}
 	}
-	req, err = decoded(&d, req)
+	req, err = Decoded(&d, req)
 	return req, lockWait, err
 }
 
@@ -257,7 +257,7 @@ func (b *batch) encodeAnswer(ticket uint64) []byte {
 		case op.Err != nil:
 			status, body = router.EncodeError(op.Err)
 		case op.Get:
-			body = appendItem(body[:0], &op.Item)
+			body = AppendItem(body[:0], &op.Item)
 		default:
 			body = command.AppendResult(body[:0], command.Result{Status: op.Status, Version: op.Item.Version})
 		}

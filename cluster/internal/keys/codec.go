@@ -19,8 +19,8 @@ import (
 // partition first, and its decoder gets the rest. Integers are uvarints and byte strings have their length before them, unless a
 // comment says otherwise.
 
-// decoded returns v, which was read from d, or ErrMalformed if d has failed or has bytes left.
-func decoded[T any](d *codec.Decoder, v T) (T, error) {
+// Decoded returns v, which was read from d, or ErrMalformed if d has failed or has bytes left.
+func Decoded[T any](d *codec.Decoder, v T) (T, error) {
 	if d.Finish() != nil {
 		return *new(T), router.ErrMalformed
 	}
@@ -65,16 +65,16 @@ func encodeGet(p ring.PartitionID, r getRequest) []byte {
 
 func decodeGet(b []byte) (getRequest, error) {
 	d := codec.NewDecoder(b)
-	return decoded(&d, getRequest{stale: d.Byte() == 1, key: d.Next(max(len(b)-1, 0))})
+	return Decoded(&d, getRequest{stale: d.Byte() == 1, key: d.Next(max(len(b)-1, 0))})
 }
 
 func encodeItem(it Item) []byte {
 	const numbers = 40 // bytes at most, beside the three fields
-	return appendItem(make([]byte, 0, len(it.Key)+len(it.ContentType)+len(it.Value)+numbers), &it)
+	return AppendItem(make([]byte, 0, len(it.Key)+len(it.ContentType)+len(it.Value)+numbers), &it)
 }
 
-// appendItem encodes version, TTL left in ms (0: none), partition, key, content type and value.
-func appendItem(dst []byte, it *Item) []byte {
+// AppendItem encodes version, TTL left in ms (0: none), partition, key, content type and value.
+func AppendItem(dst []byte, it *Item) []byte {
 	dst = codec.AppendUvarints(dst, uint64(it.Version), uint64(it.TTL/time.Millisecond), uint64(it.Partition))
 	dst = codec.AppendBytes(dst, it.Key)
 	dst = codec.AppendBytes(dst, []byte(it.ContentType))
@@ -83,16 +83,18 @@ func appendItem(dst []byte, it *Item) []byte {
 
 func decodeItem(b []byte) (Item, error) {
 	d := codec.NewDecoder(b)
-	return decoded(&d, nextItem(&d))
+	return Decoded(&d, NextItem(&d))
 }
 
-func nextItem(d *codec.Decoder) (it Item) {
-	it.Version, it.TTL, it.Partition = command.Version(d.Uvarint()), nextMillis(d, math.MaxInt64), nextPartition(d)
+// NextItem decodes what AppendItem has encoded.
+func NextItem(d *codec.Decoder) (it Item) {
+	it.Version, it.TTL, it.Partition = command.Version(d.Uvarint()), nextMillis(d, math.MaxInt64), NextPartition(d)
 	it.Key, it.ContentType, it.Value = d.Bytes(), string(d.Bytes()), d.Bytes()
 	return it
 }
 
-func nextPartition(d *codec.Decoder) ring.PartitionID {
+// NextPartition decodes a partition from a uvarint.
+func NextPartition(d *codec.Decoder) ring.PartitionID {
 	return ring.PartitionID(d.UpTo(math.MaxUint16))
 }
 
@@ -128,11 +130,11 @@ func (r *scanRequest) append(dst []byte) []byte {
 	if r.entries > 0 {
 		dst = binary.AppendUvarint(dst, uint64(r.entries))
 	}
-	return appendPartitions(dst, r.partitions)
+	return AppendPartitions(dst, r.partitions)
 }
 
-// appendPartitions encodes their number, and each as a u16.
-func appendPartitions(dst []byte, partitions []ring.PartitionID) []byte {
+// AppendPartitions encodes their number, and each as a u16.
+func AppendPartitions(dst []byte, partitions []ring.PartitionID) []byte {
 	dst = binary.AppendUvarint(slices.Grow(dst, 3+2*len(partitions)), uint64(len(partitions)))
 	for _, p := range partitions {
 		dst = router.AppendPartition(dst, p)
@@ -140,7 +142,8 @@ func appendPartitions(dst []byte, partitions []ring.PartitionID) []byte {
 	return dst
 }
 
-func nextPartitions(d *codec.Decoder) []ring.PartitionID {
+// NextPartitions decodes what AppendPartitions has encoded.
+func NextPartitions(d *codec.Decoder) []ring.PartitionID {
 	b := d.Next(2 * int(d.UpTo(math.MaxUint16)))
 	if len(b) == 0 {
 		return nil
@@ -153,12 +156,12 @@ func nextPartitions(d *codec.Decoder) []ring.PartitionID {
 }
 
 func encodePartitions(p ring.PartitionID, partitions []ring.PartitionID) []byte {
-	return appendPartitions(router.AppendPartition(nil, p), partitions)
+	return AppendPartitions(router.AppendPartition(nil, p), partitions)
 }
 
 func decodePartitions(b []byte) ([]ring.PartitionID, error) {
 	d := codec.NewDecoder(b)
-	return decoded(&d, nextPartitions(&d))
+	return Decoded(&d, NextPartitions(&d))
 }
 
 // encodeIndexes encodes indexes to the end.
@@ -169,7 +172,7 @@ func decodeIndexes(b []byte) (indexes []uint64, err error) {
 	for len(d.Rest) > 0 {
 		indexes = append(indexes, d.Uvarint())
 	}
-	return decoded(&d, indexes)
+	return Decoded(&d, indexes)
 }
 
 func decodeScanRequest(b []byte) (req scanRequest, err error) {
@@ -189,8 +192,8 @@ func decodeScanRequest(b []byte) (req scanRequest, err error) {
 	if flags&scanEntries != 0 {
 		req.entries = int(d.UpTo(maxEntries))
 	}
-	req.partitions, req.witnessed = nextPartitions(&d), flags&scanWitnessed != 0
-	return decoded(&d, req)
+	req.partitions, req.witnessed = NextPartitions(&d), flags&scanWitnessed != 0
+	return Decoded(&d, req)
 }
 
 // append encodes a byte, 1 if Next follows; the number of partitions that are not led, and each with its leader; then items to the end.
@@ -209,7 +212,7 @@ func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
 		dst = codec.AppendUvarints(dst, uint64(p), uint64(r.leaders[i]))
 	}
 	for i := range r.Items {
-		dst = appendItem(dst, &r.Items[i])
+		dst = AppendItem(dst, &r.Items[i])
 		if req.omit {
 			dst = binary.AppendUvarint(dst, uint64(r.Items[i].Omitted))
 		}
@@ -238,10 +241,10 @@ func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err erro
 		resp.Next = d.Bytes()
 	}
 	for n := d.Uvarint(); n > 0 && d.Err == nil; n-- {
-		resp.notLed, resp.leaders = append(resp.notLed, nextPartition(&d)), append(resp.leaders, ring.NodeID(d.Uint32()))
+		resp.notLed, resp.leaders = append(resp.notLed, NextPartition(&d)), append(resp.leaders, ring.NodeID(d.Uint32()))
 	}
 	for len(d.Rest) > 0 {
-		it := nextItem(&d)
+		it := NextItem(&d)
 		if req.omit {
 			it.Omitted = int(d.UpTo(command.MaxValueBytes))
 		}
@@ -251,11 +254,11 @@ func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err erro
 			it.Size = -1
 		}
 		if resp.Items == nil { // the others are likely to be as long
-			resp.Items = make([]Item, 0, min(req.Limit, 2+len(d.Rest)/(it.bytes()+1)))
+			resp.Items = make([]Item, 0, min(req.Limit, 2+len(d.Rest)/(sizeOf(&it)+1)))
 		}
 		resp.Items = append(resp.Items, it)
 	}
-	return decoded(&d, resp)
+	return Decoded(&d, resp)
 }
 
 type readKeysRequest struct{ keys, locks [][]byte }
@@ -277,7 +280,7 @@ func decodeReadKeys(b []byte) (req readKeysRequest, err error) {
 	for len(d.Rest) > 0 {
 		req.locks = append(req.locks, d.Bytes())
 	}
-	return decoded(&d, req)
+	return Decoded(&d, req)
 }
 
 func decodeName(b []byte) ([]byte, error) {
@@ -298,7 +301,7 @@ func decodeLease(b []byte) (lease.Lease, error) {
 	if l.Owner = string(d.Next(len(d.Rest))); l.FencingToken == 0 {
 		d.Fail(codec.ErrEmpty)
 	}
-	return decoded(&d, l)
+	return Decoded(&d, l)
 }
 
 // encodeHistoryQuery encodes the wait in ms, the bytes, the number of wants, and of each the partition and the index. Since level 5 a
@@ -318,12 +321,12 @@ func decodeHistoryQuery(b []byte) (watch.Query, error) {
 	d := codec.NewDecoder(b)
 	q := watch.Query{Wait: nextMillis(&d, maxHistoryWait), MaxBytes: int(d.UpTo(maxHistoryBytes))}
 	for n := d.UpTo(maxHistoryWants); n > 0 && d.Err == nil; n-- {
-		q.Wants = append(q.Wants, watch.Want{Partition: nextPartition(&d), After: d.Uvarint()})
+		q.Wants = append(q.Wants, watch.Want{Partition: NextPartition(&d), After: d.Uvarint()})
 	}
 	if len(d.Rest) > 0 {
 		q.Prefix = d.Bytes()
 	}
-	return decoded(&d, q)
+	return Decoded(&d, q)
 }
 
 // encodeHistoryAnswers encodes of each answer the partition, the status and, if it has one, the history.
@@ -341,7 +344,7 @@ func encodeHistoryAnswers(answers []watch.Answer) (dst []byte) {
 func decodeHistoryAnswers(b []byte) (answers []watch.Answer, err error) {
 	d := codec.NewDecoder(b)
 	for len(d.Rest) > 0 {
-		a := watch.Answer{Partition: nextPartition(&d), Status: watch.ReadStatus(d.UpTo(uint64(watch.NoReplica)))}
+		a := watch.Answer{Partition: NextPartition(&d), Status: watch.ReadStatus(d.UpTo(uint64(watch.NoReplica)))}
 		if a.Status == watch.Found && d.Err == nil {
 			if a.History, err = change.DecodeHistory(d.Bytes()); err != nil {
 				return nil, err
@@ -349,5 +352,5 @@ func decodeHistoryAnswers(b []byte) (answers []watch.Answer, err error) {
 		}
 		answers = append(answers, a)
 	}
-	return decoded(&d, answers)
+	return Decoded(&d, answers)
 }

@@ -33,7 +33,7 @@ func drawItem(t *rapid.T) Item {
 func TestItemRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawItem(t)
-		got, err := decodeItem(appendItem(nil, &want))
+		got, err := decodeItem(AppendItem(nil, &want))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%+v became %+v, %v", want, got, err)
 		}
@@ -89,7 +89,7 @@ func TestScanAnswerRoundTrip(t *testing.T) {
 }
 
 func FuzzDecodeItem(f *testing.F) {
-	f.Add(appendItem(nil, &Item{Item: storage.Item{Key: []byte("k"), Value: []byte("v"), Version: 7}}))
+	f.Add(AppendItem(nil, &Item{Item: storage.Item{Key: []byte("k"), Value: []byte("v"), Version: 7}}))
 	f.Add([]byte{})
 	f.Add([]byte{1, 2, 3, 0xff, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -97,7 +97,7 @@ func FuzzDecodeItem(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := decodeItem(appendItem(nil, &it))
+		again, err := decodeItem(AppendItem(nil, &it))
 		if err != nil || !reflect.DeepEqual(it, again) {
 			t.Errorf("%x decodes to %+v, which becomes %+v, %v", b, it, again, err)
 		}

@@ -60,8 +60,8 @@ type Lister struct {
 }
 
 // NewLister returns the Lister of a node.
-func NewLister(store *Store) *Lister {
-	r := &Lister{cfg: store.cfg, store: store}
+func NewLister(cfg Config, store *Store) *Lister {
+	r := &Lister{cfg: cfg, store: store}
 	r.views = pinned.New[engine.View](pinned.Config{
 		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
 		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),
@@ -85,14 +85,14 @@ func (r *Lister) List(ctx context.Context, l List) (page Page, err error) {
 	if l.Snapshot {
 		page, err = r.snapshot(ctx, partitions, l)
 	} else {
-		page, err = r.listIn(ctx, partitions, l)
+		page, err = r.ListIn(ctx, partitions, l)
 	}
 	page.detach(budget.Of(ctx).Bytes())
 	return page, err
 }
 
-// listIn reads one page of the keys in some partitions; nil stands for all.
-func (r *Lister) listIn(ctx context.Context, partitions []ring.PartitionID, l List) (Page, error) {
+// ListIn reads one page of the keys in some partitions; nil stands for all.
+func (r *Lister) ListIn(ctx context.Context, partitions []ring.PartitionID, l List) (Page, error) {
 	page, err := r.scanAll(ctx, partitions, l, l.entries())
 	if err == nil && page.Next != nil && len(page.Items) < l.Limit && !l.Short && l.Delimiter == "" && l.entries() > 0 && partitions == nil {
 		err = r.fill(ctx, &page, l)

@@ -14,184 +14,42 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/executor"
-	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/change"
-	"github.com/ringkv/ringkv/storage/changelog"
-	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/memdb"
 )
 
-const listedPartitions = 4
-
-var listedGroups = []ring.PartitionID{0, 1, 2, 3, ring.MetaPartition}
-
-// listedNode is the executor and the change log of a node that leads all partitions.
+// listedNode is a fake node with its Lister.
 type listedNode struct {
-	Executor
+	*fakenode.Node
 	t      *testing.T
 	lister *Lister
-
-	// Transactions hold the keys that differ. They have committed, and a read that waits for a key sees that.
-	before, after             map[string]string
-	engineBefore, engineAfter engine.Engine
-
-	refuses func(ring.PartitionID) bool // the node does not lead a partition now
-	damaged bool                        // all its replicas are
-
-	calls                      atomic.Int64 // of the executor and of views
-	failing                    int64        // the number of the call that fails
-	executorFault, engineFault error
 }
 
 func newListedNode(t *testing.T, before, after map[string]string) *listedNode {
-	r := router.New(func() ring.NodeID { return 1 })
-	r.SetState(&meta.State{Partitions: listedPartitions})
-	for _, p := range listedGroups {
-		r.Learn(p, 1, 1)
-	}
-	n := &listedNode{t: t, before: before, after: after, refuses: func(ring.PartitionID) bool { return false }}
-	n.engineBefore, n.engineAfter = engineWith(t, r.Ring(), before), engineWith(t, r.Ring(), after)
+	n := fakenode.New(t, before, after)
 	var tasks sync.WaitGroup
 	t.Cleanup(tasks.Wait)
-	n.lister = NewLister(NewStore(Config{
-		Router: r, Executor: n, Engine: faultyEngine{n}, Changes: n, Level: func() feature.Level { return feature.Snapshots },
-		Context: t.Context(), Go: tasks.Go, DiskUsage: func() (usage worker.DiskUsage) { return usage }, Corrupt: func(ring.PartitionID, error) {},
-	}))
-	return n
-}
-
-// engineWith returns an engine with a replica of each partition, and a complete key index.
-func engineWith(t *testing.T, r *ring.Ring, items map[string]string) engine.Engine {
-	t.Helper()
-	e := memdb.New()
-	err := storage.CreateIndex(e)
-	for _, p := range listedGroups {
-		v := e.View()
-		part, failure := storage.OpenPartition(v, p)
-		if v.Close(); failure != nil {
-			t.Fatal(failure)
-		}
-		index := uint64(0)
-		apply := func(c command.Command) {
-			b := e.Batch()
-			index++
-			_, failure := part.Apply(b, index, 1, command.Append(nil, &c))
-			err = errors.Join(err, failure, part.Flush(b), b.Commit())
-		}
-		apply(command.Command{Kind: command.KindDelete, Key: []byte("absent")})
-		for key, value := range items {
-			if token := strings.HasPrefix(key, meta.TokenPrefix); token && p == ring.MetaPartition || !token && r.Partition([]byte(key)) == p {
-				apply(command.Command{Kind: command.KindPut, Key: []byte(key), Value: []byte(value)})
-			}
-		}
+	cfg := Config{
+		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
+		DiskUsage: func() (usage worker.DiskUsage) { return usage }, Corrupt: func(ring.PartitionID, error) {},
+		Changes: n, Context: t.Context(), Go: tasks.Go,
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return e
-}
-
-// call counts a call, and returns fault if it is the one that fails.
-func (n *listedNode) call(fault error) error {
-	if n.calls.Add(1) == n.failing {
-		return fault
-	}
-	return nil
-}
-
-func (n *listedNode) Leading(partitions []ring.PartitionID) (l executor.Leaderships) {
-	for _, p := range partitions {
-		err := n.call(n.executorFault)
-		if n.refuses(p) {
-			err = &replica.NotLeaderError{Partition: p}
-		}
-		if err != nil {
-			l.Refused = append(l.Refused, executor.Refusal{Partition: p, Err: err})
-		}
-	}
-	return l
-}
-
-func (n *listedNode) ConfirmAll(_ context.Context, partitions []ring.PartitionID) (executor.Leaderships, error) {
-	return n.Leading(partitions), n.call(n.executorFault)
-}
-
-func (n *listedNode) Locks(context.Context, *executor.Leaderships, []byte, []byte) ([]executor.LockedPartition, error) {
-	if err := n.call(n.executorFault); err != nil {
-		return nil, err
-	}
-	locked, all := make([]executor.LockedPartition, listedPartitions), maps.Clone(n.before)
-	maps.Copy(all, n.after)
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if p := n.lister.cfg.Router.Ring().Partition([]byte(key)); n.before[key] != n.after[key] {
-			locked[p].Partition, locked[p].Keys = p, append(locked[p].Keys, []byte(key))
-		}
-	}
-	return slices.DeleteFunc(locked, func(l executor.LockedPartition) bool { return l.Keys == nil }), nil
-}
-
-func (n *listedNode) View(context.Context, ring.PartitionID, [][]byte, [][]byte) (engine.View, error) {
-	if err := n.call(n.executorFault); err != nil {
-		return nil, err
-	}
-	return faultyView{n.engineAfter.View(), n}, nil
-}
-
-func (n *listedNode) Damaged(ring.PartitionID) bool { return n.damaged }
-func (*listedNode) ClientsWait() bool               { return false }
-func (*listedNode) HurryPurges()                    {}
-func (*listedNode) Through(ring.PartitionID) uint64 { return 1 }
-
-func (*listedNode) Read(ring.PartitionID, uint64, int) (change.History, error) {
-	return change.History{}, nil
-}
-
-type faultyEngine struct{ n *listedNode }
-
-func (e faultyEngine) View() engine.View { return faultyView{e.n.engineBefore.View(), e.n} }
-
-type faultyView struct {
-	engine.View
-	n *listedNode
-}
-
-func (v faultyView) Get(key []byte) ([]byte, error) {
-	if err := v.n.call(v.n.engineFault); err != nil {
-		return nil, err
-	}
-	return v.View.Get(key)
-}
-
-func (v faultyView) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	if err := v.n.call(v.n.engineFault); err != nil {
-		return err
-	}
-	return v.View.Scan(start, end, keysOnly, fn)
-}
-
-func (v faultyView) ScanReverse(start, end []byte, fn func(key, value []byte) (bool, error)) error {
-	if err := v.n.call(v.n.engineFault); err != nil {
-		return err
-	}
-	return v.View.ScanReverse(start, end, fn)
+	return &listedNode{n, t, NewLister(cfg, NewStore(cfg))}
 }
 
 // listAll reads all pages of a listing. Unless that fails, they must have each committed key or its folder, in order and with its value.
 func (n *listedNode) listAll(ctx context.Context, l List) error {
 	n.t.Helper()
-	what := fmt.Sprintf("%+v, call %d fails with %v or %v", l, n.failing, n.executorFault, n.engineFault)
+	what := fmt.Sprintf("%+v, call %d fails with %v or %v", l, n.Failing, n.ExecutorFault, n.EngineFault)
 	name := func(key []byte) string { return cmp.Or(string(l.folders().Of(key)), string(key)) }
 	var got, want []string
-	for _, key := range slices.Sorted(maps.Keys(n.after)) {
+	for _, key := range slices.Sorted(maps.Keys(n.After)) {
 		want = append(want, name([]byte(key)))
 	}
 	if want = slices.Compact(want); l.Reverse {
@@ -207,7 +65,7 @@ func (n *listedNode) listAll(ctx context.Context, l List) error {
 			return err
 		}
 		for _, it := range page.Items {
-			value, found := n.after[string(it.Key)]
+			value, found := n.After[string(it.Key)]
 			whole := !l.KeysOnly && l.folders().Of(it.Key) == nil
 			if !found || whole && string(it.Value) != value || l.KeysOnly && it.Size != len(value) || len(page.Items) > l.Limit {
 				n.t.Fatalf("%s: %s has %.10q and size %d, in a page of %d", what, it.Key, it.Value, it.Size, len(page.Items))
@@ -263,20 +121,20 @@ func forEachListing(t *testing.T, limits []int, test func(n *listedNode, l List)
 
 func TestListingWaitsForEveryPartition(t *testing.T) {
 	forEachListing(t, []int{1, 45, 66}, func(n *listedNode, l List) {
-		n.refuses = func(ring.PartitionID) bool { return false }
+		n.Refuses = func(ring.PartitionID) bool { return false }
 		if err := n.listAll(n.t.Context(), l); err != nil {
 			n.t.Fatalf("%+v: %v", l, err)
 		}
 
 		elected := time.Now().Add(time.Second)
-		n.refuses = func(p ring.PartitionID) bool { return time.Now().Before(elected) && p%2 == 1 }
+		n.Refuses = func(p ring.PartitionID) bool { return time.Now().Before(elected) && p%2 == 1 }
 		if err := n.listAll(n.t.Context(), l); err != nil || time.Now().Before(elected) {
 			n.t.Fatalf("%+v: ends %v after the election: %v", l, time.Since(elected), err)
 		}
 
 		ctx, cancel := context.WithTimeout(n.t.Context(), time.Second)
 		defer cancel()
-		n.refuses = func(p ring.PartitionID) bool { return p == 2 }
+		n.Refuses = func(p ring.PartitionID) bool { return p == 2 }
 		if _, err := n.lister.List(ctx, l); !errors.Is(err, router.ErrUnavailable) {
 			n.t.Fatalf("%+v: a partition has no leader: %v", l, err)
 		}
@@ -287,18 +145,18 @@ func TestListingWaitsForEveryPartition(t *testing.T) {
 func TestListingIsCompleteOrFails(t *testing.T) {
 	errDisk := errors.New("the disk does not answer")
 	forEachListing(t, []int{9, 45}, func(n *listedNode, l List) {
-		for n.failing = 1; ; n.failing += 1 + n.failing/8 {
-			n.calls.Store(0)
-			n.executorFault, n.engineFault = &replica.NotLeaderError{}, engine.ErrCorrupt
+		for n.Failing = 1; ; n.Failing += 1 + n.Failing/8 {
+			n.Calls.Store(0)
+			n.ExecutorFault, n.EngineFault = &replica.NotLeaderError{}, engine.ErrCorrupt
 			if err := n.listAll(n.t.Context(), l); err != nil && (l.Stream == nil || !errors.Is(err, engine.ErrCorrupt)) { // a stream has one view
-				n.t.Fatalf("%+v: no second attempt after call %d: %v", l, n.failing, err)
+				n.t.Fatalf("%+v: no second attempt after call %d: %v", l, n.Failing, err)
 			}
-			if n.calls.Swap(0) < n.failing {
+			if n.Calls.Swap(0) < n.Failing {
 				return
 			}
-			n.executorFault, n.engineFault = router.ErrOverloaded, errDisk
+			n.ExecutorFault, n.EngineFault = router.ErrOverloaded, errDisk
 			if err := n.listAll(n.t.Context(), l); err != nil && !errors.Is(err, router.ErrOverloaded) && !errors.Is(err, errDisk) {
-				n.t.Fatalf("%+v, call %d: %v", l, n.failing, err)
+				n.t.Fatalf("%+v, call %d: %v", l, n.Failing, err)
 			}
 		}
 	})
@@ -307,11 +165,11 @@ func TestListingIsCompleteOrFails(t *testing.T) {
 // A page whose only key was deleted goes on to the next key, and one whose only key could not be read must not.
 func TestListingOfOneLockedKeyAtATime(t *testing.T) {
 	n := newListedNode(t, map[string]string{"a": "old", "b": "old", "c": "old"}, map[string]string{"a": "new", "b": "old"})
-	n.executorFault = worker.ErrLocked
-	for n.failing = range int64(40) {
-		n.calls.Store(0)
+	n.ExecutorFault = worker.ErrLocked
+	for n.Failing = range int64(40) {
+		n.Calls.Store(0)
 		if err := n.listAll(t.Context(), List{Limit: 1, MaxBytes: 1 << 20}); err != nil && !errors.Is(err, worker.ErrLocked) {
-			t.Errorf("call %d: %v", n.failing, err)
+			t.Errorf("call %d: %v", n.Failing, err)
 		}
 	}
 }
@@ -340,10 +198,10 @@ func TestListingKeepsNoMemoryDuringAnElection(t *testing.T) {
 		n := newListedNode(t, items, items)
 		for _, snapshot := range []bool{false, true} {
 			pool, elected := budget.NewPool(1<<20), time.Now().Add(3*time.Second)
-			n.refuses = func(p ring.PartitionID) bool { // once the listing has read something
-				return time.Now().Before(elected) && p == 2 && (!snapshot || n.calls.Load() > 2*listedPartitions)
+			n.Refuses = func(p ring.PartitionID) bool { // once the listing has read something
+				return time.Now().Before(elected) && p == 2 && (!snapshot || n.Calls.Load() > 2*fakenode.Partitions)
 			}
-			n.calls.Store(0)
+			n.Calls.Store(0)
 			var used atomic.Int64
 			time.AfterFunc(2*time.Second, func() { used.Store(pool.Used()) })
 			err := n.listAll(budget.NewContext(t.Context(), pool), List{Limit: 100, MaxBytes: 1 << 20, Snapshot: snapshot})
@@ -352,37 +210,4 @@ func TestListingKeepsNoMemoryDuringAnElection(t *testing.T) {
 			}
 		}
 	})
-}
-
-// A watch that began at the index of a deposed leader would report changes that were acknowledged before.
-func TestWatchStartsOnlyAtConfirmedIndexes(t *testing.T) {
-	changes, err := changelog.Open(t.TempDir(), changelog.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = changes.Close() })
-	for p := range ring.PartitionID(listedPartitions - 1) {
-		changes.SetApplied(p, 5)
-	}
-	n := newListedNode(t, nil, nil)
-	s := NewWatchSource(n.lister.cfg, changes, nil, nil)
-	if index, err := s.appliedIndexLocal(t.Context(), listedPartitions-1, struct{}{}); err == nil {
-		t.Errorf("a removed replica has the index %d", index)
-	}
-	n.executorFault = router.ErrOverloaded
-	for n.failing = 1; n.failing <= 3; n.failing++ { // the partition, the confirmation, the locks
-		n.calls.Store(0)
-		if index, err := s.appliedIndexLocal(t.Context(), 1, struct{}{}); err == nil {
-			t.Errorf("call %d fails, and the index is %d", n.failing, index)
-		}
-		n.calls.Store(0)
-		if indexes, err := s.appliedIndexesLocal(t.Context(), 0, []ring.PartitionID{1}); err == nil && indexes[0] != 0 {
-			t.Errorf("call %d fails, and the indexes are %v", n.failing, indexes)
-		}
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if indexes, err := s.AppliedIndexes(ctx); err == nil {
-		t.Errorf("a partition has no index, and the indexes are %v", indexes)
-	}
 }

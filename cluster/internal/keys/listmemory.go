@@ -21,7 +21,7 @@ func takeForPage(ctx context.Context, partitions []ring.PartitionID, n int) erro
 	if len(partitions) == 0 {
 		return nil
 	}
-	claim := claimFor(ctx, partitions[0])
+	claim := ClaimFor(ctx, partitions[0])
 	return claim.Take(min(int64(n), max(claim.Limit()/2-claim.Bytes(), 0)))
 }
 

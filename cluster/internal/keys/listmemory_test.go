@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -24,13 +25,16 @@ func (e viewHook) View() engine.View {
 	return e.Engine.View()
 }
 
-var allItems = scanRequest{List: List{Limit: testKeys, MaxBytes: testKeys * testValue}, partitions: []ring.PartitionID{testPartition}}
+var allItems = scanRequest{
+	List:       List{Limit: fakenode.LargeKeys, MaxBytes: fakenode.LargeKeys * fakenode.LargeValue},
+	partitions: []ring.PartitionID{fakenode.LargePartition},
+}
 
 // Whenever the scan for another node begins, other answers take all that is free, for a moment. Its second run must have enough, and must
 // not keep that while the leadership is confirmed again.
 func TestScanForAnotherNodeRunsTwiceAtMost(t *testing.T) {
 	confirmations, scans := 0, 0
-	l := confirmedStore(t, func(engine.Engine) { confirmations++ })
+	l := confirmedLister(t, func(engine.Engine) { confirmations++ })
 	synctest.Test(t, func(t *testing.T) {
 		pool := budget.NewPool(64 << 20)
 		l.cfg.Engine = viewHook{l.cfg.Engine, func() {
@@ -50,8 +54,8 @@ func TestScanForAnotherNodeRunsTwiceAtMost(t *testing.T) {
 
 func TestOwnPartOfAListingTakesNoMemoryForAnEncoding(t *testing.T) {
 	ctx := budget.NewContext(t.Context(), budget.NewPool(64<<20))
-	resp, err := confirmedStore(t, func(engine.Engine) {}).scanAt(ctx, 1, allItems)
-	if err != nil || len(resp.Items) != testKeys || ctx.Claim.Bytes() != int64(resp.memory()) {
+	resp, err := confirmedLister(t, func(engine.Engine) {}).scanAt(ctx, 1, allItems)
+	if err != nil || len(resp.Items) != fakenode.LargeKeys || ctx.Claim.Bytes() != int64(resp.memory()) {
 		t.Errorf("%d items of %d bytes take %d: %v", len(resp.Items), resp.memory(), ctx.Claim.Bytes(), err)
 	}
 }

@@ -18,12 +18,12 @@ const (
 	maxValueReads  = 4 // values that one listing reads at once
 )
 
-// bytes is what an item counts for List.MaxBytes.
-func (it *Item) bytes() int { return len(it.Key) + len(it.Value) + it.Omitted }
+// sizeOf is what an item counts for List.MaxBytes.
+func sizeOf(it *Item) int { return len(it.Key) + len(it.Value) + it.Omitted }
 
 func itemBytes(items []Item) (size int) {
 	for i := range items {
-		size += items[i].bytes()
+		size += sizeOf(&items[i])
 	}
 	return size
 }
@@ -61,7 +61,7 @@ func (r *Lister) getOmitted(ctx context.Context, page *Page) error {
 	}
 	claim.Reuse(claim.Bytes() - omitted)
 	return page.getAgain(ctx, maxValueReads, func(it *Item) bool { return it.Omitted > 0 }, func(ctx context.Context, it *Item) (Item, error) {
-		return r.store.getFrom(ctx, it.Partition, it.Key, false)
+		return r.store.GetFrom(ctx, it.Partition, it.Key, false)
 	})
 }
 
@@ -89,7 +89,7 @@ func (p *Page) cut(l *List) {
 	size := 0
 	for i := range p.Items {
 		it := &p.Items[i]
-		size += it.bytes()
+		size += sizeOf(it)
 		if (i+1 >= l.Limit || size >= l.MaxBytes) && i+1 < len(p.Items) {
 			if p.Next = slices.Clone(it.Key); !l.Reverse {
 				p.Next = append(p.Next, 0)

@@ -14,7 +14,7 @@ import (
 
 func (c *Config) getItem(v engine.View, p ring.PartitionID, key []byte, admit func(int64) error) (storage.Item, error) {
 	it, err := storage.GetIf(v, p, key, admit)
-	return it, c.reported(p, err)
+	return it, c.Reported(p, err)
 }
 
 // readSet reads keys of p, whose clock is at clock. 0 stands for the clock in v.
@@ -27,25 +27,25 @@ func (c *Config) readSet(
 		set, err = storage.ReadDetailsIf(v, p, keys, locks, admit)
 		set.Clock = max(set.Clock, clock)
 	}
-	return set, c.reported(p, err)
+	return set, c.Reported(p, err)
 }
 
-// leaderItem returns an item of a partition that this node leads. It looks up a clock only for an item that expires. If the leadership has
+// LeaderItem returns an item of a partition that this node leads. It looks up a clock only for an item that expires. If the leadership has
 // just ended, it takes the clock in v, as a stale read does.
-func (c *Config) leaderItem(v engine.View, it *storage.Item, p ring.PartitionID) Item {
+func (c *Config) LeaderItem(v engine.View, it *storage.Item, p ring.PartitionID) Item {
 	if it.ExpiresAt == 0 {
-		return newItem(*it, p, 0)
+		return NewItem(*it, p, 0)
 	}
 	clock, ok := c.Executor.Clock(p)
 	if !ok {
 		m, _ := layout.ReadMeta(v, p) // after an error the TTL is too long, but the item is right
 		clock = m.Clock
 	}
-	return newItem(*it, p, clock)
+	return NewItem(*it, p, clock)
 }
 
-// reported passes an error of reading p to Corrupt, and returns it.
-func (c *Config) reported(p ring.PartitionID, err error) error {
+// Reported passes an error of reading p to Corrupt, and returns it.
+func (c *Config) Reported(p ring.PartitionID, err error) error {
 	if err != nil {
 		c.Corrupt(p, err)
 	}

@@ -164,7 +164,7 @@ func encodeParts(p ring.PartitionID, parts []PartKeys) []byte {
 func decodeParts(b []byte) (parts []PartKeys, err error) {
 	d := codec.NewDecoder(b)
 	for len(d.Rest) > 0 && d.Err == nil {
-		part := PartKeys{Partition: nextPartition(&d)}
+		part := PartKeys{Partition: NextPartition(&d)}
 		for n := d.Uvarint(); n > 0 && d.Err == nil; n-- {
 			part.Keys = append(part.Keys, d.Bytes())
 		}

@@ -73,16 +73,6 @@ func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanRespo
 	return resp, err
 }
 
-// confirmRange confirms the leaderships of partitions, and returns what transactions hold exclusively of a range in them.
-func (c *Config) confirmRange(
-	ctx context.Context, partitions []ring.PartitionID, start, end []byte,
-) (led executor.Leaderships, locked []executor.LockedPartition, err error) {
-	if led, err = c.Executor.ConfirmAll(ctx, partitions); err == nil {
-		locked, err = c.Executor.Locks(ctx, &led, start, end)
-	}
-	return led, locked, err
-}
-
 // awaitRanges waits for the transactions that hold ranges: their keys may be deleted already. It ends at the first error of a partition.
 func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartition) (refused []executor.Refusal) {
 	for _, l := range locked {
@@ -247,7 +237,7 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 		}
 		page := Page{Items: make([]Item, len(found)), Next: next}
 		for i := range found {
-			page.Items[i] = r.cfg.leaderItem(v, &found[i], c.p)
+			page.Items[i] = r.cfg.LeaderItem(v, &found[i], c.p)
 		}
 		return page, err
 	}
@@ -309,9 +299,9 @@ func (r *Lister) scanKey(ctx context.Context, p ring.PartitionID, key []byte, ke
 	defer v.Close()
 	found, _, err := storage.Scan(v, p, r.scanOptions(&List{Start: key, End: append(slices.Clip(key), 0), KeysOnly: keysOnly}, nil, admitItems(ctx, p)))
 	if len(found) == 0 {
-		return Item{}, cmp.Or(r.cfg.reported(p, err), engine.ErrNotFound)
+		return Item{}, cmp.Or(r.cfg.Reported(p, err), engine.ErrNotFound)
 	}
-	return r.cfg.leaderItem(v, &found[0], p), nil
+	return r.cfg.LeaderItem(v, &found[0], p), nil
 }
 
 // getLockedValues gets the large values of a page that scanKey has omitted. The view of the scan may have older ones.
@@ -323,7 +313,7 @@ func (r *Lister) getLockedValues(ctx context.Context, locked []executor.LockedPa
 		return it.Omitted > 0 && slices.ContainsFunc(locked, func(l executor.LockedPartition) bool { return hasKey(l.Keys, it.Key) })
 	}
 	return page.getAgain(ctx, maxValueReads, omitted, func(ctx context.Context, it *Item) (Item, error) {
-		return r.store.getLocal(ctx, it.Partition, getRequest{key: it.Key})
+		return r.store.GetLocal(ctx, it.Partition, it.Key)
 	})
 }
 

@@ -61,7 +61,7 @@ func (r *Lister) scanIndex(ctx context.Context, v engine.View, locked []executor
 		})
 		page := Page{Items: make([]Item, len(found)), Next: next}
 		for i := range found {
-			page.Items[i] = r.cfg.leaderItem(v, &found[i].Item, found[i].Partition)
+			page.Items[i] = r.cfg.LeaderItem(v, &found[i].Item, found[i].Partition)
 		}
 		return page, err
 	}

@@ -228,7 +228,7 @@ func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, erro
 	return page.Items, err
 }
 
-func (*snapshotRead) Describe(it *Item) ([]byte, int) { return it.Key, it.bytes() }
+func (*snapshotRead) Describe(it *Item) ([]byte, int) { return it.Key, sizeOf(it) }
 
 // Verify lets the answers confirm each other's leaderships if it can. A confirmation of the node's own takes up to two round trips, in
 // which the range must not change either.

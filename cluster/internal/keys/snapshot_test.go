@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -9,24 +10,20 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/meta"
-	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 )
-
-type idleWorker struct{ Executor }
-
-func (idleWorker) Do(func(*worker.Worker)) bool { return true }
 
 func TestSnapshotKeepsItsPauseDuringATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, began := newListedNode(t, map[string]string{"a": "1"}, map[string]string{"a": "2"}), time.Now()
-		n.Executor = idleWorker{}
-		n.lister.cfg.Router.SetState(&meta.State{Partitions: listedPartitions, Nodes: []meta.Node{{ID: 1}}})
-		n.refuses = func(p ring.PartitionID) bool { return p == 1 && time.Since(began) > 120*time.Millisecond }
+		n.lister.cfg.Router.SetState(&meta.State{Partitions: fakenode.Partitions, Nodes: []meta.Node{{ID: 1}}})
+		n.Refuses = func(p ring.PartitionID) bool { return p == 1 && time.Since(began) > 120*time.Millisecond }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		go func() { _, _ = n.lister.List(ctx, List{Snapshot: true, Limit: 9, MaxBytes: 99}) }()
-		if time.Sleep(190 * time.Millisecond); !n.lister.store.pauses.Any() {
+		if time.Sleep(190 * time.Millisecond); !n.lister.store.Pauses().Any() {
 			t.Error("the pause has ended as soon as a leader was missing")
 		}
 	})
@@ -55,5 +52,13 @@ func TestSnapshotNeedsItsWitnesses(t *testing.T) {
 		if got := s.Unconfirmed(); !slices.Equal(got, c.want) {
 			t.Errorf("%s: unconfirmed are %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// Older builds know no step of a snapshot, and would not pause.
+func TestSnapshotNeedsItsLevel(t *testing.T) {
+	r := &Lister{cfg: Config{Level: func() feature.Level { return feature.Snapshots - 1 }}}
+	if _, err := r.snapshot(t.Context(), nil, List{Limit: 1, Snapshot: true}); !errors.Is(err, ErrUpgradePending) {
+		t.Error(err)
 	}
 }

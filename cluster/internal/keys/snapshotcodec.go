@@ -23,7 +23,7 @@ func appendMarks(dst []byte, marks []rangeread.Mark) []byte {
 func nextMarks(d *codec.Decoder) []rangeread.Mark {
 	marks := make([]rangeread.Mark, d.Count(2))
 	for i := range marks {
-		marks[i] = rangeread.Mark{Partition: nextPartition(d), Index: d.Uvarint()}
+		marks[i] = rangeread.Mark{Partition: NextPartition(d), Index: d.Uvarint()}
 	}
 	return marks
 }
@@ -82,5 +82,5 @@ func decodeNotice(b []byte) (n notice, err error) {
 	if len(d.Rest) > 0 {
 		n.keys.End = d.Bytes()
 	}
-	return decoded(&d, n)
+	return Decoded(&d, n)
 }

@@ -172,11 +172,11 @@ func (r *Lister) noticeLocal(n notice) {
 	switch n.kind {
 	case noticePause:
 		length := rangeread.PauseLength(r.cfg.Router.LongestRoundTrip())
-		r.store.pauses.BeginFor(n.id, n.keys, length)
+		r.store.Pauses().BeginFor(n.id, n.keys, length)
 		r.delayExpiry(length)
 	case noticeResume:
-		r.store.pauses.End(n.id)
-		if !r.store.pauses.Any() {
+		r.store.Pauses().End(n.id)
+		if !r.store.Pauses().Any() {
 			r.delayExpiry(0)
 		}
 	case noticeClose:

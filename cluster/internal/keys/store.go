@@ -25,8 +25,8 @@ type Item struct {
 	TTL       time.Duration // left, at least 1 ms; 0 if it never expires
 }
 
-// newItem returns an item of partition p, whose clock is at clock.
-func newItem(it storage.Item, p ring.PartitionID, clock command.Millis) Item {
+// NewItem returns an item of partition p, whose clock is at clock.
+func NewItem(it storage.Item, p ring.PartitionID, clock command.Millis) Item {
 	item := Item{Item: it, Partition: p}
 	if it.ExpiresAt > 0 {
 		item.TTL = millis(max(it.ExpiresAt, clock+1) - clock)
@@ -84,12 +84,12 @@ func (s *Store) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
 	if err != nil {
 		return Item{}, err
 	}
-	return s.getFrom(ctx, p, key, stale)
+	return s.GetFrom(ctx, p, key, stale)
 }
 
 // GetMeta reads a key of the metadata group as it is now.
 func (s *Store) GetMeta(ctx context.Context, key string) (Item, error) {
-	return s.getFrom(ctx, ring.MetaPartition, []byte(key), false)
+	return s.GetFrom(ctx, ring.MetaPartition, []byte(key), false)
 }
 
 // GetMetaLocal reads a key of the metadata group as this node has applied it.
@@ -97,8 +97,13 @@ func (s *Store) GetMetaLocal(ctx context.Context, key string) (Item, error) {
 	return s.getLocal(ctx, ring.MetaPartition, getRequest{key: []byte(key), stale: true})
 }
 
-// getFrom reads a key of partition p, which may be the metadata partition.
-func (s *Store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, stale bool) (Item, error) {
+// GetLocal reads a key of a partition that this node leads.
+func (s *Store) GetLocal(ctx context.Context, p ring.PartitionID, key []byte) (Item, error) {
+	return s.getLocal(ctx, p, getRequest{key: key})
+}
+
+// GetFrom reads a key of partition p, which may be the metadata partition.
+func (s *Store) GetFrom(ctx context.Context, p ring.PartitionID, key []byte, stale bool) (Item, error) {
 	if !stale && s.cfg.Router.Follows(p) {
 		if item, ok, err := s.GetAsFollower(ctx, p, key); ok {
 			return item, err
@@ -109,14 +114,14 @@ func (s *Store) getFrom(ctx context.Context, p ring.PartitionID, key []byte, sta
 	}
 	o := router.Options{Repeatable: true, Stale: stale}
 	item, err := router.Read(ctx, s.cfg.Router, &s.get, p, o, getRequest{key, stale}, func(it Item) error {
-		return claimFor(ctx, p).Take(int64(len(it.Value)))
+		return ClaimFor(ctx, p).Take(int64(len(it.Value)))
 	})
 	item.Key, item.Partition = key, p
 	return item, router.ReadError(err)
 }
 
-// claimFor returns the claim for values of p. The metadata are never refused, since the cluster needs them to recover.
-func claimFor(ctx context.Context, p ring.PartitionID) *budget.Claim {
+// ClaimFor returns the claim for values of p. The metadata are never refused, since the cluster needs them to recover.
+func ClaimFor(ctx context.Context, p ring.PartitionID) *budget.Claim {
 	if p == ring.MetaPartition {
 		return nil
 	}
@@ -181,11 +186,11 @@ func (s *Store) GetAsFollower(ctx context.Context, p ring.PartitionID, key []byt
 		return Item{}, false, nil
 	}
 	defer v.Close()
-	it, err := s.cfg.getItem(v, p, key, claimFor(ctx, p).Take)
+	it, err := s.cfg.getItem(v, p, key, ClaimFor(ctx, p).Take)
 	if err != nil && !errors.Is(err, engine.ErrNotFound) && !errors.Is(err, budget.ErrExhausted) {
 		return Item{}, false, nil
 	}
-	return newItem(it, p, clock), true, err
+	return NewItem(it, p, clock), true, err
 }
 
 func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) (Item, error) {
@@ -197,8 +202,8 @@ func (s *Store) getLocal(ctx context.Context, p ring.PartitionID, r getRequest) 
 		return Item{}, err
 	}
 	defer v.Close()
-	it, err := s.cfg.getItem(v, p, r.key, claimFor(ctx, p).Take)
-	return s.cfg.leaderItem(v, &it, p), err
+	it, err := s.cfg.getItem(v, p, r.key, ClaimFor(ctx, p).Take)
+	return s.cfg.LeaderItem(v, &it, p), err
 }
 
 func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte) (Item, error) {
@@ -208,11 +213,11 @@ func (s *Store) getStale(ctx context.Context, p ring.PartitionID, key []byte) (I
 	v := s.cfg.Engine.View()
 	defer v.Close()
 	m, err := keyread.ReplicaMeta(v, p)
-	if err := cmp.Or(keyread.NotRestoring(s.cfg.Executor, p), s.cfg.reported(p, err)); err != nil {
+	if err := cmp.Or(keyread.NotRestoring(s.cfg.Executor, p), s.cfg.Reported(p, err)); err != nil {
 		return Item{}, err
 	}
-	it, err := s.cfg.getItem(v, p, key, claimFor(ctx, p).Take)
-	return newItem(it, p, m.Clock), err
+	it, err := s.cfg.getItem(v, p, key, ClaimFor(ctx, p).Take)
+	return NewItem(it, p, m.Clock), err
 }
 
 // refuseStale returns an error if this node's replica of p is damaged and another node leads. The node itself goes on reading what

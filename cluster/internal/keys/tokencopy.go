@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -145,10 +144,8 @@ func (t *Tokens) catchesUp(ctx context.Context, revision command.Version) bool {
 	return true
 }
 
-// leaderRevision reads no keys at the leader: every build answers that with the partition's revision.
 func (t *Tokens) leaderRevision(ctx context.Context) (command.Version, error) {
 	ctx, cancel := context.WithTimeout(ctx, revisionTimeout)
 	defer cancel()
-	set, err := router.Call(ctx, t.cfg.Router, &t.txns.readKeys, ring.MetaPartition, router.Options{Repeatable: true}, readKeysRequest{})
-	return set.Revision, err
+	return t.txns.Revision(ctx, ring.MetaPartition)
 }

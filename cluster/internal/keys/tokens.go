@@ -48,8 +48,8 @@ type Tokens struct {
 }
 
 // NewTokens returns the Tokens of a node. KeepCurrent must run once the node is a member.
-func NewTokens(lister *Lister, txns *Txns) *Tokens {
-	return &Tokens{cfg: lister.cfg, store: lister.store, lister: lister, txns: txns}
+func NewTokens(cfg Config, store *Store, lister *Lister, txns *Txns) *Tokens {
+	return &Tokens{cfg: cfg, store: store, lister: lister, txns: txns}
 }
 
 // storedToken is the record of a token. The TTL of its key needs a leader, and stands still while the cluster is down. So the record also
@@ -191,7 +191,7 @@ func (t *Tokens) inReplica() ([]storedToken, error) {
 			return nil, fmt.Errorf("list access tokens: %w", err)
 		}
 		for _, it := range items {
-			token, err := decodeToken(newItem(it, ring.MetaPartition, m.Clock))
+			token, err := decodeToken(NewItem(it, ring.MetaPartition, m.Clock))
 			if err != nil {
 				return nil, err
 			}
@@ -237,7 +237,7 @@ func (t *Tokens) atLeader(ctx context.Context, prefix string) ([]Item, error) {
 	defer cancel()
 	var items []Item
 	for l := tokenRange(prefix); l.Start != nil; {
-		page, err := t.lister.listIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
+		page, err := t.lister.ListIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -20,11 +22,15 @@ var tokenHash = [32]byte{1}
 func tokenKey() string { return meta.TokenPrefix + hex.EncodeToString(tokenHash[:]) }
 
 // nodeWithToken leads the metadata group, which has one token and takes no write.
-func nodeWithToken(t *testing.T, record string) (*listedNode, *Tokens) {
+func nodeWithToken(t *testing.T, record string) (*fakenode.Node, *Tokens) {
 	items := map[string]string{tokenKey(): record}
-	n := newListedNode(t, items, items)
-	n.lister.store.cfg.AdmitWrite = func(ring.PartitionID, []byte) error { return diskspace.ErrFull }
-	tokens := NewTokens(n.lister, nil)
+	n := fakenode.New(t, items, items)
+	cfg := Config{
+		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
+		AdmitWrite: func(ring.PartitionID, []byte) error { return diskspace.ErrFull }, Corrupt: func(ring.PartitionID, error) {},
+	}
+	store := NewStore(cfg)
+	tokens := NewTokens(cfg, store, NewLister(cfg, store), nil)
 	tokens.trusted.Store(true)
 	return n, tokens
 }
@@ -57,21 +63,21 @@ func TestUnreadableTokenIsAnError(t *testing.T) {
 
 func TestListOfTokensIsCompleteOrFails(t *testing.T) {
 	n, tokens := nodeWithToken(t, `{"name":"n"}`)
-	n.executorFault, n.engineFault = router.ErrOverloaded, errors.New("the disk does not answer")
-	for n.failing = 1; n.failing < 10; n.failing++ {
-		n.calls.Store(0)
+	n.ExecutorFault, n.EngineFault = router.ErrOverloaded, errors.New("the disk does not answer")
+	for n.Failing = 1; n.Failing < 10; n.Failing++ {
+		n.Calls.Store(0)
 		if list, err := tokens.List(time.Now()); err == nil && len(list) != 1 {
-			t.Errorf("call %d fails, and the node lists %+v", n.failing, list)
+			t.Errorf("call %d fails, and the node lists %+v", n.Failing, list)
 		}
-		n.calls.Store(0)
+		n.Calls.Store(0)
 		if items, err := tokens.AtLeader(t.Context()); err == nil && len(items) != 1 {
-			t.Errorf("call %d fails, and the leader lists %+v", n.failing, items)
+			t.Errorf("call %d fails, and the leader lists %+v", n.Failing, items)
 		}
 	}
-	if _, err := snapshot.NewDropper(n.engineBefore, ring.MetaPartition).Step(); err != nil {
+	if _, err := snapshot.NewDropper(n.EngineBefore, ring.MetaPartition).Step(); err != nil {
 		t.Fatal(err)
 	}
-	n.failing = 0
+	n.Failing = 0
 	if list, err := tokens.List(time.Now()); !errors.Is(err, router.ErrUnavailable) {
 		t.Errorf("a replica that is being deleted lists %+v, %v", list, err)
 	}

@@ -153,6 +153,12 @@ func (t *Txns) ReadKeys(ctx context.Context, p ring.PartitionID, keys, locks [][
 	return set, router.ReadError(err)
 }
 
+// Revision reads no keys at the leader of p: every build answers that with the partition's revision.
+func (t *Txns) Revision(ctx context.Context, p ring.PartitionID) (command.Version, error) {
+	set, err := router.Call(ctx, t.cfg.Router, &t.readKeys, p, router.Options{Repeatable: true}, readKeysRequest{})
+	return set.Revision, err
+}
+
 // ReadKeysAsFollower reads keys of a partition that another node leads from this node's replica. It returns false if the request must go
 // to the leader.
 func (t *Txns) ReadKeysAsFollower(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, ok bool, err error) {
@@ -189,7 +195,7 @@ func atLeader[Req, Resp any](
 		}
 		defer v.Close()
 		resp, err = find(v, p, req)
-		return resp, c.reported(p, err)
+		return resp, c.Reported(p, err)
 	}
 }
 

@@ -127,3 +127,13 @@ func (s *WatchSource) awaitAcknowledged(ctx context.Context, partitions []ring.P
 	}
 	return led.Refused, nil
 }
+
+// confirmRange confirms the leaderships of partitions, and returns what transactions hold exclusively of a range in them.
+func (c *Config) confirmRange(
+	ctx context.Context, partitions []ring.PartitionID, start, end []byte,
+) (led executor.Leaderships, locked []executor.LockedPartition, err error) {
+	if led, err = c.Executor.ConfirmAll(ctx, partitions); err == nil {
+		locked, err = c.Executor.Locks(ctx, &led, start, end)
+	}
+	return led, locked, err
+}
