@@ -27,6 +27,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -98,7 +99,7 @@ type Node struct {
 	ports       *keys.Ports
 	locks       *keys.Locks
 	watches     *keys.WatchSource
-	tokens      *keys.Tokens
+	tokens      *tokens.Tokens
 	backupViews *backups.Views
 	backups     *backups.Taker
 	archives    *backups.Archives

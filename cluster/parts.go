@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/monitor"
 	"github.com/ringkv/ringkv/cluster/scrub"
@@ -51,7 +52,7 @@ func (n *Node) buildParts() (err error) {
 	n.lister = keys.NewLister(data, n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
-	n.tokens = keys.NewTokens(data, n.store, n.lister, n.txns)
+	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
 	n.buildMonitor()
 	n.buildMembership()
 	n.batches = keys.NewBatches(n.store)

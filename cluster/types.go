@@ -4,6 +4,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/monitor"
 )
 
@@ -30,9 +31,9 @@ type (
 	// Lock is a client lock that is held.
 	Lock = keys.Lock
 	// TokenRights is what the bearer of an access token may do.
-	TokenRights = keys.TokenRights
+	TokenRights = tokens.TokenRights
 	// Token is an access token as operators see it.
-	Token = keys.Token
+	Token = tokens.Token
 	// Restored says what a restore or an import brought.
 	Restored = backups.Restored
 )

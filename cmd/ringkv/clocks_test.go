@@ -23,7 +23,7 @@ var wallClocks = map[string]string{
 	"cluster/internal/backups/floor.go":    "the exception: the first version after a restore, so that a second restore of a file repeats none",
 	"cluster/internal/backups/archives.go": "the lag of an archive, for a warning and a metric",
 	"cluster/transfer/file.go":             "a file's name",
-	"cluster/internal/keys/tokens.go":      "the expiry of an access token on a node without a majority",
+	"cluster/internal/tokens/tokens.go":    "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":            "the age of a transaction: who waits for whom",
 	"api/internal/redis/command/clock.go":  "TIME, and absolute times of expiry from Redis clients, which become TTLs",
 	"api/server/collector.go":              "a metric",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -31,7 +32,7 @@ type Config struct {
 	Executor *executor.Executor
 	Store    *keys.Store
 	Txns     *keys.Txns
-	Tokens   *keys.Tokens
+	Tokens   *tokens.Tokens
 	Changes  ChangeLog
 
 	View           func() engine.View

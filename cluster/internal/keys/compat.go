@@ -4,21 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
-	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/command"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// What older builds need: as nodes that answer, and as writers of stored records.
+// What older builds need as nodes that answer.
 
 // sendScan sends a scan to another node. Builds from level 1 on may or may not know sizes, so it asks again without them if need be.
 func (r *Lister) sendScan(ctx context.Context, to ring.NodeID, req *scanRequest) ([]byte, error) {
@@ -114,57 +109,4 @@ func (l *List) valuesOf(items []Item, maxBytes int) List {
 		first, last = last, first
 	}
 	return List{Start: first, End: append(slices.Clone(last), 0), Limit: len(items), MaxBytes: maxBytes, Reverse: l.Reverse}
-}
-
-// replicaMeta describes this node's replica of the metadata group.
-func (t *Tokens) replicaMeta() (layout.Meta, error) {
-	v := t.cfg.Engine.View()
-	defer v.Close()
-	return layout.ReadMeta(v, ring.MetaPartition)
-}
-
-const (
-	dateInterval = time.Second // how often the leader of the metadata group looks for tokens of older builds
-	dateTimeout  = 5 * time.Second
-)
-
-// KeepDated adds ExpiresAt to the tokens that older builds have created or backed up, while this node leads the metadata group. It
-// returns when ctx ends.
-func (t *Tokens) KeepDated(ctx context.Context, logger *slog.Logger) {
-	var done command.Version
-	for range routine.Ticks(ctx, dateInterval) {
-		if t.cfg.Router.Leader(ring.MetaPartition) != t.cfg.Router.Self() {
-			continue
-		}
-		if m, err := t.replicaMeta(); err == nil && m.Revision != done {
-			if err := t.date(ctx); err != nil {
-				logger.Debug("add expiry times to access tokens", "err", err)
-				continue
-			}
-			done = m.Revision
-		}
-	}
-}
-
-// date adds ExpiresAt to each token that has only a TTL. The condition keeps it from bringing back one that was revoked meanwhile.
-func (t *Tokens) date(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, dateTimeout)
-	defer cancel()
-	all, err := t.inReplica()
-	if err != nil {
-		return err
-	}
-	for _, old := range all {
-		if old.item.TTL == 0 || old.ExpiresAt != 0 {
-			continue
-		}
-		w := Write{Key: old.item.Key, KeepTTL: true, Cond: command.Condition{IfMatch: []command.Version{old.item.Version}}}
-		if w.Value, err = encodeToken(old.TokenRights, old.item.TTL); err != nil {
-			return err
-		}
-		if _, err := t.store.WriteMeta(ctx, w); err != nil {
-			return err
-		}
-	}
-	return nil
 }

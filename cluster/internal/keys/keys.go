@@ -1,5 +1,5 @@
 // Package keys serves the requests for a node's data: single keys (Store), listings (Lister), the messages of transactions (Txns),
-// client locks (Locks), changes for watchers (WatchSource) and access tokens (Tokens).
+// client locks (Locks) and changes for watchers (WatchSource).
 //
 // Each request has two halves, which stand side by side. The exported method has cluster/router find a node that can answer. On that
 // node, which may be this one, a method whose name ends in Local has cluster/executor execute the request. Constructors register the

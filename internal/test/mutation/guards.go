@@ -32,11 +32,11 @@ func areas() []area {
 		{
 			"reads",
 			slices.Concat(in("cluster/internal/keyread", "*"), in("cluster/executor", "reads view* follower batch leaderships request"),
-				in("cluster/internal/fanout", "*"), in("cluster/internal/pinned", "*"),
-				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal tokens* watchstart")),
+				in("cluster/internal/fanout", "*"), in("cluster/internal/pinned", "*"), in("cluster/internal/tokens", "tokens"),
+				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal watchstart")),
 			[]string{
 				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout", "cluster/internal/pinned",
-				"cluster/internal/keys", "cluster",
+				"cluster/internal/keys", "cluster/internal/tokens", "cluster",
 			},
 		},
 		{"access", in("api/server", "access dispatch origin plain token longrequest"), []string{"api/server"}},

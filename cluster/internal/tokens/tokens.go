@@ -1,4 +1,6 @@
-package keys
+// Package tokens stores the access tokens of a cluster, and keeps each node's knowledge of them current. It sees only their hashes,
+// and judges no rights: api/server does. Tokens is safe for concurrent use.
+package tokens
 
 import (
 	"cmp"
@@ -13,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
@@ -38,17 +41,17 @@ type Token struct {
 // Tokens stores access tokens in the metadata group, by the hash of each token. Every node has a replica of that group and looks tokens
 // up there, so requests need no other node. While the replica is behind, the node uses a copy of the leader's tokens (tokencopy.go).
 type Tokens struct {
-	cfg    Config
-	store  *Store
-	lister *Lister
-	txns   *Txns
+	cfg    keys.Config
+	store  *keys.Store
+	lister *keys.Lister
+	txns   *keys.Txns
 	lag    metadataLag
 
 	trusted atomic.Bool // requests may use the replica: a refresh has succeeded, or one has failed after startGrace
 }
 
-// NewTokens returns the Tokens of a node. KeepCurrent must run once the node is a member.
-func NewTokens(cfg Config, store *Store, lister *Lister, txns *Txns) *Tokens {
+// New returns the Tokens of a node. KeepCurrent must run once the node is a member.
+func New(cfg keys.Config, store *keys.Store, lister *keys.Lister, txns *keys.Txns) *Tokens {
 	return &Tokens{cfg: cfg, store: store, lister: lister, txns: txns}
 }
 
@@ -58,10 +61,10 @@ type storedToken struct {
 	TokenRights
 	ExpiresAt int64 `json:"expires_at_ms,omitempty"` // since 1970; older builds neither write nor read it
 
-	item Item
+	item keys.Item
 }
 
-func decodeToken(item Item) (storedToken, error) {
+func decodeToken(item keys.Item) (storedToken, error) {
 	t := storedToken{item: item}
 	if err := json.Unmarshal(item.Value, &t); err != nil {
 		return t, fmt.Errorf("decode access token: %w", err)
@@ -96,7 +99,7 @@ func (t *Tokens) Create(ctx context.Context, hash [32]byte, token TokenRights, t
 		return Token{}, err
 	}
 	key := meta.TokenPrefix + hex.EncodeToString(hash[:])
-	if _, err := t.store.WriteMeta(ctx, Write{Key: []byte(key), Value: value, TTL: ttl}); err != nil {
+	if _, err := t.store.WriteMeta(ctx, keys.Write{Key: []byte(key), Value: value, TTL: ttl}); err != nil {
 		return Token{}, fmt.Errorf("store access token: %w", err)
 	}
 	return Token{TokenRights: token, ID: tokenID(key), TTL: ttl}, nil
@@ -123,13 +126,13 @@ const leaderTimeout = 3 * time.Second
 
 // read returns the newest record that this node has. It asks the leader only if there is no copy, and the replica is unreadable or
 // not trusted yet.
-func (t *Tokens) read(ctx context.Context, key string) (Item, error) {
+func (t *Tokens) read(ctx context.Context, key string) (keys.Item, error) {
 	trusted := t.trusted.Load() // first: the refresh that makes this true may also store a copy
 	if c := t.newerCopy(); c != nil {
 		if item, ok := c.items[key]; ok {
 			return item, nil
 		}
-		return Item{}, engine.ErrNotFound
+		return keys.Item{}, engine.ErrNotFound
 	}
 	if trusted {
 		item, err := t.store.GetMetaLocal(ctx, key)
@@ -191,7 +194,7 @@ func (t *Tokens) inReplica() ([]storedToken, error) {
 			return nil, fmt.Errorf("list access tokens: %w", err)
 		}
 		for _, it := range items {
-			token, err := decodeToken(NewItem(it, ring.MetaPartition, m.Clock))
+			token, err := decodeToken(keys.NewItem(it, ring.MetaPartition, m.Clock))
 			if err != nil {
 				return nil, err
 			}
@@ -202,9 +205,9 @@ func (t *Tokens) inReplica() ([]storedToken, error) {
 }
 
 // tokenRange asks for the first page of the records whose hashes begin with prefix.
-func tokenRange(prefix string) List {
+func tokenRange(prefix string) keys.List {
 	start := meta.TokenPrefix + prefix
-	return List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
+	return keys.List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
 }
 
 // Revoke deletes the token with this ID. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.
@@ -216,7 +219,7 @@ func (t *Tokens) Revoke(ctx context.Context, id string) error {
 	if len(found) == 0 {
 		return cmp.Or(err, engine.ErrNotFound)
 	}
-	res, err := t.store.WriteMeta(ctx, Write{Delete: true, Key: found[0].Key})
+	res, err := t.store.WriteMeta(ctx, keys.Write{Delete: true, Key: found[0].Key})
 	if err == nil && res.Status == command.StatusAbsent {
 		return engine.ErrNotFound
 	}
@@ -229,13 +232,13 @@ func tokenID(key string) string { return strings.TrimPrefix(key, meta.TokenPrefi
 const atLeaderTimeout = 20 * time.Second
 
 // AtLeader returns the records of all tokens as they are now.
-func (t *Tokens) AtLeader(ctx context.Context) ([]Item, error) { return t.atLeader(ctx, "") }
+func (t *Tokens) AtLeader(ctx context.Context) ([]keys.Item, error) { return t.atLeader(ctx, "") }
 
 // atLeader returns the records whose hashes begin with prefix, as they are now.
-func (t *Tokens) atLeader(ctx context.Context, prefix string) ([]Item, error) {
+func (t *Tokens) atLeader(ctx context.Context, prefix string) ([]keys.Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, atLeaderTimeout)
 	defer cancel()
-	var items []Item
+	var items []keys.Item
 	for l := tokenRange(prefix); l.Start != nil; {
 		page, err := t.lister.ListIn(ctx, []ring.PartitionID{ring.MetaPartition}, l)
 		if err != nil {

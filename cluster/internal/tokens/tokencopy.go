@@ -1,10 +1,11 @@
-package keys
+package tokens
 
 import (
 	"context"
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -34,7 +35,7 @@ const (
 // tokenCopy is the records of all tokens, with every change up to a revision of the metadata group. It is immutable.
 type tokenCopy struct {
 	revision command.Version
-	items    map[string]Item // by key
+	items    map[string]keys.Item // by key
 }
 
 // metadataLag is what a node has learned from the leader of the metadata group, and its replica lacks.
@@ -126,7 +127,7 @@ func (t *Tokens) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &tokenCopy{revision: revision, items: make(map[string]Item, len(items))}
+	c := &tokenCopy{revision: revision, items: make(map[string]keys.Item, len(items))}
 	for _, it := range items {
 		c.items[string(it.Key)] = it
 	}

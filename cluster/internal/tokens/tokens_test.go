@@ -1,4 +1,4 @@
-package keys
+package tokens
 
 import (
 	"encoding/hex"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -25,12 +26,12 @@ func tokenKey() string { return meta.TokenPrefix + hex.EncodeToString(tokenHash[
 func nodeWithToken(t *testing.T, record string) (*fakenode.Node, *Tokens) {
 	items := map[string]string{tokenKey(): record}
 	n := fakenode.New(t, items, items)
-	cfg := Config{
+	cfg := keys.Config{
 		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
 		AdmitWrite: func(ring.PartitionID, []byte) error { return diskspace.ErrFull }, Corrupt: func(ring.PartitionID, error) {},
 	}
-	store := NewStore(cfg)
-	tokens := NewTokens(cfg, store, NewLister(cfg, store), nil)
+	store := keys.NewStore(cfg)
+	tokens := New(cfg, store, keys.NewLister(cfg, store), nil)
 	tokens.trusted.Store(true)
 	return n, tokens
 }
@@ -56,8 +57,8 @@ func TestUnreadableTokenIsAnError(t *testing.T) {
 		if list, err := tokens.List(time.Now()); err == nil {
 			t.Errorf("listed %+v from the %s", list, from)
 		}
-		item := Item{Item: storage.Item{Key: []byte(tokenKey()), Value: []byte(record)}}
-		tokens.lag.keep(&tokenCopy{revision: tokens.localRevision() + 1, items: map[string]Item{tokenKey(): item}})
+		item := keys.Item{Item: storage.Item{Key: []byte(tokenKey()), Value: []byte(record)}}
+		tokens.lag.keep(&tokenCopy{revision: tokens.localRevision() + 1, items: map[string]keys.Item{tokenKey(): item}})
 	}
 }
 
