@@ -6,6 +6,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
+	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -31,7 +32,7 @@ var (
 	// ErrUpgradePending is returned for a request that members of an older build do not understand. Nothing was done.
 	ErrUpgradePending = keys.ErrUpgradePending
 	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
-	ErrNoMoment = keys.ErrNoMoment
+	ErrNoMoment = rangeread.ErrNoMoment
 	// ErrBatchFull is returned for a get in a batch whose other gets have used up Batch.TotalBytes.
 	ErrBatchFull = keys.ErrBatchFull
 	// ErrDeferred is returned for an operation in a prompt batch that would have to wait. Nothing was done.

@@ -24,6 +24,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
@@ -93,7 +94,7 @@ type Node struct {
 	joiner       *membership.Joiner
 	controller   *membership.Controller
 
-	lister      *keys.Lister
+	lister      *listing.Lister
 	batches     *keys.Batches
 	txns        *keys.Txns
 	ports       *keys.Ports

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/balancer"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/lostkeys"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
@@ -44,12 +45,11 @@ func (n *Node) buildParts() (err error) {
 	n.formation.Handle(n.peers.Handle)
 	n.buildUpkeep()
 	data := keys.Config{
-		Router: n.router, Executor: n.executor, Engine: n.cfg.readEngine(n.engine), Changes: n.changes, Level: n.peers.ClusterLevel,
-		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report, Views: n.memory.Views,
-		Context: n.ctx, Go: n.tasks.Go,
+		Router: n.router, Executor: n.executor, Engine: n.cfg.readEngine(n.engine), Level: n.peers.ClusterLevel,
+		Admit: n.disk.Admit, AdmitWrite: n.disk.AdmitWrite, DiskUsage: n.disk.Usage, Corrupt: n.scrubber.Report,
 	}
 	n.store = keys.NewStore(data)
-	n.lister = keys.NewLister(data, n.store)
+	n.lister = listing.New(listing.Config{Config: data, Changes: n.changes, Views: n.memory.Views, Context: n.ctx, Go: n.tasks.Go}, n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns)

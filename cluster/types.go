@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/ringkv/ringkv/cluster/internal/backups"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/tokens"
 	"github.com/ringkv/ringkv/cluster/monitor"
@@ -19,13 +20,13 @@ type (
 	// BatchOp is a request in a Batch, with its result.
 	BatchOp = keys.BatchOp
 	// List asks for one page of the keys in [Start, End), in byte order over all partitions.
-	List = keys.List
+	List = listing.List
 	// Page is the result of a List.
-	Page = keys.Page
+	Page = listing.Page
 	// PartKeys are keys of one partition.
 	PartKeys = keys.PartKeys
 	// SnapshotStream keeps the moment of a listing from its first page to its last.
-	SnapshotStream = keys.SnapshotStream
+	SnapshotStream = listing.SnapshotStream
 	// LockRequest asks for a client lock.
 	LockRequest = keys.LockRequest
 	// Lock is a client lock that is held.

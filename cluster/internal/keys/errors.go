@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -14,8 +13,6 @@ var (
 	ErrLockLost = errors.New("lock is not held under this token")
 	// ErrUpgradePending is returned for a request that members of an older build do not understand. Nothing was done.
 	ErrUpgradePending = errors.New("a member runs an older build")
-	// ErrNoMoment is returned for a snapshot whose range changed or was locked in every attempt.
-	ErrNoMoment = rangeread.ErrNoMoment
 	// ErrBatchFull is returned for a get in a batch whose other gets have used up Batch.TotalBytes.
 	ErrBatchFull = errors.New("the values of the batch exceed its limit")
 	// ErrDeferred is returned for an operation in a prompt batch that would have to wait. Nothing was done.

@@ -1,4 +1,4 @@
-// Package keys serves the requests for a node's data: single keys (Store), listings (Lister), the messages of transactions (Txns),
+// Package keys serves the requests for a node's data: single keys (Store), the messages of transactions (Txns),
 // client locks (Locks) and changes for watchers (WatchSource).
 //
 // Each request has two halves, which stand side by side. The exported method has cluster/router find a node that can answer. On that
@@ -14,10 +14,8 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keyread"
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
-	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -25,17 +23,12 @@ import (
 	"github.com/ringkv/ringkv/storage/lease"
 )
 
-// Config is what the types of this package need of their node. All fields but Views are required.
+// Config is what the types of this package need of their node. All fields are required.
 type Config struct {
 	Router   *router.Router
 	Executor Executor
 	Engine   executor.Engine
-	Changes  rangeread.ChangeLog
 	Level    func() feature.Level // of the cluster
-	Views    *budget.Pool         // counts what the views of snapshot streams keep alive; default: a small node's
-
-	Context context.Context //nolint:containedctx // ends when the node stops
-	Go      func(func())    // runs a goroutine that the node waits for before it closes the engine
 
 	Admit      func(p ring.PartitionID, cmd []byte) error // refuses commands that there is no disk space for
 	AdmitWrite func(p ring.PartitionID, cmd []byte) error // Admit for writes outside of transactions and locks

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -19,29 +18,14 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		Item:      storage.Item{Key: []byte("k"), Value: []byte("v"), ContentType: "t", Version: 300, Omitted: 5, Size: 6},
 		Partition: 7, TTL: time.Second,
 	}
-	scan := &scanRequest{
-		List:       List{Start: []byte("a"), End: []byte("b"), Limit: 2, MaxBytes: 300, KeysOnly: true, Reverse: true, Delimiter: "/", PrefixBytes: 1},
-		partitions: []ring.PartitionID{1, 258}, omit: true, sizes: true,
-	}
-	page := scanResponse{notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{4}}
-	page.Items, page.Next = []Item{item}, []byte("n")
 	query := watch.Query{Wait: time.Second, MaxBytes: 9, Wants: []watch.Want{{Partition: 2, After: 300}}, Prefix: []byte("p")}
-	step := snapshotRequest{scanRequest{List: List{Limit: 1}}, stepVerify, 9, []rangeread.Mark{{Partition: 2, Index: 300}}}
 	for name, c := range map[string]struct {
 		got  []byte
 		want string
 	}{
 		"get":             {encodeGet(258, getRequest{[]byte("k"), true}), "0102016b"},
 		"item":            {encodeItem(item), "ac02e80707016b01740176"},
-		"scan":            {scan.append(nil), "00003f02ac0201610162012f010200010102"},
-		"plain scan":      {(&scanRequest{List: List{Limit: 1}}).append(nil), "0000000100000000"},
-		"scan by index":   {(&scanRequest{List: List{Limit: 1}, entries: 17}).append(nil), "000040010000001100"},
 		"partitions":      {encodePartitions(0, []ring.PartitionID{1, 258}), "00000200010102"},
-		"snapshot step":   {encodeSnapshotRequest(1, step), "000101090102ac020000000100000000"},
-		"snapshot answer": {encodeSnapshotResponse(snapshotResponse{page, step.marks, true}), "010102ac0201016e010304ac02e80707016b017401760506"},
-		"pause":           {encodeNotice(notice{noticePause, 9, rangeread.Range{Start: []byte("a"), End: []byte("b")}}), "0000000901610162"},
-		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
-		"last page":       {new(scanResponse).append(nil, scan), "0000"},
 		"keys to read":    {encodeReadKeys(258, readKeysRequest{[][]byte{[]byte("k")}, [][]byte{[]byte("l")}}), "010201016b016c"},
 		"transaction ID":  {encodeFixed(258, command.TxnID{Node: 1, Incarnation: 2, Seq: 3}), "010200000001000000020000000000000003"},
 		"idempotency key": {encodeFixed(258, &command.IdempotencyKey{Hash: [16]byte{1}, BodyHash: [32]byte{2}}), "0102010000000000000000000000000000000200000000000000000000000000000000000000000000000000000000000000"},

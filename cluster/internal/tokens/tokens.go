@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/ring"
@@ -43,7 +44,7 @@ type Token struct {
 type Tokens struct {
 	cfg    keys.Config
 	store  *keys.Store
-	lister *keys.Lister
+	lister *listing.Lister
 	txns   *keys.Txns
 	lag    metadataLag
 
@@ -51,7 +52,7 @@ type Tokens struct {
 }
 
 // New returns the Tokens of a node. KeepCurrent must run once the node is a member.
-func New(cfg keys.Config, store *keys.Store, lister *keys.Lister, txns *keys.Txns) *Tokens {
+func New(cfg keys.Config, store *keys.Store, lister *listing.Lister, txns *keys.Txns) *Tokens {
 	return &Tokens{cfg: cfg, store: store, lister: lister, txns: txns}
 }
 
@@ -205,9 +206,9 @@ func (t *Tokens) inReplica() ([]storedToken, error) {
 }
 
 // tokenRange asks for the first page of the records whose hashes begin with prefix.
-func tokenRange(prefix string) keys.List {
+func tokenRange(prefix string) listing.List {
 	start := meta.TokenPrefix + prefix
-	return keys.List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
+	return listing.List{Start: []byte(start), End: []byte(start + "g"), Limit: 10_000, MaxBytes: 1 << 20} // g follows the digits of hex
 }
 
 // Revoke deletes the token with this ID. It looks for it at the leader, since this node may not have heard of it. Errors: ErrNotFound.

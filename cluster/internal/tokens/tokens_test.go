@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/feature"
@@ -31,7 +32,7 @@ func nodeWithToken(t *testing.T, record string) (*fakenode.Node, *Tokens) {
 		AdmitWrite: func(ring.PartitionID, []byte) error { return diskspace.ErrFull }, Corrupt: func(ring.PartitionID, error) {},
 	}
 	store := keys.NewStore(cfg)
-	tokens := New(cfg, store, keys.NewLister(cfg, store), nil)
+	tokens := New(cfg, store, listing.New(listing.Config{Config: cfg}, store), nil)
 	tokens.trusted.Store(true)
 	return n, tokens
 }

@@ -33,10 +33,11 @@ func areas() []area {
 			"reads",
 			slices.Concat(in("cluster/internal/keyread", "*"), in("cluster/executor", "reads view* follower batch leaderships request"),
 				in("cluster/internal/fanout", "*"), in("cluster/internal/pinned", "*"), in("cluster/internal/tokens", "tokens"),
-				in("cluster/internal/keys", "store txns read* batch* list* scan* snapshot snapshotlocal watchstart")),
+				in("cluster/internal/keys", "store txns read* batch* watchstart"),
+				in("cluster/internal/listing", "list* scan* snapshot snapshotlocal")),
 			[]string{
 				"cluster/internal/keyread", "cluster/executor", "cluster/internal/fanout", "cluster/internal/pinned",
-				"cluster/internal/keys", "cluster/internal/tokens", "cluster",
+				"cluster/internal/keys", "cluster/internal/listing", "cluster/internal/tokens", "cluster",
 			},
 		},
 		{"access", in("api/server", "access dispatch origin plain token longrequest"), []string{"api/server"}},

@@ -1,4 +1,4 @@
-package keys
+package listing
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/pinned"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -54,13 +55,13 @@ type Page struct {
 // page is a GET of each of its items, so keys that a transaction holds exclusively are read again one by one.
 type Lister struct {
 	cfg          Config
-	store        *Store
+	store        *keys.Store
 	views        *pinned.Registry[engine.View] // of the streams of all nodes (S4)
 	snapshotStep router.Method[snapshotRequest, snapshotResponse]
 }
 
-// NewLister returns the Lister of a node.
-func NewLister(cfg Config, store *Store) *Lister {
+// New returns the Lister of a node.
+func New(cfg Config, store *keys.Store) *Lister {
 	r := &Lister{cfg: cfg, store: store}
 	r.views = pinned.New[engine.View](pinned.Config{
 		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
@@ -213,7 +214,7 @@ func (l *List) share(some, all int) List {
 func (r *Lister) scanNode(ctx context.Context, to ring.NodeID, req scanRequest, t *testimony) (Page, []ring.PartitionID, error) {
 	ps := req.partitions
 	if req.Reverse && !fanout.Understands(r.cfg.Router, to, feature.ReversedListings) {
-		return Page{}, nil, ErrUpgradePending
+		return Page{}, nil, keys.ErrUpgradePending
 	}
 	resp, err := r.scanAt(ctx, to, req)
 	if (req.omit || req.Delimiter != "" || req.entries > 0) && errors.Is(err, router.ErrMalformed) {

@@ -1,10 +1,11 @@
-package keys
+package listing
 
 import (
 	"bytes"
 	"context"
 	"errors"
 
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -21,7 +22,7 @@ func takeForPage(ctx context.Context, partitions []ring.PartitionID, n int) erro
 	if len(partitions) == 0 {
 		return nil
 	}
-	claim := ClaimFor(ctx, partitions[0])
+	claim := keys.ClaimFor(ctx, partitions[0])
 	return claim.Take(min(int64(n), max(claim.Limit()/2-claim.Bytes(), 0)))
 }
 

@@ -1,8 +1,9 @@
-package keys
+package listing
 
 import (
 	"encoding/binary"
 
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -23,7 +24,7 @@ func appendMarks(dst []byte, marks []rangeread.Mark) []byte {
 func nextMarks(d *codec.Decoder) []rangeread.Mark {
 	marks := make([]rangeread.Mark, d.Count(2))
 	for i := range marks {
-		marks[i] = rangeread.Mark{Partition: NextPartition(d), Index: d.Uvarint()}
+		marks[i] = rangeread.Mark{Partition: keys.NextPartition(d), Index: d.Uvarint()}
 	}
 	return marks
 }
@@ -82,5 +83,5 @@ func decodeNotice(b []byte) (n notice, err error) {
 	if len(d.Rest) > 0 {
 		n.keys.End = d.Bytes()
 	}
-	return Decoded(&d, n)
+	return keys.Decoded(&d, n)
 }

@@ -1,10 +1,11 @@
-package keys
+package listing
 
 import (
 	"context"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
 	"github.com/ringkv/ringkv/ring"
@@ -13,7 +14,7 @@ import (
 
 // confirming confirms every read. before runs at that moment: what it changes happens between the confirmation and the read.
 type confirming struct {
-	Executor
+	keys.Executor
 	before func()
 }
 
@@ -32,11 +33,11 @@ func (confirming) ClientsWait() bool { return false }
 func confirmedLister(t *testing.T, before func(engine.Engine)) *Lister {
 	t.Helper()
 	e := fakenode.LargeReplica(t)
-	cfg := Config{
+	cfg := keys.Config{
 		Router: router.New(func() ring.NodeID { return 1 }), Engine: e, Executor: confirming{before: func() { before(e) }},
 		Corrupt: func(p ring.PartitionID, err error) { t.Logf("partition %d: %v", p, err) },
 	}
-	return NewLister(cfg, NewStore(cfg))
+	return New(Config{Config: cfg}, keys.NewStore(cfg))
 }
 
 var firstItems = scanRequest{List: List{Limit: 10, MaxBytes: 8 << 20}, partitions: []ring.PartitionID{fakenode.LargePartition}}

@@ -1,4 +1,4 @@
-package keys
+package listing
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -35,12 +36,11 @@ func newListedNode(t *testing.T, before, after map[string]string) *listedNode {
 	n := fakenode.New(t, before, after)
 	var tasks sync.WaitGroup
 	t.Cleanup(tasks.Wait)
-	cfg := Config{
+	cfg := keys.Config{
 		Router: n.Router, Executor: n, Engine: n.Engine(), Level: func() feature.Level { return feature.Snapshots },
 		DiskUsage: func() (usage worker.DiskUsage) { return usage }, Corrupt: func(ring.PartitionID, error) {},
-		Changes: n, Context: t.Context(), Go: tasks.Go,
 	}
-	return &listedNode{n, t, NewLister(cfg, NewStore(cfg))}
+	return &listedNode{n, t, New(Config{Config: cfg, Changes: n, Context: t.Context(), Go: tasks.Go}, keys.NewStore(cfg))}
 }
 
 // listAll reads all pages of a listing. Unless that fails, they must have each committed key or its folder, in order and with its value.

@@ -1,4 +1,4 @@
-package keys
+package listing
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -40,7 +41,7 @@ func (s *SnapshotStream) Close() {
 func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l List) (page Page, err error) {
 	switch {
 	case r.cfg.Level() < feature.Snapshots:
-		return Page{}, ErrUpgradePending
+		return Page{}, keys.ErrUpgradePending
 	case l.Delimiter != "":
 		return Page{}, errors.New("a snapshot has no folders")
 	}
@@ -56,7 +57,7 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 	switch {
 	case err == nil:
 		return page, nil
-	case errors.Is(err, ErrNoMoment):
+	case errors.Is(err, rangeread.ErrNoMoment):
 		return Page{}, err
 	}
 	return Page{}, router.ReadError(err)

@@ -1,4 +1,4 @@
-package keys
+package listing
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
+	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fakenode"
@@ -57,8 +58,8 @@ func TestSnapshotNeedsItsWitnesses(t *testing.T) {
 
 // Older builds know no step of a snapshot, and would not pause.
 func TestSnapshotNeedsItsLevel(t *testing.T) {
-	r := &Lister{cfg: Config{Level: func() feature.Level { return feature.Snapshots - 1 }}}
-	if _, err := r.snapshot(t.Context(), nil, List{Limit: 1, Snapshot: true}); !errors.Is(err, ErrUpgradePending) {
+	r := &Lister{cfg: Config{Config: keys.Config{Level: func() feature.Level { return feature.Snapshots - 1 }}}}
+	if _, err := r.snapshot(t.Context(), nil, List{Limit: 1, Snapshot: true}); !errors.Is(err, keys.ErrUpgradePending) {
 		t.Error(err)
 	}
 }
