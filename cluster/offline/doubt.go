@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -41,9 +42,9 @@ func doubtOf(m *member) doubt {
 	for _, key := range m.damage.guessed {
 		switch layout.Bucket(key[layout.PrefixBytes-1]) {
 		case layout.BucketItem:
-			d.guessed = append(d.guessed, only(key))
+			d.guessed = append(d.guessed, keyrange.Only(key))
 		case layout.BucketItemChunk:
-			d.guessed = append(d.guessed, only(layout.AppendItemKey(nil, m.id, key[layout.PrefixBytes:len(key)-chunkNumberBytes])))
+			d.guessed = append(d.guessed, keyrange.Only(layout.AppendItemKey(nil, m.id, key[layout.PrefixBytes:len(key)-chunkNumberBytes])))
 		}
 	}
 	return d

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -29,7 +30,7 @@ func (n *Node) lost() []engine.KeyRange {
 // lostIn returns those of the lost ranges that overlap a partition. Its layout.DamageMark has no keys, and counts only if no other range
 // says where the damage is.
 func lostIn(lost []engine.KeyRange, id ring.PartitionID) []engine.KeyRange {
-	ranges := within(lost, layout.PartitionRange(id))
+	ranges := keyrange.Intersect(lost, layout.PartitionRange(id))
 	if len(ranges) == 1 {
 		return ranges
 	}

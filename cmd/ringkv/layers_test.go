@@ -9,7 +9,8 @@ var layers = []string{
 	"internal/network", "ring",
 
 	// What one replica holds.
-	"storage/engine", "storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
+	"storage/engine", "internal/keyrange",
+	"storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
 	"storage/badgerdb", "storage/writeback", "storage/changelog", "internal/machine",
 

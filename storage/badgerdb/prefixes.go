@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -66,7 +67,7 @@ func (p prefixes) narrow(ranges []engine.KeyRange) (parts []engine.KeyRange) {
 		}
 		for _, r := range ranges {
 			if r.Overlaps(group) {
-				parts = append(parts, overlap(r, group))
+				parts = append(parts, keyrange.Overlap(r, group))
 			}
 		}
 	}
@@ -81,15 +82,4 @@ func withPrefix(prefix []byte) engine.KeyRange {
 		}
 	}
 	return engine.KeyRange{Start: prefix}
-}
-
-// overlap returns what two overlapping ranges have in common.
-func overlap(a, b engine.KeyRange) engine.KeyRange {
-	if bytes.Compare(b.Start, a.Start) > 0 {
-		a.Start = b.Start
-	}
-	if b.End != nil && a.Contains(b.End) {
-		a.End = b.End
-	}
-	return a
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -94,7 +95,7 @@ func lostRanges(remnants []remnant, maxVersion uint64, tableEnd []byte) []engine
 	var lost losses
 	for i, r := range remnants {
 		if key := y.ParseKey(r.doubted); key != nil {
-			lost = append(lost, loss{KeyRange: onlyKey(key)})
+			lost = append(lost, loss{KeyRange: keyrange.Only(key)})
 		}
 		if r.block != nil {
 			continue

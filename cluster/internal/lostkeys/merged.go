@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -31,7 +32,7 @@ func (m *merged) Get(key []byte) ([]byte, error) {
 	if !errors.Is(err, engine.ErrCorrupt) {
 		return value, err
 	}
-	only := onlyKey(key)
+	only := keyrange.Only(key)
 	for _, read := range m.sources {
 		pg, err := read(only)
 		if err != nil {
@@ -41,19 +42,10 @@ func (m *merged) Get(key []byte) ([]byte, error) {
 			return pg.Records[0].Value, nil
 		}
 	}
-	if m.inHole(key) && !m.Lost(only) {
+	if keyrange.InAny(m.base.lost, key) && !m.Lost(only) {
 		return nil, engine.ErrNotFound
 	}
 	return nil, err
-}
-
-func onlyKey(key []byte) engine.KeyRange {
-	return engine.KeyRange{Start: key, End: append(slices.Clone(key), 0)}
-}
-
-// inHole reports whether a key is in a range that the base has lost.
-func (m *merged) inHole(key []byte) bool {
-	return slices.ContainsFunc(m.base.lost, func(r engine.KeyRange) bool { return r.Contains(key) })
 }
 
 // Scan visits the base's records first, and then those of the others.
@@ -63,7 +55,7 @@ func (m *merged) Scan(start, end []byte, _ bool, fn func(key, value []byte) (boo
 		switch {
 		case m.ctx.Err() != nil:
 			return false, context.Cause(m.ctx)
-		case unreadable && m.inHole(key):
+		case unreadable && keyrange.InAny(m.base.lost, key):
 			return true, nil
 		case unreadable:
 			if value, err = m.Get(key); errors.Is(err, engine.ErrCorrupt) {
@@ -75,7 +67,7 @@ func (m *merged) Scan(start, end []byte, _ bool, fn func(key, value []byte) (boo
 		more, err = fn(key, value)
 		return more, err
 	})
-	for _, hole := range intersect(m.base.lost, []engine.KeyRange{keys}) {
+	for _, hole := range keyrange.Intersect(m.base.lost, keys) {
 		if err == nil && more {
 			more, err = m.fill(hole, fn)
 		}
@@ -121,7 +113,7 @@ func takeFirst(cursors []cursor) (first *record, err error) {
 				return nil, err
 			}
 			if n := len(c.page.Records); n > 0 {
-				c.rest.Start = onlyKey(c.page.Records[n-1].Key).End
+				c.rest.Start = keyrange.Only(c.page.Records[n-1].Key).End
 			}
 		}
 		if len(c.page.Records) > 0 && (first == nil || bytes.Compare(c.page.Records[0].Key, first.Key) < 0) {

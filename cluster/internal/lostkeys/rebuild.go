@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -174,7 +175,7 @@ func (s *Service) merge(ctx context.Context, base *replicaView, r *request) (m *
 			outdated = append(outdated, s.name(id))
 			continue
 		}
-		m.lost = intersect(m.lost, first.Lost)
+		m.lost = keyrange.Intersect(m.lost, first.Lost...)
 		m.sources = append(m.sources, func(keys engine.KeyRange) (page, error) {
 			pg, err := ask(false, keys)
 			if err == nil && pg.Outdated {
@@ -194,11 +195,11 @@ func describe(m *merged, rebuilt *storage.Rebuilt, outdated []string) Loss {
 	}
 	if l.Keys > 0 {
 		start, end := layout.BucketRange(l.Partition, layout.BucketItem)
-		for _, r := range intersect(m.lost, []engine.KeyRange{{Start: start, End: end}}) {
+		for _, r := range keyrange.Intersect(m.lost, engine.KeyRange{Start: start, End: end}) {
 			l.Ranges = append(l.Ranges, Range{r.Start[layout.PrefixBytes:], r.End[layout.PrefixBytes:]})
 		}
 		for _, key := range rebuilt.BrokenKeys {
-			l.Ranges = append(l.Ranges, Range(onlyKey(key)))
+			l.Ranges = append(l.Ranges, Range(keyrange.Only(key)))
 		}
 		slices.SortFunc(l.Ranges, func(a, b Range) int { return bytes.Compare(a.Start, b.Start) })
 		l.Ranges, l.MoreRanges = l.Ranges[:min(len(l.Ranges), maxRanges)], len(l.Ranges) >= maxRanges

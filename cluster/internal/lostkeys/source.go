@@ -1,7 +1,6 @@
 package lostkeys
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -83,7 +83,7 @@ func (v *replicaView) close() {
 // lost returns the ranges of the state of p that this node has lost.
 func (s *Service) lost(p ring.PartitionID) []engine.KeyRange {
 	start, end := layout.StateRange(p)
-	return intersect(s.cfg.Tables.Lost(), []engine.KeyRange{{Start: start, End: end}})
+	return keyrange.Intersect(s.cfg.Tables.Lost(), engine.KeyRange{Start: start, End: end})
 }
 
 var errMoreDamage = errors.New("more damage was found meanwhile; try again")
@@ -169,7 +169,7 @@ func (s *Service) read(ctx context.Context, p ring.PartitionID, r *request) (pag
 		return out, nil
 	}
 	size := 0
-	for _, keys := range intersect([]engine.KeyRange{r.Keys}, []engine.KeyRange{layout.PartitionRange(p)}) {
+	for _, keys := range keyrange.Intersect([]engine.KeyRange{r.Keys}, layout.PartitionRange(p)) {
 		err = v.scan(keys, func(key, value []byte, unreadable bool) (bool, error) {
 			if !unreadable && current(key) {
 				out.Records = append(out.Records, record{slices.Clone(key), slices.Clone(value)})
@@ -316,23 +316,4 @@ func (w *writtenKeys) untouched(k []byte) bool {
 	}
 	_, found := w.hashes[maphash.Bytes(w.seed, key)]
 	return !found
-}
-
-// intersect returns what two sorted lists of disjoint ranges have in common.
-func intersect(a, b []engine.KeyRange) (both []engine.KeyRange) {
-	for _, x := range a {
-		for _, y := range b {
-			if !x.Overlaps(y) {
-				continue
-			}
-			if bytes.Compare(x.Start, y.Start) > 0 {
-				y.Start = x.Start
-			}
-			if x.End != nil && (y.End == nil || bytes.Compare(x.End, y.End) < 0) {
-				y.End = x.End
-			}
-			both = append(both, y)
-		}
-	}
-	return both
 }
