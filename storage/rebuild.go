@@ -233,7 +233,7 @@ func (b *rebuilder) lock(rec *txnRecord, body []byte) error {
 		}
 	}
 	for _, op := range slices.Concat(prepare.Then, prepare.Else) {
-		if op.Kind != command.OpAdd && op.Kind != command.OpTouch { // the others fail at no absent key
+		if !readsAndWrites(op.Kind) { // the others fail at no absent key
 			continue
 		}
 		if _, err := Get(b.r, b.p.id, op.Key); err != nil && !errors.Is(err, engine.ErrNotFound) {

@@ -55,7 +55,7 @@ func (p *Partition) verifyChangedValues(r engine.Reader, h *command.Header, data
 		return nil
 	}
 	_, _, _ = command.VisitOps(data, func(_ int, op command.TxnOp) { // Inspect has decoded the same
-		if err == nil && (op.Kind == command.OpAdd || op.Kind == command.OpTouch) {
+		if err == nil && readsAndWrites(op.Kind) {
 			err = VerifyKey(r, p.id, op.Key, true)
 		}
 	})
