@@ -41,6 +41,8 @@ func (j *journal) close() {
 	*j = journal{writes: j.writes[:0]}
 }
 
+var _ engine.HeadReader = (*journal)(nil)
+
 // GetHead implements engine.HeadReader.
 func (j *journal) GetHead(key []byte) ([]byte, int, error) {
 	if j.heads != nil {

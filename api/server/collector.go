@@ -41,9 +41,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 
 // collectorOf returns the metrics that a part declares itself, or fallback if it implements only the exported interface.
 func collectorOf(part any, fallback collector) collector {
-	if p, ok := part.(interface {
-		Metrics(ctx context.Context) []metric.Sample
-	}); ok {
+	if p, ok := part.(metricSource); ok {
 		return p.Metrics
 	}
 	return fallback

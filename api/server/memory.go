@@ -26,7 +26,7 @@ type bodies struct {
 
 // budgetOf returns the budget of the node behind store, or a default one if store is no node.
 func budgetOf(store Store) *budget.Budget {
-	if n, ok := store.(interface{ Memory() *budget.Budget }); ok {
+	if n, ok := store.(budgeted); ok {
 		return n.Memory()
 	}
 	return budget.New(0)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -179,11 +180,6 @@ func (m *member) hasItems() (found bool) {
 	return found || err != nil
 }
 
-// tableView is a view of badgerdb.
-type tableView interface {
-	WrittenTogether(keys [][]byte) (bool, error)
-}
-
 // value returns the value of an item. It returns engine.ErrCorrupt if a lost range may have had a newer version of only some of its records.
 func (m *member) value(r engine.Reader, itemKey []byte, item *layout.Item) ([]byte, error) {
 	key, records := itemKey[layout.PrefixBytes:], [][]byte{itemKey}
@@ -197,7 +193,7 @@ func (m *member) value(r engine.Reader, itemKey []byte, item *layout.Item) ([]by
 	if !slices.ContainsFunc(records, func(k []byte) bool { return !m.sure(k) }) {
 		return value, nil
 	}
-	if v, ok := r.(tableView); ok {
+	if v, ok := r.(capability.CommitComparer); ok {
 		if together, err := v.WrittenTogether(records); together || err != nil {
 			return value, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -18,6 +19,8 @@ type lossRecorder interface {
 	Lost() []engine.KeyRange
 	ForgetLost(engine.KeyRange) error
 }
+
+var _ lossRecorder = (*badgerdb.Engine)(nil)
 
 // lost returns the ranges that the node's engine has lost, in order.
 func (n *Node) lost() []engine.KeyRange {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/memdb"
@@ -98,18 +99,13 @@ func (n *node) countLostCommits() {
 	n.memtables = memtables{}
 }
 
-// syncer is implemented by engines that can sync concurrently with commits.
-type syncer interface {
-	StartSync() func() (bool, error)
-}
-
 // probed reports every commit of the worker to world.probe.
 func (n *node) probed(e engine.Engine) engine.Engine {
 	p := probedEngine{e, n}
-	if s, ok := e.(syncer); ok {
+	if s, ok := e.(capability.BackgroundSyncer); ok {
 		return struct {
 			probedEngine
-			syncer
+			capability.BackgroundSyncer
 		}{p, s}
 	}
 	return p

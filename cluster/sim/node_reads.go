@@ -7,6 +7,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -299,7 +300,7 @@ func (n *node) schedulingDelay() time.Duration {
 // interleaving wraps an engine so that other tasks run during its commits.
 func interleaving(e engine.Engine, n *node) engine.Engine {
 	i := interleavedEngine{e, n}
-	if s, ok := e.(syncer); ok {
+	if s, ok := e.(capability.BackgroundSyncer); ok {
 		return interleavedSyncer{i, s}
 	}
 	return i
@@ -312,7 +313,7 @@ type interleavedEngine struct {
 
 type interleavedSyncer struct {
 	interleavedEngine
-	syncer
+	capability.BackgroundSyncer
 }
 
 // Batch implements storage.Engine.

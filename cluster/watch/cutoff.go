@@ -3,20 +3,12 @@ package watch
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // cutOffLimit is how long a node may be cut off before its watchers are closed. Elections take less.
 const cutOffLimit = 5 * time.Second
-
-// severable is a Cluster whose node may lose contact with the other nodes. Its change logs then stand still without an error. Neither
-// method blocks.
-type severable interface {
-	// CutOff returns an error if a watcher of all partitions may miss changes that other nodes get.
-	CutOff() error
-	// CutOffFrom is CutOff for a watcher of one partition.
-	CutOffFrom(p ring.PartitionID) error
-}
 
 // allPartitions stands for the need of a watcher that is not narrow. Nobody watches the partition with this number.
 const allPartitions = ring.MetaPartition
@@ -32,7 +24,7 @@ func (s *scope) need() ring.PartitionID {
 // checkCutOff returns an error once the node has been cut off from what a watcher needs for cutOffLimit. The caller holds mu.
 func (h *Hub) checkCutOff(need ring.PartitionID) error {
 	var err error
-	if s, ok := h.cluster.(severable); ok && need == allPartitions {
+	if s, ok := h.cluster.(capability.Severable); ok && need == allPartitions {
 		err = s.CutOff()
 	} else if ok {
 		err = s.CutOffFrom(need)

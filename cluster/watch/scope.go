@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -51,16 +52,10 @@ func (h *Hub) newWatcher(r Request) (*Watcher, error) {
 	return w, nil
 }
 
-// divisible is a Cluster that can ask one partition without the others.
-type divisible interface {
-	// PartitionIndex is AppliedIndexes for one partition.
-	PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error)
-}
-
 // now returns an index for each partition of a scope that is at or above everything written or read before the call. The caller
 // must not modify the result.
 func (h *Hub) now(ctx context.Context, s *scope) ([]uint64, error) {
-	if c, ok := h.cluster.(divisible); ok && s.narrow {
+	if c, ok := h.cluster.(capability.Divisible); ok && s.narrow {
 		ctx, cancel := context.WithTimeout(ctx, indexTimeout)
 		defer cancel()
 		index, err := c.PartitionIndex(ctx, s.first)

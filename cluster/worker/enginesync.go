@@ -3,6 +3,7 @@ package worker
 import (
 	"fmt"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -41,13 +42,6 @@ func (d *durability) syncEngine(groups []*group) error {
 	return nil
 }
 
-// backgroundSyncer is an engine that can sync while its owner goes on writing.
-type backgroundSyncer interface {
-	// StartSync starts a sync of everything committed so far. The writer polls done between batches until it returns true or an
-	// error, which means the same as one of Sync.
-	StartSync() (done func() (bool, error))
-}
-
 // syncInBackground starts a sync if it is due, or polls the running one. Only log compaction waits for it.
 func (d *durability) syncInBackground(groups []*group) error {
 	if d.sync.running != nil {
@@ -56,7 +50,7 @@ func (d *durability) syncInBackground(groups []*group) error {
 	if !d.sync.due {
 		return nil
 	}
-	e, ok := d.engine.(backgroundSyncer)
+	e, ok := d.engine.(capability.BackgroundSyncer)
 	if !ok {
 		return d.syncEngine(groups)
 	}

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -73,7 +74,7 @@ func (g *group) installsOnlyCopy() bool {
 	if g.restore == nil {
 		return false
 	}
-	file, ok := g.restore.file.(interface{ OnlyCopy() bool })
+	file, ok := g.restore.file.(capability.OnlyCopier)
 	return ok && file.OnlyCopy() || g.rep.Leader() == 0 || g.rep.Leading()
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/locktable"
 )
 
 // The leader delays requests that would meet a lock. lockqueue.Queue decides, and this file carries the decisions out:
@@ -20,6 +21,8 @@ import (
 //
 // Safety does not depend on the queue. The state machine checks the locks again when it applies a command (rule R5 of
 // txn/PROTOCOL.md), and applyDecision does so for a read.
+
+var _ lockqueue.RangeHolders = (*locktable.Table)(nil)
 
 // admitPlain takes a write that belongs to no transaction.
 func (l *leader) admitPlain(op *Op, h *command.Header) {

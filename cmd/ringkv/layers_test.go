@@ -9,7 +9,7 @@ var layers = []string{
 	"internal/network", "ring",
 
 	// What one replica holds.
-	"storage/engine", "internal/keyrange",
+	"storage/engine", "internal/keyrange", "internal/capability",
 	"storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
 	"storage/badgerdb", "storage/writeback", "storage/changelog", "internal/machine",
@@ -62,7 +62,7 @@ var exactImports = map[string][]string{
 	"cluster/worker": {
 		"internal/metric", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
 		"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica", "cluster/meta",
-		"cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders",
+		"cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders", "internal/capability",
 	},
 	"cluster/internal/rangeread": {"internal/sched", "ring", "storage/change"},
 	"txn":                        {"internal/metric", "internal/codec", "internal/feature", "ring", "storage/command"},

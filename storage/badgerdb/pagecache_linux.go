@@ -13,6 +13,8 @@ func noReadAhead(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RAN
 // noFaultAhead is noReadAhead for a mapping.
 func noFaultAhead(mapped []byte) { _ = unix.Madvise(mapped, unix.MADV_RANDOM) }
 
+var _ pageCache = osReader{}
+
 func (r osReader) evict(s span) {
 	_ = unix.Fadvise(int(r.Fd()), int64(s.at), int64(s.size), unix.FADV_DONTNEED) // only advice
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -19,6 +20,11 @@ type recovery struct {
 	allOpen bool // no file in Config.Aside is left out
 	openErr error
 }
+
+var (
+	_ capability.Recoverer    = (*view)(nil)
+	_ capability.RecoveryView = (*recovery)(nil)
+)
 
 // Recovery returns a view with the methods of recovery. Closing it closes v.
 func (v *view) Recovery() engine.View { return &recovery{view: v} }

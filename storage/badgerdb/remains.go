@@ -6,6 +6,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -37,6 +38,8 @@ func (v *view) ScanRemains(r engine.KeyRange, fn func(key []byte) (bool, error))
 	}
 	return *it.err
 }
+
+var _ capability.CommitComparer = (*view)(nil)
 
 // WrittenTogether reports whether one commit has written the newest versions that are left of all keys, also in lost ranges.
 func (v *view) WrittenTogether(keys [][]byte) (bool, error) {

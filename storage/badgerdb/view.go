@@ -7,6 +7,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4/y"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -19,6 +20,11 @@ type view struct {
 	closed     atomic.Bool
 	background bool // its reads leave the page cache as it is
 }
+
+var (
+	_ capability.Backgrounder = (*view)(nil)
+	_ engine.IntoReader       = (*view)(nil)
+)
 
 // Background returns another view of the same commit, for a check that reads much once. Its reads leave the page cache as it is. The
 // caller must close both views.

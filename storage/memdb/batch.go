@@ -87,6 +87,8 @@ func (b *batch) Get(key []byte) ([]byte, error) {
 	return get(b.tree, key)
 }
 
+var _ engine.HeadReader = (*batch)(nil)
+
 // GetHead implements engine.HeadReader. It returns no more than it must, so that tests find callers that need the rest.
 func (b *batch) GetHead(key []byte) ([]byte, int, error) {
 	value, err := b.Get(key)

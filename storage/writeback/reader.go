@@ -117,6 +117,8 @@ type view struct {
 // Get implements engine.Reader.
 func (v *view) Get(key []byte) ([]byte, error) { return v.GetInto(nil, key) }
 
+var _ engine.IntoReader = (*view)(nil)
+
 // GetInto implements engine.IntoReader.
 func (v *view) GetInto(room, key []byte) ([]byte, error) {
 	if v.closed.Load() {

@@ -68,6 +68,8 @@ type incarnations interface {
 	HasIncarnation(ctx context.Context, node ring.NodeID, number uint64) (bool, error)
 }
 
+var _ incarnations = nodeGroups{}
+
 // checkGiven returns txn.ErrNotFound if it is certain that no client has got the ID t. Then nothing must be written for it: that would
 // abort the transaction that gets it later.
 func (s *Service) checkGiven(ctx context.Context, t command.TxnID, coordinator progress) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -31,6 +32,11 @@ type WatchSource struct {
 	appliedIndexes router.Method[[]ring.PartitionID, []uint64]
 	history        router.Method[watch.Query, []watch.Answer]
 }
+
+var (
+	_ capability.Severable = (*WatchSource)(nil)
+	_ capability.Divisible = (*WatchSource)(nil)
+)
 
 // NewWatchSource returns the WatchSource of a node. stop is closed when the node stops.
 func NewWatchSource(cfg Config, changes *changelog.Log, clusterID func() string, stop <-chan struct{}) *WatchSource {

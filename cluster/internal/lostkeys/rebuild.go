@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
@@ -266,6 +267,8 @@ type offered struct {
 	transfer.File
 	taken bool
 }
+
+var _ capability.OnlyCopier = (*offered)(nil)
 
 // OnlyCopy keeps the worker from giving up the installation on a full disk.
 func (*offered) OnlyCopy() bool { return true }

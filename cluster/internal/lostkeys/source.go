@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -28,20 +29,12 @@ const (
 	keepWritten = time.Minute // for the next pages
 )
 
-// tableView is a view of badgerdb that also reads the damaged tables that were set aside.
-type tableView interface {
-	engine.View
-	Recover(key, head []byte) ([]byte, error)
-	Guess(key []byte) ([]byte, error)
-	ScanRemains(r engine.KeyRange, fn func(key []byte) (bool, error)) error
-}
-
 // replicaView shows this node's replica as of its Standing.
 type replicaView struct {
 	worker.Standing
 	p      ring.PartitionID
 	view   engine.View
-	tables tableView
+	tables capability.RecoveryView
 	lost   []engine.KeyRange
 	// guessing has reads return lost records as "ringkv salvage" would. They may be outdated, so they serve only to count.
 	guessing bool
@@ -62,7 +55,7 @@ func (s *Service) open(ctx context.Context, p ring.PartitionID, first bool) (*re
 			syncErr = w.Sync()
 		}
 		v.view = s.cfg.Engine.UncachedView()
-		v.tables = s.cfg.Tables.View().(interface{ Recovery() engine.View }).Recovery().(tableView)
+		v.tables = s.cfg.Tables.View().(capability.Recoverer).Recovery().(capability.RecoveryView)
 	})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -45,11 +46,6 @@ type Config struct {
 
 // View is an engine.View, or a reader's state that has one.
 type View interface{ Close() }
-
-// retainer is a view that keeps the memtables of its moment alive after the engine has flushed them. See storage/writeback.
-type retainer interface {
-	Retained(visit func(id any, bytes int64))
-}
 
 // Registry has the open views of one kind of reader, by IDs that the readers choose. It is safe for concurrent use.
 type Registry[V View] struct {
@@ -238,7 +234,7 @@ func (r *Registry[V]) closeStalled() {
 }
 
 func (e *entry[V]) eachRetained(visit func(id any, bytes int64)) {
-	if v, ok := any(e.view).(retainer); ok {
+	if v, ok := any(e.view).(capability.Retainer); ok {
 		v.Retained(visit)
 	}
 }

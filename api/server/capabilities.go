@@ -1,0 +1,29 @@
+package server
+
+import (
+	"context"
+
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/metric"
+)
+
+// metricSource is a part that declares its own metrics.
+type metricSource interface {
+	Metrics(ctx context.Context) []metric.Sample
+}
+
+// budgeted is a Store whose memory budget the server shares.
+type budgeted interface{ Memory() *budget.Budget }
+
+// The server finds these by type assertion. A changed signature must not switch one off.
+var (
+	_ archiveStore     = node{}
+	_ budgeted         = node{}
+	_ lossStore        = node{}
+	_ member           = node{}
+	_ metricSource     = node{}
+	_ portPeers        = node{}
+	_ replicaSetter    = node{}
+	_ replicatedTokens = node{}
+	_ WatchOpener      = node{}
+)
