@@ -24,6 +24,7 @@ type options struct {
 	names []string      // of lists and bugs; none means all
 	seed  uint64        // replaces the first seed of every bug, unless it is 0
 	cpu   time.Duration // replaces the limit of every search, unless it is 0
+	test  string        // replaces the test of every bug and its flags, unless it is ""
 	only  string        // matches the files and functions of the guards to try
 	tests string        // matches the tests that may hold them; "" for all
 }
@@ -32,6 +33,7 @@ func main() {
 	o := options{root: "."}
 	flag.Uint64Var(&o.seed, "seed", 0, "begin every search with this seed, not with the one that its bug names")
 	flag.DurationVar(&o.cpu, "cpu", 0, "give up a search after so much CPU time, not after the limit of its bug")
+	flag.StringVar(&o.test, "with", "", "search with this test, such as systemtest.TestKill, not with the one that each bug names")
 	flag.StringVar(&o.keep, "keep", "", "keep the test binaries and the traces of failed runs in this directory")
 	flag.StringVar(&o.only, "only", "", `try only the guards whose "FILE FUNCTION" matches this regular expression`)
 	flag.StringVar(&o.tests, "tests", "", "try the guards only with the tests that match this regular expression")
@@ -72,6 +74,14 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	bugs, err := choose(all, o.names)
 	if err != nil {
 		return err
+	}
+	if o.test != "" {
+		for _, b := range bugs {
+			b.test, b.flags = o.test, nil
+			if err := b.validate(); err != nil {
+				return fmt.Errorf("-with: %s: %w", b.name, err)
+			}
+		}
 	}
 	l, err := newLab(o.root, dir, all)
 	if err != nil {

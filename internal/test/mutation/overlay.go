@@ -61,9 +61,10 @@ func (e edit) apply(root, name string, changed map[string]string) error {
 }
 
 // writeOverlay writes the changed files into dir, and returns the file for the go command's flag -overlay.
-func writeOverlay(dir string, changed map[string]string) (string, error) {
+func writeOverlay(root, dir string, changed map[string]string) (string, error) {
 	replace := map[string]string{}
 	for file, text := range changed {
+		file = filepath.Join(root, file) // so that the builds of releases, which are elsewhere, get no bug
 		replace[file] = filepath.Join(dir, strconv.Itoa(len(replace))+".go")
 		if err := os.WriteFile(replace[file], []byte(text), 0o600); err != nil {
 			return "", err

@@ -43,7 +43,10 @@ func labWith(root, dir string, changed map[string]string) (_ *lab, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	overlay, err := writeOverlay(dir, changed)
+	if root, err = filepath.Abs(root); err != nil {
+		return nil, err
+	}
+	overlay, err := writeOverlay(root, dir, changed)
 	return &lab{root: root, dir: dir, overlay: overlay, binaries: map[string]string{}, passed: map[string]bool{}}, err
 }
 
@@ -121,7 +124,8 @@ func (l *lab) run(ctx context.Context, t test, args []string, name string) (outc
 	defer cancel()
 	cmd := exec.CommandContext(ctx, l.binaries[t.pkg], args...)
 	cmd.Dir = filepath.Join(l.root, t.pkg)
-	cmd.Env = append(os.Environ(), switchVariable+"="+name, "TMPDIR="+l.dir) // failed runs leave their traces there
+	cmd.Env = append(os.Environ(), switchVariable+"="+name, "TMPDIR="+l.dir)          // failed runs leave their traces there
+	cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+l.overlay) // system tests build the program themselves
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil || cmd.ProcessState == nil {
 		return outcome{}, cmp.Or(context.Cause(ctx), err)

@@ -3,6 +3,8 @@ package main
 import (
 	"regexp"
 	"strings"
+
+	"github.com/ringkv/ringkv/internal/test/release"
 )
 
 // test is a general test: it draws its cases at random or tries all of them, and was not written for one bug.
@@ -24,6 +26,8 @@ func tests() []test {
 	return []test{
 		{"cluster/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
 		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, `^ *[\d.]+ FAILURE: (.*)`},
+		{"cmd/ringkv/systemtest", "TestUpgrade", "-seed=%d", []string{"-released=" + release.Latest}, ` FAILURE: (.*)`},
+		{"cmd/ringkv/systemtest", "TestKill", "-seed=%d", nil, ` FAILURE: (.*)`},
 		{"txn", "TestMany", "-seed=%d", nil, `_test\.go:\d+: seed \d+: (.*)`},
 		{"cluster", "TestChangesAgainstModel", "-changes-seed=%d", nil, logged},
 		rapid("ring", "TestLaws"),
