@@ -75,8 +75,10 @@ func TestRoundReturnsWhatIsLeft(t *testing.T) {
 	shares := []router.Share{
 		{Node: 2, Partitions: []ring.PartitionID{0, 4}}, {Partitions: []ring.PartitionID{1, 3}}, {Node: 1, Partitions: []ring.PartitionID{2}},
 	}
-	answers, left, err := Round(t.Context(), shares, func(_ context.Context, s router.Share) (int, []ring.PartitionID, error) {
-		return 10 + int(s.Node), s.Partitions[1:], nil
+	answers := make([]int, len(shares))
+	left, err := Round(t.Context(), shares, func(_ context.Context, i int) ([]ring.PartitionID, error) {
+		answers[i] = 10 + int(shares[i].Node)
+		return shares[i].Partitions[1:], nil
 	})
 	if err != nil || !slices.Equal(answers, []int{12, 0, 11}) || !slices.Equal(left, []ring.PartitionID{1, 3, 4}) {
 		t.Errorf("answers %v, left %v: %v", answers, left, err)

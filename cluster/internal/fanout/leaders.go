@@ -13,23 +13,22 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
-// Round calls ask for each share, as Each does. ask returns its node's answer, and the partitions that the answer lacks. Round returns
-// the answers in the order of the shares, and in ascending order the partitions that are left: these, and those without a known node.
-func Round[T any](
-	ctx context.Context, shares []router.Share, ask func(context.Context, router.Share) (T, []ring.PartitionID, error),
-) (answers []T, left []ring.PartitionID, err error) {
-	answers = make([]T, len(shares))
+// Round calls ask with the index of each share, as Each does. ask returns the partitions that its node's answer lacks. Round returns
+// those, and the ones without a known node, in ascending order.
+func Round(
+	ctx context.Context, shares []router.Share, ask func(ctx context.Context, i int) ([]ring.PartitionID, error),
+) (left []ring.PartitionID, err error) {
 	lacking := make([][]ring.PartitionID, len(shares))
 	err = Each(ctx, len(shares), func(ctx context.Context, i int) (err error) {
 		lacking[i] = shares[i].Partitions
 		if shares[i].Node != 0 {
-			answers[i], lacking[i], err = ask(ctx, shares[i])
+			lacking[i], err = ask(ctx, i)
 		}
 		return err
 	})
 	left = slices.Concat(lacking...)
 	slices.Sort(left)
-	return answers, left, err
+	return left, err
 }
 
 // Reroute updates the router after a repeatable call for a share, and returns the partitions for which another attempt may succeed.

@@ -40,29 +40,20 @@ func (s *WatchSource) askLeaders(ctx context.Context, asked []ring.PartitionID) 
 		return nil, nil
 	}
 	shares := s.cfg.Router.Shares(asked, 0)
-	answers, left, _ := fanout.Round(ctx, shares, s.askLeader)
-	for i, got := range answers {
-		for j, index := range got {
-			indexes[shares[i].Partitions[j]] = index
+	left, _ = fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+		node, partitions := shares[i].Node, shares[i].Partitions
+		if !fanout.Understands(s.cfg.Router, node, feature.WatchStarts) {
+			return partitions, nil
 		}
-	}
+		got, err := router.CallNode(ctx, s.cfg.Router, node, &s.appliedIndexes, 0, partitions)
+		if err == nil && len(got) == len(partitions) {
+			for j, p := range partitions {
+				indexes[p] = got[j]
+			}
+		}
+		return slices.DeleteFunc(slices.Clone(partitions), func(p ring.PartitionID) bool { return indexes[p] != 0 }), nil
+	})
 	return indexes, left
-}
-
-// askLeader returns the indexes of a share. It returns no error, which would cancel the calls to the other nodes.
-func (s *WatchSource) askLeader(ctx context.Context, share router.Share) (indexes []uint64, left []ring.PartitionID, _ error) {
-	if fanout.Understands(s.cfg.Router, share.Node, feature.WatchStarts) {
-		indexes, _ = router.CallNode(ctx, s.cfg.Router, share.Node, &s.appliedIndexes, 0, share.Partitions) // none after an error
-	}
-	if len(indexes) != len(share.Partitions) {
-		return nil, share.Partitions, nil
-	}
-	for i, p := range share.Partitions {
-		if indexes[i] == 0 {
-			left = append(left, p)
-		}
-	}
-	return indexes, left, nil
 }
 
 // PartitionIndex is AppliedIndexes for a watch of one partition.

@@ -172,8 +172,9 @@ func (r *Lister) scanLeaders(
 		total += len(s.Partitions)
 	}
 	var mu sync.Mutex // guards testimonies
-	parts, rest, err = fanout.Round(ctx, shares, func(ctx context.Context, s router.Share) (Page, []ring.PartitionID, error) {
-		to, ps := s.Node, s.Partitions
+	parts = make([]Page, len(shares))
+	rest, err = fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+		to, ps := shares[i].Node, shares[i].Partitions
 		var t testimony
 		scan := func(l List) (Page, []ring.PartitionID, error) {
 			req := scanRequest{List: l, partitions: ps, omit: len(shares) > 1 && fanout.Understands(r.cfg.Router, to, feature.SmallListings)}
@@ -190,7 +191,8 @@ func (r *Lister) scanLeaders(
 		mu.Lock()
 		defer mu.Unlock()
 		testimonies[to] = t
-		return got, left, err
+		parts[i] = got
+		return left, err
 	})
 	for i, s := range shares {
 		if witnessed && !testimonies[s.Node].confirmedBy(testimonies) {

@@ -56,9 +56,11 @@ func (g *Groups) askLeaders(ctx context.Context, groups []ring.PartitionID, foun
 	ctx, cancel := context.WithTimeout(ctx, g.router.Allow(answerTime, answerRoundTrips))
 	defer cancel()
 	shares := g.router.Shares(groups, rand.N(MaxReplicas)) // where no leader is known, each call tries another replica
-	answers, left, _ := fanout.Round(ctx, shares, func(ctx context.Context, s router.Share) (groupMembers, []ring.PartitionID, error) {
-		led := g.askLeader(ctx, s)
-		return led, slices.DeleteFunc(slices.Clone(s.Partitions), func(p ring.PartitionID) bool { _, ok := led[p]; return ok }), nil
+	answers := make([]groupMembers, len(shares))
+	left, _ := fanout.Round(ctx, shares, func(ctx context.Context, i int) ([]ring.PartitionID, error) {
+		answers[i] = g.askLeader(ctx, shares[i])
+		answered := func(p ring.PartitionID) bool { _, ok := answers[i][p]; return ok }
+		return slices.DeleteFunc(slices.Clone(shares[i].Partitions), answered), nil
 	})
 	for _, led := range answers {
 		maps.Copy(found, led)
