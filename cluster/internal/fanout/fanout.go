@@ -1,4 +1,4 @@
-// Package fanout makes concurrent calls to many nodes: one to each member (All, Each, Collect), or one to each node that leads some of
+// Package fanout makes concurrent calls to many nodes: one to each member (All, Each), or one to each node that leads some of
 // many partitions (Round, Loop). For a single partition, use router.Route.
 //
 // Every function returns only after all its calls have returned. Messages, time limits and memory accounting are the caller's.
@@ -46,20 +46,6 @@ func Each(ctx context.Context, n int, fn func(ctx context.Context, i int) error)
 		})
 	}
 	return cmp.Or(calls.Wait(), cmp.Or(exhausted...))
-}
-
-// Collect calls all nodes concurrently, and returns the answers of the calls that succeed.
-func Collect[T any](nodes []ring.NodeID, call func(ring.NodeID) (T, error)) map[ring.NodeID]T {
-	var mu sync.Mutex // guards answers
-	answers := make(map[ring.NodeID]T)
-	All(len(nodes), func(i int) {
-		if a, err := call(nodes[i]); err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			answers[nodes[i]] = a
-		}
-	})
-	return answers
 }
 
 // Understands reports whether the build of a node, which may be this one, has the methods of a level.

@@ -3,7 +3,6 @@ package fanout
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -29,17 +28,14 @@ func newRouter() *router.Router {
 	return r
 }
 
-func TestCollectWaitsForAllAndOmitsFailures(t *testing.T) {
+func TestAllCallsConcurrentlyAndWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		got := Collect([]ring.NodeID{1, 2, 3}, func(id ring.NodeID) (int, error) {
-			if id == 2 {
-				return 0, errCall
-			}
+		got, began := make([]int, 3), time.Now()
+		All(len(got), func(i int) {
 			time.Sleep(time.Second)
-			return 10 * int(id), nil
+			got[i] = 10 + i
 		})
-		if !maps.Equal(got, map[ring.NodeID]int{1: 10, 3: 30}) || time.Since(began) != time.Second {
+		if !slices.Equal(got, []int{10, 11, 12}) || time.Since(began) != time.Second {
 			t.Errorf("%v after %v", got, time.Since(began))
 		}
 	})

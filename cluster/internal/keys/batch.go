@@ -146,7 +146,7 @@ func (b *batch) route(ctx context.Context, i int) {
 	switch leader := r.Leader(op.Item.Partition); {
 	case op.Err != nil:
 		b.end(i, op.Err)
-	case leader == 0, ctx.Err() != nil, !op.Get && b.store.Pauses().Holds(op.Key):
+	case leader == 0, ctx.Err() != nil, !op.Get && b.store.pauses.Holds(op.Key):
 		b.leave(i)
 	case op.Get:
 		b.gets = append(b.gets, i)

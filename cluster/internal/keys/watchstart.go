@@ -102,7 +102,11 @@ const maxCommitWait = 2 * time.Second
 
 // awaitAcknowledged waits until the change log has all acknowledged changes of those partitions that this node leads.
 func (s *WatchSource) awaitAcknowledged(ctx context.Context, partitions []ring.PartitionID) ([]executor.Refusal, error) {
-	led, locked, err := s.cfg.confirmRange(ctx, partitions, nil, nil)
+	var locked []executor.LockedPartition
+	led, err := s.cfg.Executor.ConfirmAll(ctx, partitions)
+	if err == nil {
+		locked, err = s.cfg.Executor.Locks(ctx, &led, nil, nil)
+	}
 	if err != nil || len(locked) == 0 {
 		return led.Refused, err
 	}
@@ -117,14 +121,4 @@ func (s *WatchSource) awaitAcknowledged(ctx context.Context, partitions []ring.P
 		}
 	}
 	return led.Refused, nil
-}
-
-// confirmRange confirms the leaderships of partitions, and returns what transactions hold exclusively of a range in them.
-func (c *Config) confirmRange(
-	ctx context.Context, partitions []ring.PartitionID, start, end []byte,
-) (led executor.Leaderships, locked []executor.LockedPartition, err error) {
-	if led, err = c.Executor.ConfirmAll(ctx, partitions); err == nil {
-		locked, err = c.Executor.Locks(ctx, &led, start, end)
-	}
-	return led, locked, err
 }

@@ -21,7 +21,6 @@ type Config struct {
 
 	Context context.Context //nolint:containedctx // ends when the node stops
 	Go      func(func())    // runs a goroutine that the node waits for before it closes the engine
-
 }
 
 // Item is a key as a read found it.

@@ -3,6 +3,7 @@ package lostkeys
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -100,5 +101,14 @@ func (s *Service) call(ctx context.Context, to ring.NodeID, p ring.PartitionID, 
 func (s *Service) askAll(ctx context.Context, nodes []ring.NodeID, p ring.PartitionID, r request) map[ring.NodeID]response {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	return fanout.Collect(nodes, func(id ring.NodeID) (response, error) { return s.call(ctx, id, p, r) })
+	var mu sync.Mutex // guards answers
+	answers := make(map[ring.NodeID]response)
+	fanout.All(len(nodes), func(i int) {
+		if a, err := s.call(ctx, nodes[i], p, r); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			answers[nodes[i]] = a
+		}
+	})
+	return answers
 }
