@@ -82,7 +82,9 @@ func (p *copies) untilRound() time.Duration { return copyRound - p.Now()%copyRou
 func (p *copies) burst(ctx context.Context, c *worker, keys []string) {
 	ctx, cancel := context.WithTimeout(ctx, p.limit(copyRound))
 	defer cancel()
+	asked := p.Now()
 	seen, err := getAll(ctx, c, keys)
+	p.request(c, "read copied keys", asked, err, "%v", keys)
 	for n := 0; n < 4 && err == nil; n++ {
 		began, one := p.Now(), c.rng.IntN(len(seen))
 		written, txn := seen[one:one+1], client.NewTxn()

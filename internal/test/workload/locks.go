@@ -21,9 +21,9 @@ var fencedKeys = [...]string{"fence/a", "fence/b"}
 type locks struct {
 	*run
 
-	lock    sync.Mutex   // guards what follows
-	holder  *client.Lock // the last one, until it begins to unlock
-	highest api.FencingToken
+	lock    sync.Mutex                              // guards what follows
+	holder  *client.Lock                            // the last one, until it begins to unlock
+	highest api.FencingToken                        // of all grants, also of those that were lost before they arrived
 	stored  [len(fencedKeys)]map[api.Version]uint64 // the tokens that each key was seen with
 }
 
@@ -35,8 +35,9 @@ func (l *locks) setUp(context.Context, *worker) error { return nil }
 
 func (l *locks) step(ctx context.Context, c *worker) { _ = l.hold(ctx, c) }
 
+// hold acquires the lock, writes the fenced keys, and unlocks. It returns an error unless that write has succeeded.
 func (l *locks) hold(ctx context.Context, c *worker) error {
-	began := l.Now()
+	began, before := l.Now(), l.highestToken()
 	ttl := pick(c.rng, time.Second, 3*time.Second, 10*time.Second)
 	if l.Strict {
 		ttl = 30 * time.Second // a holder that loses its lock cannot unlock it
@@ -47,11 +48,11 @@ func (l *locks) hold(ctx context.Context, c *worker) error {
 		return err
 	}
 	l.request(c, "lock", began, nil, "token %d", held.Token())
-	l.granted(held)
+	l.granted(held, before)
 	time.Sleep(pick(c.rng, 0, 0, 100*time.Millisecond, 100*time.Millisecond, 1500*time.Millisecond))
 	ctx, cancel := context.WithTimeout(l.ctx, l.limit(5*time.Second))
 	defer cancel()
-	l.write(ctx, c, held.Token())
+	err = l.write(ctx, c, held.Token())
 	l.lock.Lock()
 	if l.holder == held {
 		l.holder = nil
@@ -60,9 +61,15 @@ func (l *locks) hold(ctx context.Context, c *worker) error {
 	began = l.Now()
 	l.request(c, "unlock", began, held.Unlock(ctx), "token %d", held.Token())
 	if c.rng.IntN(3) == 0 {
-		l.write(ctx, c, held.Token())
+		_ = l.write(ctx, c, held.Token())
 	}
-	return nil
+	return err
+}
+
+func (l *locks) highestToken() api.FencingToken {
+	l.lock.Lock()
+	defer l.lock.Unlock()
+	return l.highest
 }
 
 func (l *locks) isLost(held *client.Lock) bool {
@@ -75,10 +82,15 @@ func (l *locks) isLost(held *client.Lock) bool {
 	}
 }
 
-func (l *locks) granted(held *client.Lock) {
+// granted checks a grant. before is the highest token at the time of its request.
+func (l *locks) granted(held *client.Lock, before api.FencingToken) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
-	if l.isLost(held) {
+	if l.isLost(held) { // a later grant may have overtaken it
+		if held.Token() <= before {
+			l.Fail("token %d was requested after token %d was granted", held.Token(), before)
+		}
+		l.highest = max(l.highest, held.Token())
 		return
 	}
 	if l.holder != nil && !l.isLost(l.holder) {
@@ -91,11 +103,8 @@ func (l *locks) granted(held *client.Lock) {
 }
 
 // write stores a token if the lock is still held with it.
-func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) {
-	began := l.Now()
-	l.lock.Lock()
-	highest := l.highest
-	l.lock.Unlock()
+func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) error {
+	began, highest := l.Now(), l.highestToken()
 	txn, value := client.NewTxn().IfLock(lockName, token), strconv.AppendUint(nil, uint64(token), 10)
 	for _, key := range fencedKeys {
 		txn.Get(key).Put(key, value)
@@ -106,7 +115,7 @@ func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) {
 		l.Fail("transaction %s wrote with token %d after token %d was granted", result.ID, token, highest)
 	}
 	if err != nil || result.Lost {
-		return
+		return err
 	}
 	for i := range fencedKeys {
 		if old := result.Results[2*i]; old.Exists { // perhaps of a write whose outcome was unknown
@@ -114,6 +123,7 @@ func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) {
 		}
 		l.saw(i, result.Results[2*i+1].Version, value)
 	}
+	return nil
 }
 
 // saw records a version of the i-th fenced key.
@@ -127,7 +137,7 @@ func (l *locks) saw(i int, version api.Version, value []byte) {
 	l.stored[i][version] = token
 }
 
-// readAll requires that the lock becomes free.
+// readAll requires that the lock becomes free. The fenced write reads the last values.
 func (l *locks) readAll(ctx context.Context, c *worker) error { return l.hold(ctx, c) }
 
 func (l *locks) sawSnapshot(map[string][]byte, time.Duration, time.Duration) {}

@@ -19,7 +19,7 @@ const (
 )
 
 // receipts checks keys that one request creates and nobody changes. The next write to a register hides what the last one did, but
-// here every write shows that was repeated, lost, or wrongly reported as failed. They leave in volleys, so that faults meet some.
+// here a repeated, lost or wrongly reported write stays visible. The puts are sent in volleys, so that faults meet some.
 type receipts struct {
 	*run
 	spread time.Duration // of a volley

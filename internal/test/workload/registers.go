@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -46,6 +45,9 @@ const (
 	maxOperations = 150
 	maxUnknown    = 4
 )
+
+// maxRegisterSteps ends a search after about a minute. The run then fails with the history, which says more than a timeout of the test.
+const maxRegisterSteps = 50_000_000
 
 // registerOp is a request for one key. Values are named by their numbers; 0 is an absent key.
 type registerOp struct {
@@ -189,7 +191,11 @@ func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...
 
 func (r *registers) record(c *worker, op *registerOp, err error) {
 	op.end, op.outcome = r.Now(), outcomeOf(err)
-	op.line = r.request(c, op.kind, op.began, err, "%s value %d (if version %d) version %d", op.key, op.value, op.old, op.version)
+	kind := op.kind
+	if c.Client == nil {
+		kind += " by Redis" // it does not count as progress of the SDK's clients
+	}
+	op.line = r.request(c, kind, op.began, err, "%s value %d (if version %d) version %d", op.key, op.value, op.old, op.version)
 	r.keep(op)
 }
 
@@ -260,7 +266,7 @@ func checkRegister(ops []*registerOp) error {
 			history = append(history, op.modelOp())
 		}
 	}
-	return register.Check(register.Response{}, history, math.MaxInt)
+	return register.Check(register.Response{}, history, maxRegisterSteps)
 }
 
 // written reports whether a write of value may have taken effect by some time.

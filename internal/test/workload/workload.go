@@ -245,7 +245,7 @@ func (l *Workload) SawSnapshot(values map[string][]byte, began, end time.Duratio
 	}
 }
 
-// Close cancels all requests, and waits for all goroutines. It may be called at any time, and again.
+// Close cancels all requests but the writes of watched keys, and waits for all goroutines. It may be called at any time, and again.
 func (l *Workload) Close() {
 	l.end()
 	l.Stop()
