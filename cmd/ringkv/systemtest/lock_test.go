@@ -120,8 +120,23 @@ func takeOver(c *client.Client, name string, token api.FencingToken) error {
 	if l.Token() <= token {
 		return fmt.Errorf("token %d follows its token %d", l.Token(), token)
 	}
-	if _, err := c.Transact(ctx, client.NewTxn().IfLock(name, token).Put(name, nil)); err == nil {
-		return fmt.Errorf("a write with its token %d took effect after token %d was issued", token, l.Token())
+	return refusesToken(c, name, token)
+}
+
+// refusesToken repeats a write with a former token until the cluster judges its condition. Any other error shows nothing.
+func refusesToken(c *client.Client, name string, token api.FencingToken) error {
+	ctx, cancel := context.WithTimeout(context.Background(), fleet.Patience)
+	defer cancel()
+	for {
+		_, err := c.Transact(ctx, client.NewTxn().IfLock(name, token).Put(name, nil))
+		_, refused := errors.AsType[*client.TxnFailedError](err)
+		switch {
+		case refused:
+			return nil
+		case err == nil:
+			return fmt.Errorf("a write with its token %d took effect after a newer token was issued", token)
+		case ctx.Err() != nil:
+			return fmt.Errorf("a write with its token %d gets no answer: %w", token, err)
+		}
 	}
-	return nil
 }

@@ -105,7 +105,9 @@ func survives(l *load, kills int) {
 	for _, i := range dead {
 		f.Nodes[i].Kill()
 	}
+	bank := l.Progress(workload.Bank, workload.DefaultClients+1) // so one audit of all partitions has begun after the kills
 	l.goOn()
+	l.require(bank)
 	f.Eventually("a change is refused because n1 is down", func() bool { // that takes a read of the metadata group
 		out, _ := tryCommand(f, "plan", "--replicas", "4")
 		return strings.Contains(out, "down or do not answer: n1")

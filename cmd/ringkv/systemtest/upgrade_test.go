@@ -41,6 +41,9 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
+// upgradeAccounts are few enough for an audit by one MGET.
+const upgradeAccounts = 500
+
 func upgradeFrom(t *testing.T, commit string) {
 	old, today := fleet.BuildOf(t, commit), fleet.Binary(t)
 	f := fleet.New(t, 3)
@@ -51,7 +54,9 @@ func upgradeFrom(t *testing.T, commit string) {
 	if fleet.ReleasedFlag() == "" && (level > release.LatestLevel || commit == release.Latest && level != release.LatestLevel) {
 		t.Errorf("%s is at level %d: update package release", commit, level)
 	}
-	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause, Accounts: 500, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
+	l := startLoad(f, workload.Config{
+		Strict: true, Pause: calmPause, Accounts: upgradeAccounts, LargestValue: 70 << 10, ArchiveDir: t.TempDir(),
+	})
 	for _, path := range []string{today, old, today} {
 		for i, p := range f.Nodes {
 			l.goOn()
@@ -89,6 +94,7 @@ func replaceBuild(f *fleet.Fleet, i int, path string) {
 func sameReplicas(f *fleet.Fleet) {
 	t, clients := f.T, clientsOfEach(f, f.Nodes)
 	t.Helper()
+	compared := 0
 	for want, err := range clients[0].List(t.Context(), client.ListOptions{Prefix: workload.BankPrefix}) {
 		if err != nil {
 			t.Fatal(err)
@@ -104,6 +110,10 @@ func sameReplicas(f *fleet.Fleet) {
 					want.Key, f.Nodes[i].Name, got.Value, got.Version, want.Value, want.Version)
 			}
 		}
+		compared++
+	}
+	if compared != upgradeAccounts+1 {
+		t.Errorf("%d keys were compared, want %d accounts and the counter", compared, upgradeAccounts)
 	}
 }
 
