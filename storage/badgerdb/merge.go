@@ -230,8 +230,16 @@ func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size i
 	return size
 }
 
-// needsDeletion reports whether a deletion may hide a version that stays after the merge, or after this step. In a lost range it also
-// tells a deleted key from a lost one.
+// needsDeletion reports whether the step must keep a tombstone. For example, commit 5 has put the key, commit 9 has deleted it, and level 2
+// is merged into level 3. The tombstone stays in four cases, which are checked in this order:
+//
+//  1. The key is in a lost range. Without the tombstone, a get could not tell the deleted key from a lost one.
+//  2. A view of commit 7 is open. The merge keeps put@5 for it, and later views would read that too.
+//  3. put@5 is in a table that the step does not read, such as one of level 6.
+//  4. The tombstone is on level 3, and put@5 without it on level 2: newer versions need not be above older ones. The step replaces the
+//     table of level 3 at once, but that of level 2 stays until the last step. Meanwhile, and after a crash, a get would find put@5.
+//
+// It also stays if a read fails. In the usual case it is on level 2, put@5 is on level 3, and no old view is open. Then both are dropped.
 func (s *step) needsDeletion(key []byte, commit uint64) bool {
 	if s.losses.hiding(key, 0) != nil {
 		return true
