@@ -129,9 +129,9 @@ func (c Config) withDefaults() Config {
 	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 15)
 	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 5)
-	c.checkBytes = cmp.Or(c.checkBytes, checkedAtStart)
 	c.stallTimeout = cmp.Or(c.stallTimeout, 30*time.Second)
 	parts := machine.PartsOf(c.Machine)
+	c.checkBytes = cmp.Or(c.checkBytes, parts.Thresholds.CheckBytes, checkedAtStart)
 	if parts.FreeBytes != nil {
 		c.freeBytes = parts.FreeBytes
 	}

@@ -48,7 +48,7 @@ func (n *Node) openDisk() (err error) {
 	}
 	n.tables, err = badgerdb.Open(badgerdb.Config{
 		Dir: datadir.Engine(dir), Salvage: true, Aside: datadir.Damaged(dir), Logger: n.logger,
-		CheckBytes: n.cfg.checkBytes, IndexBytes: n.memory.IndexBytes,
+		CheckBytes: n.cfg.checkBytes, IndexBytes: n.memory.IndexBytes, Machine: &n.cfg.Machine,
 	})
 	if err != nil {
 		if errors.Is(err, engine.ErrCorrupt) {

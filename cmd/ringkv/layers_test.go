@@ -12,7 +12,7 @@ var layers = []string{
 	"storage/engine", "internal/keyrange", "internal/capability",
 	"storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
-	"storage/badgerdb", "storage/writeback", "storage/changelog", "internal/machine",
+	"internal/machine", "storage/badgerdb", "storage/writeback", "storage/changelog",
 
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",

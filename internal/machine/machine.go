@@ -1,4 +1,5 @@
-// Package machine lets tests replace the network and the disk of a node. It is internal, so other modules cannot.
+// Package machine lets tests replace the network and the disk of a node, and the thresholds of its engine. It is internal, so other
+// modules cannot.
 package machine
 
 import (
@@ -18,6 +19,9 @@ type Parts struct {
 	Abandon func(io.Closer)
 	// FoundingLevel is the feature level at which nodes with --expect begin their cluster, as those of an earlier build would.
 	FoundingLevel feature.Level
+	// Thresholds replace those of the engine. OnEngine shows that they take effect: any goroutine may call it, and it must not block.
+	Thresholds Thresholds
+	OnEngine   func(EngineEvent)
 }
 
 // Machine is what a node runs on. The zero value is the real machine.
@@ -26,7 +30,7 @@ type Machine struct{ parts Parts }
 // Of returns a machine with these parts.
 func Of(p Parts) Machine { return Machine{p} }
 
-// PartsOf returns the parts of m. LogFS and Abandon are never nil.
+// PartsOf returns the parts of m. LogFS, Abandon and OnEngine are never nil.
 func PartsOf(m Machine) Parts {
 	p := m.parts
 	if p.LogFS == nil {
@@ -34,6 +38,9 @@ func PartsOf(m Machine) Parts {
 	}
 	if p.Abandon == nil {
 		p.Abandon = func(io.Closer) {}
+	}
+	if p.OnEngine == nil {
+		p.OnEngine = func(EngineEvent) {}
 	}
 	return p
 }

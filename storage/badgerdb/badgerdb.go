@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -49,9 +50,15 @@ type Config struct {
 	CheckBytes int64
 	// IndexBytes limits the memory for parts of the tables' indexes. Default: 16 MiB.
 	IndexBytes int64
+	// Machine is for tests of this module. Other modules cannot set it.
+	Machine *machine.Machine
 }
 
 func (c *Config) logger() *slog.Logger { return cmp.Or(c.Logger, slog.Default()) }
+
+func (c *Config) parts() machine.Parts {
+	return machine.PartsOf(*cmp.Or(c.Machine, new(machine.Machine)))
+}
 
 // Engine implements engine.Engine.
 type Engine struct {
@@ -79,7 +86,9 @@ var _ engine.BulkWriter = (*Engine)(nil)
 //
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
-func Open(c Config) (*Engine, error) { return open(c, newOSFS(), defaultPolicy(), datasync.FreeBytes) }
+func Open(c Config) (*Engine, error) {
+	return open(c, newOSFS(), policyWith(c.parts().Thresholds), datasync.FreeBytes)
+}
 
 func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error)) (*Engine, error) {
 	c.Logger = c.logger()

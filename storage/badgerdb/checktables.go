@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -42,6 +43,8 @@ func (files *dirFiles) inspect(
 		if left > 0 || !t.complete() && t.load() != nil {
 			indexed, damage = t.describe(&disk)
 			left -= t.size()
+		} else {
+			s.files.observe(machine.TableNotVerified)
 		}
 		if err := visit(t, indexed, damage); err != nil {
 			return err

@@ -3,6 +3,8 @@ package badgerdb
 import (
 	"math"
 	"runtime/debug"
+
+	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // A short read from a mapping takes a third of the time of a system call. But mappings take page tables, and a fault that waits for the
@@ -51,7 +53,10 @@ func (r *mappedReader) copy(dst []byte, at int) (ok bool) {
 
 // noteSize decides whether tables that are opened from now on are mapped, and whether mappings are read.
 func (o *openFiles) noteSize(l *levels) {
-	o.small.Store(l.diskBytes <= maxMappedBytes && l.len() <= o.limit)
+	o.small.Store(l.diskBytes <= o.mappedBytes && l.len() <= o.limit)
+	if !o.small.Load() {
+		o.observe(machine.TooLargeToMap)
+	}
 }
 
 // ReadAt serves short reads from the mapping while the engine is small and not cold. Other reads use a system call.

@@ -1,12 +1,15 @@
 package badgerdb
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // Open tables get an eighth of the files that the process may open, and single reads a sixteenth, up to these limits. Clients get half.
@@ -24,15 +27,19 @@ type openFiles struct {
 	cold  coldness
 	small atomic.Bool // see noteSize
 
+	mappedBytes int64                     // maxMappedBytes, but for tests
+	observe     func(machine.EngineEvent) // for tests
+
 	mu     sync.Mutex // guards tables; while it is held, tableFile.fileMu is only tried
 	tables map[*tableFile]struct{}
 }
 
-func newOpenFiles(fs fileSystem) *openFiles {
+func newOpenFiles(fs fileSystem, p machine.Parts) *openFiles {
 	files := maxFiles()
 	return &openFiles{
-		fs: fs, limit: min(files/8, maxOpenTables), reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),
-		cold: coldness{start: time.Now()},
+		fs: fs, limit: cmp.Or(p.Thresholds.OpenTables, min(files/8, maxOpenTables)),
+		reads: make(chan struct{}, min(files/16+1, maxReads)), tables: make(map[*tableFile]struct{}),
+		cold: coldness{start: time.Now()}, mappedBytes: cmp.Or(p.Thresholds.MappedBytes, maxMappedBytes), observe: p.OnEngine,
 	}
 }
 
@@ -72,6 +79,9 @@ func (o *openFiles) keep(t *tableFile, f reader) {
 		t.fileMu.Unlock()
 	}
 	o.mu.Unlock()
+	if unused != nil {
+		o.observe(machine.TableEvicted)
+	}
 	closeReader(unused)
 	closeReader(f)
 }

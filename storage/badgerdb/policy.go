@@ -2,8 +2,11 @@ package badgerdb
 
 import (
 	"bytes"
+	"cmp"
 	"sort"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // policy decides which tables are merged next.
@@ -19,6 +22,15 @@ type policy struct {
 
 func defaultPolicy() policy {
 	return policy{tableBytes: 4 << 20, levelZeroTables: 16, levelZeroBytes: 64 << 20, baseLevelBytes: 128 << 20, sweepEvery: 10 * time.Second}
+}
+
+// policyWith returns the default policy with those thresholds that a test has set.
+func policyWith(t machine.Thresholds) policy {
+	p := defaultPolicy()
+	p.tableBytes = cmp.Or(t.TableBytes, p.tableBytes)
+	p.levelZeroTables = cmp.Or(t.LevelZeroTables, p.levelZeroTables)
+	p.baseLevelBytes = cmp.Or(t.BaseLevelBytes, p.baseLevelBytes)
+	return p
 }
 
 const (

@@ -64,7 +64,8 @@ type store struct {
 
 func newStore(fs fileSystem, c Config) *store {
 	return &store{
-		fs: fs, dir: c.Dir, logger: c.logger(), files: newOpenFiles(fs), pages: newIndexCache(c.IndexBytes), damageFound: make(chan struct{}, 1),
+		fs: fs, dir: c.Dir, logger: c.logger(), files: newOpenFiles(fs, c.parts()), pages: newIndexCache(c.IndexBytes),
+		damageFound: make(chan struct{}, 1),
 	}
 }
 

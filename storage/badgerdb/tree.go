@@ -1,6 +1,7 @@
 package badgerdb
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/dgraph-io/ristretto/v2/z"
 
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -49,9 +51,10 @@ func newEmptyTree(files *dirFiles, c Config, f format) (*tree, error) {
 		return nil, err
 	}
 	t := &tree{
-		store: newStore(files.fs, c), aside: c.Aside, builders: z.NewAllocatorPool(2), compressFrom: compressFromBytes,
-		manifest: newManifestWriter(files.fs, files.dir),
-		current:  newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
+		store: newStore(files.fs, c), aside: c.Aside, builders: z.NewAllocatorPool(2),
+		compressFrom: cmp.Or(c.parts().Thresholds.CompressBytes, compressFromBytes),
+		manifest:     newManifestWriter(files.fs, files.dir),
+		current:      newLevels([lastLevel + 1][]*tableFile{}), views: make(map[uint64]int), losses: lost, era: new(era),
 	}
 	t.allow(f)
 	t.lastID.Store(slices.Max(append(files.tables, 0)))
@@ -152,6 +155,12 @@ func (t *tree) replaceLevels(e edit) (*levels, error) {
 	}
 	for _, table := range e.add {
 		table.level = e.level
+		if table.compressed {
+			t.files.observe(machine.TableCompressed)
+		}
+		if e.level > 0 && e.level < lastLevel {
+			t.files.observe(machine.TableOnMiddleLevel)
+		}
 	}
 	for _, table := range e.remove {
 		if !slices.Contains(e.add, table) {
