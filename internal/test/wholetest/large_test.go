@@ -53,6 +53,7 @@ func drawLargeShape(seed uint64, only string) largeShape {
 	s.distances = distances{pick(rng, equal, equal, regions, oneFarNode, scattered), pick[time.Duration](rng, 2, 30, 100, 100, 100) * time.Millisecond}
 	s.latency, s.pause, s.threads = min(s.latency, time.Millisecond), max(s.pause, 500*time.Millisecond), 1
 	s.reckless, s.scrubInterval, s.steps = false, max(s.scrubInterval, 2*time.Minute), pick(rng, 0, 6)
+	s.weights = nil // the limits of progress assume equal weights
 	return s
 }
 
@@ -68,7 +69,7 @@ func (w *world) enlarge(d distances) {
 }
 
 // maxNodes is how many nodes a run may have in all, and maxPresent at a time.
-func (w *world) maxNodes() int   { return max(12, w.shape.nodes+5) }
+func (w *world) maxNodes() int   { return w.shape.maxNodes() }
 func (w *world) maxPresent() int { return max(8, w.shape.nodes+1) }
 
 // sample returns the nodes at which the cluster is checked as a whole: in a large run the oldest and the newest, otherwise all.

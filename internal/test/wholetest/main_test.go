@@ -44,6 +44,7 @@ var fixedRuns = []struct {
 	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token"},
 	{"damage", 114, "flip-bits,kill,backup"},
 	{"lost sectors", 114, "zero-sectors,kill,backup"},
+	{"damage to large engines, four replicas, uneven weights", 35197, "flip-bits,zero-sectors,kill"},
 	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
@@ -88,6 +89,9 @@ func TestWholeNodes(t *testing.T) {
 				}
 				if passed && total[workload.CountRedisWrites] == 0 {
 					t.Error("the Redis port has acknowledged no write")
+				}
+				if passed {
+					checkThresholds(t, drawShape(r.seed, r.only).thresholds, total)
 				}
 			})
 		}

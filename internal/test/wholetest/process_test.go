@@ -55,6 +55,8 @@ func (w *world) startProcess(n *node) *process {
 			FreeBytes:     func(string) (int64, error) { return p.disk.free.Load(), nil },
 			FoundingLevel: w.foundingLevel,
 			Abandon:       func(c io.Closer) { abandoned = c },
+			Thresholds:    w.shape.thresholds,
+			OnEngine:      func(e machine.EngineEvent) { w.add(engineCount(e), 1) },
 		}),
 	}
 	serverCfg := server.Config{Logger: log}

@@ -3,10 +3,13 @@
 package wholetest
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/machine"
 )
 
 // shape is what a seed decides before the run begins.
@@ -23,6 +26,7 @@ type shape struct {
 	threads                            int
 	memory                             int64             // of each node; 0 for the default
 	weights                            map[string]uint32 // by name; the default for the others
+	thresholds                         machine.Thresholds
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }
@@ -62,5 +66,27 @@ func drawShape(seed uint64, only string) shape {
 			s.actions = append(s.actions, a.name)
 		}
 	}
+	s.drawVariants()
 	return s
 }
+
+// drawVariants gives some shapes four replicas, uneven weights, or the engines of large nodes. It has a random stream of its own: the
+// fixed runs and the mutations name seeds for the rest of their shapes.
+func (s *shape) drawVariants() {
+	rng := rand.New(rand.NewPCG(s.seed, 2<<32+1754))
+	if rng.IntN(5) == 0 && s.nodes >= 4 {
+		s.replicas = 4
+	}
+	if rng.IntN(2) == 0 {
+		s.thresholds = drawThresholds(rng)
+	}
+	if rng.IntN(3) == 0 {
+		s.weights = map[string]uint32{}
+		for i := range s.maxNodes() {
+			s.weights[fmt.Sprint("n", i+1)] = pick[uint32](rng, 1, 1, 2, 3, 10, 1000)
+		}
+	}
+}
+
+// maxNodes is how many nodes a run may have in all.
+func (s *shape) maxNodes() int { return max(12, s.nodes+5) }
