@@ -2,13 +2,11 @@ package systemtest
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -237,11 +236,12 @@ func testNoSpaceLeftOnce(t *testing.T) {
 	f.Start(0)
 	f.Ready(0)
 	p := f.Nodes[0]
-	w := newCounterLoad(f)
-	w.awaitWrites(t, 500)
+	// Large values make the log and the engine allocate disk space often.
+	l := startLoad(f, workload.Config{Parts: workload.Registers | workload.Receipts, Clients: 8, Pause: time.Millisecond, LargestValue: 32 << 10})
+	l.require(l.Progress(workload.All, 250))
 	fillDisk(f, p, 0)
 	f.Pause(2 * time.Second)
-	w.stop()
+	l.stop()
 	if log := p.Log.String(); strings.Contains(log, "SIGBUS") || strings.Contains(log, "fault") {
 		t.Fatal("killed by a fault in memory")
 	}
@@ -266,86 +266,8 @@ func testNoSpaceLeftOnce(t *testing.T) {
 	fillDisk(f, p, diskBytes)
 	f.Start(0)
 	f.Ready(0)
-	w.check(t)
+	l.finish(p)
 	if log := p.Log.String(); strings.Contains(log, "SIGBUS") {
 		t.Fatal("killed by a fault in memory")
 	}
-}
-
-// counterLoad runs clients that each write increasing numbers to one key.
-type counterLoad struct {
-	f      *fleet.Fleet
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	mu    sync.Mutex
-	acked map[string]int // by key: the last acknowledged number
-	sent  map[string]int
-	total int
-}
-
-func newCounterLoad(f *fleet.Fleet) *counterLoad {
-	ctx, cancel := context.WithCancel(context.Background())
-	a := &counterLoad{f: f, cancel: cancel, acked: make(map[string]int), sent: make(map[string]int)}
-	f.T.Cleanup(a.stop)
-	for i := range 8 {
-		a.wg.Go(func() { a.write(ctx, fmt.Sprintf("counterLoad/%d", i)) })
-	}
-	return a
-}
-
-func (a *counterLoad) stop() {
-	a.cancel()
-	a.wg.Wait()
-}
-
-// padding makes the log and the storage engine allocate disk space often.
-var padding = strings.Repeat("x", 2000)
-
-func (a *counterLoad) write(ctx context.Context, key string) {
-	c := a.f.Client()
-	defer c.Close()
-	for i := 1; ctx.Err() == nil; i++ {
-		a.mu.Lock()
-		a.sent[key] = i
-		a.mu.Unlock()
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err := c.Put(ctx, key, fmt.Appendf(nil, "%d %s", i, padding))
-		cancel()
-		if err != nil {
-			continue
-		}
-		a.mu.Lock()
-		a.acked[key] = i
-		a.total++
-		a.mu.Unlock()
-	}
-}
-
-// awaitWrites waits until the given number of writes are acknowledged.
-func (a *counterLoad) awaitWrites(t *testing.T, writes int) {
-	t.Helper()
-	a.f.Within(30*time.Second, "writes", func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return a.total >= writes
-	})
-}
-
-// check checks that each key has the last acknowledged number, or a later one that was sent.
-func (a *counterLoad) check(t *testing.T) {
-	t.Helper()
-	c := a.f.Client()
-	defer c.Close()
-	for key, acked := range a.acked {
-		item, err := c.Get(t.Context(), key)
-		var got int
-		if err == nil {
-			_, err = fmt.Sscan(string(item.Value), &got)
-		}
-		if err != nil || got < acked || got > a.sent[key] {
-			t.Errorf("%s is %d, acknowledged %d, sent %d, %v", key, got, acked, a.sent[key], err)
-		}
-	}
-	t.Logf("%d writes acknowledged", a.total)
 }

@@ -23,7 +23,7 @@ import (
 const lockTTL = time.Second
 
 // TestLocksUnderFaults shows that fencing tokens grow, that no write with an old token takes effect after a newer
-// token was issued, and that the lock keeps changing hands. Meanwhile nodes are killed or paused for longer than
+// token was issued, and that a client which waits long enough gets the lock. Meanwhile nodes are killed or paused for longer than
 // an election takes, and holders are paused for longer than the TTL of their locks.
 func TestLocksUnderFaults(t *testing.T) {
 	tier.Long(t)
@@ -39,10 +39,10 @@ func testLocksUnderFaults(t *testing.T) {
 	defer holders.Wait()
 	defer cancel()
 	var paused atomic.Int64
-	for i := range 2 {
+	for _, name := range []string{workload.LockName, "uncontended"} {
 		holders.Go(func() {
 			for ; ctx.Err() == nil; f.Pause(500 * time.Millisecond) {
-				if err := pauseHolder(f, c, fmt.Sprint("paused/", i)); err == nil {
+				if err := pauseHolder(f, c, name); err == nil {
 					paused.Add(1)
 				} else if !errors.Is(err, errNotLocked) {
 					t.Errorf("paused holder: %v", err)
@@ -107,14 +107,14 @@ func pauseHolder(f *fleet.Fleet, c *client.Client, name string) error {
 
 // takeOver acquires the lock while its holder is paused. A write with that holder's token must have no effect.
 func takeOver(c *client.Client, name string, token api.FencingToken) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), fleet.Patience)
 	defer cancel()
 	l, err := c.Lock(ctx, name, client.LockTTL(lockTTL))
 	for err != nil && ctx.Err() == nil {
 		l, err = c.Lock(ctx, name, client.LockTTL(lockTTL))
 	}
 	if err != nil {
-		return fmt.Errorf("its lock was not acquired within a minute: %w", err)
+		return fmt.Errorf("its lock was not acquired: %w", err)
 	}
 	defer l.Unlock(ctx)
 	if l.Token() <= token {

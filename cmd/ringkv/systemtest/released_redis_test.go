@@ -10,15 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/freeport"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
 // openRedisPort gives the only node of f a Redis port from its next start on, and returns the address.
 func openRedisPort(f *fleet.Fleet) string {
-	addr := freeport.ForTest(f.T, 1)[0]
-	f.Extra = append(f.Extra, "--redis", addr)
-	return addr
+	f.OpenRedisPorts()
+	return f.Nodes[0].Redis
 }
 
 // redisReply sends a command, whose arguments are separated by single spaces, and returns the reply in RESP2.

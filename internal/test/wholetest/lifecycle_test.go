@@ -63,7 +63,7 @@ func TestLifecycle(t *testing.T) {
 // transfers requires that the bank commits a transfer and passes an audit. It reports whether it has.
 func (w *world) transfers() bool {
 	return w.inTime("a transfer and an audit", actionLimit, func(within time.Duration) error {
-		return w.awaitUntil(time.Now().Add(within), w.load.Progress(workload.Bank, 1))
+		return w.awaitUntil(time.Now().Add(within), func() error { return w.load.UseBank(w.filter((*node).running)[0].admin) })
 	})
 }
 

@@ -70,6 +70,20 @@ func (b *bank) step(ctx context.Context, c *worker) {
 	}
 }
 
+func (b *bank) transferAndAudit(ctx context.Context, c *worker) (err error) {
+	for range 10 { // a transfer may overdraw its account
+		b.transfer(c, "transfer", func(t *transfer) error {
+			err = b.add(ctx, c, t)
+			return err
+		})
+		if err == nil {
+			_, err = b.audit(ctx, c)
+			break
+		}
+	}
+	return err
+}
+
 // add makes a transfer in one request.
 func (b *bank) add(ctx context.Context, c *worker, t *transfer) error {
 	once := c.rng.IntN(3) == 0

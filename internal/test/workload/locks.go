@@ -12,7 +12,8 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const lockName = "lock"
+// LockName is the lock of the part Locks. Others may contend for it too.
+const LockName = "lock"
 
 // fencedKeys have the token of the last holder that wrote.
 var fencedKeys = [...]string{"fence/a", "fence/b"}
@@ -42,7 +43,7 @@ func (l *locks) hold(ctx context.Context, c *worker) error {
 	if l.Strict {
 		ttl = 30 * time.Second // a holder that loses its lock cannot unlock it
 	}
-	held, err := c.Lock(ctx, lockName, client.LockTTL(ttl))
+	held, err := c.Lock(ctx, LockName, client.LockTTL(ttl))
 	if err != nil {
 		l.request(c, "lock", began, err, "")
 		return err
@@ -105,7 +106,7 @@ func (l *locks) granted(held *client.Lock, before api.FencingToken) {
 // write stores a token if the lock is still held with it.
 func (l *locks) write(ctx context.Context, c *worker, token api.FencingToken) error {
 	began, highest := l.Now(), l.highestToken()
-	txn, value := client.NewTxn().IfLock(lockName, token), strconv.AppendUint(nil, uint64(token), 10)
+	txn, value := client.NewTxn().IfLock(LockName, token), strconv.AppendUint(nil, uint64(token), 10)
 	for _, key := range fencedKeys {
 		txn.Get(key).Put(key, value)
 	}

@@ -35,12 +35,12 @@ var needs = map[Parts]struct {
 }{
 	Registers: {0, []string{succeeded("put"), succeeded("get")}},
 	Lists:     {0, []string{succeeded("append")}},
-	Bank:      {0, []string{succeeded("transfer"), succeeded("audit")}},
+	Bank:      {0, []string{succeeded("transfer"), succeeded("interactive transfer"), succeeded("audit")}},
 	OldKeys:   {0, []string{succeeded("list")}},
 	Receipts:  {0, []string{succeeded("put of a new key")}},
 	Locks:     {0, []string{succeeded("fenced write")}},
 	Watches:   {0, []string{countEvents}},
-	Ranges:    {feature.Snapshots, []string{succeeded("range transaction"), succeeded("snapshot page")}},
+	Ranges:    {feature.Snapshots, []string{succeeded("range transaction"), succeeded("tx.List"), succeeded("snapshot page")}},
 	Copies:    {feature.WatchStarts, []string{countChanges}},
 	Redis:     {feature.ItemReads, []string{CountRedisWrites}},
 	Archiver:  {feature.Archives, nil}, // ReadAll requires that it catches up
@@ -194,6 +194,12 @@ func (l *Workload) Progress(set Parts, n int) func() error {
 		}
 		return nil
 	}
+}
+
+// UseBank commits a transfer and passes an audit through c, or returns why not. Unlike Progress it does not wait for slow clients to draw them.
+func (l *Workload) UseBank(c *client.Client) error {
+	teller := &worker{Client: c, id: 100, rng: l.reader.fork().rng}
+	return l.run.try(func(ctx context.Context) error { return l.parts[Bank].(*bank).transferAndAudit(ctx, teller) })
 }
 
 // Stop ends the writes, and waits for the last ones. The watches and the archiver go on.
