@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
@@ -78,7 +79,8 @@ func evictIfSlow(c echo.Context, claim *budget.Claim) (stop func() bool) {
 	}
 	resp := c.Response()
 	conn := http.NewResponseController(resp.Writer)
-	w := &pacedWriter{resp.Writer, claim.Pool.Pace(func() { _ = conn.SetWriteDeadline(time.Now()) })}
+	pace := claim.Pool.Pace(conns.Of(c.Request().Context()).WriteWouldBlock, func() { _ = conn.SetWriteDeadline(time.Now()) })
+	w := &pacedWriter{resp.Writer, pace}
 	resp.Writer = w
 	return func() bool {
 		resp.Writer = w.ResponseWriter

@@ -39,6 +39,9 @@ func (c *redisClient) Release() {
 
 func (c *redisClient) Cut() { _ = c.open.Close() }
 
+func (c *redisClient) ReadWouldBlock() bool  { return c.open.ReadWouldBlock() }
+func (c *redisClient) WriteWouldBlock() bool { return c.open.WriteWouldBlock() }
+
 func (c *redisClient) ShouldEnd() bool {
 	return c.server.cfg.ShouldEnd != nil && c.server.cfg.ShouldEnd(c.addr)
 }

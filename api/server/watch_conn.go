@@ -59,6 +59,9 @@ func originLines(h http.Header) string {
 	return lines.String()
 }
 
+// waits reports whether the client must read before more can be sent.
+func (l *watchConn) waits() bool { return conns.OfConn(l.socket).WriteWouldBlock() }
+
 // abort closes the connection at once.
 func (l *watchConn) abort() { _ = l.socket.Close() }
 
@@ -116,7 +119,7 @@ func (l *watchConn) send(chunk, shared, tail []byte) error {
 			tail = append(tail, "\r\n"...)
 		}
 	}
-	defer l.h.bodies.memory.Watches.EvictIfSlow(int64(len(shared)), func() { _ = l.conn.SetWriteDeadline(time.Now()) })()
+	defer l.h.bodies.memory.Watches.EvictIfSlow(int64(len(shared)), l.waits, func() { _ = l.conn.SetWriteDeadline(time.Now()) })()
 	if shared == nil {
 		return l.write(chunk[start:])
 	}

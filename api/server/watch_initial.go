@@ -157,7 +157,7 @@ func (s *initialState) sendItems(items []Item, memory *budget.Claim) error {
 		*text = append(put.AppendJSON(append(*text, "event: "+api.EventPut+"\ndata: "...)), "\n\n"...)
 	}
 	if memory.Set(values.memory(*text)); memory.Bytes() > budget.Small {
-		s.pace = memory.Pool.Pace(s.evict)
+		s.pace = memory.Pool.Pace(s.conn.waits, s.evict)
 		defer func() {
 			s.pace.Stop()
 			s.pace = nil

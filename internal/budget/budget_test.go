@@ -148,7 +148,7 @@ func TestRunDoesNotRepeatAWait(t *testing.T) {
 func TestSlowClientsAreEvictedOnlyForOthers(t *testing.T) {
 	inPool(t, func(t *testing.T, p *budget.Pool) {
 		slow := holding(t, p, 14*mib)
-		stop := p.EvictIfSlow(14*mib, slow.Release)
+		stop := p.EvictIfSlow(14*mib, always, slow.Release)
 		if <-time.After(time.Hour); p.Used() == 0 {
 			t.Fatal("evicted though nobody waited")
 		}

@@ -15,22 +15,28 @@ const (
 )
 
 // Pace watches a transfer from or to a client that holds memory of a pool. It is safe for concurrent use.
+//
+// Only the time in which the node waits for the client counts. Pace samples that, and reads no clock: a check that finds the node waiting
+// costs the client slowCheck, however late it runs. For example, a node gets no CPU for 5 s during an upload. That costs the client nothing
+// if its bytes lie unread in the socket, and 100 ms otherwise.
 type Pace struct {
 	pool  *Pool
+	waits func() bool
 	evict func()
 
-	mu               sync.Mutex // guards the fields below
-	due              time.Time  // from when the client is slow
+	mu               sync.Mutex    // guards the fields below
+	lead             time.Duration // how much longer the node may wait before the client is slow
 	timer            *time.Timer
 	stopped, evicted bool
 }
 
-// Pace calls evict, once, if a transfer is slow while others need the pool. evict must not block. The caller must call Stop.
-func (p *Pool) Pace(evict func()) *Pace {
-	t := &Pace{pool: p, evict: evict, due: time.Now().Add(firstLead)}
+// Pace calls evict, once, if a transfer is slow while others need the pool. waits reports whether the transfer cannot go on until the
+// client acts. Both run in another goroutine, and must not block. The caller must call Stop.
+func (p *Pool) Pace(waits func() bool, evict func()) *Pace {
+	t := &Pace{pool: p, waits: waits, evict: evict, lead: firstLead}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timer = time.AfterFunc(firstLead, t.check)
+	t.timer = time.AfterFunc(slowCheck, t.check)
 	return t
 }
 
@@ -38,24 +44,27 @@ func (p *Pool) Pace(evict func()) *Pace {
 func (t *Pace) Allow(n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := time.Now()
-	t.due = now.Add(min(t.due.Sub(now), maxLead) + time.Duration(n)*time.Second/slowRate)
+	t.lead = min(t.lead, maxLead) + time.Duration(n)*time.Second/slowRate
 }
 
 func (t *Pace) check() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch left, p := time.Until(t.due), t.pool; {
-	case t.stopped:
-	case left > 0:
-		t.timer.Reset(min(left, maxLead)) // Allow may shorten a longer lead
-	case p.waiting.Load() == 0 && p.used.Load() < p.size:
-		t.timer.Reset(slowCheck)
-	default:
-		t.evicted = true
-		p.evicted.Add(1)
-		t.evict()
+	if t.stopped {
+		return
 	}
+	p := t.pool
+	needed := p.waiting.Load() > 0 || p.used.Load() >= p.size
+	if (needed || t.lead > 0) && t.waits() { // a stalled client that disturbs nobody costs no system call
+		t.lead -= slowCheck
+		t.evicted = needed && t.lead <= 0
+	}
+	if !t.evicted {
+		t.timer.Reset(slowCheck)
+		return
+	}
+	p.evicted.Add(1)
+	t.evict()
 }
 
 // Stop reports whether evict was called. It is not called afterwards.
@@ -68,8 +77,8 @@ func (t *Pace) Stop() (evicted bool) {
 }
 
 // EvictIfSlow is a Pace for a single write of n bytes. It returns its Stop.
-func (p *Pool) EvictIfSlow(n int64, evict func()) (stop func() (evicted bool)) {
-	t := p.Pace(evict)
+func (p *Pool) EvictIfSlow(n int64, waits func() bool, evict func()) (stop func() (evicted bool)) {
+	t := p.Pace(waits, evict)
 	t.Allow(n)
 	return t.Stop
 }

@@ -73,6 +73,8 @@ func TestAHolderWaitsForItsOwnShare(t *testing.T) {
 	})
 }
 
+func always() bool { return true }
+
 func TestPace(t *testing.T) {
 	for name, c := range map[string]struct {
 		pieces   int // of 1 MiB, then nothing
@@ -88,15 +90,37 @@ func TestPace(t *testing.T) {
 			inPool(t, func(t *testing.T, p *budget.Pool) {
 				defer holding(t, p, 16*mib).Release()
 				evicted, began := make(chan time.Duration, 1), time.Now()
-				pace := p.Pace(func() { evicted <- time.Since(began) })
+				pace := p.Pace(always, func() { evicted <- time.Since(began) })
 				for range c.pieces {
 					<-time.After(c.interval)
+					synctest.Wait() // for a check at the same instant
 					pace.Allow(mib)
 				}
 				if got := <-evicted; got != c.want || !pace.Stop() {
 					t.Errorf("evicted after %v, want %v", got, c.want)
 				}
 			})
+		})
+	}
+}
+
+// The node is busy for a minute. The client then still has its lead, and has gained none.
+func TestPaceCountsOnlyWaitsForTheClient(t *testing.T) {
+	const busy = time.Minute
+	for name, waits := range map[string]func(began time.Time) bool{
+		"the socket is ready": func(began time.Time) bool { return time.Since(began) > busy },
+		"a check is late": func(began time.Time) bool {
+			time.Sleep(busy + 100*time.Millisecond - time.Since(began))
+			return true
+		},
+	} {
+		inPool(t, func(t *testing.T, p *budget.Pool) {
+			defer holding(t, p, 16*mib).Release()
+			evicted, began := make(chan time.Duration, 1), time.Now()
+			defer p.Pace(func() bool { return waits(began) }, func() { evicted <- time.Since(began) }).Stop()
+			if got := <-evicted; got != busy+time.Second {
+				t.Errorf("%s: evicted after %v", name, got)
+			}
 		})
 	}
 }

@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 	"net"
+	"sync/atomic"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -26,6 +27,7 @@ type input struct {
 	reader *resp.Reader
 	limits resp.Limits
 	pace   *budget.Pace // while the connection holds memory and waits for its client
+	inRead atomic.Bool  // a read of the socket runs under pace
 
 	arrived []resp.Command // read and not executed
 	room    [4]resp.Command
@@ -93,14 +95,20 @@ func (in *input) take(n int64) error {
 // Read reads from the socket. A client that holds memory and sends slowly is cut off if others need that.
 func (in *input) Read(b []byte) (int, error) {
 	if in.pace == nil && in.ctx.Claim.Bytes() > budget.Small {
-		in.pace = in.ctx.Claim.Pool.Pace(in.client.Cut)
+		in.pace = in.ctx.Claim.Pool.Pace(in.waits, in.client.Cut)
 	}
+	if in.pace == nil {
+		return in.sock.Read(b)
+	}
+	in.inRead.Store(true)
+	defer in.inRead.Store(false)
 	n, err := in.sock.Read(b)
-	if in.pace != nil {
-		in.pace.Allow(int64(n))
-	}
+	in.pace.Allow(int64(n))
 	return n, err
 }
+
+// waits reports whether the command lacks bytes of the client. Between two reads, the node parses or waits for memory.
+func (in *input) waits() bool { return in.inRead.Load() && in.client.ReadWouldBlock() }
 
 func (in *input) stopPace() {
 	if in.pace != nil {

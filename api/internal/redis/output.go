@@ -22,6 +22,7 @@ const (
 	// maxWaiting limits the replies that wait for their client. At the limit, the client has maxPause to take some.
 	maxWaiting = 64 << 20
 	maxPause   = 2 * time.Second
+	pauseCheck = 100 * time.Millisecond
 	// maxWrite is the most that one write sends, so that the progress of a slow client shows.
 	maxWrite = 128 << 10
 	// chunkMemory is what a part of the backlog takes beside its bytes.
@@ -104,7 +105,7 @@ func (o *output) postpone(chunk []byte) bool {
 	}
 	o.writing, o.waiting = true, o.waiting+int64(cap(chunk))+chunkMemory
 	if o.claim.Set(o.waiting); o.pace == nil && o.waiting > budget.Small {
-		o.pace = o.claim.Pool.Pace(o.client.Cut)
+		o.pace = o.claim.Pool.Pace(o.client.WriteWouldBlock, o.client.Cut)
 	}
 	return postponed
 }
@@ -155,11 +156,19 @@ func (o *output) fail() {
 }
 
 // awaitRoom waits while the backlog is too large for the connection or for the node. It cuts off a client that takes nothing meanwhile.
+// As in budget.Pace, only the checks that find the socket full count against the client.
 func (o *output) awaitRoom() {
+	var paused time.Duration
 	for !o.failed.Load() && o.isCrowded() {
 		select {
 		case <-o.progress:
-		case <-time.After(maxPause):
+			paused = 0
+		case <-time.After(pauseCheck):
+			if o.client.WriteWouldBlock() {
+				paused += pauseCheck
+			}
+		}
+		if paused >= maxPause {
 			o.fail()
 		}
 	}

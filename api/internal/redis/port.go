@@ -41,6 +41,9 @@ type Client interface {
 	IsStranger() bool
 	// ShouldEnd reports whether the connection should end after its replies.
 	ShouldEnd() bool
+	// ReadWouldBlock reports whether the socket has no unread bytes, and WriteWouldBlock whether it has no room. Any goroutine may call them.
+	ReadWouldBlock() bool
+	WriteWouldBlock() bool
 	// Cut closes the socket, without a last message of TLS. It does not block, and any goroutine may call it.
 	Cut()
 	// Release is called when the last goroutine of the connection ends.

@@ -67,6 +67,14 @@ func (c *Open) Answered() {
 	}
 }
 
+// isSilent reports whether a stranger has sent nothing that awaits an answer. Bytes that a busy node has not read yet count as sent.
+func (c *Open) isSilent() bool {
+	if !c.heard.Load() && !c.ReadWouldBlock() {
+		c.heard.Store(true)
+	}
+	return !c.heard.Load()
+}
+
 const (
 	// maxStrangers is the length of Linux's queue of new connections. Thousands of clients connect at once after a node has restarted.
 	maxStrangers = 4096
@@ -171,7 +179,7 @@ func (l *Limiter) oldestStranger() (c *Open, full bool) {
 		switch age := now.Sub(c.since); {
 		case age < silentGrace:
 			return nil, true
-		case age >= heardGrace || !c.heard.Load():
+		case age >= heardGrace || c.isSilent():
 			return c, true
 		}
 	}
