@@ -92,21 +92,13 @@ func complete(conn net.Conn, body []byte) response {
 	return read(resp)
 }
 
-// insist repeats a request while the node is overloaded, or evicts the client.
-func (c *cluster) insist(ctx context.Context, method, url string, body []byte) response {
+// insist repeats a request while the node is overloaded. A broken connection is a failure: this client is never slow.
+func insist(ctx context.Context, method, url string, body []byte) response {
 	for {
-		if r := send(ctx, method, url, body); !r.refused(false) && (r.status != 0 || !c.evicted(ctx)) {
+		if r := send(ctx, method, url, body); !r.refused(false) {
 			return r
 		}
 	}
-}
-
-// evicted is called once for each connection that has broken. It reports whether the first node has counted as many evictions in this phase.
-// A node rightly evicts a client that is slow while others need its memory, and on a busy machine any client can be slow.
-func (c *cluster) evicted(ctx context.Context) bool { return c.broken.Add(1) <= c.evictions(ctx) }
-
-func (c *cluster) evictions(ctx context.Context) int64 {
-	return int64(c.nodes[0].metric(ctx, "ringkv_memory_evicted_total"))
 }
 
 // parallel calls fn with 0 to n-1, so many at a time.

@@ -32,8 +32,7 @@ type cluster struct {
 	urls         []string // of the first two, which are never stopped
 	noise        []byte   // see value
 	serial       atomic.Int64
-	broken       atomic.Int64 // connections that broke in this phase, plus the evictions of earlier phases
-	acknowledged sync.Map     // values by key
+	acknowledged sync.Map // values by key
 }
 
 // value returns 1 MiB that do not compress, and differ for each i.
@@ -41,7 +40,7 @@ func (c *cluster) value(i int) []byte { return c.noise[i : i+mib] }
 
 func (c *cluster) put(t *testing.T, key string, value []byte) {
 	t.Helper()
-	if r := c.insist(t.Context(), http.MethodPut, c.urls[0]+"/v1/kv/"+key+"?timeout=1m", value); !r.ok() {
+	if r := insist(t.Context(), http.MethodPut, c.urls[0]+"/v1/kv/"+key+"?timeout=1m", value); !r.ok() {
 		t.Errorf("put %s: %v", key, r)
 		return
 	}
@@ -99,7 +98,6 @@ func killWithoutBudget(t *testing.T, project string) {
 func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		c.broken.Store(c.evictions(t.Context()))
 		var small smallClient
 		defer small.conns.CloseIdleConnections()
 		peaks := make([]int, len(c.nodes))
@@ -183,8 +181,7 @@ func (c *cluster) puts(t *testing.T) {
 		case r.ok():
 			stored.Add(1)
 			c.acknowledged.Store(key, c.value(i%keys))
-		case r.refused(true), r.status == 0 && c.evicted(t.Context()):
-		case failed.Add(1) <= 3:
+		case !r.refused(true) && failed.Add(1) <= 3:
 			t.Errorf("put: %v", r)
 		}
 	})
@@ -218,12 +215,12 @@ func (c *cluster) largeReads(t *testing.T) {
 	url := c.urls[0] + api.PathTxn
 	bodies := [][]byte{transaction("get", 200, largeKey), transaction("get", 200, largeKey, `{"op":"put","key":"never","value":"v"}`)}
 	parallel(4, 4, func(i int) {
-		if r := c.insist(t.Context(), http.MethodPost, url, bodies[i/3]); r.status != http.StatusRequestEntityTooLarge {
+		if r := insist(t.Context(), http.MethodPost, url, bodies[i/3]); r.status != http.StatusRequestEntityTooLarge {
 			t.Errorf("200 MB: %v", r)
 		}
 	})
 	parallel(4, 4, func(int) {
-		r := c.insist(t.Context(), http.MethodPost, url, transaction("get", 30, largeKey))
+		r := insist(t.Context(), http.MethodPost, url, transaction("get", 30, largeKey))
 		if !r.ok() || bytes.Count(r.body, []byte(`"value_b64"`)) != 30 || len(r.body) < 40*mib {
 			t.Errorf("30 MB: %d bytes: %v", len(r.body), r)
 		}
@@ -241,7 +238,7 @@ func (c *cluster) stalledReaders(t *testing.T) {
 			context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
 		}
 	})
-	if r := c.insist(ctx, http.MethodPost, c.urls[0]+api.PathTxn, transaction("get", 20, largeKey)); !r.ok() {
+	if r := insist(ctx, http.MethodPost, c.urls[0]+api.PathTxn, transaction("get", 20, largeKey)); !r.ok() {
 		t.Error(r)
 	}
 }
@@ -249,7 +246,7 @@ func (c *cluster) stalledReaders(t *testing.T) {
 // list returns the first page of a listing with a delimiter, and its size.
 func (c *cluster) list(t *testing.T, prefix string) (page api.ListPage, size int) {
 	t.Helper()
-	r := c.insist(t.Context(), http.MethodGet, c.urls[0]+"/v1/kv?delimiter=/&limit=1000&prefix="+prefix, nil)
+	r := insist(t.Context(), http.MethodGet, c.urls[0]+"/v1/kv?delimiter=/&limit=1000&prefix="+prefix, nil)
 	if err := json.Unmarshal(r.body, &page); err != nil || !r.ok() {
 		t.Errorf("list %s: %v: %v", prefix, err, r)
 	}
@@ -267,7 +264,7 @@ func (c *cluster) foldedValues(t *testing.T) {
 func (c *cluster) largeJSON(t *testing.T) {
 	body := []byte(`{"then":[{"op":"put","key":"never","json":[` + strings.Repeat("1,", 24*mib) + `1]}]}`)
 	parallel(5, 5, func(int) {
-		if r := c.insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); r.status != http.StatusRequestEntityTooLarge {
+		if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); r.status != http.StatusRequestEntityTooLarge {
 			t.Error(r)
 		}
 	})
@@ -296,7 +293,7 @@ func (c *cluster) folders(t *testing.T) {
 		prefix := fmt.Sprintf("tree%d/", keys)
 		parallel(100, 4, func(folder int) {
 			body := transaction("put", keys, func(i int) string { return fmt.Sprintf("%s{%d}/%d", prefix, folder, i) })
-			if r := c.insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); !r.ok() {
+			if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); !r.ok() {
 				t.Error(r)
 			}
 		})
@@ -311,7 +308,7 @@ func (c *cluster) touch(t *testing.T) {
 	for i := range 5 {
 		c.put(t, key(i), c.value(i))
 	}
-	if r := c.insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, transaction("touch", 5, key)); !r.ok() {
+	if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, transaction("touch", 5, key)); !r.ok() {
 		t.Error(r)
 	}
 }
@@ -325,7 +322,7 @@ func (c *cluster) verify(t *testing.T) {
 	parallel(len(keys), 16, func(i int) {
 		stored, _ := c.acknowledged.Load(keys[i])
 		want, _ := stored.([]byte)
-		if r := c.insist(t.Context(), http.MethodGet, c.nodes[i%len(c.nodes)].url+"/v1/kv/"+keys[i], nil); !r.ok() || !bytes.Equal(r.body, want) {
+		if r := insist(t.Context(), http.MethodGet, c.nodes[i%len(c.nodes)].url+"/v1/kv/"+keys[i], nil); !r.ok() || !bytes.Equal(r.body, want) {
 			t.Errorf("%s: status %d, %d bytes that are not those of the put", keys[i], r.status, len(r.body))
 		}
 	})

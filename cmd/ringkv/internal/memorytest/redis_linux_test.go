@@ -59,9 +59,6 @@ func (c *cluster) redisCommands(t *testing.T) {
 		t.Run(load.name, func(t *testing.T) {
 			parallel(load.clients, load.clients, func(int) {
 				reply := c.askRedis(t, load.request)
-				if strings.HasPrefix(reply, "closed") && c.evicted(t.Context()) {
-					return
-				}
 				if !slices.ContainsFunc(append([]string{"-ABORTED"}, load.allowed...), func(p string) bool { return strings.HasPrefix(reply, p) }) {
 					t.Errorf("%.200s", reply)
 				}
