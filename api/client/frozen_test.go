@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"reflect"
 	"strings"
@@ -213,8 +212,7 @@ func TestEveryMethodIsAStep(t *testing.T) {
 	}
 }
 
-// patientEnough has short timeouts for requests that are repeated anyway, and a long one for the others, because the machine
-// may be busy.
+// patientEnough has short timeouts for requests that are repeated anyway, and a long one for the others.
 func patientEnough(nodes ...string) client.Config {
 	return client.Config{
 		Nodes: nodes, Direct: true, DialTimeout: 200 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, WriteTimeout: 2 * time.Second,
@@ -223,12 +221,7 @@ func patientEnough(nodes ...string) client.Config {
 
 // silentAddr returns an address that accepts connections and never responds.
 func silentAddr(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	return l.Addr().String()
+	return listen(t).Addr().String()
 }
 
 // TestNodeThatNeverAnswers shows that every method uses another node if the first one never responds, and that no outcome is
@@ -236,14 +229,15 @@ func silentAddr(t *testing.T) string {
 func TestNodeThatNeverAnswers(t *testing.T) {
 	for name, step := range steps {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			for _, direct := range []bool{true, false} {
-				cfg := patientEnough(silentAddr(t), liveNode(t).Addr())
-				cfg.Direct = direct
-				if err := step.call(t.Context(), newClient(t, cfg)); err != nil {
-					t.Errorf("direct %v: %v", direct, err)
+			inVirtualTime(t, func(t *testing.T) {
+				for _, direct := range []bool{true, false} {
+					cfg := patientEnough(silentAddr(t), liveNode(t).Addr())
+					cfg.Direct = direct
+					if err := step.call(t.Context(), newClient(t, cfg)); err != nil {
+						t.Errorf("direct %v: %v", direct, err)
+					}
 				}
-			}
+			})
 		})
 	}
 }
@@ -252,20 +246,21 @@ func TestNodeThatNeverAnswers(t *testing.T) {
 func TestNodeThatFreezesMidway(t *testing.T) {
 	for name, step := range steps {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			first := liveNode(t)
-			first.Intercept(func(http.ResponseWriter, *http.Request) bool {
-				first.Freeze()
-				return false
+			inVirtualTime(t, func(t *testing.T) {
+				first := liveNode(t)
+				first.Intercept(func(http.ResponseWriter, *http.Request) bool {
+					first.Freeze()
+					return false
+				})
+				c := newClient(t, patientEnough(first.Addr(), liveNode(t).Addr()))
+				err := step.call(t.Context(), c)
+				if step.unsafe && errors.Is(err, client.ErrUnknownOutcome) {
+					err = step.call(t.Context(), c) // the next call knows better
+				}
+				if err != nil {
+					t.Error(err)
+				}
 			})
-			c := newClient(t, patientEnough(first.Addr(), liveNode(t).Addr()))
-			err := step.call(t.Context(), c)
-			if step.unsafe && errors.Is(err, client.ErrUnknownOutcome) {
-				err = step.call(t.Context(), c) // the next call knows better
-			}
-			if err != nil {
-				t.Error(err)
-			}
 		})
 	}
 }
@@ -282,120 +277,124 @@ func liveNode(t *testing.T) *clienttest.Node {
 // TestWaitForALockIsNotGivenUp shows that a client does not take a node for frozen while its request waits for a lock, even
 // with a short read timeout. Otherwise the request would lose its place in the queue.
 func TestWaitForALockIsNotGivenUp(t *testing.T) {
-	t.Parallel()
-	cluster := newCluster(t, 1)
-	holder := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-	held, err := holder.Lock(t.Context(), "m")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cluster.Nodes[0].Requests()
-	got := make(chan error, 1)
-	waiter := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, ReadTimeout: 10 * time.Millisecond})
-	go func() {
-		_, err := waiter.Lock(t.Context(), "m", client.LockTTL(time.Hour))
-		got <- err
-	}()
-	select {
-	case err := <-got:
-		t.Fatalf("did not wait: %v", err)
-	case <-time.After(300 * time.Millisecond): // many times the client's patience
-	}
-	if err := held.Unlock(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-got; err != nil {
-		t.Fatal(err)
-	}
-	asked := 0
-	for _, r := range cluster.Nodes[0].Requests() {
-		if strings.HasPrefix(r, http.MethodPost) {
-			asked++
+	inVirtualTime(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		holder := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+		held, err := holder.Lock(t.Context(), "m")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if asked != 1 {
-		t.Errorf("asked for the lock %d times", asked)
-	}
+		cluster.Nodes[0].Requests()
+		got := make(chan error, 1)
+		waiter := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, ReadTimeout: 10 * time.Millisecond})
+		go func() {
+			_, err := waiter.Lock(t.Context(), "m", client.LockTTL(time.Hour))
+			got <- err
+		}()
+		select {
+		case err := <-got:
+			t.Fatalf("did not wait: %v", err)
+		case <-time.After(300 * time.Millisecond): // many times the client's patience
+		}
+		if err := held.Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-got; err != nil {
+			t.Fatal(err)
+		}
+		asked := 0
+		for _, r := range cluster.Nodes[0].Requests() {
+			if strings.HasPrefix(r, http.MethodPost) {
+				asked++
+			}
+		}
+		if asked != 1 {
+			t.Errorf("asked for the lock %d times", asked)
+		}
+	})
 }
 
 // TestLockWaitsAtAnotherNode shows that a client that waits for a lock continues at another node if its node freezes.
 func TestLockWaitsAtAnotherNode(t *testing.T) {
-	t.Parallel()
-	cluster := newCluster(t, 2)
-	held, err := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true}).Lock(t.Context(), "m")
-	if err != nil {
-		t.Fatal(err)
-	}
-	arrived := [2]chan struct{}{make(chan struct{}, 9), make(chan struct{}, 9)}
-	for i, n := range cluster.Nodes {
-		n.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-			if r.Method == http.MethodPost {
-				arrived[i] <- struct{}{}
-			}
-			return false
-		})
-	}
-	got := make(chan error, 1)
-	c := newClient(t, patientEnough(cluster.Addrs()...))
-	go func() {
-		_, err := c.Lock(t.Context(), "m", client.LockTTL(time.Hour))
-		got <- err
-	}()
-	<-arrived[0]
-	cluster.Nodes[0].Freeze()
-	<-arrived[1]
-	if err := held.Unlock(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-got; err != nil {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		cluster := newCluster(t, 2)
+		held, err := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true}).Lock(t.Context(), "m")
+		if err != nil {
+			t.Fatal(err)
+		}
+		arrived := [2]chan struct{}{make(chan struct{}, 9), make(chan struct{}, 9)}
+		for i, n := range cluster.Nodes {
+			n.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.Method == http.MethodPost {
+					arrived[i] <- struct{}{}
+				}
+				return false
+			})
+		}
+		got := make(chan error, 1)
+		c := newClient(t, patientEnough(cluster.Addrs()...))
+		go func() {
+			_, err := c.Lock(t.Context(), "m", client.LockTTL(time.Hour))
+			got <- err
+		}()
+		<-arrived[0]
+		cluster.Nodes[0].Freeze()
+		<-arrived[1]
+		if err := held.Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-got; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestWatchGoesOnWhenItsNodeFreezes shows that no event is missing or repeated.
 func TestWatchGoesOnWhenItsNodeFreezes(t *testing.T) {
-	t.Parallel()
-	cluster := newCluster(t, 2)
-	c := newClient(t, patientEnough(cluster.Addrs()...))
-	w, err := c.Watch(t.Context(), "a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
-	writer := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true})
-	mustPut(t, writer, "a1", "x")
-	if got := nextEvent(t, w); !strings.HasPrefix(got, "put a1=x") {
-		t.Error(got)
-	}
-	cluster.Nodes[0].Freeze()
-	mustPut(t, writer, "a2", "x")
-	if got := nextEvent(t, w); !strings.HasPrefix(got, "put a2=x") {
-		t.Error(got)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		cluster := newCluster(t, 2)
+		c := newClient(t, patientEnough(cluster.Addrs()...))
+		w, err := c.Watch(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		writer := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true})
+		mustPut(t, writer, "a1", "x")
+		if got := nextEvent(t, w); !strings.HasPrefix(got, "put a1=x") {
+			t.Error(got)
+		}
+		cluster.Nodes[0].Freeze()
+		mustPut(t, writer, "a2", "x")
+		if got := nextEvent(t, w); !strings.HasPrefix(got, "put a2=x") {
+			t.Error(got)
+		}
+	})
 }
 
 // TestFrozenNodeIsLeftAlone shows that only the first call waits for a frozen node, and that the node is used again when it
 // responds.
 func TestFrozenNodeIsLeftAlone(t *testing.T) {
-	t.Parallel()
-	cluster := newCluster(t, 2)
-	c := newClient(t, patientEnough(cluster.Addrs()...))
-	cluster.Nodes[0].Freeze()
-	for range 50 {
-		if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		cluster := newCluster(t, 2)
+		c := newClient(t, patientEnough(cluster.Addrs()...))
+		cluster.Nodes[0].Freeze()
+		for range 50 {
+			if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
+				t.Fatal(err)
+			}
+			time.Sleep(20 * time.Millisecond) // the time after which it was asked again at the cost of a call has to pass
 		}
-		time.Sleep(20 * time.Millisecond) // the time after which it was asked again at the cost of a call has to pass
-	}
-	cluster.Nodes[0].Thaw()
-	cluster.Nodes[0].Requests()
-	for deadline := time.Now().Add(20 * time.Second); len(cluster.Nodes[0].Requests()) == 0; {
-		if time.Now().After(deadline) {
-			t.Fatal("the node is not used again")
+		cluster.Nodes[0].Thaw()
+		cluster.Nodes[0].Requests()
+		for deadline := time.Now().Add(20 * time.Second); len(cluster.Nodes[0].Requests()) == 0; {
+			if time.Now().After(deadline) {
+				t.Fatal("the node is not used again")
+			}
+			if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Millisecond)
 		}
-		if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	})
 }

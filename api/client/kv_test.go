@@ -14,12 +14,16 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/network"
 )
 
 // newCluster starts n mock nodes until the end of the test.
 func newCluster(t *testing.T, n int) *clienttest.Cluster {
 	t.Helper()
 	c := clienttest.New(n)
+	if virtualNetworkOf(t) != nil {
+		moveToMemory(t, c)
+	}
 	t.Cleanup(c.Close)
 	return c
 }
@@ -29,6 +33,9 @@ func newClient(t *testing.T, cfg client.Config) *client.Client {
 	t.Helper()
 	if cfg.Backoff == 0 {
 		cfg.Backoff = time.Millisecond
+	}
+	if v := virtualNetworkOf(t); v != nil {
+		cfg.Network = network.Of(v.clients)
 	}
 	c, err := client.New(cfg)
 	if err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/internal/tier"
 )
 
 func lost(l *client.Lock) bool { return isClosed(l.Lost()) }
@@ -39,122 +38,123 @@ func awaitLost(t *testing.T, l *client.Lock) {
 }
 
 func TestLockIsHandedOn(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	_, c := bank(t, 2)
-	ctx := t.Context()
-	first, err := c.Lock(ctx, "m", client.LockOwner("one"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var held *api.LockHeldError
-	if _, err := c.TryLock(ctx, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
-		t.Fatalf("tried: %v", err)
-	}
-	brief, cancel := context.WithTimeout(ctx, 5*time.Second) // of which the last is for the ways
-	defer cancel()
-	if _, err := c.Lock(brief, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
-		t.Fatalf("waited briefly: %v", err)
-	}
-	next := make(chan *client.Lock, 1)
-	go func() {
-		l, err := c.Lock(ctx, "m", client.LockTTL(time.Minute))
+	inVirtualTime(t, func(t *testing.T) {
+		_, c := bank(t, 2)
+		ctx := t.Context()
+		first, err := c.Lock(ctx, "m", client.LockOwner("one"))
 		if err != nil {
-			t.Error(err)
+			t.Fatal(err)
 		}
-		next <- l
-	}()
-	if err := first.Unlock(ctx); err != nil {
-		t.Fatal(err)
-	}
-	second := <-next
-	if second == nil || second.Token() <= first.Token() || lost(first) {
-		t.Fatalf("%+v after %+v", second, first)
-	}
-	if err := first.Unlock(ctx); err != nil {
-		t.Fatalf("a second time: %v", err)
-	}
-	if s, err := c.LockState(ctx, "m"); err != nil || s.Token != second.Token() || s.TTL != time.Minute {
-		t.Fatalf("%+v, %v", s, err)
-	}
-	if err := second.Unlock(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.LockState(ctx, "m"); !errors.Is(err, api.ErrLockNotFound) {
-		t.Fatalf("at the end: %v", err)
-	}
+		var held *api.LockHeldError
+		if _, err := c.TryLock(ctx, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
+			t.Fatalf("tried: %v", err)
+		}
+		brief, cancel := context.WithTimeout(ctx, 5*time.Second) // of which the last is for the ways
+		defer cancel()
+		if _, err := c.Lock(brief, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
+			t.Fatalf("waited briefly: %v", err)
+		}
+		next := make(chan *client.Lock, 1)
+		go func() {
+			l, err := c.Lock(ctx, "m", client.LockTTL(time.Minute))
+			if err != nil {
+				t.Error(err)
+			}
+			next <- l
+		}()
+		if err := first.Unlock(ctx); err != nil {
+			t.Fatal(err)
+		}
+		second := <-next
+		if second == nil || second.Token() <= first.Token() || lost(first) {
+			t.Fatalf("%+v after %+v", second, first)
+		}
+		if err := first.Unlock(ctx); err != nil {
+			t.Fatalf("a second time: %v", err)
+		}
+		if s, err := c.LockState(ctx, "m"); err != nil || s.Token != second.Token() || s.TTL != time.Minute {
+			t.Fatalf("%+v, %v", s, err)
+		}
+		if err := second.Unlock(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.LockState(ctx, "m"); !errors.Is(err, api.ErrLockNotFound) {
+			t.Fatalf("at the end: %v", err)
+		}
+	})
 }
 
 // This test shows that the next renewal notices that the lock was lost, and that the store rejects writes with its token.
 func TestLockTakenAway(t *testing.T) {
-	t.Parallel()
-	cluster, c := bank(t, 1)
-	ctx := t.Context()
-	l, err := c.Lock(ctx, "m", client.LockTTL(2*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	guarded := func() error {
-		_, err := c.Transact(ctx, client.NewTxn().IfLock(l.Name(), l.Token()).Put("guarded", []byte("x")))
-		return err
-	}
-	if err := guarded(); err != nil {
-		t.Fatal(err)
-	}
-	cluster.BreakLock("m")
-	awaitLost(t, l)
-	if err := guarded(); !errors.Is(err, client.ErrConditionFailed) {
-		t.Fatalf("after the loss: %v", err)
-	}
-	if err := l.Unlock(ctx); !errors.Is(err, api.ErrLockLost) {
-		t.Fatalf("unlock: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		ctx := t.Context()
+		l, err := c.Lock(ctx, "m", client.LockTTL(2*time.Second))
+		if err != nil {
+			t.Fatal(err)
+		}
+		guarded := func() error {
+			_, err := c.Transact(ctx, client.NewTxn().IfLock(l.Name(), l.Token()).Put("guarded", []byte("x")))
+			return err
+		}
+		if err := guarded(); err != nil {
+			t.Fatal(err)
+		}
+		cluster.BreakLock("m")
+		awaitLost(t, l)
+		if err := guarded(); !errors.Is(err, client.ErrConditionFailed) {
+			t.Fatalf("after the loss: %v", err)
+		}
+		if err := l.Unlock(ctx); !errors.Is(err, api.ErrLockLost) {
+			t.Fatalf("unlock: %v", err)
+		}
+	})
 }
 
 // This test shows that failed renewals are retried, and that the client reports the lock as lost before its TTL ends.
 func TestLockThatCannotBeRenewed(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	cluster, c := bank(t, 1)
-	const ttl = 3 * time.Second
-	var failing atomic.Int64
-	renewals := make(chan struct{}, 1000)
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if r.Method != http.MethodPut || !strings.HasPrefix(r.URL.Path, api.PathLocks) {
-			return false
+	inVirtualTime(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		const ttl = 3 * time.Second
+		var failing atomic.Int64
+		renewals := make(chan struct{}, 1000)
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.Method != http.MethodPut || !strings.HasPrefix(r.URL.Path, api.PathLocks) {
+				return false
+			}
+			renewals <- struct{}{}
+			if failing.Add(-1) < 0 {
+				return false
+			}
+			panic(http.ErrAbortHandler)
+		})
+		failing.Store(2)
+		l, err := c.Lock(t.Context(), "m", client.LockTTL(ttl))
+		if err != nil {
+			t.Fatal(err)
 		}
-		renewals <- struct{}{}
-		if failing.Add(-1) < 0 {
-			return false
+		held := time.Now()
+		for n := 0; n < 6; n++ {
+			select {
+			case <-renewals:
+			case <-l.Lost():
+				t.Fatalf("lost after %d renewals", n)
+			}
 		}
-		panic(http.ErrAbortHandler)
+		if took := time.Since(held); took < ttl {
+			t.Fatalf("renewed 6 times in %v", took)
+		}
+		failing.Store(1 << 40)
+		begun := time.Now()
+		awaitLost(t, l)
+		if took := time.Since(begun); took >= ttl {
+			t.Errorf("told after %v", took)
+		}
+		cluster.Nodes[0].Intercept(nil)
+		if err := l.Unlock(t.Context()); err != nil {
+			t.Errorf("unlock: %v", err)
+		}
 	})
-	failing.Store(2)
-	l, err := c.Lock(t.Context(), "m", client.LockTTL(ttl))
-	if err != nil {
-		t.Fatal(err)
-	}
-	held := time.Now()
-	for n := 0; n < 6; n++ {
-		select {
-		case <-renewals:
-		case <-l.Lost():
-			t.Fatalf("lost after %d renewals", n)
-		}
-	}
-	if took := time.Since(held); took < ttl {
-		t.Fatalf("renewed 6 times in %v", took)
-	}
-	failing.Store(1 << 40)
-	begun := time.Now()
-	awaitLost(t, l)
-	if took := time.Since(begun); took > ttl+ttl/3 {
-		t.Errorf("told after %v", took)
-	}
-	cluster.Nodes[0].Intercept(nil)
-	if err := l.Unlock(t.Context()); err != nil {
-		t.Errorf("unlock: %v", err)
-	}
 }
 
 // This test shows that Close stops the renewals and reports the locks as lost.
@@ -198,65 +198,67 @@ func TestLockHeldIsTold(t *testing.T) {
 
 // This test shows that the node reports the end of LockWait, so that the outcome is never unknown, however short the wait is.
 func TestLockWaitEnds(t *testing.T) {
-	t.Parallel()
-	_, c := bank(t, 1)
-	ctx := t.Context()
-	first, err := c.Lock(ctx, "m", client.LockOwner("one"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range []time.Duration{-time.Second, 0, time.Nanosecond, time.Millisecond, 50 * time.Millisecond} {
-		begun := time.Now()
-		var held *api.LockHeldError
-		_, err := c.Lock(ctx, "m", client.LockWait(d))
-		if !errors.As(err, &held) || held.Holder.Owner != "one" || errors.Is(err, client.ErrUnknownOutcome) {
-			t.Fatalf("%v: %v", d, err)
+	inVirtualTime(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		ctx := t.Context()
+		first, err := c.Lock(ctx, "m", client.LockOwner("one"))
+		if err != nil {
+			t.Fatal(err)
 		}
-		if took := time.Since(begun); took < d-time.Millisecond {
-			t.Errorf("%v: gave up after %v", d, took)
+		for _, d := range []time.Duration{-time.Second, 0, time.Nanosecond, time.Millisecond, 50 * time.Millisecond} {
+			begun := time.Now()
+			var held *api.LockHeldError
+			_, err := c.Lock(ctx, "m", client.LockWait(d))
+			if !errors.As(err, &held) || held.Holder.Owner != "one" || errors.Is(err, client.ErrUnknownOutcome) {
+				t.Fatalf("%v: %v", d, err)
+			}
+			if took := time.Since(begun); took < d-time.Millisecond {
+				t.Errorf("%v: gave up after %v", d, took)
+			}
 		}
-	}
-	if err := first.Unlock(ctx); err != nil {
-		t.Fatal(err)
-	}
-	second, err := c.Lock(ctx, "m", client.LockWait(0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := second.Unlock(ctx); err != nil {
-		t.Fatal(err)
-	}
+		if err := first.Unlock(ctx); err != nil {
+			t.Fatal(err)
+		}
+		second, err := c.Lock(ctx, "m", client.LockWait(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := second.Unlock(ctx); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // This test shows that a lock is released if it was granted after its caller had left.
 func TestLockOfOneWhoLeftIsGivenBack(t *testing.T) {
-	t.Parallel()
-	cluster, c := bank(t, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	var posts atomic.Int64
-	released := make(chan struct{})
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		switch r.Method {
-		case http.MethodPost:
-			if posts.Add(1) == 1 {
-				<-time.After(time.Second) // more than a third of the TTL: it is renewed before it is handed out
+	inVirtualTime(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		var posts atomic.Int64
+		released := make(chan struct{})
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			switch r.Method {
+			case http.MethodPost:
+				if posts.Add(1) == 1 {
+					<-time.After(time.Second) // more than a third of the TTL: it is renewed before it is handed out
+				}
+			case http.MethodPut:
+				cancel()
+				panic(http.ErrAbortHandler)
+			case http.MethodDelete:
+				close(released)
 			}
-		case http.MethodPut:
-			cancel()
-			panic(http.ErrAbortHandler)
-		case http.MethodDelete:
-			close(released)
+			return false
+		})
+		if l, err := c.Lock(ctx, "m", client.LockTTL(2*time.Second)); err == nil || l != nil {
+			t.Fatalf("%v, %v", l, err)
 		}
-		return false
+		select {
+		case <-released:
+		case <-time.After(20 * time.Second):
+			t.Fatal("nobody has the lock, and it was not given back")
+		}
 	})
-	if l, err := c.Lock(ctx, "m", client.LockTTL(2*time.Second)); err == nil || l != nil {
-		t.Fatalf("%v, %v", l, err)
-	}
-	select {
-	case <-released:
-	case <-time.After(20 * time.Second):
-		t.Fatal("nobody has the lock, and it was not given back")
-	}
 }
 
 // This test shows that a lock is released if the node grants it while its caller leaves.

@@ -210,20 +210,22 @@ func TestCancelled(t *testing.T) {
 // TestFrozenNode shows that a read is repeated at another node if a node does not respond, and that the outcome of a write is
 // unknown.
 func TestFrozenNode(t *testing.T) {
-	cluster := newCluster(t, 2)
-	thaw := make(chan struct{})
-	defer close(thaw)
-	cluster.Nodes[0].Intercept(func(http.ResponseWriter, *http.Request) bool {
-		<-thaw
-		return true
+	inVirtualTime(t, func(t *testing.T) {
+		cluster := newCluster(t, 2)
+		thaw := make(chan struct{})
+		defer close(thaw)
+		cluster.Nodes[0].Intercept(func(http.ResponseWriter, *http.Request) bool {
+			<-thaw
+			return true
+		})
+		cfg := client.Config{
+			Nodes: cluster.Addrs(), Direct: true, ReadTimeout: 50 * time.Millisecond, WriteTimeout: 50 * time.Millisecond,
+		}
+		if _, err := newClient(t, cfg).Put(t.Context(), "k", nil); !errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("put: %v", err)
+		}
+		if _, err := newClient(t, cfg).Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("get: %v", err)
+		}
 	})
-	cfg := client.Config{
-		Nodes: cluster.Addrs(), Direct: true, ReadTimeout: 50 * time.Millisecond, WriteTimeout: 50 * time.Millisecond,
-	}
-	if _, err := newClient(t, cfg).Put(t.Context(), "k", nil); !errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("put: %v", err)
-	}
-	if _, err := newClient(t, cfg).Get(t.Context(), "k"); !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("get: %v", err)
-	}
 }

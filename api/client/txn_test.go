@@ -330,39 +330,41 @@ func TestAnswersThatAreNotWhole(t *testing.T) {
 // TestNodesAreToldToGiveUpInTime shows that the client sends its deadline to the node as the timeout, if it may change the
 // request.
 func TestNodesAreToldToGiveUpInTime(t *testing.T) {
-	cluster, c := bank(t, 1)
-	soon, cancel := context.WithTimeout(t.Context(), 4*time.Second)
-	defer cancel()
-	later, cancelLater := context.WithTimeout(t.Context(), time.Hour)
-	defer cancelLater()
-	for _, test := range []struct {
-		name string
-		ctx  context.Context
-		txn  *client.Txn
-		told func(d time.Duration) bool
-	}{
-		{"no deadline", t.Context(), transfer(), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
-		{"late", later, transfer(), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
-		{"soon", soon, transfer(client.ExactlyOnce()), func(d time.Duration) bool { return d < 3500*time.Millisecond }},
-		{"asked for", soon, transfer(client.TxnTimeout(4 * time.Second)), func(d time.Duration) bool { return d == 4*time.Second }},
-		{"key", soon, transfer().IdempotencyKey("k"), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
-	} {
-		var told time.Duration
-		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			body, err := io.ReadAll(r.Body)
-			txn, err2 := api.DecodeTxn(body, 0)
-			if err := errors.Join(err, err2); err != nil {
-				t.Errorf("%s: %v", test.name, err)
-			} else {
-				told = txn.Timeout
+	inVirtualTime(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		soon, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		later, cancelLater := context.WithTimeout(t.Context(), time.Hour)
+		defer cancelLater()
+		for _, test := range []struct {
+			name string
+			ctx  context.Context
+			txn  *client.Txn
+			told func(d time.Duration) bool
+		}{
+			{"no deadline", t.Context(), transfer(), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
+			{"late", later, transfer(), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
+			{"soon", soon, transfer(client.ExactlyOnce()), func(d time.Duration) bool { return d < 3500*time.Millisecond }},
+			{"asked for", soon, transfer(client.TxnTimeout(4 * time.Second)), func(d time.Duration) bool { return d == 4*time.Second }},
+			{"key", soon, transfer().IdempotencyKey("k"), func(d time.Duration) bool { return d == api.DefaultTxnTimeout }},
+		} {
+			var told time.Duration
+			cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				body, err := io.ReadAll(r.Body)
+				txn, err2 := api.DecodeTxn(body, 0)
+				if err := errors.Join(err, err2); err != nil {
+					t.Errorf("%s: %v", test.name, err)
+				} else {
+					told = txn.Timeout
+				}
+				clienttest.WriteProblem(w, r, api.ErrDiskFull)
+				return true
+			})
+			if _, err := c.Transact(test.ctx, test.txn); !errors.Is(err, api.ErrDiskFull) || !test.told(told) {
+				t.Errorf("%s: told %v, %v", test.name, told, err)
 			}
-			clienttest.WriteProblem(w, r, api.ErrDiskFull)
-			return true
-		})
-		if _, err := c.Transact(test.ctx, test.txn); !errors.Is(err, api.ErrDiskFull) || !test.told(told) {
-			t.Errorf("%s: told %v, %v", test.name, told, err)
 		}
-	}
+	})
 }
 
 func TestTxnFromJSON(t *testing.T) {

@@ -19,10 +19,7 @@ import (
 // arguments of answer are the number of the connection and of the request on it, counted from 0.
 func rawServer(t *testing.T, answer func(conn, req int) string) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := listen(t)
 	ended := make(chan struct{})
 	conns := make(chan net.Conn, 64)
 	go func() {
@@ -88,18 +85,20 @@ func TestAnswersOfEveryKind(t *testing.T) {
 		{"nothing", "", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			addr := rawServer(t, func(int, int) string { return test.answer })
-			c := newClient(t, client.Config{Nodes: []string{addr}, Direct: true, MaxAttempts: 1, ReadTimeout: time.Second})
-			for range 2 { // the second time perhaps on the same connection
-				item, err := c.Get(t.Context(), "k")
-				if test.want == "" {
-					if err == nil {
-						t.Fatalf("accepted: %+v", item)
+			inVirtualTime(t, func(t *testing.T) {
+				addr := rawServer(t, func(int, int) string { return test.answer })
+				c := newClient(t, client.Config{Nodes: []string{addr}, Direct: true, MaxAttempts: 1, ReadTimeout: time.Second})
+				for range 2 { // the second time perhaps on the same connection
+					item, err := c.Get(t.Context(), "k")
+					if test.want == "" {
+						if err == nil {
+							t.Fatalf("accepted: %+v", item)
+						}
+					} else if err != nil || string(item.Value) != test.want || item.Version != 17 {
+						t.Fatalf("get: %+v, %v", item, err)
 					}
-				} else if err != nil || string(item.Value) != test.want || item.Version != 17 {
-					t.Fatalf("get: %+v, %v", item, err)
 				}
-			}
+			})
 		})
 	}
 }
