@@ -205,12 +205,10 @@ func TestIdleClientGivesWay(t *testing.T) {
 
 // TestLimitsForStrangers shows that every state of a connection without a token has a limit of time or size.
 func TestLimitsForStrangers(t *testing.T) {
-	tlsConfig := serverTLS()
-	s := newServer(t, server.Config{
-		TLS: tlsConfig, Authenticate: func(string) bool { return false },
+	cfg := server.Config{
+		TLS: serverTLS(), Authenticate: func(string) bool { return false },
 		ReadHeaderTimeout: 200 * time.Millisecond, IdleTimeout: 200 * time.Millisecond,
-	}, newFakeStore())
-	addr := listen(t, s)
+	}
 	plain := func(conn net.Conn) net.Conn { return conn }
 	secured := func(conn net.Conn) net.Conn { return tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) }
 	const refused = "GET /v1/kv/a HTTP/1.1\r\nHost: x\r\n"
@@ -226,13 +224,16 @@ func TestLimitsForStrangers(t *testing.T) {
 		"idle after a refused request": {secured, refused + "\r\n", "HTTP/1.1 401 "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			conn := c.over(dial(t, addr))
-			_ = conn.SetDeadline(time.Now().Add(time.Minute))
-			_, _ = io.WriteString(conn, c.text) // the server may refuse it before it has read all
-			all, err := io.ReadAll(conn)
-			if errors.Is(err, os.ErrDeadlineExceeded) || !strings.HasPrefix(string(all), c.want) {
-				t.Errorf("%q, %v", all, err)
-			}
+			bubble(t, cfg, newFakeStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+				conn := c.over(l.dial())
+				defer conn.Close()
+				_ = conn.SetDeadline(time.Now().Add(time.Minute))
+				go io.WriteString(conn, c.text) // the server may refuse it before it has read all
+				all, err := io.ReadAll(conn)
+				if errors.Is(err, os.ErrDeadlineExceeded) || !strings.HasPrefix(string(all), c.want) {
+					t.Errorf("%q, %v", all, err)
+				}
+			})
 		})
 	}
 }

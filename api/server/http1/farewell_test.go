@@ -94,27 +94,29 @@ func TestFarewellAfterALateResponse(t *testing.T) {
 
 // TestFarewellsDoNotWaitForEachOther stops a server whose idle connections have no room for a farewell, because their clients do not read.
 func TestFarewellsDoNotWaitForEachOther(t *testing.T) {
-	const clients = 60 // one after the other, their farewells take 6 s
-	var full sync.WaitGroup
-	n := startWithFarewell(t, func(http.ResponseWriter, *http.Request) {}, func(s *http.Server) {
-		count := s.ConnState
-		s.ConnState = func(conn net.Conn, state http.ConnState) {
-			if count(conn, state); state == http.StateIdle {
-				_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-				_, _ = conn.Write(make([]byte, 1<<20)) // until the deadline
-				full.Done()
+	inVirtualTime(t, func(t virtualTest) {
+		const clients = 60 // one after the other, their farewells take 6 s
+		var full sync.WaitGroup
+		n := startWithFarewell(t, func(http.ResponseWriter, *http.Request) {}, func(s *http.Server) {
+			count := s.ConnState
+			s.ConnState = func(conn net.Conn, state http.ConnState) {
+				if count(conn, state); state == http.StateIdle {
+					_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+					_, _ = conn.Write(make([]byte, 1<<20)) // until the deadline
+					full.Done()
+				}
+			}
+		})
+		full.Add(clients)
+		for range clients {
+			if _, err := io.WriteString(n.dial(t), "GET /other HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+				t.Fatal(err)
 			}
 		}
-	})
-	full.Add(clients)
-	for range clients {
-		if _, err := io.WriteString(n.dial(t), "GET /other HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-			t.Fatal(err)
+		full.Wait()
+		began := time.Now()
+		if err := n.shutdown(t.Context()); err != nil || time.Since(began) > time.Second {
+			t.Errorf("Shutdown took %v: %v", time.Since(began), err)
 		}
-	}
-	full.Wait()
-	began := time.Now()
-	if err := n.shutdown(t.Context()); err != nil || time.Since(began) > 4*time.Second {
-		t.Errorf("Shutdown took %v: %v", time.Since(began), err)
-	}
+	})
 }

@@ -110,6 +110,9 @@ func startNetHTTP(t testing.TB, handler http.HandlerFunc, change func(*http.Serv
 // listen listens on a unix socket, because after thousands of TCP connections the machine would have no free ports for a minute.
 // Benchmarks open few connections and use TCP.
 func listen(t testing.TB) net.Listener {
+	if v, ok := t.(virtualTest); ok {
+		return v.listen()
+	}
 	network, addr := "tcp", "127.0.0.1:0"
 	if _, ok := t.(*testing.B); !ok {
 		dir, err := os.MkdirTemp("", "") //nolint:usetesting // its names are too long for a socket
@@ -148,7 +151,7 @@ func (n *node) serve(t testing.TB, secured *tls.Config, serve func(net.Listener)
 
 func (n *node) dial(t testing.TB) net.Conn {
 	t.Helper()
-	conn, err := net.Dial(n.addr.Network(), n.addr.String())
+	conn, err := n.dialPlain(t)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,23 +27,23 @@ const simple = "GET /simple HTTP/1.1\r\nHost: x\r\n\r\n"
 func TestIdleConnectionsAreClosed(t *testing.T) {
 	for name, start := range both {
 		t.Run(name, func(t *testing.T) {
-			n := start(t, describe, func(s *http.Server) {
-				s.IdleTimeout = 50 * time.Millisecond
-				if !strings.HasSuffix(name, "TLS") { // there it limits the handshake: see TestHandshakeNeverEnds
+			inVirtualTime(t, func(t virtualTest) {
+				n := start(t, describe, func(s *http.Server) {
+					s.IdleTimeout = 50 * time.Millisecond
 					s.ReadHeaderTimeout = s.IdleTimeout
+				})
+				idle := n.dial(t)
+				send(t, idle, bufio.NewReader(idle), "GET", simple)
+				conns := []net.Conn{idle}
+				if n.client == nil {
+					conns = append(conns, n.dial(t))
+				}
+				for _, conn := range conns {
+					if rest, err := io.ReadAll(conn); err != nil || len(rest) != 0 {
+						t.Errorf("read %q, %v", rest, err)
+					}
 				}
 			})
-			idle := n.dial(t)
-			send(t, idle, bufio.NewReader(idle), "GET", simple)
-			conns := []net.Conn{idle}
-			if n.client == nil {
-				conns = append(conns, n.dial(t))
-			}
-			for _, conn := range conns {
-				if rest, err := io.ReadAll(conn); err != nil || len(rest) != 0 {
-					t.Errorf("read %q, %v", rest, err)
-				}
-			}
 		})
 	}
 }
@@ -77,23 +77,22 @@ func TestClientDisconnects(t *testing.T) {
 // TestStalledReader shows that a write ends at its deadline if the client does not read the response.
 func TestStalledReader(t *testing.T) {
 	for name, start := range both {
-		if name == shortHandshake {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
-			written := make(chan error, 1)
-			n := start(t, func(w http.ResponseWriter, _ *http.Request) {
-				w.Header().Set("Content-Length", "100000000")
-				w.Header().Set("Content-Type", "a/b")
-				_, err := w.Write(make([]byte, 100_000_000))
-				written <- err
-			}, func(s *http.Server) { s.WriteTimeout = 50 * time.Millisecond })
-			if _, err := io.WriteString(n.dial(t), simple); err != nil {
-				t.Fatal(err)
-			}
-			if err := <-written; err == nil {
-				t.Error("written")
-			}
+			inVirtualTime(t, func(t virtualTest) {
+				written := make(chan error, 1)
+				n := start(t, func(w http.ResponseWriter, _ *http.Request) {
+					w.Header().Set("Content-Length", "1000000")
+					w.Header().Set("Content-Type", "a/b")
+					_, err := w.Write(make([]byte, 1_000_000))
+					written <- err
+				}, func(s *http.Server) { s.WriteTimeout = 50 * time.Millisecond })
+				if _, err := io.WriteString(n.dial(t), simple); err != nil {
+					t.Fatal(err)
+				}
+				if err := <-written; err == nil {
+					t.Error("written")
+				}
+			})
 		})
 	}
 }
@@ -269,38 +268,40 @@ func requestUntilClosed(t *testing.T, n *node, who int) bool {
 // TestCloseLongestIdle shows that the connection that has been idle for the longest time is closed, no matter which package serves it,
 // and that busy connections stay open.
 func TestCloseLongestIdle(t *testing.T) {
-	entered, release := make(chan struct{}), make(chan struct{})
-	n := startHTTP1(t, func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPut {
-			close(entered)
-			<-release
+	inVirtualTime(t, func(t virtualTest) {
+		entered, release := make(chan struct{}), make(chan struct{})
+		n := startHTTP1(t, func(_ http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				close(entered)
+				<-release
+			}
+		}, nil)
+		busy, own, plain := n.dial(t), n.dial(t), n.dial(t)
+		if _, err := io.WriteString(busy, "PUT /simple HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
 		}
-	}, nil)
-	busy, own, plain := n.dial(t), n.dial(t), n.dial(t)
-	if _, err := io.WriteString(busy, "PUT /simple HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	send(t, own, bufio.NewReader(own), "GET", simple)
-	if n.closeIdle() {
-		t.Error("a connection gave way that had a request just now")
-	}
-	for _, idle := range []net.Conn{own, plain} {
-		if idle == plain {
-			send(t, plain, bufio.NewReader(plain), "GET", "GET /other HTTP/1.1\r\nHost: x\r\n\r\n")
+		<-entered
+		send(t, own, bufio.NewReader(own), "GET", simple)
+		if n.closeIdle() {
+			t.Error("a connection gave way that had a request just now")
 		}
-		for !n.closeIdle() {
-			time.Sleep(10 * time.Millisecond) // connections may be closed after one second
+		for _, idle := range []net.Conn{own, plain} {
+			if idle == plain {
+				send(t, plain, bufio.NewReader(plain), "GET", "GET /other HTTP/1.1\r\nHost: x\r\n\r\n")
+			}
+			for !n.closeIdle() {
+				time.Sleep(10 * time.Millisecond) // connections may be closed after one second
+			}
+			if _, err := idle.Read(make([]byte, 1)); err != io.EOF {
+				t.Errorf("the idle connection: %v", err)
+			}
 		}
-		if _, err := idle.Read(make([]byte, 1)); err != io.EOF {
-			t.Errorf("the idle connection: %v", err)
+		if n.closeIdle() {
+			t.Error("a busy connection gave way")
 		}
-	}
-	if n.closeIdle() {
-		t.Error("a busy connection gave way")
-	}
-	close(release)
-	if _, err := http.ReadResponse(bufio.NewReader(busy), nil); err != nil {
-		t.Errorf("the busy connection: %v", err)
-	}
+		close(release)
+		if _, err := http.ReadResponse(bufio.NewReader(busy), nil); err != nil {
+			t.Errorf("the busy connection: %v", err)
+		}
+	})
 }

@@ -15,20 +15,22 @@ import (
 func TestHandshakeNeverEnds(t *testing.T) {
 	for name, start := range map[string]start{"http1": secured(startHTTP1), "net/http": secured(startNetHTTP)} {
 		t.Run(name, func(t *testing.T) {
-			n := start(t, describe, func(s *http.Server) { s.ReadHeaderTimeout = 50 * time.Millisecond })
-			for _, begin := range []string{"", "\x16\x03\x01\x02\x00\x01\x00"} {
-				conn, err := net.Dial(n.addr.Network(), n.addr.String())
-				if err != nil {
-					t.Fatal(err)
+			inVirtualTime(t, func(t virtualTest) {
+				n := start(t, describe, func(s *http.Server) { s.ReadHeaderTimeout = 50 * time.Millisecond })
+				for _, begin := range []string{"", "\x16\x03\x01\x02\x00\x01\x00"} {
+					conn, err := n.dialPlain(t)
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer conn.Close()
+					if _, err := io.WriteString(conn, begin); err != nil {
+						t.Fatal(err)
+					}
+					if rest, err := io.ReadAll(conn); err != nil || len(rest) != 0 {
+						t.Errorf("after %q: read %q, %v", begin, rest, err)
+					}
 				}
-				defer conn.Close()
-				if _, err := io.WriteString(conn, begin); err != nil {
-					t.Fatal(err)
-				}
-				if rest, err := io.ReadAll(conn); err != nil || len(rest) != 0 {
-					t.Errorf("after %q: read %q, %v", begin, rest, err)
-				}
-			}
+			})
 		})
 	}
 }
