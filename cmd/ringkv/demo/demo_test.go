@@ -5,10 +5,12 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -17,6 +19,8 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cmd/ringkv/demo"
+	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -94,25 +98,46 @@ func TestSoldOut(t *testing.T) {
 	}
 }
 
+// newVirtualClient returns the client of a mock node, for a test in virtual time. A round trip takes 10 ms.
+func newVirtualClient(t *testing.T) *client.Client {
+	const addr = "10.0.0.1:80"
+	links := memnet.New(1, 5*time.Millisecond)
+	l, err := links.Host(netip.MustParseAddr("10.0.0.1")).Listen(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: clienttest.NewHandler(addr)}
+	go server.Serve(l)
+	t.Cleanup(func() { _ = server.Close() })
+	c, err := client.New(client.Config{Nodes: []string{addr}, Direct: true, Network: network.Of(links.Host(netip.MustParseAddr("10.0.0.2")))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
 func TestKeepAndPages(t *testing.T) {
-	_, c := newClient(t)
-	var calls atomic.Int64
-	report, err := demo.Run(t.Context(), c, demo.Config{
-		Business: "delivery", Clients: 2, Size: 500, Duration: 500 * time.Millisecond, Keep: true,
-		Progress: func(part float64, now demo.Tally) {
-			if part <= 0 || part > 1 || now.Committed == 0 {
-				t.Errorf("progress %v, %+v", part, now)
-			}
-			calls.Add(1)
-		},
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualClient(t)
+		var calls atomic.Int64
+		report, err := demo.Run(t.Context(), c, demo.Config{
+			Business: "delivery", Clients: 2, Size: 500, Duration: 500 * time.Millisecond, Keep: true,
+			Progress: func(part float64, now demo.Tally) {
+				if part <= 0 || part > 1 || now.Committed == 0 {
+					t.Errorf("progress %v, %+v", part, now)
+				}
+				calls.Add(1)
+			},
+		})
+		if err != nil || !strings.HasPrefix(report.ReadIn, "3 read-only transactions") || calls.Load() == 0 {
+			t.Errorf("%+v, %v; %d calls of Progress", report, err, calls.Load())
+		}
+		left := keys(t, c)
+		if len(left) != report.Keys || !strings.HasPrefix(left[0], report.Prefix) {
+			t.Errorf("%d keys are left, %d were read", len(left), report.Keys)
+		}
 	})
-	if err != nil || !strings.HasPrefix(report.ReadIn, "3 read-only transactions") || calls.Load() == 0 {
-		t.Errorf("%+v, %v; %d calls of Progress", report, err, calls.Load())
-	}
-	left := keys(t, c)
-	if len(left) != report.Keys || !strings.HasPrefix(left[0], report.Prefix) {
-		t.Errorf("%d keys are left, %d were read", len(left), report.Keys)
-	}
 }
 
 // TestLostResponses shows that every transaction is applied once although the nodes close the connection instead of responding to
