@@ -1,19 +1,24 @@
 package gossip_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster/gossip"
+	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/memnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -47,14 +52,36 @@ func metaOf(n byte, clusterID [16]byte) gossip.Meta {
 // start starts a member with short intervals. An empty bind selects a free port.
 func start(t *testing.T, meta gossip.Meta, bind string, join ...string) *member {
 	t.Helper()
+	return startOn(t, network.Network{}, meta, bind, join...)
+}
+
+type startFunc func(t *testing.T, meta gossip.Meta, bind string, join ...string) *member
+
+// inVirtualTime gives a test a start on a network in memory. There no probe fails because the machine is busy, and no other program takes
+// the port of a stopped member.
+func inVirtualTime(t *testing.T, test func(t *testing.T, start startFunc)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist does not wait for its goroutines
+		host, port := memnet.New(1, 100*time.Microsecond).Host(netip.MustParseAddr("127.0.0.1")), 7000
+		test(t, func(t *testing.T, meta gossip.Meta, bind string, join ...string) *member {
+			port++
+			return startOn(t, network.Of(host), meta, cmp.Or(bind, fmt.Sprint("127.0.0.1:", port)), join...)
+		})
+	})
+}
+
+func startOn(t *testing.T, on network.Network, meta gossip.Meta, bind string, join ...string) *member {
+	t.Helper()
 	m := &member{changed: make(chan struct{}, 1), log: &logRecorder{wrote: make(chan struct{}, 1)}, meta: meta}
 	if bind == "" {
 		bind = "127.0.0.1:0"
 	}
 	var err error
 	m.Gossip, err = gossip.Start(gossip.Config{
-		Bind: bind,
-		Join: join,
+		Network: on,
+		Bind:    bind,
+		Join:    join,
 		Meta: func() gossip.Meta {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -193,87 +220,97 @@ func TestNamesAreResolved(t *testing.T) {
 
 // A node finds another one that starts later.
 func TestStartInAnyOrder(t *testing.T) {
-	probe := start(t, metaOf(9, cluster(9)), "")
-	free := probe.Addr()
-	probe.stop(t)
-	a := start(t, metaOf(1, cluster(1)), "", free)
-	b := start(t, metaOf(2, cluster(1)), free)
-	a.await(t, "n1 n2")
-	b.await(t, "n1 n2")
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		probe := start(t, metaOf(9, cluster(9)), "")
+		free := probe.Addr()
+		probe.stop(t)
+		a := start(t, metaOf(1, cluster(1)), "", free)
+		b := start(t, metaOf(2, cluster(1)), free)
+		a.await(t, "n1 n2")
+		b.await(t, "n1 n2")
+	})
 }
 
 // A killed node is detected. When it returns at its old address, the others find it, although it has no Join addresses and
 // memberlist has forgotten it.
 func TestLostMemberIsFoundAgain(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	c := start(t, metaOf(3, cluster(1)), "", a.Addr())
-	a.await(t, "n1 n2 n3")
-	c.await(t, "n1 n2 n3")
-	addr := b.Addr()
-	b.stop(t)
-	a.await(t, "n1 -n2 n3")
-	c.await(t, "n1 -n2 n3")
-	b = start(t, metaOf(2, cluster(1)), addr)
-	for _, m := range []*member{a, b, c} {
-		m.await(t, "n1 n2 n3")
-	}
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		c := start(t, metaOf(3, cluster(1)), "", a.Addr())
+		a.await(t, "n1 n2 n3")
+		c.await(t, "n1 n2 n3")
+		addr := b.Addr()
+		b.stop(t)
+		a.await(t, "n1 -n2 n3")
+		c.await(t, "n1 -n2 n3")
+		b = start(t, metaOf(2, cluster(1)), addr)
+		for _, m := range []*member{a, b, c} {
+			m.await(t, "n1 n2 n3")
+		}
+	})
 }
 
 // All others return after memberlist has forgotten them, as after a long network partition.
 func TestAllLostMembersAreFoundAgain(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	c := start(t, metaOf(3, cluster(1)), "", a.Addr())
-	a.await(t, "n1 n2 n3")
-	addrB, addrC := b.Addr(), c.Addr()
-	b.stop(t)
-	c.stop(t)
-	a.await(t, "n1 -n2 -n3")
-	b = start(t, metaOf(2, cluster(1)), addrB)
-	c = start(t, metaOf(3, cluster(1)), addrC)
-	for _, m := range []*member{a, b, c} {
-		m.await(t, "n1 n2 n3")
-	}
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		c := start(t, metaOf(3, cluster(1)), "", a.Addr())
+		a.await(t, "n1 n2 n3")
+		addrB, addrC := b.Addr(), c.Addr()
+		b.stop(t)
+		c.stop(t)
+		a.await(t, "n1 -n2 -n3")
+		b = start(t, metaOf(2, cluster(1)), addrB)
+		c = start(t, metaOf(3, cluster(1)), addrC)
+		for _, m := range []*member{a, b, c} {
+			m.await(t, "n1 n2 n3")
+		}
+	})
 }
 
 func TestMemberReturnsWithNewAddress(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	a.await(t, "n1 n2")
-	old := b.Addr()
-	b.stop(t)
-	b = start(t, metaOf(2, cluster(1)), "", a.Addr())
-	timeout := time.After(timeout)
-	for {
-		if m := a.Members()[1]; m.Alive && m.Addr == b.Addr() && m.Addr != old {
-			return
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		a.await(t, "n1 n2")
+		old := b.Addr()
+		b.stop(t)
+		b = start(t, metaOf(2, cluster(1)), "", a.Addr())
+		timeout := time.After(timeout)
+		for {
+			if m := a.Members()[1]; m.Alive && m.Addr == b.Addr() && m.Addr != old {
+				return
+			}
+			select {
+			case <-a.changed:
+			case <-timeout:
+				t.Fatalf("members %+v", a.Members())
+			}
 		}
-		select {
-		case <-a.changed:
-		case <-timeout:
-			t.Fatalf("members %+v", a.Members())
-		}
-	}
+	})
 }
 
 // A process detects another one with its UUID that the other members heard of first.
 func TestDuplicateAddrs(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	first := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	a.await(t, "n1 n2")
-	first.await(t, "n1 n2")
-	meta := metaOf(2, cluster(1))
-	meta.Peer = "127.0.0.1:1"
-	second := start(t, meta, "", a.Addr())
-	second.await(t, "n1 n2")
-	second.Exchange()
-	if got, want := second.DuplicateAddrs(), []string{first.Members()[1].Peer}; !slices.Equal(got, want) {
-		t.Errorf("the other process is at %v, want %v", got, want)
-	}
-	if got := a.DuplicateAddrs(); got != nil {
-		t.Errorf("a node with a unique UUID: %v", got)
-	}
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		first := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		a.await(t, "n1 n2")
+		first.await(t, "n1 n2")
+		meta := metaOf(2, cluster(1))
+		meta.Peer = "127.0.0.1:1"
+		second := start(t, meta, "", a.Addr())
+		second.await(t, "n1 n2")
+		second.Exchange()
+		if got, want := second.DuplicateAddrs(), []string{first.Members()[1].Peer}; !slices.Equal(got, want) {
+			t.Errorf("the other process is at %v, want %v", got, want)
+		}
+		if got := a.DuplicateAddrs(); got != nil {
+			t.Errorf("a node with a unique UUID: %v", got)
+		}
+	})
 }
 
 // Unresponsive addresses do not delay the search at others.
@@ -293,59 +330,65 @@ func TestUnresponsiveAddresses(t *testing.T) {
 }
 
 func TestLeave(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	a.await(t, "n1 n2")
-	b.await(t, "n1 n2")
-	if err := b.Leave(5 * time.Second); err != nil {
-		t.Error(err)
-	}
-	b.stop(t)
-	a.await(t, "n1 -n2")
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		a.await(t, "n1 n2")
+		b.await(t, "n1 n2")
+		if err := b.Leave(5 * time.Second); err != nil {
+			t.Error(err)
+		}
+		b.stop(t)
+		a.await(t, "n1 -n2")
+	})
 }
 
 func TestMetaSpreads(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(1)), "", a.Addr())
-	b.await(t, "n1 n2")
-	a.mu.Lock()
-	a.meta.Epoch, a.meta.Name = 77, "renamed"
-	a.mu.Unlock()
-	if err := a.UpdateMeta(); err != nil {
-		t.Fatal(err)
-	}
-	b.await(t, "renamed n2")
-	if got := b.Members()[0]; got.Epoch != 77 {
-		t.Errorf("epoch %d", got.Epoch)
-	}
-	a.await(t, "renamed n2")
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(1)), "", a.Addr())
+		b.await(t, "n1 n2")
+		a.mu.Lock()
+		a.meta.Epoch, a.meta.Name = 77, "renamed"
+		a.mu.Unlock()
+		if err := a.UpdateMeta(); err != nil {
+			t.Fatal(err)
+		}
+		b.await(t, "renamed n2")
+		if got := b.Members()[0]; got.Epoch != 77 {
+			t.Errorf("epoch %d", got.Epoch)
+		}
+		a.await(t, "renamed n2")
+	})
 }
 
 // Nodes of two clusters refuse each other and log that once. A node without a cluster may talk to both.
 func TestForeignClusterIsRefused(t *testing.T) {
-	a := start(t, metaOf(1, cluster(1)), "")
-	b := start(t, metaOf(2, cluster(2)), "", a.Addr())
-	fresh := start(t, metaOf(3, cluster(0)), "", a.Addr(), b.Addr())
-	a.await(t, "n1 n3")
-	b.await(t, "n2 n3")
-	fresh.await(t, "n1 n2 n3")
-	for _, m := range []*member{a, b} {
-		m.log.await(t, "refused the gossip of another cluster")
-	}
-	fresh.mu.Lock()
-	fresh.meta.Cluster = cluster(2)
-	fresh.mu.Unlock()
-	if err := fresh.UpdateMeta(); err != nil {
-		t.Fatal(err)
-	}
-	fresh.await(t, "n2 n3") // it has joined one of them and no longer lists the other
-	a.log.await(t, "name=n2")
-	b.log.await(t, "name=n1")
-	for _, m := range []*member{a, b} {
-		if n := m.log.with("refused the gossip of another cluster"); n != 1 {
-			t.Errorf("the refusal was logged %d times", n)
+	inVirtualTime(t, func(t *testing.T, start startFunc) {
+		a := start(t, metaOf(1, cluster(1)), "")
+		b := start(t, metaOf(2, cluster(2)), "", a.Addr())
+		fresh := start(t, metaOf(3, cluster(0)), "", a.Addr(), b.Addr())
+		a.await(t, "n1 n3")
+		b.await(t, "n2 n3")
+		fresh.await(t, "n1 n2 n3")
+		for _, m := range []*member{a, b} {
+			m.log.await(t, "refused the gossip of another cluster")
 		}
-	}
+		fresh.mu.Lock()
+		fresh.meta.Cluster = cluster(2)
+		fresh.mu.Unlock()
+		if err := fresh.UpdateMeta(); err != nil {
+			t.Fatal(err)
+		}
+		fresh.await(t, "n2 n3") // it has joined one of them and no longer lists the other
+		a.log.await(t, "name=n2")
+		b.log.await(t, "name=n1")
+		for _, m := range []*member{a, b} {
+			if n := m.log.with("refused the gossip of another cluster"); n != 1 {
+				t.Errorf("the refusal was logged %d times", n)
+			}
+		}
+	})
 }
 
 func TestMetaTooLarge(t *testing.T) {
