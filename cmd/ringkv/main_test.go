@@ -12,6 +12,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -142,10 +143,16 @@ func setUpScript(e *testscript.Env) error {
 
 func at(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
+// givenPairs has the results of freePair. A port stays free until its test uses it, so two tests could otherwise draw the same.
+var givenPairs sync.Map
+
 // freePair returns a free port whose next port is free too. It avoids the ports that the system uses for outgoing connections.
 func freePair() int {
 	for {
 		port := 12_000 + 2*rand.IntN(8_000)
+		if _, given := givenPairs.LoadOrStore(port, true); given {
+			continue
+		}
 		first, err := net.Listen("tcp", at(port))
 		if err != nil {
 			continue
