@@ -46,3 +46,15 @@ func Pick[T any](t testing.TB, quick, long T) T {
 func Overlap(n int) {
 	_ = flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))) // package testing has defined the flag
 }
+
+// AllowGarbage lets 64 MiB more of garbage accumulate, as a node does, until end is called. It suits packages whose tests open thousands
+// of engines: each takes megabytes of a tiny heap, so the collector would run all the time. TestMain defers end after it has set its flags.
+// Runs with -run or -bench stay as they are, because they may be measurements.
+func AllowGarbage() (end func()) {
+	flag.Parse()
+	var ballast []byte // never touched, so it is not resident
+	if flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.bench").Value.String() == "" {
+		ballast = make([]byte, 64<<20)
+	}
+	return func() { runtime.KeepAlive(ballast) }
+}

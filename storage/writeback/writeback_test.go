@@ -9,13 +9,17 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/enginetest"
 	"github.com/ringkv/ringkv/storage/memdb"
 	"github.com/ringkv/ringkv/storage/writeback"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	defer tier.AllowGarbage()()
+	goleak.VerifyTestMain(m)
+}
 
 // fixture is an enginetest.Fixture. A small max causes many flushes.
 type fixture struct {
