@@ -11,7 +11,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
@@ -109,7 +108,7 @@ func readPart(c echo.Context, claim *budget.Claim, dst []byte, size int64) ([]by
 	body, evicted := io.Reader(c.Request().Body), func() bool { return false }
 	if claim.Bytes() > budget.Small {
 		conn := http.NewResponseController(c.Response().Writer)
-		pace := claim.Pool.Pace(conns.Of(c.Request().Context()).ReadWouldBlock, func() { _ = conn.SetReadDeadline(time.Now()) })
+		pace := claim.Pool.Pace(ownSocket(c.Request()).ReadWouldBlock, func() { _ = conn.SetReadDeadline(time.Now()) })
 		body, evicted = pacedReader{body, pace}, pace.Stop
 	}
 	dst, err := readAll(body, dst, int(size))

@@ -79,13 +79,22 @@ func evictIfSlow(c echo.Context, claim *budget.Claim) (stop func() bool) {
 	}
 	resp := c.Response()
 	conn := http.NewResponseController(resp.Writer)
-	pace := claim.Pool.Pace(conns.Of(c.Request().Context()).WriteWouldBlock, func() { _ = conn.SetWriteDeadline(time.Now()) })
+	pace := claim.Pool.Pace(ownSocket(c.Request()).WriteWouldBlock, func() { _ = conn.SetWriteDeadline(time.Now()) })
 	w := &pacedWriter{resp.Writer, pace}
 	resp.Writer = w
 	return func() bool {
 		resp.Writer = w.ResponseWriter
 		return w.pace.Stop()
 	}
+}
+
+// ownSocket returns the connection whose socket shows whether r waits for its client. It is nil with HTTP/2, so that all time counts:
+// streams share their socket, and flow control stops one while the socket has room.
+func ownSocket(r *http.Request) *conns.Open {
+	if r.ProtoMajor > 1 {
+		return nil
+	}
+	return conns.Of(r.Context())
 }
 
 // pacedWriter gives a client the time for each write.

@@ -3,9 +3,12 @@
 package server_test
 
 import (
+	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"syscall"
 	"testing"
@@ -88,6 +91,47 @@ func TestStarvedNodeEvictsOnlyClientsThatItWaitsFor(t *testing.T) {
 					t.Error("a stalled client was not evicted")
 				}
 			}, server.WithWatches(&fakeOpener{}))
+		})
+	}
+}
+
+// The socket stays ready: flow control stops the response, and other streams may keep bytes arriving.
+func TestStalledHTTP2StreamIsEvicted(t *testing.T) {
+	for _, method := range []string{http.MethodGet, http.MethodPut} {
+		t.Run(method, func(t *testing.T) {
+			cfg := server.Config{TLS: serverTLS()}
+			cfg.TLS.NextProtos = []string{"h2"}
+			store := storeWith(server.Item{Key: []byte("a"), Value: make([]byte, mib), Version: 1})
+			bubble(t, cfg, store, func(t *testing.T, s *server.Server, l *pipeListener) {
+				conn, client := newStarvedConn(t)
+				defer client.Close()
+				l.conns <- conn
+				transport := &http.Transport{
+					ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10},
+					TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+					DialContext:     func(context.Context, string, string) (net.Conn, error) { return client, nil },
+				}
+				req, _ := http.NewRequestWithContext(t.Context(), method, "https://x/v1/kv/a", nil)
+				if method == http.MethodPut {
+					body, sender := io.Pipe()
+					defer sender.Close()
+					req.Body, req.ContentLength = body, mib
+					go func() { _, _ = io.WriteString(sender, "half") }()
+				}
+				go func() {
+					if resp, err := transport.RoundTrip(req); err == nil {
+						<-t.Context().Done()
+						_ = resp.Body.Close()
+					}
+				}()
+				time.Sleep(time.Millisecond)
+				pool := s.Memory().Clients
+				pool.Add(pool.Size())
+				time.Sleep(3 * time.Second)
+				if evicted, held := pool.Stats().Evicted, pool.Used()-pool.Size(); evicted != 1 || held != 0 {
+					t.Errorf("%d evictions; the request holds %d bytes", evicted, held)
+				}
+			})
 		})
 	}
 }
