@@ -86,9 +86,6 @@ func (in *input) drop(n int) {
 
 // take waits for the memory of an argument.
 func (in *input) take(n int64) error {
-	if n > budget.Small { // that may take long, which is not the fault of the client
-		in.stopPace()
-	}
 	return keyspace.AwaitMemory(in.ctx, n, keyspace.Timeout/2)
 }
 

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"sync/atomic"
@@ -72,6 +73,24 @@ func TestWaitForMemoryIsNotTheClientsFault(t *testing.T) {
 		}()
 		if !in.read() || in.arrived[0].Skipped == nil || client.cut.Load() {
 			t.Errorf("got %+v; cut off: %v", in.arrived, client.cut.Load())
+		}
+	})
+}
+
+// The client sends 80 KiB a second. Its claim already covers the arguments, so the node never waits for memory.
+func TestLargeArgumentsDoNotRenewTheLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const args, size = 20, 40 << 10
+		in, client, peer := inputWithFullPool(t)
+		in.ctx.Claim.Reuse(0)
+		go in.read()
+		_, _ = fmt.Fprintf(peer, "*%d\r\n$4\r\nMSET\r\n", 1+args)
+		for range args {
+			_, _ = fmt.Fprintf(peer, "$%d\r\n%s\r\n", size, make([]byte, size))
+			time.Sleep(500 * time.Millisecond)
+		}
+		if !client.cut.Load() {
+			t.Error("a trickling client was not cut off")
 		}
 	})
 }
