@@ -26,6 +26,8 @@ type watchConn struct {
 	socket  net.Conn // below TLS, whose Close waits for the client
 	chunked bool     // HTTP/1.1; with HTTP/1.0, the end of the connection ends the response
 	origin  string   // see originLines
+
+	waits func() bool // for budget.Pace; a method value would be allocated for each event
 }
 
 // watchUnsent limits what the kernel copies of an event for each watcher, in bytes. Its memory counts for the node's cgroup too.
@@ -41,7 +43,9 @@ func (h *watchHandler) hijack(c echo.Context, w Watch) (*watchConn, error) {
 	}
 	c.Response().Committed = true
 	l := &watchConn{h: h, watch: w, conn: conn, socket: conn, chunked: c.Request().ProtoAtLeast(1, 1), origin: originLines(c.Response().Header())}
-	if open := conns.Of(c.Request().Context()); open != nil {
+	open := conns.Of(c.Request().Context())
+	l.waits = open.WriteWouldBlock
+	if open != nil {
 		open.LimitUnsent(watchUnsent)
 		l.socket = open
 	}
@@ -58,9 +62,6 @@ func originLines(h http.Header) string {
 	}
 	return lines.String()
 }
-
-// waits reports whether the client must read before more can be sent.
-func (l *watchConn) waits() bool { return conns.OfConn(l.socket).WriteWouldBlock() }
 
 // abort closes the connection at once.
 func (l *watchConn) abort() { _ = l.socket.Close() }
