@@ -154,9 +154,9 @@ func TestCompactionFindsDamage(t *testing.T) {
 		c.everywhere("%d/unmistakable", 50)
 		c.flush(2)
 		c.must("compact", n.tables.Compact())
-		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
-		c.must("put", c.put(2, "another"))
+		c.must("put", c.put(2, "another")) // first, or the put might meet the damage
 		c.wait("something to merge it with", func() bool { return c.get(2, "another", true) == nil })
+		damageInTables(t, kind, datadir.Engine(n.cfg.DataDir), []byte("/unmistakable"))
 		c.flush(2)
 		_ = n.tables.Compact() // it meets the damage
 		c.wait("a pass", func() bool { return n.scrubber.Stats().Passes > 0 })
