@@ -91,6 +91,9 @@ func (n node) Cluster(ctx context.Context) (api.Cluster, error) {
 	c.Nodes = convert(d.Members, nodeMember)
 	u, err := n.Upgrade(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) { // this node has yet to get its replica of the metadata
+		if level := n.Level(); level > 0 { // without a level the SDK takes it for the first release, and sends no idempotency key
+			c.Upgrade = &api.Upgrade{Level: uint32(level)}
+		}
 		return c, nil
 	}
 	c.Upgrade = &api.Upgrade{Level: uint32(u.Level), Next: uint32(u.Next), RisesIn: u.Wait.Milliseconds(), Held: u.Hold, WaitsFor: u.Least}
