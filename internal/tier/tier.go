@@ -51,7 +51,7 @@ func Overlap(n int) {
 // of engines: each takes megabytes of a tiny heap, so the collector would run all the time. TestMain defers end after it has set its flags.
 // Runs with -run or -bench stay as they are, because they may be measurements.
 func AllowGarbage() (end func()) {
-	flag.Parse() //nolint:revive // TestMain calls this, and m.Run would parse the flags next
+	flag.Parse()       //nolint:revive // TestMain calls this, and m.Run would parse the flags next
 	var ballast []byte // never touched, so it is not resident
 	if flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.bench").Value.String() == "" {
 		ballast = make([]byte, 64<<20)
