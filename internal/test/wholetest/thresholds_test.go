@@ -32,10 +32,13 @@ func checkThresholds(t *testing.T, low machine.Thresholds, total counts) {
 		machine.TableOnMiddleLevel: low.BaseLevelBytes > 0,
 		machine.TooLargeToMap:      low.MappedBytes > 0 || low.OpenTables > 0,
 		machine.TableEvicted:       low.OpenTables > 0,
-		machine.TableNotVerified:   low.CheckBytes > 0 && restarted,
+		machine.TableNotVerified:   low.CheckBytes > 0,
 	} {
 		n := total[engineCount(event)]
 		t.Logf("%d %s", n, event)
+		if want && event == machine.TableNotVerified && !restarted {
+			continue // other actions may have restarted a node, such as an error of its disk
+		}
 		if (n > 0) != want {
 			t.Errorf("%d %s, with the thresholds %+v", n, event, low)
 		}
