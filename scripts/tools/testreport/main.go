@@ -1,8 +1,8 @@
 // Command testreport turns the events of "go test -json" into text. It reads them from standard input.
 //
 // By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
-// the result of several runs together: the slowest tests, the failed ones with their last messages, those that no run executed with their
-// reasons, and the counts. With -complete and packages it prints a pattern for the flag -skip of go test: the tests of these packages
+// the result of several runs together: the slowest tests, those that no run executed with their reasons, the failed ones with their
+// errors, and the counts. With -complete and packages it prints a pattern for the flag -skip of go test: the tests of these packages
 // that have passed, and to which the long tier adds nothing.
 package main
 
@@ -41,7 +41,7 @@ func main() {
 }
 
 func run(in io.Reader, out io.Writer, summary bool) error {
-	r := &report{progress: out, running: map[name]*running{}, results: map[name]result{}}
+	r := &report{progress: out, running: map[name]*running{}, results: map[name]result{}, failures: map[name][]string{}}
 	if summary {
 		r.progress = io.Discard
 		defer r.summarize(out)

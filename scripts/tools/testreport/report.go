@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -35,8 +34,7 @@ type running struct {
 // result is what became of a test in all runs.
 type result struct {
 	passed, failed bool
-	reason         string   // of the last skip
-	messages       []string // of the last failure
+	reason         string // of the last skip
 	took           time.Duration
 }
 
@@ -45,7 +43,8 @@ type report struct {
 	progress io.Writer
 	running  map[name]*running
 	results  map[name]result
-	packages []string // go test's line for each package
+	failures map[name][]string // messages of the last failure; a package counts if none of its tests has failed
+	packages []string          // go test's line for each package
 }
 
 func (r *report) add(e event) {
@@ -84,7 +83,7 @@ func (r *report) endTest(n name, e event, t *running) {
 			fmt.Fprintf(r.progress, "%7.1f s  %v\n", took.Seconds(), n)
 		}
 	case "fail":
-		res.failed, res.messages = true, lastMessages(t.output)
+		res.failed, r.failures[n] = true, errorsOf(n.pkg, t.output)
 		fmt.Fprintf(r.progress, "%7.1f s  %v FAILED\n%s", took.Seconds(), n, strings.Join(t.output, ""))
 	case "skip":
 		res.reason = "no reason given"
@@ -93,20 +92,6 @@ func (r *report) endTest(n name, e event, t *running) {
 		}
 	}
 	r.results[n] = res
-}
-
-// messageStart matches the first line of a message of t.Error or t.Log, and that of a panic.
-var messageStart = regexp.MustCompile(`^( +\S+\.go:\d+: |panic: )`)
-
-// lastMessages returns the first lines of a test's last messages. So the end of a long output says why the test failed.
-func lastMessages(output []string) (messages []string) {
-	const count, runes = 10, 600
-	for _, line := range output {
-		if messageStart.MatchString(line) {
-			messages = append(messages, fmt.Sprintf("    %.*s\n", runes, strings.TrimSpace(line)))
-		}
-	}
-	return messages[max(0, len(messages)-count):]
 }
 
 // endPackage also fails the tests that have not ended, as after a timeout or a crash.
@@ -127,6 +112,9 @@ func (r *report) endPackage(e event, p *running) {
 	r.packages = append(r.packages, last)
 	if e.Action == "fail" {
 		last = strings.Join(p.output, "")
+		if !r.hasFailure(e.Package, "") {
+			r.failures[name{pkg: e.Package}] = []string{oneLine(p.output)}
+		}
 	}
 	fmt.Fprint(r.progress, last)
 }
@@ -145,7 +133,6 @@ func (r *report) summarize(out io.Writer) {
 		switch res := r.results[n]; {
 		case res.failed:
 			failed++
-			fmt.Fprintf(out, "failed: %v\n%s", n, strings.Join(res.messages, ""))
 		case res.passed:
 			passed++
 		default:
@@ -153,5 +140,6 @@ func (r *report) summarize(out io.Writer) {
 			fmt.Fprintf(out, "skipped: %v: %s\n", n, res.reason)
 		}
 	}
+	r.printFailures(out)
 	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", passed, failed, skipped)
 }

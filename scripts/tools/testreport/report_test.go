@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 )
@@ -48,8 +50,10 @@ FAIL b 1s
 FAIL c [build failed]
 skipped: a TestRoot: a_test.go:1: needs root
 failed: b TestCrash
-    b_test.go:7: got 1, want 2
+    b_test.go:7: got 1, want 2 a second line
     panic: boom
+failed: c
+    FAIL c [build failed]
 1 passed, 1 failed, 1 skipped
 `,
 	} {
@@ -57,5 +61,25 @@ failed: b TestCrash
 		if err := run(strings.NewReader(events), &out, summary); err != nil || out.String() != want {
 			t.Errorf("summary %t: %v\n%s\nwant\n%s", summary, err, &out, want)
 		}
+	}
+}
+
+func TestLogsDoNotHideErrors(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("a_test.go", []byte("t.Error(err)\nt.Logf(peak)\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var in, out strings.Builder
+	fail := func(test string, lines ...string) {
+		for _, line := range lines {
+			fmt.Fprintf(&in, `{"Action":"output","Package":".","Test":%q,"Output":%q}`+"\n", test, "    "+line+"\n")
+		}
+		fmt.Fprintf(&in, `{"Action":"fail","Package":".","Test":%q}`+"\n", test)
+	}
+	fail("TestA/phase", "a_test.go:1: broken pipe", "a_test.go:1: again", "a_test.go:2: peak")
+	fail("TestA", "fleet.go:9: log of n1:", "    level=WARN")
+	const want = "failed: . TestA/phase\n    a_test.go:1: broken pipe\n0 passed, 2 failed, 0 skipped\n"
+	if err := run(strings.NewReader(in.String()), &out, true); err != nil || out.String() != want {
+		t.Errorf("%v\n%s\nwant\n%s", err, &out, want)
 	}
 }
