@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
+	"github.com/ringkv/ringkv/cluster/internal/membership"
 	"github.com/ringkv/ringkv/cluster/internal/upkeep"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
@@ -26,7 +27,7 @@ func (n *Node) begin() error {
 		n.formation.Abstain()
 	}
 	if n.proc.Identity().Member() {
-		if err := n.serve(); err != nil {
+		if err := n.serve(nil); err != nil {
 			return err
 		}
 		if err := n.gossip.UpdateMeta(); err != nil {
@@ -74,20 +75,20 @@ func (n *Node) join() error {
 			return err
 		}
 	case admitted != nil:
+		if err := n.log.Raise(admitted.Level); err != nil { // first, so that a member knows the level after a crash too
+			return fmt.Errorf("join cluster: %w", err)
+		}
 		if err := n.proc.SaveMembership(admitted.ClusterID, admitted.Node); err != nil {
 			return err
 		}
-		n.logger.Info("joined cluster", "cluster", admitted.ClusterID, "node", admitted.Node)
+		n.logger.Info("joined cluster", "cluster", admitted.ClusterID, "node", admitted.Node, "feature_level", admitted.Level)
 	default:
 		return nil // the node stops
 	}
 	if err := n.gossip.UpdateMeta(); err != nil {
 		return err
 	}
-	if admitted != nil {
-		n.onState(admitted.State)
-	}
-	if err := n.serve(); err != nil {
+	if err := n.serve(admitted); err != nil {
 		return err
 	}
 	if formed != nil && formed.FirstLevel == 0 {
@@ -125,8 +126,8 @@ func (n *Node) found(s *meta.State, level feature.Level) error {
 	return nil
 }
 
-// serve starts the worker of a node that is a member.
-func (n *Node) serve() error {
+// serve starts the worker of a node that is a member. admitted is nil unless it has just joined.
+func (n *Node) serve(admitted *membership.Admission) error {
 	w, err := worker.Open(worker.Config{
 		Node: n.ID(), Log: n.log, Engine: n.engine, Outbox: outbox{n},
 		OpenSnapshot: n.openSnapshot,
@@ -143,6 +144,9 @@ func (n *Node) serve() error {
 	}
 	if err := n.files.Clear(); err != nil { // the worker has installed the pending ones
 		return err
+	}
+	if admitted != nil { // requests are refused until there is a state, so it comes after the worker has reported the feature level
+		n.onState(admitted.State)
 	}
 	prefetcher := upkeep.NewPrefetcher(n.engine.View, n.tables.Cold)
 	n.executor.PrefetchWith(prefetcher)

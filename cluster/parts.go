@@ -123,7 +123,7 @@ func (n *Node) buildMembership() {
 	n.groups = membership.NewGroups(n.router, n.executor, n.monitor)
 	n.members = membership.NewMembers(n.proc, n.router, n.clusterState, n.liveness, n.monitor, n.groups, n.upgrades)
 	n.joiner = membership.NewJoiner(membership.JoinerConfig{
-		Process: n.proc, Client: n.peers.Client(), Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
+		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,
 	})
 	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups)

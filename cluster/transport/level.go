@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -109,6 +110,31 @@ func (t *Transport) checkRefusal(resp *http.Response) {
 	if resp.StatusCode == http.StatusUpgradeRequired && level > feature.Newest {
 		_ = t.cfg.Adopt(level) // Adopt stops the node with its error
 	}
+}
+
+// AskClusterLevel returns the feature level that the member of a cluster at addr has adopted. It needs no stream.
+//
+// The request claims to understand only level 0. Every release refuses that at a higher level, and names its level in the refusal. At
+// level 0 it answers that the path does not exist.
+func (t *Transport) AskClusterLevel(ctx context.Context, addr, cluster string) (feature.Level, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
+	if err != nil {
+		return 0, fmt.Errorf("ask for the feature level: %w", err)
+	}
+	req.Header.Set(headerLevel, formatLevel(0))
+	resp, err := t.client.Transport.(levelRoundTripper).Transport.RoundTrip(req)
+	if err != nil {
+		return 0, fmt.Errorf("ask %s for the feature level: %w", addr, err)
+	}
+	defer resp.Body.Close()
+	level := parseLevel(resp.Header, headerClusterLevel)
+	switch {
+	case resp.StatusCode == http.StatusNotFound:
+		return 0, nil
+	case resp.StatusCode == http.StatusUpgradeRequired && resp.Header.Get(headerCluster) == cluster && level <= feature.Newest:
+		return level, nil
+	}
+	return 0, fmt.Errorf("ask %s for the feature level: %s, level %d", addr, resp.Status, level)
 }
 
 func formatLevel(l feature.Level) string { return strconv.FormatUint(uint64(l), 10) }

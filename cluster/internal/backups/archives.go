@@ -43,9 +43,12 @@ type Archives struct{ cfg Config }
 // NewArchives returns the Archives of a node.
 func NewArchives(cfg Config) *Archives { return &Archives{cfg} }
 
-// Report stores a report. It may be repeated. Errors: ErrUpgradePending, ErrOverloaded, and those of a write.
+// Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrOverloaded, and those of a write.
 func (a *Archives) Report(ctx context.Context, r Archive) error {
-	if a.cfg.Level() < feature.Archives {
+	switch {
+	case a.cfg.Router.State() == nil:
+		return router.ErrNotMember
+	case a.cfg.Level() < feature.Archives:
 		return keys.ErrUpgradePending
 	}
 	others := 0

@@ -17,6 +17,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -43,6 +45,8 @@ type Admission struct {
 	ClusterID string      `json:"cluster_id"`
 	Node      ring.NodeID `json:"node"`
 	State     *meta.State `json:"state"`
+
+	Level feature.Level `json:"-"` // of the cluster; the node asks for it separately
 }
 
 // isNewFounder reports whether the node is one of the first members and has never begun. It must create its replicas from the first
@@ -57,7 +61,7 @@ var errNoFirstState = errors.New("this node is one of the first members, and no 
 // JoinerConfig is what a Joiner needs. Join, Expect and ForceReplace are those of cluster.Config; the others are required.
 type JoinerConfig struct {
 	Process      *local.Process
-	Client       *http.Client // for the peer ports of other nodes
+	Peers        *transport.Transport
 	Gossip       *gossip.Gossip
 	Formation    *formation.Formation
 	Request      func() meta.JoinRequest // how this node introduces itself
@@ -184,7 +188,7 @@ func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := j.cfg.Client.Do(req)
+	resp, err := j.cfg.Peers.Client().Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -198,6 +202,9 @@ func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
 		var admitted Admission
 		if err := json.Unmarshal(b, &admitted); err != nil || admitted.Node == 0 || admitted.State == nil {
 			return nil, fmt.Errorf("%s: unreadable answer (%v)", peer, err)
+		}
+		if admitted.Level, err = j.cfg.Peers.AskClusterLevel(ctx, peer, admitted.ClusterID); err != nil {
+			return nil, err
 		}
 		return &admitted, nil
 	case http.StatusConflict:

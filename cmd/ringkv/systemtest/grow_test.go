@@ -3,7 +3,6 @@ package systemtest
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -29,16 +28,7 @@ func testAddNodesUnderLoad(t *testing.T) {
 	defer c.Close()
 	fill(t, c, 500)
 
-	// The clients that send requests are given only n1. That avoids a known bug: between its admission and its first stream a node knows
-	// no feature level, and answers upgrade_pending where it should answer unavailable.
-	viaFirst := func(id int, direct bool, _ *rand.Rand) *client.Client {
-		if id > workload.DefaultClients {
-			return connect(f, client.Config{Nodes: f.Addrs()})
-		}
-		return connect(f, client.Config{Nodes: f.Addrs()[:1], Direct: direct})
-	}
-	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause, Connect: viaFirst})
-	l.goOn()
+	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause})
 	f.Start(1)
 	f.Ready(1)
 	f.Start(2)
