@@ -63,12 +63,18 @@ func readWithMemory(ctx *budget.Context, read func() error) error {
 	return err
 }
 
+// discardBytes is how much of a refused body must arrive within ReadTimeout.
+const discardBytes = 128 << 10
+
 // discardBody reads the rest of a refused body. A client that is still sending would get a broken connection, and could not know that
-// nothing was done.
+// nothing was done. The whole body has no time limit, because a node that refuses thousands at once needs long to read them.
 func (b *bodies) discardBody(c echo.Context, limit int64) {
 	defer b.turns.take()()
-	_ = http.NewResponseController(c.Response().Writer).SetReadDeadline(time.Now().Add(b.cfg.ReadTimeout))
-	_, _ = io.CopyN(io.Discard, c.Request().Body, limit)
+	conn := http.NewResponseController(c.Response().Writer)
+	for err := error(nil); err == nil && limit > 0; limit -= discardBytes {
+		_ = conn.SetReadDeadline(time.Now().Add(b.cfg.ReadTimeout))
+		_, err = io.CopyN(io.Discard, c.Request().Body, min(limit, discardBytes))
+	}
 	b.cfg.extendWriteDeadline(c, 0)
 }
 

@@ -153,6 +153,25 @@ func TestStalledUploadLosesItsMemory(t *testing.T) {
 	}, server.WithTransactor(&fakeTxns{}))
 }
 
+func TestRefusedBodyIsReadWhileItMoves(t *testing.T) {
+	for pause, answered := range map[time.Duration]bool{20 * time.Second: true, 40 * time.Second: false} {
+		bubble(t, server.Config{}, newFakeStore(), func(t *testing.T, s *server.Server, l *pipeListener) {
+			defer leaveMemory(t, s, 0)()
+			conn := l.dial()
+			defer conn.Close()
+			_, err := fmt.Fprintf(conn, "PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", mib)
+			for i := 0; i < 4 && err == nil; i++ {
+				_, err = conn.Write(make([]byte, mib/4))
+				time.Sleep(pause)
+			}
+			status, _ := bufio.NewReader(conn).ReadString('\n')
+			if (err == nil && strings.Contains(status, "503")) != answered {
+				t.Errorf("pauses of %v: %q, %v", pause, status, err)
+			}
+		})
+	}
+}
+
 // One put fits at a time, and takes a second.
 func TestPutsWaitWhileTheirQueueMoves(t *testing.T) {
 	for query, want := range map[string]int{"": 8, "?timeout=3s": 3, "?timeout=1m": 12} {
