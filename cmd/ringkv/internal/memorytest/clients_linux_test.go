@@ -3,11 +3,13 @@ package memorytest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,8 +19,9 @@ import (
 
 // response is what a request got. The status is 0 if it got none.
 type response struct {
-	status int
-	body   []byte
+	status  int
+	body    []byte
+	sending time.Duration // how long the client took to send the request
 }
 
 func (r response) String() string { return fmt.Sprintf("%d %.300s", r.status, r.body) }
@@ -61,7 +64,7 @@ func read(resp *http.Response) response {
 	if _, err := io.Copy(got, resp.Body); err != nil {
 		return response{body: []byte(err.Error())}
 	}
-	return response{resp.StatusCode, got.Bytes()}
+	return response{status: resp.StatusCode, body: got.Bytes()}
 }
 
 // announce connects and sends the header of a request with a body. With net/http, a client that opens thousands of connections on a
@@ -80,9 +83,12 @@ func announce(ctx context.Context, n *node, method, path string, length int) (ne
 	return conn, err
 }
 
-// complete sends the body of an announced request, and reads the response.
-func complete(conn net.Conn, body []byte) response {
-	if _, err := conn.Write(body); err != nil {
+// complete sends the body of a request that was announced at began, and reads the response.
+func complete(conn net.Conn, body []byte, began time.Time) (r response) {
+	_, err := conn.Write(body)
+	sending := time.Since(began)
+	defer func() { r.sending = sending }()
+	if err != nil {
 		return response{body: []byte(err.Error())}
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -92,13 +98,59 @@ func complete(conn net.Conn, body []byte) response {
 	return read(resp)
 }
 
-// insist repeats a request while the node is overloaded. A broken connection is a failure: this client is never slow.
-func insist(ctx context.Context, method, url string, body []byte) response {
+// arrivalTime is the time in which a request must have arrived at a node, with its body.
+const arrivalTime = 30 * time.Second
+
+// isLate reports whether the node has given up a request that its client was still sending after arrivalTime.
+func (r response) isLate() bool {
+	return (r.status == 0 || r.status == http.StatusRequestTimeout) && r.sending >= arrivalTime
+}
+
+// insist repeats a request while the node is overloaded, or rightly finds this client too slow.
+func (n *node) insist(t *testing.T, method, path string, body []byte) response {
 	for {
-		if r := send(ctx, method, url, body); !r.refused(false) {
+		began := time.Now()
+		var sending atomic.Int64
+		trace := &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { sending.Store(int64(time.Since(began))) }}
+		r := send(httptrace.WithClientTrace(t.Context(), trace), method, n.url+path, body)
+		if r.sending = cmp.Or(time.Duration(sending.Load()), time.Since(began)); !n.foundSlow(t, r) && !r.refused(false) {
 			return r
 		}
 	}
+}
+
+// foundSlow reports whether a request has failed because its client was slow. On a busy machine any client can be. Either it was late,
+// or the node has evicted it. Call it once for each response.
+func (n *node) foundSlow(t *testing.T, r response) bool {
+	if r.isLate() {
+		n.late.Add(1)
+		return true
+	}
+	return (r.status == 0 || r.refused(false) && bytes.Contains(r.body, []byte("too slowly"))) && n.evicted(t)
+}
+
+// evicted is called once for each client that was cut off. It reports whether the node has counted an eviction for each since the last
+// call of forgetEvictions.
+func (n *node) evicted(t *testing.T) bool { return n.cutOff.Add(1) <= n.evictions(t) }
+
+func (n *node) forgetEvictions(t *testing.T) { n.cutOff.Store(n.evictions(t)) }
+
+func (n *node) evictions(t *testing.T) int64 {
+	return int64(n.metric(t.Context(), "ringkv_memory_evicted_total"))
+}
+
+// dialUsed returns a connection that has had a request. net/http keeps connections that it has dialed and not needed. A node closes those
+// after 5 s, and a request may be on its way then.
+func dialUsed(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	if r := complete(conn, []byte("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"), time.Now()); r.status == 0 {
+		_ = conn.Close()
+		return nil, fmt.Errorf("first request: %v", r)
+	}
+	return conn, nil
 }
 
 // parallel calls fn with 0 to n-1, so many at a time.

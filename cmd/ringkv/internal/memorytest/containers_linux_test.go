@@ -38,6 +38,9 @@ func prepare(t *testing.T) string {
 	t.Helper()
 	name, binary := fmt.Sprint("ringkv-memory-", os.Getpid()), filepath.Join(t.TempDir(), "ringkv")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "github.com/ringkv/ringkv/cmd/ringkv")
+	if *binaryFlag != "" {
+		build = exec.CommandContext(t.Context(), "cp", *binaryFlag, binary)
+	}
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
@@ -62,7 +65,9 @@ type node struct {
 	name, container string
 	url             string
 	pid             atomic.Int64
-	cached          float64 // bytes of its pools that may stay in use without a request
+	cutOff          atomic.Int64 // see evicted
+	late            atomic.Int64 // requests of this phase that have missed arrivalTime
+	cached          float64      // bytes of its pools that may stay in use without a request
 }
 
 // startNode starts a node in a container with limitBytes of memory and no swap.

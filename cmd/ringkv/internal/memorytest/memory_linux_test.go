@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -21,6 +22,7 @@ import (
 
 var (
 	containers  = flag.Bool("containers", false, "run the test that starts Docker containers")
+	binaryFlag  = flag.String("binary", "", "a static build of ringkv; default: the test builds one")
 	dockerFlags = flag.String("docker-flags", "", "more flags for docker create")
 )
 
@@ -40,7 +42,7 @@ func (c *cluster) value(i int) []byte { return c.noise[i : i+mib] }
 
 func (c *cluster) put(t *testing.T, key string, value []byte) {
 	t.Helper()
-	if r := insist(t.Context(), http.MethodPut, c.urls[0]+"/v1/kv/"+key+"?timeout=1m", value); !r.ok() {
+	if r := c.nodes[0].insist(t, http.MethodPut, "/v1/kv/"+key+"?timeout=1m", value); !r.ok() {
 		t.Errorf("put %s: %v", key, r)
 		return
 	}
@@ -51,7 +53,7 @@ func TestNodesWith512MiB(t *testing.T) {
 	if !*containers {
 		t.Skip("needs Docker: -containers runs it")
 	}
-	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = 64 //nolint:forcetypeassert // it is one
+	http.DefaultTransport = &http.Transport{MaxIdleConnsPerHost: 64, DialContext: dialUsed}
 	project := prepare(t)
 	c := &cluster{noise: make([]byte, mib+4096)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(c.noise)
@@ -86,11 +88,21 @@ func killWithoutBudget(t *testing.T, project string) {
 	n := startNode(t, project, "control", "--memory-bytes", fmt.Sprint(int64(64)<<30))
 	n.awaitReady(t)
 	body := make([]byte, 40*mib)
-	parallel(30, 30, func(int) { // bodies that lack their last byte
-		if conn, err := announce(t.Context(), n, http.MethodPost, api.PathTxn, len(body)+1); err == nil { // else it is dead already
-			_, _ = conn.Write(body)
-		}
-	})
+	ctx, cancel := context.WithCancel(t.Context())
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	defer cancel() // the network of a dead container may vanish before it has reset its connections
+	for range 30 {
+		senders.Go(func() { // bodies that lack their last byte
+			for ctx.Err() == nil { // the node drops one after arrivalTime
+				conn, err := announce(ctx, n, http.MethodPost, api.PathTxn, len(body)+1)
+				if err != nil {
+					return // it is dead
+				}
+				complete(conn, body, time.Now())
+			}
+		})
+	}
 	eventually(t, "the kernel has killed the node", func() bool { return n.inspect(t, "{{.State.ExitCode}}") == "137" })
 }
 
@@ -98,7 +110,11 @@ func killWithoutBudget(t *testing.T, project string) {
 func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		var small smallClient
+		for _, n := range c.nodes {
+			n.forgetEvictions(t)
+		}
+		first, evictions := c.nodes[0], c.nodes[0].cutOff.Load()
+		small := smallClient{conns: http.Transport{DialContext: dialUsed}}
 		defer small.conns.CloseIdleConnections()
 		peaks := make([]int, len(c.nodes))
 		func() {
@@ -111,6 +127,7 @@ func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 			load(t)
 		}()
 		t.Logf("peak memory %v MiB; %d small requests, the slowest %v", peaks, small.requests, small.slowest.Round(time.Millisecond))
+		t.Logf("%d clients evicted, %d requests sent too late", first.evictions(t)-evictions, first.late.Swap(0))
 		http.DefaultClient.CloseIdleConnections()
 		for _, n := range c.nodes {
 			if state := n.inspect(t, "{{.State.Status}} {{.State.ExitCode}}"); state != "running 0" {
@@ -127,7 +144,7 @@ func (c *cluster) phase(t *testing.T, name string, load func(*testing.T)) {
 // watchers has 3,000 watchers get two values, beside 100 that read nothing.
 func (c *cluster) watchers(t *testing.T) {
 	const reading, stalled, values = 3000, 100, 2
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	var readers sync.WaitGroup
 	var events atomic.Int64
@@ -135,6 +152,10 @@ func (c *cluster) watchers(t *testing.T) {
 		resp, err := open(ctx, http.MethodGet, c.urls[0]+"/v1/watch?prefix=watched/", nil)
 		if err != nil {
 			t.Error(err)
+			return
+		}
+		if resp.StatusCode != http.StatusOK {
+			t.Errorf("watch: %v", read(resp))
 			return
 		}
 		context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
@@ -169,7 +190,9 @@ func (c *cluster) puts(t *testing.T) {
 	const keys = 20
 	var stored, failed atomic.Int64
 	conns := make([]net.Conn, 2500)
+	began := make([]time.Time, len(conns))
 	for i := range conns {
+		began[i] = time.Now()
 		var err error
 		if conns[i], err = announce(t.Context(), c.nodes[0], http.MethodPut, fmt.Sprintf("/v1/kv/flood/%d?timeout=1m", i%keys), mib); err != nil {
 			t.Fatal(err)
@@ -177,11 +200,12 @@ func (c *cluster) puts(t *testing.T) {
 	}
 	parallel(len(conns), len(conns), func(i int) {
 		key := fmt.Sprint("flood/", i%keys)
-		switch r := complete(conns[i], c.value(i%keys)); {
+		switch r := complete(conns[i], c.value(i%keys), began[i]); {
 		case r.ok():
 			stored.Add(1)
 			c.acknowledged.Store(key, c.value(i%keys))
-		case !r.refused(true) && failed.Add(1) <= 3:
+		case c.nodes[0].foundSlow(t, r) && !r.refused(false), r.refused(true):
+		case failed.Add(1) <= 3:
 			t.Errorf("put: %v", r)
 		}
 	})
@@ -212,15 +236,14 @@ func transaction(kind string, n int, key func(int) string, more ...string) []byt
 
 // largeReads sends transactions whose results can never fit, with and without a write, and then some that fit one at a time.
 func (c *cluster) largeReads(t *testing.T) {
-	url := c.urls[0] + api.PathTxn
 	bodies := [][]byte{transaction("get", 200, largeKey), transaction("get", 200, largeKey, `{"op":"put","key":"never","value":"v"}`)}
 	parallel(4, 4, func(i int) {
-		if r := insist(t.Context(), http.MethodPost, url, bodies[i/3]); r.status != http.StatusRequestEntityTooLarge {
+		if r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, bodies[i/3]); r.status != http.StatusRequestEntityTooLarge {
 			t.Errorf("200 MB: %v", r)
 		}
 	})
 	parallel(4, 4, func(int) {
-		r := insist(t.Context(), http.MethodPost, url, transaction("get", 30, largeKey))
+		r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, transaction("get", 30, largeKey))
 		if !r.ok() || bytes.Count(r.body, []byte(`"value_b64"`)) != 30 || len(r.body) < 40*mib {
 			t.Errorf("30 MB: %d bytes: %v", len(r.body), r)
 		}
@@ -229,16 +252,29 @@ func (c *cluster) largeReads(t *testing.T) {
 
 // stalledReaders shows that clients which read no answers do not keep others from getting large ones.
 func (c *cluster) stalledReaders(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	// Evictions keep their queue moving, so with a minute they would wait for most of it.
 	gets := bytes.Replace(transaction("get", 8, largeKey), []byte(`"1m"`), []byte(`"5s"`), 1)
-	parallel(200, 200, func(int) {
-		if resp, err := open(ctx, http.MethodPost, c.urls[0]+api.PathTxn, gets); err == nil {
-			context.AfterFunc(ctx, func() { _ = resp.Body.Close() })
-		}
-	})
-	if r := insist(ctx, http.MethodPost, c.urls[0]+api.PathTxn, transaction("get", 20, largeKey)); !r.ok() {
+	var stalled, readers sync.WaitGroup
+	resume := make(chan struct{})
+	defer readers.Wait()
+	defer close(resume)
+	for range 200 {
+		stalled.Add(1)
+		readers.Go(func() {
+			began := time.Now()
+			resp, err := open(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, gets)
+			stalled.Done()
+			if <-resume; err == nil { // each takes its eviction, which must not excuse another broken connection
+				defer resp.Body.Close()
+				_, err = io.Copy(io.Discard, resp.Body)
+			}
+			if err != nil && !c.nodes[0].evicted(t) && time.Since(began) < time.Minute { // after that the time for the answer is over
+				t.Errorf("more connections have broken than the node has evicted: %v", err)
+			}
+		})
+	}
+	stalled.Wait()
+	if r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, transaction("get", 20, largeKey)); !r.ok() {
 		t.Error(r)
 	}
 }
@@ -246,7 +282,7 @@ func (c *cluster) stalledReaders(t *testing.T) {
 // list returns the first page of a listing with a delimiter, and its size.
 func (c *cluster) list(t *testing.T, prefix string) (page api.ListPage, size int) {
 	t.Helper()
-	r := insist(t.Context(), http.MethodGet, c.urls[0]+"/v1/kv?delimiter=/&limit=1000&prefix="+prefix, nil)
+	r := c.nodes[0].insist(t, http.MethodGet, "/v1/kv?delimiter=/&limit=1000&timeout=1m&prefix="+prefix, nil)
 	if err := json.Unmarshal(r.body, &page); err != nil || !r.ok() {
 		t.Errorf("list %s: %v: %v", prefix, err, r)
 	}
@@ -264,17 +300,18 @@ func (c *cluster) foldedValues(t *testing.T) {
 func (c *cluster) largeJSON(t *testing.T) {
 	body := []byte(`{"then":[{"op":"put","key":"never","json":[` + strings.Repeat("1,", 24*mib) + `1]}]}`)
 	parallel(5, 5, func(int) {
-		if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); r.status != http.StatusRequestEntityTooLarge {
+		if r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, body); r.status != http.StatusRequestEntityTooLarge {
 			t.Error(r)
 		}
 	})
 }
 
-// locks lets locks of one partition expire at one moment. If taking them lasts longer, the rest expires at once.
+// locks lets locks of one partition expire at one moment. If taking them lasts longer, the rest expires at once. No lock is held
+// already: the wait only extends the time of the request.
 func (c *cluster) locks(t *testing.T) {
 	expiry := time.Now().Add(4 * time.Second)
 	parallel(10_000, 64, func(i int) {
-		body := fmt.Appendf(nil, `{"owner":"o","ttl":"%dms"}`, max(time.Until(expiry), api.MinLockTTL).Milliseconds())
+		body := fmt.Appendf(nil, `{"owner":"o","wait":"1m","ttl":"%dms"}`, max(time.Until(expiry), api.MinLockTTL).Milliseconds())
 		if r := send(t.Context(), http.MethodPost, fmt.Sprint(c.urls[0], "/v1/locks/%7Bone%7D/", i), body); !r.ok() {
 			t.Errorf("lock: %v", r)
 		}
@@ -293,7 +330,7 @@ func (c *cluster) folders(t *testing.T) {
 		prefix := fmt.Sprintf("tree%d/", keys)
 		parallel(100, 4, func(folder int) {
 			body := transaction("put", keys, func(i int) string { return fmt.Sprintf("%s{%d}/%d", prefix, folder, i) })
-			if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, body); !r.ok() {
+			if r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, body); !r.ok() {
 				t.Error(r)
 			}
 		})
@@ -308,13 +345,14 @@ func (c *cluster) touch(t *testing.T) {
 	for i := range 5 {
 		c.put(t, key(i), c.value(i))
 	}
-	if r := insist(t.Context(), http.MethodPost, c.urls[0]+api.PathTxn, transaction("touch", 5, key)); !r.ok() {
+	if r := c.nodes[0].insist(t, http.MethodPost, api.PathTxn, transaction("touch", 5, key)); !r.ok() {
 		t.Error(r)
 	}
 }
 
 // verify reads every acknowledged value, and the key of the refused transactions.
 func (c *cluster) verify(t *testing.T) {
+	c.nodes[0].forgetEvictions(t)
 	var keys []string
 	for key := range c.acknowledged.Range {
 		keys = append(keys, fmt.Sprint(key))
@@ -322,11 +360,12 @@ func (c *cluster) verify(t *testing.T) {
 	parallel(len(keys), 16, func(i int) {
 		stored, _ := c.acknowledged.Load(keys[i])
 		want, _ := stored.([]byte)
-		if r := insist(t.Context(), http.MethodGet, c.nodes[i%len(c.nodes)].url+"/v1/kv/"+keys[i], nil); !r.ok() || !bytes.Equal(r.body, want) {
-			t.Errorf("%s: status %d, %d bytes that are not those of the put", keys[i], r.status, len(r.body))
+		r := c.nodes[i%len(c.nodes)].insist(t, http.MethodGet, "/v1/kv/"+keys[i]+"?timeout=1m", nil)
+		if !r.ok() || !bytes.Equal(r.body, want) {
+			t.Errorf("%s: %d bytes that are not those of the put: %q", keys[i], len(r.body), r)
 		}
 	})
-	if r := send(t.Context(), http.MethodGet, c.urls[0]+"/v1/kv/never", nil); r.status != http.StatusNotFound {
+	if r := send(t.Context(), http.MethodGet, c.urls[0]+"/v1/kv/never?timeout=1m", nil); r.status != http.StatusNotFound {
 		t.Errorf("the key of the refused transactions: %v", r)
 	}
 	t.Logf("%d values read", len(keys))

@@ -57,8 +57,12 @@ func (c *cluster) redisCommands(t *testing.T) {
 		{"pipelines of 200 MiB that nobody reads", 8, bytes.Repeat(command("GET", largeKey(0)), 200), []string{"$", "closed"}},
 	} {
 		t.Run(load.name, func(t *testing.T) {
+			c.nodes[0].forgetEvictions(t)
 			parallel(load.clients, load.clients, func(int) {
 				reply := c.askRedis(t, load.request)
+				if strings.HasPrefix(reply, "closed") && c.nodes[0].evicted(t) {
+					return
+				}
 				if !slices.ContainsFunc(append([]string{"-ABORTED"}, load.allowed...), func(p string) bool { return strings.HasPrefix(reply, p) }) {
 					t.Errorf("%.200s", reply)
 				}
