@@ -243,3 +243,19 @@ func TestLevelOfOtherClusterIsIgnored(t *testing.T) {
 		}
 	})
 }
+
+func TestAskClusterLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newNetwork()
+		a, b := start(t, net.config(1, "a")), start(t, net.config(2, "b"))
+		for _, want := range []feature.Level{0, 1, feature.Newest} {
+			b.SetClusterLevel(want)
+			if got, err := a.AskClusterLevel(t.Context(), "b", "c1"); got != want || err != nil {
+				t.Errorf("level %d, %v; want %d", got, err, want)
+			}
+		}
+		if got, err := a.AskClusterLevel(t.Context(), "b", "c2"); err == nil {
+			t.Errorf("took level %d from another cluster", got)
+		}
+	})
+}
