@@ -20,7 +20,7 @@ const Patience = 4 * time.Minute
 // Ready waits until the nodes report that they are ready.
 func (f *Fleet) Ready(nodes ...int) {
 	f.T.Helper()
-	deadline := time.Now().Add(Patience)
+	began := time.Now()
 	for _, i := range nodes {
 		var last string
 		for {
@@ -29,10 +29,10 @@ func (f *Fleet) Ready(nodes ...int) {
 				break
 			}
 			last = reason
-			if time.Now().After(deadline) {
+			if time.Since(began) > Patience {
 				f.T.Fatalf("%s is not ready; its last warning: %s; /readyz: %s", f.Nodes[i].Name, f.Nodes[i].lastWarning(), last)
 			}
-			f.Pause(50 * time.Millisecond)
+			f.backOff(began)
 		}
 	}
 }
@@ -50,13 +50,16 @@ func (f *Fleet) Eventually(what string, so func() bool) {
 // Within waits at most d until ok returns true.
 func (f *Fleet) Within(d time.Duration, what string, ok func() bool) {
 	f.T.Helper()
-	deadline := time.Now().Add(d)
-	for !ok() {
-		if time.Now().After(deadline) {
+	for began := time.Now(); !ok(); f.backOff(began) {
+		if time.Since(began) > d {
 			f.T.Fatalf("waited in vain for %s", what)
 		}
-		f.Pause(20 * time.Millisecond)
 	}
+}
+
+// backOff pauses between two polls, the longer the more time has passed since the first. A poll may cost a TLS handshake or a process.
+func (f *Fleet) backOff(began time.Time) {
+	f.Pause(min(20*time.Millisecond+time.Since(began)/4, 400*time.Millisecond))
 }
 
 // Pause waits for d or the end of the test.
