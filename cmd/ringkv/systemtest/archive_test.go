@@ -59,7 +59,10 @@ func testArchiveDrill(t *testing.T) {
 	old.StartReady(0, 1, 2)
 	c := old.Client()
 	defer c.Close()
-	l := startLoad(old, workload.Config{Parts: workload.Bank | workload.Lists | workload.Receipts, Clients: pickByFlag(*archiveFor, 2, 8)})
+	l := startLoad(old, workload.Config{
+		Parts: workload.Bank | workload.Lists | workload.Receipts, Clients: pickByFlag(*archiveFor, 2, 8),
+		Pause: pickByFlag(*archiveFor, briskPause, 0), Accounts: pickByFlag(*archiveFor, usualAccounts, manyAccounts),
+	})
 	archivers := []*fleet.Archiver{
 		old.NewArchiver(filepath.Join(dir, "archive"), filepath.Join(dir, "archive"), "--name", "near"),
 		old.NewArchiver(s3.URL("shop"), filepath.Join(s3.Dir, "shop"), "--name", "far", "--full-every", "10s"),
@@ -112,7 +115,7 @@ func testArchiveDrill(t *testing.T) {
 	archiverRefuses(archivers[0], f)
 }
 
-func pickByFlag(flag time.Duration, without, with int) int {
+func pickByFlag[T any](flag time.Duration, without, with T) T {
 	if flag == 0 {
 		return without
 	}

@@ -33,7 +33,7 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 		f.Start(i)
 		f.Ready(i)
 	}
-	l, victim := startLoad(f, workload.Config{Parts: workload.Bank | workload.Registers | workload.OldKeys}), f.Nodes[1]
+	l, victim := startLoad(f, workload.Config{Parts: workload.Bank | workload.Registers | workload.OldKeys, Pause: briskPause}), f.Nodes[1]
 	flips := 0
 	for round, begun := 1, time.Now(); time.Since(begun) < *flipFor; round++ {
 		f.Pause(time.Second)

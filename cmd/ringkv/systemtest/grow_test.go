@@ -28,7 +28,7 @@ func testAddNodesUnderLoad(t *testing.T) {
 	defer c.Close()
 	fill(t, c, 500)
 
-	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause})
+	l := startLoad(f, workload.Config{Strict: true, Pause: 2 * briskPause})
 	f.Start(1)
 	f.Ready(1)
 	f.Start(2)

@@ -13,7 +13,7 @@ import (
 
 var killFor = flag.Duration("kill-for", 20*time.Second, "how long TestKill kills nodes, at least")
 
-// TestKill runs the whole workload without pauses, while nodes are killed with SIGKILL and restarted, one at a time and all at once. The
+// TestKill runs the whole workload while nodes are killed with SIGKILL and restarted, one at a time and all at once. The
 // clients must make progress while one node is down.
 func TestKill(t *testing.T) {
 	tier.Long(t)
@@ -25,7 +25,7 @@ func testKill(t *testing.T) {
 	f := fleet.New(t, 3)
 	f.OpenRedisPorts()
 	f.StartAll()
-	l := startLoad(f, workload.Config{Clients: 16, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
+	l := startLoad(f, workload.Config{Clients: 16, Pause: calmPause, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
 	for round, begun := 0, time.Now(); round < 4 || time.Since(begun) < *killFor; round++ { // four rounds have each kind of kill
 		l.goOn()
 		if i := round % 4; i == 3 {

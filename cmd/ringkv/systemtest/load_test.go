@@ -27,7 +27,8 @@ type load struct {
 	*workload.Workload
 	f      *fleet.Fleet
 	trace  *workload.Trace
-	enough func() error // passes once each part has shown that it works
+	teller *client.Client // for goOn
+	enough func() error   // passes once each part has shown that it works
 }
 
 // leastSuccesses is how often each main kind of request must succeed in every test.
@@ -36,8 +37,17 @@ const leastSuccesses = 5
 // prompt are the parts that neither wait for the expiry of a lock nor write only every few seconds.
 const prompt = workload.All &^ (workload.Locks | workload.Copies)
 
-// calmPause is a pace of the clients that leaves the processors to the nodes, and to other tests.
-const calmPause = 50 * time.Millisecond
+// The paces of the clients. Without a pause they take all processors, also while a test only waits for a node.
+const (
+	calmPause  = 200 * time.Millisecond
+	briskPause = 50 * time.Millisecond // for few parts, and for faults that must meet running requests
+)
+
+// The sizes of the bank. An audit of the large one holds up all transfers, and seldom succeeds on a busy machine with faults.
+const (
+	usualAccounts = 90
+	manyAccounts  = 1000
+)
 
 // startLoad completes cfg for a fleet, and starts the workload. The Redis clients take part after Fleet.OpenRedisPorts.
 func startLoad(f *fleet.Fleet, cfg workload.Config) *load {
@@ -46,7 +56,7 @@ func startLoad(f *fleet.Fleet, cfg workload.Config) *load {
 	cfg.Trace, cfg.Await, cfg.RealTime = l.trace, l.await, true
 	cfg.Seed = cmp.Or(*seedFlag, rand.Uint64())
 	cfg.Latency, cfg.Fsync = time.Millisecond, 2*time.Millisecond
-	cfg.Keys, cfg.Accounts = 12, cmp.Or(cfg.Accounts, 1000)
+	cfg.Keys, cfg.Accounts = 12, cmp.Or(cfg.Accounts, usualAccounts)
 	if cfg.Connect == nil {
 		cfg.Connect = func(_ int, direct bool, rng *rand.Rand) *client.Client {
 			return connect(f, client.Config{Nodes: shuffledAddrs(f, rng), Direct: direct})
@@ -58,7 +68,8 @@ func startLoad(f *fleet.Fleet, cfg workload.Config) *load {
 			return f.Nodes[rng.IntN(len(f.Nodes))].DialRedis(ctx)
 		}
 	}
-	cfg.Level = levelOf(f, cfg.Connect(0, false, rand.New(rand.NewPCG(0, 0))))
+	l.teller = cfg.Connect(0, false, rand.New(rand.NewPCG(0, 0)))
+	cfg.Level = levelOf(f, l.teller)
 	f.T.Logf("the load begins at feature level %d, with -seed %d", cfg.Level, cfg.Seed)
 	l.Workload = workload.Start(f.T.Context(), cfg)
 	f.T.Cleanup(l.Close)
@@ -137,10 +148,13 @@ func (l *load) require(progress func() error) {
 	}
 }
 
-// goOn waits until the clients have done some more.
+// goOn waits until the clients have done some more. It makes a transfer and an audit itself, because the clients seldom draw some
+// requests of the bank, and mostly give them too little time for a busy machine.
 func (l *load) goOn() {
 	l.f.T.Helper()
-	l.require(l.Progress(prompt, 2))
+	others := l.Progress(prompt&^workload.Bank, 2)
+	l.require(func() error { return l.UseBank(l.teller) })
+	l.require(others)
 }
 
 // stop ends the writes, once enough has succeeded to show anything.

@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"os"
+	"runtime/debug"
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/fleet"
@@ -10,5 +11,6 @@ import (
 
 func TestMain(m *testing.M) {
 	tier.Overlap(3)
+	debug.SetGCPercent(400) // the clients allocate much and keep little
 	os.Exit(fleet.Main(m))
 }

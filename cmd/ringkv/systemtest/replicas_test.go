@@ -37,7 +37,7 @@ func TestChangeReplicas(t *testing.T) {
 	refuses(f, "the cluster has 5. Start 1 more", "replicas", "6")
 	refuses(f, "want 1 to 9", "replicas", "0")
 
-	l := startLoad(f, workload.Config{Pause: calmPause})
+	l := startLoad(f, workload.Config{Pause: calmPause, Accounts: manyAccounts})
 	for _, n := range []int{3, 5, 3} {
 		changeReplicasWithKill(f, c, n)
 		survives(l, (n-1)/2)
@@ -105,9 +105,7 @@ func survives(l *load, kills int) {
 	for _, i := range dead {
 		f.Nodes[i].Kill()
 	}
-	bank := l.Progress(workload.Bank, workload.DefaultClients+1) // so one audit of all partitions has begun after the kills
-	l.goOn()
-	l.require(bank)
+	l.goOn()                                                             // its audit reads all partitions
 	f.Eventually("a change is refused because n1 is down", func() bool { // that takes a read of the metadata group
 		out, _ := tryCommand(f, "plan", "--replicas", "4")
 		return strings.Contains(out, "down or do not answer: n1")

@@ -39,7 +39,7 @@ func testSalvageDrill(t *testing.T) {
 	c.Close()
 	once := placeOrder(t, old, "before the disaster")
 	before := useEverything(t, old)
-	l := startLoad(old, workload.Config{Parts: workload.Bank, Clients: 8})
+	l := startLoad(old, workload.Config{Parts: workload.Bank, Clients: 8, Accounts: manyAccounts})
 	l.require(l.Progress(workload.Bank, 50)) // that many audits come with several hundred transfers
 	var kills sync.WaitGroup
 	for _, p := range old.Nodes {

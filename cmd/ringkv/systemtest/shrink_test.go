@@ -30,7 +30,7 @@ func testRemoveNodesUnderLoad(t *testing.T) {
 	f.Settled(c, 4)
 	fill(t, c, 500)
 
-	l := startLoad(f, workload.Config{Strict: true, Pause: calmPause})
+	l := startLoad(f, workload.Config{Strict: true, Pause: 2 * briskPause})
 	for _, args := range [][]string{{"drain", "n4"}, {"drain", "n4", "--undo"}, {"remove", "n4"}} {
 		t.Log(strings.TrimSpace(f.Ringkv(args...)))
 	}

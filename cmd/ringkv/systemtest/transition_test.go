@@ -42,7 +42,7 @@ func (l *steadyLoad) use(secrets ...secret.Secret) {
 		return
 	}
 	l.load = startLoad(l.f, workload.Config{
-		Parts: workload.Registers | workload.Lists | workload.Bank | workload.Receipts, Clients: 4, Strict: true,
+		Parts: workload.Registers | workload.Lists | workload.Bank | workload.Receipts, Clients: 4, Pause: briskPause, Strict: true,
 		Connect: func(_ int, direct bool, rng *rand.Rand) *client.Client {
 			return connect(l.f, withSecrets(client.Config{Nodes: shuffledAddrs(l.f, rng), Direct: direct}, l.secrets))
 		},

@@ -41,8 +41,9 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// upgradeAccounts are few enough for an audit by one MGET.
-const upgradeAccounts = 500
+// upgradeSuccesses is how often each kind of request of the bank succeeds between two restarts, in the upgrade from the latest release.
+// That makes over a hundred transfers beside an older node, enough to find a bug in every tenth.
+const upgradeSuccesses = 6
 
 func upgradeFrom(t *testing.T, commit string) {
 	old, today := fleet.BuildOf(t, commit), fleet.Binary(t)
@@ -54,12 +55,18 @@ func upgradeFrom(t *testing.T, commit string) {
 	if fleet.ReleasedFlag() == "" && (level > release.LatestLevel || commit == release.Latest && level != release.LatestLevel) {
 		t.Errorf("%s is at level %d: update package release", commit, level)
 	}
-	l := startLoad(f, workload.Config{
-		Strict: true, Pause: calmPause, Accounts: upgradeAccounts, LargestValue: 70 << 10, ArchiveDir: t.TempDir(),
-	})
+	pause, successes := calmPause, 0
+	if commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
+		pause, successes = briskPause, upgradeSuccesses
+	}
+	l := startLoad(f, workload.Config{Strict: true, Pause: pause, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
 	for _, path := range []string{today, old, today} {
 		for i, p := range f.Nodes {
+			transfers := l.Progress(workload.Bank, successes)
 			l.goOn()
+			if i > 0 { // the builds are mixed
+				l.require(transfers)
+			}
 			if p.Binary == old {
 				l.Excuse(func() { replaceBuild(f, i, path) })
 			} else {
@@ -112,8 +119,8 @@ func sameReplicas(f *fleet.Fleet) {
 		}
 		compared++
 	}
-	if compared != upgradeAccounts+1 {
-		t.Errorf("%d keys were compared, want %d accounts and the counter", compared, upgradeAccounts)
+	if compared != usualAccounts+1 {
+		t.Errorf("%d keys were compared, want %d accounts and the counter", compared, usualAccounts)
 	}
 }
 

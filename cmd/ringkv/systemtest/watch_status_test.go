@@ -52,7 +52,7 @@ func (o *observer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.poll()
 		select {
-		case <-time.After(250 * time.Millisecond):
+		case <-time.After(time.Second):
 		case <-ctx.Done():
 		}
 	}

@@ -120,6 +120,7 @@ func (w *watchTest) write() []*watchcheck.Writer {
 		writers.Go(func() {
 			for writing.Err() == nil {
 				s.Step(writing)
+				w.f.Pause(rand.N(2 * briskPause))
 			}
 		})
 	}
