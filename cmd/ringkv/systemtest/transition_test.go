@@ -34,13 +34,19 @@ func (l *steadyLoad) clientWith(secrets ...secret.Secret) *client.Client {
 	return connect(l.f, withSecrets(client.Config{Nodes: l.f.Addrs()}, secrets))
 }
 
-// use starts the load with clients that have the secrets, or replaces its clients by such.
+// use starts the load with clients that have the secrets, or replaces its clients by such. It returns once they have opened their
+// connections: the kernel resets one that it completes just as a stopping node closes its listener.
 func (l *steadyLoad) use(secrets ...secret.Secret) {
 	l.secrets = secrets
 	if l.load != nil {
 		l.load.Reconnect()
-		return
+	} else {
+		l.start()
 	}
+	l.load.require(l.load.Progress(workload.All, leastSuccesses))
+}
+
+func (l *steadyLoad) start() {
 	l.load = startLoad(l.f, workload.Config{
 		Parts: workload.Registers | workload.Lists | workload.Bank | workload.Receipts, Clients: 4, Pause: briskPause, Strict: true,
 		Connect: func(_ int, direct bool, rng *rand.Rand) *client.Client {
