@@ -110,7 +110,6 @@ func (w *Worker) Delayed() (until time.Duration, ok bool) {
 	}
 	note(len(w.delayedGroups) > 0, w.delayEnd)
 	note(len(w.pass) > 0, w.groupCommit.until)
-	note(w.leaders.lastAgentEnd != 0, w.leaders.lastAgentEnd)
 	return until, ok
 }
 

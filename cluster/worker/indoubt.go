@@ -2,6 +2,7 @@ package worker
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
@@ -53,7 +54,7 @@ func (m inDoubtTxns) due(id command.TxnID, timeout, now time.Duration) bool {
 }
 
 // checkInDoubt reports transactions that are in doubt for longer than maxInDoubt, or inDoubtTimeout if requests wait for them.
-// These requests step aside.
+// These requests step aside, and last agents are refused.
 func (l *leader) checkInDoubt() {
 	open := l.g.part.InDoubt()
 	if len(open) == 0 {
@@ -70,11 +71,12 @@ func (l *leader) checkInDoubt() {
 		report(o, maxInDoubt)
 	}
 	l.lockQueue.BlockingTxns(l.g.part.Locks(), func(o *command.InDoubtTxn) { report(o, l.inDoubtTimeout()) })
-	aside := false
-	l.lockQueue.EachWaiting(func(r *lockqueue.Request) { aside = l.lockQueue.StepAside(r, l.g.part.Locks(), l.stuck) || aside })
-	if aside {
-		l.recheckQueue()
+	if !slices.ContainsFunc(open, l.stuck) {
+		return
 	}
+	l.lockQueue.EachWaiting(func(r *lockqueue.Request) { l.lockQueue.StepAside(r, l.g.part.Locks(), l.stuck) })
+	l.applyDecisions(l.lockQueue.DenyLastAgents(l.g.part.Locks(), l.stuck, l.shared.decisions[:0]))
+	l.recheckQueue()
 }
 
 // stuck reports whether a transaction has been in doubt for inDoubtTimeout.

@@ -8,47 +8,35 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// lastAgentWait is how long the entry of a last agent may wait for locks.
-const lastAgentWait = 10 * time.Millisecond
-
-// A last agent waits for the locks of others for a short time only, because its transaction has locks elsewhere. Its refusal is
-// recorded.
-func TestLastAgentWaitsShortly(t *testing.T) {
-	for name, inTime := range map[string]bool{"the lock is released": true, "the lock is kept": false} {
+// A last agent waits for as long as its queue moves. If a holder is stuck it is refused, because its transaction has locks elsewhere.
+// The refusal is recorded.
+func TestLastAgentWaitsWhileItsQueueMoves(t *testing.T) {
+	for name, stuck := range map[string]bool{"all holders end": false, "the last holder is stuck": true} {
 		t.Run(name, func(t *testing.T) {
 			m := ready(t)
 			both := []ring.PartitionID{0, 1}
-			holder := txnPart{p: 0, seq: 1, puts: []string{"x"}, groups: both, value: "holder"}
-			if m.vote(holder) != command.ReplyYes {
-				t.Fatal("no vote")
+			var holders []txnPart
+			for seq := range uint64(10) {
+				holders = append(holders, txnPart{p: 0, seq: 1 + seq, puts: []string{"x"}, groups: both, value: "holder", ordered: true})
+				m.ask(holders[seq].op())
 			}
-			last := txnPart{p: 0, seq: 2, puts: []string{"x"}, groups: both, value: "last", last: true}
+			last := txnPart{p: 0, seq: 20, puts: []string{"x"}, groups: both, value: "last", last: true}
 			one := m.askAndWait(last.op())
-			if until, some := m.worker.Delayed(); !some || until != m.now+lastAgentWait {
-				t.Fatalf("the next turn is due at %v (%t), not at %v", until, some, m.now+lastAgentWait)
-			}
-			m.now += lastAgentWait - 1
-			m.settle()
-			one.wantPending(t)
-			if inTime {
-				m.askAndSettle(holder.commit())
-				one.wantReply(t, command.ReplyCommitted, command.ReasonNone)
-			} else {
-				m.now++
-				m.settle()
-				one.wantReply(t, command.ReplyNo, command.ReasonConflict)
-				m.askAndSettle(holder.commit())
-				if m.vote(last) != command.ReplyNo {
-					t.Error("the refusal was not recorded")
+			for i, holder := range holders {
+				m.passTicks(100 * time.Millisecond)
+				one.wantPending(t)
+				if stuck && i == len(holders)-1 {
+					m.passTicks(300 * time.Millisecond)
+					one.wantReply(t, command.ReplyNo, command.ReasonConflict)
 				}
+				m.askAndSettle(holder.commit())
 			}
-			if want := map[bool]string{true: "last", false: "holder"}[inTime]; m.get(0, keyIn(0, "x")) != want {
-				t.Errorf("x is %q, not %q", m.get(0, keyIn(0, "x")), want)
+			want, value := command.ReplyCommitted, "last"
+			if stuck {
+				want, value = command.ReplyNo, "holder"
 			}
-			m.now += lastAgentWait
-			m.settle()
-			if until, some := m.worker.Delayed(); some {
-				t.Errorf("a turn is due at %v for nothing", until)
+			if x, again := m.get(0, keyIn(0, "x")), m.vote(last); x != value || again != want {
+				t.Errorf("x is %q, and the entry gets %v when it is repeated; want %q and %v", x, again, value, want)
 			}
 		})
 	}

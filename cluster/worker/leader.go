@@ -32,7 +32,6 @@ type leader struct {
 type leaderShared struct {
 	hold          hold
 	expiryDelay   expiryDelay
-	lastAgentEnd  time.Duration        // when expireLastAgents has work; 0: never
 	commitLatency time.Duration        // moving average, from proposing to applying
 	conflicts     hotkeys.Log          // of writes and transactions that waited for a key
 	decisions     []lockqueue.Decision // reused memory

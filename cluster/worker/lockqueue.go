@@ -2,7 +2,6 @@ package worker
 
 import (
 	"slices"
-	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker/lockqueue"
@@ -15,6 +14,7 @@ import (
 //
 //   - A put or delete waits. If it was proposed and still met a lock, it had no effect and waits again.
 //   - A transaction in one partition waits. At its deadline it is proposed as refused.
+//   - The entry of a last agent does the same. It is also refused when a holder that blocks it is stuck (checkInDoubt).
 //   - A prepare waits, or is proposed as refused if waiting could deadlock.
 //   - A read waits until no transaction holds its keys exclusively.
 //   - An expiry that locks have deferred waits like a delete (queueExpiries).
@@ -47,9 +47,6 @@ func (l *leader) admitTxn(op *Op, h *command.Header) {
 	if h.Kind == command.KindSingle {
 		r.Kind = lockqueue.Plain
 	}
-	if h.LastAgent {
-		r.Deadline = min(r.Deadline, l.now+lastAgentWait(h.Attempt))
-	}
 	op.queueEntry = r
 	l.submit(op, h)
 }
@@ -57,7 +54,7 @@ func (l *leader) admitTxn(op *Op, h *command.Header) {
 // newQueueEntry returns the request for the lock queue.
 func (l *leader) newQueueEntry(op *Op, h *command.Header) *lockqueue.Request {
 	r := &lockqueue.Request{
-		Txn: h.ID, Attempt: h.Attempt, Age: h.StartTS, Ordered: h.Ordered,
+		Txn: h.ID, Attempt: h.Attempt, Age: h.StartTS, Ordered: h.Ordered, LastAgent: h.LastAgent,
 		Deadline: l.deadline(op), Bytes: len(op.Data), Owner: op,
 	}
 	ranges := false
@@ -88,9 +85,6 @@ func (l *leader) submit(op *Op, h *command.Header) {
 	case lockqueue.Wait:
 		if len(l.inDoubt) > 0 {
 			l.lockQueue.StepAside(r, l.g.part.Locks(), l.stuck) // nobody is behind it yet
-		}
-		if h.LastAgent {
-			l.shared.lastAgentEnd = earliest(l.shared.lastAgentEnd, r.Deadline)
 		}
 		if r.HeldAttempt != 0 && r.HeldAttempt < r.Attempt {
 			l.abortAttempt(r, h.Primary)
@@ -190,34 +184,6 @@ func (l *leader) expireQueued() {
 		l.applyDecisions(ds)
 		l.recheckQueue()
 	}
-}
-
-// lastAgentWait limits how long the entry of a last agent waits for locks. Its transaction holds locks in other groups, and the
-// holder of the lock may wait for those. Usually that one is only slow, so later attempts wait longer: 10, 40, 160 ms.
-func lastAgentWait(a command.Attempt) time.Duration {
-	return 10 * time.Millisecond << (2 * min(a-1, 2))
-}
-
-// expireLastAgents ends the waits of last agents, which are shorter than a tick.
-func (s *leaderShared) expireLastAgents(groups []*group, now time.Duration) {
-	if s.lastAgentEnd == 0 || now < s.lastAgentEnd {
-		return
-	}
-	s.lastAgentEnd = 0
-	for _, g := range groups {
-		if g.lead != nil {
-			g.lead.expireQueued()
-			s.lastAgentEnd = earliest(s.lastAgentEnd, g.lead.lockQueue.NextDeadline())
-		}
-	}
-}
-
-// earliest returns the earlier of two times, of which 0 means never.
-func earliest(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
 }
 
 // requeue returns a write to the lock queue that had no effect because a transaction held the key. It may only be proposed

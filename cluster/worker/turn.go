@@ -38,7 +38,6 @@ func (w *Worker) Turn(now time.Duration) error {
 		w.janitor.expireRest()
 		w.janitor.purge(w.replicas.sorted, w.diskUsage)
 	}
-	w.leaders.expireLastAgents(w.replicas.sorted, w.now)
 	late := w.endDelay()
 	if err := w.runPasses(); err != nil {
 		return err

@@ -19,11 +19,13 @@ type world struct {
 	rule          func(*Request, blocker) bool // nil: cannotDeadlock
 	groups        []*group
 	txns          []*txn
-	plains        int  // plain requests to come
-	changes       int  // changes of leader to come
-	followCommits bool // requests are proposed behind a proposed commit
-	ranges        bool // some locks are on ranges
-	stepAside     bool // requests do so
+	plains        int                     // plain requests to come
+	changes       int                     // changes of leader to come
+	followCommits bool                    // requests are proposed behind a proposed commit
+	ranges        bool                    // some locks are on ranges
+	stepAside     bool                    // requests do so
+	lastAgents    bool                    // some attempts have one
+	deny          func(*group) []Decision // refuses the last agents that stuck holders block
 	pending       []func()
 	err           error
 }
@@ -52,12 +54,17 @@ type txn struct {
 	parts   [][]Lock // by group; empty: not a participant
 	attempt command.Attempt
 	ordered map[command.Attempt][]bool // by group
+	last    map[command.Attempt]int    // the group of the last agent, or -1
 	yes     []bool
 	done    bool
 }
 
 func newWorld(rng *rand.Rand, rule func(*Request, blocker) bool, ranges bool) *world {
 	w := &world{rng: rng, rule: rule, ranges: ranges, changes: rng.IntN(3), followCommits: rng.IntN(2) == 0, stepAside: rng.IntN(2) == 0}
+	w.lastAgents = rule == nil && rng.IntN(2) == 0
+	w.deny = func(g *group) []Decision {
+		return g.queue.DenyLastAgents(g.lockTable, func(*command.InDoubtTxn) bool { return true }, nil)
+	}
 	for range 2 + rng.IntN(2) {
 		g := &group{w: w, lockTable: newLockTable()}
 		g.queue = w.newQueue()
@@ -88,6 +95,7 @@ func (w *world) addTxn(i int) {
 	t := &txn{
 		id: command.TxnID{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, age: command.Millis(w.rng.IntN(4)),
 		parts: make([][]Lock, len(w.groups)), yes: make([]bool, len(w.groups)), ordered: make(map[command.Attempt][]bool),
+		last: make(map[command.Attempt]int),
 	}
 	for p := range t.parts {
 		t.parts[p] = w.someLocks(0)
@@ -133,6 +141,11 @@ func (w *world) run() error {
 		fn := w.pending[i]
 		w.pending = slices.Delete(w.pending, i, i+1)
 		fn()
+		for _, g := range w.groups {
+			if len(w.pending) == 0 { // nothing moves, so all holders get stuck
+				g.refuse(w.deny(g))
+			}
+		}
 	}
 	if w.err != nil {
 		return w.err
@@ -165,10 +178,36 @@ func (w *world) begin(t *txn) {
 	for range t.parts {
 		t.ordered[t.attempt] = append(t.ordered[t.attempt], t.attempt > 2 || mixed && w.rng.IntN(2) == 0)
 	}
+	t.last[t.attempt] = -1
+	if p := w.rng.IntN(len(t.parts)); w.lastAgents && t.attempt <= 3 && len(t.parts[p]) > 0 {
+		t.last[t.attempt] = p
+	}
 	w.sendNext(t)
+	w.askLastAgent(t)
 }
 
-// sendNext prepares the first ordered group without a vote, or else all others.
+// askLastAgent does so if all others have voted. A leader of an older build refuses it after some time, whatever it waits for.
+func (w *world) askLastAgent(t *txn) {
+	a, last := t.attempt, t.last[t.attempt]
+	for p := range t.parts {
+		if last < 0 || t.awaits(p) {
+			return
+		}
+	}
+	w.send(t, last)
+	if g := w.groups[last]; w.rng.IntN(4) == 0 {
+		w.later(func() { g.refuse(g.queue.Withdraw(t.id, a, nil)) })
+	}
+}
+
+func (g *group) refuse(ds []Decision) {
+	if len(ds) > 0 {
+		g.decide(ds)
+		g.recheck()
+	}
+}
+
+// sendNext prepares the first ordered group without a vote, or else all others but the last agent.
 func (w *world) sendNext(t *txn) {
 	for p := range t.parts {
 		if t.awaits(p) && t.ordered[t.attempt][p] {
@@ -183,7 +222,7 @@ func (w *world) sendNext(t *txn) {
 	}
 }
 
-func (t *txn) awaits(p int) bool { return len(t.parts[p]) > 0 && !t.yes[p] }
+func (t *txn) awaits(p int) bool { return len(t.parts[p]) > 0 && !t.yes[p] && p != t.last[t.attempt] }
 
 func (w *world) send(t *txn, p int) {
 	a := t.attempt
@@ -220,9 +259,14 @@ func (w *world) receiveVote(t *txn, g *group, a command.Attempt, yes bool) {
 			return
 		}
 	}
+	last := t.last[a]
+	if last >= 0 && !t.yes[last] {
+		w.askLastAgent(t)
+		return
+	}
 	t.done = true
 	for p, locks := range t.parts {
-		if len(locks) > 0 {
+		if len(locks) > 0 && p != last {
 			w.later(func() { w.groups[p].propose(entry{txn: t, commit: true}) })
 		}
 	}
@@ -235,6 +279,9 @@ func (g *group) prepare(t *txn, a command.Attempt) {
 	g.decide(g.queue.Withdraw(t.id, a-1, nil))
 	p := slices.Index(g.w.groups, g)
 	r := &Request{Kind: Prepare, Locks: t.parts[p], Txn: t.id, Attempt: a, Age: t.age, Ordered: t.ordered[a][p], Owner: t}
+	if p == t.last[a] {
+		r.Kind, r.LastAgent = Plain, true
+	}
 	switch v := g.queue.Submit(r, g.lockTable); v {
 	case Wait:
 		if r.HeldAttempt >= a {
@@ -348,7 +395,7 @@ func (g *group) vote(e entry, r *Request) {
 			}
 		}
 	}
-	if yes {
+	if yes && !r.LastAgent {
 		g.lockTable.hold(g.w.narrowed(r))
 		if e.leader != g.queue {
 			g.queue.UnexpectedHolder()
@@ -419,4 +466,30 @@ func TestBrokenRulesAreDetected(t *testing.T) {
 			t.Fatalf("not detected within %d seeds", seeds)
 		})
 	}
+}
+
+// A last agent may be blocked only through a request ahead of it, which has stepped aside once already or never does.
+func TestLastAgentsBehindOthersMustBeDenied(t *testing.T) {
+	for seed := range uint64(100_000) {
+		w := newWorld(rand.New(rand.NewPCG(seed, 3)), nil, false)
+		w.deny = func(g *group) (ds []Decision) {
+			g.queue.EachWaiting(func(r *Request) {
+				g.queue.eachHolder(r, g.lockTable, func(*command.InDoubtTxn) bool {
+					if r.LastAgent {
+						ds = g.queue.Withdraw(r.Txn, r.Attempt, ds)
+					}
+					return false
+				})
+			})
+			return ds
+		}
+		if w.run() == nil {
+			continue
+		}
+		if err := newWorld(rand.New(rand.NewPCG(seed, 3)), nil, false).run(); err != nil {
+			t.Fatalf("seed %d with the right rule: %v", seed, err)
+		}
+		return
+	}
+	t.Fatal("no deadlock although only last agents that meet a holder are denied")
 }

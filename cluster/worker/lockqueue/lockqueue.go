@@ -67,15 +67,16 @@ func compareLocks(a, b Lock) int {
 
 // Request is a request for locks. The caller sets the fields up to Owner. After Submit it may only change Deadline.
 type Request struct {
-	Kind     Kind
-	Locks    []Lock        // as returned by Merge
-	Txn      command.TxnID // zero for reads, and for writes outside of transactions
-	Attempt  command.Attempt
-	Age      command.Millis // Prepare: the rank of the transaction, command.Prepare.StartTS
-	Ordered  bool           // Prepare: it is ordered, not parallel
-	Deadline time.Duration  // on the clock of Expire; 0 means none
-	Bytes    int            // memory that it holds, counted against Limits
-	Owner    any            // data of the caller
+	Kind      Kind
+	Locks     []Lock        // as returned by Merge
+	Txn       command.TxnID // zero for reads, and for writes outside of transactions
+	Attempt   command.Attempt
+	Age       command.Millis // Prepare: the rank of the transaction, command.Prepare.StartTS
+	Ordered   bool           // Prepare: it is ordered, not parallel
+	LastAgent bool           // Plain: its transaction holds locks in other groups
+	Deadline  time.Duration  // on the clock of Expire; 0 means none
+	Bytes     int            // memory that it holds, counted against Limits
+	Owner     any            // data of the caller
 
 	// HeldAttempt is set by Submit: an earlier attempt of the same transaction that has locks here, 0 if none. If the request has
 	// to wait, the caller must abort that attempt, since requests ahead may wait for its locks. It is dead: its coordinator has
