@@ -51,9 +51,11 @@ type Config struct {
 	Restarts int            // how many transactions ran for this request before
 	// Contended are the groups in which other transactions conflicted on the same keys recently.
 	Contended []ring.PartitionID
-	LastAgent bool   // a contended group may be the last agent; only at feature level 3
-	Nonce     uint64 // for ballots: this node never uses it again
-	Seed      uint64 // for jitter
+	LastAgent bool // in auto, the first of Contended is the last agent; only from feature level 3 on
+	// LastAgentsWait says that all leaders let a last agent wait while its queue moves. Otherwise only three attempts have one.
+	LastAgentsWait bool
+	Nonce          uint64 // for ballots: this node never uses it again
+	Seed           uint64 // for jitter
 }
 
 // Coordinator runs one transaction (PROTOCOL.md, section 3). Nothing else starts attempts. It is a state machine without I/O,
@@ -151,7 +153,7 @@ func (c *Coordinator) start() {
 		c.respondError(ErrTimeout)
 		c.finish()
 	default:
-		c.phase, c.attempt = Preparing, 1
+		c.phase, c.attempt, c.attemptStart = Preparing, 1, c.now
 		c.chooseOrder()
 	}
 }
@@ -178,7 +180,7 @@ func (c *Coordinator) checkDeadline() {
 // canAbort reports whether nobody else can commit the attempt. In 2pc and 3pc that takes the coordinator's Decide or
 // PreCommit. In auto and 1pc it takes a prepare in every group, so it is enough that none was proposed in one of them.
 func (c *Coordinator) canAbort() bool {
-	if p := c.protocol(); p == command.TwoPhase || p == command.ThreePhase {
+	if p := c.plan.Protocol; p == command.TwoPhase || p == command.ThreePhase {
 		return true
 	}
 	return slices.ContainsFunc(c.progress, func(p progress) bool { return p.sent == p.notProposed })
@@ -232,8 +234,8 @@ func (c *Coordinator) nextAttempt() {
 		return
 	}
 	c.attempt++
+	c.attemptStart = c.now.Add(max(c.attemptDelay(), c.lastAgentDelay()))
 	c.chooseOrder()
-	c.attemptStart = c.now.Add(c.attemptDelay())
 	for i := range c.progress {
 		p := &c.progress[i]
 		p.mayHoldYes = p.mayHoldYes || p.sent > p.notProposed
@@ -299,7 +301,7 @@ func (c *Coordinator) startRecovery(round uint64) {
 		Txn: command.InDoubtTxn{
 			ID:           c.cfg.ID,
 			Attempt:      c.attempt,
-			Protocol:     c.protocol(),
+			Protocol:     c.plan.Protocol,
 			Primary:      c.plan.Primary(),
 			Participants: c.plan.Participants(),
 		},

@@ -67,7 +67,7 @@ func (c *Coordinator) nextPrepare(i int, turn bool) CommandID {
 	switch {
 	case c.participants[i].vote != nil:
 		return CommandID{}
-	case turn:
+	case turn && (i != c.lastAgent || c.othersVoted()):
 		return c.prepareID(i)
 	case c.progress[i].mayHoldYes:
 		return CommandID{Kind: command.KindAbort, Attempt: c.attempt - 1}
@@ -108,9 +108,6 @@ func (c *Coordinator) newCommand(i int, id CommandID) Command {
 	case command.KindPrepare, command.KindSingle:
 		prepare := c.plan.Parts[i].Prepare
 		prepare.StartTS, prepare.Ordered = c.cfg.StartTS, c.progress[i].ordered
-		if c.lastAgent >= 0 {
-			prepare.Protocol = c.protocol()
-		}
 		if i == c.lastAgent {
 			prepare.Others = sumUp(c.participants.votes())
 		}

@@ -21,6 +21,9 @@ var (
 	ErrUnavailable = errors.New("a partition of the transaction has no reachable leader")
 	// ErrOverloaded is returned if this node already coordinates as many transactions as it may.
 	ErrOverloaded = errors.New("too many transactions are running on this node")
+	// ErrCrowded is returned if the transaction did not start, because those ahead of it on its keys leave it too little time. It is an
+	// ErrOverloaded.
+	ErrCrowded = fmt.Errorf("%w: those that wait for the same keys leave this one too little of its timeout", ErrOverloaded)
 	// ErrDiskFull is returned if a participant has no disk space left.
 	ErrDiskFull = errors.New("a partition of the transaction has no disk space left")
 	// ErrUnknownOutcome is returned if the transaction may have committed, or may still commit. Its status tells the outcome

@@ -1,36 +1,38 @@
 package txn
 
 import (
+	"time"
+
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// maxLastAgentAttempt is the last attempt that may have a last agent. Later ones wait for locks as long as necessary.
+// maxLastAgentAttempt is the last attempt that has a last agent without Config.LastAgentsWait. Leaders of older builds refuse it after at
+// most 160 ms, so only a prepare gets through a long queue there.
 const maxLastAgentAttempt = 3
 
 // An attempt up to maxMixedAttempt is mixed if it has at least minParallelGroups groups without contention. With fewer, the rounds that
-// it saves do not pay for locking a contended key first.
+// it saves do not pay for locking a contended key first. A last agent locks nothing, so two are enough beside it.
 const (
 	maxMixedAttempt   = 3
 	minParallelGroups = 3
 )
 
 // chooseOrder chooses how the new attempt prepares its groups (PROTOCOL.md, section 6): all at once; the contended ones one after
-// another, and then the others at once; all one after another; or so with a last agent.
+// another, and then the others at once; or all one after another. A last agent follows them.
 func (c *Coordinator) chooseOrder() {
-	contended := 0
 	c.lastAgent = -1
+	if c.cfg.LastAgent && len(c.cfg.Contended) > 0 && c.plan.Protocol == command.Auto && (c.cfg.LastAgentsWait || c.attempt <= maxLastAgentAttempt) {
+		c.lastAgent = c.participants.find(c.cfg.Contended[0])
+	}
+	contended := 0
 	for i := range c.progress {
 		if c.progress[i].contended {
 			contended++
-			c.lastAgent = i
 		}
 	}
-	several := c.plan.Protocol == command.Auto || c.plan.Protocol == command.TwoPhase
-	if !c.cfg.LastAgent || !several || contended != 1 || c.attempt > maxLastAgentAttempt {
-		c.lastAgent = -1
-	}
 	parallel := c.attempt == 1 && contended == 0
-	mixed := contended > 0 && c.lastAgent < 0 && c.attempt <= maxMixedAttempt && len(c.progress)-contended >= minParallelGroups
+	calm := len(c.progress) - contended
+	mixed := contended > 0 && c.attempt <= maxMixedAttempt && (calm >= minParallelGroups || calm > 1 && c.lastAgent >= 0)
 	for i := range c.progress {
 		c.progress[i].ordered = c.progress[i].contended || !parallel && !mixed
 	}
@@ -46,13 +48,24 @@ func (c *Coordinator) nextOrdered() int {
 	return -1
 }
 
-// protocol returns the protocol of this attempt. With a last agent it is always auto: in 2pc a recovery would let the primary
-// abort what the last agent has committed.
-func (c *Coordinator) protocol() command.Protocol {
-	if c.lastAgent >= 0 {
-		return command.Auto
+// othersVoted reports whether all groups but the last agent have voted YES. Only then may the last agent be asked, since it decides.
+func (c *Coordinator) othersVoted() bool {
+	for i := range c.participants {
+		if i != c.lastAgent && c.participants[i].vote == nil {
+			return false
+		}
 	}
-	return c.plan.Protocol
+	return true
+}
+
+// lastAgentDelay is the pause after the last agent has refused an attempt: a random time of up to half of what the attempt took, or of
+// what is left. Two transactions that have deadlocked are refused together, and must not return together.
+func (c *Coordinator) lastAgentDelay() time.Duration {
+	if c.lastAgent < 0 || !c.othersVoted() {
+		return 0
+	}
+	d := min(c.now.Sub(c.attemptStart), c.cfg.Deadline.Sub(c.now))
+	return c.random.jitter(d) - d/2
 }
 
 // sumUp returns what a last agent must know about the votes of the others. It skips missing ones.

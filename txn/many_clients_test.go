@@ -171,8 +171,9 @@ func (c *clients) run(o *operation, n *node, run int) {
 		StartTS:  o.age,
 		Restarts: run,
 
-		Contended: contended,
-		LastAgent: w.weights.contended > 0 && len(w.groups) <= 3, // more groups have mixed attempts instead
+		Contended:      contended,
+		LastAgent:      len(w.groups) <= 3 || t.Seq%2 == 0, // the others have mixed attempts
+		LastAgentsWait: t.Seq%3 > 0,
 
 		Nonce: n.nonce,
 		Seed:  w.rng.Uint64(),

@@ -88,7 +88,7 @@ func TestConvicts(t *testing.T) {
 		"abort on a timeout":                       {abortOnTimeout, auto, usual(), 1},
 		"a range locks only the keys found":        {lockOnlyFoundKeys, auto, rangeReaders(), 1},
 		"last agent: NO without a tombstone":       {noTombstoneLast, auto, lastAgents(), 1},
-		"last agent: the others' records say 2pc":  {lastAgentIn2pc, two, lastAgents(), 1},
+		"last agent: the others' records say 2pc":  {lastAgentIn2pc, auto, lastAgents(), 1},
 		"last agent: asked before the others vote": {lastAgentFirst, auto, lastAgents(), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +136,7 @@ func (w *world) bendCommand(plan *txn.Plan, last ring.PartitionID, s *txn.Comman
 		return nil
 	}
 	if w.faults.has(lastAgentIn2pc) {
-		s.Txn.Prepare.Protocol = plan.Protocol
+		s.Txn.Prepare.Protocol = command.TwoPhase
 	}
 	if !w.faults.has(lastAgentFirst) {
 		return nil

@@ -181,6 +181,7 @@ func txnCause(err error) error {
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},
 		{txn.ErrTimeout, api.ErrUnavailable},
 		{txn.ErrUnavailable, api.ErrUnavailable},
+		{txn.ErrCrowded, api.ErrOverloaded},
 		{txn.ErrOverloaded, api.ErrOverloaded},
 		{txn.ErrDiskFull, api.ErrDiskFull},
 		{txn.ErrNotFound, api.ErrTxnNotFound},

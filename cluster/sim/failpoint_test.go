@@ -34,7 +34,6 @@ func TestFailpoints(t *testing.T) {
 		{command.Auto, "auto, on the primary's leader", true, false},
 		{command.Auto, "auto, last agent", false, true},
 		{command.TwoPhase, "2pc", false, false},
-		{command.TwoPhase, "2pc, last agent", false, true},
 		{command.ThreePhase, "3pc", false, false},
 	} {
 		all, err := sim.Failpoint{Seed: failSeed(t), Protocol: c.protocol, OnPrimary: c.atHome, LastAgent: c.last}.Points()

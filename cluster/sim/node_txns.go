@@ -186,7 +186,7 @@ type txnObserver struct{ s *txnService }
 func (o txnObserver) Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects) {
 	s, w := o.s, o.s.n.w
 	if contended := w.contended(cfg.Plan); contended != nil {
-		cfg.Contended, cfg.LastAgent = contended, true
+		cfg.Contended, cfg.LastAgent = contended, len(contended) == 1 || cfg.Seed%4 == 0
 	}
 	cfg.Grace = w.cfg.Bugs.Grace
 	record := w.txns.begin(cfg.ID, cfg.Plan, cfg.PublicID)
@@ -253,7 +253,7 @@ func (w *world) contendedGroups(p *txn.Plan) []ring.PartitionID {
 		i := w.rng.IntN(len(all))
 		return all[i : i+1]
 	case n < 8:
-		return all[:0] // a group may become the last agent after a conflict
+		return all[:0] // the first attempt is parallel
 	}
 	return nil
 }

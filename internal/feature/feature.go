@@ -50,4 +50,6 @@ const (
 	PortQuestions     Level = 9 // Redis ports ask each other for scripts and cursors
 
 	NarrowLosses Level = 10 // the engine stores the prefixes of a table's keys and the table of each loss; previews count what salvage would save
+
+	WaitingLastAgents Level = 11 // leaders let a last agent wait while its queue moves, so every attempt may have one
 )

@@ -78,8 +78,8 @@ type Config struct {
 	Pauses Pauses
 	// NoLastAgents keeps contended groups from deciding transactions: they vote and hold locks as all others.
 	NoLastAgents bool
-	// MaxRunning limits the unfinished transactions, and separately those that wait for an unavailable group before they start.
-	// Others get ErrOverloaded. Default 8192.
+	// MaxRunning limits the unfinished transactions, and separately those that wait for an unavailable group or for a contended key before
+	// they start. Others get ErrOverloaded. Default 8192.
 	MaxRunning int
 	// MaxRunningBytes limits the keys and values of all unfinished transactions; small ones get an eighth more. Others get ErrOverloaded.
 	// Default 256 MiB.

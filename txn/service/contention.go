@@ -1,7 +1,11 @@
 package service
 
 import (
+	"cmp"
 	"hash/maphash"
+	"maps"
+	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,137 +14,158 @@ import (
 	"github.com/ringkv/ringkv/txn"
 )
 
-// contention remembers the keys on which transactions conflicted recently. A new transaction on such a key avoids a parallel
-// prepare in its group from the first attempt on: that would probably be refused, and each refusal costs a log entry. A wrong guess
-// costs time only.
-//
-// It also chooses the transactions that may have a last agent (PROTOCOL.md, section 3). That pays only if nearly all transactions
-// on the key have one: the last agent would wait for the locks of others, while its transaction holds locks elsewhere.
+// contention knows the keys that this node's transactions over several groups write. It decides which groups are contended, which one is
+// the last agent, and who waits at the coordinator (PROTOCOL.md, "Contention"). A wrong guess costs time only.
 type contention struct {
-	mu   sync.Mutex              // guards keys
-	keys map[uint64]contendedKey // by the key's hash
 	seed maphash.Seed
-}
 
-type contendedKey struct {
-	conflict time.Time // the last one
-	use      time.Time // start of the last transaction
-	suitable int       // latest transactions in a row that could have a last agent
-	since    time.Time // when transactions on the key began to have last agents; zero: they have none
-	ordinary time.Time // until then they have none, because a last agent waited too long
+	mu      sync.Mutex           // guards the fields below, and all keyStates and tickets
+	keys    map[uint64]*keyState // by the key's hash
+	sweepAt int                  // the number of keys at which the calm ones are dropped
+	issued  uint64               // number of the last ticket
 }
 
 const (
-	contentionTime   = 2 * time.Second // after the last conflict
-	overlapTime      = 10 * time.Millisecond
-	maxContendedKeys = 4096
+	contentionTime = 2 * time.Second // for which a key stays contended
+	crowdSize      = 3               // writers at a time that make a key contended; two meet by chance
+	calmKeys       = 4096            // that are remembered, at least, before they are dropped
 
-	minSuitable  = 16               // transactions on a key before one has a last agent
-	settleTime   = time.Second      // for locks of transactions that started before the first one with a last agent
-	ordinaryTime = 30 * time.Second // after a last agent waited too long
+	hotScore   = 16 // a contended key is hot from this score on
+	maxScore   = 64
+	calmFactor = 3  // see ticket.score
+	busyFactor = 16 // above the usual number of nodes: the Go SDK sends a node the transactions on the keys that it leads
 )
 
-// add records all keys that the plan may write: the transaction met a conflict. One group's conflict says nothing about the others,
-// where the transaction may have waited, or never arrived. If two groups are contended and coordinators choose different last
-// agents, these starve behind each other's prepares.
-func (c *contention) add(p *txn.Plan, now time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.keys == nil {
-		c.keys, c.seed = make(map[uint64]contendedKey), maphash.MakeSeed()
-	}
-	if len(c.keys) > maxContendedKeys {
-		clear(c.keys)
-	}
-	for i := range p.Parts {
-		c.visit(&p.Parts[i], func(key uint64) {
-			k := c.keys[key]
-			k.conflict = now
-			c.keys[key] = k
-		})
-	}
+// keyState is what this node knows of the use of a key.
+type keyState struct {
+	writers    int       // tickets that have not ended
+	lastWriter uint64    // the number of the last one
+	calmAt     time.Time // until then it is contended
+	score      int       // rises while the key is much more popular than the keys that are written with it
+	line       line
 }
 
-// assess returns the groups in which the plan may write a contended key, and whether one of them may be the last agent.
-func (c *contention) assess(p *txn.Plan, now time.Time) (contended []ring.PartitionID, lastAgent bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.keys) == 0 {
-		return nil, false
+func (k *keyState) contended(now time.Time) bool {
+	return k.writers >= crowdSize || now.Before(k.calmAt)
+}
+
+func (k *keyState) hot(now time.Time) bool { return k.score >= hotScore && k.contended(now) }
+
+// keyUse is a key of a request.
+type keyUse struct {
+	*keyState
+	group  ring.PartitionID
+	writes bool
+	age    float64 // tickets since its previous writer; infinite if none is known
+}
+
+// issue notes the arrival of a request. The caller holds mu.
+func (c *contention) issue(t *ticket, p *txn.Plan, now time.Time) {
+	if len(c.keys) >= c.sweepAt {
+		maps.DeleteFunc(c.keys, func(_ uint64, k *keyState) bool { return k.writers == 0 && !k.contended(now) })
+		c.sweepAt = 2*len(c.keys) + calmKeys
 	}
-	var keys []uint64
+	c.issued++
+	t.number, t.uses = c.issued, make([]keyUse, 0, len(p.Request.Then))
 	for i := range p.Parts {
-		before := len(keys)
-		c.visit(&p.Parts[i], func(key uint64) {
-			k, known := c.keys[key]
-			switch {
-			case known && now.Sub(k.conflict) <= contentionTime:
-				keys = append(keys, key)
-			case known && now.After(k.ordinary):
-				delete(c.keys, key)
+		part := &p.Parts[i]
+		for _, ops := range [...][]command.TxnOp{part.Prepare.Then, part.Prepare.Else} {
+			for j := range ops {
+				c.use(t, part.Partition, ops[j].Key, ops[j].Kind.Exclusive(), now)
 			}
-		})
-		if len(keys) > before {
-			contended = append(contended, p.Parts[i].Partition)
+		}
+		for j := range part.Prepare.If {
+			c.use(t, part.Partition, part.Prepare.If[j].Key, false, now)
 		}
 	}
-	if len(p.Parts) == 1 {
-		return contended, false // it holds no locks
-	}
-	suitable := len(p.Parts) == 2 && len(contended) == 1 && p.Protocol != command.ThreePhase
-	lastAgent = suitable
-	for _, key := range keys {
-		k := c.keys[key]
-		lastAgent = k.start(suitable, now) && lastAgent
-		c.keys[key] = k
-	}
-	return contended, lastAgent
+	t.score(now)
 }
 
-// start notes the start of a transaction on k, and reports whether k's group may be its last agent. Transactions with last agents
-// have no conflicts that show whether k is still contended. So one that starts within overlapTime of the last one counts as a
-// conflict.
-func (k *contendedKey) start(suitable bool, now time.Time) bool {
-	overlaps := now.Sub(k.use) < overlapTime
-	k.use = now
-	if !suitable {
-		k.suitable, k.since = 0, time.Time{}
-		return false
+// use adds a key to t. Reading makes no key contended, since readers share their locks.
+func (c *contention) use(t *ticket, group ring.PartitionID, key []byte, writes bool, now time.Time) {
+	hash := maphash.Bytes(c.seed, key)
+	k := c.keys[hash]
+	if k == nil && writes {
+		k = &keyState{}
+		c.keys[hash] = k
 	}
-	k.suitable++
-	if k.suitable <= minSuitable || now.Before(k.ordinary) {
-		return false
+	if k == nil || k.lastWriter == t.number {
+		return
 	}
-	if k.since.IsZero() {
-		k.since = now
+	age := math.Inf(1)
+	if k.lastWriter > 0 {
+		age = float64(t.number - k.lastWriter)
 	}
-	if overlaps {
-		k.conflict = now
+	t.uses = append(t.uses, keyUse{keyState: k, group: group, writes: writes, age: age})
+	if !writes {
+		return
 	}
-	return true
+	k.lastWriter = t.number
+	if k.writers++; k.writers >= crowdSize {
+		k.calmAt = now.Add(contentionTime)
+	}
 }
 
-// refused is called when the last agent of the plan has waited in vain several times: transactions of other coordinators hold
-// locks on its keys.
-func (c *contention) refused(p *txn.Plan, now time.Time) {
+// score gives a point to each key that t writes if t's keys in all other groups are calmFactor times as old, or busyFactor times if others
+// want them too. Otherwise it takes two points. That compares popularity without a clock. For example, the stock of an article was written
+// by the previous order, and the buyer's wallet long before. The two accounts of a transfer are about equally old.
+//
+// The choice of a last agent must be steady. If some transactions lock a key and others make its group their last agent, they take their
+// keys in opposite orders, and each deadlock stops the key until a holder counts as stuck.
+func (t *ticket) score(now time.Time) {
+	if len(t.uses) == 0 {
+		return
+	}
+	youngest := slices.MinFunc(t.uses, func(a, b keyUse) int { return cmp.Compare(a.age, b.age) })
+	limit := math.Inf(1)
+	for _, u := range t.uses {
+		switch {
+		case u.group == youngest.group:
+		case u.writers > 1 || u.contended(now):
+			limit = min(limit, u.age/busyFactor)
+		default:
+			limit = min(limit, u.age/calmFactor)
+		}
+	}
+	for _, u := range t.uses {
+		switch {
+		case !u.writes:
+		case t.mayHaveLastAgent && u.age < limit:
+			u.score = min(u.score+1, maxScore)
+		default:
+			u.score = max(u.score-2, 0)
+		}
+	}
+}
+
+// hotGroup returns the group that would be the last agent of t: the highest one with a hot key.
+func (t *ticket) hotGroup(now time.Time) (ring.PartitionID, bool) {
+	for _, u := range slices.Backward(t.uses) {
+		if t.mayHaveLastAgent && u.hot(now) {
+			return u.group, true
+		}
+	}
+	return 0, false
+}
+
+// chooseGroups sets t.contended and t.lastAgent.
+func (t *ticket) chooseGroups(now time.Time) {
+	if group, ok := t.hotGroup(now); ok {
+		t.contended, t.lastAgent = []ring.PartitionID{group}, true
+	}
+	for _, u := range t.uses {
+		if u.contended(now) && !slices.Contains(t.contended, u.group) {
+			t.contended = append(t.contended, u.group)
+		}
+	}
+}
+
+// refused notes that a group has refused an attempt. All keys of the transaction count as contended: it may have waited in the other
+// groups, or never arrived there.
+func (c *contention) refused(t *ticket, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range p.Parts {
-		c.visit(&p.Parts[i], func(key uint64) {
-			if k := c.keys[key]; !k.since.IsZero() && now.Sub(k.since) > settleTime {
-				k.suitable, k.since, k.ordinary = 0, time.Time{}, now.Add(ordinaryTime)
-				c.keys[key] = k
-			}
-		})
-	}
-}
-
-// visit calls fn for each key that the part may write.
-func (c *contention) visit(p *txn.Part, fn func(key uint64)) {
-	for i := range p.Prepare.Then {
-		fn(maphash.Bytes(c.seed, p.Prepare.Then[i].Key))
-	}
-	for i := range p.Prepare.Else {
-		fn(maphash.Bytes(c.seed, p.Prepare.Else[i].Key))
+	for _, u := range t.uses {
+		u.calmAt = now.Add(contentionTime)
 	}
 }

@@ -1,7 +1,11 @@
 package service
 
 import (
+	"fmt"
+	"hash/maphash"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,132 +14,149 @@ import (
 	"github.com/ringkv/ringkv/txn"
 )
 
-// contentionTest checks the answers of a contention at times after start.
 type contentionTest struct {
 	*testing.T
 	contention
-	ring  *ring.Ring
-	start time.Time
-	keys  []string // in different groups
+	ring   *ring.Ring
+	now    time.Time
+	serial int
 }
 
 func newContentionTest(t *testing.T) *contentionTest {
-	r, err := ring.New(8)
+	r, err := ring.New(1024)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &contentionTest{T: t, ring: r, start: time.Now()}
-	groups := make(map[ring.PartitionID]bool)
-	for key := byte('a'); len(c.keys) < 4; key++ {
-		if p := r.Partition([]byte{key}); !groups[p] {
-			groups[p] = true
-			c.keys = append(c.keys, string(key))
-		}
-	}
-	return c
+	return &contentionTest{T: t, ring: r, now: time.Now(), contention: contention{seed: maphash.MakeSeed(), keys: map[uint64]*keyState{}}}
 }
 
-func (c *contentionTest) plan(protocol command.Protocol, keys ...string) *txn.Plan {
-	c.Helper()
-	var ops []command.TxnOp
+// request arrives with keys that it writes. It only reads one that begins with "?", and "*" is a new key.
+func (c *contentionTest) request(keys ...string) *ticket {
+	var r txn.Request
 	for _, key := range keys {
-		ops = append(ops, command.TxnOp{Kind: command.OpDelete, Key: []byte(key)})
+		kind := command.OpDelete
+		if key[0] == '?' {
+			kind, key = command.OpGet, key[1:]
+		}
+		c.serial++
+		r.Then = append(r.Then, command.TxnOp{Kind: kind, Key: []byte(strings.ReplaceAll(key, "*", fmt.Sprint("new/", c.serial)))})
 	}
-	p, err := txn.NewPlan(c.ring, &txn.Request{Then: ops, Protocol: protocol})
+	p, err := txn.NewPlan(c.ring, &r)
 	if err != nil {
 		c.Fatal(err)
 	}
-	return p
+	t := &ticket{mayHaveLastAgent: true}
+	c.arrive(t, p, c.now)
+	return t
 }
 
-func (c *contentionTest) groups(keys ...string) (groups []ring.PartitionID) {
-	for _, key := range keys {
-		groups = append(groups, c.ring.Partition([]byte(key)))
+// crowd has 100 requests arrive, and the first leave. It returns the others.
+func (c *contentionTest) crowd(keys ...string) (all []*ticket) {
+	for range 100 {
+		all = append(all, c.request(keys...))
 	}
-	slices.Sort(groups)
-	return groups
+	c.leave(all[0], c.now)
+	return all[1:]
 }
 
-func (c *contentionTest) check(at time.Duration, p *txn.Plan, lastAgent bool, contended ...string) {
+func (c *contentionTest) want(state ticketState, tickets ...*ticket) {
 	c.Helper()
-	got, agent := c.assess(p, c.start.Add(at))
-	if !slices.Equal(got, c.groups(contended...)) || agent != lastAgent {
-		c.Fatalf("after %v %v are contended, not %v; a last agent is allowed: %t", at, got, c.groups(contended...), agent)
+	for _, t := range tickets {
+		if t.state != state {
+			c.Fatalf("ticket %d has the state %d, want %d", t.number, t.state, state)
+		}
 	}
 }
 
-// settle starts transactions on the key until they have last agents.
-func (c *contentionTest) settle(at time.Duration, p *txn.Plan, key string) {
+func (c *contentionTest) wantLastAgent(key string, tickets ...*ticket) {
 	c.Helper()
-	for range minSuitable {
-		c.check(at, p, false, key)
+	for _, t := range tickets {
+		if c.want(ticketRuns, t); !t.lastAgent || t.contended[0] != c.ring.Partition([]byte(key)) {
+			c.Fatalf("ticket %d: last agent %t, contended groups %v", t.number, t.lastAgent, t.contended)
+		}
 	}
-	c.check(at, p, true, key)
 }
 
-// A key stays contended for 2 s after the last conflict, and as long as transactions with last agents overlap on it.
-func TestContention(t *testing.T) {
-	c := newContentionTest(t)
-	stock, order := c.keys[0], c.keys[1]
-	p := c.plan(command.Auto, stock, order)
-	c.check(0, p, false)
-	c.add(c.plan(command.Auto, stock), c.start)
-	c.check(time.Second, c.plan(command.Auto, order), false)
-	c.check(contentionTime, p, false, stock)
-	c.check(contentionTime+1, p, false)
-
-	c.add(c.plan(command.Auto, stock), c.start)
-	c.settle(0, p, stock)
-	for at := time.Duration(0); at < 2*contentionTime; at += overlapTime - 1 {
-		c.check(at, p, true, stock)
-	}
-	c.check(4*contentionTime, p, false)
-}
-
-// A transaction that cannot have a last agent takes it from the others on the key, because they would wait for its locks.
-func TestNoLastAgentBesideOtherTransactions(t *testing.T) {
-	for name, other := range map[string]func(c *contentionTest) *txn.Plan{
-		"three groups": func(c *contentionTest) *txn.Plan { return c.plan(command.Auto, c.keys[0], c.keys[1], c.keys[2]) },
-		"3pc":          func(c *contentionTest) *txn.Plan { return c.plan(command.ThreePhase, c.keys[0], c.keys[1]) },
+// Also those that arrived before the key was hot get a last agent. A key that is calm again needs one round only.
+func TestHotKeyGetsALastAgent(t *testing.T) {
+	for name, keys := range map[string][]string{
+		"many calm groups":      {"stock", "*", "*", "*", "*"},
+		"two keys of one tag":   {"{stock}/left", "{stock}/sold", "*"},
+		"a key that all read":   {"stock", "?prices", "*"},
+		"a key that comes back": {"?stock", "stock", "stock", "*"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newContentionTest(t)
-			stock := c.keys[0]
-			p := c.plan(command.TwoPhase, stock, c.keys[1])
-			c.add(c.plan(command.Auto, stock), c.start)
-			c.settle(0, p, stock)
-			c.check(0, c.plan(command.Auto, stock), false, stock) // holds no locks
-			c.check(0, p, true, stock)
-			c.check(0, other(c), false, stock)
-			c.settle(0, p, stock)
+			all := c.crowd(keys...)
+			c.wantLastAgent("stock", all...)
+			for _, t := range all {
+				c.leave(t, c.now)
+			}
+			c.now = c.now.Add(contentionTime)
+			if calm := c.request(keys...); calm.lastAgent || len(calm.contended) > 0 {
+				t.Errorf("%v are still contended", calm.contended)
+			}
 		})
 	}
-	t.Run("two contended groups", func(t *testing.T) {
-		c := newContentionTest(t)
-		p := c.plan(command.Auto, c.keys[0], c.keys[1])
-		c.add(p, c.start)
-		for range 2 * minSuitable {
-			c.check(0, p, false, c.keys[0], c.keys[1])
-		}
-	})
 }
 
-// A group whose keys others lock for long is no last agent for 30 s. Locks from the time before the first last agent do not count.
-func TestRefusedLastAgent(t *testing.T) {
+func TestOneTransactionOfAnotherShapeChangesNoMode(t *testing.T) {
 	c := newContentionTest(t)
-	stock := c.keys[0]
-	p := c.plan(command.Auto, stock, c.keys[1])
-	c.add(c.plan(command.Auto, stock), c.start)
-	c.settle(0, p, stock)
-	c.refused(p, c.start.Add(settleTime))
-	c.check(settleTime, p, true, stock)
+	c.crowd("tea", "*")
+	c.crowd("rum", "*")
+	c.request("tea", "rum")
+	c.wantLastAgent("tea", c.request("tea", "*"), c.request("?tea", "*"))
+	c.wantLastAgent("rum", c.request("rum", "*"))
+}
 
-	c.refused(p, c.start.Add(settleTime+1))
-	for _, at := range []time.Duration{settleTime + 1, settleTime + ordinaryTime} {
-		c.add(c.plan(command.Auto, stock), c.start.Add(at))
-		for range 2 * minSuitable {
-			c.check(at, p, false, stock)
+// Last agents would deadlock here. A node sees the accounts that it leads more often than the others.
+func TestEquallyPopularKeysGetNoLastAgent(t *testing.T) {
+	for _, led := range []int{20, 7, 2} {
+		c, rng := newContentionTest(t), rand.New(rand.NewPCG(1, 1))
+		var open []*ticket
+		for range 5000 {
+			from := rng.IntN(led)
+			open = append(open, c.request(fmt.Sprint(from), fmt.Sprint((from+1+rng.IntN(19))%20)))
+			if len(open) < 50 {
+				continue
+			}
+			if c.want(ticketRuns, open[0]); open[0].lastAgent {
+				t.Fatalf("%d of 20 accounts led: ticket %d has a last agent", led, open[0].number)
+			}
+			c.leave(open[0], c.now)
+			open = slices.Delete(open, 0, 1)
 		}
 	}
-	c.check(settleTime+1+ordinaryTime, p, true, stock)
+}
+
+func TestLockersStartInOrderOfArrival(t *testing.T) {
+	c := newContentionTest(t)
+	all := c.crowd("a", "b")
+	for i, t := range all {
+		c.want(ticketRuns, t)
+		c.want(ticketWaits, all[i+1:]...)
+		c.leave(t, c.now)
+		c.leave(t, c.now)
+	}
+}
+
+func TestWaitingRequestKeepsNoKeyIdleAndDoesNotStarve(t *testing.T) {
+	c := newContentionTest(t)
+	first, wide, passing, behind := c.request("a", "*"), c.request("a", "b"), c.request("b", "*"), c.request("a", "*")
+	c.want(ticketWaits, wide, behind)
+	c.want(ticketRuns, passing, c.request("?a", "?b", "*"))
+	c.leave(first, c.now)
+	c.want(ticketRuns, wide)
+	c.want(ticketWaits, behind)
+}
+
+func TestCalmKeysAreForgotten(t *testing.T) {
+	c := newContentionTest(t)
+	c.crowd("stock", "*")
+	for range 3 * calmKeys {
+		c.leave(c.request("*", "*"), c.now)
+	}
+	if c.wantLastAgent("stock", c.request("stock", "*")); len(c.keys) > 2*calmKeys {
+		t.Errorf("%d keys are remembered", len(c.keys))
+	}
 }

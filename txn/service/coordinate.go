@@ -16,15 +16,15 @@ import (
 
 // coordination is a transaction that this node coordinates.
 type coordination struct {
-	id        command.TxnID
-	tracker   *txn.WatermarkTracker
-	plan      *txn.Plan
-	core      *txn.Coordinator // stepped by task only
-	lastAgent bool             // a contended group may decide
-	attempt   command.Attempt  // the last one whose conflicts are in Service.contention
-	task      *task
-	answered  chan struct{} // closed when answer is set
-	answer    *txn.Response // nil means that the request must run again as a new transaction
+	id       command.TxnID
+	tracker  *txn.WatermarkTracker
+	plan     *txn.Plan
+	core     *txn.Coordinator // stepped by task only
+	ticket   *ticket          // ended when the transaction is decided; nil after that, and after a restart
+	attempt  command.Attempt  // the last one whose conflicts are in Service.contention
+	task     *task
+	answered chan struct{} // closed when answer is set
+	answer   *txn.Response // nil means that the request must run again as a new transaction
 }
 
 // Transact runs a transaction. Errors are *txn.Error around an error of package txn, or a *command.RangeError. If ctx ends, a
@@ -74,11 +74,19 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 			return o, err
 		}
 	}
+	if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
+		return o, err
+	}
+	t, err := s.admit(ctx, plan, deadline)
+	if err != nil {
+		return nil, err
+	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
+			s.contention.leave(t, s.sched.Now())
 			return o, err
 		}
-		answer, err := s.coordinate(ctx, plan, deadline, arrived, restarts)
+		answer, err := s.coordinate(ctx, plan, t, deadline, arrived, restarts)
 		if err != nil {
 			return nil, err
 		}
@@ -88,10 +96,12 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	}
 }
 
-// coordinate runs the request as one transaction. Without an answer and an error it must run again as a new one.
-func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, deadline, arrived time.Time, restarts int) (*txn.Response, error) {
-	c, publicID, err := s.register(plan, deadline, arrived, restarts)
+// coordinate runs the request as one transaction. Without an answer and an error it must run again as a new one, and keeps its
+// ticket. Otherwise the ticket ends when the transaction is decided, which may be after its client has left.
+func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, t *ticket, deadline, arrived time.Time, restarts int) (*txn.Response, error) {
+	c, publicID, err := s.register(plan, t, deadline, arrived, restarts)
 	if err != nil {
+		s.contention.leave(t, s.sched.Now())
 		return nil, err
 	}
 	c.task.step(txn.Start{})
@@ -119,7 +129,7 @@ func (c *coordination) explained() *txn.Response {
 }
 
 // register assigns an ID and creates the coordinator. It also returns the ID in the format for clients.
-func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts int) (*coordination, string, error) {
+func (s *Service) register(plan *txn.Plan, t *ticket, deadline, arrived time.Time, restarts int) (*coordination, string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -135,13 +145,12 @@ func (s *Service) register(plan *txn.Plan, deadline, arrived time.Time, restarts
 	if s.identity.PrivateKey != "" && s.cfg.Level() >= feature.PrivateTxnIDs {
 		s.tracker.UsePrivateIDs()
 	}
-	c := &coordination{id: s.tracker.Begin(), tracker: s.tracker, plan: plan, answered: make(chan struct{})}
+	c := &coordination{id: s.tracker.Begin(), tracker: s.tracker, plan: plan, ticket: t, answered: make(chan struct{})}
 	publicID := s.identity.keys().Format(c.id, plan.Primary())
-	contended, lastAgent := s.contention.assess(plan, arrived)
-	c.lastAgent = lastAgent && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents
 	cfg := txn.Config{
 		ID: c.id, PublicID: publicID, Plan: plan, Deadline: deadline, StartTS: rank(arrived, s.cfg.Level()), Restarts: restarts,
-		Contended: contended, LastAgent: c.lastAgent, Nonce: s.newNonce(c.id.Incarnation), Seed: s.sched.Seed(),
+		Contended: t.contended, LastAgent: t.lastAgent, LastAgentsWait: s.cfg.Level() >= feature.WaitingLastAgents,
+		Nonce: s.newNonce(c.id.Incarnation), Seed: s.sched.Seed(),
 	}
 	var observe func(txn.Event, *txn.Effects)
 	if s.cfg.Observer != nil {
@@ -169,13 +178,16 @@ func rank(arrived time.Time, level feature.Level) command.Millis {
 }
 
 func (s *Service) onCoordinatorEffects(c *coordination, e *txn.Effects) {
-	if a := c.core.Attempt(); a > 1 && a != c.attempt {
+	switch a := c.core.Attempt(); {
+	case c.ticket == nil:
+	case e.Restart:
+		c.ticket = nil
+	case e.Response != nil || c.core.Phase() >= txn.Recovering:
+		s.contention.leave(c.ticket, s.sched.Now())
+		c.ticket = nil
+	case a > 1 && a != c.attempt:
 		c.attempt = a
-		now := s.sched.Now()
-		s.contention.add(c.plan, now)
-		if c.lastAgent && a > 2 {
-			s.contention.refused(c.plan, now)
-		}
+		s.contention.refused(c.ticket, s.sched.Now())
 	}
 	if e.Response != nil || e.Restart {
 		c.answer = e.Response

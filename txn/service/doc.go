@@ -4,20 +4,20 @@
 // transactions from the groups' records.
 //
 // Each state machine has a task, which serializes its steps by a mutex and executes their effects while it holds the mutex. So
-// no effect may block. Lock order: task.mu, Service.mu, replyQueue.mu.
+// no effect may block. Lock order: task.mu, Service.mu, replyQueue.mu or contention.mu.
 //
 // The simulator runs this package. So time, goroutines and waits come from Config.Scheduler, by the rules of package sched. Only
 // Close is exempt.
 //
 // Transactions of conditions and gets need no log entry (read.go).
 //
-// If transactions conflicted on a key in the last 2 s, a new one on that key prepares its groups one after another
-// (contention.go).
+// The use of its keys decides how a transaction prepares (contention.go), and whether it first waits at this node (admission.go).
 //
 // A group that did not answer until a command's deadline is unavailable (unavailable.go). Transactions with it wait before they
 // start, and end without effect at their deadline or when a probe finds no majority. Otherwise each retry of a client would leave
 // another unfinished transaction, with locks in other groups. Recoveries that need such a group get half of the places.
 //
-// Limits of a node: 8,192 unfinished transactions with 256 MiB of keys and values, and 8,192 that wait for an unavailable
-// group; beyond these ErrOverloaded. 100,000 transactions above the watermark, then a new incarnation. 256 recoveries at once.
+// Limits of a node: 8,192 unfinished transactions with 256 MiB of keys and values, 8,192 that wait for an unavailable group,
+// and 8,192 that wait for a contended key; beyond these ErrOverloaded.
+// 100,000 transactions above the watermark, then a new incarnation. 256 recoveries at once.
 package service

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,7 @@ type Service struct {
 	running    sync.WaitGroup
 	nonce      atomic.Uint64
 	unmeasured atomic.Int64 // gets of running transactions, see trust
+	inLine     atomic.Int64 // requests in awaitTurn
 	contention contention
 	replies    replyQueue
 
@@ -64,6 +66,7 @@ func New(cfg Config) *Service {
 	s := &Service{
 		cfg:          cfg,
 		sched:        cfg.Scheduler,
+		contention:   contention{seed: maphash.MakeSeed(), keys: make(map[uint64]*keyState)},
 		replies:      replyQueue{notEmpty: make(chan struct{}, 1)},
 		sent:         make(map[ring.PartitionID]*sentWatermark),
 		coordinating: make(map[command.TxnID]*coordination),

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,15 +106,17 @@ func TestOnePartitionIsOneEntry(t *testing.T) {
 }
 
 // TestLastAgent checks that a contended group decides the transactions that follow a conflict, from the feature level on and
-// unless it is turned off.
+// unless it is turned off. A request that names 2pc must be able to abort at its deadline, so it has none.
 func TestLastAgent(t *testing.T) {
 	for name, c := range map[string]struct {
-		level feature.Level
-		off   bool
-		want  bool
+		level    feature.Level
+		protocol command.Protocol
+		off      bool
+		want     bool
 	}{
 		"older level": {level: feature.LastAgents - 1},
 		"turned off":  {level: feature.LastAgents, off: true},
+		"2pc":         {level: feature.LastAgents, protocol: command.TwoPhase},
 		"on":          {level: feature.LastAgents, want: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,9 +135,9 @@ func TestLastAgent(t *testing.T) {
 			for _, order := range orders {
 				g.leave(other.Add(1), k[0], k[1])
 				o, err := s.Transact(t.Context(), &txn.Request{
-					Then: []command.TxnOp{add(k[0], -1), put(order, "new")}, Protocol: command.TwoPhase,
+					Then: []command.TxnOp{add(k[0], -1), put(order, "new")}, Protocol: c.protocol,
 				})
-				if err != nil || o.Protocol != command.TwoPhase {
+				if err != nil || o.Protocol != cmp.Or(c.protocol, command.Auto) {
 					t.Fatalf("%s: %+v, %v", order, o, err)
 				}
 			}
