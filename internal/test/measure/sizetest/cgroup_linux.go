@@ -1,6 +1,7 @@
 package sizetest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,59 +13,95 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
-// Cgroup limits the memory of processes, with the page cache that they fill. The zero value limits nothing.
-type Cgroup struct{ dir string }
+// Cgroup limits the CPU time of processes, or their memory with the page cache that they fill. The zero value limits nothing.
+// The end of the test removes a cgroup. Its processes must have ended by then.
+type Cgroup struct {
+	dir string
+	v1  bool
+}
 
-// NewCgroup creates a cgroup without swap, which the end of the test removes. Its processes must have ended by then. With a limit of 0 it
-// creates none.
+// NewCgroup creates a cgroup with a limit of memory, and without swap. With a limit of 0 it creates none.
 func NewCgroup(t *testing.T, limit int64) Cgroup {
 	t.Helper()
 	if limit == 0 {
 		return Cgroup{}
 	}
-	parent, limitFile, swapFile, err := findParent()
-	var dir string
+	c, limitFile, swapFile := create(t, "memory"), "memory.max", "memory.swap.max"
+	if c.v1 {
+		limitFile, swapFile = "memory.limit_in_bytes", "memory.swappiness"
+	}
+	if err := c.write(limitFile, limit); err != nil {
+		t.Fatal(err)
+	}
+	_ = c.write(swapFile, 0) // a kernel without swap lacks the file
+	return c
+}
+
+// NewCPUCgroup creates a cgroup that limits nothing until LimitCPU.
+func NewCPUCgroup(t *testing.T) Cgroup {
+	t.Helper()
+	return create(t, "cpu")
+}
+
+// LimitCPU allows the processes so many cores in each period of 20 ms; 0 means no limit.
+func (c Cgroup) LimitCPU(cores float64) error {
+	const period = 20_000 // microseconds
+	quota := int(cores * period)
+	switch {
+	case c.v1:
+		return errors.Join(c.write("cpu.cfs_period_us", period), c.write("cpu.cfs_quota_us", cmp.Or(quota, -1)))
+	case quota == 0:
+		return c.write("cpu.max", "max")
+	default:
+		return c.write("cpu.max", fmt.Sprint(quota, period))
+	}
+}
+
+func (c Cgroup) write(file string, value any) error {
+	return os.WriteFile(filepath.Join(c.dir, file), fmt.Append(nil, value), 0o600)
+}
+
+func create(t *testing.T, controller string) Cgroup {
+	t.Helper()
+	c, err := findParent(controller)
 	if err == nil {
-		dir, err = os.MkdirTemp(parent, "ringkv-test-") //nolint:usetesting // it is a cgroup, not a temporary directory
+		c.dir, err = os.MkdirTemp(c.dir, "ringkv-test-") //nolint:usetesting // it is a cgroup, not a temporary directory
 	}
 	if err != nil {
-		t.Fatalf("create a cgroup, which needs root or a delegated memory controller: %v", err)
+		t.Fatalf("create a cgroup, which needs root or a delegated %s controller: %v", controller, err)
 	}
 	t.Cleanup(func() {
-		if err := os.Remove(dir); err != nil {
+		if err := os.Remove(c.dir); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := os.WriteFile(filepath.Join(dir, limitFile), fmt.Append(nil, limit), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	_ = os.WriteFile(filepath.Join(dir, swapFile), []byte("0"), 0o600) // a kernel without swap lacks the file
-	return Cgroup{dir}
+	return c
 }
 
-// findParent returns the cgroup below which this process can limit memory. In version 1 that is its own. In version 2 a cgroup with
+// findParent returns the cgroup below which this process can use a controller. In version 1 that is its own. In version 2 a cgroup with
 // processes has no children with limits, so it is the nearest one above that has.
-func findParent() (dir, limitFile, swapFile string, err error) {
+func findParent(controller string) (Cgroup, error) {
 	text, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		return "", "", "", err
+		return Cgroup{}, err
 	}
+	var dir string
 	for line := range strings.Lines(string(text)) {
 		switch f := strings.SplitN(strings.TrimSpace(line), ":", 3); {
 		case len(f) != 3:
-		case slices.Contains(strings.Split(f[1], ","), "memory"):
-			return filepath.Join(cgroupRoot, "memory", f[2]), "memory.limit_in_bytes", "memory.swappiness", nil
+		case slices.Contains(strings.Split(f[1], ","), controller):
+			return Cgroup{dir: filepath.Join(cgroupRoot, controller, f[2]), v1: true}, nil
 		case f[1] == "":
 			dir = filepath.Join(cgroupRoot, f[2])
 		}
 	}
 	for ; strings.HasPrefix(dir, cgroupRoot); dir = filepath.Dir(dir) {
 		controllers, _ := os.ReadFile(filepath.Join(dir, "cgroup.subtree_control"))
-		if slices.Contains(strings.Fields(string(controllers)), "memory") {
-			return dir, "memory.max", "memory.swap.max", nil
+		if slices.Contains(strings.Fields(string(controllers)), controller) {
+			return Cgroup{dir: dir}, nil
 		}
 	}
-	return "", "", "", errors.New("no cgroup has the memory controller")
+	return Cgroup{}, fmt.Errorf("no cgroup has the %s controller", controller)
 }
 
 // Confine returns a program that enters the cgroup, and then becomes another program.
