@@ -14,7 +14,7 @@ import (
 // Txn runs fn as one transaction. fn reads through tx. Its writes are buffered until it returns nil, and then
 // committed by one request, on condition that nothing that fn has read was changed; this includes keys that were
 // absent, and keys that appear in a listed range. If something has changed, the request has no effect, and fn runs
-// again after a short random pause, until ctx ends. So fn must be safe to repeat, with all its side effects.
+// again after a random pause, until ctx has nearly ended. So fn must be safe to repeat, with all its side effects.
 //
 // A committed transaction is strictly serializable. Before the commit, reads of one run may come from different
 // moments, so fn may see a combination of values that never existed. fn can call tx.Check to exclude this. If fn

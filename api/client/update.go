@@ -11,7 +11,7 @@ import (
 )
 
 // Update reads key, passes its value to fn, and writes what fn returns, on condition that nobody else has written the
-// key meanwhile. If somebody has, it starts again, until ctx ends. The key keeps its time to live, content type and
+// key meanwhile. If somebody has, it starts again, until ctx has nearly ended. The key keeps its time to live, content type and
 // content encoding.
 //
 // fn gets nil if the key is absent, and returns nil to delete it. An empty value is not nil. fn may run several

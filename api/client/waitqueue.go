@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,10 +31,15 @@ type waitQueues struct {
 // waitQueue serves one or more keys that are written together. It exists while a writer waits or runs in it.
 type waitQueue struct {
 	keys     []string
-	waiting  []chan struct{} // one for each waiting writer; closed when it gets a slot
-	lastSlot time.Time       // when a writer last got a slot
-	running  int             // writers that hold a slot
-	limit    float64         // of running: halved after a conflict, grows after a success
+	waiting  []queuedWriter // in order of arrival
+	lastSlot time.Time      // when a writer last got a slot, or when the pause of one that holds a slot ends
+	running  int            // writers that hold a slot
+	limit    float64        // of running: halved after a conflict, grows after a success
+}
+
+type queuedWriter struct {
+	slot chan struct{} // closed when it gets a slot
+	late time.Time     // see retrier.late
 }
 
 // find returns the queue of key, nil if it has none.
@@ -70,10 +76,10 @@ func (q *waitQueues) open(keys []string) *waitQueue {
 
 // acquire waits for a slot in w. It gives up when ctx ends, or when no writer has got a slot for maxConflictPause, because
 // the writer that holds the slot may hang. It reports whether it got the slot; the caller must then release it.
-func (q *waitQueues) acquire(ctx context.Context, w *waitQueue) bool {
+func (q *waitQueues) acquire(ctx context.Context, w *waitQueue, late time.Time) bool {
 	slot := make(chan struct{})
 	q.mu.Lock()
-	w.waiting = append(w.waiting, slot)
+	w.waiting = append(w.waiting, queuedWriter{slot, late})
 	q.grant(w)
 	q.mu.Unlock()
 
@@ -101,11 +107,18 @@ func (q *waitQueues) sinceSlot(w *waitQueue) time.Duration {
 	return time.Since(w.lastSlot)
 }
 
+// isShared reports whether w has more than one writer.
+func (q *waitQueues) isShared(w *waitQueue) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return w.running+len(w.waiting) > 1
+}
+
 // cancel removes a waiting writer from w. It reports false if the writer has got its slot meanwhile.
 func (q *waitQueues) cancel(w *waitQueue, slot chan struct{}) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	i := slices.Index(w.waiting, slot)
+	i := slices.IndexFunc(w.waiting, func(o queuedWriter) bool { return o.slot == slot })
 	if i >= 0 {
 		w.waiting = slices.Delete(w.waiting, i, i+1)
 	}
@@ -113,11 +126,14 @@ func (q *waitQueues) cancel(w *waitQueue, slot chan struct{}) bool {
 }
 
 // grant gives free slots to the writers that have waited longest, and deletes w if it is empty. q.mu is held.
+//
+// Late writers come last. Otherwise, in a queue that is longer than the timeouts, each would get its slot with too little time to use it.
 func (q *waitQueues) grant(w *waitQueue) {
 	for len(w.waiting) > 0 && w.running < int(w.limit) {
-		close(w.waiting[0])
-		w.waiting = w.waiting[1:]
 		w.lastSlot = time.Now()
+		i := max(0, slices.IndexFunc(w.waiting, func(o queuedWriter) bool { return !passed(o.late, w.lastSlot) }))
+		close(w.waiting[i].slot)
+		w.waiting = slices.Delete(w.waiting, i, i+1)
 		w.running++
 	}
 	if w.running == 0 {
@@ -129,11 +145,12 @@ func (q *waitQueues) grant(w *waitQueue) {
 	}
 }
 
-// shrink halves the limit of w after a conflict of a writer that holds a slot.
-func (q *waitQueues) shrink(w *waitQueue) {
+// shrink halves the limit of w after a conflict of a writer that holds a slot. The others do not take its pause for a hang.
+func (q *waitQueues) shrink(w *waitQueue, pause time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	w.limit = max(1, w.limit/2)
+	w.lastSlot = time.Now().Add(pause)
 }
 
 // release returns a slot. clean says that its writer had no conflict while it held the slot.
@@ -150,14 +167,32 @@ func (q *waitQueues) release(w *waitQueue, clean bool) {
 // retrier repeats a read-modify-write until no other writer interferes.
 type retrier struct {
 	queues          *waitQueues
-	started         time.Time  // of the current run, moved forward by its wait for a slot
-	waited          bool       // the current run has waited for a slot, successfully or not
-	conflicts       int        // of all runs
-	slot            *waitQueue // the queue in which it holds a slot, nil if none
-	conflictsBefore int        // conflicts when it got the slot
+	called          time.Time     // the start of the first run
+	window          time.Duration // the last pause was a random part of it
+	started         time.Time     // of the current run, moved forward by its wait for a slot
+	waited          bool          // the current run has waited for a slot, successfully or not
+	conflicts       int           // of all runs
+	slot            *waitQueue    // the queue in which it holds a slot, nil if none
+	conflictsBefore int           // conflicts when it got the slot
+	awaited         bool          // it has had a conflict while others were in its queue
 }
 
-func (q *waitQueues) newRetrier() retrier { return retrier{queues: q, started: time.Now()} }
+func (q *waitQueues) newRetrier() retrier {
+	now := time.Now()
+	return retrier{queues: q, called: now, started: now}
+}
+
+// late returns when the last tenth of the call's time begins; zero without a deadline. A run that begins then may be cut short, which
+// leaves its outcome unknown.
+func (r *retrier) late(ctx context.Context) time.Time {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return time.Time{}
+	}
+	return deadline.Add(-deadline.Sub(r.called) / 10)
+}
+
+func passed(t, now time.Time) bool { return !t.IsZero() && now.After(t) }
 
 // beforeRead must be called before key is read. It waits for a slot if key has a queue, at most once in each run.
 func (r *retrier) beforeRead(ctx context.Context, key string) {
@@ -172,31 +207,51 @@ func (r *retrier) acquire(ctx context.Context, w *waitQueue) {
 	}
 	r.waited = true
 	begun := time.Now()
-	if r.queues.acquire(ctx, w) {
+	if r.queues.acquire(ctx, w, r.late(ctx)) {
 		r.slot, r.conflictsBefore = w, r.conflicts
 	}
 	r.started = r.started.Add(time.Since(begun))
 }
 
 // retry waits before the next run, after a conflict on keys; keys is empty if they are not known. It reports false at once
-// if ctx would end during the wait, or during another run as long as the last one.
+// if the call is late, or if ctx would end during another run as long as the last one.
 func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 	r.conflicts++
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Since(r.started) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Since(r.started) || passed(r.late(ctx), time.Now()) {
 		return false
 	}
+	if r.slot != nil && !r.awaited && r.queues.isShared(r.slot) {
+		r.awaited, r.window = true, 0 // its earlier conflicts may have been with those that now wait for it
+	}
+	pause := r.nextPause(ctx)
 	if r.slot != nil {
-		r.queues.shrink(r.slot)
+		r.queues.shrink(r.slot, pause)
 	}
 	ok := true
 	r.waited = false
 	if r.slot != nil || len(keys) == 0 || r.conflicts <= freeRetries {
-		ok = pauseAfterConflict(ctx, r.conflicts-r.conflictsBefore)
+		ok = wait(ctx, pause)
 	} else {
 		r.acquire(ctx, r.queues.open(keys))
 	}
 	r.started = time.Now()
 	return ok && ctx.Err() == nil
+}
+
+// nextPause draws the pause after a run that has lost.
+//
+// A key takes about one commit in the time of one run. Runs that lose load the nodes, and so make each run longer. With a fixed limit of
+// the pause, enough writers bring the commits to a halt. So pauses are measured in runs: the first is up to four, and each further one
+// up to four times as long, until a thousand. A pause leaves time for another run.
+func (r *retrier) nextPause(ctx context.Context) time.Duration {
+	const growth, mostRuns, longest = 4, 1000, 30 * time.Second
+	run := max(time.Since(r.started), time.Millisecond)
+	r.window = min(growth*max(r.window, run), mostRuns*min(run, longest/mostRuns))
+	pause := rand.N(r.window)
+	if deadline, ok := ctx.Deadline(); ok {
+		pause = min(pause, (time.Until(deadline)-run)/4*3)
+	}
+	return pause
 }
 
 // done releases the slot, if there is one.

@@ -1,0 +1,119 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes 2 ms more.
+type modelCluster struct {
+	mu               sync.Mutex // guards what follows
+	busyUntil        time.Time
+	versions         []int
+	commits, unknown int
+}
+
+// request calls serve in its turn. It reports whether the answer has come before ctx ended.
+func (m *modelCluster) request(ctx context.Context, serve func()) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	m.mu.Lock()
+	queue := max(0, time.Until(m.busyUntil)) + time.Second/2000
+	m.busyUntil = time.Now().Add(queue)
+	m.mu.Unlock()
+	time.Sleep(queue + 2*time.Millisecond)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	serve()
+	return ctx.Err() == nil
+}
+
+// readThenWrite is Client.Txn on two random keys, which may be the same.
+func (m *modelCluster) readThenWrite(ctx context.Context, q *waitQueues) (committed bool) {
+	keys := [2]int{rand.N(len(m.versions)), rand.N(len(m.versions))}
+	r := q.newRetrier()
+	defer r.done()
+	for {
+		var read [2]int
+		var changed []string
+		for _, key := range keys {
+			r.beforeRead(ctx, strconv.Itoa(key))
+		}
+		answered := m.request(ctx, func() { read = [2]int{m.versions[keys[0]], m.versions[keys[1]]} }) &&
+			m.request(ctx, func() { changed = m.commit(ctx, keys, read) })
+		if !answered || changed == nil || !r.retry(ctx, changed...) {
+			return answered && changed == nil
+		}
+	}
+}
+
+func (m *modelCluster) commit(ctx context.Context, keys, read [2]int) (changed []string) {
+	for i, key := range keys {
+		if m.versions[key] != read[i] {
+			changed = append(changed, strconv.Itoa(key))
+		}
+	}
+	if changed == nil {
+		m.versions[keys[0]]++
+		m.versions[keys[1]]++
+	}
+	if ctx.Err() != nil {
+		m.unknown++
+	} else if changed == nil {
+		m.commits++
+	}
+	return changed
+}
+
+// TestCrowdOfWritersKeepsCommitting has 2,000 callers arrive within a second, and call again and again. One caller alone would commit 200
+// times a second. The measured time includes two dips: the arrival, and the end of the longest timeout, when most callers begin anew.
+func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
+	const callers, measured = 2000, 40 * time.Second
+	for name, c := range map[string]struct {
+		keys, clients int
+		timeout       time.Duration
+		leastRate     float64
+	}{
+		"one key, one client":    {1, 1, 6 * time.Second, 120},
+		"one key, 20 clients":    {1, 20, 6 * time.Second, 120},
+		"one key, a client each": {1, callers, 30 * time.Second, 80},
+		"20 keys, one client":    {20, 1, 6 * time.Second, 200},
+		"20 keys, a client each": {20, callers, 30 * time.Second, 160},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, queues := &modelCluster{versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
+				crowd, leave := context.WithCancel(t.Context())
+				var wg sync.WaitGroup
+				defer wg.Wait()
+				defer leave()
+				for i := range callers {
+					wg.Go(func() {
+						for committed := false; crowd.Err() == nil; {
+							if !committed {
+								time.Sleep(rand.N(time.Second))
+							}
+							ctx, cancel := context.WithTimeout(crowd, c.timeout)
+							committed = m.readThenWrite(ctx, &queues[i%c.clients])
+							cancel()
+						}
+					})
+				}
+				time.Sleep(measured)
+				m.mu.Lock()
+				defer m.mu.Unlock()
+				rate := float64(m.commits) / measured.Seconds()
+				t.Logf("%.0f commits a second; %d outcomes are unknown", rate, m.unknown)
+				if rate < c.leastRate || m.unknown > m.commits/100 {
+					t.Errorf("want at least %.0f commits a second, and at most %d unknown outcomes", c.leastRate, m.commits/100)
+				}
+			})
+		})
+	}
+}
