@@ -727,10 +727,9 @@ class Client:
         written, and it runs again; so it must have no other effects. If it raises, nothing is written. A ConflictError is
         raised if others were faster until the time was over.
         """
-        deadline = time.monotonic() + self._limit(timeout)
-        pause = 0.004
+        runs = _Runs(self._limit(timeout))
         while True:
-            tx = Tx(self, deadline)
+            tx = Tx(self, runs.deadline)
             try:
                 result = fn(tx)
                 tx._commit()
@@ -743,10 +742,10 @@ class Client:
                 stale = tx._changed()
                 if not stale:
                     raise
-            if time.monotonic() + pause > deadline:
+            pause = runs.next_pause()
+            if pause is None:
                 raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
-            time.sleep(random.random() * pause)
-            pause = min(2 * pause, 1.0)
+            time.sleep(pause)
 
     def update(
         self, key: Data, fn: Callable[[Optional[Item]], Optional[Data]], *, timeout: Optional[Seconds] = None
@@ -1248,6 +1247,31 @@ class Tx(_Operations):
             if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
                 raise _Stale(str(e)) from None
             raise
+
+
+class _Runs:
+    """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
+
+    A key takes about one commit in the time of one run. Runs that lose load the nodes, and so make each run longer. With a fixed
+    limit of the pause, enough writers bring the commits to a halt. So pauses are measured in runs.
+    """
+
+    def __init__(self, limit: float) -> None:
+        self._started = time.monotonic()  # of the current run
+        self.deadline = self._started + limit
+        self._late = self._started + 0.9 * limit  # a later run may be cut short, which leaves its outcome unknown
+        self._window = 0.0
+
+    def next_pause(self) -> Optional[float]:
+        """Draws the pause before the next run; None if there is no time for one."""
+        now = time.monotonic()
+        run = max(now - self._started, 0.001)
+        if now > self._late or now + run > self.deadline:
+            return None
+        self._window = min(4 * max(self._window, run), 1000 * run, 30.0)
+        pause = min(random.random() * self._window, 0.75 * (self.deadline - (now + run)))
+        self._started = now + pause
+        return pause
 
 
 class _Stale(Exception):

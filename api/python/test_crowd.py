@@ -1,0 +1,61 @@
+"""Tests the pauses of run_transaction with a crowd, against a model of a cluster in virtual time."""
+
+import heapq
+import random
+import unittest
+from typing import Iterator
+from unittest import mock
+
+import ringkv
+
+
+class Model:
+    """Serves 2,000 requests a second in order of arrival. An answer takes 2 ms more. One caller alone commits 200 times a second."""
+
+    def __init__(self, keys: int) -> None:
+        self.now = self.busy_until = 0.0
+        self.versions = [0] * keys
+        self.commits = 0
+
+    def monotonic(self) -> float:
+        return self.now
+
+    def request(self) -> float:
+        """Returns the time until the answer."""
+        self.busy_until = max(self.busy_until, self.now) + 1 / 2000
+        return self.busy_until - self.now + 0.002
+
+    def transaction(self) -> Iterator[float]:
+        """Reads and writes two random keys, which may be the same. It yields the times that it waits."""
+        keys, runs = random.choices(range(len(self.versions)), k=2), ringkv._Runs(30.0)
+        while True:
+            yield self.request()
+            read = [self.versions[key] for key in keys]
+            yield self.request()
+            if read == [self.versions[key] for key in keys]:
+                break
+            pause = runs.next_pause()
+            if pause is None:
+                return
+            yield pause
+        for key in keys:
+            self.versions[key] += 1
+        self.commits += 1
+
+    def rate(self, callers: int, seconds: float) -> float:
+        """Returns the commits a second of callers that arrive at once, and call again and again."""
+        waiting = [(0.0, i, self.transaction()) for i in range(callers)]
+        with mock.patch("ringkv.time", self):
+            while self.now < seconds:
+                self.now, i, call = waiting[0]
+                wait = next(call, None)
+                heapq.heapreplace(waiting, (self.now, i, self.transaction()) if wait is None else (self.now + wait, i, call))
+        return self.commits / seconds
+
+
+class TestCrowd(unittest.TestCase):
+    def test_one_key(self) -> None:
+        self.assertGreater(Model(1).rate(2000, 40), 80)
+
+    def test_20_keys(self) -> None:
+        self.assertGreater(Model(20).rate(2000, 40), 160)
