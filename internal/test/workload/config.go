@@ -26,6 +26,7 @@ const (
 	Redis // needs Registers and Bank, whose keys it uses
 	Watches
 	Copies
+	Sale // sends requests only after Workload.Rush
 	Archiver
 
 	All = Archiver<<1 - 1

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -18,14 +19,36 @@ type ledger struct {
 	all []*transfer
 }
 
-// transfer moves an amount between two accounts.
-type transfer struct {
-	from, to   string
-	amount     int64
-	key        string   // its own. The tag puts it into the partition of from, so that the transaction gets no further participant
-	counters   []string // it adds 1 to each: key, and perhaps the bank's counter
+// entry is a transaction that leaves 1 in a key of its own.
+type entry struct {
+	key        string
 	outcome    serial.Outcome
 	began, end time.Duration
+}
+
+// happened reports whether the values of some time between began and end include the transaction, or how they contradict its outcome.
+func (e *entry) happened(values map[string][]byte, began, end time.Duration) (bool, error) {
+	switch times, exists := values[e.key]; {
+	case !exists && e.outcome == serial.Committed && e.end < began:
+		return false, errors.New("an acknowledged transaction is missing")
+	case !exists:
+		return false, nil
+	case string(times) != "1":
+		return false, fmt.Errorf("a transaction has happened %s times", times)
+	case e.outcome == serial.Aborted:
+		return false, errors.New("a transaction that was reported as failed has happened")
+	case e.began > end:
+		return false, fmt.Errorf("the state of %v has a transaction that began at %v", end, e.began)
+	}
+	return true, nil
+}
+
+// transfer moves an amount between two accounts.
+type transfer struct {
+	entry    // the tag of its key puts that into the partition of from, so that the transaction gets no further participant
+	from, to string
+	amount   int64
+	counters []string // it adds 1 to each: key, and perhaps the bank's counter
 }
 
 func (t *transfer) String() string {
@@ -37,7 +60,7 @@ func (l *ledger) begin(from, to string, amount int64, now time.Duration) *transf
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key := fmt.Sprintf("%s{%s}%d", transferPrefix, from, len(l.all))
-	t := &transfer{from: from, to: to, amount: amount, key: key, counters: []string{key}, outcome: serial.Unknown, began: now}
+	t := &transfer{from: from, to: to, amount: amount, counters: []string{key}, entry: entry{key: key, outcome: serial.Unknown, began: now}}
 	l.all = append(l.all, t)
 	return t
 }
@@ -54,17 +77,11 @@ func (l *ledger) compare(accounts []string, values map[string][]byte, began, end
 	defer l.mu.Unlock()
 	gains := map[string]int64{}
 	for _, t := range l.all {
-		switch times, happened := values[t.key]; {
-		case !happened && t.outcome == serial.Committed && t.end < began:
-			return fmt.Errorf("an acknowledged transfer is missing: %v", t)
-		case !happened:
-		case string(times) != "1":
-			return fmt.Errorf("a transfer has happened %s times: %v", times, t)
-		case t.outcome == serial.Aborted:
-			return fmt.Errorf("a transfer that was reported as failed has happened: %v", t)
-		case t.began > end:
-			return fmt.Errorf("the state of %v has a transfer that began at %v: %v", end, t.began, t)
-		default:
+		happened, err := t.happened(values, began, end)
+		if err != nil {
+			return fmt.Errorf("%w: %v", err, t)
+		}
+		if happened {
 			gains[t.from] -= t.amount
 			gains[t.to] += t.amount
 		}

@@ -28,8 +28,16 @@ func (*redisClients) readAll(context.Context, *worker) error                    
 func (*redisClients) sawSnapshot(map[string][]byte, time.Duration, time.Duration) {}
 func (*redisClients) check()                                                      {}
 
-// step connects to some node, and sends some requests.
 func (r *redisClients) step(ctx context.Context, c *worker) {
+	r.withRedis(ctx, c, func(conn *redisConn) {
+		for i := 0; i < 3 && conn.broken == nil; i++ {
+			pick(c.rng, r.pipeline, r.pipeline, r.pipeline, r.transferIfUnchanged, r.transferByScript, r.audit)(conn, c)
+		}
+	})
+}
+
+// withRedis connects to the Redis port of some node, and calls use if that succeeds.
+func (r *run) withRedis(ctx context.Context, c *worker, use func(*redisConn)) {
 	sock, err := r.DialRedis(ctx, c.rng)
 	if err != nil {
 		sleep(ctx, 10*time.Millisecond) // clients without a pause would spin while the nodes are down
@@ -39,13 +47,11 @@ func (r *redisClients) step(ctx context.Context, c *worker) {
 	defer context.AfterFunc(r.ctx, func() { _ = sock.Close() })()
 	deadline, _ := ctx.Deadline()
 	_ = sock.SetDeadline(deadline)
-	conn := &redisConn{run: r.run, out: sock, in: bufio.NewReader(sock)}
+	conn := &redisConn{run: r, out: sock, in: bufio.NewReader(sock)}
 	if r.RedisPassword != "" {
 		_, _ = conn.do("AUTH", r.RedisPassword)
 	}
-	for i := 0; i < 3 && conn.broken == nil; i++ {
-		pick(c.rng, r.pipeline, r.pipeline, r.pipeline, r.transferIfUnchanged, r.transferByScript, r.audit)(conn, c)
-	}
+	use(conn)
 }
 
 // pipeline sends up to three commands on registers at once. The port merges their writes.

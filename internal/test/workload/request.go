@@ -17,6 +17,7 @@ import (
 const (
 	CountMany        = "operations of GetMany and PutMany"
 	CountRedisWrites = "writes acknowledged at the Redis port"
+	CountOrders      = "orders acknowledged in crowds"
 	CountDecided     = "histories of ranges, in order"
 	CountUndecided   = "histories of ranges, undecided"
 	countEvents      = "events of watches"
@@ -58,6 +59,9 @@ func (c *worker) fork() *worker {
 	other.rng = rand.New(rand.NewPCG(c.rng.Uint64(), 0))
 	return &other
 }
+
+// exempt returns c for the record of a request that may fail in a strict run.
+func (c *worker) exempt() *worker { return &worker{id: c.id} }
 
 // longLimit is longer than all attempts of the SDK and the timeouts of the nodes.
 const longLimit = 2 * time.Minute

@@ -43,7 +43,8 @@ var needs = map[Parts]struct {
 	Ranges:    {feature.Snapshots, []string{succeeded("range transaction"), succeeded("tx.List"), succeeded("snapshot page")}},
 	Copies:    {feature.WatchStarts, []string{countChanges}},
 	Redis:     {feature.ItemReads, []string{CountRedisWrites}},
-	Archiver:  {feature.Archives, nil}, // ReadAll requires that it catches up
+	Sale:      {feature.ItemReads, nil}, // callers of Rush check CountOrders
+	Archiver:  {feature.Archives, nil},  // ReadAll requires that it catches up
 }
 
 // Workload is the clients of one run. One goroutine calls its methods: Start, then Stop, ReadAll and Check in this order.
@@ -72,7 +73,7 @@ func Start(ctx context.Context, cfg Config) *Workload {
 	registers, bank := newRegisters(r), newBank(r)
 	l.parts = map[Parts]part{
 		Registers: registers, Lists: newLists(r), Bank: bank, OldKeys: &oldKeys{r}, Receipts: newReceipts(r), Locks: newLocks(r),
-		Ranges: newRanges(r), Redis: &redisClients{r, registers, bank},
+		Ranges: newRanges(r), Redis: &redisClients{r, registers, bank}, Sale: &sale{run: r, rng: r.stream(7000)},
 	}
 	l.reader = r.connect(r.Clients + 1)
 	l.connect()
@@ -161,6 +162,14 @@ func (l *Workload) work(c *worker, mean time.Duration, mix []Parts) {
 		step, cancel := context.WithTimeout(r.ctx, r.limit(limit))
 		l.parts[pick(c.rng, mix...)].step(step, c)
 		cancel()
+	}
+}
+
+// Rush sends a crowd of buyers to a few hot keys, if the part Sale has started. It returns in the midst of the crowd, after at most a second,
+// so that the caller's next fault meets long queues.
+func (l *Workload) Rush() {
+	if l.started&Sale != 0 {
+		l.parts[Sale].(*sale).rush(l.clients, &l.lanes)
 	}
 }
 

@@ -170,3 +170,13 @@ func TestLastReadOfTheFencedKeysMustSucceed(t *testing.T) {
 	s.ReadAll(true, s.reader.Client)
 	s.want(t, "cannot be read")
 }
+
+func TestStrictRunLetsACrowdBeRefusedOnlyForContention(t *testing.T) {
+	for answer, want := range map[error]string{api.ErrConflict: "", api.ErrOverloaded: "", api.ErrUnavailable: forbidden, api.ErrUnknownOutcome: forbidden} {
+		s := newStepped(t, Sale, true)
+		s.answer(answer)
+		sale := s.parts[Sale].(*sale)
+		sale.add(t.Context(), s.reader, sale.draw(s.reader, cart{articles: 1}), nil)
+		s.want(t, want)
+	}
+}
