@@ -32,6 +32,7 @@ var (
 	onlyFlag     = flag.String("only", "", "draw only from these actions, separated by commas")
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
 	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
+	crowdsFlag   = flag.Int("crowds", 4, "one in so many actions meets a crowd on hot keys; 0: none")
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
@@ -90,6 +91,9 @@ func TestWholeNodes(t *testing.T) {
 				if passed && total[workload.CountRedisWrites] == 0 {
 					t.Error("the Redis port has acknowledged no write")
 				}
+				if passed && *crowdsFlag > 0 && total[workload.CountOrders] == 0 {
+					t.Error("no order of a crowd was acknowledged")
+				}
 				if passed {
 					checkThresholds(t, drawShape(r.seed, r.only).thresholds, total)
 				}
@@ -134,7 +138,7 @@ func hunt(t *testing.T) {
 // runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
-		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag))
+		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag))
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -153,8 +157,8 @@ func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bo
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t\n%s",
-			seed, err, seed, only, *largeFlag, &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -seed %d -only=%s -large=%t -crowds=%d\n%s",
+			seed, err, seed, only, *largeFlag, *crowdsFlag, &report)
 	}
 	return err == nil
 }

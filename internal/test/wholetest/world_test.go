@@ -123,6 +123,9 @@ func (w *world) playFaults() {
 	for step := 0; step < w.shape.steps && !w.failed(); step++ {
 		w.rng = rand.New(rand.NewPCG(w.shape.seed, uint64(step)+2))
 		w.pass(pick(w.rng, 0, between(w.rng, 0, time.Second), between(w.rng, 0, 5*time.Second), between(w.rng, 0, 15*time.Second)))
+		if *crowdsFlag > 0 && step%*crowdsFlag == 0 {
+			w.load.Rush()
+		}
 		w.act()
 	}
 	w.pass(3 * time.Second)
