@@ -67,6 +67,7 @@ func upgradeFrom(t *testing.T, commit string) {
 			if i > 0 { // the builds are mixed
 				l.require(transfers)
 			}
+			l.Rush()
 			if p.Binary == old {
 				l.Excuse(func() { replaceBuild(f, i, path) })
 			} else {
@@ -75,11 +76,16 @@ func upgradeFrom(t *testing.T, commit string) {
 		}
 	}
 	if level < feature.Newest {
+		l.Rush()
 		raiseLevel(f, c)
 		l.Raise(feature.Newest)
 	}
+	l.Rush()
 	l.require(l.Progress(workload.All, 2))
 	l.finish(f.Nodes...)
+	if level >= release.LatestLevel && l.trace.Counts()[workload.CountOrders] == 0 {
+		t.Error("no order of a crowd was acknowledged")
+	}
 	sameReplicas(f)
 	if level < feature.Newest {
 		cannotGoBack(t, f, old)
