@@ -61,6 +61,8 @@ const (
 	NumberGroups Number = 34 // unused partition, groups → the members of those that the node leads, both JSON; since level 9
 	NumberStart  Number = 35 // unused partition, what a start changes in the metadata group as JSON → nothing; since level 9
 
+	NumberRangeCut Number = 38 // unused partition, a step of package rangecut → its result, both JSON; since level 11
+
 	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
 
 	NumberAskPort Number = 45 // unused partition, question of a Redis port → its answer; since level 9

@@ -52,4 +52,5 @@ const (
 	NarrowLosses Level = 10 // the engine stores the prefixes of a table's keys and the table of each loss; previews count what salvage would save
 
 	WaitingLastAgents Level = 11 // leaders let a last agent wait while its queue moves, so every attempt may have one
+	RangeCuts         Level = 11 // a snapshot that keeps meeting writes freezes its range at the leaders
 )
