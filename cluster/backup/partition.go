@@ -38,6 +38,15 @@ func Apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []
 
 // ApplyAndName is Apply, and also returns the keys that the commits have changed or let expire.
 func ApplyAndName(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, [][]byte, error) {
+	return apply(view, p, clock, txns, true)
+}
+
+// ApplyAndNameWrites is Apply, and also returns the keys that the commits have put or deleted.
+func ApplyAndNameWrites(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled) (engine.Reader, [][]byte, error) {
+	return apply(view, p, clock, txns, false)
+}
+
+func apply(view engine.Reader, p ring.PartitionID, clock command.Millis, txns []Settled, nameExpired bool) (engine.Reader, [][]byte, error) {
 	if len(txns) == 0 {
 		return view, nil, nil
 	}
@@ -62,6 +71,7 @@ func ApplyAndName(view engine.Reader, p ring.PartitionID, clock command.Millis, 
 		}
 	}
 	changes, err := change.Decode(part.TakeChanges(), 0)
+	changes = slices.DeleteFunc(changes, func(c change.Change) bool { return c.Kind == change.Expire && !nameExpired })
 	keys := make([][]byte, len(changes))
 	for i := range changes {
 		keys[i] = slices.Clone(changes[i].Key)

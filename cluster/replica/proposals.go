@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -40,6 +41,33 @@ func (r *Replica) HasPending(match func(Tag) bool) bool {
 		}
 	}
 	return false
+}
+
+// Barrier returns a function that reports whether all proposals of this term before the call are applied or dropped. It writes no entry.
+// The function is valid until the term ends.
+func (r *Replica) Barrier() (passed func() bool) {
+	if r.barrier == nil {
+		r.barrier = new(uint64(math.MaxUint64))
+	}
+	index := r.barrier
+	if len(r.queue) == 0 {
+		r.placeBarrier()
+	}
+	return func() bool { return r.applied >= *index }
+}
+
+// placeBarrier sets the index of a waiting barrier. All proposals must have theirs.
+func (r *Replica) placeBarrier() {
+	if r.barrier == nil {
+		return
+	}
+	var last uint64
+	for index, p := range r.unapplied {
+		if p.term == r.term {
+			last = max(last, index)
+		}
+	}
+	*r.barrier, r.barrier = last, nil
 }
 
 // propose passes the queued proposals to raft. raft refuses all of them if too many entries are uncommitted, or during a

@@ -68,6 +68,7 @@ func (r *Replica) Ready() Ready {
 	if len(r.proposed) > 0 || r.raftReady() {
 		r.ready(&rd)
 	}
+	r.placeBarrier()
 	return rd
 }
 

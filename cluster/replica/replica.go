@@ -136,6 +136,7 @@ type Replica struct {
 	refused   []Tag               // tags of proposals that raft refused
 	proposed  []Tag               // tags of proposals that raft accepted since the last Ready, in order
 	unapplied map[uint64]proposal // own proposals in the log, by index
+	barrier   *uint64             // of Barrier: the index that the last entry of queue will get; nil if nobody asks
 
 	committed committedLog
 	matched   leadership      // whose log is known to continue the committed entries

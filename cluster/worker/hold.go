@@ -19,7 +19,7 @@ type hold struct {
 	proposals []heldProposal // in the order of arrival
 }
 
-// heldProposal is a command to be proposed when the hold ends. op is nil for maintenance.
+// heldProposal is a command to be proposed when a hold or a freeze ends. op is nil for maintenance.
 type heldProposal struct {
 	l    *leader
 	data []byte
@@ -85,11 +85,16 @@ func (h *hold) release() {
 	waiting := h.proposals
 	*h = hold{ended: h.id}
 	for _, p := range waiting {
-		if p.op != nil {
-			p.l.propose(p.op)
-		} else if !p.l.proposeData(p.data) {
-			p.l.proposed = maintenanceProposals{} // it may be among them
-		}
+		p.propose()
+	}
+}
+
+// propose proposes the command, unless a hold or a freeze delays it again.
+func (p heldProposal) propose() {
+	if p.op != nil {
+		p.l.propose(p.op)
+	} else if !p.l.proposeOrDelay(p.data) {
+		p.l.proposed = maintenanceProposals{} // it may be among them
 	}
 }
 

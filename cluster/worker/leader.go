@@ -30,6 +30,7 @@ type leader struct {
 
 // leaderShared is what the leaders on a node have in common.
 type leaderShared struct {
+	freezes       freezes
 	hold          hold
 	expiryDelay   expiryDelay
 	commitLatency time.Duration        // moving average, from proposing to applying
@@ -49,6 +50,7 @@ func newLeader(g *group, shared *leaderShared) *leader {
 // close fails all requests that wait at the leader, and leaves it empty. The term has ended, or the state machine has stopped.
 func (l *leader) close(err error) {
 	l.dropHeld()
+	l.dropFrozen()
 	for _, op := range l.commits {
 		l.g.finish(op, err)
 	}

@@ -69,9 +69,9 @@ func (l *leader) unlocked(data []byte) bool {
 	return free && err == nil
 }
 
-// propose stamps a command with the partition clock and proposes it, after the end of a hold.
+// propose stamps a command with the partition clock and proposes it, after the end of a hold or a freeze.
 func (l *leader) propose(op *Op) {
-	if l.delayHeld(nil, op) {
+	if l.delayHeld(nil, op) || l.delayFrozen(op.Data, op) {
 		return
 	}
 	op.proposedAt = l.now
@@ -92,7 +92,11 @@ func (l *leader) proposeMaintenance(c *command.Command) bool {
 	if !verified && l.g.verifyCommand(data) != nil {
 		return false
 	}
-	return l.delayHeld(data, nil) || l.proposeData(data)
+	return l.proposeOrDelay(data)
+}
+
+func (l *leader) proposeOrDelay(data []byte) bool {
+	return l.delayHeld(data, nil) || l.delayFrozen(data, nil) || l.proposeData(data)
 }
 
 func (l *leader) proposeData(data []byte) bool {

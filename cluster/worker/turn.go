@@ -7,6 +7,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.now = max(w.now, now)
 	w.ticks++
 	w.leaders.hold.endIfLate(w.now)
+	w.leaders.freezes.endLate(w.now)
 	w.backup.update(w.replicas.sorted)
 	w.expireDelays() // a tick ends all delays, even if the caller's clock stands still
 	w.groupCommit.until = w.now
@@ -42,6 +43,7 @@ func (w *Worker) Turn(now time.Duration) error {
 	if err := w.runPasses(); err != nil {
 		return err
 	}
+	w.leaders.freezes.answer()
 	for _, g := range late {
 		g.sendUpdates()
 	}
