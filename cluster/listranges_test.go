@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -27,8 +29,9 @@ type listedCluster struct {
 	stored map[string]string
 }
 
-func newListedCluster(t *testing.T, nodes, replicas int) *listedCluster {
-	c := &listedCluster{newTestCluster(t, nodes, func(cfg *Config) { cfg.Partitions, cfg.Replicas = 16, replicas }), make(map[string]string)}
+func newListedCluster(t *testing.T, nodes, replicas int, changes ...func(*Config)) *listedCluster {
+	changes = append(changes, func(cfg *Config) { cfg.Partitions, cfg.Replicas = 16, replicas })
+	c := &listedCluster{newTestCluster(t, nodes, changes...), make(map[string]string)}
 	for _, n := range c.nodes {
 		c.wait("the index", func() bool {
 			v := n.engine.View()
@@ -180,11 +183,20 @@ func TestListingsReadTheIndexOnlyIfItIsComplete(t *testing.T) {
 	})
 }
 
+// belowRangeCuts keeps a cluster at the last level at which snapshots pause.
+func belowRangeCuts(cfg *Config) {
+	parts := machine.PartsOf(cfg.Machine)
+	parts.FoundingLevel = feature.RangeCuts - 1
+	if cfg.Machine, cfg.UpgradeWait = machine.Of(parts), time.Hour; cfg.Name == "n1" {
+		cfg.Expect = 1
+	}
+}
+
 func TestSnapshotAndLocks(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
-		c := newListedCluster(t, 2, 2)
+		c := newListedCluster(t, 2, 2, belowRangeCuts)
 		c.store("a", "1")
 		c.store("b", "2")
 		c.store("{t}1", "3")

@@ -22,6 +22,7 @@ var layers = []string{
 	// The parts of a node, and the node.
 	"cluster/datadir", "cluster/diskspace", "cluster/formation", "cluster/replicacheck", "cluster/scrub", "cluster/transfer",
 	"cluster/router", "cluster/internal/keyread", "cluster/executor", "cluster/offline", "cluster/internal/rangeread",
+	"cluster/internal/rangecut",
 	"cluster/internal/fanout", "cluster/internal/pinned", "cluster/internal/keys", "cluster/internal/listing", "cluster/internal/tokens",
 	"cluster/internal/backups", "cluster/history", "cluster/internal/control", "cluster/selfcheck",
 	"cluster/health", "cluster/internal/replicacount", "cluster/monitor", "cluster/internal/balancer", "cluster/internal/local",

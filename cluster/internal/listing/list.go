@@ -11,11 +11,12 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/pinned"
+	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // List asks for one page of the keys in [Start, End), in byte order over all partitions.
@@ -56,14 +57,16 @@ type Page struct {
 type Lister struct {
 	cfg          Config
 	store        *keys.Store
-	views        *pinned.Registry[engine.View] // of the streams of all nodes (S4)
+	views        *pinned.Registry[*rangecut.View] // of the streams of all nodes (S4)
 	snapshotStep router.Method[snapshotRequest, snapshotResponse]
+	cutStep      router.Method[rangecut.Request, cutResponse]
+	turns        *rangecut.Turns
 }
 
 // New returns the Lister of a node.
 func New(cfg Config, store *keys.Store) *Lister {
 	r := &Lister{cfg: cfg, store: store}
-	r.views = pinned.New[engine.View](pinned.Config{
+	r.views = pinned.New[*rangecut.View](pinned.Config{
 		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
 		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),
 	})
@@ -71,6 +74,8 @@ func New(cfg Config, store *keys.Store) *Lister {
 	r.snapshotStep = router.Register(r.cfg.Router, router.NumberSnapshot,
 		encodeSnapshotRequest, decodeSnapshotRequest, encodeSnapshotResponse, decodeSnapshotResponse, r.snapshotLocal)
 	r.cfg.Router.HandleAsync(router.NumberSnapshotNotice, r.handleNotice)
+	r.turns = rangecut.NewTurns(sched.System{}, r.cfg.Router.LongestRoundTrip)
+	r.cutStep = router.RegisterJSON(r.cfg.Router, router.NumberRangeCut, r.cutLocal)
 	return r
 }
 

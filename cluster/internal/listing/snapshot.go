@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
+	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -74,11 +75,15 @@ const transferRoundTrips = 5
 func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 	l := s.list
 	s.leaderless.Store(nil)
+	s.busy = false
 	reader, keys := s.reader(), rangeread.Range{Start: l.Start, End: l.End}
 	if l.Stream == nil {
 		page, err := rangeread.ReadPage(ctx, reader, s, rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse})
 		if large, ok := errors.AsType[*largeValuesError](err); ok {
 			return s.pageFromViews(ctx, large.next)
+		}
+		if s.busy = errors.Is(err, rangeread.ErrBusy); s.busy {
+			return s.pageFromViews(ctx, nil)
 		}
 		return Page(page), err
 	}
@@ -89,7 +94,19 @@ func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 }
 
 func (s *snapshotRead) reader() rangeread.Reader {
-	return rangeread.Reader{Scheduler: sched.System{}, Cluster: s, RoundTrip: s.lister.cfg.Router.LongestRoundTrip()}
+	cfg := &s.lister.cfg
+	return rangeread.Reader{Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(), CanCut: cfg.Level() >= feature.RangeCuts}
+}
+
+// openViews opens the views of one moment: without delaying a write if it can, and otherwise by a cut (S3).
+func (s *snapshotRead) openViews(ctx context.Context, reader rangeread.Reader, keys rangeread.Range) (uint64, []rangeread.Share, error) {
+	if !s.busy {
+		id, shares, err := reader.OpenViews(ctx, s, keys)
+		if s.busy = errors.Is(err, rangeread.ErrBusy); !s.busy {
+			return id, shares, err
+		}
+	}
+	return rangecut.Reader{Scheduler: reader.Scheduler, Cluster: s, RoundTrip: reader.RoundTrip}.OpenViews(ctx, keys)
 }
 
 // open opens the views unless they are open.
@@ -97,7 +114,7 @@ func (s *SnapshotStream) open(ctx context.Context, reader rangeread.Reader, read
 	if s.read != nil {
 		return nil
 	}
-	id, shares, err := reader.OpenViews(ctx, read, keys)
+	id, shares, err := read.openViews(ctx, reader, keys)
 	if err == nil {
 		*s = SnapshotStream{read, id, shares}
 	}
@@ -141,13 +158,14 @@ func (r *Lister) callSnapshot(ctx context.Context, to ring.NodeID, req snapshotR
 	return resp, err
 }
 
-// snapshotRead connects one request of package rangeread to the nodes: it implements Cluster, Items and Views.
+// snapshotRead connects one request of package rangeread to the nodes: it implements Cluster, Items and Views, and rangecut.Cluster.
 type snapshotRead struct {
 	lister     *Lister
 	partitions []ring.PartitionID // nil for all
 	list       List
 	nodes      int  // that the present attempt asks
 	repeated   bool // it is not the first one
+	busy       bool // the range keeps changing, so it takes a cut
 	claim      *budget.Claim
 	before     int64 // what claim had before the request
 	// leaderless is since when attempts have failed for want of a leader. It is nil once an attempt has reached its verification.
@@ -163,9 +181,7 @@ func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
 	if s.repeated = attempt > 0; s.repeated {
 		s.claim.Reuse(s.before)
 	}
-	for _, share := range s.lister.cfg.Router.Shares(s.partitions, attempt) {
-		shares = append(shares, rangeread.Share(share))
-	}
+	shares = s.Leaders(s.partitions, attempt)
 	s.nodes, s.testimonies = len(shares), make(map[ring.NodeID]testimony, len(shares))
 	return shares
 }
@@ -177,17 +193,22 @@ func (s *snapshotRead) ask(ctx context.Context, to ring.NodeID, req snapshotRequ
 		return snapshotResponse{}, s.noLeader(req.partitions)
 	}
 	resp, err := r.callSnapshot(ctx, to, req)
-	again := fanout.Reroute(r.cfg.Router, router.Share{Node: to, Partitions: req.partitions}, resp.notLed, resp.leaders, err)
+	return resp, s.stepError(router.Share{Node: to, Partitions: req.partitions}, &resp, err)
+}
+
+// stepError returns what a node's answer or error means for the attempt, and updates the router.
+func (s *snapshotRead) stepError(asked router.Share, resp *snapshotResponse, err error) error {
+	again := fanout.Reroute(s.lister.cfg.Router, asked, resp.notLed, resp.leaders, err)
 	switch {
 	case len(again) > 0:
-		return resp, s.noLeader(again)
+		return s.noLeader(again)
 	case s.retriesDamage(err):
-		return resp, fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
+		return fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
 	case resp.changed:
 		s.leaderless.Store(nil)
-		return resp, rangeread.ErrChanged
+		return rangeread.ErrChanged
 	}
-	return resp, err
+	return err
 }
 
 // noLeader returns the error of an attempt that has found no leader for partitions: ErrMoved at first, and then errElection.
@@ -222,8 +243,10 @@ func (s *snapshotRead) Complete(ctx context.Context, items []Item) ([]Item, erro
 		return nil, err
 	}
 	page := Page{Items: items}
-	err := s.lister.getOmitted(ctx, &page)
-	if errors.Is(err, worker.ErrLocked) {
+	fetch, cancel := context.WithTimeout(ctx, maxFetchWait)
+	defer cancel()
+	err := s.lister.getOmitted(fetch, &page)
+	if errors.Is(err, worker.ErrLocked) || err != nil && fetch.Err() != nil && ctx.Err() == nil {
 		err = rangeread.ErrChanged
 	}
 	return page.Items, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/keyread"
+	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
@@ -63,8 +64,8 @@ func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snap
 // viewLocal executes a step that opens or reads a view.
 func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snapshotResponse, err error) {
 	if req.step == stepPage {
-		err = r.views.Use(context.WithoutCancel(ctx), req.id, func(v engine.View) error { // it waits only for a local scan
-			return r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse)
+		err = r.views.Use(context.WithoutCancel(ctx), req.id, func(v *rangecut.View) error { // it waits only for a local scan
+			return r.scanKept(ctx, v, req.scanRequest, &resp.scanResponse)
 		})
 		if err == nil && len(resp.notLed) > 0 { // openMarked has seen all replicas in this view
 			err = fmt.Errorf("the view of a snapshot lacks partition %d", resp.notLed[0])
@@ -76,7 +77,7 @@ func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snaps
 	case v == nil:
 		return resp, err
 	case req.step == stepOpen:
-		return resp, r.views.Keep(req.id, v)
+		return resp, r.views.Keep(req.id, &rangecut.View{View: v})
 	}
 	defer v.Close()
 	err = r.scanView(ctx, v, nil, req.scanRequest, &resp.scanResponse)

@@ -11,6 +11,9 @@ import (
 // maxFetchTime is how long the first attempt of a page may wait for the large values that other nodes have omitted.
 const maxFetchTime = 20 * time.Millisecond
 
+// maxFetchWait ends that attempt if the values take much longer, as in a lock queue. The next one reads them from views.
+const maxFetchWait = 10 * maxFetchTime
+
 // largeValuesError ends the attempts of a page whose values take too long to fetch: the range would change meanwhile.
 type largeValuesError struct {
 	next []byte // where the page has ended, as Page.Next
@@ -65,6 +68,7 @@ func (s *snapshotRead) readViews(ctx context.Context, l List) (page Page, full b
 	}
 	for rest := l; ; rest = l.from(page.Next) {
 		rest.Limit = l.Limit - len(page.Items)
+		rest.Continued = l.Continued || page.Next != nil // a round by the index passes only a few expired keys
 		more, err := views.page(ctx, rest)
 		if err != nil {
 			return Page{}, false, err

@@ -30,8 +30,8 @@ type Items[T any] interface {
 	Describe(item *T) (key []byte, size int)
 }
 
-// ReadPage returns a page as of one moment during the call. It has a Next only if it has reached a limit of q. Errors: ErrNoMoment, and
-// those of the interfaces.
+// ReadPage returns a page as of one moment during the call. It has a Next only if it has reached a limit of q. Errors: ErrBusy,
+// ErrNoMoment, and those of the interfaces.
 func ReadPage[T any](ctx context.Context, r Reader, items Items[T], q Query) (page Page[T], err error) {
 	err = r.repeat(ctx, q.Range, func(shares []Share) (err error) {
 		a := attempt[T]{Reader: r, items: items, shares: shares, marks: make([][]Mark, len(shares))}

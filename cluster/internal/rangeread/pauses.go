@@ -27,8 +27,8 @@ func PauseLength(roundTrip time.Duration) time.Duration {
 	return min(MaxPause+pauseRoundTrips*roundTrip, longestPause)
 }
 
-// Pauses are the ranges whose writes a node delays for readers (S3). Only the requests of clients may wait for them, before they are
-// routed: then they hold no locks. It is safe for concurrent use.
+// Pauses are the ranges whose writes a node delays for readers below feature level 11 (S3). Only the requests of clients may wait for
+// them, before they are routed: then they hold no locks. It is safe for concurrent use.
 type Pauses struct {
 	sched sched.Scheduler
 	some  atomic.Bool // len(pauses) > 0

@@ -29,11 +29,14 @@ type Reader struct {
 	Scheduler sched.Scheduler
 	Cluster   Cluster
 	RoundTrip time.Duration // the longest one to another node
+	CanCut    bool          // all nodes know package rangecut: the Reader returns ErrBusy in place of pausing
 }
 
 const (
 	// failuresBeforePause lets a single write that meets a reader delay no other writer.
 	failuresBeforePause = 2
+	// failuresBeforeCut is higher, because a cut also delays writes that have no time to wait.
+	failuresBeforeCut = 3
 	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
 	minWait = time.Millisecond
 	maxWait = 32 * time.Millisecond
@@ -43,7 +46,7 @@ const (
 // reader would delay every write of the range until its timeout.
 func (r Reader) pauseInterval() time.Duration { return 2 * PauseLength(r.RoundTrip) }
 
-// repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and pauses the range if that takes too many (S3).
+// repeat calls attempt until it returns neither ErrChanged nor ErrMoved, and gives up or pauses the range if that takes too many (S3).
 func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Share) error) error {
 	var (
 		pause     uint64 // the last one; 0 if there was none
@@ -62,7 +65,10 @@ func (r Reader) repeat(ctx context.Context, keys Range, attempt func(shares []Sh
 			return last
 		case errors.Is(err, ErrChanged):
 			last = ErrNoMoment
-			if failures++; failures >= failuresBeforePause && !r.Scheduler.Now().Before(nextPause) {
+			if failures++; r.CanCut && failures >= failuresBeforeCut {
+				return ErrBusy
+			}
+			if !r.CanCut && failures >= failuresBeforePause && !r.Scheduler.Now().Before(nextPause) {
 				pause, nextPause, wait = r.Scheduler.Seed()|1, r.Scheduler.Now().Add(r.pauseInterval()), minWait
 				r.Cluster.Pause(pause, keys)
 			}
@@ -114,7 +120,7 @@ type Views interface {
 }
 
 // OpenViews opens views that together show a range as of one moment during the call (S4). The caller reads the partitions of each share
-// in the view of its node, and must close the views. Errors: ErrNoMoment, and those of the interfaces.
+// in the view of its node, and must close the views. Errors: ErrBusy, ErrNoMoment, and those of the interfaces.
 func (r Reader) OpenViews(ctx context.Context, views Views, keys Range) (id uint64, open []Share, err error) {
 	err = r.repeat(ctx, keys, func(shares []Share) error {
 		id, open = r.Scheduler.Seed(), shares

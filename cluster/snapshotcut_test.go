@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/internal/listing"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// Two transactions stay in doubt, so only a cut finds a moment. One has committed in another partition, and the other lacks its vote there.
+func TestSnapshotSettlesTransactionsInDoubt(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newListedCluster(t, 2, 2)
+		for _, key := range []string{"a", "b", "{t}1", "{t}2", "{t}3", "{t}5", "{t}7"} {
+			c.store(key, "old")
+		}
+		n, large := c.nodes[0], strings.Repeat("x", 100<<10)
+		both := []ring.PartitionID{n.Ring().Partition([]byte("{t}")), n.Ring().Partition([]byte("a"))}
+		sorted := slices.Sorted(slices.Values(both))
+		send := func(kind command.Kind, seq uint64, at int, ops ...command.TxnOp) {
+			txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: seq}, Attempt: 1, Primary: sorted[0]}
+			if kind == command.KindPrepare {
+				txn.Prepare = &command.Prepare{Protocol: command.Auto, Participants: sorted, Partitions: 16, Then: ops}
+			} else {
+				txn.Decision = command.DecideThen
+			}
+			_, err := n.Transact(t.Context(), both[at], command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+			c.must(fmt.Sprint(kind), err)
+		}
+		put := func(key, value string) command.TxnOp {
+			return command.TxnOp{Kind: command.OpPut, Key: []byte(key), Value: []byte(value), TTL: command.Millis(time.Hour.Milliseconds())}
+		}
+		pop := command.TxnOp{Kind: command.OpDeleteRange, Key: []byte("{t}"), Range: &command.Range{Limit: 2}}
+		send(command.KindPrepare, 1, 0, pop, put("{t}4", large), put("{t}5", "new"), put("{t}8", "new"))
+		send(command.KindPrepare, 1, 1, put("a", "new"))
+		send(command.KindCommit, 1, 1)
+		send(command.KindPrepare, 2, 0, put("{t}6", "never"), put("{t}7", "never"))
+		delete(c.stored, "{t}1")
+		delete(c.stored, "{t}2")
+		c.stored["a"], c.stored["{t}4"], c.stored["{t}5"], c.stored["{t}8"] = "new", large, "new", "new"
+		for i := range 32 {
+			l := prefixList([]string{"", "{t}"}[i&1], []int{1, 100}[i>>1&1])
+			l.Snapshot, l.Reverse, l.KeysOnly = true, i&4 != 0, i&8 != 0
+			var stream listing.SnapshotStream
+			if i&16 != 0 {
+				l.Stream = &stream
+			}
+			c.check(c.nodes[i%3%2], l, nil)
+			stream.Close()
+		}
+	})
+}
