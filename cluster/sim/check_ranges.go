@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	calmTime    = 800 * time.Millisecond // of each of the two loads of checkProgress
+	calmTime    = 800 * time.Millisecond // of each of the loads of checkProgress
 	calmTimeout = 8 * time.Second
 	// maxCalmTxn is how long a transaction may take in a calm cluster. Only a deadline ends a deadlock, which takes longer.
 	maxCalmTxn = calmTimeout / 2
@@ -27,7 +27,7 @@ func (l *rangeWorkload) checkProgress() {
 	w := l.w
 	l.awaitClients()
 	l.calm, w.clientDisconnectRate, w.cfg.MaxFsyncTime = true, 0, min(w.cfg.MaxFsyncTime, 2*time.Millisecond)
-	for _, start := range []func(stopped func() bool){w.startRangeClients, l.startBusyWriters} {
+	for _, start := range []func(stopped func() bool){w.startRangeClients, l.startBusyWriters, l.startSlowCuts} {
 		end := w.now + calmTime
 		l.newDataset()
 		start(func() bool { return w.now > end })
@@ -56,16 +56,20 @@ func (l *rangeWorkload) checkCalmTxn(t *clientTxn, took time.Duration) {
 	}
 }
 
-// startBusyWriters starts writers that leave a range no quiet moment, and a reader. One pause must be enough for it: the writers do
-// not conflict, so their running transactions end within milliseconds.
+// startBusyWriters starts writers that leave a range no quiet moment, and a reader. One cut must be enough for it. So must one pause
+// if the writers do not conflict: then their running transactions end within milliseconds.
 func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 	w := l.w
 	d := l.current()
 	for w.cfg.Partitions > 1 && d.partitionOf(d.tags[0]) == d.partitionOf(d.tags[1]) {
 		d = l.newDataset()
 	}
+	d.mustCut = w.chance(0.5)
 	for i := range keysOfTag {
 		c, name := w.newRangeClient(i), strconv.Itoa(i)
+		if d.mustCut { // the writers wait for each other
+			name = "0"
+		}
 		l.repeat(stopped, 10*time.Millisecond, func(then func()) {
 			c.transact(d, sortedmap.Do(d.put(d.tags[0]+name), d.put(d.tags[1]+name)), then)
 		})
@@ -73,11 +77,22 @@ func (l *rangeWorkload) startBusyWriters(stopped func() bool) {
 	reader := w.newRangeClient(keysOfTag)
 	l.repeat(stopped, 30*time.Millisecond, func(then func()) {
 		reader.readSnapshot(d, w.randomNode(), sortedmap.List(sortedmap.Prefix(d.prefix), 0), func(s *snapshotRead) {
-			if s == nil || s.pauses > 1 {
-				w.violate("a snapshot has found no moment during its pause, without any fault")
+			if s == nil || s.pauses > 1 || s.cuts > 1 {
+				w.violate("a snapshot has found no moment during its pause or cut, without any fault")
 			}
 			then()
 		})
+	})
+}
+
+// startSlowCuts starts a writer, and a reader whose steps reach the nodes so far apart that several writes fit between them.
+func (l *rangeWorkload) startSlowCuts(stopped func() bool) {
+	w, d := l.w, l.current()
+	d.mustCut, d.slowCuts = true, true
+	writer, reader := w.newRangeClient(0), w.newRangeClient(1)
+	l.repeat(stopped, 10*time.Millisecond, func(then func()) { writer.writeKey(d, then) })
+	l.repeat(stopped, 30*time.Millisecond, func(then func()) {
+		reader.readSnapshot(d, w.randomNode(), sortedmap.List(sortedmap.Prefix(d.prefix), 0), func(*snapshotRead) { then() })
 	})
 }
 

@@ -73,8 +73,10 @@ type snapshotRead struct {
 	keys        rangeread.Range
 	stalls      float64 // how often a goroutine of a leader waits for long, so that whole transactions pass it
 	losesPauses bool
+	mustCut     bool
 	calm        bool // see checkProgress
 	pauses      int  // that it has asked for
+	cuts        int  // attempts
 	views       map[uint64][]sortedmap.Item
 }
 
@@ -88,12 +90,14 @@ func (d *dataset) newSnapshotRead(gateway *node, span sortedmap.Span) *snapshotR
 	w := d.l.w
 	s := &snapshotRead{
 		scheduler: gateway.sched, partitions: w.allGroups()[1:], keys: rangeread.Range{Start: []byte(span.Start), End: []byte(span.End)},
-		calm: d.l.calm, views: make(map[uint64][]sortedmap.Item),
+		calm: d.l.calm, mustCut: d.mustCut, views: make(map[uint64][]sortedmap.Item),
 	}
 	if prefix := d.prefixOf(span); ring.HasTag([]byte(prefix)) {
 		s.partitions = []ring.PartitionID{d.partitionOf(prefix)}
 	}
 	switch {
+	case d.slowCuts:
+		s.stalls = 0.4
 	case s.calm:
 	case d.slow:
 		s.stalls, s.losesPauses = 0.5, true
@@ -105,14 +109,22 @@ func (d *dataset) newSnapshotRead(gateway *node, span sortedmap.Span) *snapshotR
 
 func (s *snapshotRead) list(ctx context.Context, op sortedmap.Op) (rangeread.Page[sortedmap.Item], error) {
 	reader, q := rangeread.Reader{Scheduler: s, Cluster: s}, s.everything()
-	if op.Limit > 0 {
+	switch {
+	case op.Limit > 0:
 		q.Limit, q.Reverse = op.Limit, op.Reverse
-	} else if s.n.w.chance(0.2) {
+	case s.mustCut || !s.losesPauses && s.n.w.chance(0.4):
+		items, err := s.cut(ctx)
+		return sortedPage(items), err
+	case s.n.w.chance(0.2):
 		id, _, err := reader.OpenViews(ctx, s, s.keys)
-		slices.SortFunc(s.views[id], func(a, b sortedmap.Item) int { return strings.Compare(a.Key, b.Key) })
-		return rangeread.Page[sortedmap.Item]{Items: s.views[id]}, err
+		return sortedPage(s.views[id]), err
 	}
 	return rangeread.ReadPage(ctx, reader, s, q)
+}
+
+func sortedPage(items []sortedmap.Item) rangeread.Page[sortedmap.Item] {
+	slices.SortFunc(items, func(a, b sortedmap.Item) int { return strings.Compare(a.Key, b.Key) })
+	return rangeread.Page[sortedmap.Item]{Items: items}
 }
 
 func (s *snapshotRead) everything() rangeread.Query {
@@ -120,9 +132,12 @@ func (s *snapshotRead) everything() rangeread.Query {
 }
 
 // Shares implements rangeread.Cluster.
-func (s *snapshotRead) Shares(attempt int) (shares []rangeread.Share) {
+func (s *snapshotRead) Shares(attempt int) []rangeread.Share { return s.Leaders(s.partitions, attempt) }
+
+// Leaders implements rangecut.Cluster.
+func (s *snapshotRead) Leaders(partitions []ring.PartitionID, attempt int) (shares []rangeread.Share) {
 	led := make(map[ring.NodeID][]ring.PartitionID)
-	for _, p := range s.partitions {
+	for _, p := range partitions {
 		id := (&request{w: s.n.w, gateway: s.n, group: p, attempt: attempt}).chooseTarget()
 		if s.calm { // a hint that was dropped must not cost the reader its pause
 			if leader, _ := s.n.w.leaderOf(p); leader != nil {

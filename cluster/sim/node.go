@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ringkv/ringkv/cluster/internal/rangecut"
 	"github.com/ringkv/ringkv/cluster/internal/rangeread"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/worker"
@@ -55,6 +56,7 @@ type node struct {
 	txns        *txnService // nil if Config.TxnClients is negative
 	changes     *changeLog
 	rangePauses *rangeread.Pauses
+	cutTurns    *rangecut.Turns
 	inTurn      bool    // the worker is running a turn
 	unsynced    []Point // points of commands proposed since the last sync of the log
 	readService
@@ -113,6 +115,7 @@ func (n *node) start() {
 	}
 	n.sched = newScheduler(n)
 	n.rangePauses = rangeread.NewPauses(n.sched)
+	n.cutTurns = rangecut.NewTurns(n.sched, func() time.Duration { return 0 })
 	if n.w.cfg.TxnClients > 0 {
 		n.txns = newTxnService(n)
 	}

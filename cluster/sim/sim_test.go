@@ -182,6 +182,7 @@ func missingFaults(s sim.Stats) (kinds []string) {
 		{"stale tokens refused", s.LocksLost + s.GuardedRefused}, {"compared replicas", s.ReplicaChecks},
 		{"transactions with ranges over several groups", s.RangeTxnsAcross}, {"replayed answers with ranges", s.RangeReplays},
 		{"listed keys", s.RangeKeysListed}, {"deleted ranges", s.RangeKeysDeleted}, {"false counts", s.CountsFailed},
+		{"cuts of ranges", s.RangeCuts}, {"writes that cuts have settled", s.RangeCutWrites},
 		{"snapshots of ranges", s.RangeSnapshots}, {"paused ranges", s.RangePauses}, {"scans of the index", s.IndexScans},
 	} {
 		if c.n == 0 {

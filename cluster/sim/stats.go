@@ -71,6 +71,8 @@ type RangeStats struct {
 	RangeSnapshots       int // pages and streams
 	RangeSnapshotsFailed int
 	RangePauses          int
+	RangeCuts            int
+	RangeCutWrites       int // that cuts have taken from transactions in doubt
 	IndexScans           int
 	DatasetsChecked      int           // histories that are strictly serializable
 	DatasetsUndecided    int           // histories for which the search was given up
@@ -106,6 +108,8 @@ func (s *RangeStats) add(o *RangeStats) {
 	s.RangeSnapshots += o.RangeSnapshots
 	s.RangeSnapshotsFailed += o.RangeSnapshotsFailed
 	s.RangePauses += o.RangePauses
+	s.RangeCuts += o.RangeCuts
+	s.RangeCutWrites += o.RangeCutWrites
 	s.IndexScans += o.IndexScans
 	s.DatasetsChecked += o.DatasetsChecked
 	s.DatasetsUndecided += o.DatasetsUndecided
