@@ -35,8 +35,8 @@ type Reader struct {
 const (
 	// failuresBeforePause lets a single write that meets a reader delay no other writer.
 	failuresBeforePause = 2
-	// failuresBeforeCut is higher, because a cut also delays writes that have no time to wait.
-	failuresBeforeCut = 3
+	// failuresBeforeCut is higher, because a cut fails the writes that have no time to wait, and a pause does not.
+	failuresBeforeCut = 5
 	// The wait between two attempts doubles. A transaction takes milliseconds, and several attempts must fit into one pause.
 	minWait = time.Millisecond
 	maxWait = 32 * time.Millisecond

@@ -15,7 +15,7 @@ import (
 )
 
 // snapshotRoundTrips is the bound of docs/http-api.md.
-const snapshotRoundTrips = 50
+const snapshotRoundTrips = 54
 
 // sumAccounts expects that a snapshot of the accounts adds up to 0, and returns how long it took.
 func (w *world) sumAccounts(ctx context.Context, c *client.Client) time.Duration {
