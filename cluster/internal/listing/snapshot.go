@@ -95,7 +95,9 @@ func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 
 func (s *snapshotRead) reader() rangeread.Reader {
 	cfg := &s.lister.cfg
-	return rangeread.Reader{Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(), CanCut: cfg.Level() >= feature.RangeCuts}
+	return rangeread.Reader{
+		Scheduler: sched.System{}, Cluster: s, RoundTrip: cfg.Router.LongestRoundTrip(), CanCut: cfg.Level() >= feature.RangeCuts,
+	}
 }
 
 // openViews opens the views of one moment: without delaying a write if it can, and otherwise by a cut (S3).
