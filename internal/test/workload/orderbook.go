@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type order struct {
 func (o *order) String() string {
 	return fmt.Sprintf("%s (%+d at %v, %s)", o.key, o.by, o.stocks, o.wallet)
 }
+
+func (o *order) cannotPay() bool { return strings.HasPrefix(o.wallet, emptyWallet) }
 
 // orderBook is all orders of a sale. As in a ledger, the keys of the orders determine all other keys.
 type orderBook struct {
@@ -60,6 +63,9 @@ func (b *orderBook) compare(values map[string][]byte, began, end time.Duration) 
 		if err != nil {
 			return fmt.Errorf("%w: %v", err, o)
 		}
+		if happened && o.cannotPay() {
+			return fmt.Errorf("an order has happened without payment: %v", o)
+		}
 		var times int64
 		if happened {
 			times = 1
@@ -76,9 +82,6 @@ func (b *orderBook) compare(values map[string][]byte, began, end time.Duration) 
 		if got := cmp.Or(string(values[key]), "0"); got != strconv.FormatInt(sums[key], 10) {
 			return fmt.Errorf("%s has %s, but its orders make %d", key, got, sums[key])
 		}
-	}
-	if sums[emptyWallet] != 0 {
-		return fmt.Errorf("%d orders have happened without payment", -sums[emptyWallet])
 	}
 	for _, stock := range slices.Sorted(maps.Keys(sales)) {
 		if err := checkAnswers(stock, sales[stock], sums[stock]); err != nil {

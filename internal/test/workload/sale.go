@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	salePrefix     = "sale/"
-	emptyWallet    = salePrefix + "wallet/empty" // the only one that gives no credit
-	ordersPerBuyer = 3
+	salePrefix  = "sale/"
+	emptyWallet = salePrefix + "empty-wallet/" // begins those that give no credit
 )
 
 // sale sends crowds of buyers to a few stocks. It checks that nothing is oversold, lost or doubled. It has no lane: see Workload.Rush.
@@ -48,17 +47,19 @@ func (s *sale) step(ctx context.Context, c *worker) { s.drawHabit(c.rng)(ctx, c)
 // rush starts a crowd, and returns in the midst of it. Most of its buyers have the same habit, because nodes adapt to what a hot key gets.
 func (s *sale) rush(clients []*worker, buyers *sync.WaitGroup) {
 	s.crowds.Add(1)
-	size, usual, percentOthers := pick(s.rng, 8, 12, 16, 40), s.drawHabit(s.rng), pick(s.rng, 0, 10, 50)
+	size, usual, percentOthers := pick(s.rng, 8, 12, 16, 40), s.drawHabit(s.rng), pick(s.rng, 0, 0, 10, 50)
+	rounds := max(3, pick(s.rng, 48, 120)/size)
 	midst, reached := context.WithCancel(s.ctx)
 	defer reached()
 	var untilMidst atomic.Int64
-	untilMidst.Store(int64(1 + s.rng.IntN(size*(ordersPerBuyer-1))))
+	untilMidst.Store(int64(size + s.rng.IntN(size*(rounds-2))))
+	closing := s.Now() + 10*time.Second
 	for i := range size {
 		c := clients[i%len(clients)].fork()
 		buyers.Go(func() {
-			for range ordersPerBuyer {
-				limit := pick(c.rng, time.Second, 3*time.Second, 7*time.Second)
-				if c.rng.IntN(12) == 0 {
+			for round := 0; round < rounds && s.Now() < closing; round++ {
+				limit := pick(c.rng, 3*time.Second, 7*time.Second, 7*time.Second)
+				if c.rng.IntN(16) == 0 {
 					limit = 4 * s.shortLimit(c.rng)
 				}
 				ctx, cancel := context.WithTimeout(s.ctx, s.limit(limit))
@@ -107,10 +108,11 @@ func (s *sale) draw(c *worker, shape cart) *order {
 	for _, i := range chosen {
 		stocks = append(stocks, fmt.Sprintf("%sstock/{%d.%d}%d", salePrefix, s.crowds.Load()/4, i%3, i))
 	}
-	by, wallet := pick[int64](c.rng, -1, -1, -1, -2, 4), fmt.Sprint(salePrefix, "wallet/", c.rng.IntN(1000))
+	by, wallet := pick[int64](c.rng, -1, -1, -1, -2, 4), salePrefix+"wallet/"
 	if by < 0 && c.rng.IntN(16) == 0 { // a calm key refuses, so the hot one must not commit
 		wallet = emptyWallet
 	}
+	wallet += strconv.Itoa(c.rng.IntN(10_000))
 	var tag string
 	if shape.besideWallet {
 		tag = wallet
@@ -140,7 +142,7 @@ func (s *sale) level(value string) int64 {
 }
 
 func (o *order) credit() []client.Bound {
-	if o.wallet == emptyWallet {
+	if o.cannotPay() {
 		return []client.Bound{client.AtLeast(0)}
 	}
 	return nil
@@ -183,9 +185,9 @@ func (s *sale) readAndWrite(ctx context.Context, c *worker, o *order, opts []cli
 	s.record(c, "interactive order", o, left, err)
 }
 
-// orderScript gets the keys of the order, the wallet and the stocks.
+// orderScript gets the keys of the order, the wallet and the stocks; then the amount, and whether the wallet is empty.
 const orderScript = `
-	if KEYS[2] == "` + emptyWallet + `" then return false end
+	if ARGV[2] == "true" then return false end
 	for i = 3, #KEYS do
 		if tonumber(redis.call("GET", KEYS[i]) or 0) + tonumber(ARGV[1]) < 0 then return false end
 	end
@@ -200,7 +202,8 @@ const orderScript = `
 func (o *order) commands() [][]string {
 	by := fmt.Sprint(o.by)
 	if o.by < 0 {
-		return [][]string{slices.Concat([]string{"EVAL", orderScript, fmt.Sprint(2 + len(o.stocks)), o.key, o.wallet}, o.stocks, []string{by})}
+		eval := []string{"EVAL", orderScript, fmt.Sprint(2 + len(o.stocks)), o.key, o.wallet}
+		return [][]string{slices.Concat(eval, o.stocks, []string{by, fmt.Sprint(o.cannotPay())})}
 	}
 	commands := [][]string{{"MULTI"}}
 	for _, stock := range o.stocks {
