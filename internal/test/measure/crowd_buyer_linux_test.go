@@ -3,6 +3,7 @@ package measure
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ const buyerPatience = api.DefaultTxnTimeout + time.Second
 // buyer is one client of a crowd, with one connection to one node. It shares the cores with the nodes, so it writes HTTP and RESP itself.
 // It repeats nothing. Its errors are client.ErrUnknownOutcome unless nothing has happened.
 type buyer struct {
+	crowd  context.Context // ends with the measured time
 	node   *fleet.Node
 	prefix string // of its keys
 

@@ -17,6 +17,7 @@ var (
 	crowdFor      = flag.Duration("crowd-for", 0, "how long TestCrowds measures each load, such as 4s; 0: it does not run")
 	crowdWarmup   = flag.Duration("crowd-warmup", 6*time.Second, "of 2,000 clients in TestCrowds; fewer clients get their share, at least a sixth")
 	crowdClients  = flag.String("crowd-clients", "", "ascending numbers of clients in TestCrowds, such as 16,2000; default: those of each subtest")
+	crowdDeadline = flag.Duration("crowd-deadline", 30*time.Second, "of a call of Client.Txn in TestCrowds, with all its runs")
 	crowdBinary   = flag.String("crowd-binary", "", "the program that TestCrowds measures; default: this build")
 	crowdProfiles = flag.String("crowd-profiles", "", "directory for a CPU profile of each node under each load of TestCrowds")
 )

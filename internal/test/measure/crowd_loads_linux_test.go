@@ -68,8 +68,9 @@ func readThenWrite(keys int, shared *client.Client) crowdLoad {
 				return err
 			}
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), buyerPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), *crowdDeadline)
 		defer cancel()
+		defer context.AfterFunc(b.crowd, cancel)() // the SDK must not see the deadline of the crowd
 		accounts := distinct(written, keys)
 		return c.Txn(ctx, func(tx *client.Tx) error {
 			for _, i := range accounts {

@@ -159,7 +159,7 @@ func (s *shop) run(l crowdLoad, clients int, warmup, measured time.Duration) *cr
 	defer crowd.Wait()
 	for i := range clients {
 		crowd.Go(func() {
-			c := &buyer{node: s.Nodes[i%len(s.Nodes)], prefix: l.name + "/"}
+			c := &buyer{crowd: ctx, node: s.Nodes[i%len(s.Nodes)], prefix: l.name + "/"}
 			defer c.close()
 			for ctx.Err() == nil {
 				began := time.Now()
