@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
-#                                [--profiles DIR] [--cache DIR]
+#                                [--profiles DIR] [--plot FILE] [--cache DIR]
 #
 # Compares ringkv to etcd on this machine (Linux) and prints tables in Markdown. One load generator, scripts/tools/compare,
 # measures both: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
@@ -13,6 +13,7 @@
 #   connections  up to 5,000 clients with a connection each
 #   watchers     up to 2,000 watchers of one prefix
 #   listings     0, 10 and 100 of 50,000 keys, within a tag and over 64 and 1,024 partitions; takes about two minutes
+#   orders       up to 2,000 buyers of one article and of 100,000; --plot draws this table into FILE, as SVG
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
@@ -32,13 +33,14 @@ export LC_ALL=C
 unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
-readonly all_tables='goals operations sizes nodes values connections watchers listings'
+readonly all_tables='goals operations sizes nodes values connections watchers listings orders'
 
 rounds=2
 seconds=5
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ringkv-compare
 keys=100000,1000000,10000000
 only=''
+plot=''
 options=() # further flags of the load generator
 tables=()
 work=''  # the temporary directory
@@ -56,7 +58,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --cache | --only) [ $# -ge 2 ] || die "$1 wants a value" ;;
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only) [ $# -ge 2 ] || die "$1 wants a value" ;;
 		-*) die "unknown flag $1; see --help" ;;
 		*)
 			[[ " $all_tables " == *" $1 "* ]] || die "unknown table $1: want one of $all_tables"
@@ -72,11 +74,13 @@ parse_flags() {
 		--only) only=$2 ;;
 		--rows) options+=(-rows "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
+		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;
 		esac
 		shift 2
 	done
 	[ "${#tables[@]}" -gt 0 ] || tables=(operations)
+	[[ -z $plot || " ${tables[*]} " == *" orders "* ]] || die "--plot wants the table orders"
 	[[ $rounds =~ ^[1-9][0-9]?$ ]] || die "--rounds $rounds: want 1 to 99"
 	[[ $seconds =~ ^[1-9][0-9]?$ ]] || die "--seconds $seconds: want 1 to 99"
 	[[ $keys =~ ^[1-9][0-9]{0,7}(,[1-9][0-9]{0,7})*$ ]] || die "--keys $keys: want numbers up to 99999999, separated by commas"
@@ -146,6 +150,13 @@ if [ "$only" != etcd ]; then
 	systems+=(-ringkv "$work/ringkv")
 fi
 await go -C scripts/tools/compare build -o "$work/compare" .
+if [ -n "$plot" ]; then
+	await go -C scripts/tools/plot build -o "$work/plot" .
+	options+=(-points "$work/points.csv")
+fi
 say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, data on $(df -PT "$work" | awk 'NR == 2 { print $2 }')"
 mkdir "$work/data"
 await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${options[@]}" "${systems[@]}" "${tables[@]}"
+if [ -n "$plot" ]; then
+	"$work/plot" <"$work/points.csv" >"$plot"
+fi

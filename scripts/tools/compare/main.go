@@ -24,6 +24,7 @@ type config struct {
 	sizes    []int         // numbers of keys for the table of sizes
 	rows     []string      // of the table of goals
 	profiles string        // directory for CPU profiles; "": none
+	points   string        // file for the points of the table of orders; "": none
 }
 
 // warmup is the load's time before each measurement.
@@ -51,6 +52,7 @@ func run(ctx context.Context) error {
 	cfg.rows = strings.Split(goalRows, ",")
 	flag.Func("rows", "rows of the table of goals, separated by commas", cfg.setRows)
 	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
+	flag.StringVar(&cfg.points, "points", "", "file for the table of orders as CSV, which scripts/tools/plot draws")
 	flag.Parse()
 	cfg.duration = time.Duration(*seconds) * time.Second
 	if *etcdPath != "" {
@@ -87,7 +89,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 	make, found := map[string]func(context.Context, *config) (*table, error){
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
-		"listings": listings,
+		"listings": listings, "orders": orders,
 	}[name]
 	if !found {
 		return errors.New("no such table")
