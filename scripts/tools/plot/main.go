@@ -67,6 +67,7 @@ func write(out io.Writer, curves []curve) error {
 			return err
 		}
 	}
+	p.X.Max *= 1.2 // room for the last label
 	p.Y.Min = 0
 	p.Y.Max *= 1.25 // room for the legend
 	svg, err := p.WriterTo(540, 300, "svg")
