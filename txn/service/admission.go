@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"time"
@@ -16,8 +17,12 @@ import (
 // Requests that would lock the same key wait at their coordinator, where they hold no locks and write no log entries. PROTOCOL.md,
 // "Contention", has the rules.
 
-// minRecheck is the least time after which a waiting request checks again whether it can still finish.
-const minRecheck = 10 * time.Millisecond
+const (
+	minRecheck = 10 * time.Millisecond // until a waiting request checks again whether it can still finish
+
+	minPatience    = 500 * time.Millisecond // see line.patience
+	patienceFactor = 4
+)
 
 // ticket stands for a request from its arrival until it is decided.
 type ticket struct {
@@ -27,6 +32,7 @@ type ticket struct {
 	uses   []keyUse // by ascending group
 	state  ticketState
 	turn   chan struct{} // closed when it starts; nil if it did not have to wait
+	listed bool          // it is among the candidates
 
 	// These are set when it starts, and are constant from then on.
 	started   time.Time
@@ -44,31 +50,91 @@ const (
 
 // line has the tickets that wait to write a key, and the running ones that lock it.
 type line struct {
-	tickets []*ticket // in order of arrival
-	running int
+	tickets []*ticket     // in order of arrival
+	running []*ticket     // those of them that have started, in that order
 	took    time.Duration // moving average of the time for which they run
 }
 
+func byArrival(a, b *ticket) int { return cmp.Compare(a.number, b.number) }
+
 func (l *line) remove(t *ticket) bool {
-	i := slices.Index(l.tickets, t)
-	if i >= 0 {
+	i, found := slices.BinarySearchFunc(l.tickets, t, byArrival)
+	if found {
 		l.tickets = slices.Delete(l.tickets, i, i+1)
 	}
-	return i >= 0
+	return found
 }
 
-// admit waits until the request may prepare. The caller must pass the ticket to contention.leave. After an error nothing has left the node.
-func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time) (*ticket, error) {
+// patience is how long a running ticket keeps its place. A slower one probably waits for another key, and may have no lock on this one.
+func (l *line) patience() time.Duration { return max(minPatience, patienceFactor*l.took) }
+
+// release takes t out of the line, if it is there, and adds those to next that this may let run.
+func (l *line) release(t *ticket, now time.Time, next *candidates) {
+	if !l.remove(t) {
+		return
+	}
+	if i := slices.Index(l.running, t); i >= 0 {
+		l.running = slices.Delete(l.running, i, i+1)
+		l.took += (min(now.Sub(t.started), l.patience()) - l.took) / 8
+		if len(l.running) == 0 {
+			next.add(l.tickets...)
+		}
+	}
+	if len(l.tickets) > 0 { // the oldest may run beside another
+		next.add(l.tickets[0])
+	}
+}
+
+// candidates are waiting tickets whose lines have changed, each once.
+type candidates []*ticket
+
+func (c *candidates) add(tickets ...*ticket) {
+	for _, t := range tickets {
+		if t.state == ticketWaits && !t.listed {
+			t.listed, *c = true, append(*c, t)
+		}
+	}
+}
+
+// start starts those that may run, the oldest first.
+func (c *candidates) start(now time.Time) {
+	slices.SortFunc(*c, byArrival)
+	for _, t := range *c {
+		if t.listed = false; t.mayRun(now) {
+			t.start(now)
+			close(t.turn)
+		}
+	}
+}
+
+// admit waits until the request may prepare. The caller must pass the ticket to contention.leave. It is nil if the request must be refused.
+func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time) *ticket {
 	t := &ticket{mayHaveLastAgent: plan.Protocol == command.Auto && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents}
 	if len(plan.Parts) == 1 {
-		return t, nil // it holds no locks
+		return t // it holds no locks
 	}
 	s.contention.arrive(t, plan, s.sched.Now())
 	if t.turn != nil && !s.awaitTurn(ctx, t, deadline) {
 		s.contention.leave(t, s.sched.Now())
-		return nil, &txn.Error{Err: txn.ErrCrowded}
+		return nil
 	}
-	return t, nil
+	return t
+}
+
+// refuse answers a request that was not admitted. It may repeat one that has committed, so the record of its idempotency key comes first.
+func (s *Service) refuse(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
+	if r.IdempotencyKey != nil {
+		limited, cancel := s.sched.WithDeadline(ctx, s.sched.Now().Add(probeTimeout))
+		defer cancel()
+		switch o, err := s.Recall(limited, r.IdempotencyKey); {
+		case o != nil:
+			o.SetKeys(r)
+			return o, nil
+		case errors.Is(err, txn.ErrInFlight), errors.Is(err, txn.ErrIdempotencyKeyReused):
+			return nil, err
+		}
+	}
+	return nil, &txn.Error{Err: txn.ErrCrowded}
 }
 
 // awaitTurn waits until t has started. It returns false as soon as t is unlikely to finish by the deadline, if too many wait, or if ctx or
@@ -80,11 +146,12 @@ func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) 
 	}
 	for ctx.Err() == nil && s.ctx.Err() == nil {
 		now := s.sched.Now()
+		s.contention.releaseOverdue(t, now)
 		spare := deadline.Sub(now) - s.contention.needs(t, now)
 		if spare <= 0 {
 			return false
 		}
-		limited, cancel := s.sched.WithDeadline(ctx, now.Add(max(spare/2, minRecheck)))
+		limited, cancel := s.sched.WithDeadline(ctx, now.Add(min(max(spare/2, minRecheck), minPatience)))
 		started := s.sched.Wait(t.turn, limited.Done(), s.ctx.Done()) == 0
 		cancel()
 		if started {
@@ -128,10 +195,13 @@ func (t *ticket) lines(now time.Time) iter.Seq[*line] {
 func (t *ticket) mayRun(now time.Time) bool {
 	free, oldest := true, true
 	for l := range t.lines(now) {
-		free = free && l.running == 0
+		free = free && len(l.running) == 0
 		oldest = oldest && l.tickets[0] == t
+		if !free && !oldest {
+			return false
+		}
 	}
-	return free || oldest
+	return true
 }
 
 // needs estimates the time that a waiting ticket needs: that of those ahead in its slowest line, and twice the usual time for itself.
@@ -139,7 +209,8 @@ func (c *contention) needs(t *ticket, now time.Time) (most time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for l := range t.lines(now) {
-		most = max(most, l.took*time.Duration(slices.Index(l.tickets, t)+2))
+		ahead, _ := slices.BinarySearchFunc(l.tickets, t, byArrival)
+		most = max(most, l.took*time.Duration(ahead+2))
 	}
 	return most
 }
@@ -153,7 +224,7 @@ func (t *ticket) start(now time.Time) {
 		case t.lastAgent && u.group == t.contended[0]:
 			u.line.remove(t)
 		default:
-			u.line.running++
+			u.line.running = append(u.line.running, t)
 		}
 	}
 }
@@ -162,31 +233,26 @@ func (t *ticket) start(now time.Time) {
 func (c *contention) leave(t *ticket, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var next []*ticket
+	var next candidates
 	for _, u := range t.uses {
-		if !u.writes {
-			continue
-		}
-		u.writers--
-		if !u.line.remove(t) {
-			continue
-		}
-		if t.state == ticketRuns {
-			u.line.running--
-			u.line.took += (now.Sub(t.started) - u.line.took) / 8
-		}
-		if u.line.running > 0 { // only the oldest may run beside another
-			next = append(next, u.line.tickets[0])
-		} else {
-			next = append(next, u.line.tickets...)
+		if u.writes {
+			u.writers--
+			u.line.release(t, now, &next)
 		}
 	}
 	t.state, t.uses = ticketEnded, nil
-	slices.SortFunc(next, func(a, b *ticket) int { return cmp.Compare(a.number, b.number) })
-	for _, w := range slices.Compact(next) {
-		if w.state == ticketWaits && w.mayRun(now) {
-			w.start(now)
-			close(w.turn)
+	next.start(now)
+}
+
+// releaseOverdue frees each line of t of the tickets that have run for longer than its patience.
+func (c *contention) releaseOverdue(t *ticket, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var next candidates
+	for l := range t.lines(now) {
+		for len(l.running) > 0 && now.Sub(l.running[0].started) >= l.patience() {
+			l.release(l.running[0], now, &next)
 		}
 	}
+	next.start(now)
 }

@@ -77,9 +77,9 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
 		return o, err
 	}
-	t, err := s.admit(ctx, plan, deadline)
-	if err != nil {
-		return nil, err
+	t := s.admit(ctx, plan, deadline)
+	if t == nil {
+		return s.refuse(ctx, plan.Request)
 	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
