@@ -20,7 +20,7 @@ import (
 const (
 	minRecheck = 10 * time.Millisecond // until a waiting request checks again whether it can still finish
 
-	minPatience    = 500 * time.Millisecond // see line.patience
+	minPatience    = time.Second // see line.patience
 	patienceFactor = 4
 )
 
@@ -151,7 +151,7 @@ func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) 
 		if spare <= 0 {
 			return false
 		}
-		limited, cancel := s.sched.WithDeadline(ctx, now.Add(min(max(spare/2, minRecheck), minPatience)))
+		limited, cancel := s.sched.WithDeadline(ctx, now.Add(min(max(spare/2, minRecheck), minPatience/2)))
 		started := s.sched.Wait(t.turn, limited.Done(), s.ctx.Done()) == 0
 		cancel()
 		if started {
