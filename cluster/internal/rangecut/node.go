@@ -84,7 +84,7 @@ func (n Node) freeze(ctx context.Context, r Request, f worker.Freeze) ([]worker.
 	return holders, nil
 }
 
-// freezeRange is C2.
+// freezeRange is F2.
 func (n Node) freezeRange(ctx context.Context, r Request) (txns []Txn, err error) {
 	holders, err := n.freeze(ctx, r, worker.Freeze{Span: &worker.Span{Start: r.Keys.Start, End: r.Keys.End}})
 	if err != nil {
@@ -101,7 +101,7 @@ func (n Node) freezeRange(ctx context.Context, r Request) (txns []Txn, err error
 	return distinct(txns), n.Host.Keep(r.ID, &View{View: v, keys: r.Keys, holders: holders})
 }
 
-// freezeVotes is C3.
+// freezeVotes is F3.
 func (n Node) freezeVotes(ctx context.Context, r Request) ([]Txn, error) {
 	ids := make(map[command.TxnID]bool, len(r.Txns))
 	for _, t := range r.Txns {
@@ -148,7 +148,7 @@ func readDecision(v engine.View, t *Txn) error {
 	return err
 }
 
-// thaw is C4. The writers need not wait for the confirmation.
+// thaw is F4. The writers need not wait for the confirmation.
 func (n Node) thaw(ctx context.Context, r Request) error {
 	var led []worker.Led
 	err := n.check(ctx, func(w *worker.Worker) (unbroken bool) {

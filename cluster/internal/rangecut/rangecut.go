@@ -2,7 +2,7 @@
 // it when the attempts of package rangeread keep meeting writes.
 //
 // A Reader has the leaders freeze the range, and then settles the transactions in doubt as a backup does. A Node executes its steps. The
-// package has no I/O and waits through a sched.Scheduler, so the simulator runs it. DESIGN.md has the rules C1 to C5 and the proof.
+// package has no I/O and waits through a sched.Scheduler, so the simulator runs it. DESIGN.md has the rules F1 to F5 and the proof.
 package rangecut
 
 import (

@@ -100,7 +100,7 @@ func (c *cut) ask(ctx context.Context, calls []call) ([][]Txn, error) {
 	})
 }
 
-// freeze finds the moment, in a turn: C1 to C4.
+// freeze finds the moment, in a turn: F1 to F4.
 func (c *cut) freeze(ctx context.Context, keys rangeread.Range) error {
 	pacer := c.Cluster.Pacer()
 	defer c.Cluster.Tell(pacer, Request{Step: stepLeave, ID: c.id})
@@ -129,7 +129,7 @@ func (c *cut) freeze(ctx context.Context, keys rangeread.Range) error {
 	return err
 }
 
-// freezeRange is C2.
+// freezeRange is F2.
 func (c *cut) freezeRange(ctx context.Context, keys rangeread.Range) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (c *cut) freezeRange(ctx context.Context, keys rangeread.Range) (err error)
 	return err
 }
 
-// freezeVotes is C3. It removes the transactions that lack a vote.
+// freezeVotes is F3. It removes the transactions that lack a vote.
 func (c *cut) freezeVotes(ctx context.Context) error {
 	calls := c.toParticipants(stepVotes, c.txns, c.number)
 	c.freezes = append(c.freezes, calls...)
@@ -162,7 +162,7 @@ func (c *cut) freezeVotes(ctx context.Context) error {
 	return nil
 }
 
-// thaw is C4. Its beginning is the moment of the snapshot.
+// thaw is F4. Its beginning is the moment of the snapshot.
 func (c *cut) thaw(ctx context.Context) error {
 	calls := make([]call, len(c.freezes))
 	for i := range c.freezes {
@@ -173,7 +173,7 @@ func (c *cut) thaw(ctx context.Context) error {
 	return err
 }
 
-// settle is C5.
+// settle is F5.
 func (c *cut) settle(ctx context.Context) error {
 	if err := c.awaitDecisions(ctx); err != nil {
 		return err

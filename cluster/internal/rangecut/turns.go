@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/internal/sched"
 )
 
-// Turns lets the readers of a cluster freeze at the same time, and then leaves as much time to the writers (C1). Safety does not depend
+// Turns lets the readers of a cluster freeze at the same time, and then leaves as much time to the writers (F1). Safety does not depend
 // on it. It is safe for concurrent use.
 type Turns struct {
 	sched     sched.Scheduler

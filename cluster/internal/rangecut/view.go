@@ -56,7 +56,7 @@ func (v *View) Retained(visit func(id any, bytes int64)) {
 	}
 }
 
-// commit sets the writes of the holders that are among txns (C5). One that has committed before the view was opened writes nothing.
+// commit sets the writes of the holders that are among txns (F5). One that has committed before the view was opened writes nothing.
 func (v *View) commit(txns []Txn) error {
 	committed := byAttempt(txns)
 	var settled []backup.Settled
