@@ -173,6 +173,9 @@ func (l *leader) delayFrozen(data []byte, op *Op) bool {
 	if len(s.all) == 0 || !s.delay(l, data) {
 		return false
 	}
+	if op != nil && !op.commits.IsZero() {
+		l.lockQueue.CommitDone(op.commits) // writes that pass the freeze would precede it in the log, and meet its locks
+	}
 	s.waiting = append(s.waiting, frozenProposal{heldProposal{l, data, op}, l.now})
 	return true
 }

@@ -158,3 +158,45 @@ func TestDeferredExpiryWaitsForAFreeze(t *testing.T) {
 		t.Error("the key stays after the freeze")
 	}
 }
+
+// A put that took the frozen commit for proposed would meet its lock in the log, and be proposed again until the thaw.
+func TestNoWriteFollowsAFrozenCommit(t *testing.T) {
+	m, x, y := ready(t), keyIn(0, "x"), keyIn(0, "y")
+	holder := txnPart{seq: 1, gets: []string{"x"}, puts: []string{"y"}}
+	m.putTTLIn(0, x, 100*time.Millisecond)
+	m.vote(holder)
+	m.passTicks(800 * time.Millisecond)
+	m.freeze(1, x)
+	m.askAndWait(holder.commit())
+	write := m.ask(put(0, y, "later"))
+	if err := m.turn(); err != nil || m.worker.Busy() {
+		t.Fatalf("the put keeps the worker busy (error: %v)", err)
+	}
+	m.thaw(1)
+	if write.want(t, nil); m.get(0, y) != "later" {
+		t.Errorf("y is %q", m.get(0, y))
+	}
+}
+
+func TestAbortOvertakesAFrozenPrepare(t *testing.T) {
+	m, x, txn := ready(t), keyIn(0, "x"), txnPart{seq: 1, puts: []string{"x"}}
+	m.freeze(1, x)
+	vote, write := m.askAndWait(txn.op()), m.askAndWait(put(0, x, "1"))
+	m.askAndSettle(txn.abort())
+	m.thaw(1)
+	vote.wantReply(t, command.ReplyNo, command.ReasonRefused)
+	write.want(t, nil)
+}
+
+func TestPrepareOvertakesFrozenWrites(t *testing.T) {
+	m, x, reader := ready(t), keyIn(0, "x"), txnPart{seq: 1, gets: []string{"x"}}
+	m.freeze(1, x)
+	write := m.askAndWait(put(0, x, "1"))
+	agent := m.askAndWait(txnPart{seq: 2, last: true, groups: bothGroups, puts: []string{"x"}}.op())
+	m.vote(reader)
+	m.thaw(1)
+	agent.wantReply(t, command.ReplyNo, command.ReasonConflict)
+	write.wantPending(t)
+	m.askAndSettle(reader.commit())
+	write.want(t, nil)
+}
