@@ -49,7 +49,8 @@ type View interface{ Close() }
 
 // Registry has the open views of one kind of reader, by IDs that the readers choose. It is safe for concurrent use.
 type Registry[V View] struct {
-	cfg Config
+	cfg     Config
+	growing chan struct{} // has a token during Grow
 
 	mu        sync.Mutex // guards what follows
 	open      map[uint64]*entry[V]
@@ -76,7 +77,7 @@ type ending struct {
 
 // New returns an empty Registry.
 func New[V View](cfg Config) *Registry[V] {
-	return &Registry[V]{cfg: cfg, open: make(map[uint64]*entry[V])}
+	return &Registry[V]{cfg: cfg, growing: make(chan struct{}, 1), open: make(map[uint64]*entry[V])}
 }
 
 // Keep takes over a view, also if it fails. Errors: router.ErrClosed, router.ErrOverloaded, and ErrNoView if Close has come first.
@@ -97,15 +98,20 @@ func (r *Registry[V]) Keep(id uint64, view V) error {
 
 // admit returns the error of Keep. mu is held.
 func (r *Registry[V]) admit(id uint64) error {
-	limited := r.cfg.Memory != nil
 	switch {
 	case r.cfg.Context.Err() != nil:
 		return router.ErrClosed
 	case r.whyEnded(id) != nil:
 		return r.cfg.ErrNoView
-	case limited && len(r.open) >= maxViews || r.open[id] != nil:
+	case r.cfg.Memory != nil && len(r.open) >= maxViews || r.open[id] != nil:
 		return fmt.Errorf("%w: a node has too many open snapshots", router.ErrOverloaded)
-	case limited && r.count() >= r.cfg.Memory.Size():
+	}
+	return r.checkMemory()
+}
+
+// checkMemory returns router.ErrOverloaded while Config.Memory is full. mu is held.
+func (r *Registry[V]) checkMemory() error {
+	if r.cfg.Memory != nil && r.count() >= r.cfg.Memory.Size() {
 		r.closeStalled()
 		return fmt.Errorf("%w: open snapshots hold a node's memory: read fewer at a time, or raise --memory-bytes", router.ErrOverloaded)
 	}
@@ -129,6 +135,24 @@ func (r *Registry[V]) Use(ctx context.Context, id uint64, read func(V) error) er
 		return e.closed
 	}
 	return read(e.view)
+}
+
+// Grow is Use for a call after which the view retains more. It returns router.ErrOverloaded while Config.Memory is full. Views grow one at
+// a time, so only one of them exceeds it.
+func (r *Registry[V]) Grow(ctx context.Context, id uint64, grow func(V) error) error {
+	select {
+	case r.growing <- struct{}{}:
+		defer func() { <-r.growing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	r.mu.Lock()
+	err := r.checkMemory()
+	r.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return r.Use(ctx, id, grow)
 }
 
 func (r *Registry[V]) find(id uint64) (*entry[V], error) {
