@@ -1,13 +1,18 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/internal/listing"
+	"github.com/ringkv/ringkv/cluster/router"
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -53,6 +58,51 @@ func TestSnapshotSettlesTransactionsInDoubt(t *testing.T) {
 			}
 			c.check(c.nodes[i%3%2], l, nil)
 			stream.Close()
+		}
+	})
+}
+
+// Each reader gets its own copy of what the holders write, after all readers of its turn have opened their views.
+func TestSettledWritesStayWithinTheMemoryOfViews(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		const readers, valueBytes = 48, 512 << 10
+		c := newListedCluster(t, 1, 1, func(c *Config) { c.MemoryBytes = budget.MinBytes })
+		n := c.nodes[0]
+		both := []ring.PartitionID{n.Ring().Partition([]byte("a")), n.Ring().Partition([]byte("{t}"))}
+		sorted := slices.Sorted(slices.Values(both))
+		txn := command.Txn{ID: command.TxnID{Node: n.ID(), Incarnation: 1, Seq: 1}, Attempt: 1, Primary: sorted[0]}
+		send := func(kind command.Kind, p ring.PartitionID) {
+			_, err := n.Transact(t.Context(), p, command.Append(nil, &command.Command{Kind: kind, Txn: &txn}))
+			c.must(fmt.Sprint(kind), err)
+		}
+		for i, key := range []string{"a", "{t}"} {
+			put := command.TxnOp{Kind: command.OpPut, Key: []byte(key), Value: make([]byte, valueBytes)}
+			txn.Prepare = &command.Prepare{Protocol: command.Auto, Participants: sorted, Partitions: 16, Then: []command.TxnOp{put}}
+			send(command.KindPrepare, both[i])
+		}
+		var (
+			wg      sync.WaitGroup
+			streams [readers]listing.SnapshotStream
+			served  atomic.Int64
+		)
+		for i := range streams {
+			defer streams[i].Close()
+			wg.Go(func() {
+				_, err := n.List(t.Context(), List{Limit: 1, MaxBytes: 1, KeysOnly: true, Snapshot: true, Stream: &streams[i]})
+				if err == nil {
+					served.Add(1)
+				} else if !errors.Is(err, router.ErrOverloaded) {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(time.Second) // all wait for the decision
+		txn.Prepare, txn.Decision = nil, command.DecideThen
+		send(command.KindCommit, txn.Primary)
+		wg.Wait()
+		if fit := n.Memory().Views.Size() / (2 * valueBytes); served.Load() == 0 || served.Load() > fit+1 {
+			t.Errorf("%d streams are open, and %d fit", served.Load(), fit)
 		}
 	})
 }

@@ -58,7 +58,7 @@ func (s *snapshotRead) Ask(ctx context.Context, to ring.NodeID, req rangecut.Req
 	case len(req.Partitions) > 0:
 		verdict := snapshotResponse{scanResponse: scanResponse{notLed: resp.NotLed, leaders: resp.Leaders}, changed: resp.Broken}
 		err = s.stepError(router.Share{Node: to, Partitions: req.Partitions}, &verdict, err)
-	case err != nil: // the node has lost its view, or is out of reach
+	case err != nil && !errors.Is(err, router.ErrOverloaded): // the node has lost its view, or is out of reach
 		err = fmt.Errorf("%w: %w", rangeread.ErrMoved, err)
 	}
 	return resp.Txns, err
@@ -130,7 +130,7 @@ func (h cutHost) Confirm(ctx context.Context, partitions []ring.PartitionID) err
 func (h cutHost) Keep(id uint64, v *rangecut.View) error { return h.views.Keep(id, v) }
 
 func (h cutHost) Use(ctx context.Context, id uint64, fn func(*rangecut.View) error) error {
-	return h.views.Use(ctx, id, fn)
+	return h.views.Grow(ctx, id, fn)
 }
 
 // scanKept is scanView for a view that was kept open. Its writes replace what the scan finds.

@@ -22,7 +22,7 @@ type Host interface {
 	View(partitions []ring.PartitionID) (engine.View, error)
 	// Confirm returns nil if the node has led the partitions at some moment since the call.
 	Confirm(ctx context.Context, partitions []ring.PartitionID) error
-	// Keep takes over a view, also if it fails. Use calls fn with that view.
+	// Keep takes over a view, also if it fails. Use calls fn with that view, unless there is no memory for its Writes.
 	Keep(id uint64, v *View) error
 	Use(ctx context.Context, id uint64, fn func(*View) error) error
 }
