@@ -3,6 +3,7 @@
 package wholetest
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -72,6 +74,34 @@ func TestLoopsOfSnapshotsStarveNobody(t *testing.T) {
 		for range 3 {
 			_, err := readAll(w.nodes[1].admin.Backup(w.within(20*roundTrip), ""))
 			w.must(err)
+		}
+	})
+}
+
+// An archiver has one attempt for each file, and pauses for 50 to 55 times its length (A5 of cluster/backup/DESIGN.md).
+func TestArchiverAdvancesBesideLoopsOfSnapshots(t *testing.T) {
+	const roundTrip, files = 100 * time.Millisecond, 3
+	const holdLimit = 200*time.Millisecond + 4*roundTrip
+	playScript(t, distantShape(3, 16, 150*time.Microsecond), func(w *world) {
+		w.enlarge(distances{equal, roundTrip})
+		w.pass(8 * time.Second)
+		defer w.transferInPairs("acct/", 2, 2, new(atomic.Int64))()
+		defer repeatRequests(w, 6, func(ctx context.Context, i int) {
+			time.Sleep(time.Duration(i) * roundTrip)
+			w.sumAccounts(ctx, w.nodes[i%3].admin)
+		})()
+		w.pass(2 * time.Second)
+		positionOf := func(file []byte, err error) []byte {
+			w.must(err)
+			r, err := backupfile.NewArchiveReader(bytes.NewReader(file))
+			w.must(err)
+			defer r.Close()
+			return r.Header.Position
+		}
+		archiver := w.nodes[1].admin
+		position := positionOf(readAll(archiver.Backup(w.within(20*roundTrip), "")))
+		for range files {
+			position = positionOf(readAll(archiver.Changes(w.within(60*holdLimit), position)))
 		}
 	})
 }
