@@ -97,6 +97,7 @@ type Node struct {
 	lister      *listing.Lister
 	batches     *keys.Batches
 	txns        *keys.Txns
+	reserved    *keys.Reservations
 	ports       *keys.Ports
 	locks       *keys.Locks
 	watches     *keys.WatchSource

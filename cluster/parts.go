@@ -52,6 +52,7 @@ func (n *Node) buildParts() (err error) {
 	n.lister = listing.New(listing.Config{Config: data, Changes: n.changes, Views: n.memory.Views, Context: n.ctx, Go: n.tasks.Go}, n.store)
 	n.txns = keys.NewTxns(data, n.answerTxn)
 	n.ports = keys.NewPorts(data)
+	n.reserved = keys.NewReservations(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns)
 	n.buildMonitor()
 	n.buildMembership()

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
 )
 
 // The Redis ports of this module's server ask each other for scripts and cursors.
@@ -17,4 +18,11 @@ func (n *Node) OtherPorts() []ring.NodeID { return n.ports.Others() }
 // AskPort returns the answer of one of OtherPorts.
 func (n *Node) AskPort(ctx context.Context, to ring.NodeID, question []byte) ([]byte, error) {
 	return n.ports.Ask(ctx, to, question)
+}
+
+// ReserveKeys has the leader of p delay other writers of keys, until release is called or for about a second. Transactions of this node
+// that compare the version of one of the keys pass. The set may be outdated: only such a comparison confirms it. Below feature level 11
+// the error is errors.ErrUnsupported. After an error nothing needs to be released.
+func (n *Node) ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, release func(), err error) {
+	return n.reserved.Reserve(ctx, p, keys)
 }

@@ -114,7 +114,7 @@ func (e *Executor) begin(ctx context.Context, r *request) error {
 	if end, ok := ctx.Deadline(); ok {
 		r.Op.Deadline = e.lockDeadline(time.Until(end))
 	}
-	if r.Op.Kind == worker.Read && r.Op.Term == 0 {
+	if r.Op.Kind == worker.Read && r.Op.Term == 0 && r.Op.Reserve == nil {
 		return e.reads.begin(r)
 	}
 	return e.loop.submit(&r.Op)

@@ -66,6 +66,7 @@ const (
 	NumberReadParts Number = 40 // unused partition, keys of several partitions → a read set of each, or none; since level 7
 
 	NumberAskPort Number = 45 // unused partition, question of a Redis port → its answer; since level 9
+	NumberReserve Number = 46 // a reservation and its keys → read set; without keys it is released; since level 11
 
 	NumberLostKeys Number = 48 // a step of giving up lost keys → its result, both JSON; since level 8
 

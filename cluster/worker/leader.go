@@ -18,6 +18,7 @@ type leader struct {
 	shared *leaderShared
 
 	lockQueue lockqueue.Queue
+	reserved  reservations
 	commits   []*Op // delayed commits, in order of arrival
 	acquires  pendingAcquires
 	inDoubt   inDoubtTxns
@@ -55,6 +56,7 @@ func (l *leader) close(err error) {
 		l.g.finish(op, err)
 	}
 	l.commits = nil
+	l.reserved.close(err)
 	for _, r := range l.lockQueue.Clear(nil) {
 		if op, ok := r.Owner.(*Op); ok {
 			op.finish(err)

@@ -16,6 +16,7 @@ func (w *Worker) maintain(g *group) {
 		}
 		g.lead.expireQueued()
 		g.lead.checkInDoubt()
+		g.lead.expireReservations()
 	}
 	if w.ticks%ageEvery == 0 {
 		g.age = logAge{old: g.age.recent, recent: g.rep.AppliedIndex()}

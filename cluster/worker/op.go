@@ -42,6 +42,9 @@ type Op struct {
 	Exact       bool   // Read: set View
 	LeaseName   []byte // Read: set Lease. Err is engine.ErrNotFound if nobody holds the lock.
 
+	// Reserve is set in a Read that reserves its Keys. It needs no Term.
+	Reserve *Reservation
+
 	// Acquire is set in the acquisition of a client lock that may wait for the present holder.
 	Acquire *PendingAcquire
 
@@ -66,6 +69,7 @@ type Op struct {
 	Err error
 
 	pending    bool               // Submit has accepted it, and Done is not called yet
+	passes     bool               // Write: no reservation delays it any more
 	commits    command.TxnID      // Write: the transaction that this command commits
 	queueEntry *lockqueue.Request // its request in the lock queue, if it ever had one
 	duplicate  *Op                // the same prepare sent again; it gets the same answer

@@ -160,6 +160,7 @@ func (r *groupReady) advance() {
 	g.updateState()
 	if g.lead != nil {
 		g.lead.recheckQueue()
+		g.lead.grantReservations()
 	}
 	if g.rep.HasReady() {
 		g.schedule()

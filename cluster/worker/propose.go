@@ -34,6 +34,7 @@ func (l *leader) admit(op *Op) {
 	}
 	l.proposeDelayed()
 	switch {
+	case err == nil && l.delayReserved(op, &h):
 	case plain && l.unlocked(op.Data):
 		l.propose(op)
 	case err != nil || h.RejectReason != command.ReasonNone:

@@ -99,6 +99,10 @@ func (w *Worker) Submit(op *Op) {
 		g.lead.admit(op)
 		return
 	}
+	if op.Reserve != nil {
+		g.lead.reserve(op)
+		return
+	}
 	if op.Term != g.rep.Term() { // the leadership that readindex confirmed is over
 		op.finish(replica.ErrDropped)
 		return

@@ -53,4 +53,5 @@ const (
 
 	WaitingLastAgents Level = 11 // leaders let a last agent wait while its queue moves, so every attempt may have one
 	RangeCuts         Level = 11 // a snapshot that keeps meeting writes freezes its range at the leaders
+	Reservations      Level = 11 // a leader delays other writers of a key while a Redis port reads and commits it
 )

@@ -1,0 +1,233 @@
+package worker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// A reservation lets a node read keys and commit on their versions, although others keep writing them. The leader delays requests for
+// these keys before they reach the lock queue. It answers the read when the earlier ones are applied. Until the release it lets only those
+// transactions pass that the node coordinates and that compare the version of a reserved key.
+//
+// It serves progress only. To the commit protocol a delayed request is a slow message, and the read is not confirmed.
+
+// Reservation describes the reservation that a Read asks for.
+type Reservation struct {
+	Node   ring.NodeID
+	Ticket uint64        // tells the reservations of a node apart
+	Limit  time.Duration // of the wait for earlier writes, and again of the time until the release
+}
+
+// maxDelayed limits the requests behind one reservation. Further writes pass it, and further reservations are refused.
+const maxDelayed = 4096
+
+// reservation is in force. No two have a key in common.
+type reservation struct {
+	Reservation
+
+	keys    [][]byte
+	read    *Op // nil once the earlier writes are applied
+	until   time.Duration
+	delayed []delayedOp // in the order of arrival
+}
+
+type delayedOp struct {
+	op      *Op
+	stuckAt time.Duration // if its transaction may hold locks elsewhere; otherwise 0
+}
+
+type reservations struct {
+	all   []*reservation
+	byKey map[string]*reservation
+}
+
+// of returns a reservation of a key that a command names, or nil. It skips those that passes accepts.
+func (s *reservations) of(data []byte, passes func(*reservation) bool) (found *reservation) {
+	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) {
+		if r := s.byKey[string(key)]; found == nil && r != nil && space == command.ItemSpace && !passes(r) {
+			found = r
+		}
+	})
+	return found
+}
+
+// reserve takes a Read with a Reservation.
+func (l *leader) reserve(op *Op) {
+	s := &l.reserved
+	for _, key := range op.Keys {
+		if r := s.byKey[string(key)]; r != nil {
+			if !l.delayBehind(r, delayedOp{op: op}) {
+				op.finish(ErrLocked)
+			}
+			return
+		}
+	}
+	r := &reservation{Reservation: *op.Reserve, keys: op.Keys, read: op, until: l.now + op.Reserve.Limit}
+	if s.byKey == nil {
+		s.byKey = make(map[string]*reservation)
+	}
+	for _, key := range r.keys {
+		s.byKey[string(key)] = r
+	}
+	s.all = append(s.all, r)
+	l.grantReservation(r)
+}
+
+func (l *leader) delayBehind(r *reservation, d delayedOp) bool {
+	d.op.Deadline = l.deadline(d.op)
+	if len(r.delayed) >= maxDelayed || l.now >= d.op.Deadline {
+		return false
+	}
+	r.delayed = append(r.delayed, d)
+	return true
+}
+
+// delayReserved reports whether a write names a reserved key. It has then delayed or refused it.
+//
+// The holder may need a lock that the write's transaction has elsewhere. So a parallel prepare is refused, as behind any waiting request.
+// Other requests of transactions with several groups are refused if the holder seems stuck. One that compares a version passes
+// instead: its node may have a reservation that the holder waits for, and a refusal would not end that.
+func (l *leader) delayReserved(op *Op, h *command.Header) bool {
+	if len(l.reserved.all) == 0 || op.passes || !startsWork(h.Kind) || h.RejectReason != command.ReasonNone {
+		return false
+	}
+	r := l.reserved.of(op.Data, func(r *reservation) bool { return r.read == nil && h.ID.Node == r.Node && l.comparesVersion(op, r) })
+	switch {
+	case r == nil:
+		return false
+	case h.Kind == command.KindPrepare && !h.Ordered:
+		command.SetRejectReason(op.Data, command.ReasonConflict)
+		l.propose(op)
+		return true
+	case h.Kind == command.KindPrepare, h.LastAgent:
+		return l.delayBehind(r, delayedOp{op, l.now + min(l.inDoubtTimeout(), r.Limit/2)})
+	}
+	return l.delayBehind(r, delayedOp{op: op})
+}
+
+func (l *leader) comparesVersion(op *Op, r *reservation) bool {
+	c, err := command.Decode(op.Data)
+	return err == nil && c.Txn != nil && c.Txn.Prepare != nil && slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool {
+		return (c.Test == command.TestVersion || c.Test == command.TestAbsent) && l.reserved.byKey[string(c.Key)] == r
+	})
+}
+
+// grantReservations is called after entries were applied.
+func (l *leader) grantReservations() {
+	for _, r := range l.reserved.all {
+		if r.read != nil {
+			l.grantReservation(r)
+		}
+	}
+}
+
+// grantReservation passes the read on, unless an earlier request for its keys is queued or proposed.
+func (l *leader) grantReservation(r *reservation) {
+	queued := func(key []byte) bool { return l.lockQueue.Contains(command.ItemSpace, key) }
+	proposed := func(tag replica.Tag) bool {
+		op, ok := tag.(*Op)
+		if !ok || l.reserved.of(op.Data, func(other *reservation) bool { return other != r }) == nil {
+			return false
+		}
+		h, _ := command.Inspect(op.Data, nil)
+		return h.RejectReason == command.ReasonNone
+	}
+	if slices.ContainsFunc(r.keys, queued) || l.g.rep.HasPending(proposed) {
+		return
+	}
+	read := r.read
+	r.read, r.until = nil, l.now+r.Limit
+	l.admitRead(read)
+}
+
+// EndReservation ends a reservation in p, or the wait for it.
+func (w *Worker) EndReservation(p ring.PartitionID, which Reservation) {
+	g := w.replicas.groups[p]
+	if g == nil || g.lead == nil {
+		return
+	}
+	for _, r := range g.lead.reserved.all {
+		if r.Reservation == which {
+			g.lead.endReservation(r)
+			return
+		}
+		for _, d := range r.take(func(d delayedOp) bool { return d.op.Reserve != nil && *d.op.Reserve == which }) {
+			d.op.finish(ErrLocked)
+		}
+	}
+}
+
+// take removes the delayed requests that match, and returns them.
+func (r *reservation) take(match func(delayedOp) bool) (taken []delayedOp) {
+	r.delayed = slices.DeleteFunc(r.delayed, func(d delayedOp) bool {
+		if !match(d) {
+			return false
+		}
+		taken = append(taken, d)
+		return true
+	})
+	return taken
+}
+
+// endReservation admits the delayed requests in their order. If one is a reservation, the later ones wait behind that.
+func (l *leader) endReservation(r *reservation) {
+	l.reserved.all = slices.DeleteFunc(l.reserved.all, func(other *reservation) bool { return other == r })
+	for _, key := range r.keys {
+		delete(l.reserved.byKey, string(key))
+	}
+	if r.read != nil {
+		r.read.finish(ErrLocked)
+	}
+	for _, d := range r.take(func(delayedOp) bool { return true }) {
+		l.readmit(d.op)
+	}
+}
+
+func (l *leader) readmit(op *Op) {
+	switch err := l.g.refusal(); {
+	case err != nil:
+		op.finish(err)
+	case op.Reserve != nil:
+		l.reserve(op)
+	default:
+		l.admit(op)
+	}
+}
+
+// expireReservations ends the reservations and the delays whose time is over.
+func (l *leader) expireReservations() {
+	for _, r := range slices.Clone(l.reserved.all) {
+		for _, d := range r.take(func(d delayedOp) bool { return l.now >= d.op.Deadline || d.stuckAt != 0 && l.now >= d.stuckAt }) {
+			switch {
+			case d.stuckAt == 0:
+			case l.comparesVersion(d.op, r):
+				d.op.passes = true
+			default:
+				command.SetRejectReason(d.op.Data, command.ReasonConflict)
+			}
+			l.readmit(d.op)
+		}
+		if l.now >= r.until {
+			l.endReservation(r)
+		}
+	}
+	l.grantReservations()
+}
+
+// close fails all requests. They have had no effect.
+func (s *reservations) close(err error) {
+	for _, r := range s.all {
+		if r.read != nil {
+			r.read.finish(err)
+		}
+		for _, d := range r.delayed {
+			d.op.finish(err)
+		}
+		r.read, r.delayed = nil, nil
+	}
+	*s = reservations{}
+}
