@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -25,6 +26,9 @@ func (s *Service) ReadItems(ctx context.Context, keys [][]byte) ([]txn.Item, err
 		budget.Of(ctx).Set(r.claimed)
 		err = s.inspect(ctx, r, items)
 	}
+	if errors.Is(err, txn.ErrDiskFull) {
+		return s.readConfirmed(ctx, keys)
+	}
 	return items, err
 }
 
@@ -37,6 +41,43 @@ func (s *Service) ReadItemsApart(ctx context.Context, keys [][]byte) ([]txn.Item
 	return r.items(), nil
 }
 
+// reserver is Groups that reserve keys, as cluster.Node.ReserveKeys does.
+type reserver interface {
+	ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byte) (command.ReadSet, func(), error)
+}
+
+var _ reserver = nodeGroups{}
+
+// ReserveItems reserves keys as cluster.Node.ReserveKeys does, by ascending partition, so that two callers cannot wait for each other.
+// The items may be outdated. If it fails they are nil, and nothing is reserved. The caller must call release.
+func (s *Service) ReserveItems(ctx context.Context, keys [][]byte) (items []txn.Item, release func()) {
+	var releases []func()
+	release = func() {
+		for _, end := range releases {
+			end()
+		}
+		releases = nil
+	}
+	groups, ok := s.cfg.Groups.(reserver)
+	r, err := s.planItems(ctx, keys)
+	if !ok || err != nil {
+		return nil, release
+	}
+	for _, part := range r.names.keys {
+		set, end, err := groups.ReserveKeys(ctx, part.Partition, part.Keys)
+		if err == nil {
+			releases = append(releases, end)
+		}
+		if err != nil || !set.Detailed {
+			release()
+			budget.Of(ctx).Set(r.claimed)
+			return nil, release
+		}
+		r.sets = append(r.sets, set)
+	}
+	return r.items(), release
+}
+
 // itemRead is the last round of a read without locks.
 type itemRead struct {
 	plan    *txn.Plan
@@ -47,8 +88,8 @@ type itemRead struct {
 	claimed int64     // memory of the request before the read
 }
 
-// readItems reads keys once. With together it goes on as read does, until two rounds agree or it gives up.
-func (s *Service) readItems(ctx context.Context, keys [][]byte, together bool) (*itemRead, error) {
+// planItems returns a read of keys that has no sets yet.
+func (s *Service) planItems(ctx context.Context, keys [][]byte) (*itemRead, error) {
 	id := s.currentIdentity()
 	if id == nil {
 		return nil, &txn.Error{Err: txn.ErrUnavailable}
@@ -64,11 +105,18 @@ func (s *Service) readItems(ctx context.Context, keys [][]byte, together bool) (
 	if err != nil {
 		return nil, &txn.Error{Err: err}
 	}
-	claim := budget.Of(ctx)
-	r := &itemRead{plan: plan, names: namesOf(plan), claimed: claim.Bytes()}
-	err = claim.Run(ctx, func() (err error) {
+	return &itemRead{plan: plan, names: namesOf(plan), claimed: budget.Of(ctx).Bytes()}, nil
+}
+
+// readItems reads keys once. With together it goes on as read does, until two rounds agree or it gives up.
+func (s *Service) readItems(ctx context.Context, keys [][]byte, together bool) (*itemRead, error) {
+	r, err := s.planItems(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	err = budget.Of(ctx).Run(ctx, func() (err error) {
 		if together {
-			r.sets, _, r.stable, err = s.readStable(ctx, plan, r.names)
+			r.sets, _, r.stable, err = s.readStable(ctx, r.plan, r.names)
 		} else {
 			r.sets, err = s.readAll(ctx, r.names, false)
 		}
@@ -121,11 +169,7 @@ func (s *Service) inspect(ctx context.Context, r *itemRead, items []txn.Item) er
 	for i := range r.sets {
 		r.sets[i].Items = nil
 	}
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = r.ended.Add(defaultTimeout)
-	}
-	o, err := s.run(ctx, r.plan, int64(len(items)), deadline, r.ended, 0)
+	o, err := s.run(ctx, r.plan, int64(len(items)), deadlineOf(ctx, r.ended), r.ended, 0)
 	if err != nil {
 		return err
 	}
@@ -135,4 +179,41 @@ func (s *Service) inspect(ctx context.Context, r *itemRead, items []txn.Item) er
 		items[key], err = itemAt(&it, r.sets[part].Clock+passed), errors.Join(err, malformed)
 	})
 	return err
+}
+
+// readConfirmed is ReadItems for full disks, which take no votes with values. It reads without locks, and confirms the versions by a
+// transaction that needs no space. Unlike a second read, that is not spoiled by the removal of other keys.
+func (s *Service) readConfirmed(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	stats := make([]command.TxnOp, len(keys))
+	for i, key := range keys {
+		stats[i] = command.TxnOp{Kind: command.OpStat, Key: key}
+	}
+	holds := func(it txn.Item, now command.OpResult) bool {
+		return now.Exists && now.Version == it.Version || !now.Exists && it.Version == 0
+	}
+	deadline := deadlineOf(ctx, s.sched.Now())
+	for {
+		r, err := s.readItems(ctx, keys, false)
+		if err != nil {
+			return nil, err
+		}
+		if !r.ended.Before(deadline) {
+			return nil, &txn.Error{Err: txn.ErrTimeout}
+		}
+		o, err := s.Transact(ctx, &txn.Request{Then: stats, Timeout: deadline.Sub(r.ended)})
+		if err != nil {
+			return nil, err
+		}
+		if items := r.items(); slices.EqualFunc(items, o.Results, holds) {
+			return items, nil
+		}
+		budget.Of(ctx).Set(r.claimed)
+	}
+}
+
+func deadlineOf(ctx context.Context, now time.Time) time.Time {
+	if deadline, ok := ctx.Deadline(); ok {
+		return deadline
+	}
+	return now.Add(defaultTimeout)
 }
