@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis"
 	"github.com/ringkv/ringkv/api/internal/redis/catalog"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -29,10 +30,16 @@ type itemReader interface {
 	ReadItemsApart(ctx context.Context, keys [][]byte) ([]txn.Item, error)
 }
 
+// itemReserver is a Transactor that has leaders delay other writers of keys.
+type itemReserver interface {
+	ReserveItems(ctx context.Context, keys [][]byte) (items []txn.Item, release func())
+}
+
 // portPeers is a Store whose node asks the Redis ports of others, and answers them.
 type portPeers interface {
 	catalog.Peers
 	AnswerPorts(answer func(question []byte) []byte)
+	Partition(key []byte) (ring.PartitionID, error)
 }
 
 var errNoRedis = errors.New("the Redis port needs WithRedis, and the Store and the Transactor of a node")
@@ -49,7 +56,7 @@ func (s *Server) openRedis(f promauto.Factory) error {
 	}
 	metrics := newRedisMetrics(f, s.metrics, s.monitor)
 	s.redis = redis.New(s.ctx, redis.Config{
-		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, backups: s.backups, monitor: s.monitor},
+		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, peers: peers, backups: s.backups, monitor: s.monitor},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
 		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.redisIdle,
 		Open: func(sock net.Conn) redis.Client { return newRedisClient(s, metrics, sock) },

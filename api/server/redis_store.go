@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -16,6 +17,7 @@ type redisStore struct {
 	store   Store
 	txns    Transactor
 	reader  itemReader
+	peers   portPeers
 	backups Backups // may be nil
 	monitor Monitor // may be nil
 }
@@ -34,15 +36,31 @@ func (s *redisStore) Read(ctx context.Context, keys [][]byte) ([]txn.Item, error
 		items, err := s.reader.ReadItems(ctx, keys)
 		return items, s.txnError(err, true)
 	}
+	it, err := s.get(ctx, keys[0], api.Linearizable)
+	return []txn.Item{it}, err
+}
+
+func (s *redisStore) ReadStale(ctx context.Context, keys [][]byte) (items []txn.Item) {
+	for _, key := range keys {
+		it, err := s.get(ctx, key, api.Stale)
+		if err != nil {
+			return nil
+		}
+		items = append(items, it)
+	}
+	return items
+}
+
+func (s *redisStore) get(ctx context.Context, key []byte, consistency api.Consistency) (txn.Item, error) {
 	var it Item
 	err := budget.Of(ctx).Run(ctx, func() (err error) {
-		it, err = s.store.Get(ctx, keys[0], api.Linearizable)
+		it, err = s.store.Get(ctx, key, consistency)
 		return err
 	})
 	if errors.Is(err, api.ErrNotFound) {
 		it, err = Item{}, nil
 	}
-	return []txn.Item{{Version: it.Version, Value: it.Value, ContentType: it.ContentType, TTL: it.TTL}}, s.readError(err)
+	return txn.Item{Version: it.Version, Value: it.Value, ContentType: it.ContentType, TTL: it.TTL}, s.readError(err)
 }
 
 func (s *redisStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
@@ -51,6 +69,18 @@ func (s *redisStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, e
 	}
 	items, err := s.reader.ReadItemsApart(ctx, keys)
 	return items, s.txnError(err, true)
+}
+
+func (s *redisStore) Reserve(ctx context.Context, keys [][]byte) (items []txn.Item, release func()) {
+	if r, ok := s.txns.(itemReserver); ok && !s.restoring() {
+		return r.ReserveItems(ctx, keys)
+	}
+	return nil, func() {}
+}
+
+func (s *redisStore) Partition(key []byte) ring.PartitionID {
+	p, _ := s.peers.Partition(key) // without a ring, the command fails later
+	return p
 }
 
 func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {

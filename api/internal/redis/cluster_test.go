@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,36 @@ type settings struct {
 	nodes int
 	cfg   server.Config
 	flush bool
+	free  *atomic.Int64 // bytes on each disk; nil means plenty
+}
+
+func (s settings) freeBytes(string) (int64, error) {
+	if s.free == nil {
+		return 100 << 30, nil
+	}
+	return s.free.Load(), nil
+}
+
+// nearAndFar runs a test on three nodes with round trips of 2 ms, and of 100 ms.
+func nearAndFar(t *testing.T, test func(c *testCluster)) {
+	t.Helper()
+	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 100 * time.Millisecond} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+				c.delay(roundTrip / 2)
+				test(c)
+			})
+		})
+	}
+}
+
+// delay sets the time that a message takes from one node to another.
+func (c *testCluster) delay(d time.Duration) {
+	for _, a := range c.nodes {
+		for _, b := range c.nodes {
+			c.net.SetLink(a.ip, b.ip, memnet.Link{Delay: d})
+		}
+	}
 }
 
 // inCluster runs a test on a new cluster, whose clock begins at the real time. Afterwards all memory must be free.
@@ -75,7 +106,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
 		Partitions: 4, MemoryBytes: budget.MinBytes,
-		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: func(string) (int64, error) { return 100 << 30, nil }}),
+		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes}),
 	}
 	if len(join) > 1 {
 		cfg.Join, cfg.Expect = join, len(join)

@@ -92,8 +92,8 @@ func TestPipelines(t *testing.T) {
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		r := c.dial(0)
 		r.pipeline("SET {p}a 1 → +OK", "INCR {p}b → :1", "DEL {p}c → :0", "INCR {p}b → :2", "SETNX {p}d x → :1", "SET {p}e 1 → +OK")
-		if a, b, d := c.version("{p}a"), c.version("{p}b"), c.version("{p}d"); a != b || b == d {
-			c.t.Errorf("versions %s, %s and %s: want one transaction for the first two, and another for the condition", a, b, d)
+		if a, b, d := c.version("{p}a"), c.version("{p}b"), c.version("{p}d"); a != b || b != d {
+			c.t.Errorf("versions %s, %s and %s: want one transaction", a, b, d)
 		}
 		r.pipeline("INCR n → :1", "INCR {p}d → -ERR value is not an integer…", "EXPIRE absent 5 → :0", "INCR n → :2", `GET n → "2"`, "HLEN n → -WRONGTYPE…")
 		r.pipeline("QUIT → +OK", "INCR n → !closed")

@@ -48,7 +48,7 @@ func TestStop(t *testing.T) {
 		for _, n := range c.nodes[1:] {
 			c.net.SetLink(c.nodes[0].ip, n.ip, memnet.Link{Delay: 100 * time.Millisecond})
 		}
-		r.send("INCR a", "SETNX b 1", "INCR a")
+		r.send("INCR a", "MSET a 5 b 1", "INCR a") // these share no commit
 		time.Sleep(50 * time.Millisecond)
 		c.nodes[0].stop()
 		for _, want := range []string{":1", "-ABORTED the node closes…", "-ABORTED the node closes…", "!closed"} {
@@ -118,7 +118,7 @@ func TestReplyDoesNotWaitForTheNextCommand(t *testing.T) {
 		const delay = 100 * time.Millisecond
 		r := c.dial(0)
 		c.net.SetLink(c.nodes[0].ip, c.nodes[1].ip, memnet.Link{Delay: delay})
-		r.send("SETNX a 1", "SETNX b 1")
+		r.send("INCR a", "DEL a") // these share no commit
 		r.expect("the first", ":1")
 		first := time.Now()
 		if r.expect("the second", ":1"); time.Since(first) < delay {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -17,6 +18,10 @@ const (
 	// The limits of a command without a credential. They keep it below budget.Small, so strangers take nothing from clients.
 	strangerBytes = 16 << 10
 	strangerArgs  = 64
+	// readAhead is the memory of commands up to which a pipeline is read beyond the buffer.
+	readAhead = 256 << 10
+	// readAheadTime is how long whole commands wait for the rest of the next one.
+	readAheadTime = time.Millisecond
 )
 
 // input reads the commands of a connection.
@@ -67,10 +72,27 @@ func (in *input) read() bool {
 			in.arrived, in.memory = append(in.arrived, c), in.memory+c.Memory
 		}
 		// A stranger's command may be an AUTH, which raises the limits. Behind a skipped one, each would wait for memory again.
-		if stranger || c.Skipped != nil || !in.reader.Ready() {
+		if stranger || c.Skipped != nil || !in.hasNext() {
 			return true
 		}
 	}
+}
+
+// hasNext reports whether another command has arrived whole, and can share a commit with those before it.
+func (in *input) hasNext() bool {
+	switch {
+	case len(in.arrived) >= keyspace.MaxShared:
+		return false
+	case in.reader.Ready():
+		return true
+	case in.memory >= readAhead, !in.reader.Partial():
+		return false
+	}
+	_ = in.sock.SetReadDeadline(time.Now().Add(readAheadTime))
+	in.reader.Fill()
+	_ = in.sock.SetReadDeadline(time.Time{})
+	in.stopPace()
+	return in.reader.Ready()
 }
 
 // drop forgets the first n commands.

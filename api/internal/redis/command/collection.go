@@ -227,6 +227,13 @@ func (c *collection) Encode() []byte {
 	return c.data
 }
 
+// Clone shares data and starts, which a merge replaces and never changes.
+func (c *collection) Clone() keyspace.Draft {
+	clone := *c
+	clone.edits = maps.Clone(c.edits)
+	return &clone
+}
+
 func (c *collection) store(v *keyspace.View, key []byte) {
 	if c.length == 0 {
 		v.Delete(key)

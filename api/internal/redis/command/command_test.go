@@ -41,7 +41,7 @@ func TestMemoryOfAJob(t *testing.T) {
 		v.Fail(keyspace.ErrTooManyKeys)
 		return replies
 	}
-	if _, err := keyspace.New(noStore{}).Run(ctx, keyspace.Job{Body: body}); err == nil {
+	if err := keyspace.New(noStore{}).Run(ctx, keyspace.Job{Body: body})[0].Err; err == nil {
 		t.Error("the job was not refused")
 	}
 }

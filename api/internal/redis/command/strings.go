@@ -270,7 +270,7 @@ func add(v *keyspace.View, key []byte, by int64) resp.Value {
 	if n, ok = sum(n, by); !ok {
 		return errOverflow
 	}
-	v.Put(key, strconv.AppendInt(nil, n, 10), it.ContentType, keyspace.KeepTTL)
+	v.PutCounter(key, strconv.AppendInt(nil, n, 10))
 	return resp.Integer(n)
 }
 

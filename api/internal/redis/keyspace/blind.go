@@ -37,6 +37,34 @@ type Batch struct {
 	writes      []Blind
 	request     txn.Request
 	keys, bytes int
+
+	assigned map[string]bool // in a pipeline, for each key with a new value: it was set or deleted
+	full     bool
+}
+
+// NewPipelineBatch returns a Batch for writes that are not atomic together. A transaction has one event for each key, so the batch
+// refuses a write that would hide from watchers a value that was set, or a deletion.
+func NewPipelineBatch() *Batch { return &Batch{assigned: make(map[string]bool)} }
+
+// Full reports whether b has refused a write for the sake of watchers.
+func (b *Batch) Full() bool { return b.full }
+
+// show notes the new values of ops, and reports whether watchers will see what they must.
+func (b *Batch) show(ops []command.TxnOp) bool {
+	assigns := func(op *command.TxnOp) bool { return op.Kind == command.OpPut || op.Kind == command.OpDelete }
+	for i := range ops {
+		assigned, changed := b.assigned[string(ops[i].Key)]
+		if changed && assigns(&ops[i]) || assigned && ops[i].Kind == command.OpAdd {
+			b.full = true
+			return false
+		}
+	}
+	for i := range ops {
+		if op := &ops[i]; assigns(op) || op.Kind == command.OpAdd {
+			b.assigned[string(op.Key)] = assigns(op)
+		}
+	}
+	return true
 }
 
 // Len returns the number of writes.
@@ -58,6 +86,9 @@ func (db *DB) Add(b *Batch, w Blind, keys int) bool {
 	if bytes > MaxBytes || b.keys+keys > MaxKeys || len(b.request.Then)+len(w.If)+len(w.Ops) > api.MaxTxnItems {
 		return false
 	}
+	if b.assigned != nil && !b.show(w.Ops) {
+		return false
+	}
 	if len(b.writes) == 0 {
 		b.request.If, b.request.Then = w.If, w.Ops[:len(w.Ops):len(w.Ops)]
 	} else {
@@ -71,9 +102,19 @@ func (db *DB) Add(b *Batch, w Blind, keys int) bool {
 // transaction, and a Job must find the reply.
 func (db *DB) Write(ctx context.Context, b *Batch) ([]resp.Value, error) {
 	request := b.request // the store keeps it
+	keys := make([][]byte, len(request.Then))
+	for i := range keys {
+		keys[i] = request.Then[i].Key
+	}
+	keys = distinct(keys)
+	db.hot.count(keys, 1)
+	defer db.hot.count(keys, -1)
 	out, err := db.transact(ctx, &request, b.bytes)
 	if err != nil {
 		return nil, err
+	}
+	if out.Attempts > 1 && len(keys) <= fewKeys { // among more, a conflict says little about each
+		db.hot.mark(keys...)
 	}
 	if out.Decision != command.DecideThen {
 		if cancelled := b.writes[0].Cancelled; len(b.writes) == 1 && cancelled != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -20,6 +21,8 @@ const (
 	Timeout = 2400 * time.Millisecond
 	// outcomeTime is the part of Timeout in which a transaction that has run out of time finds out that it has aborted.
 	outcomeTime = 400 * time.Millisecond
+	// attemptTime is the least time with which another attempt begins.
+	attemptTime = 2 * outcomeTime
 
 	// MaxKeys limits the keys of a command, a transaction or a script. Each may need a condition and an operation.
 	MaxKeys = api.MaxTxnItems / 2
@@ -34,6 +37,13 @@ type Store interface {
 	Read(ctx context.Context, keys [][]byte) ([]txn.Item, error)
 	// ReadEach is Read with a moment of its own for each partition. The items have LastRemoval.
 	ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+	// ReadStale returns items that may be outdated, or nil if it fails.
+	ReadStale(ctx context.Context, keys [][]byte) []txn.Item
+	// Reserve has the leaders delay other writers of distinct keys until release is called, or for a limited time. The items may be
+	// outdated. They are nil if nothing was reserved.
+	Reserve(ctx context.Context, keys [][]byte) (items []txn.Item, release func())
+	// Partition returns the partition of a key, or any while the node does not know it.
+	Partition(key []byte) ring.PartitionID
 	// Transact runs a transaction.
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
 	// List returns up to limit keys with a prefix, from start on, and where the others begin; nil if there are none.
@@ -47,12 +57,20 @@ type Store interface {
 
 // DB is the key space of one node. It is safe for concurrent use. The contexts of its methods must have a deadline.
 type DB struct {
-	store  Store
-	queues keyQueues
+	store       Store
+	queues      keyQueues
+	hot         *hotKeys
+	explored    *hotKeys // counts as writers the tasks that read a key and may change it
+	bottlenecks *hotKeys // see findBottlenecks
 }
 
 // New returns the DB of a store.
-func New(store Store) *DB { return &DB{store: store} }
+func New(store Store) *DB {
+	return &DB{
+		store: store, queues: keyQueues{byKey: make(map[string]*keyQueue)},
+		hot: newHotKeys(), explored: newHotKeys(), bottlenecks: newHotKeys(),
+	}
+}
 
 // CheckKey returns an *Error if a key is empty or too long.
 func (db *DB) CheckKey(key []byte) error { return ErrorOf(db.store.CheckKey(key), false) }
@@ -79,7 +97,7 @@ func (db *DB) versions(ctx context.Context, keys [][]byte) ([]command.Version, e
 	}
 	out, err := db.transact(ctx, r, size)
 	if err != nil {
-		if AsError(err, false).Code == Unknown { // it writes nothing either way
+		if IsUnknown(err) { // it writes nothing either way
 			err = errNoTime
 		}
 		return nil, err
@@ -102,6 +120,9 @@ func AwaitMemory(ctx context.Context, n int64, timeout time.Duration) error {
 	}
 	return claim.WaitWithin(ctx, n, timeout)
 }
+
+// HasTime reports whether ctx has the time for another attempt.
+func HasTime(ctx context.Context) bool { return timeLeft(ctx) >= attemptTime }
 
 func timeLeft(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()

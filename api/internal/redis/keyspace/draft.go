@@ -9,6 +9,8 @@ type Draft interface {
 	Memory() int
 	// Encode returns the value. Later changes leave these bytes alone.
 	Encode() []byte
+	// Clone returns a draft whose changes leave this one alone.
+	Clone() Draft
 }
 
 // Draft returns the draft of a key. If the View has none, parse makes it of the key's state, or returns nil.

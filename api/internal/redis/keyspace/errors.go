@@ -106,3 +106,6 @@ func AsError(err error, write bool) *Error {
 
 // IsFailure reports whether err is an *Error that IsFailure.
 func IsFailure(err error) bool { return err != nil && AsError(err, false).IsFailure() }
+
+// IsUnknown reports whether err is an *Error with the code Unknown.
+func IsUnknown(err error) bool { return err != nil && AsError(err, false).Code == Unknown }

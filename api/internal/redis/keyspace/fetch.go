@@ -1,12 +1,14 @@
 package keyspace
 
 import (
+	"context"
 	"errors"
 	"slices"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
 )
 
 // Load reads at once those of some keys that Get would read one by one.
@@ -15,15 +17,14 @@ func (v *View) Load(keys [][]byte) { v.Fail(v.fetch(v.unread(keys))) }
 // Prefetch is Load for keys whose values may not be needed. If those are too large for one read, it leaves them to Get and Exists.
 func (v *View) Prefetch(keys [][]byte) {
 	if len(keys) > 1 {
-		v.prefetch(v.unread(keys))
+		v.prefetch(v.unread(keys), false)
 	}
 }
 
-func (v *View) prefetch(keys [][]byte) {
-	err := v.fetch(keys)
-	// With a small claim, as that of merged reads, the caller has a cheaper way than DB.versions.
-	if isTooLarge(err) && budget.Of(v.ctx).Limit() > MaxBytes {
-		v.tooLarge = keys
+func (v *View) prefetch(keys [][]byte, apart bool) {
+	err := v.fetchIn(v.ctx, keys, apart)
+	if isTooLarge(err) {
+		v.tooLarge, v.sparse = keys, true
 		return
 	}
 	v.Fail(err)
@@ -33,44 +34,72 @@ func isTooLarge(err error) bool {
 	return errors.Is(err, api.ErrTooLarge) || errors.Is(err, budget.ErrTooLarge)
 }
 
-// unread returns the keys whose values the View does not know, each once.
-func (v *View) unread(keys [][]byte) (unread [][]byte) {
+// Has reports whether the View knows the values of keys, so that commands on them will not wait for a read.
+func (v *View) Has(keys [][]byte) bool { return len(v.missing(keys)) == 0 }
+
+// unread is missing for keys that the job uses.
+func (v *View) unread(keys [][]byte) [][]byte {
 	for _, key := range keys {
-		if e := v.use(key); !e.fetched && !e.newValue {
-			unread = append(unread, key)
+		v.use(key)
+	}
+	return v.missing(keys)
+}
+
+// missing returns the keys whose values the View does not know, each once.
+func (v *View) missing(keys [][]byte) (missing [][]byte) {
+	for _, key := range keys {
+		if e := v.entry(key); !e.fetched && !e.newValue {
+			missing = append(missing, key)
 		}
 	}
-	return distinct(unread)
+	return distinct(missing)
 }
 
 // fetch reads keys that the View has not changed.
-func (v *View) fetch(keys [][]byte) error {
-	if len(keys) == 0 || v.err != nil {
-		return v.err
-	}
-	claim := budget.Of(v.ctx)
-	memory := claim.Bytes()
-	late := timeLeft(v.ctx) < Timeout/2
-	items, err := v.db.store.Read(v.ctx, keys)
+func (v *View) fetch(keys [][]byte) error { return v.fetchIn(v.ctx, keys, false) }
+
+// fetchIn is fetch in the time of ctx. With apart, each partition may be read at another moment.
+func (v *View) fetchIn(ctx context.Context, keys [][]byte, apart bool) error {
 	switch {
-	case isTooLarge(err):
-		claim.Reuse(memory)
-		return err
-	case late && errors.Is(err, api.ErrUnavailable) && timeLeft(v.ctx) <= 0: // the job has used up its time, not the partition
+	case len(keys) == 0 || v.err != nil:
+		return v.err
+	case v.base != nil:
+		return v.fetchBelow(keys)
+	}
+	read, moments := Store.Read, 1
+	if apart && v.db.spread(keys) {
+		read, moments = Store.ReadEach, unconfirmed
+	}
+	claim := budget.Of(ctx)
+	others := claim.Bytes() - v.loaded
+	defer func() { claim.Reuse(min(others+v.loaded, claim.Bytes())) }() // the store may have read the values twice
+	late := timeLeft(ctx) < Timeout/2
+	items, err := read(v.db.store, ctx, keys)
+	switch {
+	case late && errors.Is(err, api.ErrUnavailable) && timeLeft(ctx) <= 0: // the job has used up its time, not the partition
 		return errNoTime
 	case err != nil:
 		return err
 	}
-	v.reads++
+	v.reads += moments
+	v.store(keys, items)
+	return nil
+}
+
+// spread reports whether keys are in several partitions.
+func (db *DB) spread(keys [][]byte) bool {
+	return slices.ContainsFunc(keys[1:], func(key []byte) bool { return db.store.Partition(key) != db.store.Partition(keys[0]) })
+}
+
+// store notes what a read has found.
+func (v *View) store(keys [][]byte, items []txn.Item) {
 	for i := range items {
 		it, e := &items[i], v.entry(keys[i])
 		e.Item = Item{Exists: it.Version != 0, Value: it.Value, ContentType: it.ContentType, TTL: ttlOf(it.TTL)}
 		e.fetched = true
 		e.see(it.Version)
-		memory += int64(len(it.Value) + len(it.ContentType))
+		v.loaded += int64(len(it.Value) + len(it.ContentType))
 	}
-	claim.Reuse(min(memory, claim.Bytes())) // the store may have read the values twice
-	return nil
 }
 
 // fetchVersions reads the versions of the keys that prefetch has left.

@@ -1,89 +1,162 @@
 package keyspace
 
 import (
-	"context"
+	"slices"
 	"sync"
 	"time"
 )
 
-// keyQueues lets the jobs of a node take turns on each key. It only saves attempts: the conditions of the commit keep jobs apart.
+// keyQueues lets the tasks of a node take turns on each key. It only saves attempts: the conditions of the commit keep jobs apart.
+//
+// A task joins all its queues at once, and has the turn when it is the first in each. So tasks cannot deadlock. Each connection has at
+// most one task, which bounds the queues.
 type keyQueues struct {
-	mu    sync.Mutex // guards byKey, and the users of its queues
+	mu    sync.Mutex // guards byKey, its queues, and the place of each task
 	byKey map[string]*keyQueue
 }
 
 type keyQueue struct {
-	key   string
-	turn  chan struct{} // full while a job has the turn. Senders are served in the order of their arrival
-	users int           // jobs that have the turn or wait for it
+	key         string
+	tasks       []*task      // in the order of their arrival
+	reservation *reservation // see passOn; usually nil
 }
 
-func (q *keyQueues) join(key []byte) *keyQueue {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	k := q.byKey[string(key)]
-	if k == nil {
-		if q.byKey == nil {
-			q.byKey = make(map[string]*keyQueue)
-		}
-		k = &keyQueue{key: string(key), turn: make(chan struct{}, 1)}
-		q.byKey[k.key] = k
-	}
-	k.users++
-	return k
+// place is the state of a task in the queues.
+type place struct {
+	queues []*keyQueue
+	taken  bool          // the round of another task has it, and may change it
+	wake   chan struct{} // gets a token when it has the turn, or is given back
 }
 
-func (q *keyQueues) quit(k *keyQueue) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if k.users--; k.users == 0 {
-		delete(q.byKey, k.key)
-	}
+func (t *task) isFirst() bool {
+	return !slices.ContainsFunc(t.queues, func(k *keyQueue) bool { return k.tasks[0] != t })
 }
 
-// turn is the place of one job in the queues of its keys.
-type turn struct {
-	queues *keyQueues
-	held   []*keyQueue
+func (t *task) longestQueue() *keyQueue {
+	return slices.MaxFunc(t.queues, func(a, b *keyQueue) int { return len(a.tasks) - len(b.tasks) })
 }
 
-// await waits for the turn on all keys. They are ascending, so jobs cannot deadlock, and include those of an earlier call. It reports false
-// once too little time is left for the job.
-func (t *turn) await(ctx context.Context, keys [][]byte) bool {
-	if len(keys) == len(t.held) {
-		return true
-	}
-	t.leave()
-	for _, key := range keys {
-		k := t.queues.join(key)
-		if !k.await(ctx) {
-			t.queues.quit(k)
-			return false
-		}
-		t.held = append(t.held, k)
-	}
-	return true
-}
-
-func (k *keyQueue) await(ctx context.Context) bool {
+func (t *task) signal() {
 	select {
-	case k.turn <- struct{}{}:
-		return true
+	case t.wake <- struct{}{}:
 	default:
 	}
-	select {
-	case k.turn <- struct{}{}:
-		return true
-	case <-time.After(timeLeft(ctx) - 2*outcomeTime):
-	case <-ctx.Done():
+}
+
+// join adds t to the queues of its turns, and reports whether it has the turn. If not, the caller must call await next.
+func (q *keyQueues) join(t *task) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, key := range t.turns {
+		k := q.byKey[string(key)]
+		if k == nil {
+			k = &keyQueue{key: string(key)}
+			q.byKey[k.key] = k
+		}
+		k.tasks = append(k.tasks, t)
+		t.queues = append(t.queues, k)
 	}
+	if t.isFirst() {
+		return true
+	}
+	t.wake = make(chan struct{}, 1)
 	return false
 }
 
-func (t *turn) leave() {
-	for _, k := range t.held {
-		<-k.turn
-		t.queues.quit(k)
+// await waits until t has the turn or its results. Those are an error once too little time is left for an attempt.
+func (q *keyQueues) await(t *task) {
+	timer := time.NewTimer(timeLeft(t.ctx) - attemptTime)
+	defer timer.Stop()
+	for late, canceled := false, t.ctx.Done(); !q.endWait(t, late); {
+		select {
+		case <-t.wake:
+		case <-timer.C:
+			late = true
+		case <-canceled:
+			late, canceled = true, nil
+		}
 	}
-	t.held = nil
+}
+
+func (q *keyQueues) endWait(t *task, late bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case t.taken: // its writes may be on their way
+		return false
+	case t.results != nil:
+		return true
+	case late:
+		t.fail(errContended)
+		q.remove(t)
+		return true
+	}
+	return t.isFirst()
+}
+
+// take returns tasks that wait only for first and for each other, in their order. If any task waits behind first,
+// choose is called with the mutex held, and says how many of these to take.
+func (q *keyQueues) take(first *task, choose func([]*task) int) (taken []*task) {
+	if len(first.turns) == 0 {
+		return nil
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	longest := first.longestQueue()
+	if len(longest.tasks) == 1 {
+		return nil
+	}
+	ahead := make(map[*keyQueue]int)
+	for _, t := range longest.tasks[:min(len(longest.tasks), max(first.limit, longQueue)+1)] {
+		if slices.ContainsFunc(t.queues, func(k *keyQueue) bool { return k.tasks[ahead[k]] != t }) {
+			break
+		}
+		taken = append(taken, t)
+		for _, k := range t.queues {
+			ahead[k]++
+		}
+	}
+	taken = taken[1 : 1+choose(taken[1:])]
+	for _, t := range taken {
+		t.taken = true
+	}
+	return taken
+}
+
+// giveBack undoes take. Tasks without results keep their places.
+func (q *keyQueues) giveBack(taken []*task) {
+	if len(taken) == 0 {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, t := range taken {
+		t.taken = false
+		if t.results != nil {
+			q.remove(t)
+		}
+		t.signal()
+	}
+}
+
+func (q *keyQueues) leave(t *task) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.remove(t)
+}
+
+func (q *keyQueues) remove(t *task) {
+	for _, k := range t.queues {
+		i := slices.Index(k.tasks, t)
+		k.tasks = slices.Delete(k.tasks, i, i+1)
+		if len(k.tasks) == 0 {
+			delete(q.byKey, k.key)
+			if k.reservation != nil {
+				k.reservation.release()
+			}
+		} else if i == 0 {
+			k.tasks[0].signal()
+		}
+	}
+	t.queues = nil
 }

@@ -3,108 +3,114 @@ package keyspace
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
-	"github.com/ringkv/ringkv/storage/command"
 )
 
 // Job is a command, a transaction or a script that computes from what it reads.
 type Job struct {
 	// Reads are the keys that Body probably reads. They are read at once, before it runs.
 	Reads [][]byte
-	// Writes are the keys that Body probably changes. Jobs of this node with one of the same take turns, since only one could commit.
-	Writes [][]byte
+	// Updates are the keys that Body probably reads and changes. Jobs of this node with one of the same take turns.
+	Updates [][]byte
+	// MayWrite is false if Body only reads.
+	MayWrite bool
 	// Watches, if not nil, must hold. Otherwise the reply is a null array.
 	Watches *Watches
-	// Body computes the reply. It may run several times, and must change nothing but the View. It calls View.Keep for its reply.
+	// Body computes the reply, and calls View.Keep for it. It may run several times, also on the goroutine of another connection.
+	// Its only effects must be on the View, and its time and memory are those of View.Context.
 	Body func(*View) resp.Value
 }
 
-// Run runs a job, and commits its writes if all versions that it has read still hold. Otherwise it runs it again, until ctx ends.
-func (db *DB) Run(ctx context.Context, job Job) (resp.Value, error) {
-	if job.Watches != nil {
-		job.Reads = slices.Concat(job.Reads, job.Watches.keys)
+// Result is the reply of a job, or its *Error.
+type Result struct {
+	Reply resp.Value
+	Err   error
+}
+
+// task is one call of Run.
+type task struct {
+	place
+
+	ctx      context.Context //nolint:containedctx // of the call
+	jobs     []Job
+	explored bool
+	mayWrite bool
+	turns    [][]byte // the keys of its queues
+	lost     [][]byte // keys that have changed under its first job
+	limit    int      // of the jobs in a round that it leads
+	results  []Result
+}
+
+func (t *task) fail(err error) { t.results = []Result{{Err: err}} }
+
+// Run runs the first of some jobs, and in their order as many others as can share its commit. It returns their results. The remaining jobs
+// have had no effect. If a version that the first job has read does not hold, it runs again, until its time ends.
+func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
+	t := &task{ctx: ctx, limit: MaxShared}
+	var updates [][]byte
+	for i := range jobs {
+		job := &jobs[i]
+		if job.Watches != nil {
+			job.Reads = slices.Concat(job.Reads, job.Watches.keys)
+		}
+		if job.Reads = distinct(job.Reads); len(job.Reads) > MaxKeys {
+			break
+		}
+		t.jobs = jobs[:i+1]
+		t.mayWrite = t.mayWrite || job.MayWrite
+		updates = append(updates, job.Updates...)
 	}
-	if job.Reads, job.Writes = distinct(job.Reads), distinct(job.Writes); max(len(job.Reads), len(job.Writes)) > MaxKeys {
-		return resp.Value{}, ErrTooManyKeys
+	if len(t.jobs) == 0 {
+		return []Result{{Err: ErrTooManyKeys}}
 	}
-	turn := turn{queues: &db.queues}
-	defer turn.leave()
+	defer db.leave(t)
 	claim := budget.Of(ctx)
 	before := claim.Bytes()
 	for {
-		if !turn.await(ctx, job.Writes) {
-			return resp.Value{}, errContended
+		if !db.join(t, updates) {
+			db.queues.await(t)
 		}
-		v, reply := db.attempt(ctx, &job)
-		switch held, err := db.commit(ctx, v); {
-		case err != nil:
-			return resp.Value{}, err
-		case held:
-			return reply, v.err
-		case timeLeft(ctx) < 2*outcomeTime:
-			return resp.Value{}, errContended
+		if t.results != nil {
+			return t.results
 		}
-		job.learn(v)
+		updates = db.lead(t)
+		if t.results != nil {
+			return t.results
+		}
 		claim.Set(before)
 	}
 }
 
-// attempt runs the body on a new View. If memory is short, it waits for that and begins again.
-func (db *DB) attempt(ctx context.Context, job *Job) (v *View, reply resp.Value) {
-	err := budget.Of(ctx).Run(ctx, func() error {
-		v = &View{ctx: ctx, db: db, entries: make(map[string]*entry, len(job.Reads))}
-		v.prefetch(job.Reads)
-		if reply = resp.NullArray(); job.Watches.hold(v) && v.err == nil {
-			reply = job.Body(v)
-		}
-		if errors.Is(v.err, budget.ErrExhausted) { // nothing may stay alive during the wait
-			v, reply = &View{err: v.err}, resp.Value{}
-		}
-		return v.err
-	})
-	if errors.Is(err, budget.ErrExhausted) {
-		v.err = errNoMemory
+// join has a task without turns take them on keys. It reports whether the task may run at once.
+func (db *DB) join(t *task, keys [][]byte) bool {
+	if len(keys) == 0 {
+		return true
 	}
-	return v, reply
+	t.turns = distinct(keys)
+	db.hot.count(t.turns, 1)
+	return db.queues.join(t)
 }
 
-// commit reports whether the reads of v were of one moment, and makes its writes at that moment. A refusal is confirmed too: a script
-// may have exceeded a limit only because it saw a state that never existed.
-func (db *DB) commit(ctx context.Context, v *View) (held bool, err error) {
-	if IsFailure(v.err) {
-		return false, v.err
+func (db *DB) leave(t *task) {
+	if len(t.turns) > 0 {
+		db.queues.leave(t)
+		db.hot.count(t.turns, -1)
 	}
-	writes := v.err == nil && slices.ContainsFunc(v.used, (*entry).changed)
-	if !writes && v.reads <= 1 {
-		return true, nil
-	}
-	r, size := v.request(writes), 0
-	if len(r.If)+len(r.Then) == 0 {
-		return true, nil
-	}
-	if writes {
-		size = v.written
-	}
-	out, err := db.transact(ctx, r, size)
-	return err == nil && out.Decision == command.DecideThen, err
 }
 
-// learn prepares the next attempt for the keys that the last one has used.
-func (j *Job) learn(v *View) {
-	j.Reads = nil
-	for _, e := range v.used {
-		if e.read {
-			j.Reads = append(j.Reads, e.key)
-		}
-		if e.changed() && len(j.Writes) < MaxKeys {
-			j.Writes = append(slices.Clip(j.Writes), e.key)
-		}
+// run runs the body, unless a watched key has changed.
+func (j *Job) run(v *View) Result {
+	reply := resp.NullArray()
+	if j.Watches.hold(v) && v.err == nil {
+		reply = j.Body(v)
 	}
-	j.Writes = distinct(j.Writes)
+	if v.err != nil {
+		return Result{Err: v.err}
+	}
+	return Result{Reply: reply}
 }
 
 // distinct returns keys in order, each once. It does not change its argument.
@@ -113,4 +119,8 @@ func distinct(keys [][]byte) [][]byte {
 		return keys
 	}
 	return slices.CompactFunc(slices.SortedFunc(slices.Values(keys), bytes.Compare), bytes.Equal)
+}
+
+func contains(keys [][]byte, key []byte) bool {
+	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }

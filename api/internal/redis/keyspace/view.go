@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -51,13 +52,16 @@ type Item struct {
 //
 // Its first error is kept. From then on all keys seem absent, and the attempt has no effect. So commands handle no errors.
 type View struct {
-	ctx context.Context //nolint:containedctx // of the attempt, which the View does not outlive
-	db  *DB
-	err error
+	ctx  context.Context //nolint:containedctx // of the attempt, which the View does not outlive
+	db   *DB
+	err  error
+	base *View // has the earlier jobs of the round; nil for the first
 
 	entries  map[string]*entry
 	used     []*entry // in the order of their first use
 	tooLarge [][]byte // see Prefetch
+	sparse   bool     // tooLarge was set, so entries may have versions without values
+	loaded   int64    // memory of the values read
 	reads    int      // calls of the store; what one of them returns is of one moment
 	written  int      // bytes of the keys in used, and of the values written
 	replied  int      // bytes of the strings that Keep has seen
@@ -76,10 +80,18 @@ type entry struct {
 	read    bool // the reply or the writes depend on version
 	// What the View has changed: the value or the existence, and the TTL.
 	newValue, newTTL bool
+	assigned         bool // the key was set or deleted, not only changed as a counter or a Draft
+	outdated         bool // an earlier job of the round has changed it since version
 
 	draft         Draft // if not nil, it has the value
 	written, held int   // the shares of the value in the sums of the View
 }
+
+// unconfirmed is the value of View.reads from which on the reads may be of different moments.
+const unconfirmed = 2
+
+// Context returns the context of the attempt, with its deadline and its claim.
+func (v *View) Context() context.Context { return v.ctx }
 
 // Err returns the first error, an *Error.
 func (v *View) Err() error { return v.err }
@@ -132,6 +144,7 @@ func (v *View) Exists(key []byte) bool {
 func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
 	v.Fail(v.db.store.CheckValue(len(value)))
 	e := v.use(key)
+	e.assigned = true
 	if ttl == KeepTTL {
 		ttl = v.Describe(key).TTL
 	} else {
@@ -141,10 +154,18 @@ func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
 	v.replace(e, Item{Exists: true, Value: value, ContentType: contentType, TTL: ttl}, nil)
 }
 
+// PutCounter stores the new value of a counter, which keeps its content type and TTL. Watchers need not see each such value.
+func (v *View) PutCounter(key, value []byte) {
+	v.Fail(v.db.store.CheckValue(len(value)))
+	it := v.Describe(key)
+	it.Exists, it.Value = true, value
+	v.replace(v.use(key), it, nil)
+}
+
 // Delete removes a key without reading it.
 func (v *View) Delete(key []byte) {
 	e := v.use(key)
-	e.newTTL = true
+	e.newTTL, e.assigned = true, true
 	v.replace(e, Item{}, nil)
 }
 
@@ -173,6 +194,11 @@ func (v *View) replace(e *entry, item Item, d Draft) {
 
 // count updates the sums after a change of e, and takes the memory.
 func (v *View) count(e *entry) {
+	v.sum(e)
+	v.take()
+}
+
+func (v *View) sum(e *entry) {
 	written, held := 0, 0
 	if e.newValue {
 		written, held = len(e.Value), cap(e.Value)
@@ -186,7 +212,6 @@ func (v *View) count(e *entry) {
 	v.written += written - e.written
 	v.held += int64(held - e.held)
 	e.written, e.held = written, held
-	v.take()
 }
 
 // valueMemory is the size of a resp.Value.
@@ -231,6 +256,9 @@ func (v *View) entry(key []byte) *entry {
 	if e == nil {
 		e = &entry{key: key}
 		v.entries[string(key)] = e
+		if v.base != nil {
+			e.inherit(v.base.entry(key))
+		}
 	}
 	return e
 }
@@ -264,6 +292,20 @@ func (v *View) request(writes bool) *txn.Request {
 	return r
 }
 
+func (v *View) writes() bool { return v.err == nil && slices.ContainsFunc(v.used, (*entry).changed) }
+
+// keys returns the used keys whose entries pass a test.
+func (v *View) keys(test func(*entry) bool) (keys [][]byte) {
+	for _, e := range v.used {
+		if test(e) {
+			keys = append(keys, e.key)
+		}
+	}
+	return keys
+}
+
+func (e *entry) wasRead() bool { return e.read }
+func (e *entry) updated() bool { return e.read && e.changed() }
 func (e *entry) changed() bool { return e.newValue || e.newTTL }
 
 func (e *entry) operation() command.TxnOp {

@@ -99,7 +99,7 @@ func (w *Watches) hold(v *View) bool {
 		if !v.Exists(key) {
 			absent = append(absent, key)
 		}
-		if v.err != nil || v.entry(key).version != w.marks[string(key)].version {
+		if e := v.entry(key); v.err != nil || e.outdated || e.version != w.marks[string(key)].version {
 			return false
 		}
 	}

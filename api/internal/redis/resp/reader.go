@@ -76,6 +76,12 @@ func (r *Reader) Await() error {
 	return err
 }
 
+// Partial reports whether a Reader that is not Ready has the beginning of a command, and room for more.
+func (r *Reader) Partial() bool { return r.in.Buffered() > 0 && r.in.Buffered() < r.in.Size() }
+
+// Fill reads from the source once. It drops an error: a timeout does no harm, and the next Read meets any other again.
+func (r *Reader) Fill() { _, _ = r.in.Peek(r.in.Buffered() + 1) }
+
 // Ready reports whether Read will return without reading from the source.
 func (r *Reader) Ready() bool {
 	b, _ := r.in.Peek(r.in.Buffered())

@@ -100,7 +100,11 @@ func (r *run) push(values ...lua.LValue) int {
 	if r.top()+len(values) > maxValues {
 		r.refuse("its running calls have more than %d locals and arguments", maxValues)
 	}
+	grows := r.top()+len(values) > cap(r.stack)
 	r.stack = append(r.stack, values...)
+	if grows {
+		r.take()
+	}
 	return len(values)
 }
 
@@ -170,6 +174,10 @@ func (r *run) newFrame() *frame {
 	}
 	if levels > maxLevels {
 		r.refuse("it has too many calls within each other")
+	}
+	if levels > r.levels {
+		r.levels = levels
+		r.take()
 	}
 	if levels > maxLevels/2 && !r.deep {
 		r.deep = true

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // What a run is charged for its values, in bytes, beside the bytes of strings.
@@ -19,6 +21,13 @@ const (
 	replyCost    = 64
 )
 
+// What a run takes from the pool beside that.
+const (
+	valueCost = 16                               // a place on its stack
+	levelCost = 2 * stackBytes / (maxLevels / 2) // Go's stack, which may just have doubled
+	minStep   = 4 << 10
+)
+
 // run is one execution of a script.
 type run struct {
 	ctx        context.Context
@@ -26,9 +35,11 @@ type run struct {
 	lib        *library
 	keys, args *lua.LTable
 
-	stack []lua.LValue
-	frame *frame // the innermost call
-	deep  bool   // see maxLevels
+	stack  []lua.LValue
+	frame  *frame // the innermost call
+	deep   bool   // see maxLevels
+	levels int    // the most that it has had
+	taken  int    // bytes of the pool
 
 	instructions, allocated int
 	refusal                 error // why the run must end, whatever the script catches
@@ -66,6 +77,20 @@ func (r *run) allocate(bytes int) {
 		r.refuse("it allocated more than %d MiB", MaxAllocated>>20)
 	}
 	r.allocated += bytes
+	r.take()
+}
+
+// take takes the memory of the values and of both stacks from the pool, in steps.
+func (r *run) take() {
+	need := min(r.allocated+cap(r.stack)*valueCost+r.levels*levelCost, MaxMemory)
+	if need <= r.taken {
+		return
+	}
+	more := min(need+need/2+minStep, MaxMemory) - r.taken
+	r.taken += more
+	if err := budget.Of(r.ctx).Take(int64(more)); err != nil {
+		r.end(err)
+	}
 }
 
 // newString charges the run for a string that is small, or no larger than one that it has already.

@@ -13,11 +13,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // The bounds of a script.
@@ -38,6 +40,9 @@ const chunkName = "user_script"
 
 // Script is a compiled script. Any number of goroutines may run it at the same time.
 type Script struct {
+	// Hint is for the caller: what it has learned from the last run.
+	Hint atomic.Uint64
+
 	proto    *prototype
 	noWrites bool
 	sha      string
@@ -123,12 +128,18 @@ type Call = func(args [][]byte) (resp.Value, error)
 
 // Run runs the script and returns its reply. If the script fails, as it would in Redis, the reply is an error. Run returns a Go error,
 // which no script can catch, if call returns one, if ctx ends, or with ErrRefused. The caller must then discard the script's writes.
+//
+// Run takes memory from the claim of ctx as the script needs it, and returns the errors of budget.Claim.Take. After those the claim
+// still counts the memory, so that budget.Claim.Run knows how much to wait for.
 func (s *Script) Run(ctx context.Context, keys, args [][]byte, call Call) (reply resp.Value, err error) {
 	r := newRun(ctx, call)
 	defer func() {
 		if r.refusal != nil {
 			_ = recover() // of run.end
 			err = r.refusal
+		}
+		if claim := budget.Of(ctx); !errors.Is(err, budget.ErrExhausted) {
+			claim.Reuse(claim.Bytes() - int64(r.taken))
 		}
 	}()
 	r.checkTime()

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// scriptsPerCore limits the running scripts. It is above 1, because a script waits for the keys that it has not declared.
+	// scriptsPerCore limits the scripts that compute. It is above 1, so that short ones need not wait for long ones.
 	scriptsPerCore = 8
 	maxDigests     = 1000 // of SCRIPT EXISTS
 )
@@ -39,22 +39,37 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 		return nil, err
 	}
 	keys, args := c.Args[3:3+n], c.Args[3+n:]
-	for _, key := range keys {
-		valid := s.db.CheckKey(key) == nil
-		if valid && s.client.MayRead(key) == nil {
-			job.Reads = append(job.Reads, key)
+	usage := keyspace.Usage(compiled.Hint.Load())
+	for i, key := range keys {
+		if usage.Overwrites(i) || s.db.CheckKey(key) != nil || s.client.MayRead(key) != nil {
+			continue
 		}
-		if valid && s.client.MayWrite(key) == nil {
-			job.Writes = append(job.Writes, key)
+		job.Reads = append(job.Reads, key)
+		if usage.Updates(i) && s.client.MayWrite(key) == nil {
+			job.Updates = append(job.Updates, key)
 		}
 	}
+	return s.scriptStep(compiled, keys, args), nil
+}
+
+func (s *Session) scriptStep(compiled *script.Script, keys, args [][]byte) step {
 	return func(v *keyspace.View) (reply resp.Value) {
+		ctx := v.Context()
 		v.Fail(s.asScript(ctx, func() (err error) {
 			reply, err = compiled.Run(ctx, keys, args, func(args [][]byte) (resp.Value, error) { return s.callFromScript(v, compiled, args) })
 			return err
 		}))
+		if v.Err() == nil {
+			compiled.Hint.Store(uint64(v.Usage(keys)))
+		}
 		return reply
-	}, nil
+	}
+}
+
+// hasScript reports whether c runs a script that this node need not ask others for.
+func (s *Session) hasScript(c *call) bool {
+	return c.name == nameEval ||
+		c.name == nameEvalSHA && len(c.Args[1]) == script.DigestLen && s.catalog.Compiled(string(resp.AppendLower(nil, c.Args[1]))) != nil
 }
 
 // scriptOf returns the script of EVAL or EVALSHA. One that is missing or does not compile is a refusal, which discards a transaction:
@@ -79,12 +94,17 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 	if compiled = s.catalog.Compiled(digest); compiled != nil {
 		return compiled, nil
 	}
+	if err := keyspace.AwaitMemory(ctx, script.MaxMemory, 0); err != nil {
+		return nil, err
+	}
 	err = s.asScript(ctx, func() (err error) {
 		if compiled, err = script.Compile(source); err != nil {
 			return keyspace.Refusal("%v", err)
 		}
 		return nil
 	})
+	claim := budget.Of(ctx)
+	claim.Set(claim.Bytes() - script.MaxMemory)
 	if err != nil {
 		return nil, err
 	}
@@ -96,13 +116,8 @@ func (s *Session) compile(ctx context.Context, digest string, source []byte) (co
 	return compiled, nil
 }
 
-// asScript calls run once the node has the memory and a place for a script.
+// asScript calls run once the node has a place for a script.
 func (s *Session) asScript(ctx context.Context, run func() error) error {
-	if err := keyspace.AwaitMemory(ctx, script.MaxMemory, 0); err != nil {
-		return err
-	}
-	claim := budget.Of(ctx)
-	defer func() { claim.Set(claim.Bytes() - script.MaxMemory) }()
 	select {
 	case s.scripts <- struct{}{}:
 	case <-ctx.Done():
@@ -135,6 +150,10 @@ func (s *Session) callFromScript(v *keyspace.View, from *script.Script, args com
 	}
 	if from.NoWrites() && c.writes() {
 		return resp.Error("ERR Write commands are not allowed from read-only scripts."), nil
+	}
+	if !v.Has(c.inspected()) { // a script that waits for a read leaves its place to another
+		<-s.scripts
+		defer func() { s.scripts <- struct{}{} }()
 	}
 	v.Prefetch(c.inspected())
 	reply := c.data.Run(v, args)

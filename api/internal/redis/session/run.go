@@ -2,16 +2,22 @@ package session
 
 import (
 	"context"
-	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
-	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // step is one command of a job. It may run several times.
 type step func(*keyspace.View) resp.Value
+
+// keep runs the step, whose reply is for the client.
+func (run step) keep(v *keyspace.View) resp.Value {
+	reply := run(v)
+	v.Keep(reply)
+	v.Fail(v.Context().Err())
+	return reply
+}
 
 func constant(reply resp.Value) step { return func(*keyspace.View) resp.Value { return reply } }
 
@@ -61,21 +67,21 @@ func (s *Session) runJob(ctx context.Context, calls []call, watches *keyspace.Wa
 	job.Body = func(v *keyspace.View) resp.Value {
 		replies := make([]resp.Value, len(steps))
 		for i := 0; i < len(steps) && v.Err() == nil; i++ {
-			replies[i] = steps[i](v)
-			v.Keep(replies[i])
-			v.Fail(ctx.Err())
+			replies[i] = steps[i].keep(v)
 		}
 		return resp.Array(replies...)
 	}
-	return s.db.Run(ctx, job)
+	result := s.db.Run(ctx, job)[0]
+	return result.Reply, result.Err
 }
 
 // plan returns the step of a command, and adds its keys to a job. A command without keys runs at once.
 func (s *Session) plan(ctx context.Context, c *call, job *keyspace.Job) (step, error) {
+	job.MayWrite = job.MayWrite || c.writes()
 	switch {
 	case c.data != nil:
 		if job.Reads = append(job.Reads, c.inspected()...); c.writes() {
-			job.Writes = append(job.Writes, c.keys...)
+			job.Updates = append(job.Updates, c.inspected()...)
 		}
 		return func(v *keyspace.View) resp.Value { return c.data.Run(v, c.Args) }, nil
 	case c.name == nameEval, c.name == nameEvalSHA:
@@ -85,74 +91,4 @@ func (s *Session) plan(ctx context.Context, c *call, job *keyspace.Job) (step, e
 	}
 	reply, err := c.run(s, ctx, c)
 	return constant(reply), err
-}
-
-// merge executes the first commands of a pipeline together, if they are all blind writes without conditions or all reads. They then share
-// an fsync, or a confirmation of the leaders. It returns how many it has executed. With 0, nothing has happened.
-func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.Time) int {
-	if len(arrived) < 2 || s.multi != nil || s.halted != nil {
-		return 0
-	}
-	calls, batch := s.mergeable(ctx, arrived)
-	if len(calls) < 2 {
-		return 0
-	}
-	var all resp.Value
-	var err error
-	if batch.Len() > 0 {
-		all.Elems, err = s.db.Write(ctx, batch)
-	} else {
-		all = s.readMerged(ctx, calls)
-	}
-	if !keyspace.IsFailure(err) && (err != nil || all.Elems == nil) { // one of them has caused that, and the others must not suffer
-		s.singly = len(calls) - 1
-		return 0
-	}
-	for i := range calls {
-		var reply resp.Value
-		if err == nil {
-			reply = all.Elems[i]
-		}
-		s.finish(&calls[i], reply, err, true, began)
-	}
-	return len(calls)
-}
-
-// Reads gain from merging only if they are small and quick. Beyond these bounds they run one by one, and so does a read that fails.
-const (
-	mergedReadMemory  = 256 << 10
-	mergedReadTimeout = keyspace.Timeout / 3
-)
-
-// readMerged returns the array of the replies to some reads, or null.
-func (s *Session) readMerged(ctx context.Context, calls []call) resp.Value {
-	ctx, cancel := context.WithTimeout(ctx, mergedReadTimeout)
-	defer cancel()
-	claim := budget.Of(ctx)
-	before := claim.Bytes()
-	if claim.Wait(ctx, mergedReadMemory) != nil {
-		return resp.Null()
-	}
-	replies, err := s.runJob(budget.NewContext(ctx, budget.NewPool(mergedReadMemory)), calls, nil)
-	if err != nil {
-		claim.Set(before)
-		return resp.Null()
-	}
-	return replies
-}
-
-// mergeable returns the commands for merge. If they are writes, the batch has them.
-func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (calls []call, batch *keyspace.Batch) {
-	batch, keys := new(keyspace.Batch), 0
-	for i := range arrived {
-		c, err := s.find(&arrived[i])
-		if keys += len(c.keys); err != nil || c.data == nil || !c.usesKeys || keys > keyspace.MaxKeys || s.permit(ctx, &c) != nil {
-			break
-		}
-		if i > 0 && c.writes() != calls[0].writes() || c.writes() && !s.addBlind(batch, &c) {
-			break
-		}
-		calls = append(calls, c)
-	}
-	return calls, batch
 }

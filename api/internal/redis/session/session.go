@@ -49,6 +49,7 @@ type Session struct {
 	quit     bool  // the connection is to end
 	halted   error // see Halt
 	singly   int   // so many of the next commands are not merged
+	window   int   // the most commands that the next merge looks at
 	multi    *multi
 	watches  keyspace.Watches
 	watchErr error // a WATCH has failed, so the next EXEC does
@@ -56,7 +57,7 @@ type Session struct {
 
 // NewSession returns the session of a new connection. send gets each reply.
 func (c *Commands) NewSession(client Client, send func(resp.Value, resp.Version)) *Session {
-	return &Session{Commands: c, client: client, send: send, id: c.sessions.Add(1), version: resp.RESP2}
+	return &Session{Commands: c, client: client, send: send, id: c.sessions.Add(1), version: resp.RESP2, window: keyspace.MaxShared}
 }
 
 // Halt makes commands on keys fail with reason until Resume. A session halts itself after a failure, so that the commands which have

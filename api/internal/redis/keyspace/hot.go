@@ -1,0 +1,104 @@
+package keyspace
+
+import (
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/ringkv/ringkv/ring"
+)
+
+const (
+	// A key is hot for hotTime after a commit has lost on it, or after crowd connections of this node have written it at once.
+	hotTime    = Timeout
+	crowd      = 3
+	maxHotKeys = 4096
+	// fewKeys is the most keys of a task that are treated alike if one is hot.
+	fewKeys = 8
+)
+
+// hotKeys is what this node knows of the competition for keys. A wrong guess costs only time.
+type hotKeys struct {
+	seed maphash.Seed
+
+	mu      sync.Mutex // guards the maps, whose keys are hashes
+	writers map[uint64]int
+	until   map[uint64]time.Time
+}
+
+func newHotKeys() *hotKeys {
+	return &hotKeys{seed: maphash.MakeSeed(), writers: make(map[uint64]int), until: make(map[uint64]time.Time)}
+}
+
+// count adds n, which is 1 or -1, to the running writes of distinct keys.
+func (h *hotKeys) count(keys [][]byte, n int) {
+	if len(keys) == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range keys {
+		k := maphash.Bytes(h.seed, key)
+		writers := h.writers[k] + n
+		if writers == 0 {
+			delete(h.writers, k)
+			continue
+		}
+		h.writers[k] = writers
+		if writers >= crowd {
+			h.markLocked(k)
+		}
+	}
+}
+
+func (h *hotKeys) mark(keys ...[]byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range keys {
+		h.markLocked(maphash.Bytes(h.seed, key))
+	}
+}
+
+func (h *hotKeys) markLocked(k uint64) {
+	if len(h.until) >= maxHotKeys {
+		clear(h.until)
+	}
+	h.until[k] = time.Now().Add(hotTime)
+}
+
+// among returns the hot ones of some keys. With busy, a key that is being written counts too.
+func (h *hotKeys) among(keys [][]byte, busy bool) (hot [][]byte) {
+	if len(keys) == 0 {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range keys {
+		k := maphash.Bytes(h.seed, key)
+		if until, ok := h.until[k]; ok && time.Now().Before(until) || busy && h.writers[k] > 0 {
+			hot = append(hot, key)
+		}
+	}
+	return hot
+}
+
+// HotPartition keeps a merged pipeline from joining hot keys of several partitions: its transaction would lock them. The zero value
+// has seen no keys.
+type HotPartition struct {
+	id             ring.PartitionID
+	found, several bool
+}
+
+// Several reports whether the hot keys seen are in more than one partition.
+func (p *HotPartition) Several() bool { return p.several }
+
+// NoteHot adds to p those keys that are hot or being written, and reports whether there are any.
+func (db *DB) NoteHot(p *HotPartition, keys [][]byte) bool {
+	hot := db.hot.among(keys, true)
+	for _, key := range hot {
+		id := db.store.Partition(key)
+		p.several = p.several || p.found && id != p.id
+		p.id, p.found = id, true
+	}
+	return len(hot) > 0
+}

@@ -1,0 +1,121 @@
+package keyspace
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// reservation is a call of Store.Reserve. It can outlast the task that has begun it. Otherwise a node would lose its place at the leader
+// whenever its oldest task runs out of time, and a long queue would never move.
+type reservation struct {
+	keys    [][]byte
+	items   []txn.Item    // nil if nothing is reserved
+	ready   chan struct{} // closed when items is set
+	release func()        // ends the call or the reservation, and its goroutine
+}
+
+func (db *DB) newReservation(ctx context.Context, keys [][]byte) *reservation {
+	var pool *budget.Pool
+	if claim := budget.Of(ctx); claim != nil {
+		pool = claim.Pool
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*Timeout)
+	r := &reservation{keys: keys, ready: make(chan struct{}), release: cancel}
+	go func() {
+		ctx := budget.NewContext(ctx, pool)
+		defer ctx.Claim.Release()
+		items, release := db.store.Reserve(ctx, keys)
+		defer release()
+		r.items = items
+		close(r.ready)
+		<-ctx.Done()
+	}()
+	return r
+}
+
+// longQueue is the number of tasks that makes a key a bottleneck, if they wait for nothing but it.
+const longQueue = 8
+
+// findBottlenecks notes the keys that a long queue has in common, and reports whether first has a bottleneck.
+func (db *DB) findBottlenecks(first *task, waiting []*task) bool {
+	if len(waiting) >= longQueue && len(first.turns) <= fewKeys {
+		for _, key := range first.turns {
+			if !slices.ContainsFunc(waiting[:longQueue], func(t *task) bool { return !contains(t.turns, key) }) {
+				db.bottlenecks.mark(key)
+			}
+		}
+	}
+	return len(db.bottlenecks.among(first.turns, false)) > 0
+}
+
+// keysToReserve avoids that the commit of one node waits for a reservation of another, which waits for one of the first. So a transfer
+// reserves both accounts if one is hot. But a sale reserves only the stock, since another node's round has the wallets of many buyers.
+func (db *DB) keysToReserve(t *task) [][]byte {
+	keys := db.hot.among(t.turns, false)
+	if len(keys)+len(t.lost) == 0 {
+		return nil
+	}
+	if bottlenecks := db.bottlenecks.among(t.turns, false); len(bottlenecks) > 0 {
+		keys = bottlenecks
+	} else if len(t.turns) <= fewKeys {
+		keys = t.turns
+	}
+	return distinct(slices.Concat(keys, t.lost))
+}
+
+// reserve has the leaders delay other writers of the keys on which t would probably lose. It returns nil if there are none.
+// It reports false if too little time is left for an attempt.
+func (db *DB) reserve(t *task) (*reservation, bool) {
+	keys := db.keysToReserve(t)
+	r := db.queues.adopt(t, keys)
+	switch {
+	case r != nil:
+	case len(keys) == 0:
+		return nil, true
+	default:
+		r = db.newReservation(t.ctx, keys)
+	}
+	select {
+	case <-r.ready:
+		return r, true
+	case <-time.After(timeLeft(t.ctx) - attemptTime):
+	case <-t.ctx.Done():
+	}
+	db.queues.passOn(t, r)
+	return nil, false
+}
+
+// passOn leaves r to the tasks behind t.
+func (q *keyQueues) passOn(t *task, r *reservation) {
+	if len(t.turns) == 0 {
+		r.release()
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	t.longestQueue().reservation = r
+}
+
+// adopt returns a reservation with keys that was passed on to t, or nil. It releases any other.
+func (q *keyQueues) adopt(t *task, keys [][]byte) (found *reservation) {
+	if len(t.turns) == 0 {
+		return nil
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, k := range t.queues {
+		switch r := k.reservation; {
+		case r == nil:
+		case found != nil, slices.ContainsFunc(keys, func(key []byte) bool { return !contains(r.keys, key) }):
+			r.release()
+		default:
+			found = r
+		}
+		k.reservation = nil
+	}
+	return found
+}

@@ -1,0 +1,251 @@
+package keyspace
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const (
+	// MaxShared limits the jobs that share a commit.
+	MaxShared = MaxKeys
+	// Growth limits wasted work: if only n jobs could share a commit, at most Growth times n try to share the next.
+	Growth = 8
+
+	// The first job of a round must keep time to run alone. So the read for all jobs has a limit, and so has running the others.
+	sharedReadTime = Timeout / 3
+	followerTime   = Timeout / 6
+)
+
+// round is one attempt of the task that has the turn, and of those that wait behind it. Their jobs run in order on one view, and share
+// one commit or validation.
+type round struct {
+	db        *DB
+	first     *task
+	followers []*task
+	jobs      []*Job // of all these
+
+	reserved [][]byte
+	keys     [][]byte   // read without a confirmation: by the reservation, or stale
+	items    []txn.Item // of keys; nil if that has failed
+
+	apart   bool // a commit will probably confirm the reads, so they need not be of one moment
+	view    *View
+	results []Result // of the jobs that the view contains, which are the first ones
+}
+
+// lead runs one round of t. If t has no results afterwards, it must lead another, after it has taken turns on the returned keys.
+func (db *DB) lead(t *task) (turns [][]byte) {
+	r := &round{db: db, first: t, apart: t.mayWrite || len(t.turns)+len(t.lost) > 0}
+	switch held, ok := db.reserve(t); {
+	case !ok:
+		t.fail(errContended)
+		return nil
+	case held != nil:
+		defer held.release()
+		r.reserved, r.keys, r.items = held.keys, held.keys, held.items
+	}
+	// All jobs have arrived before the read, which may be their only validation.
+	ctx, cancel := r.gather()
+	defer cancel()
+	defer db.queues.giveBack(r.followers)
+	if len(t.turns)+len(r.reserved) == 0 && t.mayWrite {
+		return r.explore(ctx)
+	}
+	r.compute(ctx)
+	if len(r.reserved) == 0 && r.view.writes() && len(db.hot.among(t.turns, false)) > 0 && timeLeft(ctx) > Timeout/2 {
+		return nil // a crowd has come during the read, and would wait for a commit that probably loses
+	}
+	r.finish(ctx)
+	return nil
+}
+
+// gather chooses the jobs. It returns the context of the first task with the earliest of their deadlines.
+func (r *round) gather() (context.Context, context.CancelFunc) {
+	reads := 0
+	hasRoom := func() bool { return len(r.jobs) < r.first.limit && reads < MaxKeys }
+	add := func(t *task) {
+		for i := 0; i < len(t.jobs) && hasRoom(); i++ {
+			r.jobs = append(r.jobs, &t.jobs[i])
+			reads += len(t.jobs[i].Reads)
+		}
+	}
+	add(r.first)
+	left := timeLeft(r.first.ctx)
+	r.followers = r.db.queues.take(r.first, func(waiting []*task) int {
+		// Another node may have reserved a further key, and wait for these. Only a bottleneck is worth that risk.
+		risky := !r.db.findBottlenecks(r.first, waiting) && r.items != nil
+		further := func(key []byte) bool { return !contains(r.reserved, key) }
+		for i, t := range waiting {
+			if !hasRoom() || risky && slices.ContainsFunc(t.turns, further) {
+				return i
+			}
+			add(t)
+			left = min(left, timeLeft(t.ctx))
+		}
+		return len(waiting)
+	})
+	if len(r.followers) == 0 {
+		return r.first.ctx, func() {}
+	}
+	return context.WithDeadline(r.first.ctx, time.Now().Add(left))
+}
+
+// compute runs the jobs on a new View. If memory is short for the first, it waits for that and begins again.
+func (r *round) compute(ctx context.Context) {
+	err := budget.Of(ctx).Run(ctx, func() error {
+		r.read(ctx)
+		r.results = append(r.results[:0], r.jobs[0].run(r.view))
+		if errors.Is(r.view.err, budget.ErrExhausted) { // nothing may stay alive during the wait
+			r.view = &View{err: r.view.err}
+		}
+		return r.view.err
+	})
+	if errors.Is(err, budget.ErrExhausted) {
+		r.view.err = errNoMemory
+	}
+	r.jobs[0].Reads = r.view.keys((*entry).wasRead) // for the next attempt
+	if err != nil || len(r.jobs) == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(followerTime, timeLeft(ctx)/4))
+	defer cancel()
+	for _, job := range r.jobs[1:] {
+		result, ok := r.view.follow(ctx, job)
+		if !ok {
+			return
+		}
+		r.results = append(r.results, result)
+	}
+}
+
+// read makes a View with the keys that the jobs probably read. If that fails for several jobs, the first goes on alone.
+func (r *round) read(ctx context.Context) {
+	v := &View{ctx: ctx, db: r.db, entries: make(map[string]*entry, len(r.jobs))}
+	r.view = v
+	if r.items != nil {
+		v.store(r.keys, r.items)
+		v.reads += unconfirmed
+	}
+	if len(r.jobs) > 1 {
+		var keys [][]byte
+		for _, job := range r.jobs {
+			keys = append(keys, job.Reads...)
+		}
+		ctx, cancel := context.WithTimeout(ctx, sharedReadTime)
+		defer cancel()
+		if v.fetchIn(ctx, v.missing(keys), r.apart) == nil {
+			return
+		}
+		r.separate()
+		r.jobs = r.jobs[:1]
+	}
+	v.prefetch(v.missing(r.jobs[0].Reads), r.apart)
+}
+
+var errInterrupted = &Error{Code: Unknown, Reason: "the node has failed during a shared commit"}
+
+// finish commits the view, and gives the tasks their results, or prepares the next round.
+func (r *round) finish(ctx context.Context) {
+	returned := false
+	defer func() {
+		if !returned { // a panic: the followers must not run again
+			r.answer(errInterrupted)
+		}
+	}()
+	out, err := r.commit(ctx)
+	returned = true
+	switch {
+	case err == nil && (out == nil || out.Decision == command.DecideThen):
+		r.answer(nil)
+	case err == nil:
+		r.lose(out.Failed)
+	case IsUnknown(err), len(r.results) == 1:
+		r.answer(err)
+	default: // one job may have caused it, and the others must not suffer
+		r.separate()
+		if !HasTime(r.first.ctx) {
+			r.first.fail(Abort(AsError(err, false).Reason))
+		}
+	}
+}
+
+// commit confirms that the reads were of one moment, and makes the writes at that moment. A refusal is confirmed too: a script may have
+// exceeded a limit only because it saw a state that never existed. The outcome is nil if no transaction is needed.
+func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
+	v := r.view
+	if IsFailure(v.err) {
+		return nil, v.err
+	}
+	writes, size := v.writes(), 0
+	if writes {
+		size = v.written
+	}
+	if writes || v.reads >= unconfirmed {
+		if request := v.request(writes); len(request.If)+len(request.Then) > 0 {
+			out, err = r.db.transact(ctx, request, size)
+		}
+	}
+	return out, err
+}
+
+// answer hands out the results, or err in their place.
+func (r *round) answer(err error) {
+	rest := r.results
+	for i := 0; err != nil && i < len(rest); i++ {
+		rest[i] = Result{Err: err}
+	}
+	next := func(t *task) {
+		n := min(len(t.jobs), len(rest))
+		t.results, rest = rest[:n], rest[n:]
+	}
+	next(r.first)
+	for _, t := range r.followers {
+		if len(rest) == 0 {
+			t.limit = min(t.limit, Growth*len(r.results))
+			continue
+		}
+		next(t)
+		claim := budget.Of(t.ctx)
+		for i := range t.results {
+			claim.Set(claim.Bytes() + int64(t.results[i].Reply.MaxLen()))
+		}
+	}
+}
+
+// lose prepares the round after a conflict. Each loss reserves another key of the first job or halves the jobs, so that job finally wins.
+func (r *round) lose(failed []txn.Failure) {
+	t := r.first
+	known := len(t.lost)
+	for i := range failed {
+		key := failed[i].Key
+		own := contains(t.jobs[0].Reads, key)
+		if own && !contains(t.lost, key) {
+			t.lost = append(t.lost, key)
+		}
+		if own || len(r.followers) == 0 {
+			r.db.hot.mark(key)
+		}
+	}
+	if len(t.lost) == known {
+		t.limit = max(len(r.results)/2, 1)
+	}
+	t.lost = t.lost[max(len(t.lost)-MaxKeys, 0):]
+	t.jobs = t.jobs[:1]
+	if !HasTime(t.ctx) {
+		t.fail(errContended)
+	}
+}
+
+// separate follows an error that any job may have caused. The first runs alone, and the followers try with half as many.
+func (r *round) separate() {
+	r.first.limit = 1
+	for _, t := range r.followers {
+		t.limit = max(len(r.jobs)/2, 1)
+	}
+}
