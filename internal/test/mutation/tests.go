@@ -42,6 +42,7 @@ func tests() []test {
 		rapid("cluster/worker/lockqueue", "TestNoDeadlock"),
 		rapid("internal/app/archive", "TestMomentsAgainstModel"),
 		once("cluster/internal/keyread", "TestEveryHazardAtEveryStep"),
+		once("api/internal/redis/keyspace", "TestEveryQueueIsSerial"),
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
 		once("storage/writeback", "TestScansAmongDeletions"),
