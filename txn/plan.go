@@ -19,6 +19,7 @@ type Request struct {
 	Protocol       command.Protocol        // Auto, TwoPhase or ThreePhase; zero means Auto
 	Timeout        time.Duration           // until the votes of the last attempt; zero means 5 s
 	IdempotencyKey *command.IdempotencyKey // the idempotency key, or nil
+	Reserved       bool                    // leaders delay other writers of its keys for it, so it must not wait for them at the coordinator
 }
 
 // ReadOnly reports whether r has only conditions on keys and gets, and no idempotency key. Such a transaction needs no log

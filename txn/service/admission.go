@@ -113,6 +113,9 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 	if len(plan.Parts) == 1 {
 		return t // it holds no locks
 	}
+	if plan.Request.Reserved {
+		return t // those ahead of it in a line wait for it at a leader
+	}
 	s.contention.arrive(t, plan, s.sched.Now())
 	if t.turn != nil && !s.awaitTurn(ctx, t, deadline) {
 		s.contention.leave(t, s.sched.Now())
