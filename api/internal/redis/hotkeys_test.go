@@ -147,3 +147,33 @@ func TestReadKeyTakesNoTurn(t *testing.T) {
 		}
 	})
 }
+
+// TestScriptBesideBlindTransactions: the transactions that a reservation delays have locks, or wait at the node of the script.
+func TestScriptBesideBlindTransactions(t *testing.T) {
+	for name, other := range map[string]func(n int) string{
+		"two hot keys": func(int) string { return "INCR b" },
+		"one hot key":  func(n int) string { return fmt.Sprint("INCR order:", n) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+				c.delay(time.Millisecond)
+				var stop atomic.Bool
+				var blind sync.WaitGroup
+				for i := range 12 {
+					r := c.dial(i % 3)
+					blind.Go(func() {
+						for n := i; !stop.Load(); n += 12 {
+							r.pipeline("MULTI → +OK", "DECR a → …", other(n)+" → …", "EXEC → *[…")
+						}
+					})
+				}
+				time.Sleep(200 * time.Millisecond)
+				for i := range 3 {
+					c.dial(i).run("EVAL 2 a b | redis.call('INCR', KEYS[1]) return redis.call('DECR', KEYS[2]) → :…")
+				}
+				stop.Store(true)
+				blind.Wait()
+			})
+		})
+	}
+}

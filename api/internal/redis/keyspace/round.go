@@ -188,6 +188,7 @@ func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 	}
 	if writes || v.reads >= unconfirmed {
 		if request := v.request(writes); len(request.If)+len(request.Then) > 0 {
+			request.Reserved = r.reserved != nil && r.items != nil
 			out, err = r.db.transact(ctx, request, size)
 		}
 	}
