@@ -8,8 +8,12 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 )
 
-// longBatch is the number of blind writes that are worth a commit of their own, although other commands follow.
-const longBatch = 64
+const (
+	// longBatch is the number of blind writes that are worth a commit of their own, although other commands follow.
+	longBatch = 64
+	// longPipeline is the number of commands that are worth locking a hot key together with calm ones.
+	longPipeline = 32
+)
 
 // merge executes the first commands of a pipeline with one commit, and returns how many. With 0, nothing has happened.
 func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.Time) int {
@@ -17,6 +21,9 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 		return 0
 	}
 	calls := s.mergeable(ctx, arrived[:min(len(arrived), s.window)])
+	if len(arrived) < longPipeline {
+		calls = s.equallyHot(calls)
+	}
 	if len(calls) < 2 {
 		return 0
 	}
@@ -39,6 +46,18 @@ func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (calls 
 			break
 		}
 		calls = append(calls, c)
+	}
+	return calls
+}
+
+// equallyHot returns the first calls that all have a hot key, or all have none.
+func (s *Session) equallyHot(calls []call) []call {
+	isHot := func(c *call) bool { return s.db.NoteHot(new(keyspace.HotPartition), c.keys) }
+	first := len(calls) > 0 && isHot(&calls[0])
+	for i := 1; i < len(calls); i++ {
+		if isHot(&calls[i]) != first {
+			return calls[:i]
+		}
 	}
 	return calls
 }
