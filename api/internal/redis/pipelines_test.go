@@ -168,7 +168,8 @@ func TestMergedCommandsKeepTheirReplies(t *testing.T) {
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		const refused = "EVAL 1 h | redis.call('HINCRBY', KEYS[1], 'n', 100) redis.call('SET', 'trace', 1) redis.call('LPUSH', 'l', 1) → -ERR…"
 		c.dial(0).pipeline(refused, "HINCRBY h n 1 → :1", refused, "GET h → -WRONGTYPE…", "HINCRBY h n 1 → :2",
-			"EVALSHA "+strings.Repeat("0", 40)+" 0 → -NOSCRIPT…", "HINCRBY h n 1 → :3", "EVAL 0 | ( → -ERR…", "EXISTS trace → :0", `HGET h n → "3"`)
+			"EVALSHA "+strings.Repeat("0", 40)+" 0 → -NOSCRIPT…", "HINCRBY h n 1 → :3", "EVAL 0 | ( → -ERR…",
+			"EXISTS trace → :0", `HGET h n → "3"`)
 	})
 }
 

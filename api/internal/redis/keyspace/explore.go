@@ -7,7 +7,7 @@ func (r *round) explore(ctx context.Context) (turns [][]byte) {
 	db, t, reads := r.db, r.first, r.jobs[0].Reads
 	db.explored.count(reads, 1)
 	defer db.explored.count(reads, -1)
-	// In a crowd it will probably not commit. A stale read shows the keys as well, and waits for no leader and no lock.
+	// In a crowd its commit would probably lose. A stale read shows the keys as well, and waits for no leader and no lock.
 	stale := !t.explored && len(r.jobs) == 1 && len(reads) <= fewKeys && len(db.explored.among(reads, false)) > 0
 	t.explored = true
 	if stale {
@@ -24,6 +24,9 @@ func (r *round) explore(ctx context.Context) (turns [][]byte) {
 		case len(db.hot.among(turns, true)) > 0:
 			return turns
 		}
+	}
+	if stale { // no condition would confirm the TTLs
+		return turns
 	}
 	db.hot.count(turns, 1)
 	defer db.hot.count(turns, -1)
