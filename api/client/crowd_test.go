@@ -117,3 +117,32 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 		})
 	}
 }
+
+// A writer that has lost often pauses for long. The others of its client must not wait for that.
+func TestLongPauseStopsNoOtherWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q waitQueues
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		wg.Go(func() {
+			loser := q.newRetrier()
+			defer loser.done()
+			for loser.retry(ctx, "key") {
+				loser.beforeRead(ctx, "key")
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+		for range 20 {
+			time.Sleep(time.Second)
+			r := q.newRetrier()
+			limited, cancel := context.WithTimeout(ctx, time.Second)
+			if r.beforeRead(limited, "key"); limited.Err() != nil {
+				t.Error("a writer has waited for 200 runs")
+			}
+			r.done()
+			cancel()
+		}
+	})
+}

@@ -13,6 +13,8 @@ const (
 	// freeRetries is how many conflicts in a row a writer retries after a random pause only. The next conflict opens a wait
 	// queue. Writers that met by chance rarely conflict more often than this.
 	freeRetries = 2
+	// slotRuns is the longest pause, in runs, during which a writer keeps its slot. The other writers of its keys wait meanwhile.
+	slotRuns = 32
 	// limitGrowth is added to a queue's limit for each writer that finished without a conflict.
 	limitGrowth = 1. / 8
 )
@@ -32,7 +34,7 @@ type waitQueues struct {
 type waitQueue struct {
 	keys     []string
 	waiting  []queuedWriter // in order of arrival
-	lastSlot time.Time      // when a writer last got a slot, or when the pause of one that holds a slot ends
+	lastSlot time.Time      // when a writer last got a slot
 	running  int            // writers that hold a slot
 	limit    float64        // of running: halved after a conflict, grows after a success
 }
@@ -145,12 +147,11 @@ func (q *waitQueues) grant(w *waitQueue) {
 	}
 }
 
-// shrink halves the limit of w after a conflict of a writer that holds a slot. The others do not take its pause for a hang.
-func (q *waitQueues) shrink(w *waitQueue, pause time.Duration) {
+// shrink halves the limit of w after a conflict of a writer that holds a slot.
+func (q *waitQueues) shrink(w *waitQueue) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	w.limit = max(1, w.limit/2)
-	w.lastSlot = time.Now().Add(pause)
 }
 
 // release returns a slot. clean says that its writer had no conflict while it held the slot.
@@ -225,11 +226,14 @@ func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 	}
 	pause := r.nextPause(ctx)
 	if r.slot != nil {
-		r.queues.shrink(r.slot, pause)
+		r.queues.shrink(r.slot)
 	}
 	ok := true
 	r.waited = false
 	if r.slot != nil || len(keys) == 0 || r.conflicts <= freeRetries {
+		if pause > slotRuns*r.lastRun() {
+			r.done()
+		}
 		ok = wait(ctx, pause)
 	} else {
 		r.acquire(ctx, r.queues.open(keys))
@@ -238,6 +242,9 @@ func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 	return ok && ctx.Err() == nil
 }
 
+// lastRun returns how long the run has taken that has just ended.
+func (r *retrier) lastRun() time.Duration { return max(time.Since(r.started), time.Millisecond) }
+
 // nextPause draws the pause after a run that has lost.
 //
 // A key takes about one commit in the time of one run. Runs that lose load the nodes, and so make each run longer. With a fixed limit of
@@ -245,7 +252,7 @@ func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 // up to four times as long, until a thousand. A pause leaves time for another run.
 func (r *retrier) nextPause(ctx context.Context) time.Duration {
 	const growth, mostRuns, longest = 4, 1000, 30 * time.Second
-	run := max(time.Since(r.started), time.Millisecond)
+	run := r.lastRun()
 	r.window = min(growth*max(r.window, run), mostRuns*min(run, longest/mostRuns))
 	pause := rand.N(r.window)
 	if deadline, ok := ctx.Deadline(); ok {
@@ -258,5 +265,6 @@ func (r *retrier) nextPause(ctx context.Context) time.Duration {
 func (r *retrier) done() {
 	if r.slot != nil {
 		r.queues.release(r.slot, r.conflicts == r.conflictsBefore)
+		r.slot = nil
 	}
 }
