@@ -154,7 +154,7 @@ func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) 
 		if spare <= 0 {
 			return false
 		}
-		limited, cancel := s.sched.WithDeadline(ctx, now.Add(min(max(spare/2, minRecheck), minPatience/2)))
+		limited, cancel := s.sched.WithDeadline(ctx, now.Add(min(max(spare, minRecheck), minPatience/2)))
 		started := s.sched.Wait(t.turn, limited.Done(), s.ctx.Done()) == 0
 		cancel()
 		if started {

@@ -43,7 +43,8 @@ func (s *Server) findDue(now time.Time) (all []due) {
 		default:
 			all = append(all, due{c, state, c.since})
 			// Check long requests less often. Checking thousands of them in each scan would take a fifth of a CPU core.
-			c.next = now.Add(now.Sub(c.since) / 8)
+			age := now.Sub(c.since)
+			c.next = now.Add(max(age/8, min(age, time.Second/2)))
 		}
 	}
 	s.slowScan.Store(!busy)
