@@ -38,11 +38,15 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	return len(results)
 }
 
-// mergeable returns the first commands that are permitted, and that are scripts or use keys.
+// mergeable returns the first commands that are permitted, and that are scripts or use keys. It admits the client once for all:
+// scripts check their rights later, which is not valid after Admit has failed.
 func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (calls []call) {
 	for i := range arrived {
 		c, err := s.find(&arrived[i])
-		if err != nil || !c.usesKeys || c.data == nil && !s.hasScript(&c) || s.permit(ctx, &c) != nil {
+		if err != nil || !c.usesKeys || c.data == nil && !s.hasScript(&c) {
+			break
+		}
+		if i == 0 && s.permit(ctx, &c) != nil || i > 0 && s.permitKeys(&c) != nil {
 			break
 		}
 		calls = append(calls, c)
