@@ -7,11 +7,8 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
-// Larger writes and replies gain nothing from sharing a commit.
-const (
-	maxSharedWrites  = MaxBytes / 2
-	maxSharedReplies = 1 << 20
-)
+// maxSharedBytes limits the writes of a round, and its replies. Larger ones gain nothing from sharing a commit.
+const maxSharedBytes = MaxBytes / 2
 
 // errNotShared ends a job whose read has failed on a shared view. It gets its own error when it runs first.
 var errNotShared = Abort("the command must run alone")
@@ -19,7 +16,7 @@ var errNotShared = Abort("the command must run alone")
 // follow runs a job after those that v contains. The job has a View of its own on top of v, so it has its own limits, and a refusal drops
 // only its own writes. follow reports false if the job must wait for another commit. It has then left nothing in v.
 func (v *View) follow(ctx context.Context, job *Job) (Result, bool) {
-	if v.replied >= maxSharedReplies || v.sparse {
+	if v.replied >= maxSharedBytes || v.sparse {
 		return Result{}, false
 	}
 	claim := budget.Of(ctx)
@@ -50,7 +47,7 @@ func (v *View) fits(top *View) bool {
 			return false
 		}
 	}
-	return keys <= MaxKeys && v.written+top.written <= maxSharedWrites
+	return keys <= MaxKeys && v.written+top.written <= maxSharedBytes
 }
 
 // absorb adds the reads of top to v, and its writes unless it was refused.

@@ -165,7 +165,7 @@ func (r *round) finish(ctx context.Context) {
 		r.answer(nil)
 	case err == nil:
 		r.lose(out.Failed)
-	case IsUnknown(err), len(r.results) == 1:
+	case IsUnknown(err), r.alone():
 		r.answer(err)
 	default: // one job may have caused it, and the others must not suffer
 		r.separate()
@@ -175,11 +175,14 @@ func (r *round) finish(ctx context.Context) {
 	}
 }
 
+// alone reports whether no other job has used the memory of the first, or shortened its time.
+func (r *round) alone() bool { return len(r.jobs) == 1 && len(r.followers) == 0 }
+
 // commit confirms that the reads were of one moment, and makes the writes at that moment. A refusal is confirmed too: a script may have
 // exceeded a limit only because it saw a state that never existed. The outcome is nil if no transaction is needed.
 func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 	v := r.view
-	if IsFailure(v.err) {
+	if IsFailure(v.err) || errors.Is(v.err, errTooMuch) && !r.alone() {
 		return nil, v.err
 	}
 	writes, size := v.writes(), 0
@@ -205,6 +208,7 @@ func (r *round) answer(err error) {
 		n := min(len(t.jobs), len(rest))
 		t.results, rest = rest[:n], rest[n:]
 	}
+	rest[0].Separated, rest[0].Large = r.first.separated, r.view.loaded >= maxSharedBytes/2
 	next(r.first)
 	for _, t := range r.followers {
 		if len(rest) == 0 {
@@ -245,7 +249,7 @@ func (r *round) lose(failed []txn.Failure) {
 
 // separate follows an error that any job may have caused. The first runs alone, and the followers try with half as many.
 func (r *round) separate() {
-	r.first.limit = 1
+	r.first.limit, r.first.separated = 1, true
 	for _, t := range r.followers {
 		t.limit = max(len(r.jobs)/2, 1)
 	}

@@ -154,3 +154,29 @@ func TestWatchSeesEarlierJob(t *testing.T) {
 		}
 	})
 }
+
+// TestDeadlineOfAFollower: the second job leads a round, and needs more time than the third has.
+func TestDeadlineOfAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := keyspace.New(new(counterStore))
+		var running sync.WaitGroup
+		defer running.Wait()
+		for i, timeout := range []time.Duration{keyspace.Timeout, keyspace.Timeout, 900 * time.Millisecond} {
+			running.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				job := counterJob(ctx, t, db, "set")
+				if body := job.Body; i == 1 {
+					job.Body = func(v *keyspace.View) resp.Value {
+						time.Sleep(600 * time.Millisecond)
+						return body(v)
+					}
+				}
+				if err := db.Run(ctx, job)[0].Err; err != nil && i < 2 {
+					t.Errorf("job %d: %v", i, err)
+				}
+			})
+			synctest.Wait()
+		}
+	})
+}

@@ -28,20 +28,25 @@ type Job struct {
 type Result struct {
 	Reply resp.Value
 	Err   error
+
+	// Only the first result of a call has these.
+	Separated bool // an error has ended the sharing, and any of the remaining jobs may cause it again
+	Large     bool // the values are so large that more jobs would be read in vain
 }
 
 // task is one call of Run.
 type task struct {
 	place
 
-	ctx      context.Context //nolint:containedctx // of the call
-	jobs     []Job
-	explored bool
-	mayWrite bool
-	turns    [][]byte // the keys of its queues
-	lost     [][]byte // keys that have changed under its first job
-	limit    int      // of the jobs in a round that it leads
-	results  []Result
+	ctx       context.Context //nolint:containedctx // of the call
+	jobs      []Job
+	explored  bool
+	separated bool // see Result
+	mayWrite  bool
+	turns     [][]byte // the keys of its queues
+	lost      [][]byte // keys that have changed under its first job
+	limit     int      // of the jobs in a round that it leads
+	results   []Result
 }
 
 func (t *task) fail(err error) { t.results = []Result{{Err: err}} }

@@ -28,14 +28,22 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 		return 0
 	}
 	results := s.runMerged(ctx, calls)
-	next := min(keyspace.Growth*max(len(results), 1), keyspace.MaxShared)
-	if len(results) < len(calls) || next > s.window {
-		s.window = next
-	}
+	s.adaptWindow(len(calls), results)
 	for i, r := range results {
 		s.finish(&calls[i], r.Reply, r.Err, true, began)
 	}
 	return len(results)
+}
+
+// adaptWindow limits the next merge by the results of one that has tried so many commands.
+func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
+	next := min(keyspace.Growth*max(len(results), 1), keyspace.MaxShared)
+	if len(results) > 0 && results[0].Large {
+		next = max(len(results), 2)
+	}
+	if len(results) < tried || next > s.window {
+		s.window = next
+	}
 }
 
 // mergeable returns the first commands that are permitted, and that are scripts or use keys. It admits the client once for all:
@@ -71,7 +79,7 @@ func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result
 	batch := s.batchOf(calls)
 	if batch.Len() < min(len(calls), longBatch) && !batch.Full() {
 		if jobs := s.jobsOf(ctx, calls); len(jobs) > max(batch.Len(), 1) {
-			return s.db.Run(ctx, jobs...)
+			return s.runJobs(ctx, jobs)
 		}
 	}
 	if batch.Len() < 2 {
@@ -81,7 +89,7 @@ func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result
 	switch {
 	case err == nil && replies == nil: // an operation has failed
 		if jobs := s.jobsOf(ctx, calls); len(jobs) > 1 {
-			return s.db.Run(ctx, jobs...)
+			return s.runJobs(ctx, jobs)
 		}
 		s.singly = batch.Len() - 1
 		return nil
@@ -94,6 +102,14 @@ func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result
 		if results[i].Err = err; err == nil {
 			results[i].Reply = replies[i]
 		}
+	}
+	return results
+}
+
+func (s *Session) runJobs(ctx context.Context, jobs []keyspace.Job) []keyspace.Result {
+	results := s.db.Run(ctx, jobs...)
+	if results[0].Separated {
+		s.singly = len(jobs) - len(results)
 	}
 	return results
 }

@@ -104,3 +104,25 @@ func TestTokenEndsWithinAPipeline(t *testing.T) {
 		t.Errorf("%d scripts have read a key without the right", n)
 	}
 }
+
+// TestPipelineWaitsOnceForASharedRead: the commands before one that cannot be answered do not each wait for it.
+func TestPipelineWaitsOnceForASharedRead(t *testing.T) {
+	n, took := pipeline(t, new(uniformStore), new(tokenClient), append(gets(7), "GET down")...)
+	if n != 7 || took > keyspace.Timeout*4/3 {
+		t.Errorf("%d commands have succeeded, in %v", n, took)
+	}
+}
+
+func TestPipelineReadsLargeValuesAboutOnce(t *testing.T) {
+	store := &uniformStore{value: make([]byte, 100<<10)}
+	if n, _ := pipeline(t, store, new(tokenClient), gets(2000)...); n != 2000 || store.read > n+keyspace.MaxShared {
+		t.Errorf("%d commands have succeeded, by %d reads", n, store.read)
+	}
+}
+
+// TestSharedReadFillsThePool: the first command is not refused for the memory of the others.
+func TestSharedReadFillsThePool(t *testing.T) {
+	if n, _ := pipeline(t, &uniformStore{value: make([]byte, 1<<20)}, new(tokenClient), gets(poolMiB)...); n != poolMiB {
+		t.Errorf("%d of %d commands have succeeded", n, poolMiB)
+	}
+}
