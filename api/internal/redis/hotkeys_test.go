@@ -13,25 +13,32 @@ import (
 	"github.com/ringkv/ringkv/internal/test/memnet"
 )
 
+// deposit has four clients pay into one balance until end is called.
+func (c *testCluster) deposit() (end func()) {
+	var stop atomic.Bool
+	var depositing sync.WaitGroup
+	for i := range 4 {
+		r := c.dial(i % 3)
+		depositing.Go(func() {
+			for !stop.Load() {
+				r.do("INCRBY balance 1")
+			}
+		})
+	}
+	return func() {
+		stop.Store(true)
+		depositing.Wait()
+	}
+}
+
 // The guarded payment of docs/redis.md, while four clients pay into the same balance.
 func TestPaymentBesideDeposits(t *testing.T) {
 	nearAndFar(t, func(c *testCluster) {
-		var stop atomic.Bool
-		var depositing sync.WaitGroup
-		for i := range 4 {
-			r := c.dial(i % 3)
-			depositing.Go(func() {
-				for !stop.Load() {
-					r.do("INCRBY balance 1")
-				}
-			})
-		}
+		defer c.deposit()()
 		for i := range 3 {
 			c.dial(i).run(fmt.Sprintf("EVAL 2 payment:%d balance | if redis.call('SET', KEYS[1], 1, 'NX') then "+
 				`redis.call('DECRBY', KEYS[2], 30) end return redis.call('GET', KEYS[2]) → "…`, i))
 		}
-		stop.Store(true)
-		depositing.Wait()
 	})
 }
 
@@ -176,4 +183,68 @@ func TestScriptBesideBlindTransactions(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestReadKeyChangesOnce: all scripts that are running lose on it. They must not queue for it then.
+func TestReadKeyChangesOnce(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(25 * time.Millisecond)
+		var setting sync.WaitGroup
+		defer setting.Wait()
+		r := c.dial(0)
+		setting.Go(func() {
+			time.Sleep(400 * time.Millisecond)
+			r.run("SET limit 5 → +OK")
+		})
+		if _, aborted := c.crowd(90, 5, func(n int) string {
+			return fmt.Sprintf("EVAL 2 limit user:%d | redis.call('GET', KEYS[1]) return redis.call('INCR', KEYS[2])", n)
+		}); aborted > 0 {
+			c.t.Errorf("%d scripts were refused", aborted)
+		}
+	})
+}
+
+// TestReaderBesideDeposits: a script finally wins on a key that it only reads.
+func TestReaderBesideDeposits(t *testing.T) {
+	nearAndFar(t, func(c *testCluster) {
+		defer c.deposit()()
+		for i := range 3 {
+			c.dial(i).run(fmt.Sprintf("EVAL 2 balance copy:%d | return redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]) or 0) → +OK", i))
+		}
+	})
+}
+
+// TestReservedKeyIsOverwritten: a job that reserves a key and then does not read it must not wait for its own reservation.
+func TestReservedKeyIsOverwritten(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(time.Millisecond)
+		c.crowd(10, 2, func(int) string { return "INCR {p}k" })
+		r, began := c.dial(0), time.Now()
+		r.pipeline("MULTI → +OK", "SET {p}k 1 → …", "EXPIRE {p}k 60 → …", "GET {p}other → …", "EXEC → *[…")
+		if took := time.Since(began); took > 100*time.Millisecond {
+			c.t.Errorf("the transaction took %v", took)
+		}
+	})
+}
+
+// TestTTLOfAReservedKey: a job may arrive after the read of the reservation. Its key must live as long as PTTL says.
+func TestTTLOfAReservedKey(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.dial(0).run("SET k 0 PX 60000 → +OK")
+		expires := time.Now().Add(time.Minute)
+		c.delay(50 * time.Millisecond)
+		var running sync.WaitGroup
+		defer running.Wait()
+		for i := range 150 {
+			r := c.dial(i % 3)
+			time.Sleep(20 * time.Millisecond)
+			running.Go(func() {
+				left := time.Until(expires)
+				got := r.do("EVAL 1 k | redis.call('INCR', KEYS[1]) return redis.call('PTTL', KEYS[1])")
+				if ttl, err := time.ParseDuration(got.text + "ms"); err != nil || ttl > left+time.Millisecond {
+					c.t.Errorf("got %v, with %v left", got, left)
+				}
+			})
+		}
+	})
 }

@@ -81,7 +81,7 @@ func (u timeUnit) timeToLive(v *keyspace.View, args Args) resp.Value {
 	case it.TTL == keyspace.Forever:
 		return resp.Integer(-1)
 	default:
-		return resp.Integer((int64(it.TTL) + u.millis/2) / u.millis)
+		return resp.Integer((int64(v.TimeLeft(args[1])) + u.millis/2) / u.millis)
 	}
 }
 
@@ -143,7 +143,11 @@ func (u timeUnit) expire(v *keyspace.View, args Args) resp.Value {
 	if !ok {
 		return errExpireTime(args)
 	}
-	switch it := v.Describe(args[1]); {
+	it := v.Describe(args[1])
+	if options.ifLater || options.ifEarlier {
+		it.TTL = v.TimeLeft(args[1])
+	}
+	switch {
 	case !it.Exists, !options.allow(it.TTL, ttl):
 		return zero
 	case ttl == past:

@@ -58,7 +58,7 @@ func (v *View) absorb(top *View) {
 		if top.err != nil {
 			continue
 		}
-		below.Item, below.draft = e.Item, e.draft
+		below.Item, below.draft, below.oldTTL = e.Item, e.draft, e.oldTTL
 		below.newValue = below.newValue || e.newValue
 		below.newTTL = below.newTTL || e.newTTL
 		below.assigned = below.assigned || e.assigned
@@ -73,6 +73,7 @@ func (e *entry) inherit(below *entry) {
 	e.Item, e.version = below.Item, below.version
 	e.fetched = below.fetched || below.newValue
 	e.outdated = below.changed()
+	e.oldTTL = below.oldTTL && !below.newTTL
 	if below.draft != nil {
 		e.draft = below.draft.Clone()
 	}

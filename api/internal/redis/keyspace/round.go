@@ -131,6 +131,9 @@ func (r *round) read(ctx context.Context) {
 	if r.items != nil {
 		v.store(r.keys, r.items)
 		v.reads += unconfirmed
+		for _, key := range r.reserved {
+			v.entry(key).oldTTL = true
+		}
 	}
 	if len(r.jobs) > 1 {
 		var keys [][]byte
@@ -188,6 +191,7 @@ func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 	writes, size := v.writes(), 0
 	if writes {
 		size = v.written
+		r.compareReserved()
 	}
 	if writes || v.reads >= unconfirmed {
 		if request := v.request(writes); len(request.If)+len(request.Then) > 0 {
@@ -196,6 +200,14 @@ func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 		}
 	}
 	return out, err
+}
+
+// compareReserved makes the commit compare the reserved keys that it overwrites. A leader knows the holder of a reservation by that.
+func (r *round) compareReserved() {
+	for i := range r.items {
+		e := r.view.entry(r.keys[i])
+		e.read = e.read || e.changed()
+	}
 }
 
 // answer hands out the results, or err in their place.
@@ -224,13 +236,14 @@ func (r *round) answer(err error) {
 }
 
 // lose prepares the round after a conflict. Each loss reserves another key of the first job or halves the jobs, so that job finally wins.
+// The first loss reserves no key that is only read: after one write, all its readers would take turns.
 func (r *round) lose(failed []txn.Failure) {
 	t := r.first
 	known := len(t.lost)
 	for i := range failed {
 		key := failed[i].Key
 		own := contains(t.jobs[0].Reads, key)
-		if own && !contains(t.lost, key) {
+		if own && !contains(t.lost, key) && (t.hasLost || contains(t.turns, key) || r.view.entry(key).changed()) {
 			t.lost = append(t.lost, key)
 		}
 		if own || len(r.followers) == 0 {
@@ -241,7 +254,7 @@ func (r *round) lose(failed []txn.Failure) {
 		t.limit = max(len(r.results)/2, 1)
 	}
 	t.lost = t.lost[max(len(t.lost)-MaxKeys, 0):]
-	t.jobs = t.jobs[:1]
+	t.jobs, t.hasLost = t.jobs[:1], true
 	if !HasTime(t.ctx) {
 		t.fail(errContended)
 	}

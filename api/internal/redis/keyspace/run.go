@@ -43,6 +43,7 @@ type task struct {
 	explored  bool
 	separated bool // see Result
 	mayWrite  bool
+	hasLost   bool
 	turns     [][]byte // the keys of its queues
 	lost      [][]byte // keys that have changed under its first job
 	limit     int      // of the jobs in a round that it leads

@@ -82,6 +82,7 @@ type entry struct {
 	newValue, newTTL bool
 	assigned         bool // the key was set or deleted, not only changed as a counter or a Draft
 	outdated         bool // an earlier job of the round has changed it since version
+	oldTTL           bool // a reservation has read the TTL, perhaps before the job arrived
 
 	draft         Draft // if not nil, it has the value
 	written, held int   // the shares of the value in the sums of the View
@@ -125,6 +126,20 @@ func (v *View) Describe(key []byte) Item {
 	}
 	e.read = e.read || !e.newValue
 	return Item{Exists: e.Exists, ContentType: e.ContentType, TTL: e.TTL}
+}
+
+// TimeLeft returns the TTL of a key, for a command that depends on its amount. No condition confirms that, so it must be read after the
+// job has arrived. If this read finds another version, the commit fails.
+func (v *View) TimeLeft(key []byte) TTL {
+	ttl, e := v.Describe(key).TTL, v.entry(key)
+	if ttl == Forever || !e.oldTTL || e.newTTL {
+		return ttl
+	}
+	items, err := v.db.store.Read(v.ctx, [][]byte{key})
+	if v.Fail(err); err == nil {
+		e.TTL, e.oldTTL = ttlOf(items[0].TTL), false
+	}
+	return e.TTL
 }
 
 // Exists reports whether a key exists. It does not read the values that Prefetch has found too large.
