@@ -97,6 +97,9 @@ func (c *redisClient) MayRead(key []byte) error  { return c.may("read", key) }
 func (c *redisClient) MayWrite(key []byte) error { return c.may("write", key) }
 
 func (c *redisClient) may(right string, key []byte) error {
+	if c.IsStranger() { // its token has ended since the command was admitted
+		return errNoAuth
+	}
 	if c.sender == nil { // saves the copy of the key
 		return nil
 	}
