@@ -27,6 +27,8 @@ func FuzzRequest(f *testing.F) {
 		"GET /v1/ring/locate?key=%ff HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /v1/ring HTTP/1.1\r\nHost: x\r\nIf-None-Match: *\r\n\r\n",
 		"POST /v1/kv/a HTTP/1.1\r\nHost: x\r\n\r\n",
+		"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
+		"GET /ui HTTP/1.1\r\nHost: x\r\n\r\n",
 		"OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /v1/kv/../../x HTTP/1.0\r\n\r\n",
 		"POST /v1/txn HTTP/1.1\r\nHost: x\r\nContent-Length: 35\r\nIdempotency-Key: i\r\n\r\n{\"then\":[{\"op\":\"delete\",\"key\":\"a\"}]}",
@@ -61,6 +63,11 @@ func checkAnswer(t *testing.T, r *http.Request, w *httptest.ResponseRecorder) {
 	t.Helper()
 	switch w.Code {
 	case 200, 201, 204, 304:
+		return
+	case 302, 308:
+		if to := w.Header().Get("Location"); to != "/ui/" {
+			t.Errorf("a redirect to %q, not to the dashboard", to)
+		}
 		return
 	case 400, 404, 405, 412, 413:
 		if r.Method != http.MethodHead {
