@@ -14,8 +14,10 @@ if [ $# -eq 0 ]; then
 fi
 packages=$(go list "$@")
 module=$(go list -m)
-# These tests repeat one scenario for each bit, file operation or hazard. The race detector sees its goroutines in smaller tests.
-readonly exhaustive='^Test(FlipCensus|FailureOfEveryCall|PowerCutAtEveryCall|EveryReadAgainstEveryHazard)$'
+# These tests repeat one scenario for each bit, file operation or hazard, or for thousands of callers or many megabytes. The race detector
+# sees its goroutines in smaller tests.
+exhaustive='^Test(FlipCensus|FailureOfEveryCall|PowerCutAtEveryCall|EveryReadAgainstEveryHazard|GiveUpOfASparseBlockRevivesNothing'
+exhaustive+='|CrowdOfWritersKeepsCommitting|PipelinesOnHotCounters|SettledWritesStayWithinTheMemoryOfViews|TransactionStaysWithinThePool)$'
 
 raced=() sequential=() whole=() few=() with_exhaustive=()
 for package in $packages; do
@@ -26,7 +28,7 @@ for package in $packages; do
 		sequential+=("$package") ;;
 	storage | api/internal/redis/script) sequential+=("$package") few+=("$package") ;; # only their tests named ...Concurrently have goroutines
 	internal/test/wholetest) sequential+=("$package") whole+=("$package") ;; # the race detector gets one seed of its random runs
-	storage/badgerdb | cluster) raced+=("$package") with_exhaustive+=("$package") ;;
+	storage/badgerdb | cluster | api/client | api/internal/redis) raced+=("$package") with_exhaustive+=("$package") ;;
 	*) raced+=("$package") ;;
 	esac
 done
