@@ -140,17 +140,19 @@ func (s *Service) refuse(ctx context.Context, r *txn.Request) (*txn.Outcome, err
 	return nil, &txn.Error{Err: txn.ErrCrowded}
 }
 
-// awaitTurn waits until t has started. It returns false as soon as t is unlikely to finish by the deadline, if too many wait, or if ctx or
-// the service ends.
+// awaitTurn waits until t has started. It returns false if t has waited for a third of its time and is unlikely to finish by the deadline,
+// if too many wait, or if ctx or the service ends.
 func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) bool {
 	defer s.inLine.Add(-1)
 	if s.inLine.Add(1) > int64(s.cfg.MaxRunning) {
 		return false
 	}
+	// A refused client soon returns. Refusing at once would let a crowd spend the node's CPU time on refusals.
+	mostNeeded := deadline.Sub(s.sched.Now()) * 2 / 3
 	for ctx.Err() == nil && s.ctx.Err() == nil {
 		now := s.sched.Now()
 		s.contention.releaseOverdue(t, now)
-		spare := deadline.Sub(now) - s.contention.needs(t, now)
+		spare := deadline.Sub(now) - min(s.contention.needs(t, now), mostNeeded)
 		if spare <= 0 {
 			return false
 		}
