@@ -218,39 +218,25 @@ func (s *Span) contains(key []byte) bool {
 
 // end ends some freezes, and proposes what no other one delays.
 func (s *freezes) end(ends func(*freeze) bool) {
-	before := len(s.all)
-	s.all = slices.DeleteFunc(s.all, func(f *freeze) bool {
-		ended := ends(f)
-		if ended && f.Done != nil {
-			f.Done(nil, false)
-		}
-		return ended
-	})
-	if len(s.all) == before {
+	ended := take(&s.all, ends)
+	if len(ended) == 0 {
 		return
 	}
-	for _, p := range s.take(func(p frozenProposal) bool { return !s.delay(p.l, p.data) }) {
+	for _, f := range ended {
+		if f.Done != nil {
+			f.Done(nil, false)
+		}
+	}
+	for _, p := range take(&s.waiting, func(p frozenProposal) bool { return !s.delay(p.l, p.data) }) {
 		p.propose()
 	}
-}
-
-// take removes some of the waiting proposals, and returns them.
-func (s *freezes) take(match func(frozenProposal) bool) (taken []frozenProposal) {
-	s.waiting = slices.DeleteFunc(s.waiting, func(p frozenProposal) bool {
-		if !match(p) {
-			return false
-		}
-		taken = append(taken, p)
-		return true
-	})
-	return taken
 }
 
 // endLate ends the freezes whose time is over. It fails the puts and deletes whose time is over, as the lock queue does. A transaction
 // needs no such rule: its coordinator aborts it.
 func (s *freezes) endLate(now time.Duration) {
 	s.end(func(f *freeze) bool { return now >= f.until })
-	for _, p := range s.take(func(p frozenProposal) bool {
+	for _, p := range take(&s.waiting, func(p frozenProposal) bool {
 		return p.op != nil && p.op.Deadline != 0 && now >= p.op.Deadline && isPlain(command.KindOf(p.data))
 	}) {
 		p.l.g.finish(p.op, ErrLocked)
@@ -260,7 +246,7 @@ func (s *freezes) endLate(now time.Duration) {
 // dropFrozen breaks the freezes of a leader that closes, and fails its waiting proposals. They had no effect.
 func (l *leader) dropFrozen() {
 	s := &l.shared.freezes
-	for _, p := range s.take(func(p frozenProposal) bool { return p.l == l }) {
+	for _, p := range take(&s.waiting, func(p frozenProposal) bool { return p.l == l }) {
 		if p.op != nil {
 			l.g.finish(p.op, replica.ErrDropped)
 		}

@@ -96,3 +96,15 @@ func (g *group) updateLeader(shared *leaderShared) {
 		cfg.OnLead(g.id, lead, term)
 	}
 }
+
+// take removes the elements that match from a list, and returns them in their order. The caller may add to the list while it handles them.
+func take[T any](list *[]T, match func(T) bool) (taken []T) {
+	*list = slices.DeleteFunc(*list, func(x T) bool {
+		if !match(x) {
+			return false
+		}
+		taken = append(taken, x)
+		return true
+	})
+	return taken
+}

@@ -155,22 +155,10 @@ func (w *Worker) EndReservation(p ring.PartitionID, which Reservation) {
 			g.lead.endReservation(r)
 			return
 		}
-		for _, d := range r.take(func(d delayedOp) bool { return d.op.Reserve != nil && *d.op.Reserve == which }) {
+		for _, d := range take(&r.delayed, func(d delayedOp) bool { return d.op.Reserve != nil && *d.op.Reserve == which }) {
 			d.op.finish(ErrLocked)
 		}
 	}
-}
-
-// take removes the delayed requests that match, and returns them.
-func (r *reservation) take(match func(delayedOp) bool) (taken []delayedOp) {
-	r.delayed = slices.DeleteFunc(r.delayed, func(d delayedOp) bool {
-		if !match(d) {
-			return false
-		}
-		taken = append(taken, d)
-		return true
-	})
-	return taken
 }
 
 // endReservation admits the delayed requests in their order. If one is a reservation, the later ones wait behind that.
@@ -182,7 +170,7 @@ func (l *leader) endReservation(r *reservation) {
 	if r.read != nil {
 		r.read.finish(ErrLocked)
 	}
-	for _, d := range r.take(func(delayedOp) bool { return true }) {
+	for _, d := range take(&r.delayed, func(delayedOp) bool { return true }) {
 		l.readmit(d.op)
 	}
 }
@@ -201,7 +189,7 @@ func (l *leader) readmit(op *Op) {
 // expireReservations ends the reservations and the delays whose time is over.
 func (l *leader) expireReservations() {
 	for _, r := range slices.Clone(l.reserved.all) {
-		for _, d := range r.take(func(d delayedOp) bool { return l.now >= d.op.Deadline || d.stuckAt != 0 && l.now >= d.stuckAt }) {
+		for _, d := range take(&r.delayed, func(d delayedOp) bool { return l.now >= d.op.Deadline || d.stuckAt != 0 && l.now >= d.stuckAt }) {
 			switch {
 			case d.stuckAt == 0:
 			case l.comparesVersion(d.op, r):
