@@ -61,12 +61,12 @@ func (w *Worker) ViewHeld(id uint64, led []Led) engine.View {
 		return nil
 	}
 	defer w.Release(id)
+	if !w.StillLeads(led) {
+		return nil
+	}
 	for i := range led {
 		l := &led[i]
 		g := w.replicas.groups[l.Partition]
-		if g == nil || g.install != nil || !g.rep.Serving() || g.rep.Term() != l.Term || g.refusal() != nil {
-			return nil
-		}
 		if l.Clock = g.clockNow(); len(g.part.InDoubt()) == 0 {
 			l.Decided = g.part.Meta().Applied
 		}
