@@ -1,13 +1,13 @@
 package worker
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // Freeze asks the leaders of some partitions to delay the proposals that a snapshot must not meet. All others go on. Any number of
@@ -212,9 +212,7 @@ func (f *freeze) writesSpan(data []byte) (writes bool) {
 	})
 }
 
-func (s *Span) contains(key []byte) bool {
-	return bytes.Compare(s.Start, key) <= 0 && (s.End == nil || bytes.Compare(key, s.End) < 0)
-}
+func (s *Span) contains(key []byte) bool { return engine.KeyRange(*s).Contains(key) }
 
 // end ends some freezes, and proposes what no other one delays.
 func (s *freezes) end(ends func(*freeze) bool) {
