@@ -10,14 +10,14 @@ import (
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Freeze asks the leaders of some partitions to delay the proposals that a snapshot must not meet. All others go on. Any number of
+// Freeze asks the leaders of some partitions to delay the proposals that would change a snapshot. All others go on. Any number of
 // freezes may be in force, also beside a Hold. cluster/internal/rangecut/DESIGN.md has the protocol.
 type Freeze struct {
 	ID         uint64
 	Partitions []ring.PartitionID
 	Span       *Span                  // delays writes, exclusive locks and expiry in it; nil for none
 	Txns       map[command.TxnID]bool // delays their votes
-	Limit      time.Duration          // how long it may last, beside the time of a few log entries
+	Limit      time.Duration          // how long it may last; the worker adds the time of a few log entries
 
 	// Done is called once, on the worker's goroutine, when all earlier proposals are applied. ok is false if the freeze has ended before.
 	Done func(holders []Holder, ok bool)
@@ -31,9 +31,9 @@ type Holder struct {
 }
 
 const (
-	// MaxFreeze is how long a freeze lasts at most, and a tick.
+	// MaxFreeze limits the time of a freeze. The first tick after that ends it.
 	MaxFreeze = 2 * time.Second
-	// freezeCommits is how many times the usual time of a log entry a freeze may last beyond its Limit. It waits for up to three.
+	// freezeCommits is the number of log entries whose usual time is added to Limit. A cut waits for up to three in a row.
 	freezeCommits = 6
 )
 

@@ -37,7 +37,7 @@ type reservation struct {
 
 type delayedOp struct {
 	op      *Op
-	stuckAt time.Duration // if its transaction may hold locks elsewhere; otherwise 0
+	stuckAt time.Duration // ends the wait of a transaction that may hold locks elsewhere; otherwise 0
 }
 
 type reservations struct {
@@ -86,10 +86,10 @@ func (l *leader) delayBehind(r *reservation, d delayedOp) bool {
 	return true
 }
 
-// delayReserved reports whether a write names a reserved key. It has then delayed or refused it.
+// delayReserved reports whether it has delayed or refused a write because of a reserved key.
 //
 // The holder may need a lock that the write's transaction has elsewhere. So a parallel prepare is refused, as behind any waiting request.
-// Other requests of transactions with several groups are refused if the holder seems stuck. One that compares a version passes
+// An ordered prepare or a last agent waits only until stuckAt, and is then refused. If it compares the version of a reserved key, it passes
 // instead: its node may have a reservation that the holder waits for, and a refusal would not end that.
 func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 	if len(l.reserved.all) == 0 || op.passes || !startsWork(h.Kind) || h.RejectReason != command.ReasonNone {
