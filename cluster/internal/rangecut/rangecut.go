@@ -52,7 +52,7 @@ const (
 	limitRoundTrips = 10
 )
 
-// limit is how long a freeze or a turn lasts if its reader does not end it. roundTrip is the longest one to another node.
+// limit is how long a turn lasts if its readers do not end it, and the Limit of a freeze. roundTrip is the longest one to another node.
 func limit(roundTrip time.Duration) time.Duration {
 	return min(minLimit+limitRoundTrips*roundTrip, worker.MaxFreeze)
 }
