@@ -52,8 +52,9 @@ func (db *DB) findBottlenecks(first *task, waiting []*task) bool {
 	return len(db.bottlenecks.among(first.turns, false)) > 0
 }
 
-// keysToReserve avoids that the commit of one node waits for a reservation of another, which waits for one of the first. So a transfer
-// reserves both accounts if one is hot. But a sale reserves only the stock, since another node's round has the wallets of many buyers.
+// keysToReserve returns the keys that a round of t reserves. Two nodes should not each reserve a key that the other's commit needs. So a
+// transfer reserves both accounts if one is hot. But a sale reserves only its bottleneck, the stock, since another node's round has the
+// wallets of many buyers.
 func (db *DB) keysToReserve(t *task) [][]byte {
 	keys := db.hot.among(t.turns, false)
 	if len(keys)+len(t.lost) == 0 {

@@ -90,7 +90,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 	}
 }
 
-// join has a task without turns take them on keys. It reports whether the task may run at once.
+// join adds a task that is in no queue to the queues of keys. It reports whether the task may run at once.
 func (db *DB) join(t *task, keys [][]byte) bool {
 	if len(keys) == 0 {
 		return true

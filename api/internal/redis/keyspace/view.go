@@ -62,7 +62,7 @@ type View struct {
 	tooLarge [][]byte // see Prefetch
 	sparse   bool     // tooLarge was set, so entries may have versions without values
 	loaded   int64    // memory of the values read
-	reads    int      // calls of the store; what one of them returns is of one moment
+	reads    int      // 1 for each read of one moment, and unconfirmed for any other
 	written  int      // bytes of the keys in used, and of the values written
 	replied  int      // bytes of the strings that Keep has seen
 
@@ -88,7 +88,7 @@ type entry struct {
 	written, held int   // the shares of the value in the sums of the View
 }
 
-// unconfirmed is the value of View.reads from which on the reads may be of different moments.
+// unconfirmed is the least value of View.reads at which a commit must confirm the reads.
 const unconfirmed = 2
 
 // Context returns the context of the attempt, with its deadline and its claim.
