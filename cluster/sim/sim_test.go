@@ -134,6 +134,8 @@ func regressions() []sim.Config {
 		{Seed: 135994072802502, LockClients: 6, TTLs: true}, // a removal was cancelled after the node had stopped
 		{Seed: 55399126154620, LockClients: 6, TTLs: true},  // a lock was granted and expired while its client looked for the new leader
 		{Seed: 203699395992419, LockClients: 6, TTLs: true}, // the second round of a backup began again with the view of a later leader
+
+		{Seed: 119318484307013, LockClients: 6, TTLs: true, ChangeReplicas: true}, // a refusal came after the grace period
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -125,9 +126,10 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 }
 
 // refuse answers a request that was not admitted. It may repeat one that has committed, so the record of its idempotency key comes first.
-func (s *Service) refuse(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
+func (s *Service) refuse(ctx context.Context, r *txn.Request, deadline time.Time) (*txn.Outcome, error) {
 	if r.IdempotencyKey != nil {
-		limited, cancel := s.sched.WithDeadline(ctx, s.sched.Now().Add(probeTimeout))
+		untilAnswer := deadline.Add(txn.DefaultGrace).Sub(s.sched.Now())
+		limited, cancel := sched.WithTimeout(ctx, s.sched, min(probeTimeout, untilAnswer))
 		defer cancel()
 		switch o, err := s.Recall(limited, r.IdempotencyKey); {
 		case o != nil:

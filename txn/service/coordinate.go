@@ -79,7 +79,7 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	}
 	t := s.admit(ctx, plan, deadline)
 	if t == nil {
-		return s.refuse(ctx, plan.Request)
+		return s.refuse(ctx, plan.Request, deadline)
 	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
