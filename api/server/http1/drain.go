@@ -14,10 +14,9 @@ const (
 	drainPoll = 5 * time.Millisecond
 	// Once http.Server.Shutdown is called, net/http drops a request that it has read and not yet given to the handler.
 	drainUnheard = time.Second
-	// Closing a listener resets the connections in its queue, so they are accepted first. There are several attempts of acceptRest
-	// each, because on a busy machine one may end before it has accepted anything.
-	acceptRest  = 2 * time.Millisecond
-	acceptTries = 3
+	// Closing a listener resets the connections in its queue, so they are accepted first.
+	drainHandshakes = 12 * time.Millisecond // how long running TCP handshakes get to reach the queue
+	drainQueue      = time.Second
 )
 
 // drain returns when all connections have ended, after drainFor, or when ctx ends.
@@ -27,19 +26,22 @@ func (s *Server) drain(ctx context.Context) {
 	s.listeners = nil
 	s.mu.Unlock()
 	for _, l := range listeners {
-		l.stopAccepting()
+		l.stopAccepting(ctx)
 	}
 	s.draining.Store(true) // after the listeners: otherwise clients would open new connections, which might be in the queue
 	waitWhile(ctx, drainFor, s.connected)
 	waitWhile(ctx, drainUnheard, s.hasUnheard)
 }
 
-// waitWhile returns when busy returns false, after limit, or when ctx ends.
+// waitWhile returns when busy returns false, after limit, or when ctx ends. It counts ticks, so that a time in which the process gets no
+// CPU does not use up the limit.
 func waitWhile(ctx context.Context, limit time.Duration, busy func() bool) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for busy() {
-		if !routine.Sleep(ctx, drainPoll) {
+	ticker := time.NewTicker(drainPoll)
+	defer ticker.Stop()
+	for ; limit > 0 && busy(); limit -= drainPoll {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -61,17 +63,21 @@ func (s *Server) hasUnheard() bool {
 	return len(s.idle.unheard) > 0
 }
 
+// acceptQueue is a listener whose queue can be emptied before it is closed.
+type acceptQueue interface {
+	// RefuseNew keeps further connections out of the queue, if the system can. It returns false if there is no queue.
+	RefuseNew() bool
+	HasQueued() bool
+}
+
 // stopAccepting accepts the connections in the queue and closes the original listener. net/http still accepts
 // connections that are handed over.
-func (l *listener) stopAccepting() {
-	l.stopped.Store(true)
-	if queue, ok := l.Listener.(interface{ SetDeadline(time.Time) error }); ok {
-		for range acceptTries {
-			if queue.SetDeadline(time.Now().Add(acceptRest)) != nil {
-				break
-			}
-			time.Sleep(2 * acceptRest)
-		}
+func (l *listener) stopAccepting(ctx context.Context) {
+	if queue, ok := l.Listener.(acceptQueue); ok && queue.RefuseNew() {
+		routine.Sleep(ctx, drainHandshakes)
+		waitWhile(ctx, drainQueue, queue.HasQueued)
 	}
-	_ = l.closeOnce() // Close returns its error
+	l.stopped.Store(true)
+	_ = l.closeOnce()  // Close returns its error
+	l.accepting.Wait() // until the server knows the last connection
 }

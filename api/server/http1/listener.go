@@ -3,7 +3,6 @@ package http1
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"net/http"
 	"sync"
@@ -42,8 +41,8 @@ func (s *Server) listen(l net.Listener) *listener {
 		out: make(chan accepted), closed: make(chan struct{}),
 	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.listeners = append(s.listeners, own)
-	s.mu.Unlock()
 	own.accepting.Go(own.acceptAll)
 	return own
 }
@@ -61,11 +60,7 @@ func (l *listener) acceptAll() {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil && l.stopped.Load() {
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			time.Sleep(acceptRest / 4)
-			continue
+			return
 		}
 		if passing, ok := err.(net.Error); ok && passing.Temporary() { //nolint:errorlint,staticcheck // as net/http does
 			l.server.logf("http: Accept error: %v; retrying in %v", err, pause)

@@ -2,10 +2,10 @@ package conns
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -58,13 +58,15 @@ func (l *boundedListener) makeRoom() bool {
 	}
 }
 
-// SetDeadline sets until when Accept waits for a connection.
-func (l *boundedListener) SetDeadline(t time.Time) error {
-	queue, ok := l.Listener.(interface{ SetDeadline(time.Time) error })
+// RefuseNew makes the kernel refuse new connections, if it can. Accept still returns the queued ones. It reports whether the listener is a
+// socket of the kernel.
+func (l *boundedListener) RefuseNew() bool {
+	socket, ok := l.Listener.(syscall.Conn)
 	if !ok {
-		return errors.ErrUnsupported
+		return false
 	}
-	return queue.SetDeadline(t)
+	raw, err := socket.SyscallConn()
+	return err == nil && raw.Control(refuseNew) == nil
 }
 
 // Close implements net.Listener.

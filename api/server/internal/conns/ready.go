@@ -9,17 +9,17 @@ import (
 )
 
 // ReadWouldBlock reports whether the node has read all that has arrived. It is true for nil, and without a socket of the kernel.
-func (c *Open) ReadWouldBlock() bool { return !c.isReady(unix.POLLIN) }
+func (c *Open) ReadWouldBlock() bool { return c == nil || !isReady(c.Conn, unix.POLLIN) }
 
 // WriteWouldBlock reports whether the client must read before the node can write. It is true for nil, and without a socket of the kernel.
-func (c *Open) WriteWouldBlock() bool { return !c.isReady(unix.POLLOUT) }
+func (c *Open) WriteWouldBlock() bool { return c == nil || !isReady(c.Conn, unix.POLLOUT) }
+
+// HasQueued reports whether a connection waits for Accept.
+func (l *boundedListener) HasQueued() bool { return isReady(l.Listener, unix.POLLIN) }
 
 // isReady asks the kernel, because a goroutine stays in Read or Write until it gets a CPU. It does not wait for that goroutine.
-func (c *Open) isReady(event int16) bool {
-	if c == nil {
-		return false
-	}
-	socket, ok := c.Conn.(syscall.Conn)
+func isReady(connOrListener any, event int16) bool {
+	socket, ok := connOrListener.(syscall.Conn)
 	if !ok {
 		return false
 	}
