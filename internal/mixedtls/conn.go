@@ -4,6 +4,7 @@ package mixedtls
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
@@ -65,6 +66,14 @@ func (c *Conn) Write(b []byte) (int, error) { return c.inner().Write(b) }
 
 // Close implements net.Conn.
 func (c *Conn) Close() error { return c.inner().Close() }
+
+// CloseWrite ends the stream to the client.
+func (c *Conn) CloseWrite() error {
+	if half, ok := c.inner().(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
 
 // inner is a *tls.Conn, or else the socket.
 func (c *Conn) inner() net.Conn {

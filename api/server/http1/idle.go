@@ -60,8 +60,12 @@ type connKey struct{}
 // withConn lets heard find the connection of a request.
 func withConn(connContext func(context.Context, net.Conn) context.Context) func(context.Context, net.Conn) context.Context {
 	return func(ctx context.Context, conn net.Conn) context.Context {
+		accepted := conn
+		if r := asBuffered(conn); r != nil {
+			accepted = r.socket
+		}
 		if connContext != nil {
-			ctx = connContext(ctx, conn)
+			ctx = connContext(ctx, accepted)
 		}
 		return context.WithValue(ctx, connKey{}, conn)
 	}

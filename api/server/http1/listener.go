@@ -73,9 +73,22 @@ func (l *listener) acceptAll() {
 		pause = shortestPause
 		if sock := socketOf(conn); sock != nil {
 			l.server.begin(l, sock)
+		} else if sock := opaqueSocketOf(conn); sock != nil {
+			l.passForGood(sock)
 		} else if !l.pass(conn, err) {
 			return
 		}
+	}
+}
+
+// passForGood passes a new connection to net/http like one that is handed over. So the drain waits for it, and it gets the farewell.
+func (l *listener) passForGood(sock socket) {
+	conn := &bufferedConn{socket: sock, listener: l, opaque: true}
+	conn.outer = conn
+	l.server.connState(conn, http.StateNew)
+	l.server.idle.handOver(conn)
+	if !l.pass(conn, nil) {
+		l.server.reportState(conn, http.StateClosed)
 	}
 }
 
@@ -144,12 +157,22 @@ func socketOf(conn net.Conn) socket {
 	return sock
 }
 
+// opaqueSocketOf returns a connection that socketOf has rejected as a socket, or nil if net/http must get it as it is.
+func opaqueSocketOf(conn net.Conn) socket {
+	if _, secured := conn.(*tls.Conn); secured {
+		return nil
+	}
+	sock, _ := conn.(socket)
+	return sock
+}
+
 // bufferedConn is a connection that was handed over. Read first returns the bytes that were already read.
 type bufferedConn struct {
 	socket
 	listener *listener
 	read     []byte
 	outer    net.Conn // what net/http has: this, or the secureBufferedConn around it
+	opaque   bool     // this package cannot serve the socket, and never takes it back
 
 	closing   sync.Once
 	dismissed bool // idleConns.mu guards it

@@ -40,7 +40,7 @@ func asBuffered(conn net.Conn) *bufferedConn {
 func (s *Server) takeBack(w http.ResponseWriter, r *http.Request) bool {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
 	old := asBuffered(conn)
-	if old == nil {
+	if old == nil || old.opaque {
 		return false
 	}
 	if !s.isSimple(r) {
