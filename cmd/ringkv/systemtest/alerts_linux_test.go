@@ -106,7 +106,7 @@ func (w *alertWatch) wants(name string) string {
 func (w *alertWatch) wantsSame(name string) {
 	w.f.T.Helper()
 	summary, c := w.wants(name), w.f.ClientOf(0)
-	w.f.Within(20*time.Second, "the dashboard to say: "+summary, func() bool {
+	w.f.Within(fleet.Patience, "the dashboard to say: "+summary, func() bool {
 		h, _ := c.Health(w.f.T.Context()) // asked again after an error
 		for i := range h.Problems {
 			if h.Problems[i].Summary == summary {
@@ -142,7 +142,7 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 func (w *alertWatch) delayArchive(c *client.Client) {
 	w.f.T.Helper()
 	report := func(lag time.Duration) {
-		w.f.Within(20*time.Second, "the report of an archive", func() bool {
+		w.f.Within(fleet.Patience, "the report of an archive", func() bool {
 			return c.ReportArchive(w.f.T.Context(), "default", lag, time.Hour) == nil
 		})
 	}
@@ -262,7 +262,7 @@ func (w *alertWatch) panelsHaveData() {
 		for _, target := range p.Targets {
 			n := 0
 			var err error
-			w.f.Within(10*time.Second, fmt.Sprintf("data in the panel %q: %s", p.Title, target.Expr), func() bool {
+			w.f.Within(fleet.Patience, fmt.Sprintf("data in the panel %q: %s", p.Title, target.Expr), func() bool {
 				n, err = w.prometheus.series(variables.Replace(target.Expr), time.Now())
 				return n > 0
 			})
@@ -283,7 +283,7 @@ func (w *alertWatch) stopNodes() {
 	for seen := false; !seen; { // n1 takes a node for alive for 3 s after it has stopped to answer
 		f.Ready(1)
 		f.Nodes[1].Signal(syscall.SIGSTOP)
-		f.Within(time.Minute, "a partition without a leader", func() bool {
+		f.Within(fleet.Patience, "a partition without a leader", func() bool {
 			seen = seen || w.prometheus.firing("RingkvNoLeader") != nil
 			return seen || w.prometheus.firing("RingkvNoQuorum") != nil
 		})

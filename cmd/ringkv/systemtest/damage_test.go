@@ -15,7 +15,7 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits")
+var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFlippedBits moves money and flips bits, at least")
 
 // TestBankWithFlippedBits flips bits or zeroes sectors in the tables of one of three nodes while clients transfer money, and once while
 // that node is down. Every answer is right, no node stops, and the node becomes whole without an operator.
@@ -35,7 +35,11 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 	}
 	l, victim := startLoad(f, workload.Config{Parts: workload.Bank | workload.Registers | workload.OldKeys, Pause: briskPause}), f.Nodes[1]
 	flips := 0
-	for round, begun := 1, time.Now(); time.Since(begun) < *flipFor; round++ {
+	restored := func() int { return strings.Count(victim.Log.String(), "replica restored") }
+	for round, begun := 1, time.Now(); round <= 5 || restored() == 0 || time.Since(begun) < *flipFor; round++ { // the fifth has a kill
+		if time.Since(begun) > *flipFor+fleet.Patience {
+			t.Fatalf("too little happens: %d damaged places, %d replicas restored", flips, restored())
+		}
 		f.Pause(time.Second)
 		if flips += damageTables(victim, kind); round%10 == 5 {
 			victim.Kill()
@@ -54,11 +58,7 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 	}
 	f.Eventually("n2 is whole", func() bool { return metricLine(victim.Metrics(), "ringkv_damaged_replicas") == "0" })
 	l.finish(f.Nodes...)
-	restored := strings.Count(victim.Log.String(), "replica restored")
-	t.Logf("%d damaged places, %d replicas restored", flips, restored)
-	if restored == 0 {
-		t.Error("too little happened to show anything")
-	}
+	t.Logf("%d damaged places, %d replicas restored", flips, restored())
 	if err := victim.Stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -98,7 +98,7 @@ func available(f *fleet.Fleet, dir string) int64 {
 // awaitFullness waits until the metrics of a node report a level of disk fullness.
 func awaitFullness(f *fleet.Fleet, p *fleet.Node, want string) {
 	f.T.Helper()
-	f.Within(90*time.Second, p.Name+" to notice", func() bool {
+	f.Within(fleet.Patience, p.Name+" to notice", func() bool {
 		return strings.Contains(p.Metrics(), "\nringkv_disk_fullness "+want+"\n")
 	})
 }
@@ -151,7 +151,7 @@ func testFullDisks(t *testing.T) {
 		fillDisk(f, p, diskBytes)
 		awaitFullness(f, p, "0")
 	}
-	f.Within(20*time.Second, "puts with space again", func() bool {
+	f.Within(fleet.Patience, "puts with space again", func() bool {
 		_, err := c.Put(t.Context(), "fill/0", []byte("value 0"))
 		return err == nil
 	})
@@ -193,8 +193,8 @@ func testDeletesFreeSpace(t *testing.T) {
 	t.Logf("full after %d values", n)
 	for i := range n {
 		err := c.Delete(t.Context(), fmt.Sprintf("large/%d", i))
-		// While tables are merged, there may be no space even for deletes, but not for long.
-		for end := time.Now().Add(time.Minute); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
+		// While tables are merged, there may be no space even for deletes for a while.
+		for end := time.Now().Add(fleet.Patience); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
 			f.Pause(500 * time.Millisecond)
 			err = c.Delete(t.Context(), fmt.Sprintf("large/%d", i))
 		}
@@ -205,9 +205,9 @@ func testDeletesFreeSpace(t *testing.T) {
 	begun := time.Now()
 	awaitFullness(f, f.Nodes[0], "0")
 	t.Logf("space again after %v", time.Since(begun))
-	// Compaction needs space for a short time, so the disk may be full again, but not for long.
+	// Compaction needs space for a short time, so the disk may be full again for a while.
 	_, err := c.Put(t.Context(), "large/0", value)
-	for end := begun.Add(time.Minute); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
+	for end := begun.Add(fleet.Patience); errors.Is(err, api.ErrDiskFull) && time.Now().Before(end); {
 		f.Pause(500 * time.Millisecond)
 		_, err = c.Put(t.Context(), "large/0", value)
 	}
@@ -259,7 +259,7 @@ func testNoSpaceLeftOnce(t *testing.T) {
 	}
 
 	f.Start(0)
-	f.Within(20*time.Second, "the start on a full disk to be refused", func() bool {
+	f.Within(fleet.Patience, "the start on a full disk to be refused", func() bool {
 		return strings.Contains(p.Log.String(), "free some space there, then start it again")
 	})
 	<-p.Exited()

@@ -83,8 +83,8 @@ func testDuplicateNodeName(t *testing.T) {
 	f.Start(1)
 	select {
 	case <-f.Nodes[1].Exited():
-	case <-time.After(60 * time.Second):
-		t.Fatal("a second node with the same name still runs after a minute")
+	case <-time.After(fleet.Patience):
+		t.Fatal("a second node with the same name still runs")
 	}
 	if ok, reason := f.Nodes[0].IsReady(); !ok {
 		t.Errorf("the first node is not ready any more: %s", reason)

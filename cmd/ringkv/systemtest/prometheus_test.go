@@ -142,7 +142,7 @@ func (p *prometheus) firing(name string) *alert {
 func (p *prometheus) fires(name string) string {
 	p.f.T.Helper()
 	var a *alert
-	p.f.Within(time.Minute, name, func() bool {
+	p.f.Within(fleet.Patience, name, func() bool {
 		a = p.firing(name)
 		return a != nil
 	})

@@ -34,8 +34,7 @@ func (l *steadyLoad) clientWith(secrets ...secret.Secret) *client.Client {
 	return connect(l.f, withSecrets(client.Config{Nodes: l.f.Addrs()}, secrets))
 }
 
-// use starts the load with clients that have the secrets, or replaces its clients by such. It returns once they have opened their
-// connections: the kernel resets one that it completes just as a stopping node closes its listener.
+// use starts the load with clients that have the secrets, or replaces its clients by such. It returns once their requests succeed.
 func (l *steadyLoad) use(secrets ...secret.Secret) {
 	l.secrets = secrets
 	if l.load != nil {
