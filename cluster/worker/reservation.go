@@ -25,6 +25,9 @@ type Reservation struct {
 // maxDelayed limits the requests behind one reservation. Further writes pass it, and further reservations are refused.
 const maxDelayed = 4096
 
+// maxCanceled limits reservations.canceled. The oldest is dropped.
+const maxCanceled = 256
+
 // reservation is in force. No two have a key in common.
 type reservation struct {
 	Reservation
@@ -43,6 +46,10 @@ type delayedOp struct {
 type reservations struct {
 	all   []*reservation
 	byKey map[string]*reservation
+
+	// canceled were released while they were not in force. A release can overtake its request, which would then delay all writers until its
+	// limit. Those would give up and cancel further requests, so the key would never recover.
+	canceled []Reservation
 }
 
 // of returns a reservation of a key that a command names, or nil. It skips those that passes accepts.
@@ -58,6 +65,10 @@ func (s *reservations) of(data []byte, passes func(*reservation) bool) (found *r
 // reserve takes a Read with a Reservation.
 func (l *leader) reserve(op *Op) {
 	s := &l.reserved
+	if slices.Contains(s.canceled, *op.Reserve) {
+		op.finish(ErrLocked)
+		return
+	}
 	for _, key := range op.Keys {
 		if r := s.byKey[string(key)]; r != nil {
 			if !l.delayBehind(r, delayedOp{op: op}) {
@@ -144,11 +155,15 @@ func (l *leader) grantReservation(r *reservation) {
 	l.admitRead(read)
 }
 
-// EndReservation ends a reservation in p, or the wait for it.
+// EndReservation ends a reservation in p, or the wait for it. If its request arrives later, that is refused.
 func (w *Worker) EndReservation(p ring.PartitionID, which Reservation) {
 	g := w.replicas.groups[p]
 	if g == nil || g.lead == nil {
 		return
+	}
+	s := &g.lead.reserved
+	if !slices.ContainsFunc(s.all, func(r *reservation) bool { return r.Reservation == which }) {
+		s.canceled = append(s.canceled[max(len(s.canceled)+1-maxCanceled, 0):], which)
 	}
 	for _, r := range g.lead.reserved.all {
 		if r.Reservation == which {
