@@ -3,14 +3,19 @@ package keyspace
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/budget"
 )
 
 // keyQueues lets the tasks of a node take turns on each key. It only saves attempts: the conditions of the commit keep jobs apart.
 //
 // A task joins all its queues at once, and has the turn when it is the first in each. So tasks cannot deadlock. Each connection has at
-// most one task, which bounds the queues.
+// most one task, which bounds the queues. Waiting tasks hold at most half of the pool of clients: those that have the turn need the rest.
 type keyQueues struct {
+	memory atomic.Int64 // that waiting tasks hold
+
 	mu    sync.Mutex // guards byKey, its queues, and the place of each task
 	byKey map[string]*keyQueue
 }
@@ -63,22 +68,30 @@ func (q *keyQueues) join(t *task) bool {
 	return false
 }
 
-// await waits until t has the turn or its results. Those are an error once too little time is left for an attempt.
-func (q *keyQueues) await(t *task) {
+// await waits until t has the turn or its results. Those are an error once too little time is left for an attempt, or if the waiting
+// tasks hold too much memory. t holds so many bytes.
+func (q *keyQueues) await(t *task, memory int64) {
+	var refusal error
+	if memory > budget.Small {
+		defer q.memory.Add(-memory)
+		if all := q.memory.Add(memory); all > memory && all > budget.Of(t.ctx).Limit()/2 {
+			refusal = errNoMemory
+		}
+	}
 	timer := time.NewTimer(timeLeft(t.ctx) - attemptTime)
 	defer timer.Stop()
-	for late, canceled := false, t.ctx.Done(); !q.endWait(t, late); {
+	for canceled := t.ctx.Done(); !q.endWait(t, refusal); {
 		select {
 		case <-t.wake:
 		case <-timer.C:
-			late = true
+			refusal = errContended
 		case <-canceled:
-			late, canceled = true, nil
+			refusal, canceled = errContended, nil
 		}
 	}
 }
 
-func (q *keyQueues) endWait(t *task, late bool) bool {
+func (q *keyQueues) endWait(t *task, refusal error) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -86,8 +99,8 @@ func (q *keyQueues) endWait(t *task, late bool) bool {
 		return false
 	case t.results != nil:
 		return true
-	case late:
-		t.fail(errContended)
+	case refusal != nil:
+		t.fail(refusal)
 		q.remove(t)
 		return true
 	}

@@ -77,7 +77,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 	before := claim.Bytes()
 	for {
 		if !db.join(t, updates) {
-			db.queues.await(t)
+			db.queues.await(t, before)
 		}
 		if t.results != nil {
 			return t.results
