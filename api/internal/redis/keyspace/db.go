@@ -61,7 +61,7 @@ type DB struct {
 	queues      keyQueues
 	hot         *hotKeys
 	explored    *hotKeys // counts as writers the tasks that read a key and may change it
-	bottlenecks *hotKeys // see findBottlenecks
+	bottlenecks *hotKeys // see findBottlenecks and hotKeys.noteWait
 }
 
 // New returns the DB of a store.

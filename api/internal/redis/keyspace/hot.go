@@ -24,10 +24,11 @@ type hotKeys struct {
 	mu      sync.Mutex // guards the maps, whose keys are hashes
 	writers map[uint64]int
 	until   map[uint64]time.Time
+	streak  map[uint64]int // see noteWait
 }
 
 func newHotKeys() *hotKeys {
-	return &hotKeys{seed: maphash.MakeSeed(), writers: make(map[uint64]int), until: make(map[uint64]time.Time)}
+	return &hotKeys{seed: maphash.MakeSeed(), writers: make(map[uint64]int), until: make(map[uint64]time.Time), streak: make(map[uint64]int)}
 }
 
 // count adds n, which is 1 or -1, to the running writes of distinct keys.
@@ -62,6 +63,7 @@ func (h *hotKeys) mark(keys ...[]byte) {
 func (h *hotKeys) markLocked(k uint64) {
 	if len(h.until) >= maxHotKeys {
 		clear(h.until)
+		clear(h.streak)
 	}
 	h.until[k] = time.Now().Add(hotTime)
 }
@@ -80,6 +82,25 @@ func (h *hotKeys) among(keys [][]byte, busy bool) (hot [][]byte) {
 		}
 	}
 	return hot
+}
+
+// noteWait notes that a task waits for its turn on keys. It returns the one that was the only hot key of longQueue such tasks in a row, if
+// any. That finds the stock of a sale with few buyers at each node. An account of transfers often meets another hot one.
+func (h *hotKeys) noteWait(keys [][]byte) (bottleneck [][]byte) {
+	hot := h.among(keys, false)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range keys {
+		k := maphash.Bytes(h.seed, key)
+		if len(hot) != 1 || !contains(hot, key) || h.writers[k] < 2 {
+			delete(h.streak, k)
+			continue
+		}
+		if h.streak[k]++; h.streak[k] >= longQueue {
+			bottleneck = hot
+		}
+	}
+	return bottleneck
 }
 
 // HotPartition keeps a merged pipeline from joining hot keys of several partitions: its transaction would lock them. The zero value

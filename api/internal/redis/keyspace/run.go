@@ -77,6 +77,7 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 	before := claim.Bytes()
 	for {
 		if !db.join(t, updates) {
+			db.bottlenecks.mark(db.hot.noteWait(t.turns)...)
 			db.queues.await(t, before)
 		}
 		if t.results != nil {
