@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/cluster/transport"
 )
 
 // response is what a request got. The status is 0 if it got none.
@@ -32,6 +34,12 @@ func (r response) ok() bool { return r.status/100 == 2 }
 func (r response) refused(write bool) bool {
 	return r.status == http.StatusServiceUnavailable && bytes.Contains(r.body, []byte(`"overloaded"`)) &&
 		(!write || bytes.Contains(r.body, []byte(`"outcome":"aborted"`)))
+}
+
+// lostStream reports whether a write was on its way to another node when the stream to that node ended. Nodes end a stream after 2.5 s of
+// silence. A node is silent that long if it gets little CPU while thousands of requests arrive: -docker-flags '--cpus 0.1' shows it.
+func (r response) lostStream() bool {
+	return r.status == http.StatusGatewayTimeout && bytes.Contains(r.body, []byte(transport.ErrConnLost.Error()))
 }
 
 // transportKey is the key of a context's own http.RoundTripper.
@@ -106,14 +114,14 @@ func (r response) isLate() bool {
 	return (r.status == 0 || r.status == http.StatusRequestTimeout) && r.sending >= arrivalTime
 }
 
-// insist repeats a request while the node is overloaded, or rightly finds this client too slow.
+// insist repeats a request while the node is overloaded, loses a stream, or rightly finds this client too slow.
 func (n *node) insist(t *testing.T, method, path string, body []byte) response {
 	for {
 		began := time.Now()
 		var sending atomic.Int64
 		trace := &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { sending.Store(int64(time.Since(began))) }}
 		r := send(httptrace.WithClientTrace(t.Context(), trace), method, n.url+path, body)
-		if r.sending = cmp.Or(time.Duration(sending.Load()), time.Since(began)); !n.foundSlow(t, r) && !r.refused(false) {
+		if r.sending = cmp.Or(time.Duration(sending.Load()), time.Since(began)); !n.foundSlow(t, r) && !r.refused(false) && !r.lostStream() {
 			return r
 		}
 	}
@@ -204,6 +212,10 @@ func (s *smallClient) step(t *testing.T, c *cluster) {
 		url := c.urls[(s.requests/2+i)%len(c.urls)] + "/v1/kv/" + key + "?timeout=1m"
 		r := send(context.WithValue(t.Context(), transportKey{}, &s.conns), method, url, body)
 		s.requests, s.slowest = s.requests+1, max(s.slowest, time.Since(began))
+		if method == http.MethodPut && r.lostStream() {
+			t.Logf("small put: %v", r)
+			return
+		}
 		if !r.ok() || method == http.MethodGet && !bytes.Equal(r.body, value) {
 			t.Errorf("small %s after %v: %v", method, time.Since(began), r)
 			return

@@ -188,7 +188,7 @@ func countLargeLines(r *bufio.Reader, want int) (found int) {
 // so hundreds are stored. They share a few keys, each with one value, which keeps the data of the later phases the same.
 func (c *cluster) puts(t *testing.T) {
 	const keys = 20
-	var stored, failed atomic.Int64
+	var stored, unknown, failed atomic.Int64
 	conns := make([]net.Conn, 2500)
 	began := make([]time.Time, len(conns))
 	for i := range conns {
@@ -205,11 +205,14 @@ func (c *cluster) puts(t *testing.T) {
 			stored.Add(1)
 			c.acknowledged.Store(key, c.value(i%keys))
 		case c.nodes[0].foundSlow(t, r) && !r.refused(false), r.refused(true):
+		case r.lostStream():
+			unknown.Add(1)
 		case failed.Add(1) <= 3:
 			t.Errorf("put: %v", r)
 		}
 	})
-	if t.Logf("%d stored, %d failed, the others got 503 overloaded", stored.Load(), failed.Load()); stored.Load() == 0 {
+	t.Logf("%d stored, %d lost with a stream, %d failed, the others got 503 overloaded", stored.Load(), unknown.Load(), failed.Load())
+	if stored.Load() == 0 {
 		t.Error("no put was served")
 	}
 }
@@ -312,7 +315,7 @@ func (c *cluster) locks(t *testing.T) {
 	expiry := time.Now().Add(4 * time.Second)
 	parallel(10_000, 64, func(i int) {
 		body := fmt.Appendf(nil, `{"owner":"o","wait":"1m","ttl":"%dms"}`, max(time.Until(expiry), api.MinLockTTL).Milliseconds())
-		if r := send(t.Context(), http.MethodPost, fmt.Sprint(c.urls[0], "/v1/locks/%7Bone%7D/", i), body); !r.ok() {
+		if r := send(t.Context(), http.MethodPost, fmt.Sprint(c.urls[0], "/v1/locks/%7Bone%7D/", i), body); !r.ok() && !r.lostStream() {
 			t.Errorf("lock: %v", r)
 		}
 	})
