@@ -16,9 +16,14 @@ import (
 
 const (
 	calmTime    = 800 * time.Millisecond // of each of the loads of checkProgress
-	calmTimeout = 8 * time.Second
-	// maxCalmTxn is how long a transaction may take in a calm cluster. Only a deadline ends a deadlock, which takes longer.
-	maxCalmTxn = calmTimeout / 2
+	calmTimeout = 8 * time.Second        // of a snapshot
+
+	calmTxnTimeout = 30 * time.Second
+	// maxCalmTxn is how long a transaction may take in a calm cluster. Only a deadline ends a deadlock of prepares, which takes longer.
+	maxCalmTxn = 4 * time.Second
+	// maxStuckTime is added for each last agent that is refused meanwhile. The protocol allows it a deadlock of that length, and the
+	// simulator provokes these by choosing last agents at random.
+	maxStuckTime = 2 * time.Second
 )
 
 // checkProgress checks that ranges make progress in a calm cluster: one that has settled, and whose disks are fast. Under faults a
@@ -44,12 +49,12 @@ func (l *rangeWorkload) awaitClients() {
 	}
 }
 
-func (l *rangeWorkload) checkCalmTxn(t *clientTxn, took time.Duration) {
+func (l *rangeWorkload) checkCalmTxn(t *clientTxn, took time.Duration, refusedLastAgents int) {
 	w := l.w
 	w.stats.LongestCalmTxn = max(w.stats.LongestCalmTxn, took)
 	valid := (&command.Prepare{Then: t.req.Then}).CheckRanges() == nil
 	switch {
-	case took > maxCalmTxn:
+	case took > maxCalmTxn+time.Duration(refusedLastAgents)*maxStuckTime:
 		w.violate("a transaction has waited for %v without any fault, as in a deadlock", took)
 	case t.answer == nil && valid:
 		w.violate("a transaction has failed without any fault")

@@ -27,6 +27,8 @@ type txnRecord struct {
 	result     txnResult
 	finishedBy string // the first that completed it in every group: "coordinator", or the node of a recovery
 	sent       bool   // its coordinator has sent a command
+
+	lastAgent command.Attempt // the attempt that has asked one, until it is aborted
 }
 
 // isForgotten reports whether a group in this state keeps nothing of f, and will get no command that it could take for a new one. A
@@ -52,6 +54,8 @@ type txnRecords struct {
 	all       []*txnRecord
 	byID      map[command.TxnID]*txnRecord
 	forgotten int // this many of all are forgotten in every group
+
+	refusedLastAgents int
 }
 
 func newTxnRecords(w *world) txnRecords {
@@ -133,8 +137,23 @@ func (x *txnRecords) countSend(c *txn.Command) {
 	if (c.Kind == command.KindInquire || c.Kind == command.KindPropose) && c.Txn.Ballot.Round > 0 {
 		x.w.stats.Ballots++
 	}
-	if c.Txn.Prepare != nil && c.Txn.Prepare.Others != 0 {
+	if asksLastAgent(c) {
 		x.w.stats.LastAgents++
+	}
+}
+
+func asksLastAgent(c *txn.Command) bool { return c.Txn.Prepare != nil && c.Txn.Prepare.Others != 0 }
+
+// countRefusedLastAgent takes the commands of f's coordinator. Once it has asked a last agent, only a refusal lets it abort.
+func (x *txnRecords) countRefusedLastAgent(f *txnRecord, commands []txn.Command) {
+	for i := range commands {
+		switch c := &commands[i]; {
+		case asksLastAgent(c):
+			f.lastAgent = c.Txn.Attempt
+		case f.lastAgent != 0 && c.Kind == command.KindAbort && c.Txn.Attempt == f.lastAgent:
+			f.lastAgent = 0
+			x.refusedLastAgents++
+		}
 	}
 }
 

@@ -24,10 +24,11 @@ func (c *rangeClient) transact(d *dataset, in sortedmap.Request, then func()) {
 		t.req.If = append(t.req.If, d.encodeCondition(cond))
 	}
 	if calm {
-		t.req.Timeout = calmTimeout
+		t.req.Timeout = calmTxnTimeout
 	} else if w.chance(0.1) {
 		t.useToken()
 	}
+	refusedBefore := w.txns.refusedLastAgents
 	t.then = func() {
 		switch {
 		case t.answer != nil:
@@ -40,7 +41,7 @@ func (c *rangeClient) transact(d *dataset, in sortedmap.Request, then func()) {
 			call.Abort()
 		}
 		if calm {
-			l.checkCalmTxn(t, w.now-began)
+			l.checkCalmTxn(t, w.now-began, w.txns.refusedLastAgents-refusedBefore)
 		}
 		then()
 	}

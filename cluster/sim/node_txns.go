@@ -202,6 +202,7 @@ func (o txnObserver) Coordinator(cfg *txn.Config) func(txn.Event, *txn.Effects) 
 		}
 		sendsLeft -= len(e.Commands)
 		record.sent = record.sent || len(e.Commands) > 0
+		w.txns.countRefusedLastAgent(record, e.Commands)
 		if e.Restart {
 			w.stats.Restarts++
 			record.setResult(w, resultAborted)
