@@ -2,6 +2,7 @@ package http1
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/routine"
@@ -76,6 +77,8 @@ func (l *listener) stopAccepting(ctx context.Context) {
 	if queue, ok := l.Listener.(acceptQueue); ok && queue.RefuseNew() {
 		routine.Sleep(ctx, drainHandshakes)
 		waitWhile(ctx, drainQueue, queue.HasQueued)
+	} else if _, ok := l.Listener.(*net.TCPListener); ok {
+		routine.Sleep(ctx, drainHandshakes) // acceptAll empties the queue meanwhile
 	}
 	l.stopped.Store(true)
 	_ = l.closeOnce()  // Close returns its error
