@@ -165,6 +165,9 @@ func txnError(err error, read bool) error {
 	return &api.TxnError{Txn: e.ID, Err: cause}
 }
 
+var errCrowded = detailed{api.ErrOverloaded, "too many transactions wait for the same keys: GET " + api.PathHot +
+	" names them; give hot keys that change together one {tag}"}
+
 // txnCause converts the sentinels of package txn to those of package api. Unknown outcomes come first, because they
 // take precedence over other sentinels in the same error.
 func txnCause(err error) error {
@@ -174,6 +177,9 @@ func txnCause(err error) error {
 	if errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, txn.ErrUnknownOutcome) {
 		return errCorrupt
 	}
+	if errors.Is(err, txn.ErrCrowded) {
+		return errCrowded
+	}
 	for _, m := range []struct{ from, to error }{
 		{txn.ErrUnknownOutcome, api.ErrUnknownOutcome},
 		{txn.ErrConflict, api.ErrConflict},
@@ -181,7 +187,6 @@ func txnCause(err error) error {
 		{txn.ErrIdempotencyKeyReused, api.ErrKeyReused},
 		{txn.ErrTimeout, api.ErrUnavailable},
 		{txn.ErrUnavailable, api.ErrUnavailable},
-		{txn.ErrCrowded, api.ErrOverloaded},
 		{txn.ErrOverloaded, api.ErrOverloaded},
 		{txn.ErrDiskFull, api.ErrDiskFull},
 		{txn.ErrNotFound, api.ErrTxnNotFound},

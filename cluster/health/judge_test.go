@@ -256,7 +256,8 @@ func TestSentences(t *testing.T) {
 			name: "refused writes", nodes: 3, state: health.Warning, code: "refused_writes",
 			change:  func(f *health.Facts) { f.Nodes[0].Figures.RefusedWrites = 12 },
 			summary: "n1 refused 12 writes in the last minute.", effect: "They had no effect, and clients were told so. Programs that don't repeat them have lost them.",
-			steps: "Look at the other problems here: a refused write is usually their effect.|If there are none, the nodes are overloaded: send less, or add a node.|",
+			steps: "Look at the other problems here: a refused write is usually their effect.|If there are none, the nodes are overloaded: send less, or add a node.|" +
+				"Another node does not help if transactions wait for the same keys: give hot keys that change together one {tag}.|",
 		},
 		{
 			name: "certificate", nodes: 3, state: health.Warning, code: "certificate",

@@ -252,6 +252,7 @@ func checkWrites(f *Facts) (Check, []Problem) {
 		Steps: []Step{
 			{Text: "Look at the other problems here: a refused write is usually their effect."},
 			{Text: "If there are none, the nodes are overloaded: send less, or add a node."},
+			{Text: "Another node does not help if transactions wait for the same keys: give hot keys that change together one {tag}."},
 		},
 	}
 	return c, []Problem{p}
