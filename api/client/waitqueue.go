@@ -175,7 +175,7 @@ type retrier struct {
 	conflicts       int           // of all runs
 	slot            *waitQueue    // the queue in which it holds a slot, nil if none
 	conflictsBefore int           // conflicts when it got the slot
-	awaited         bool          // it has had a conflict while others were in its queue
+	sharedQueue     bool          // it has had a conflict while others were in its queue
 }
 
 func (q *waitQueues) newRetrier() retrier {
@@ -221,8 +221,8 @@ func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Since(r.started) || passed(r.late(ctx), time.Now()) {
 		return false
 	}
-	if r.slot != nil && !r.awaited && r.queues.isShared(r.slot) {
-		r.awaited, r.window = true, 0 // its earlier conflicts may have been with those that now wait for it
+	if r.slot != nil && !r.sharedQueue && r.queues.isShared(r.slot) {
+		r.sharedQueue, r.window = true, 0 // its earlier conflicts may have been with those that now wait for it
 	}
 	pause := r.nextPause(ctx)
 	if r.slot != nil {
