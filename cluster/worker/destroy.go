@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,13 +32,15 @@ func (w *Worker) GCCandidates() []GCCandidate {
 }
 
 // DestroyReplica destroys the replica with this ID, if it exists. The caller must know from the group's leader that the replica
-// is no member and will not become one.
+// is no member and will not become one. An error is final.
 func (w *Worker) DestroyReplica(p ring.PartitionID, id replica.ID) error {
 	g := w.replicas.groups[p]
 	if g == nil || g.rep.ID() != id || g.installing() {
 		return nil
 	}
-	return w.replicas.destroy(g)
+	err := w.replicas.destroy(g)
+	w.err = cmp.Or(w.err, err)
+	return err
 }
 
 // destroy writes a tombstone to the log and starts to delete the replica's data.

@@ -229,3 +229,15 @@ func TestEngineMarksTheLog(t *testing.T) {
 		t.Errorf("mark %d, %v; the vote is in record %d", got, err, voted)
 	}
 }
+
+func TestFailedDeletionIsFinal(t *testing.T) {
+	m := followerWithData(t)
+	m.failAfter = 0
+	if err := m.worker.DestroyReplica(0, follower); !errors.Is(err, errDisk) {
+		t.Fatalf("the deletion returned %v", err)
+	}
+	m.worker.Deliver(0, vote(leader, 5))
+	if err := m.turn(); !errors.Is(err, errDisk) {
+		t.Errorf("the turn returned %v", err)
+	}
+}

@@ -144,13 +144,14 @@ func (r retainedIndexes) of(id replica.ID, m replica.Member, first uint64) uint6
 }
 
 // compact deletes entries from the log of a group that hardly anybody needs.
-func (d *durability) compact(g *group, usage DiskUsage) {
+func (d *durability) compact(g *group, usage DiskUsage) error {
 	to, ok := d.retention.compactTo(g, usage)
 	if !ok {
-		return
+		return nil
 	}
 	d.batch.Compact(g.id, to)
 	if err := d.writeRecord(false); err != nil {
-		d.logger.Error("compacting the raft log failed", "partition", g.id, "err", err) // the next turn fails at the same log
+		return fmt.Errorf("compact raft log of partition %d: %w", g.id, err)
 	}
+	return nil
 }

@@ -1,12 +1,15 @@
 package worker_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
 // fill writes values of 4 KiB to a number of keys, and calls tick now and then.
@@ -107,5 +110,36 @@ func TestOldEntriesLargerThanTheirPartitionGo(t *testing.T) {
 		if after := m.log.Stats().DiskBytes; before < values*512<<10 || keys == 1 && after > before/5 || keys > 1 && after < before/10*9 {
 			t.Errorf("%d keys: the log had %d bytes, and has %d", keys, before, after)
 		}
+	}
+}
+
+// A log that has failed looks empty, so raft must not run on it.
+func TestFailedCompactionIsFinal(t *testing.T) {
+	m := followerWithData(t)
+	m.logBytes = 64 << 10
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	m.fill(40, 1, func() {})
+	last, term := m.log.LastIndex(0), m.term()
+	if err := m.worker.Sync(); err != nil {
+		t.Fatal(err)
+	}
+	m.fs.Fail = func(memfs.Op, string) error { return errDisk }
+	for ticks := 0; m.log.LastIndex(0) == last; ticks++ {
+		if ticks == 100 {
+			t.Fatal("no compaction has failed")
+		}
+		m.followerAnswers()
+		m.now += 100 * time.Millisecond
+		m.worker.Tick(m.now)
+	}
+	m.sent = nil
+	m.ask(put(0, "k", "v"))
+	m.worker.Deliver(0, vote(other, term+1))
+	if err := m.turn(); !errors.Is(err, errDisk) || len(m.sent) > 0 {
+		t.Errorf("the turn returned %v, and sent %v", err, m.sent)
 	}
 }

@@ -1,6 +1,10 @@
 package worker
 
-import "github.com/ringkv/ringkv/ring"
+import (
+	"cmp"
+
+	"github.com/ringkv/ringkv/ring"
+)
 
 // maintain does the periodic work of one group. Tick calls it.
 func (w *Worker) maintain(g *group) {
@@ -22,7 +26,7 @@ func (w *Worker) maintain(g *group) {
 		g.age = logAge{old: g.age.recent, recent: g.rep.AppliedIndex()}
 	}
 	if w.diskUsage < Full && (w.ticks+int(g.id))%compactEvery == 0 {
-		w.disk.compact(g, w.diskUsage)
+		w.err = cmp.Or(w.err, w.disk.compact(g, w.diskUsage))
 	}
 }
 

@@ -15,7 +15,7 @@ func (w *Worker) Tick(now time.Duration) {
 	w.disk.tick(w.ticks, w.replicas.sorted, w.diskUsage)
 	w.indexer.tick(w.janitor.idle(), w.diskUsage)
 	for _, g := range w.replicas.sorted {
-		if g.install == nil {
+		if g.install == nil && w.err == nil { // a log that has failed looks empty to raft
 			w.elections.tickReplica(g)
 			w.elections.oustSickLeader(g)
 			w.elections.tickLeaderLost(g)

@@ -112,6 +112,9 @@ func (w *Worker) Submit(op *Op) {
 
 // Deliver accepts a raft message from another node.
 func (w *Worker) Deliver(p ring.PartitionID, m *raftpb.Message) {
+	if w.err != nil { // a log that has failed looks empty to raft
+		return
+	}
 	if g := w.receiver(p, m); g != nil && g.install == nil && !w.diskUsage.rejectsEntries(p, m) { // otherwise raft sends it again
 		if g.lead != nil {
 			g.lead.noteWatched(m)
