@@ -114,8 +114,8 @@ func measurePipeline(s *shop) {
 // measureCalm loads two clusters in short turns, so that a machine whose speed changes affects both alike. A further round trip shows in
 // the latency of one client.
 func measureCalm(this, released *shop) {
-	const rounds = 8
-	shops, turn := [2]*shop{this, released}, *crowdFor/rounds
+	const turn = time.Second / 2
+	shops, rounds := [2]*shop{this, released}, max(2, int(*crowdFor/turn))
 	for _, l := range []crowdLoad{orders(1, 100_000, false), transfers(100_000)} {
 		for _, clients := range clientCounts(this.T, "1,64") {
 			var sums [2]crowdResult
