@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 11
+const Newest Level = 12
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -54,4 +54,7 @@ const (
 	WaitingLastAgents Level = 11 // leaders let a last agent wait while its queue moves, so every attempt may have one
 	RangeCuts         Level = 11 // a snapshot that keeps meeting writes freezes its range at the leaders
 	Reservations      Level = 11 // a leader delays other writers of a key while a Redis port reads and commits it
+
+	SortedSets     Level = 12 // older Redis ports would serve a sorted set as a string
+	RedisDatabases Level = 12 // older Redis ports would list and flush the keys of databases 1 to 15 with those of database 0
 )
