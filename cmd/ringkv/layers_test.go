@@ -6,7 +6,7 @@ var layers = []string{
 	// Small libraries.
 	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
 	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "internal/budget",
-	"internal/network", "ring",
+	"internal/network", "internal/redisformat", "ring",
 
 	// What one replica holds.
 	"storage/engine", "internal/keyrange", "internal/capability",
