@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ringkv/ringkv/cluster/internal/fanout"
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/internal/pinned"
@@ -61,11 +63,12 @@ type Lister struct {
 	snapshotStep router.Method[snapshotRequest, snapshotResponse]
 	cutStep      router.Method[rangecut.Request, cutResponse]
 	turns        *rangecut.Turns
+	rereads      *semaphore.Weighted // of sharedRereads
 }
 
 // New returns the Lister of a node.
 func New(cfg Config, store *keys.Store) *Lister {
-	r := &Lister{cfg: cfg, store: store}
+	r := &Lister{cfg: cfg, store: store, rereads: semaphore.NewWeighted(sharedRereads)}
 	r.views = pinned.New[*rangecut.View](pinned.Config{
 		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
 		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),

@@ -270,8 +270,11 @@ func (r *Lister) scanAndReread(
 	}
 }
 
-// maxRereads is how many keys a listing reads again at a time.
-const maxRereads = 16
+// Reading a key again takes a round trip and a goroutine, and one transaction can hold a thousand keys.
+const (
+	ownRereads    = 16   // keys that any listing may read again at a time
+	sharedRereads = 1024 // further ones, for all listings of a node
+)
 
 // reread reads those keys of a part again that a transaction held exclusively, since the scan may have found outdated values.
 func (r *Lister) reread(ctx context.Context, all [][]byte, owner func(key []byte) ring.PartitionID, p *Page, l List) error {
@@ -285,7 +288,12 @@ func (r *Lister) reread(ctx context.Context, all [][]byte, owner func(key []byte
 		}
 	}
 	locked := func(it *Item) bool { return hasKey(keys, it.Key) }
-	return p.getAgain(ctx, maxRereads, locked, func(ctx context.Context, it *Item) (Item, error) {
+	calls := ownRereads
+	if more := min(len(keys)-ownRereads, sharedRereads/2); more > 0 && r.rereads.TryAcquire(int64(more)) {
+		defer r.rereads.Release(int64(more))
+		calls += more
+	}
+	return p.getAgain(ctx, calls, locked, func(ctx context.Context, it *Item) (Item, error) {
 		return r.scanKey(ctx, owner(it.Key), it.Key, l.KeysOnly || l.folders().Of(it.Key) != nil)
 	})
 }
