@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis"
 	"github.com/ringkv/ringkv/api/internal/redis/catalog"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -40,6 +41,7 @@ type portPeers interface {
 	catalog.Peers
 	AnswerPorts(answer func(question []byte) []byte)
 	Partition(key []byte) (ring.PartitionID, error)
+	Level() feature.Level
 }
 
 var errNoRedis = errors.New("the Redis port needs WithRedis, and the Store and the Transactor of a node")

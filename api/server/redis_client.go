@@ -117,6 +117,9 @@ func (c *redisClient) Finished(r session.Report) {
 	c.open.Answered()
 	status, result := redisStatus(&r)
 	c.metrics.observe(&r, status)
+	if r.Err != nil && !c.IsStranger() {
+		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)
+	}
 	if log := &c.server.auditLog; log.out != nil && (r.Audited || isRefusal(status)) {
 		log.add(c.addr, c.sender, auditEntry{Action: "REDIS " + strings.ToUpper(r.Command), Status: status, Result: string(result)})
 	}

@@ -18,6 +18,7 @@ type redisMetrics struct {
 	seconds     *prometheus.HistogramVec
 	connections prometheus.Gauge
 	byLabels    sync.Map // of *statusMetrics by redisLabels, since a label lookup costs more than the counting
+	unsupported unsupportedLog
 	// Commands on keys count in the node's history as requests for keys do.
 	reads, writes *routeMetrics
 }

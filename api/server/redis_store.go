@@ -6,7 +6,9 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -25,6 +27,7 @@ type redisStore struct {
 func (*redisStore) CheckKey(key []byte) error { return checkKey("key", len(key)) }
 func (s *redisStore) CheckValue(n int) error  { return checkLimit("value", n, int(s.cfg.MaxValueBytes)) }
 func (*redisStore) WriteMemory(n int64) int64 { return putMemory(n) }
+func (s *redisStore) Level() feature.Level    { return s.peers.Level() }
 
 func (s *redisStore) restoring() bool { return s.backups != nil && s.backups.Restoring() }
 
@@ -91,7 +94,7 @@ func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome
 	return out, s.txnError(err, changesNothing(r))
 }
 
-func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) (keys [][]byte, next []byte, err error) {
+func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) (keys []keyspace.Listed, next []byte, err error) {
 	if s.restoring() {
 		return nil, nil, api.ErrRestoring
 	}
@@ -104,7 +107,8 @@ func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) 
 	if q.End != nil && bytes.Compare(page.Next, q.End) >= 0 {
 		page.Next = nil
 	}
-	return convert(page.Items, func(it *Item) []byte { return it.Key }), page.Next, s.readError(err)
+	keys = convert(page.Items, func(it *Item) keyspace.Listed { return keyspace.Listed{Key: it.Key, ContentType: it.ContentType} })
+	return keys, page.Next, s.readError(err)
 }
 
 func (s *redisStore) readError(err error) error {

@@ -61,11 +61,13 @@ func (d Database) Key(key []byte) []byte {
 
 // DatabaseOf returns the database to which a stored key belongs.
 func DatabaseOf(key []byte) Database {
-	if !bytes.HasPrefix(key, []byte(databaseRoot)) {
+	rest, ok := bytes.CutPrefix(key, []byte(databaseRoot))
+	if !ok {
 		return 0
 	}
-	for d := Database(1); d < Databases; d++ {
-		if bytes.HasPrefix(key, []byte(d.Prefix())) {
+	number, _, ok := bytes.Cut(rest, []byte("/"))
+	for d := Database(1); ok && d < Databases; d++ {
+		if string(number) == strconv.Itoa(int(d)) {
 			return d
 		}
 	}

@@ -46,11 +46,15 @@ func TestRights(t *testing.T) {
 		r.run("HELLO 2 AUTH anybody " + c.newToken(`{"name":"app","read":["r/","rw/"],"write":["w/","rw/"]}`).Token + ` → *["server"…`)
 		for needs, commands := range map[string][]string{
 			"r": {"GET K", "MGET rw/k K", "STRLEN K", "EXISTS K", "TYPE K", "TTL K", "PTTL K", "HGET K f", "HMGET K f", "HGETALL K", "HEXISTS K f", "HLEN K",
-				"SMEMBERS K", "SISMEMBER K m", "SCARD K"},
+				"SMEMBERS K", "SISMEMBER K m", "SCARD K", "GETEX K", "GETRANGE K 0 1", "HKEYS K", "HVALS K", "HSCAN K 0", "SSCAN K 0", "SMISMEMBER K m",
+				"ZSCORE K m", "ZCARD K", "ZCOUNT K 0 1", "ZRANK K m", "ZRANGE K 0 1", "ZREVRANGE K 0 1", "ZRANGEBYSCORE K 0 1", "ZUNIONSTORE w/z 1 K",
+				"ZINTERSTORE w/z 2 r/z K"},
 			"w": {"SET K 1", "SET K 1 XX KEEPTTL", "SETNX K 1", "SETEX K 99 1", "PSETEX K 99999 1", "MSET rw/k 1 K 1", "DEL rw/k K", "UNLINK K", "EXPIRE K 99",
-				"PEXPIRE K 99999", "EXPIREAT K 1", "PEXPIREAT K 1", "PERSIST K"},
+				"PEXPIRE K 99999", "EXPIREAT K 1", "PEXPIREAT K 1", "PERSIST K", "MSETNX rw/k 1 K 1", "RENAME rw/k K", "RENAMENX rw/k K",
+				"ZUNIONSTORE K 1 r/z", "ZINTERSTORE K 1 r/z"},
 			"rw": {"SET K 1 GET", "GETDEL K", "INCR K", "INCRBY K 1", "DECR K", "DECRBY K 1", "EXPIRE K 99 GT", "HSET K f v", "HMSET K f v", "HDEL K f",
-				"HINCRBY K f 1", "SADD K m", "SREM K m"},
+				"HINCRBY K f 1", "SADD K m", "SREM K m", "GETSET K 1", "GETEX K PERSIST", "APPEND K 1", "INCRBYFLOAT K 1", "RENAME K w/k",
+				"RENAMENX K w/k", "HSETNX K f v", "HINCRBYFLOAT K f 1", "ZADD K 1 m", "ZINCRBY K 1 m", "ZREM K m", "ZREMRANGEBYSCORE K 0 1", "ZREMRANGEBYRANK K 0 1"},
 		} {
 			for _, command := range commands {
 				for _, has := range []string{"r", "w", "rw", "none"} {
@@ -58,7 +62,7 @@ func TestRights(t *testing.T) {
 				}
 			}
 		}
-		admin.run("MSET w/k 1 rw/k 1 → +OK", `MGET r/k none/k → *["1" "1"]`)
+		admin.run("DEL w/z → …", "MSET w/k 1 rw/k 1 → +OK", `MGET r/k none/k → *["1" "1"]`)
 		r.run(
 			"WATCH w/k → -NOPERM…", "MULTI → +OK", "EXEC → -EXECABORT…",
 			"EVAL 0 | redis.call('SET', 'rw/mark', 1) redis.pcall('GET', 'none/k') → -NOPERM…",

@@ -20,6 +20,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
@@ -45,6 +46,7 @@ type settings struct {
 	nodes int
 	cfg   server.Config
 	flush bool
+	level feature.Level // at which several nodes found the cluster; 0 means the newest
 	free  *atomic.Int64 // bytes on each disk; nil means plenty
 }
 
@@ -106,7 +108,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
 		Partitions: 4, MemoryBytes: budget.MinBytes,
-		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes}),
+		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes, FoundingLevel: s.level}),
 	}
 	if len(join) > 1 {
 		cfg.Join, cfg.Expect = join, len(join)

@@ -59,7 +59,7 @@ func TestRefusalsWriteNothing(t *testing.T) {
 		r, half := c.dial(0), strings.Repeat("x", 600<<10)
 		r.run("HSET big a "+half+" → :1", "SET text "+half+" → +OK")
 		for _, refused := range []string{
-			"LPUSH l x", "SCAN 0", "KEYS *", "FLUSHDB", "SELECT 1", "GET " + strings.Repeat("k", 1025), "GET ", "SET a b EX 315360001",
+			"LPUSH l x", "SCAN 0", "KEYS *", "FLUSHDB", "DBSIZE", "SELECT 16", "GET " + strings.Repeat("k", 1025), "GET ", "SET a b EX 315360001",
 			"HSET big b " + half, "MGET" + strings.Repeat(" text", 14), "DEL " + manyKeys(513), "DEL " + manyKeys(512),
 		} {
 			r.run("MULTI → +OK", "SET mark 1 → +QUEUED", refused+" → …", "EXEC → -EXECABORT…", "EXISTS mark → :0")
@@ -74,7 +74,7 @@ func TestRefusalsWriteNothing(t *testing.T) {
 			"MSET"+strings.Repeat(" a "+half, 14)+" → -ERR the command is larger than 8388608 bytes",
 			"DEL "+manyKeys(512)+" → :0",
 			"FLUSHDB → -ERR FLUSHDB is refused…",
-			"SELECT 1 → -ERR DB index is out of range…", "SET a 1 → -ERR the last SELECT has failed…", "PING → +PONG", "SELECT 0 → +OK", "GET a → nil",
+			"SELECT 16 → -ERR DB index is out of range…", "SET a 1 → -ERR the last SELECT has failed…", "PING → +PONG", "SELECT 0 → +OK", "GET a → nil",
 			"CLIENT LIST → -ERR unknown command 'CLIENT LIST',…", "GETX k → -ERR unknown command 'GETX',…",
 			"script flush sync → -ERR unknown command 'script flush', with args beginning with: 'sync'…",
 			"CLIENT SETINFO lib-name x → -ERR unknown command…", "COMMAND DOCS → -ERR unknown command…", "AUTH any thing → +OK",

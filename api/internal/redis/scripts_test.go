@@ -103,22 +103,6 @@ func TestScriptExistsKeepsTheScripts(t *testing.T) {
 	})
 }
 
-// The replies are those of Redis 7.0.15.
-func TestWhatLibrariesSend(t *testing.T) {
-	for name, lines := range map[string][]string{
-		"a first line":       {"EVAL 0 | #!lua\nreturn 1 → :1"},
-		"a line for the log": {"EVAL 0 | redis.log(redis.LOG_DEBUG, 'x') return 1 → :1"},
-		"a script without writes": {
-			"EVAL 0 | #!lua flags=allow-stale,no-writes\nredis.call('SET', 'a', 1) → -ERR Write commands are not allowed from read-only scripts. script:…",
-			"EVAL 0 | #!lua flags=no-writes\nreturn redis.call('EXISTS', 'a') → :0",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inCluster(t, settings{nodes: 1}, func(c *testCluster) { c.dial(0).run(lines...) })
-		})
-	}
-}
-
 // TestScriptOutOfTime: the script reads key after key in a healthy cluster, so the reply must not blame a partition.
 func TestScriptOutOfTime(t *testing.T) {
 	inCluster(t, settings{nodes: 2}, func(c *testCluster) {

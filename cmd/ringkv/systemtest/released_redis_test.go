@@ -92,3 +92,18 @@ func checkRedisValues(t *testing.T, f *fleet.Fleet, addr string, r *record) {
 		}
 	}
 }
+
+const addScore = "ZADD redis:sorted 1 a"
+
+// wantNoSortedSet expects that no node stores a sorted set, since a node of 0.4.0 would serve it as a string.
+func wantNoSortedSet(f *fleet.Fleet) {
+	f.T.Helper()
+	for _, p := range f.Nodes {
+		if got := redisReply(f, p.Redis, addScore); !strings.HasPrefix(got, "-ERR") {
+			f.T.Errorf("%s answers ZADD with %q during the upgrade", p.Name, got)
+		}
+	}
+	for _, p := range f.Nodes {
+		checkRedisValues(f.T, f, p.Redis, &record{Redis: map[string]string{"GET redis:sorted": "$-1\r\n"}})
+	}
+}

@@ -66,6 +66,9 @@ func upgradeFrom(t *testing.T, commit string) {
 			l.goOn()
 			if i > 0 { // the builds are mixed
 				l.require(transfers)
+				if commit == release.Latest {
+					wantNoSortedSet(f)
+				}
 			}
 			l.Rush()
 			if p.Binary == old {
@@ -79,6 +82,7 @@ func upgradeFrom(t *testing.T, commit string) {
 		l.Rush()
 		raiseLevel(f, c)
 		l.Raise(feature.Newest)
+		f.Eventually("a node takes a sorted set", func() bool { return strings.HasPrefix(redisReply(f, f.Nodes[0].Redis, addScore), ":") })
 	}
 	l.Rush()
 	l.require(l.Progress(workload.All, 2))

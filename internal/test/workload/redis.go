@@ -141,7 +141,7 @@ func (r *redisClients) unlessNull(reply any, err error) error {
 }
 
 func (r *redisClients) audit(conn *redisConn, c *worker) {
-	const maxKeys = 512 // of a command
+	const maxKeys = 512 // of a command, in release 0.4.0
 	if len(r.bank.keys) > maxKeys || c.rng.IntN(1+r.Accounts/100) > 0 {
 		return
 	}

@@ -46,9 +46,9 @@ func errExpireTime(args Args) resp.Value {
 
 func keylessCommands() []Spec {
 	return []Spec{
-		{Name: "ping", Arity: -1, keys: noArg, Run: ping},
-		{Name: "echo", Arity: 2, keys: noArg, Run: func(_ *keyspace.View, args Args) resp.Value { return resp.Bulk(args[1]) }},
-		{Name: "time", Arity: 1, keys: noArg, Run: tellTime},
+		{Name: "ping", Arity: -1, Keys: NoArg, Run: ping},
+		{Name: "echo", Arity: 2, Keys: NoArg, Run: func(_ *keyspace.View, args Args) resp.Value { return resp.Bulk(args[1]) }},
+		{Name: "time", Arity: 1, Keys: NoArg, Run: tellTime},
 	}
 }
 

@@ -9,16 +9,33 @@ import (
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
-// The content types of hashes and sets. Every other value is a string.
+// The content types of collections. Every other value is a string.
 const (
-	hashType = "application/vnd.ringkv.hash"
-	setType  = "application/vnd.ringkv.set"
+	hashType      = redisformat.Hash
+	setType       = redisformat.Set
+	sortedSetType = redisformat.SortedSet
 )
 
-// collection is a hash or a set. It is stored as netstrings in the order of the names, such as "3:age,1:7,4:name,3:Ann,". In a hash a
-// value follows each name. A parsed form would take many times the memory, so commands search these bytes and keep their changes aside.
+const stringName = "string"
+
+// typeName returns what TYPE answers for a content type.
+func typeName(contentType string) string {
+	switch contentType {
+	case hashType:
+		return "hash"
+	case setType:
+		return "set"
+	case sortedSetType:
+		return "zset"
+	}
+	return stringName
+}
+
+// collection is a hash, a set or a sorted set, in the netstrings of package redisformat.
+// A parsed form would take many times the memory, so commands search these bytes and keep their changes aside.
 // It is a keyspace.Draft.
 type collection struct {
 	contentType string
@@ -44,25 +61,36 @@ const (
 	mergeSlack   = 4 << 10 // see collection.set
 )
 
-// element is a field with its value, or a member.
+// element is a field with its value, or a member with its score if it has one.
 type element struct{ name, value []byte }
 
 // onCollection returns a command that runs on the collection at its key, which is empty if the key is absent.
 func onCollection(contentType string, run func(*keyspace.View, *collection, Args) resp.Value) func(*keyspace.View, Args) resp.Value {
 	return func(v *keyspace.View, args Args) resp.Value {
-		c, ok := v.Draft(args[1], func(it keyspace.Item) keyspace.Draft {
-			c := &collection{contentType: contentType}
-			if it.Exists && (it.ContentType != contentType || !c.parse(it.Value)) {
-				return nil
-			}
-			return c
-		}).(*collection)
-		if !ok || c.contentType != contentType {
+		c := collectionAt(v, args[1], contentType)
+		if c == nil {
 			return errWrongType
 		}
 		return run(v, c, args)
 	}
 }
+
+// collectionAt returns nil if a key has another type, or is malformed.
+func collectionAt(v *keyspace.View, key []byte, contentType string) *collection {
+	c, ok := v.Draft(key, func(it keyspace.Item) keyspace.Draft {
+		c := &collection{contentType: contentType}
+		if it.Exists && (it.ContentType != contentType || !c.parse(it.Value)) {
+			return nil
+		}
+		return c
+	}).(*collection)
+	if !ok || c.contentType != contentType {
+		return nil
+	}
+	return c
+}
+
+func (c *collection) hasValues() bool { return c.contentType != setType }
 
 // parse reports whether data is well-formed. An empty collection is not: its key is deleted.
 func (c *collection) parse(data []byte) bool {
@@ -70,6 +98,9 @@ func (c *collection) parse(data []byte) bool {
 	c.size = len(data)
 	for last := []byte(nil); len(data) > 0; c.length++ {
 		e, rest, ok := c.cut(data)
+		if ok && c.contentType == sortedSetType {
+			_, ok = parseScore(e.value)
+		}
 		if !ok || c.length > 0 && bytes.Compare(last, e.name) >= 0 {
 			return false
 		}
@@ -87,7 +118,7 @@ func (c *collection) index(start int) {
 }
 
 func (c *collection) cut(data []byte) (e element, rest []byte, ok bool) {
-	if e.name, rest, ok = cutNetstring(data); ok && c.contentType == hashType {
+	if e.name, rest, ok = cutNetstring(data); ok && c.hasValues() {
 		e.value, rest, ok = cutNetstring(rest)
 	}
 	return e, rest, ok
@@ -108,25 +139,20 @@ func cutNetstring(data []byte) (text, rest []byte, ok bool) {
 // add appends an element to data.
 func (c *collection) add(e element) {
 	c.index(len(c.data))
-	c.data = appendNetstring(c.data, e.name)
-	if c.contentType == hashType {
-		c.data = appendNetstring(c.data, e.value)
+	c.data = redisformat.AppendNetstring(c.data, e.name)
+	if c.hasValues() {
+		c.data = redisformat.AppendNetstring(c.data, e.value)
 	}
 }
 
 func (c *collection) sizeOf(e element) int {
-	if c.contentType == hashType {
+	if c.hasValues() {
 		return netstringSize(e.name) + netstringSize(e.value)
 	}
 	return netstringSize(e.name)
 }
 
 func netstringSize(text []byte) int { return len(strconv.Itoa(len(text))) + len(text) + len(":,") }
-
-func appendNetstring(dst, text []byte) []byte {
-	dst = append(strconv.AppendInt(dst, int64(len(text)), 10), ':')
-	return append(append(dst, text...), ',')
-}
 
 func (c *collection) all() iter.Seq[element] { return c.elements(c.Encode()) }
 
@@ -242,7 +268,7 @@ func (c *collection) store(v *keyspace.View, key []byte) {
 	}
 }
 
-// count is HLEN and SCARD.
+// count is HLEN, SCARD and ZCARD.
 func count(_ *keyspace.View, c *collection, _ Args) resp.Value { return resp.Integer(int64(c.length)) }
 
 // contains is HEXISTS and SISMEMBER.
@@ -251,7 +277,7 @@ func contains(_ *keyspace.View, c *collection, args Args) resp.Value {
 	return resp.Bool(found)
 }
 
-// remove is HDEL and SREM.
+// remove is HDEL, SREM and ZREM.
 func remove(v *keyspace.View, c *collection, args Args) resp.Value {
 	return setExistence(v, c, args, false)
 }

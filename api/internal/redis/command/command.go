@@ -1,12 +1,14 @@
-// Package command has the commands of the Redis port that scripts may call too: those on strings, keys, hashes and sets. Each is a
+// Package command has the commands of the Redis port that scripts may call too: those on strings, keys and collections. Each is a
 // function of its arguments and a keyspace.View, with the replies and errors of Redis 7.0. Some also have a form that reads nothing.
 package command
 
 import (
+	"context"
 	"slices"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 // Args are the name and the arguments of a command.
@@ -26,16 +28,6 @@ const (
 	change = Writes | Inspects
 )
 
-// keyArgs says which arguments are keys.
-type keyArgs uint8
-
-const (
-	firstArg keyArgs = iota
-	noArg
-	allArgs
-	everyOtherArg
-)
-
 // Spec describes a command.
 type Spec struct {
 	Name string // in lower case
@@ -45,31 +37,22 @@ type Spec struct {
 	Run func(*keyspace.View, Args) resp.Value
 	// Blind returns the command as a blind write, and false if these arguments need Run. It may be nil.
 	Blind func(Args) (keyspace.Blind, bool)
+	// Many executes the command with more than keyspace.MaxKeys, outside transactions and scripts. It may be nil.
+	Many func(context.Context, *keyspace.DB, Args) (resp.Value, error)
+	// Level is the feature level that the command needs.
+	Level feature.Level
+	// Keys says which arguments are keys.
+	Keys KeyArgs
+	// LaterKeys, if not 0, replaces Access for all keys but the first.
+	LaterKeys Access
 
-	keys     keyArgs
 	access   Access
 	accessOf func(Args) Access // if that depends on the arguments
 }
 
 // All returns all commands.
 func All() []Spec {
-	return slices.Concat(stringCommands(), keyCommands(), hashCommands(), setCommands(), keylessCommands())
-}
-
-// Keys returns the keys among args. The caller must not change the slice.
-func (s *Spec) Keys(args Args) (keys [][]byte) {
-	switch s.keys {
-	case firstArg:
-		keys = args[1:2:2]
-	case allArgs:
-		keys = slices.Clip(args[1:])
-	case everyOtherArg:
-		for i := 1; i < len(args); i += 2 {
-			keys = append(keys, args[i])
-		}
-	case noArg:
-	}
-	return keys
+	return slices.Concat(stringCommands(), keyCommands(), hashCommands(), setCommands(), sortedSetCommands(), keylessCommands())
 }
 
 // Access returns what the command does with each of its keys; 0 if it has none.
@@ -102,3 +85,26 @@ func nameOf(args Args) string { return string(resp.AppendLower(nil, args[0])) }
 
 // sum returns a + b, and false if that overflows.
 func sum(a, b int64) (int64, bool) { return a + b, b == 0 || (a+b > a) == (b > 0) }
+
+func parseInts(a, b []byte) (x, y int64, ok bool) {
+	x, okX := resp.ParseInt(a)
+	y, okY := resp.ParseInt(b)
+	return x, y, okX && okY
+}
+
+// fromStart converts an index that counts from the end of n elements if it is negative. The result may be outside them.
+func fromStart(i, n int64) int64 {
+	if i < 0 {
+		return i + n
+	}
+	return i
+}
+
+// between returns the elements of list whose indexes are from first to last.
+func between[T any](list []T, first, last int64) []T {
+	first, last = max(first, 0), min(last, int64(len(list))-1)
+	if first > last {
+		return nil
+	}
+	return list[first : last+1]
+}

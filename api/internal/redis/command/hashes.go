@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"math/big"
 	"slices"
 	"strconv"
 
@@ -14,10 +15,15 @@ func hashCommands() []Spec {
 		{Name: "hset", Arity: -4, access: update, Run: hset},
 		{Name: "hmset", Arity: -4, access: update, Run: hmset},
 		{Name: "hincrby", Arity: 4, access: update, Run: hincrby},
+		{Name: "hincrbyfloat", Arity: 4, access: update, Run: hincrbyfloat},
+		{Name: "hsetnx", Arity: 4, access: update, Run: onCollection(hashType, hsetnx)},
 		{Name: "hdel", Arity: -3, access: update, Run: onCollection(hashType, remove)},
 		{Name: "hget", Arity: 3, access: read, Run: onCollection(hashType, hget)},
 		{Name: "hmget", Arity: -3, access: read, Run: onCollection(hashType, hmget)},
 		{Name: "hgetall", Arity: 2, access: read, Run: onCollection(hashType, hgetall)},
+		{Name: "hkeys", Arity: 2, access: read, Run: listing(func(e element) []byte { return e.name })},
+		{Name: "hvals", Arity: 2, access: read, Run: listing(func(e element) []byte { return e.value })},
+		{Name: "hscan", Arity: -3, access: read, Run: scanning(hashType)},
 		{Name: "hexists", Arity: 3, access: read, Run: onCollection(hashType, contains)},
 		{Name: "hlen", Arity: 2, access: read, Run: onCollection(hashType, count)},
 	}
@@ -49,6 +55,13 @@ func setFields(v *keyspace.View, c *collection, args Args) resp.Value {
 	return resp.Integer(int64(c.length - before))
 }
 
+func hsetnx(v *keyspace.View, c *collection, args Args) resp.Value {
+	if _, found := c.find(args[2]); found {
+		return zero
+	}
+	return setFields(v, c, args)
+}
+
 func hincrby(v *keyspace.View, args Args) resp.Value {
 	by, ok := resp.ParseInt(args[3])
 	if !ok {
@@ -69,6 +82,33 @@ func hincrby(v *keyspace.View, args Args) resp.Value {
 		c.store(v, args[1])
 		return resp.Integer(n)
 	})(v, args)
+}
+
+func hincrbyfloat(v *keyspace.View, args Args) resp.Value {
+	by := parseLong(args[3])
+	switch {
+	case by == nil:
+		return errFloat
+	case by.IsInf():
+		return resp.Error("ERR value is NaN or Infinity")
+	}
+	c := collectionAt(v, args[1], hashType)
+	if c == nil {
+		return errWrongType
+	}
+	n := new(big.Float)
+	if old, found := c.find(args[2]); found {
+		n = parseLong(old)
+	}
+	if n == nil {
+		return resp.Error("ERR hash value is not a float")
+	}
+	total := sumOfLongs(n, by)
+	if !total.IsError() {
+		c.set(args[2], edit{value: total.Bytes, exists: true})
+		c.store(v, args[1])
+	}
+	return total
 }
 
 // hget and hmget return copies. In a transaction, each reply could otherwise keep another state of the whole hash alive.
@@ -106,4 +146,18 @@ func hgetall(v *keyspace.View, c *collection, _ Args) resp.Value {
 		pairs = append(pairs, resp.Bulk(e.name), resp.Bulk(e.value))
 	}
 	return resp.Map(pairs...)
+}
+
+// listing returns HKEYS or HVALS. They return copies, as hget does.
+func listing(part func(element) []byte) func(*keyspace.View, Args) resp.Value {
+	return onCollection(hashType, func(v *keyspace.View, c *collection, _ Args) resp.Value {
+		if !v.Reserve(c.length) {
+			return null
+		}
+		parts := make([]resp.Value, 0, c.length)
+		for e := range c.all() {
+			parts = append(parts, resp.Bulk(bytes.Clone(part(e))))
+		}
+		return resp.Array(parts...)
+	})
 }

@@ -1,6 +1,9 @@
 package command
 
 import (
+	"bytes"
+	"context"
+
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	store "github.com/ringkv/ringkv/storage/command"
@@ -8,9 +11,11 @@ import (
 
 func keyCommands() []Spec {
 	return []Spec{
-		{Name: "del", Arity: -2, keys: allArgs, access: change, Run: del, Blind: blindDel},
-		{Name: "unlink", Arity: -2, keys: allArgs, access: change, Run: del, Blind: blindDel},
-		{Name: "exists", Arity: -2, keys: allArgs, access: read, Run: exists},
+		{Name: "del", Arity: -2, Keys: AllArgs, access: change, Run: del, Blind: blindDel, Many: delMany},
+		{Name: "unlink", Arity: -2, Keys: AllArgs, access: change, Run: del, Blind: blindDel, Many: delMany},
+		{Name: "exists", Arity: -2, Keys: AllArgs, access: read, Run: exists, Many: existsMany},
+		{Name: "rename", Arity: 3, Keys: AllArgs, access: update, LaterKeys: change, Run: rename},
+		{Name: "renamenx", Arity: 3, Keys: AllArgs, access: update, LaterKeys: change, Run: renameNX},
 		{Name: "type", Arity: 2, access: read, Run: typeOf},
 		{Name: "persist", Arity: 2, access: change, Run: persist},
 		{Name: "ttl", Arity: 2, access: read, Run: seconds.timeToLive},
@@ -30,20 +35,11 @@ func del(v *keyspace.View, args Args) resp.Value {
 	return deleted
 }
 
-func blindDel(args Args) (keyspace.Blind, bool) {
-	w := keyspace.Blind{Reply: replyDeleted}
-	for _, key := range args[1:] {
-		w.Ops = append(w.Ops, store.TxnOp{Kind: store.OpStat, Key: key}, keyspace.DeleteOp(key))
-	}
-	return w, true
-}
+func blindDel(args Args) (keyspace.Blind, bool) { return keyspace.Deletion(args[1:]), true }
 
-func replyDeleted(results []store.OpResult) resp.Value {
-	deleted := zero
-	for i := 0; i < len(results); i += 2 {
-		deleted.Int += resp.Bool(results[i].Exists).Int
-	}
-	return deleted
+func delMany(ctx context.Context, db *keyspace.DB, args Args) (resp.Value, error) {
+	deleted, err := db.DeleteMany(ctx, args[1:])
+	return resp.Integer(deleted), err
 }
 
 func exists(v *keyspace.View, args Args) resp.Value {
@@ -54,16 +50,39 @@ func exists(v *keyspace.View, args Args) resp.Value {
 	return found
 }
 
+func existsMany(ctx context.Context, db *keyspace.DB, args Args) (resp.Value, error) {
+	return db.ReadMany(ctx, args[1:], false, func(v *keyspace.View) resp.Value { return exists(v, args) })
+}
+
 func typeOf(v *keyspace.View, args Args) resp.Value {
-	switch it := v.Describe(args[1]); {
-	case !it.Exists:
-		return resp.Simple("none")
-	case it.ContentType == hashType:
-		return resp.Simple("hash")
-	case it.ContentType == setType:
-		return resp.Simple("set")
+	if it := v.Describe(args[1]); it.Exists {
+		return resp.Simple(typeName(it.ContentType))
 	}
-	return resp.Simple("string")
+	return resp.Simple("none")
+}
+
+func rename(v *keyspace.View, args Args) resp.Value {
+	from, to := args[1], args[2]
+	it := v.Get(from)
+	if !it.Exists {
+		return resp.Error("ERR no such key")
+	}
+	if !bytes.Equal(from, to) {
+		ttl := min(v.TimeLeft(from), keyspace.MaxTTL)
+		v.Delete(from)
+		v.Put(to, it.Value, it.ContentType, ttl)
+	}
+	return OK
+}
+
+func renameNX(v *keyspace.View, args Args) resp.Value {
+	if v.Exists(args[1]) && v.Exists(args[2]) {
+		return zero
+	}
+	if reply := rename(v, args); reply.IsError() {
+		return reply
+	}
+	return resp.Integer(1)
 }
 
 func persist(v *keyspace.View, args Args) resp.Value {

@@ -1,9 +1,9 @@
 package command
 
 import (
-	"math"
+	"bytes"
+	"context"
 	"slices"
-	"strconv"
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
@@ -14,10 +14,16 @@ func stringCommands() []Spec {
 	return []Spec{
 		{Name: "get", Arity: 2, access: read, Run: get},
 		{Name: "getdel", Arity: 2, access: update, Run: getDel},
-		{Name: "mget", Arity: -2, keys: allArgs, access: read, Run: mget},
+		{Name: "mget", Arity: -2, Keys: AllArgs, access: read, Run: mget, Many: mgetMany},
+		{Name: "getex", Arity: -2, accessOf: getExAccess, Run: getEx},
+		{Name: "getrange", Arity: 4, access: read, Run: getRange},
+		{Name: "append", Arity: 3, access: update, Run: appendTo},
+		{Name: "incrbyfloat", Arity: 3, access: update, Run: incrByFloat},
 		{Name: "strlen", Arity: 2, access: read, Run: strlen},
-		{Name: "mset", Arity: -3, keys: everyOtherArg, access: Writes, Run: mset, Blind: blindMset},
+		{Name: "mset", Arity: -3, Keys: everyOtherArg, access: Writes, Run: mset, Blind: blindMset},
+		{Name: "msetnx", Arity: -3, Keys: everyOtherArg, access: change, Run: msetNX},
 		assigning("set", -3, parseSet),
+		assigning("getset", 3, parseGetSet),
 		assigning("setnx", 3, parseSetNX),
 		assigning("setex", 4, seconds.parseSetEx),
 		assigning("psetex", 4, millis.parseSetEx),
@@ -25,7 +31,7 @@ func stringCommands() []Spec {
 	}
 }
 
-func isString(it keyspace.Item) bool { return it.ContentType != hashType && it.ContentType != setType }
+func isString(it keyspace.Item) bool { return typeName(it.ContentType) == stringName }
 
 func get(v *keyspace.View, args Args) resp.Value {
 	switch it := v.Get(args[1]); {
@@ -46,6 +52,82 @@ func getDel(v *keyspace.View, args Args) resp.Value {
 	return reply
 }
 
+func getExAccess(args Args) Access {
+	if len(args) > 2 {
+		return update
+	}
+	return read
+}
+
+// parseGetEx returns the time of the options. With PERSIST the unit is zero.
+func parseGetEx(options Args) (unit timeUnit, when []byte, ok bool) {
+	for i := 0; i < len(options); i++ {
+		switch u := unitOf(options[i]); {
+		case i > 0 && u != unit:
+			return unit, nil, false
+		case u.millis != 0 && i+1 < len(options):
+			i++
+			unit, when = u, options[i]
+		case !resp.Is(options[i], "persist"):
+			return unit, nil, false
+		}
+	}
+	return unit, when, true
+}
+
+func getEx(v *keyspace.View, args Args) resp.Value {
+	unit, when, ok := parseGetEx(args[2:])
+	if !ok {
+		return ErrSyntax
+	}
+	reply := get(v, args)
+	if reply.Kind != resp.KindBulk || len(args) == 2 {
+		return reply
+	}
+	if unit.millis == 0 {
+		persist(v, args)
+		return reply
+	}
+	var a assignment
+	a.expire(args, unit, when)
+	switch {
+	case a.invalid.IsError():
+		return a.invalid
+	case a.ttl == past:
+		v.Delete(args[1])
+	default:
+		v.SetTTL(args[1], a.ttl)
+	}
+	return reply
+}
+
+// getRange returns a copy, as hget does.
+func getRange(v *keyspace.View, args Args) resp.Value {
+	first, last, ok := parseInts(args[2], args[3])
+	if !ok {
+		return ErrInteger
+	}
+	whole := get(v, args)
+	switch n := int64(len(whole.Bytes)); {
+	case whole.IsError():
+		return whole
+	case last < first && first < 0:
+		return resp.Bulk(nil)
+	default: // for Redis, an end before the string means its first byte
+		return resp.Bulk(bytes.Clone(between(whole.Bytes, fromStart(first, n), max(fromStart(last, n), 0))))
+	}
+}
+
+func appendTo(v *keyspace.View, args Args) resp.Value {
+	it := v.Get(args[1])
+	if !isString(it) {
+		return errWrongType
+	}
+	value := slices.Concat(it.Value, args[2])
+	v.Put(args[1], value, it.ContentType, keyspace.KeepTTL)
+	return resp.Integer(int64(len(value)))
+}
+
 func mget(v *keyspace.View, args Args) resp.Value {
 	if !v.Reserve(len(args)) {
 		return null
@@ -58,6 +140,10 @@ func mget(v *keyspace.View, args Args) resp.Value {
 		}
 	}
 	return resp.Array(values...)
+}
+
+func mgetMany(ctx context.Context, db *keyspace.DB, args Args) (resp.Value, error) {
+	return db.ReadMany(ctx, args[1:], true, func(v *keyspace.View) resp.Value { return mget(v, args) })
 }
 
 func strlen(v *keyspace.View, args Args) resp.Value {
@@ -76,6 +162,17 @@ func mset(v *keyspace.View, args Args) resp.Value {
 		v.Put(pair[0], pair[1], "", keyspace.Forever)
 	}
 	return OK
+}
+
+func msetNX(v *keyspace.View, args Args) resp.Value {
+	switch {
+	case len(args)%2 == 0:
+		return ErrArity("msetnx")
+	case slices.ContainsFunc(everyOtherArg.Of(args), v.Exists):
+		return zero
+	}
+	mset(v, args)
+	return resp.Integer(1)
 }
 
 func blindMset(args Args) (keyspace.Blind, bool) {
@@ -110,6 +207,8 @@ func assigning(name string, arity int, parse func(Args) assignment) Spec {
 		accessOf: func(args Args) Access { a := parse(args); return a.access() },
 	}
 }
+
+func parseGetSet(args Args) assignment { return assignment{value: args[2], returnsOld: true} }
 
 func parseSetNX(args Args) assignment {
 	return assignment{value: args[2], ifAbsent: true, counts: true}
@@ -223,58 +322,4 @@ func (a *assignment) blind(key []byte) (keyspace.Blind, bool) {
 		w.If = []store.TxnCondition{{Test: store.TestExists, Key: key}}
 	}
 	return w, true
-}
-
-// adding returns INCR or one of its variants, which adds or subtracts by sign.
-func adding(name string, arity int, sign int64) Spec {
-	return Spec{
-		Name: name, Arity: arity, access: update,
-		Run: func(v *keyspace.View, args Args) resp.Value {
-			by := parseAmount(args, sign)
-			if by.IsError() {
-				return by
-			}
-			return add(v, args[1], by.Int)
-		},
-		Blind: func(args Args) (keyspace.Blind, bool) {
-			by := parseAmount(args, sign)
-			return keyspace.Blind{Ops: []store.TxnOp{{Kind: store.OpAdd, Key: args[1], By: by.Int}}, Reply: replySum}, !by.IsError()
-		},
-	}
-}
-
-// parseAmount returns what to add, or an error.
-func parseAmount(args Args, sign int64) resp.Value {
-	if len(args) == 2 {
-		return resp.Integer(sign)
-	}
-	switch n, ok := resp.ParseInt(args[2]); {
-	case !ok:
-		return ErrInteger
-	case n == math.MinInt64 && sign < 0:
-		return resp.Error("ERR decrement would overflow")
-	default:
-		return resp.Integer(sign * n)
-	}
-}
-
-func add(v *keyspace.View, key []byte, by int64) resp.Value {
-	it := v.Get(key)
-	if !isString(it) {
-		return errWrongType
-	}
-	n, ok := resp.ParseInt(it.Value)
-	if !ok && it.Exists && string(it.Value) != "-0" { // which the blind form accepts
-		return ErrInteger
-	}
-	if n, ok = sum(n, by); !ok {
-		return errOverflow
-	}
-	v.PutCounter(key, strconv.AppendInt(nil, n, 10))
-	return resp.Integer(n)
-}
-
-func replySum(results []store.OpResult) resp.Value {
-	n, _ := resp.ParseInt(results[0].Value)
-	return resp.Integer(n)
 }

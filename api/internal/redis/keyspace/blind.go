@@ -32,6 +32,23 @@ func TouchOp(key []byte, ttl TTL) command.TxnOp {
 // DeleteOp returns the operation that removes a key.
 func DeleteOp(key []byte) command.TxnOp { return command.TxnOp{Kind: command.OpDelete, Key: key} }
 
+// Deletion returns the write that removes keys. Its reply is how many have existed.
+func Deletion(keys [][]byte) Blind {
+	w := Blind{Reply: replyDeleted}
+	for _, key := range keys {
+		w.Ops = append(w.Ops, command.TxnOp{Kind: command.OpStat, Key: key}, DeleteOp(key))
+	}
+	return w
+}
+
+func replyDeleted(results []command.OpResult) resp.Value {
+	deleted := resp.Integer(0)
+	for i := 0; i < len(results); i += 2 {
+		deleted.Int += resp.Bool(results[i].Exists).Int
+	}
+	return deleted
+}
+
 // Batch is blind writes that make one transaction. Only a write that is alone in it may have conditions.
 type Batch struct {
 	writes      []Blind

@@ -32,7 +32,7 @@ func (v *View) Draft(key []byte, parse func(Item) Draft) Draft {
 
 // PutDraft is Put with KeepTTL, for a draft. A command must call it, or Delete, after it has changed one.
 func (v *View) PutDraft(key []byte, d Draft, contentType string) {
-	v.Fail(v.db.store.CheckValue(d.Size()))
+	v.CheckValue(d.Size())
 	v.replace(v.use(key), Item{Exists: true, ContentType: contentType, TTL: v.Describe(key).TTL}, d)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/redisformat"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -44,30 +45,56 @@ func (s Scope) And(other Scope) Scope {
 	return NewScope(both...)
 }
 
-// Scan looks at up to count keys of a scope, from a position on. It returns those that match, and the next position; nil after the last key.
-func (db *DB) Scan(ctx context.Context, s Scope, pattern Pattern, from []byte, count int) (keys [][]byte, next []byte, err error) {
-	s = s.And(Scope{pattern.prefix()})
+// Listed is a key in a listing of the Store.
+type Listed struct {
+	Key         []byte
+	ContentType string
+}
+
+// Listing selects keys of one database.
+type Listing struct {
+	Database redisformat.Database
+	Scope    Scope                         // of the stored keys
+	Pattern  Pattern                       // of the keys as the client names them
+	HasType  func(contentType string) bool // nil for all types
+}
+
+// Scan looks at up to count keys, from a position on. It returns those of the listing as the client names them, and the next position;
+// nil after the last key.
+func (db *DB) Scan(ctx context.Context, l Listing, from []byte, count int) (keys [][]byte, next []byte, err error) {
+	root := l.Database.Prefix()
+	prefix := root + l.Pattern.prefix()
+	s := l.Scope.And(Scope{prefix[:min(len(prefix), api.MaxKeyBytes)]})
+	if other := redisformat.DatabaseOf(from); l.Database == 0 && other != 0 { // one page skips that database, whatever its size
+		from = []byte(other.Prefix())
+		from[len(from)-1]++
+	}
 	i := slices.IndexFunc(s, func(p string) bool { return string(from) <= p || bytes.HasPrefix(from, []byte(p)) })
 	if i < 0 {
 		return nil, nil, nil
 	}
-	keys, next, err = db.store.List(ctx, []byte(s[i]), []byte(max(string(from), s[i])), min(count, api.MaxListLimit))
+	page, next, err := db.store.List(ctx, []byte(s[i]), []byte(max(string(from), s[i])), min(count, api.MaxListLimit))
 	if err != nil {
 		return nil, nil, ErrorOf(err, false)
 	}
 	if next == nil && i+1 < len(s) {
 		next = []byte(s[i+1])
 	}
-	keys = slices.DeleteFunc(keys, func(key []byte) bool { return ctx.Err() != nil || !pattern.Match(key) })
+	for _, it := range page {
+		key := it.Key[len(root):]
+		if ctx.Err() == nil && redisformat.DatabaseOf(it.Key) == l.Database && (l.HasType == nil || l.HasType(it.ContentType)) && l.Pattern.Match(key) {
+			keys = append(keys, key)
+		}
+	}
 	return keys, next, ErrorOf(ctx.Err(), false)
 }
 
 // eachPage calls visit with the pages of a scan. visit returns how many bytes of memory it keeps.
-func (db *DB) eachPage(ctx context.Context, s Scope, pattern Pattern, visit func(keys [][]byte) (int64, error)) error {
+func (db *DB) eachPage(ctx context.Context, l Listing, visit func(keys [][]byte) (int64, error)) error {
 	claim := budget.Of(ctx)
 	for from := []byte{}; from != nil; {
 		before := claim.Bytes()
-		keys, next, err := db.Scan(ctx, s, pattern, from, api.MaxListLimit)
+		keys, next, err := db.Scan(ctx, l, from, api.MaxListLimit)
 		if err != nil {
 			return err
 		}
@@ -84,10 +111,10 @@ func (db *DB) eachPage(ctx context.Context, s Scope, pattern Pattern, visit func
 	return nil
 }
 
-// Keys returns all keys of a scope that match, or an error if there are too many.
-func (db *DB) Keys(ctx context.Context, s Scope, pattern Pattern) (all [][]byte, err error) {
+// Keys returns all keys of a listing, or an error if there are too many.
+func (db *DB) Keys(ctx context.Context, l Listing) (all [][]byte, err error) {
 	size := 0
-	err = db.eachPage(ctx, s, pattern, func(keys [][]byte) (int64, error) {
+	err = db.eachPage(ctx, l, func(keys [][]byte) (int64, error) {
 		before := size
 		for _, key := range keys {
 			all, size = append(all, bytes.Clone(key)), size+len(key) // the page may be much larger than what matches
@@ -100,15 +127,28 @@ func (db *DB) Keys(ctx context.Context, s Scope, pattern Pattern) (all [][]byte,
 	return all, err
 }
 
-// Flush deletes the keys of a scope, one page after the other.
-func (db *DB) Flush(ctx context.Context, s Scope) error {
+// Count returns the number of keys in a listing.
+func (db *DB) Count(ctx context.Context, l Listing) (n int64, err error) {
+	err = db.eachPage(ctx, l, func(keys [][]byte) (int64, error) {
+		n += int64(len(keys))
+		return 0, nil
+	})
+	if err != nil && n > 0 && timeLeft(ctx) <= 0 {
+		return 0, Abort(fmt.Sprintf("DBSIZE has counted %d keys when its time ended: count with SCAN", n))
+	}
+	return n, err
+}
+
+// Flush deletes the keys of a listing, one page after the other.
+func (db *DB) Flush(ctx context.Context, l Listing) error {
 	deleted := 0
-	err := db.eachPage(ctx, s, MatchAll, func(keys [][]byte) (int64, error) {
+	err := db.eachPage(ctx, l, func(keys [][]byte) (int64, error) {
 		if len(keys) == 0 {
 			return 0, nil
 		}
 		r, size := new(txn.Request), 0
 		for _, key := range keys {
+			key = l.Database.Key(key)
 			r.Then, size = append(r.Then, DeleteOp(key)), size+len(key)
 		}
 		_, err := db.transact(ctx, r, size)
@@ -120,5 +160,5 @@ func (db *DB) Flush(ctx context.Context, s Scope) error {
 	if err == nil || deleted == 0 {
 		return err
 	}
-	return &Error{Unknown, fmt.Sprintf("FLUSHDB has deleted %d keys, and others may remain; send it again: %s", deleted, AsError(err, true).Reason), err}
+	return partlyDeleted(int64(deleted), err)
 }

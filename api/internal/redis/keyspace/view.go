@@ -56,6 +56,7 @@ type View struct {
 	db   *DB
 	err  error
 	base *View // has the earlier jobs of the round; nil for the first
+	many bool  // ReadMany has read the keys, so MaxKeys does not apply
 
 	entries  map[string]*entry
 	used     []*entry // in the order of their first use
@@ -157,7 +158,7 @@ func (v *View) Exists(key []byte) bool {
 
 // Put stores a value. It reads the key only for KeepTTL.
 func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
-	v.Fail(v.db.store.CheckValue(len(value)))
+	v.CheckValue(len(value))
 	e := v.use(key)
 	e.assigned = true
 	if ttl == KeepTTL {
@@ -171,7 +172,7 @@ func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
 
 // PutCounter stores the new value of a counter, which keeps its content type and TTL. Watchers need not see each such value.
 func (v *View) PutCounter(key, value []byte) {
-	v.Fail(v.db.store.CheckValue(len(value)))
+	v.CheckValue(len(value))
 	it := v.Describe(key)
 	it.Exists, it.Value = true, value
 	v.replace(v.use(key), it, nil)
@@ -190,6 +191,9 @@ func (v *View) SetTTL(key []byte, ttl TTL) {
 	e := v.use(key)
 	e.TTL, e.newTTL = ttl, true
 }
+
+// CheckValue ends the attempt if a value of n bytes is too large.
+func (v *View) CheckValue(n int) { v.Fail(v.db.store.CheckValue(n)) }
 
 func (v *View) checkTTL(ttl TTL) {
 	if ttl > MaxTTL {
@@ -283,7 +287,7 @@ func (v *View) use(key []byte) *entry {
 	if !e.used {
 		e.used, v.used, v.written = true, append(v.used, e), v.written+len(key)
 		v.held += int64(len(key))
-		if len(v.used) > MaxKeys {
+		if len(v.used) > MaxKeys && !v.many {
 			v.Fail(ErrTooManyKeys)
 		}
 	}

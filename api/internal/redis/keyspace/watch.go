@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
 )
 
 // Watches are the keys that a connection watches, as WATCH has found them. The zero value has none.
@@ -53,13 +54,17 @@ func (db *DB) marksOf(ctx context.Context, keys [][]byte) ([]mark, error) {
 		claim.Reuse(before)
 		return db.marksOfLarge(ctx, keys)
 	}
+	return marksIn(items), ErrorOf(err, false)
+}
+
+func marksIn(items []txn.Item) []mark {
 	marks := make([]mark, len(items))
 	for i := range items {
 		if marks[i].version = items[i].Version; items[i].Version == 0 {
 			marks[i].lastRemoval = items[i].LastRemoval
 		}
 	}
-	return marks, ErrorOf(err, false)
+	return marks
 }
 
 // marksOfLarge is marksOf for keys whose values are too large for one read. It reads only the absent ones.

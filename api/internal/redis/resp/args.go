@@ -1,6 +1,9 @@
 package resp
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 // ParseInt parses a number of 64 bits as Redis does: without a plus sign, leading zeros, spaces or -0.
 func ParseInt(text []byte) (int64, bool) {
@@ -13,6 +16,20 @@ func ParseInt(text []byte) (int64, bool) {
 	}
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	return n, err == nil
+}
+
+// Spaces are the bytes that C skips before a number.
+const Spaces = " \t\n\v\f\r"
+
+// ParseFloat is C's strtod, for a whole text without Spaces. Its errors are those of strconv.ParseFloat.
+func ParseFloat(text string) (float64, error) {
+	if strings.Contains(text, "_") {
+		return 0, strconv.ErrSyntax
+	}
+	if strings.ContainsAny(text, "xX") && !strings.ContainsAny(text, "pP") {
+		text += "p0" // Go wants an exponent
+	}
+	return strconv.ParseFloat(text, 64)
 }
 
 // Is reports whether arg is the word, in any case of ASCII. The word is in lower case.

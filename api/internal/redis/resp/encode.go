@@ -1,6 +1,9 @@
 package resp
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
 // Version is a version of the protocol.
 type Version uint8
@@ -28,6 +31,11 @@ func (v Value) Append(dst []byte, version Version) []byte {
 		return appendLine(dst, '-', v.Bytes)
 	case KindInteger:
 		return appendNumber(dst, ':', v.Int)
+	case KindDouble:
+		if version == RESP3 {
+			return appendLine(dst, ',', v.Bytes)
+		}
+		return Bulk(v.Bytes).Append(dst, version)
 	case KindBulk, KindText:
 		if v.Kind == KindText && version == RESP3 {
 			dst = append(appendNumber(dst, '=', int64(len(textFormat)+len(v.Bytes))), textFormat...)
@@ -55,6 +63,12 @@ func (v Value) appendAggregate(dst []byte, version Version) []byte {
 		dst = appendNumber(dst, '%', n/2)
 	case version == RESP3 && v.Kind == KindSet:
 		dst = appendNumber(dst, '~', n)
+	case version == RESP3 && v.Kind == KindPairs:
+		dst = appendNumber(dst, '*', n/2)
+		for pair := range slices.Chunk(v.Elems, 2) {
+			dst = Array(pair...).Append(dst, version)
+		}
+		return dst
 	default:
 		dst = appendNumber(dst, '*', n)
 	}

@@ -10,7 +10,7 @@ import (
 // Kind is the type of a reply.
 type Kind uint8
 
-// The kinds of replies. RESP2 has no maps, sets or texts: it sends them as arrays and bulk strings.
+// The kinds of replies. RESP2 has no maps, sets, texts or doubles: it sends them as arrays and bulk strings.
 const (
 	KindNull      Kind = iota // a missing value
 	KindNullArray             // a missing array. RESP3 does not tell it from KindNull
@@ -22,6 +22,8 @@ const (
 	KindArray                 // in Elems
 	KindSet                   // in Elems
 	KindMap                   // keys and values in turn, in Elems
+	KindDouble                // the text of a number, in Bytes
+	KindPairs                 // members and scores in turn, in Elems. RESP3 sends an array for each pair
 )
 
 // Value is a reply. The zero Value is null. Values may share Bytes and Elems, so nobody changes them.
@@ -77,6 +79,12 @@ func Set(members ...Value) Value { return Value{Kind: KindSet, Elems: members} }
 
 // Map returns a map of keys and values, which alternate.
 func Map(pairs ...Value) Value { return Value{Kind: KindMap, Elems: pairs} }
+
+// Double returns the number that text spells.
+func Double(text []byte) Value { return Value{Kind: KindDouble, Bytes: text} }
+
+// Pairs returns a list of members and their scores, which alternate.
+func Pairs(pairs ...Value) Value { return Value{Kind: KindPairs, Elems: pairs} }
 
 // IsError reports whether v is an error.
 func (v Value) IsError() bool { return v.Kind == KindError }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
 )
 
 // The significant digits of a number that becomes a string.
@@ -14,8 +16,6 @@ const (
 	shortDigits = 14 // in Lua
 	exactDigits = 17 // as an argument of a command
 )
-
-const spaces = " \t\n\v\f\r"
 
 // formatNumber is C's "%.*g".
 func formatNumber(n float64, digits int) string {
@@ -34,15 +34,12 @@ func formatNumber(n float64, digits int) string {
 
 // parseNumber is C's strtod, for a whole string.
 func parseNumber(s string) (n float64, ok bool) {
-	s = strings.Trim(cString(s), spaces)
+	s = strings.Trim(cString(s), resp.Spaces)
 	if strings.EqualFold(s, "-nan") {
 		return math.Copysign(math.NaN(), -1), true
 	}
-	if strings.ContainsAny(s, "xX") && !strings.ContainsAny(s, "pP") {
-		s += "p0" // Go wants an exponent
-	}
-	n, err := strconv.ParseFloat(s, 64)
-	return n, (err == nil || errors.Is(err, strconv.ErrRange)) && !strings.Contains(s, "_")
+	n, err := resp.ParseFloat(s)
+	return n, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
 func toNumber(v lua.LValue) (n float64, ok bool) {
@@ -81,7 +78,7 @@ func (r *run) toNumber(l *frame) int {
 
 // parseUnsigned is C's strtoul, for a whole string. A negative number wraps around.
 func parseUnsigned(s string, base int) (float64, bool) {
-	s, negative := strings.CutPrefix(strings.Trim(cString(s), spaces), "-")
+	s, negative := strings.CutPrefix(strings.Trim(cString(s), resp.Spaces), "-")
 	if !negative {
 		s = strings.TrimPrefix(s, "+")
 	}

@@ -121,7 +121,7 @@ func (r *run) fromReply(v resp.Value) lua.LValue {
 		return lua.LFalse
 	case resp.KindInteger:
 		return lua.LNumber(v.Int)
-	case resp.KindBulk, resp.KindText:
+	case resp.KindBulk, resp.KindText, resp.KindDouble:
 		return lua.LString(v.Bytes)
 	}
 	t := r.newTable()

@@ -103,26 +103,6 @@ func (s *Session) leave(context.Context, *call) (resp.Value, error) {
 	return command.OK, nil
 }
 
-// selectDB remembers a failure, because some clients go on after it. Their keys would mix with those of database 0.
-func (s *Session) selectDB(_ context.Context, c *call) (resp.Value, error) {
-	n, ok := resp.ParseInt(c.Args[1])
-	if !ok {
-		return command.ErrInteger, nil
-	}
-	if s.otherDB = n != 0; s.otherDB {
-		return resp.Error("ERR DB index is out of range: there is only database 0"), nil
-	}
-	return command.OK, nil
-}
-
-// selectInside is SELECT in a transaction or a script, whose other commands must not run in the wrong database.
-func selectInside(args command.Args) error {
-	if string(args[1]) != "0" {
-		return keyspace.Refusal("DB index is out of range: there is only database 0")
-	}
-	return nil
-}
-
 // infoSections are what clients read of INFO before they use a server.
 var infoSections = [...]struct{ name, text string }{
 	{"server", "# Server\r\nredis_version:" + redisVersion + "\r\nredis_mode:standalone\r\nserver_name:ringkv\r\n"},

@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/api/internal/redis/script"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 const (
@@ -23,7 +24,7 @@ var errNoScript = &keyspace.Error{Code: keyspace.NoScript, Reason: "No matching 
 func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (step, error) {
 	n, ok := resp.ParseInt(c.Args[2])
 	switch rest := int64(len(c.Args) - 3); {
-	case c.name == nameEvalSHA && len(c.Args[1]) != script.DigestLen:
+	case c.script == scriptDigest && len(c.Args[1]) != script.DigestLen:
 		return nil, errNoScript
 	case !ok:
 		return constant(command.ErrInteger), nil
@@ -40,7 +41,7 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 	}
 	keys, args := c.Args[3:3+n], c.Args[3+n:]
 	usage := keyspace.Usage(compiled.Hint.Load())
-	for i, key := range keys {
+	for i, key := range storedKeys(c.database, keys) {
 		if usage.Overwrites(i) || s.db.CheckKey(key) != nil || s.client.MayRead(key) != nil {
 			continue
 		}
@@ -49,18 +50,19 @@ func (s *Session) planScript(ctx context.Context, c *call, job *keyspace.Job) (s
 			job.Updates = append(job.Updates, key)
 		}
 	}
-	return s.scriptStep(compiled, keys, args), nil
+	return s.scriptStep(compiled, c.database, keys, args), nil
 }
 
-func (s *Session) scriptStep(compiled *script.Script, keys, args [][]byte) step {
+func (s *Session) scriptStep(compiled *script.Script, database redisformat.Database, keys, args [][]byte) step {
 	return func(v *keyspace.View) (reply resp.Value) {
 		ctx := v.Context()
+		selected := database // a SELECT holds until the script ends
 		v.Fail(s.asScript(ctx, func() (err error) {
-			reply, err = compiled.Run(ctx, keys, args, func(args [][]byte) (resp.Value, error) { return s.callFromScript(v, compiled, args) })
+			reply, err = compiled.Run(ctx, keys, args, func(args [][]byte) (resp.Value, error) { return s.callFromScript(v, compiled, &selected, args) })
 			return err
 		}))
 		if v.Err() == nil {
-			compiled.Hint.Store(uint64(v.Usage(keys)))
+			compiled.Hint.Store(uint64(v.Usage(storedKeys(database, keys))))
 		}
 		return reply
 	}
@@ -68,14 +70,14 @@ func (s *Session) scriptStep(compiled *script.Script, keys, args [][]byte) step 
 
 // hasScript reports whether c runs a script that this node need not ask others for.
 func (s *Session) hasScript(c *call) bool {
-	return c.name == nameEval ||
-		c.name == nameEvalSHA && len(c.Args[1]) == script.DigestLen && s.catalog.Compiled(string(resp.AppendLower(nil, c.Args[1]))) != nil
+	return c.script == scriptSource ||
+		c.script == scriptDigest && len(c.Args[1]) == script.DigestLen && s.catalog.Compiled(string(resp.AppendLower(nil, c.Args[1]))) != nil
 }
 
 // scriptOf returns the script of EVAL or EVALSHA. One that is missing or does not compile is a refusal, which discards a transaction:
 // Redis might have kept it, or compiled it.
 func (s *Session) scriptOf(ctx context.Context, c *call) (*script.Script, error) {
-	if c.name == nameEval {
+	if c.script == scriptSource {
 		return s.compile(ctx, script.Digest(c.Args[1]), c.Args[1])
 	}
 	digest := string(resp.AppendLower(nil, c.Args[1]))
@@ -132,16 +134,17 @@ func (s *Session) asScript(ctx context.Context, run func() error) error {
 }
 
 // callFromScript is redis.call.
-func (s *Session) callFromScript(v *keyspace.View, from *script.Script, args command.Args) (resp.Value, error) {
-	c, err := s.find(&resp.Command{Args: args})
+func (s *Session) callFromScript(v *keyspace.View, from *script.Script, selected *redisformat.Database, args command.Args) (resp.Value, error) {
+	c, err := s.find(&resp.Command{Args: args}, *selected, false)
 	if _, ok := errors.AsType[arityError](err); ok {
 		return resp.Error("ERR Wrong number of args calling Redis command from script"), nil
 	}
 	switch {
 	case err != nil:
 		return resp.Value{}, err
-	case c.name == nameSelect:
-		return command.OK, selectInside(args)
+	case c.selects:
+		*selected, err = s.databaseOf(args)
+		return command.OK, err
 	case c.data == nil:
 		return resp.Value{}, keyspace.Refusal("'%s' is not allowed from scripts", c.name)
 	}
@@ -156,7 +159,7 @@ func (s *Session) callFromScript(v *keyspace.View, from *script.Script, args com
 		defer func() { s.scripts <- struct{}{} }()
 	}
 	v.Prefetch(c.inspected())
-	reply := c.data.Run(v, args)
+	reply := c.data.Run(v, c.Args)
 	v.Drop()
 	return reply, v.Err()
 }

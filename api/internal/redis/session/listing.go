@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 
 	"github.com/ringkv/ringkv/api"
@@ -13,23 +12,22 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 )
 
-const defaultScanCount = 10
-
-func (s *Session) readable() keyspace.Scope {
+// readable returns the keys of the selected database that match, and that the client may read.
+func (s *Session) readable(pattern keyspace.Pattern) keyspace.Listing {
 	read, _ := s.client.Prefixes()
-	return keyspace.NewScope(read...)
+	return keyspace.Listing{Database: s.database, Scope: keyspace.NewScope(read...), Pattern: pattern}
 }
 
 func (s *Session) scan(ctx context.Context, c *call) (resp.Value, error) {
 	cursor, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	if err != nil {
-		return resp.Error("ERR invalid cursor"), nil //nolint:nilerr // an error of Redis is a reply
+		return command.ErrCursor, nil //nolint:nilerr // an error of Redis is a reply
 	}
-	match, count, reply := scanOptions(c.Args[2:])
+	options, reply := command.ParseScanOptions(c.Args[2:])
 	if reply.IsError() {
 		return reply, nil
 	}
-	pattern, err := keyspace.NewPattern(match)
+	pattern, err := keyspace.NewPattern(options.Match)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -37,36 +35,13 @@ func (s *Session) scan(ctx context.Context, c *call) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	keys, next, err := s.db.Scan(ctx, s.readable(), pattern, from, count)
+	listing := s.readable(pattern)
+	listing.HasType = options.HasType
+	keys, next, err := s.db.Scan(ctx, listing, from, options.Count)
 	if cursor = 0; err == nil && next != nil {
 		cursor = s.catalog.NewCursor(next)
 	}
 	return resp.Array(resp.Bulk(strconv.AppendUint(nil, cursor, 10)), bulks(keys)), err
-}
-
-// scanOptions parses the options of SCAN. The reply is an error if they are invalid.
-func scanOptions(options command.Args) (match []byte, count int, reply resp.Value) {
-	match, count = []byte(keyspace.MatchAll), defaultScanCount
-	for option := range slices.Chunk(options, 2) {
-		switch {
-		case len(option) == 2 && resp.Is(option[0], "match"):
-			match = option[1]
-		case len(option) == 2 && resp.Is(option[0], "count"):
-			n, ok := resp.ParseInt(option[1])
-			if !ok {
-				return nil, 0, command.ErrInteger
-			}
-			if n < 1 {
-				return nil, 0, command.ErrSyntax
-			}
-			count = int(min(n, api.MaxListLimit))
-		case len(option) == 2 && resp.Is(option[0], "type"):
-			return nil, 0, resp.Error("ERR syntax error: SCAN has only the options MATCH and COUNT")
-		default:
-			return nil, 0, command.ErrSyntax
-		}
-	}
-	return match, count, command.OK
 }
 
 func (s *Session) positionOf(ctx context.Context, cursor uint64) ([]byte, error) {
@@ -88,8 +63,13 @@ func (s *Session) listKeys(ctx context.Context, c *call) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	keys, err := s.db.Keys(ctx, s.readable(), pattern)
+	keys, err := s.db.Keys(ctx, s.readable(pattern))
 	return bulks(keys), err
+}
+
+func (s *Session) countKeys(ctx context.Context, _ *call) (resp.Value, error) {
+	n, err := s.db.Count(ctx, s.readable(keyspace.MatchAll))
+	return resp.Integer(n), err
 }
 
 func bulks(keys [][]byte) resp.Value {
@@ -102,7 +82,7 @@ func bulks(keys [][]byte) resp.Value {
 
 var errNoFlush = &keyspace.Error{
 	Code: keyspace.Refused, Cause: api.ErrForbidden,
-	Reason: "FLUSHDB is refused, because it would delete all keys of the cluster and not only a cache: start the node with --redis-flush to allow it",
+	Reason: "FLUSHDB is refused, because a database may hold more than a cache: start the node with --redis-flush to allow it",
 }
 
 func (s *Session) flushDB(ctx context.Context, c *call) (resp.Value, error) {
@@ -113,5 +93,7 @@ func (s *Session) flushDB(ctx context.Context, c *call) (resp.Value, error) {
 		return resp.Value{}, errNoFlush
 	}
 	_, write := s.client.Prefixes()
-	return command.OK, s.db.Flush(ctx, s.readable().And(keyspace.NewScope(write...)))
+	listing := s.readable(keyspace.MatchAll)
+	listing.Scope = listing.Scope.And(keyspace.NewScope(write...))
+	return command.OK, s.db.Flush(ctx, listing)
 }

@@ -50,7 +50,7 @@ func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
 // scripts check their rights later, which is not valid after Admit has failed.
 func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (calls []call) {
 	for i := range arrived {
-		c, err := s.find(&arrived[i])
+		c, err := s.find(&arrived[i], s.database, false)
 		if err != nil || !c.usesKeys || c.data == nil && !s.hasScript(&c) {
 			break
 		}

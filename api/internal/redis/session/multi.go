@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 const (
@@ -29,6 +30,19 @@ type multi struct {
 	bytes  int
 	memory int64
 	failed error // the reply to EXEC, since a command was not queued
+
+	database redisformat.Database // of the next command, and of the session after EXEC
+}
+
+func (s *Session) queue(ctx context.Context, c *call) (resp.Value, error) {
+	if c.selects {
+		database, err := s.databaseOf(c.Args)
+		if err != nil {
+			return s.refuse(ctx, c, err)
+		}
+		s.multi.database = database
+	}
+	return s.multi.add(ctx, c)
 }
 
 func (m *multi) add(ctx context.Context, c *call) (resp.Value, error) {
@@ -44,7 +58,7 @@ func (m *multi) add(ctx context.Context, c *call) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	c.Command = new(*c.Command) // the caller reuses its own
-	m.calls, m.memory = append(m.calls, *c), m.memory+c.Memory+queuedMemory
+	m.calls, m.memory = append(m.calls, *c), m.memory+c.Memory+c.copied+queuedMemory
 	return replyQueued, nil
 }
 
@@ -53,22 +67,24 @@ func (m *multi) fail(err error) {
 	if !keyspace.IsFailure(err) {
 		err = errDirty
 	}
-	*m = multi{failed: cmp.Or(m.failed, err)}
+	*m = multi{failed: cmp.Or(m.failed, err), database: m.database}
 }
 
 // refuse notes in the state of the transaction that a command does not run, and returns what the client gets.
 func (s *Session) refuse(ctx context.Context, c *call, err error) (resp.Value, error) {
 	_, malformed := errors.AsType[arityError](err)
 	switch {
-	case c.name == nameExec:
+	case c.executes:
 		s.endTransaction()
 		return resp.Value{}, discarded(err)
 	case s.multi != nil:
 		s.multi.fail(err)
-	case c.name == nameMulti && keyspace.IsFailure(err): // or the commands behind it would run one by one
+	case c.opens && keyspace.IsFailure(err): // or the commands behind it would run one by one
 		s.Halt(err)
 		return s.begin(ctx, c)
-	case c.name == nameWatch && !malformed:
+	case c.selects && keyspace.IsFailure(err): // or the commands behind it would run in the wrong database
+		return s.selectDespite(ctx, c, err)
+	case c.watches && !malformed:
 		s.watchErr = err
 	}
 	return resp.Value{}, err
@@ -91,7 +107,7 @@ func (s *Session) begin(context.Context, *call) (resp.Value, error) {
 	if s.multi != nil {
 		return resp.Error("ERR MULTI calls can not be nested"), nil
 	}
-	s.multi = &multi{failed: s.halted}
+	s.multi = &multi{failed: s.halted, database: s.database}
 	return command.OK, nil
 }
 
@@ -125,6 +141,9 @@ func (s *Session) exec(ctx context.Context, _ *call) (resp.Value, error) {
 	}
 	if err != nil {
 		return resp.Value{}, discarded(err)
+	}
+	if replies.Kind != resp.KindNullArray {
+		s.database = m.database
 	}
 	return replies, nil
 }

@@ -26,6 +26,9 @@ func (s *Session) runAlone(ctx context.Context, c *call) (resp.Value, error) {
 	if c.data != nil && !c.usesKeys {
 		return c.data.Run(nil, c.Args), nil
 	}
+	if len(c.keys) > keyspace.MaxKeys {
+		return c.data.Many(ctx, s.db, c.Args)
+	}
 	replies, err := s.runTogether(ctx, []call{*c}, nil)
 	if err != nil {
 		return resp.Value{}, err
@@ -80,14 +83,17 @@ func (s *Session) plan(ctx context.Context, c *call, job *keyspace.Job) (step, e
 	job.MayWrite = job.MayWrite || c.writes()
 	switch {
 	case c.data != nil:
-		if job.Reads = append(job.Reads, c.inspected()...); c.writes() {
-			job.Updates = append(job.Updates, c.inspected()...)
+		job.Reads = append(job.Reads, c.inspected()...)
+		for i, key := range c.inspected() {
+			if c.accessTo(i)&command.Writes != 0 {
+				job.Updates = append(job.Updates, key)
+			}
 		}
 		return func(v *keyspace.View) resp.Value { return c.data.Run(v, c.Args) }, nil
-	case c.name == nameEval, c.name == nameEvalSHA:
+	case c.script != noScript:
 		return s.planScript(ctx, c, job)
-	case c.name == nameSelect:
-		return constant(command.OK), selectInside(c.Args)
+	case c.selects: // the commands behind it were queued with their database
+		return constant(command.OK), nil
 	}
 	reply, err := c.run(s, ctx, c)
 	return constant(reply), err

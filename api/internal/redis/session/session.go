@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 // Client is a connection as the node's access control and metrics know it. The errors of its methods match the sentinels of package api.
@@ -44,8 +45,10 @@ type Session struct {
 	send   func(resp.Value, resp.Version)
 	id     int64
 
+	database     redisformat.Database
+	selectFailed bool // see selectDB
+
 	version  resp.Version
-	otherDB  bool  // the last SELECT has named a database that does not exist
 	quit     bool  // the connection is to end
 	halted   error // see Halt
 	singly   int   // so many of the next commands are not merged
@@ -97,7 +100,7 @@ func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	} else if n := s.merge(ctx, arrived, began); n > 0 {
 		return n
 	}
-	c, err := s.find(&arrived[0])
+	c, err := s.find(&arrived[0], s.selected(), s.multi == nil)
 	queued := s.multi != nil && c.inMulti != runsAtOnce
 	var reply resp.Value
 	if err == nil {
@@ -107,7 +110,7 @@ func (s *Session) Execute(ctx context.Context, arrived []resp.Command) int {
 	case err != nil:
 		reply, err = s.refuse(ctx, &c, err)
 	case queued:
-		reply, err = s.multi.add(ctx, &c)
+		reply, err = s.queue(ctx, &c)
 	default:
 		reply, err = c.run(s, ctx, &c)
 	}
@@ -129,8 +132,6 @@ func (s *Session) finish(c *call, reply resp.Value, err error, ran bool, began t
 	s.send(reply, s.version)
 }
 
-var errOtherDB = keyspace.Refusal("the last SELECT has failed, since there is only database 0: send SELECT 0")
-
 // permit returns an error if the session may not run or queue a command.
 func (s *Session) permit(ctx context.Context, c *call) error {
 	if c.usesKeys && s.halted != nil {
@@ -146,8 +147,12 @@ func (s *Session) permit(ctx context.Context, c *call) error {
 		return keyspace.Refusal("'%s' is not allowed inside a transaction", c.name)
 	case !c.usesKeys:
 		return nil
-	case s.otherDB && c.name != nameExec:
-		return errOtherDB
+	case s.selectFailed && !c.executes:
+		return errSelectFailed
+	case c.copied > 0:
+		if err := keyspace.AwaitMemory(ctx, c.copied, 0); err != nil {
+			return err
+		}
 	}
 	return s.permitKeys(c)
 }

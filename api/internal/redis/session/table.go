@@ -3,7 +3,6 @@ package session
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 // Commands is what all sessions of a node share. It is safe for concurrent use.
@@ -32,6 +32,11 @@ type handler struct {
 	data  *command.Spec // nil for the commands of this package
 
 	inMulti      inMulti
+	script       scriptArg
+	selects      bool // it chooses the database of the commands behind it
+	watches      bool // all its arguments are keys that it reads
+	opens        bool // it begins a transaction
+	executes     bool // it runs the queued commands, which have been checked
 	usesKeys     bool
 	mayWrite     bool // without data
 	forStrangers bool // it needs no credential
@@ -47,15 +52,13 @@ const (
 	notAllowed
 )
 
-// The commands that others treat specially.
+// scriptArg is what the first argument of a command says about a script.
+type scriptArg uint8
+
 const (
-	nameMulti   = "multi"
-	nameExec    = "exec"
-	nameWatch   = "watch"
-	nameSelect  = "select"
-	nameEval    = "eval"
-	nameEvalSHA = "evalsha"
-	nameUnknown = "unknown"
+	noScript scriptArg = iota
+	scriptSource
+	scriptDigest
 )
 
 func ownCommands() []handler {
@@ -63,25 +66,26 @@ func ownCommands() []handler {
 		{name: "hello", arity: -1, run: (*Session).hello, inMulti: notAllowed, forStrangers: true},
 		{name: "auth", arity: -2, run: (*Session).auth, inMulti: notAllowed, forStrangers: true},
 		{name: "quit", arity: -1, run: (*Session).leave, inMulti: runsAtOnce, forStrangers: true},
-		{name: nameSelect, arity: 2, run: (*Session).selectDB},
+		{name: "select", arity: 2, run: (*Session).selectDB, selects: true},
 		{name: "info", arity: -1, run: (*Session).info},
 		{name: "client", arity: -2},
 		{name: "client|setname", arity: 3, run: (*Session).setName},
 
-		{name: nameMulti, arity: 1, run: (*Session).begin, inMulti: runsAtOnce},
-		{name: nameExec, arity: 1, run: (*Session).exec, inMulti: runsAtOnce, usesKeys: true, mayWrite: true},
+		{name: "multi", arity: 1, run: (*Session).begin, inMulti: runsAtOnce, opens: true},
+		{name: "exec", arity: 1, run: (*Session).exec, inMulti: runsAtOnce, executes: true, usesKeys: true, mayWrite: true},
 		{name: "discard", arity: 1, run: (*Session).discard, inMulti: runsAtOnce},
-		{name: nameWatch, arity: -2, run: (*Session).watch, inMulti: runsAtOnce, usesKeys: true},
+		{name: "watch", arity: -2, run: (*Session).watch, inMulti: runsAtOnce, watches: true, usesKeys: true},
 		{name: "unwatch", arity: 1, run: (*Session).unwatch},
 
-		{name: nameEval, arity: -3, run: (*Session).runAlone, usesKeys: true, mayWrite: true},
-		{name: nameEvalSHA, arity: -3, run: (*Session).runAlone, usesKeys: true, mayWrite: true},
+		{name: "eval", arity: -3, run: (*Session).runAlone, script: scriptSource, usesKeys: true, mayWrite: true},
+		{name: "evalsha", arity: -3, run: (*Session).runAlone, script: scriptDigest, usesKeys: true, mayWrite: true},
 		{name: "script", arity: -2},
 		{name: "script|load", arity: 3, run: (*Session).loadScript},
 		{name: "script|exists", arity: -3, run: (*Session).scriptsExist},
 
 		{name: "scan", arity: -2, run: (*Session).scan, inMulti: notAllowed, usesKeys: true},
 		{name: "keys", arity: 2, run: (*Session).listKeys, inMulti: notAllowed, usesKeys: true},
+		{name: "dbsize", arity: 1, run: (*Session).countKeys, inMulti: notAllowed, usesKeys: true},
 		{name: "flushdb", arity: -1, run: (*Session).flushDB, inMulti: notAllowed, usesKeys: true, mayWrite: true, audited: true},
 	}
 }
@@ -107,11 +111,21 @@ type call struct {
 	*handler
 	*resp.Command
 
-	keys   [][]byte       // of a command of package command, and of WATCH
-	access command.Access // to these
+	keys     [][]byte       // of a command of package command, and of WATCH
+	access   command.Access // to these; see accessTo
+	database redisformat.Database
+	copied   int64 // memory of the copies that useStoredKeys has made
 }
 
 func (c *call) writes() bool { return c.mayWrite || c.access&command.Writes != 0 }
+
+// accessTo returns what the command does with the key at index i of keys.
+func (c *call) accessTo(i int) command.Access {
+	if i > 0 && c.data != nil && c.data.LaterKeys != 0 {
+		return c.data.LaterKeys
+	}
+	return c.access
+}
 
 // inspected returns the keys that the command looks at.
 func (c *call) inspected() [][]byte {
@@ -126,12 +140,14 @@ type arityError struct{ error }
 
 func (e arityError) Unwrap() error { return e.error }
 
-// find returns the call of a command. Beside an error it has a handler too, but no keys.
-func (c *Commands) find(cmd *resp.Command) (call, error) {
-	found := call{handler: c.lookup(cmd.Args), Command: cmd}
+// find returns the call of a command in a database. alone is false in a transaction, a script or a merge. Beside an error the call has
+// a handler too, but no keys.
+func (c *Commands) find(cmd *resp.Command, database redisformat.Database, alone bool) (call, error) {
+	found := call{handler: c.lookup(cmd.Args), Command: cmd, database: database}
 	if found.handler == nil {
-		found.handler = &handler{name: nameUnknown}
+		found.handler = &handler{name: "unknown"}
 	}
+	var err error
 	switch n := len(cmd.Args); {
 	case cmd.Skipped != nil:
 		return found, cmd.Skipped
@@ -139,12 +155,29 @@ func (c *Commands) find(cmd *resp.Command) (call, error) {
 		return found, arityError{keyspace.Refusal("wrong number of arguments for '%s' command", found.name)}
 	case found.run == nil:
 		return found, c.unknownCommand(cmd.Args)
-	case found.data != nil:
-		found.keys, found.access = found.data.Keys(cmd.Args), found.data.Access(cmd.Args)
-	case found.name == nameWatch:
-		found.keys, found.access = cmd.Args[1:], command.Reads
+	case found.watches:
+		err = found.setKeys(command.AllArgs, command.Reads, false)
+	case found.data == nil:
+	case found.data.Level > 0 && found.data.Level > c.db.Level():
+		err = upgradePending(strings.ToUpper(found.name))
+	default:
+		err = found.setKeys(found.data.Keys, found.data.Access(cmd.Args), alone && found.data.Many != nil)
 	}
-	return found, nil
+	return found, err
+}
+
+// setKeys finds the keys of c, and checks their number.
+func (c *call) setKeys(where command.KeyArgs, access command.Access, many bool) error {
+	switch keys := where.Of(c.Args); {
+	case !many && len(keys) > keyspace.MaxKeys:
+		return keyspace.ErrTooManyKeys
+	case len(keys) > keyspace.ManyKeys:
+		return keyspace.Refusal("'%s' takes at most %d keys", c.name, keyspace.ManyKeys)
+	default:
+		c.keys, c.access = keys, access
+	}
+	c.useStoredKeys(where)
+	return nil
 }
 
 func (c *Commands) lookup(args command.Args) *handler {
@@ -164,30 +197,14 @@ func (c *Commands) lookup(args command.Args) *handler {
 	return c.byName[string(resp.AppendLower(append(name, '|'), args[1]))]
 }
 
-func (c *Commands) unknownCommand(args command.Args) error {
-	const shown = 128 // bytes, as in Redis
-
-	if len(args) > 1 && c.lookup(args[:1]) != nil { // only the subcommand is unknown
-		args = append(command.Args{bytes.Join(args[:2], []byte(" "))}, args[2:]...)
-	}
-	var quoted strings.Builder
-	for i := 1; i < len(args) && quoted.Len() < shown; i++ {
-		fmt.Fprintf(&quoted, "'%s' ", args[i][:min(len(args[i]), shown-quoted.Len())])
-	}
-	return keyspace.Refusal("unknown command '%s', with args beginning with: %s", args[0][:min(len(args[0]), shown)], &quoted)
-}
-
-// permitKeys checks the number and the lengths of a command's keys, and the rights to them.
+// permitKeys checks the lengths of a command's keys, and the rights to them.
 func (s *Session) permitKeys(c *call) error {
-	if len(c.keys) > keyspace.MaxKeys {
-		return keyspace.ErrTooManyKeys
-	}
-	for _, key := range c.keys {
+	for i, key := range c.keys {
 		err := s.db.CheckKey(key)
-		if err == nil && c.access&command.Reads != 0 {
+		if err == nil && c.accessTo(i)&command.Reads != 0 {
 			err = s.client.MayRead(key)
 		}
-		if err == nil && c.access&command.Writes != 0 {
+		if err == nil && c.accessTo(i)&command.Writes != 0 {
 			err = s.client.MayWrite(key)
 		}
 		if err != nil {

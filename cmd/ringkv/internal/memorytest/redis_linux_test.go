@@ -43,6 +43,10 @@ func (c *cluster) redisCommands(t *testing.T) {
 	for i := range 200 {
 		gets = append(gets, largeKey(i))
 	}
+	many := slices.Clone(gets[1:])
+	for len(many) < 100_000 {
+		many = append(many, fmt.Sprint("absent/", len(many)))
+	}
 	for _, load := range []struct {
 		name    string
 		clients int
@@ -53,6 +57,7 @@ func (c *cluster) redisCommands(t *testing.T) {
 		{"scripts that double a string", 40, command("EVAL", `local s = "x" while true do s = s .. s end`, "0"), []string{"-ERR"}},
 		{"scripts with large replies", 40, command("EVAL", `return ("x"):rep(7 * 2^20)`, "0"), []string{"$"}},
 		{"a read of 200 MiB", 10, command(gets...), []string{"-ERR"}},
+		{"100,000 keys with 200 MiB", 10, command(append([]string{"EXISTS"}, many...)...), []string{":200"}},
 		{"arguments of 30 MiB", 20, command(append([]string{"DEL"}, slices.Repeat([]string{string(c.value(0))}, 30)...)...), []string{"-ERR"}},
 		{"pipelines of 200 MiB that nobody reads", 8, bytes.Repeat(command("GET", largeKey(0)), 200), []string{"$", "closed"}},
 	} {

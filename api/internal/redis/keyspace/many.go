@@ -1,0 +1,179 @@
+package keyspace
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/api/internal/redis/resp"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/txn"
+)
+
+const (
+	// ManyKeys limits the keys of a command that runs in pieces of MaxKeys.
+	ManyKeys = 100_000
+	// manyKeyMemory is what such a command takes for each key: its place in a piece, its mark, its item and its entry in a View.
+	manyKeyMemory = 384
+	// parallelPieces lets ManyKeys be read twice in eight round trips.
+	parallelPieces = 50
+	// manyAttempts is how often such a command reads keys that keep changing.
+	manyAttempts = 5
+)
+
+var errKeptChanging = Abort(fmt.Sprintf("the keys kept changing while they were read: name at most %d in one command", MaxKeys))
+
+// piece is a part of the keys of a command, with what a read has found.
+type piece struct {
+	keys  [][]byte
+	marks []mark
+	items []txn.Item
+}
+
+// cut returns pieces that have each key once. Each piece involves few partitions.
+func (db *DB) cut(ctx context.Context, keys [][]byte) (pieces []*piece, err error) {
+	if err := AwaitMemory(ctx, int64(len(keys))*manyKeyMemory, 0); err != nil {
+		return nil, ErrorOf(err, false)
+	}
+	byPartition := make(map[ring.PartitionID][][]byte)
+	for _, key := range distinct(keys) {
+		p := db.store.Partition(key)
+		byPartition[p] = append(byPartition[p], key)
+	}
+	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
+		for part := range slices.Chunk(byPartition[p], MaxKeys) {
+			if len(pieces) == 0 || len(pieces[len(pieces)-1].keys)+len(part) > MaxKeys {
+				pieces = append(pieces, new(piece))
+			}
+			last := pieces[len(pieces)-1]
+			last.keys = append(last.keys, part...)
+		}
+	}
+	return pieces, nil
+}
+
+// eachPiece calls run concurrently, with a claim for each call. After an error it begins no further call, and lets the others finish.
+func eachPiece(ctx context.Context, pieces []*piece, run func(context.Context, *piece) error) error {
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(parallelPieces)
+	for _, p := range pieces {
+		group.Go(func() error {
+			if failed.Err() != nil {
+				return errNoTime
+			}
+			own := budget.NewContext(ctx, budget.Of(ctx).Pool)
+			defer own.Claim.Release()
+			return ErrorOf(run(own, p), false)
+		})
+	}
+	return group.Wait()
+}
+
+// DeleteMany deletes up to ManyKeys, not atomically. It returns how many have existed. If it fails part way, its error has the code Unknown.
+func (db *DB) DeleteMany(ctx context.Context, keys [][]byte) (int64, error) {
+	pieces, err := db.cut(ctx, keys)
+	if err != nil {
+		return 0, err
+	}
+	var deleted atomic.Int64
+	var inDoubt atomic.Bool
+	err = eachPiece(ctx, pieces, func(ctx context.Context, p *piece) error {
+		w, size := Deletion(p.keys), 0
+		for _, key := range p.keys {
+			size += 2 * len(key)
+		}
+		out, err := db.transact(ctx, &txn.Request{Then: w.Ops}, size)
+		if err == nil {
+			deleted.Add(w.Reply(out.Results).Int)
+		} else if IsUnknown(err) {
+			inDoubt.Store(true)
+		}
+		return err
+	})
+	if err != nil && (deleted.Load() > 0 || inDoubt.Load()) {
+		return 0, partlyDeleted(deleted.Load(), err)
+	}
+	return deleted.Load(), err
+}
+
+func partlyDeleted(n int64, err error) error {
+	return &Error{Unknown, fmt.Sprintf("the command has deleted %d keys, and others may remain; send it again: %s", n, AsError(err, true).Reason), err}
+}
+
+// ReadMany returns the reply of body, which reads up to ManyKeys as of one moment. Without values, body may only ask whether they exist.
+//
+// It takes no locks. It reads all keys, and then their marks. If none has changed, all were valid between the two rounds.
+func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body func(*View) resp.Value) (resp.Value, error) {
+	pieces, err := db.cut(ctx, keys)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	for attempt := 0; attempt < manyAttempts && (attempt == 0 || HasTime(ctx)); attempt++ {
+		claim.Set(before)
+		if err := db.readPieces(ctx, pieces, values); err != nil {
+			return resp.Value{}, err
+		}
+		switch same, err := db.unchanged(ctx, pieces); {
+		case err != nil:
+			return resp.Value{}, err
+		case !same:
+			continue
+		}
+		v := &View{ctx: ctx, db: db, many: true, entries: make(map[string]*entry, len(keys))}
+		for _, p := range pieces {
+			v.store(p.keys, p.items)
+		}
+		reply := body(v)
+		v.Keep(reply)
+		return reply, v.err
+	}
+	return resp.Value{}, errKeptChanging
+}
+
+func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool) error {
+	claim := budget.Of(ctx)
+	var total atomic.Int64
+	return eachPiece(ctx, pieces, func(ctx context.Context, p *piece) (err error) {
+		if !values {
+			p.marks, err = db.marksOf(ctx, p.keys)
+			p.items = make([]txn.Item, len(p.marks))
+			for i, m := range p.marks {
+				p.items[i].Version = m.version
+			}
+			return err
+		}
+		items, err := db.store.ReadEach(ctx, p.keys)
+		if err != nil {
+			return err
+		}
+		size := int64(0)
+		for i := range items {
+			size += int64(len(items[i].Value))
+		}
+		if total.Add(size) > MaxBytes {
+			return errLargeReply
+		}
+		p.items, p.marks = items, marksIn(items)
+		budget.Of(ctx).Release()
+		return claim.Take(size)
+	})
+}
+
+func (db *DB) unchanged(ctx context.Context, pieces []*piece) (bool, error) {
+	var changed atomic.Bool
+	err := eachPiece(ctx, pieces, func(ctx context.Context, p *piece) error {
+		marks, err := db.marksOf(ctx, p.keys)
+		if !slices.Equal(marks, p.marks) {
+			changed.Store(true)
+		}
+		return err
+	})
+	return !changed.Load(), err
+}

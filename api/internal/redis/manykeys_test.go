@@ -1,0 +1,67 @@
+//go:build unix
+
+package redis_test
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
+)
+
+func TestManyKeys(t *testing.T) {
+	n := tier.Pick(t, 2000, 100_000)
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(50 * time.Millisecond)
+		r, keys := c.dial(0), manyKeys(n-1)+" k0"
+		r.run("SELECT 2 → +OK", "MSET "+manyKeys(1000)+" → +OK", "SADD k1 m → :1", "EXISTS "+keys+" → :502")
+		got := r.do("MGET " + keys)
+		if len(got.elems) != n || fmt.Sprint(got.elems[:4], got.elems[n-1]) != `["k1" nil "k3" nil] "k1"` {
+			c.t.Errorf("MGET: %.200s", got)
+		}
+		r.run("DEL "+manyKeys(100_001)+" → -ERR 'del' takes at most 100000 keys", "MSET "+manyKeys(1026)+" → -ERR…")
+		r.pipeline("SET k3 x → +OK", "UNLINK "+keys+" → :502", "DBSIZE → :0")
+	})
+}
+
+func TestManyKeysWithLargeValues(t *testing.T) {
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r, keys := c.dial(0), manyKeys(600)
+		for i := range 10 {
+			r.run(fmt.Sprintf("SET {a}%d %s → +OK", i, strings.Repeat("x", 1<<20)))
+			keys += fmt.Sprint(" {a}", i)
+		}
+		r.run("EXISTS "+keys+" → :10", "MGET "+keys+" → -ERR…", "MGET"+strings.Repeat(" {a}0", 600)+" → -ERR a reply may have…", "DEL "+keys+" → :10")
+	})
+}
+
+// One key moves from name to name. So at any moment exactly one exists.
+func TestManyKeysAreReadAtOneMoment(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(5 * time.Millisecond)
+		w, r, end := c.dial(1), c.dial(0), time.Now().Add(5*time.Second)
+		w.run("SET k0 x → +OK")
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		writer.Go(func() {
+			for i := 0; time.Now().Before(end); i++ {
+				w.run(fmt.Sprintf("RENAME k%d k%d → +OK", i, i+1))
+				time.Sleep(time.Duration(i%7) * 9 * time.Millisecond)
+			}
+		})
+		answered := 0
+		for time.Now().Before(end) {
+			if got := r.do("EXISTS " + manyKeys(1100)).String(); got == ":1" {
+				answered++
+			} else if !strings.HasPrefix(got, "-ABORTED") {
+				c.t.Errorf("got %s, want :1", got)
+			}
+		}
+		if answered == 0 {
+			c.t.Error("every read was aborted")
+		}
+	})
+}
