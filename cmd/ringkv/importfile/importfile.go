@@ -181,9 +181,9 @@ func isMediaType(text string) bool {
 	return err == nil
 }
 
-// parseTTL parses the text of a TTL; "" stands for none. A whole number is seconds, as in Redis and etcd, and gets a note.
+// parseTTL parses the text of a TTL; "" and -1 stand for none. A whole number is seconds, as in Redis and etcd, and gets a note.
 func (r *Reader) parseTTL(line int, text string) (time.Duration, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	if text = strings.TrimSpace(text); text == "" || isNever(text) {
 		return 0, nil
 	}
 	unit := ""

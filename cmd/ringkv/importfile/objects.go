@@ -73,6 +73,9 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	if o.renames() && !has("value") && !has("value_b64") && !has("end") {
 		return nil, fmt.Errorf("the object has no %s: name another member with --value-column", w.valueName)
 	}
+	if err := checkRedisObject(members, w); err != nil {
+		return nil, err
+	}
 	var kept []string
 	for _, m := range members {
 		name := w.meaning(m.name)
@@ -111,13 +114,16 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	return []byte("{" + strings.Join(kept, ",") + "}"), nil
 }
 
-// strictTTL rewrites a string or a number as a duration of Go, and leaves null and "" as they are.
+// strictTTL rewrites a string or a number as a duration of Go, and -1 as "". It leaves null and "" as they are.
 func (o *objects) strictTTL(line int, value []byte) ([]byte, error) {
 	var text string
 	if json.Unmarshal(value, &text) != nil {
 		text = string(value)
 	}
 	ttl, err := o.parseTTL(line, text)
+	if isNever(text) {
+		return []byte(`""`), nil
+	}
 	if ttl == 0 {
 		return value, err
 	}

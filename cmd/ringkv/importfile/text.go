@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -61,6 +62,10 @@ func checkText(begin []byte) error {
 		return errors.New("this is a backup: use ringkv restore")
 	case bytes.HasPrefix(begin, []byte("\x1f\x8b")):
 		return errors.New("the file is compressed: use zcat FILE | ringkv import -")
+	case regexp.MustCompile(rdbPattern).Match(begin):
+		return errors.New(rdbAdvice)
+	case regexp.MustCompile(aofPattern).Match(begin):
+		return errors.New("this belongs to an append-only file of Redis, which only Redis reads: " + redisAdvice)
 	}
 	return nil
 }
