@@ -17,10 +17,11 @@ import (
 
 // The requests that a cluster refuses below a feature level, as errors name them.
 const (
-	needsReverse       = "a listing with reverse=true"         // feature.ReversedListings
-	needsSnapshot      = "a listing with consistency=snapshot" // feature.Snapshots
-	needsBackup        = "a backup"                            // feature.Restores
-	needsReplicaChange = "changing the number of replicas"     // feature.ReplicaChanges
+	needsReverse       = "a listing with reverse=true"                      // feature.ReversedListings
+	needsSnapshot      = "a listing with consistency=snapshot"              // feature.Snapshots
+	needsBackup        = "a backup"                                         // feature.Restores
+	needsRedisForms    = "restoring sorted sets or keys of Redis databases" // redisformat.Level
+	needsReplicaChange = "changing the number of replicas"                  // feature.ReplicaChanges
 )
 
 // upgradePending explains that what a request needs is not possible before the upgrade of the cluster is finished.

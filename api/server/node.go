@@ -249,12 +249,12 @@ func (n node) Backup(ctx context.Context, prefix []byte, start func() io.Writer)
 
 func (n node) Restore(ctx context.Context, backup io.Reader) (api.Restored, error) {
 	done, err := n.Node.Restore(ctx, backup)
-	return api.Restored(done), nodeErrorOf(needsBackup, err)
+	return api.Restored(done), nodeErrorOf(needsRedisForms, err)
 }
 
 func (n node) Import(ctx context.Context, backup io.Reader, prefix, into []byte) (api.Restored, error) {
 	done, err := n.Node.Import(ctx, backup, prefix, into)
-	return api.Restored(done), nodeErrorOf(needsBackup, err)
+	return api.Restored(done), nodeErrorOf(needsRedisForms, err)
 }
 
 func (n node) GiveUpRestore(ctx context.Context) error {

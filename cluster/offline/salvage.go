@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/backuplevel"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -290,6 +291,11 @@ func (s *salvage) coordinators() []ring.NodeID {
 // export writes the backup.
 func (s *salvage) export(ctx context.Context, w io.Writer, nodes []*Node) error {
 	h := backupfile.Header{ID: rand.Uint64() | 1, Cluster: s.cluster}
+	for _, n := range nodes {
+		if n.Log != nil {
+			h.Level = max(h.Level, backuplevel.ForHeader(n.Log.Level()))
+		}
+	}
 	last := slices.MaxFunc(nodes, func(a, b *Node) int { return a.LastWrite.Compare(b.LastWrite) })
 	h.Created = last.LastWrite.UTC().Truncate(time.Second)
 	var highest command.Version

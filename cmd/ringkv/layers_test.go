@@ -17,7 +17,7 @@ var layers = []string{
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
 	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue", "cluster/hotkeys",
-	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "cluster/backup", "txn",
+	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "cluster/backup", "txn",
 
 	// The parts of a node, and the node.
 	"cluster/datadir", "cluster/diskspace", "cluster/formation", "cluster/replicacheck", "cluster/scrub", "cluster/transfer",

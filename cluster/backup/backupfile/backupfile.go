@@ -75,6 +75,9 @@ type Header struct {
 	Keys    uint64    `json:"keys"`                 // about
 	Bytes   uint64    `json:"bytes"`                // about, of keys and values
 
+	// Level is the feature level of the cluster. It is absent below level 12.
+	Level uint32 `json:"level,omitempty"`
+
 	// Position and Number are absent with a Prefix, in salvaged backups, and below feature level 9.
 	Position []byte `json:"position_b64,omitempty"` // package position decodes it
 	Number   uint64 `json:"number,omitempty"`       // of Position

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/keys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/backuplevel"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -55,6 +56,9 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, prefix, into []by
 	defer func() { _ = file.Close() }()
 	i := importer{Restorer: r, prefix: prefix, into: into}
 	if err := i.eachItem(file, i.check); err != nil {
+		return Restored{}, err
+	}
+	if err := r.checkLevel(file, backuplevel.Selection{Prefix: prefix, Into: into}); err != nil {
 		return Restored{}, err
 	}
 	err = i.write(ctx, file)

@@ -94,7 +94,12 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader) (Restored, error
 	if err := r.awaitLevel(ctx); err != nil {
 		return Restored{}, err
 	}
-	file, err := backupfile.NewReader(body)
+	admitted, err := r.admit(body)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer func() { _ = admitted.Close() }()
+	file, err := backupfile.NewReader(admitted)
 	if err != nil {
 		return Restored{}, badBackup(err)
 	}

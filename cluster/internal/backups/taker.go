@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/backuplevel"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/position"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -123,6 +124,7 @@ func (t *taken) beforeSettling() (sum planned) {
 
 func (t *taken) header() backupfile.Header {
 	h := backupfile.Header{ID: t.id, Cluster: t.state.ClusterID, Created: time.Now().UTC().Truncate(time.Second)}
+	h.Level = backuplevel.ForHeader(t.cfg.Level())
 	if t.planned {
 		p := t.position()
 		h.Position, h.Number = p.Append(nil), p.Number()

@@ -78,7 +78,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	}
 	var h backupfile.Header
 	err := m.archive.read(ctx, m.File, nil, func(r *reader) error {
-		h = backupfile.Header{ID: r.Header.ID, Cluster: r.Header.Cluster, Keys: r.Header.Keys, Bytes: r.Header.Bytes}
+		h = backupfile.Header{ID: r.Header.ID, Cluster: r.Header.Cluster, Keys: r.Header.Keys, Bytes: r.Header.Bytes, Level: r.Header.Level}
 		return nil
 	})
 	if err != nil {
