@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/redissource"
 )
 
 // importFlags are the flags of import.
@@ -30,8 +31,8 @@ type importFlags struct {
 func (a *app) importCommand() *cobra.Command {
 	var f importFlags
 	cmd := a.streamCommand(&cobra.Command{
-		Use:   "import FILE|-",
-		Short: "Write the keys of a file",
+		Use:   "import FILE|-|URL",
+		Short: "Write the keys of a file, or of a running Redis",
 		Long: `Write the keys and values of a file, or with - of standard input. The format is
 recognised:
 
@@ -53,13 +54,23 @@ The whole file is checked first. If a row cannot be imported, its line is printe
 and nothing is written, unless --skip-bad is given. Notes name the other lines
 and columns that are left out. Standard input is copied to a file in TMPDIR.
 
+With redis://[USER@]HOST[:PORT], rediss:// for TLS, or unix:///PATH, the strings,
+hashes, sets and sorted sets of a running Redis are imported, with their
+databases and TTLs. Stop its writers first. /N after the port selects one
+database. REDISCLI_AUTH has the password. All keys are checked and copied to
+TMPDIR first. To import a dump.rdb, have a redis-server load it.
+
 The import is not atomic. If it fails midway, run it again: that is safe. If a key
 occurs more than once, the last row counts, or with --if-absent the first.`,
 		Example: examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
-			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent"),
+			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
+			"ringkv import redis://127.0.0.1:6379 --dry-run"),
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if redissource.IsURL(args[0]) {
+				return a.importRedis(cmd, &f, args[0])
+			}
 			if err := f.check(); err != nil {
 				return usageError(cmd, err)
 			}
@@ -79,7 +90,7 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "put this in front of every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
-	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or has only empty values")
+	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, or one node of a Redis Cluster")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
@@ -124,6 +135,9 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
 	}
 	return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+		if err := found.need.check(ctx, c); err != nil {
+			return err
+		}
 		p := a.newKeyProgress("imported")
 		defer p.end()
 		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
@@ -131,16 +145,24 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 		})
 		p.end()
 		if err != nil {
-			return fmt.Errorf("%d of %d keys were imported; run the import again, which is safe: %w", result.Written, found.keys, err)
+			return found.interrupted(result, err)
 		}
 		return a.printImported(f, "imported", result, found)
 	})
 }
 
-// fileCheck is what the first reading of a file has found.
+// fileCheck is what the first reading of a file or a server has found.
 type fileCheck struct {
 	format    string
+	unit      string // what bad counts: rows or keys
 	keys, bad int
+	expired   int // of the keys, before they could be written
+	need      levelNeed
+}
+
+// interrupted returns the error of an import that has failed while it wrote.
+func (found *fileCheck) interrupted(done client.ImportResult, err error) error {
+	return fmt.Errorf("%d of %d keys were imported; run the import again, which is safe: %w", done.Written, found.keys, err)
 }
 
 // maxBadRows is how many bad rows are printed if they stop the import.
@@ -148,7 +170,7 @@ const maxBadRows = 20
 
 // checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
 func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
-	var found fileCheck
+	found := fileCheck{unit: "rows"}
 	r := f.reader(file)
 	p := a.newKeyProgress("checked")
 	defer p.end()
@@ -167,6 +189,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 		}
 		if err := f.prepare(&row); err == nil {
 			found.keys++
+			found.need.add(&row.Item)
 			p.set(int64(found.keys), 0)
 			continue
 		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
@@ -232,13 +255,17 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 		parts = append(parts, strconv.Itoa(r.Existed)+" existed")
 	}
 	if found.bad > 0 {
-		parts = append(parts, strconv.Itoa(found.bad)+" bad rows skipped")
+		parts = append(parts, strconv.Itoa(found.bad)+" bad "+found.unit+" skipped")
+	}
+	if found.expired > 0 {
+		parts = append(parts, strconv.Itoa(found.expired)+" expired meanwhile")
 	}
 	return a.printResult(struct {
 		Imported int    `json:"imported"`
 		Existed  int    `json:"existed"`
 		Skipped  int    `json:"skipped"`
+		Expired  int    `json:"expired,omitempty"`
 		Format   string `json:"format"`
 		DryRun   bool   `json:"dry_run,omitempty"`
-	}{r.Written, r.Existed, found.bad, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
+	}{r.Written, r.Existed, found.bad, found.expired, found.format, f.dryRun}, "%s (%s)\n", strings.Join(parts, ", "), found.format)
 }

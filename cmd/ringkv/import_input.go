@@ -43,15 +43,15 @@ func spool(ctx context.Context, pipe io.ReadCloser, dryRun bool) (*importInput, 
 	}
 	in, copyTo := &importInput{first: checked, close: closePipes}, io.Writer(unchecked)
 	if !dryRun {
-		file, err := os.CreateTemp("", "ringkv-import-")
+		file, remove, err := createSpool()
 		if err != nil {
 			closePipes()
-			return nil, &spoolError{err}
+			return nil, err
 		}
 		in.again, copyTo = file, io.MultiWriter(spoolWriter{file}, unchecked)
 		in.close = func() {
 			closePipes()
-			_, _ = file.Close(), os.Remove(file.Name())
+			remove()
 		}
 	}
 	go func() {
@@ -61,12 +61,23 @@ func spool(ctx context.Context, pipe io.ReadCloser, dryRun bool) (*importInput, 
 	return in, nil
 }
 
+// createSpool returns a temporary file. Where an open file can lose its name, a killed process leaves no data behind.
+func createSpool() (file *os.File, remove func(), err error) {
+	if file, err = os.CreateTemp("", "ringkv-import-"); err != nil {
+		return nil, nil, &spoolError{err}
+	}
+	if os.Remove(file.Name()) == nil {
+		return file, func() { _ = file.Close() }, nil
+	}
+	return file, func() { _, _ = file.Close(), os.Remove(file.Name()) }, nil
+}
+
 // spoolError is a failure of the temporary file, and not of the input.
 type spoolError struct{ err error }
 
 func (e *spoolError) Error() string {
-	return fmt.Sprintf("nothing was written: the input is copied to %s first: set TMPDIR to a directory that is writable and has room for it, "+
-		"or name a file: %v", os.TempDir(), e.err)
+	return fmt.Sprintf("nothing was written: the input is copied to %s first: set TMPDIR to a directory that is writable and has room for it: %v",
+		os.TempDir(), e.err)
 }
 
 func (e *spoolError) Unwrap() error { return e.err }

@@ -37,7 +37,7 @@ var layers = []string{
 	// Programs.
 	"internal/app/archive/target", "internal/app/archive", "internal/app/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
 	"cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units", "cmd/ringkv/process", "cmd/ringkv/internal/watchdog",
-	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv",
+	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource", "cmd/ringkv",
 }
 
 // testSupport are the trees that serve only tests. They may import any package, and the product imports none of them.
@@ -106,6 +106,7 @@ var vendors = []vendor{
 	{"filippo.io/age", []string{"internal/app/archive"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
+	{"github.com/redis/go-redis/v9", []string{"cmd/ringkv/internal/redissource"}},
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},

@@ -146,9 +146,14 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	} else if m.writesItems() {
 		return &codedError{code: exitUsage, err: errors.New("with --overwrite or --all-keys the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
+	backup, release, err := m.admitBackup(ctx, c, in)
+	defer release()
+	if err != nil {
+		return err
+	}
 	p := a.newProgress("restored")
 	p.total = length
-	report, err := m.send(ctx, c, io.TeeReader(in, p))
+	report, err := m.send(ctx, c, io.TeeReader(backup, p))
 	if p.end(); err != nil {
 		return err
 	}
@@ -170,6 +175,9 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		if ahead := time.Until(moment.Time); ahead > time.Second {
 			_, _ = fmt.Fprintf(a.stderr, "the moment is %v ahead of this machine's clock, so TTLs are not shortened\n", ahead.Round(time.Second))
 		}
+	}
+	if err := m.admitMoment(ctx, c, moment); err != nil {
+		return m.adviseMoment(err, f.at, moment)
 	}
 	var written archive.Contents
 	backup, w := io.Pipe()
@@ -195,7 +203,12 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
 		err = fmt.Errorf("%w\n%w", failed, err)
 	}
-	if m.isPartial() && strings.EqualFold(strings.TrimSpace(f.at), "latest") {
+	return m.adviseMoment(err, f.at, moment)
+}
+
+// adviseMoment adds to the error of a restore how to select the same moment again.
+func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
+	if m.isPartial() && strings.EqualFold(strings.TrimSpace(at), "latest") {
 		return fmt.Errorf("%w\nTo repeat the command, give --at %s: latest may be another moment by then", err, archive.FormatTime(moment.Time))
 	}
 	return err
