@@ -132,6 +132,7 @@ for _ in $(seq "$rounds"); do
 	both set "$requests" -t set
 	both set16 "$requests" -t set -P 16
 	both incr "$requests" INCR hot
+	both setpx "$requests" SET brief:__rand_int__ "$(printf "%0${value_bytes}d" 0)" PX 200
 done
 
 cat <<TABLES
@@ -141,6 +142,7 @@ cat <<TABLES
 | GET, in pipelines of 16 | $(cells ringkv-get16) | $(cells redis-get16) |
 | SET | $(cells ringkv-set) | $(cells redis-set) |
 | SET, in pipelines of 16 | $(cells ringkv-set16) | $(cells redis-set16) |
+| SET with PX 200 | $(cells ringkv-setpx) | $(cells redis-setpx) |
 | INCR of one key | $(cells ringkv-incr) | $(cells redis-incr) |
 | get over HTTP | $(cells http-get) | | |
 | put over HTTP | $(cells http-put) | | |

@@ -31,6 +31,7 @@ func (p *Partition) put(b engine.Batch, c *command.Command) (command.Result, err
 	rec := layout.Item{
 		Version:     p.meta.Revision,
 		ExpiresAt:   p.expiresAt(c, &old),
+		Punctual:    c.KeepTTL && old.Punctual,
 		ContentType: []byte(c.ContentType),
 		Length:      uint64(len(c.Value)),
 		Inline:      c.Value,

@@ -45,7 +45,7 @@ func (p *Partition) txnCost(data []byte) int {
 		if hasRanges(data) {
 			body += narrowingCost
 		}
-		return cost + recordCost(len(data), body, was)
+		return cost + p.overdueCost(data) + recordCost(len(data), body, was)
 	case command.KindSingle:
 		return cost + p.singleCost(data, was)
 	}
@@ -108,7 +108,7 @@ func (p *Partition) singleCost(data []byte, was int) int {
 	}
 	vote := max(branches[0].results, branches[1].results) + conditions*resultOverhead + 2*(command.MaxKeyBytes+resultOverhead)
 	cost := max(branches[0].writes, branches[1].writes) + recordCost(participants, vote, was) + idempotencyCost(participants)
-	return min(cost, engine.MaxApplyBytes+recordCost(participants, 0, was))
+	return min(cost+p.overdueCost(data), engine.MaxApplyBytes+recordCost(participants, 0, was))
 }
 
 // opsCost is an upper bound of what the operations of a branch write, and of their results, which are stored. Both sums

@@ -323,7 +323,7 @@ func (e *evaluation) touch(w *pendingWrite, op *command.TxnOp) error {
 		}
 		w.set(value)
 	}
-	w.keepTTL, w.ttl = false, op.TTL
+	w.keepTTL, w.ttl, w.punctual = false, op.TTL, op.Punctual
 	return nil
 }
 

@@ -24,6 +24,7 @@ import (
 type model struct {
 	items    map[string]storage.Item
 	stale    map[string]storage.Item
+	punctual map[string]bool // of the keys in items
 	horizon  layout.ExpiryThreshold
 	clock    command.Millis
 	revision command.Version
@@ -31,7 +32,7 @@ type model struct {
 }
 
 func newModel() *model {
-	return &model{items: map[string]storage.Item{}, stale: map[string]storage.Item{}}
+	return &model{items: map[string]storage.Item{}, stale: map[string]storage.Item{}, punctual: map[string]bool{}}
 }
 
 func (m *model) apply(c *command.Command) command.Result {
@@ -62,6 +63,7 @@ func (m *model) apply(c *command.Command) command.Result {
 		it.ExpiresAt = m.clock + c.TTL
 	}
 	m.set(it)
+	m.punctual[string(c.Key)] = exists && c.KeepTTL && m.punctual[string(c.Key)]
 	if exists {
 		return command.Result{Status: command.StatusReplaced, Version: m.revision}
 	}

@@ -27,8 +27,9 @@ type pendingWrite struct {
 	value   []byte // if written
 
 	// The new expiry time: that of old if keepTTL is set; otherwise ttl after the commit, none if ttl is 0.
-	keepTTL bool
-	ttl     command.Millis
+	keepTTL  bool
+	punctual bool // ttl is punctual, and counts from the vote instead
+	ttl      command.Millis
 	// contentType is that of old after an addition or a touch, and that of the operation after a put.
 	contentType []byte
 }
@@ -91,7 +92,7 @@ func (ws *pendingWrites) find(key []byte) (int, bool) {
 func (w *pendingWrite) put(op *command.TxnOp) {
 	w.keepTTL = op.KeepTTL && w.exists && w.keepTTL
 	if !op.KeepTTL || !w.exists {
-		w.ttl = op.TTL
+		w.ttl, w.punctual = op.TTL, op.Punctual
 	}
 	w.exists, w.written, w.value, w.contentType = true, true, op.Value, op.ContentType
 }
@@ -170,7 +171,7 @@ func (w *pendingWrite) expiresAt(clock command.Millis) command.Millis {
 func (w *pendingWrite) item(version command.Version, clock command.Millis) layout.Item {
 	return layout.Item{
 		Version: version, ExpiresAt: w.expiresAt(clock), ContentType: w.contentType, Length: uint64(len(w.value)), Inline: w.value,
-		Chunked: layout.IsChunked(uint64(len(w.value))),
+		Chunked: layout.IsChunked(uint64(len(w.value))), Punctual: w.punctual || w.keepTTL && w.old.Punctual,
 	}
 }
 

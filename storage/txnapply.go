@@ -24,6 +24,9 @@ type txnApplier struct {
 	rec       *txnRecord  // nil if the transaction is ABSENT or forgotten (GONE)
 	forgotten bool
 	closed    bool // its incarnation is closed: ABSENT counts as NO(∞)
+
+	clock       command.Millis // of the command; the partition clock may be ahead of it
+	overdueCost int            // upper bound of what expireOverdue has added to the batch
 }
 
 // applyTxn applies a command about a transaction.
@@ -62,7 +65,7 @@ func (p *Partition) dispatchTxn(b engine.Batch, c *command.Command, buf *prepare
 	case command.KindForget:
 		return p.forget(b, c.Txn)
 	}
-	a := txnApplier{p: p, b: b, t: c.Txn, buf: buf}
+	a := txnApplier{p: p, b: b, t: c.Txn, buf: buf, clock: c.Clock}
 	a.find()
 	switch c.Kind {
 	case command.KindPrepare:

@@ -301,7 +301,7 @@ func drawPrepare(t *rapid.T) *command.Prepare {
 		switch op.Kind {
 		case command.OpPut:
 			op.Value, op.KeepTTL = value.Draw(t, "value"), rapid.Bool().Draw(t, "keep")
-			op.TTL = command.Millis(rapid.Uint64().Draw(t, "ttl"))
+			op.TTL, op.Punctual = command.Millis(rapid.Uint64().Draw(t, "ttl")), rapid.Bool().Draw(t, "punctual")
 		case command.OpAdd:
 			op.By = rapid.Int64().Draw(t, "by")
 			op.Min = rapid.Ptr(rapid.Int64(), true).Draw(t, "min")

@@ -108,8 +108,9 @@ func (a *txnApplier) execute() (bool, error) {
 	if int(a.rec.cost)+responseCost(len(response)) > engine.MaxApplyBytes {
 		response = nil // it does not fit into the batch; the ack says so
 	}
+	votedAt := a.rec.votedAt
 	a.release()
-	return true, a.toCommitted(ev, a.t.Decision, response)
+	return true, a.toCommitted(ev, a.t.Decision, votedAt, response)
 }
 
 // ack acknowledges a commit. Its reason is ReasonTooLarge if the response did not fit into the batch: the same Commit again

@@ -19,8 +19,9 @@ type participant struct {
 	closed  map[ring.NodeID]uint32
 	forgot  map[ring.NodeID]uint32
 	tokens  map[[16]byte]*modelToken
-	fresh   bool   // the last command was judged, not answered from the record
-	ordered uint64 // counts what became YES
+	fresh   bool           // the last command was judged, not answered from the record
+	ordered uint64         // counts what became YES
+	stamp   command.Millis // of the last command
 }
 
 type modelTxn struct {
@@ -39,6 +40,7 @@ type modelTxn struct {
 	at       command.Ballot // of accepted
 	vote     *command.Vote  // COMMITTED
 	order    uint64
+	votedAt  command.Millis
 	final    command.Millis
 	lacking  bool // COMMITTED: its token has no answer
 }
@@ -67,7 +69,7 @@ func (m *participant) step(c *command.Command) command.Result {
 		return m.plain(c)
 	}
 	m.clock = max(m.clock, c.Clock)
-	m.fresh = false
+	m.fresh, m.stamp = false, c.Clock
 	t := c.Txn
 	passes := m.raise(t)
 	r := m.judge(c)
@@ -355,7 +357,7 @@ func (m *participant) execute(t *command.Txn, x *modelTxn) *command.TxnReply {
 		kept.Else.Failed = vote.Else.Failed
 	}
 	if branch != nil {
-		m.adopt(branch)
+		m.adopt(branch, x.votedAt)
 	}
 	y := &modelTxn{
 		attempt: t.Attempt, state: command.TxnCommitted, decision: t.Decision, protocol: x.protocol, home: x.home, part: x.part,

@@ -11,13 +11,22 @@ import (
 // modelBranch is the effect of a branch on the keys that it uses.
 type modelBranch struct {
 	items map[string]*storage.Item // nil: absent
+	ttls  map[string]command.TxnOp // the operation that has given a key its TTL, or none
 }
 
-func (m *participant) adopt(b *modelBranch) {
+func (m *participant) adopt(b *modelBranch, votedAt command.Millis) {
 	for key, it := range b.items {
 		_, was := m.items[key]
 		switch {
 		case it != nil:
+			if op, set := b.ttls[key]; set {
+				m.punctual[key] = op.Punctual
+			}
+			if op := b.ttls[key]; op.Punctual {
+				if it.ExpiresAt = votedAt + op.TTL; m.behind(*it) {
+					it.ExpiresAt = m.horizon.At + 2
+				}
+			}
 			m.set(*it)
 		case was:
 			m.remove(key)
@@ -47,7 +56,7 @@ func (m *participant) evaluate(p *command.Prepare, version command.Version) (v *
 }
 
 func (m *participant) execOps(ops []command.TxnOp, version command.Version) (*modelBranch, command.BranchVote) {
-	b := &modelBranch{items: map[string]*storage.Item{}}
+	b := &modelBranch{items: map[string]*storage.Item{}, ttls: map[string]command.TxnOp{}}
 	var vote command.BranchVote
 	for _, op := range ops {
 		if op.Range != nil {
@@ -70,6 +79,9 @@ func (m *participant) execOps(ops []command.TxnOp, version command.Version) (*mo
 		}
 		if op.Kind != command.OpGet && op.Kind != command.OpStat {
 			b.items[key] = next
+			if now == nil || !op.KeepTTL && op.Kind != command.OpAdd {
+				b.ttls[key] = op
+			}
 		}
 		if next != nil {
 			res.Exists, res.Version = true, next.Version

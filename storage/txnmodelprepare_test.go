@@ -26,10 +26,11 @@ func (m *participant) prepare(k command.Kind, t *command.Txn, x *modelTxn, close
 		m.toNo(t, x, a, why)
 		return &command.TxnReply{Kind: command.ReplyNo, Attempt: a, Reason: why, Response: answer}
 	}
+	m.expireOverdue(part)
 	m.ordered++
 	y := &modelTxn{
 		attempt: a, state: command.TxnYes, protocol: part.Protocol, home: t.Primary, part: part, version: m.revision + 1,
-		order: m.ordered,
+		order: m.ordered, votedAt: m.clock,
 	}
 	m.txns[t.ID] = y
 	vote, then, otherwise := m.evaluate(part, y.version)
@@ -50,6 +51,20 @@ func (m *participant) prepare(k command.Kind, t *command.Txn, x *modelTxn, close
 		m.revision++
 	}
 	return m.execute(&command.Txn{ID: t.ID, Attempt: a, Decision: d}, y)
+}
+
+// expireOverdue removes the punctual keys past their deadlines that p may write, unless it has read them.
+func (m *participant) expireOverdue(p *command.Prepare) {
+	for _, op := range slices.Concat(p.Then, p.Else) {
+		key := string(op.Key)
+		it, exists := m.items[key]
+		read := slices.ContainsFunc(p.If, func(c command.TxnCondition) bool {
+			return string(c.Key) == key && c.Test == command.TestVersion && c.Want == it.Version
+		})
+		if exists && m.punctual[key] && it.ExpiresAt <= m.stamp && op.Range == nil && op.Kind != command.OpGet && !read {
+			m.remove(key)
+		}
+	}
 }
 
 func tokenOf(p *command.Prepare) (key [16]byte) {

@@ -28,7 +28,8 @@ type drawer struct {
 	clock command.Millis
 	last  command.Txn // its ID and Attempt are often taken again
 
-	ranges bool // keys have a tag, and transactions have ranges
+	ranges   bool // keys have a tag, and transactions have ranges
+	punctual bool // the first command gives all keys punctual TTLs, and each transaction ends with such a put
 }
 
 func newDrawer() *drawer { return &drawer{parts: map[command.TxnID]*command.Prepare{}} }
@@ -54,6 +55,9 @@ func (w *drawer) part(t *rapid.T, id command.TxnID) *command.Prepare {
 	}
 	for i := range rapid.IntRange(0, 3).Draw(t, "then") {
 		p.Then = append(p.Then, drawOp(t, uint32(i)))
+	}
+	if w.punctual {
+		p.Then = append(p.Then, drawPunctualPut(t, uint32(len(p.Then))))
 	}
 	if p.HasElse = rapid.IntRange(0, 3).Draw(t, "else?") == 0; p.HasElse {
 		for i := range rapid.IntRange(0, 2).Draw(t, "else") {
@@ -122,16 +126,20 @@ func drawOp(t *rapid.T, index uint32) command.TxnOp {
 			op.Max = new(int64(rapid.IntRange(0, 2).Draw(t, "max")))
 		}
 	}
+	op.Punctual = op.TTL != 0 && op.Kind != command.OpAdd && rapid.Bool().Draw(t, "punctual")
 	return op
 }
 
 // command draws any command. There are so few transactions that most conflict with others and repeat themselves.
 func (w *drawer) command(t *rapid.T) *command.Command {
+	if w.punctual && len(w.parts) == 0 {
+		return w.putAllPunctual(t)
+	}
 	w.clock += command.Millis(rapid.SampledFrom([]int{0, 0, 0, 1, 3, 0, 0, int(storage.PastDecisionTTL),
 		int(storage.IdempotencyTTL)}).Draw(t, "pass"))
 	kind := command.Kind(rapid.SampledFrom([]int{1, 2, 3, 4, 4, 4, 4, 5, 5, 6, 7, 8, 9, 10, 10, 10, 11, 11, 12, 13, 14, 15, 3,
 		21}).Draw(t, "kind"))
-	if w.ranges && rapid.IntRange(0, 4).Draw(t, "busy?") < 4 {
+	if (w.ranges || w.punctual) && rapid.IntRange(0, 4).Draw(t, "busy?") < 4 {
 		kind = busyKind(t)
 	}
 	c := &command.Command{Kind: kind, Clock: w.clock}

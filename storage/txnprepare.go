@@ -34,7 +34,7 @@ func (a *txnApplier) prepare(level feature.Level) (*command.TxnReply, error) {
 	d := a.buf
 	d.ranges = d.prepare.HasRanges()
 	d.collectLocks()
-	no, err := a.objection(d.prepare, d.locks)
+	no, err := a.admit(d.prepare, d.locks)
 	if err != nil || no != nil {
 		return a.voteNo(no, err)
 	}
@@ -69,7 +69,7 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	if a.p.locks.Len() > 0 {
 		a.buf.collectLocks() // a single holds no locks, but it must not conflict with those of others
 	}
-	no, err := a.objection(ev.prepare, a.buf.locks)
+	no, err := a.admit(ev.prepare, a.buf.locks)
 	if err != nil || no != nil {
 		return a.voteNo(no, err)
 	}
@@ -93,7 +93,15 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	rec.protocol = ev.prepare.Protocol
 	r := a.reply(command.ReplyCommitted)
 	r.Decision, r.Vote = d, &ev.vote
-	return r, a.toCommitted(ev, d, nil)
+	return r, a.toCommitted(ev, d, a.p.meta.Clock, nil)
+}
+
+// admit makes the keys of a Prepare ready for its evaluation, or returns a refusal.
+func (a *txnApplier) admit(prepare *command.Prepare, locks []locktable.Lock) (*command.TxnReply, error) {
+	if no, err := a.objection(prepare, locks); no != nil || err != nil {
+		return no, err
+	}
+	return a.expireOverdue(prepare)
 }
 
 // objection returns why the Prepare cannot be prepared, nil if it can.

@@ -24,14 +24,14 @@ func hasRanges(data []byte) (found bool) {
 	return found
 }
 
-// crowdedOut reports whether an attempt with ranges, which adds cost to the batch, does not fit beside the expiries that its
-// earlier attempt has deferred. It gets NO(conflict) then. That ends the deferrals, so the next attempt fits.
+// crowdedOut reports whether an attempt with ranges or overdue keys, which adds cost to the batch, does not fit beside the expiries of
+// those keys and the ones that its earlier attempt has deferred. It gets NO(conflict) then. That ends the deferrals, so the next attempt fits.
 func (a *txnApplier) crowdedOut(cost int) bool {
-	if !a.buf.ranges {
+	if !a.buf.ranges && a.overdueCost == 0 {
 		return false
 	}
-	deferred := a.p.deferredCost(a.rec)
-	return deferred > 0 && cost+deferred > engine.MaxApplyBytes
+	expiries := a.p.deferredCost(a.rec) + a.overdueCost
+	return expiries > 0 && cost+expiries > engine.MaxApplyBytes
 }
 
 // deferredInRanges returns the deferred keys in the ranges that r holds, in any order.

@@ -25,6 +25,7 @@ type txnRecord struct {
 	order    uint64           // YES: index of the entry with the vote
 	version  command.Version  // YES: reserved for its writes; 0 if it writes nothing
 	cost     uint64           // YES: upper bound of what its Commit adds to a batch, without the response
+	votedAt  command.Millis   // YES that sets a punctual TTL: the partition clock at the vote
 	acceptor acceptor         // YES in 3pc
 	body     uint64           // length of the body, 0 if none
 	stored   bool             // the engine has the record
@@ -68,12 +69,14 @@ const txnFormat = 2
 const (
 	txnLacksResponse = 1 << iota
 	txnAcceptor
-	txnFlags = txnLacksResponse | txnAcceptor
+	txnVotedAt // since level 12
+	txnFlags   = txnLacksResponse | txnAcceptor | txnVotedAt
 )
 
 // appendTxnRecord appends the encoding of r without the body.
 func appendTxnRecord(dst []byte, r *txnRecord) []byte {
-	flags := codec.BoolByte(r.lacksResponse())*txnLacksResponse | codec.BoolByte(r.acceptor != acceptor{})*txnAcceptor
+	flags := codec.BoolByte(r.lacksResponse())*txnLacksResponse | codec.BoolByte(r.acceptor != acceptor{})*txnAcceptor |
+		codec.BoolByte(r.votedAt != 0)*txnVotedAt
 	dst = append(dst, txnFormat, flags, byte(r.state), byte(r.protocol), byte(r.reason), byte(r.decision))
 	for _, v := range [...]uint64{
 		uint64(r.attempt), uint64(r.primary), r.order, uint64(r.version), r.cost,
@@ -86,6 +89,9 @@ func appendTxnRecord(dst []byte, r *txnRecord) []byte {
 	}
 	if flags&txnLacksResponse != 0 {
 		dst = command.AppendInDoubtTxn(append(dst, r.idempotencyHash[:]...), r.inDoubt)
+	}
+	if flags&txnVotedAt != 0 {
+		dst = binary.AppendUvarint(dst, uint64(r.votedAt))
 	}
 	return binary.AppendUvarint(dst, r.body)
 }
@@ -119,6 +125,9 @@ func decodeTxnRecord(id command.TxnID, value []byte) (r txnRecord, inline []byte
 	if flags&txnLacksResponse != 0 {
 		d.Fixed(r.idempotencyHash[:])
 		r.inDoubt = d.InDoubtTxn()
+	}
+	if flags&txnVotedAt != 0 {
+		r.votedAt = command.Millis(d.Uvarint())
 	}
 	r.body = d.Uvarint()
 	if !r.chunked() {

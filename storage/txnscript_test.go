@@ -21,7 +21,7 @@ import (
 //
 //	prepare|single t=NODE.INC.SEQ [a=ATTEMPT] [proto=auto|2pc|3pc] [in=(1,9)] [q=2] [mark=L] [token=K body=B] [deny=REASON] …
 //	if KEY exists|absent|version=V|value=V|token=N
-//	then|else get KEY | put KEY VALUE [ttl=MS] [keepttl] | delete KEY | add KEY N [min=N] [max=N]
+//	then|else get KEY | put KEY VALUE [ttl=MS] [keepttl] [punctual] | delete KEY | add KEY N [min=N] [max=N]
 //	if PREFIX count OPTIONS; then|else list|delete-range PREFIX OPTIONS (see parseRange)
 //
 //	refuse|decide|propose|inquire|commit|abort t=… [a=…] [home=P] [branch=then|else|nothing|abort] [ballot=R.NODE.NONCE]
@@ -229,6 +229,8 @@ func parseOp(t *testing.T, f []string, index int) command.TxnOp {
 		switch name {
 		case "ttl":
 			op.TTL = command.Millis(mustInt(t, value))
+		case "punctual":
+			op.Punctual = true
 		case "keepttl":
 			op.KeepTTL = true
 		case "type":

@@ -30,7 +30,7 @@ func (a *txnApplier) release() {
 	a.p.leases.LocksReleased()
 	clear(r.locks)
 	r.inDoubt, r.locks, r.buf = nil, r.locks[:0], nil
-	r.acceptor, r.version, r.cost, r.order = acceptor{}, 0, 0, 0
+	r.acceptor, r.version, r.cost, r.order, r.votedAt = acceptor{}, 0, 0, 0, 0
 }
 
 // toNo changes the record to NO for an attempt, Sealed for all attempts. Sealing a NO keeps its reason.
@@ -57,6 +57,9 @@ func (a *txnApplier) toYes(cost int) error {
 	p.meta.Revision = max(p.meta.Revision, d.version)
 	r.attempt, r.state, r.protocol, r.reason = a.t.Attempt, command.TxnYes, d.prepare.Protocol, command.ReasonNone
 	r.version, r.cost, r.order = d.version, uint64(cost), p.meta.Applied
+	if setsPunctualTTL(d.prepare) {
+		r.votedAt = p.meta.Clock
+	}
 	r.inDoubt = newInDoubt(r.id, r.attempt, r.primary, d.prepare)
 	r.locks = p.locks.Acquire(r.inDoubt, d.locks, r.locks)
 	p.txns.addYes(r)
@@ -71,9 +74,9 @@ func (a *txnApplier) toYes(cost int) error {
 
 // toCommitted executes decision d, which ev has evaluated, and stores what later commands may ask for. The locks are released
 // before.
-func (a *txnApplier) toCommitted(ev *evaluation, d command.Decision, response []byte) error {
+func (a *txnApplier) toCommitted(ev *evaluation, d command.Decision, votedAt command.Millis, response []byte) error {
 	r, p := a.rec, a.p
-	if err := p.writeAll(a.b, ev.writes(d), ev.version); err != nil {
+	if err := p.writeAll(a.b, ev.writes(d), ev.version, votedAt); err != nil {
 		return err
 	}
 	was := r.chunkCount()
@@ -92,7 +95,7 @@ func (a *txnApplier) toCommitted(ev *evaluation, d command.Decision, response []
 
 // writeAll executes the writes of a branch. Changed keys get the version that the vote reserved. A deletion gets a new version,
 // so that absent keys have a fresh one too (R10).
-func (p *Partition) writeAll(b engine.Batch, writes []pendingWrite, version command.Version) error {
+func (p *Partition) writeAll(b engine.Batch, writes []pendingWrite, version command.Version, votedAt command.Millis) error {
 	for i := range writes {
 		w := &writes[i]
 		if !w.changes() {
@@ -105,6 +108,9 @@ func (p *Partition) writeAll(b engine.Batch, writes []pendingWrite, version comm
 			continue
 		}
 		rec := w.item(version, p.meta.Clock)
+		if w.punctual {
+			rec.ExpiresAt = p.punctualDeadline(w.key, votedAt, w.ttl)
+		}
 		if err := p.replace(b, w.key, &w.old, &rec); err != nil {
 			return err
 		}

@@ -36,10 +36,10 @@ func (s *redisStore) Read(ctx context.Context, keys [][]byte) ([]txn.Item, error
 	case s.restoring():
 		return nil, api.ErrRestoring
 	case len(keys) > 1:
-		items, err := s.reader.ReadItems(ctx, keys)
+		items, err := s.readOnTime(ctx, keys, s.reader.ReadItems)
 		return items, s.txnError(err, true)
 	}
-	it, err := s.get(ctx, keys[0], api.Linearizable)
+	it, err := s.getOnTime(ctx, keys[0])
 	return []txn.Item{it}, err
 }
 
@@ -70,7 +70,7 @@ func (s *redisStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, e
 	if s.restoring() {
 		return nil, api.ErrRestoring
 	}
-	items, err := s.reader.ReadItemsApart(ctx, keys)
+	items, err := s.readOnTime(ctx, keys, s.reader.ReadItemsApart)
 	return items, s.txnError(err, true)
 }
 
@@ -90,6 +90,7 @@ func (s *redisStore) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome
 	if s.restoring() {
 		return nil, api.ErrRestoring
 	}
+	s.markPunctual(r.Then)
 	out, err := s.txns.Transact(ctx, r)
 	return out, s.txnError(err, changesNothing(r))
 }
@@ -107,6 +108,7 @@ func (s *redisStore) List(ctx context.Context, prefix, start []byte, limit int) 
 	if q.End != nil && bytes.Compare(page.Next, q.End) >= 0 {
 		page.Next = nil
 	}
+	page.Items = s.listOnTime(ctx, page.Items)
 	keys = convert(page.Items, func(it *Item) keyspace.Listed { return keyspace.Listed{Key: it.Key, ContentType: it.ContentType} })
 	return keys, page.Next, s.readError(err)
 }

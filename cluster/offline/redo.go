@@ -102,7 +102,7 @@ func (p *patcher) redoWrite(r engine.Reader, c *command.Command, followed bool, 
 	item := layout.Item{Version: version, ContentType: []byte(c.ContentType)}
 	switch {
 	case c.KeepTTL:
-		item.ExpiresAt = old.ExpiresAt
+		item.ExpiresAt, item.Punctual = old.ExpiresAt, old.Punctual
 	case c.TTL != 0:
 		item.ExpiresAt = c.Clock + c.TTL
 	}

@@ -87,6 +87,7 @@ func (d *dataset) encodeOp(in sortedmap.Op) command.TxnOp {
 		op := putOf(key, []byte(in.Value))
 		if in.TTL > 0 {
 			op.TTL = command.Millis(in.TTL/time.Millisecond) + 1 // like package server
+			op.Punctual = op.TTL%2 == 0                          // half of them, like its Redis port
 		}
 		return op
 	case in.Kind == sortedmap.OpDelete:

@@ -57,4 +57,5 @@ const (
 
 	SortedSets     Level = 12 // older Redis ports would serve a sorted set as a string
 	RedisDatabases Level = 12 // older Redis ports would list and flush the keys of databases 1 to 15 with those of database 0
+	PunctualTTLs   Level = 12 // TTLs of the Redis port: a transaction that comes after the deadline lets the key expire
 )

@@ -11,6 +11,7 @@ const (
 	opTTL         = 1 << 0 // put, touch
 	opKeepTTL     = 1 << 1 // put
 	opContentType = 1 << 2 // put, since level 2
+	opPunctual    = 1 << 3 // put, touch, since level 12
 	opMin         = 1 << 0 // add
 	opMax         = 1 << 1 // add
 	opAddTTL      = 1 << 2 // add, since level 2
@@ -79,7 +80,7 @@ func appendTxnOp(dst []byte, op *TxnOp) []byte {
 	case OpAdd:
 		return appendAddOp(dst, op)
 	case OpTouch:
-		return appendOptional(append(dst, codec.BoolByte(op.TTL != 0)*opTTL), op.TTL)
+		return appendOptional(append(dst, ttlFlags(op)), op.TTL)
 	case OpList, OpDeleteRange:
 		return appendRangeOp(dst, op)
 	}
@@ -96,7 +97,7 @@ func (d *Decoder) txnOp(op *TxnOp) {
 	case OpAdd:
 		d.addOp(op)
 	case OpTouch:
-		op.TTL = d.optionalTTL(d.Flags(opTTL)&opTTL != 0)
+		d.opTTL(op, d.Flags(opTTL|opPunctual))
 	case OpList, OpDeleteRange:
 		op.Range = d.rangeOp(op.Kind)
 	case OpGet, OpInspect, OpDelete, OpStat:
@@ -105,8 +106,17 @@ func (d *Decoder) txnOp(op *TxnOp) {
 	}
 }
 
+// ttlFlags returns the flags for the TTL of a put or a touch.
+func ttlFlags(op *TxnOp) byte {
+	return codec.BoolByte(op.TTL != 0)*opTTL | codec.BoolByte(op.Punctual)*opPunctual
+}
+
+func (d *Decoder) opTTL(op *TxnOp, flags byte) {
+	op.TTL, op.Punctual = d.optionalTTL(flags&opTTL != 0), flags&opPunctual != 0
+}
+
 func appendPutOp(dst []byte, op *TxnOp) []byte {
-	dst = append(dst, codec.BoolByte(op.TTL != 0)*opTTL|codec.BoolByte(op.KeepTTL)*opKeepTTL|
+	dst = append(dst, ttlFlags(op)|codec.BoolByte(op.KeepTTL)*opKeepTTL|
 		codec.BoolByte(len(op.ContentType) > 0)*opContentType)
 	dst = appendOptional(dst, op.TTL)
 	if len(op.ContentType) > 0 {
@@ -136,9 +146,9 @@ func (d *Decoder) optionalTTL(there bool) Millis {
 }
 
 func (d *Decoder) putOp(op *TxnOp) {
-	flags := d.Flags(opFlags)
+	flags := d.Flags(opFlags | opPunctual)
 	op.KeepTTL = flags&opKeepTTL != 0
-	op.TTL = d.optionalTTL(flags&opTTL != 0)
+	d.opTTL(op, flags)
 	if flags&opContentType != 0 {
 		op.ContentType = d.NonEmpty()
 	}

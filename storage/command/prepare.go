@@ -70,6 +70,9 @@ func OpsLevel(ops []TxnOp) feature.Level {
 		if len(op.ContentType) > 0 || op.Kind == OpAdd && op.TTL != 0 {
 			level = max(level, feature.RicherTxns)
 		}
+		if op.Punctual {
+			level = max(level, feature.PunctualTTLs)
+		}
 	}
 	return level
 }

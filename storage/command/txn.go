@@ -151,6 +151,7 @@ type TxnOp struct {
 	Value       []byte // put
 	TTL         Millis // put, touch: 0 means no expiry; add: of a key that was absent, since level 2
 	KeepTTL     bool   // put
+	Punctual    bool   // put, touch: TTL counts from the vote, and ends without slack; since level 12
 	ContentType []byte // put, since level 2
 	By          int64  // add
 	Min         *int64 // add: inclusive; nil means no bound

@@ -96,7 +96,8 @@ func (p *Prepare) validProtocol(k Kind) bool {
 }
 
 func (op *TxnOp) valid() bool {
-	return validKey(op.Key) && len(op.Value) <= MaxValueBytes && len(op.ContentType) <= MaxContentTypeBytes && op.TTL <= MaxTTL && !(op.KeepTTL && op.TTL != 0)
+	return validKey(op.Key) && len(op.Value) <= MaxValueBytes && len(op.ContentType) <= MaxContentTypeBytes &&
+		op.TTL <= MaxTTL && !(op.KeepTTL && op.TTL != 0) && !(op.Punctual && op.TTL == 0)
 }
 
 // validLease reports whether a command about a lease is within the limits.

@@ -14,8 +14,9 @@ import (
 const (
 	itemExpires = 1 << iota
 	itemContentType
-	itemChunked // the value is in BucketItemChunk, and the item has its length
-	itemFlags   = itemExpires | itemContentType | itemChunked
+	itemChunked  // the value is in BucketItemChunk, and the item has its length
+	itemPunctual // since level 12
+	itemFlags    = itemExpires | itemContentType | itemChunked | itemPunctual
 )
 
 // Item is the record of a key. Inline and ContentType alias the stored bytes.
@@ -23,6 +24,7 @@ type Item struct {
 	Version     command.Version
 	ExpiresAt   command.Millis
 	ContentType []byte
+	Punctual    bool   // a transaction that comes at ExpiresAt or later lets the key expire
 	Chunked     bool   // the value is stored in chunks
 	Length      uint64 // length of the value
 	Inline      []byte // the value, unless it is chunked
@@ -60,7 +62,7 @@ func DecodeItem(b []byte) (Item, error) {
 	flags := d.Flags(itemFlags)
 	r := Item{Version: command.Version(d.Uvarint()), Chunked: flags&itemChunked != 0}
 	if flags&itemExpires != 0 {
-		r.ExpiresAt = command.Millis(d.Uvarint())
+		r.ExpiresAt, r.Punctual = command.Millis(d.Uvarint()), flags&itemPunctual != 0
 	}
 	if flags&itemContentType != 0 {
 		r.ContentType = d.Bytes()
@@ -84,7 +86,7 @@ func DecodeItemHead(head []byte, omitted int) (r Item, ok bool) {
 	flags := d.Flags(itemFlags)
 	r.Version = command.Version(d.Uvarint())
 	if flags&itemExpires != 0 {
-		r.ExpiresAt = command.Millis(d.Uvarint())
+		r.ExpiresAt, r.Punctual = command.Millis(d.Uvarint()), flags&itemPunctual != 0
 	}
 	contentType := uint64(0)
 	if flags&itemContentType != 0 {
@@ -103,7 +105,7 @@ func DecodeItemHead(head []byte, omitted int) (r Item, ok bool) {
 func AppendItem(dst []byte, r *Item) []byte {
 	var flags byte
 	if r.ExpiresAt != 0 {
-		flags |= itemExpires
+		flags |= itemExpires | codec.BoolByte(r.Punctual)*itemPunctual
 	}
 	if len(r.ContentType) > 0 {
 		flags |= itemContentType

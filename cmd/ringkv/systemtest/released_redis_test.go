@@ -107,3 +107,11 @@ func wantNoSortedSet(f *fleet.Fleet) {
 		checkRedisValues(f.T, f, p.Redis, &record{Redis: map[string]string{"GET redis:sorted": "$-1\r\n"}})
 	}
 }
+
+// wantRedisTTLs sets a TTL through each node of a mixed cluster. An older replica could not apply a punctual one.
+func wantRedisTTLs(f *fleet.Fleet) {
+	f.T.Helper()
+	for _, p := range f.Nodes {
+		f.Eventually(p.Name+" sets a TTL", func() bool { return redisReply(f, p.Redis, "SETEX redis:ttl:"+p.Name+" 3600 v") == "+OK\r\n" })
+	}
+}

@@ -68,6 +68,7 @@ func upgradeFrom(t *testing.T, commit string) {
 				l.require(transfers)
 				if commit == release.Latest {
 					wantNoSortedSet(f)
+					wantRedisTTLs(f)
 				}
 			}
 			l.Rush()

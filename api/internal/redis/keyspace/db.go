@@ -43,6 +43,9 @@ type Store interface {
 	// Reserve has the leaders delay other writers of distinct keys until release is called, or for a limited time. The items may be
 	// outdated. They are nil if nothing was reserved.
 	Reserve(ctx context.Context, keys [][]byte) (items []txn.Item, release func())
+	// Expire lets those of some keys expire that are past a deadline of this port, and returns the keys that it has found absent. Read,
+	// ReadEach and List do that by themselves, and so does Transact for the keys that it may write without comparing their versions.
+	Expire(ctx context.Context, keys [][]byte) (absent map[string]bool)
 	// Partition returns the partition of a key, or any while the node does not know it.
 	Partition(key []byte) ring.PartitionID
 	// Transact runs a transaction.

@@ -14,9 +14,13 @@ import (
 type reservation struct {
 	keys    [][]byte
 	items   []txn.Item    // nil if nothing is reserved
+	read    time.Time     // the leaders have read items no earlier
 	ready   chan struct{} // closed when items is set
 	release func()        // ends the call or the reservation, and its goroutine
 }
+
+// answerTime is more than a leader's answer travels in a healthy cluster. After a slower one a round may see a key for that much too long.
+const answerTime = 200 * time.Millisecond
 
 func (db *DB) newReservation(ctx context.Context, keys [][]byte) *reservation {
 	var pool *budget.Pool
@@ -24,17 +28,40 @@ func (db *DB) newReservation(ctx context.Context, keys [][]byte) *reservation {
 		pool = claim.Pool
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*Timeout)
-	r := &reservation{keys: keys, ready: make(chan struct{}), release: cancel}
+	r := &reservation{keys: keys, read: time.Now(), ready: make(chan struct{}), release: cancel}
 	go func() {
 		ctx := budget.NewContext(ctx, pool)
 		defer ctx.Claim.Release()
 		items, release := db.store.Reserve(ctx, keys)
 		defer release()
 		r.items = items
+		if time.Since(r.read) > answerTime && !db.spread(keys) { // the rest was the wait for its turn
+			r.read = time.Now().Add(-answerTime)
+		}
 		close(r.ready)
 		<-ctx.Done()
 	}()
 	return r
+}
+
+// dropExpired removes the items whose deadlines have passed by now. The conditions of a commit would not notice that.
+func (db *DB) dropExpired(ctx context.Context, r *reservation) {
+	age := time.Since(r.read) + time.Millisecond // the partition clock is rounded down
+	var due [][]byte
+	for i := range r.items {
+		if ttl := r.items[i].TTL; ttl != 0 && ttl <= age {
+			due = append(due, r.keys[i])
+		}
+	}
+	if len(due) == 0 {
+		return
+	}
+	absent := db.store.Expire(ctx, due)
+	for i := range r.items {
+		if absent[string(r.keys[i])] {
+			r.items[i] = txn.Item{}
+		}
+	}
 }
 
 // longQueue is the number of tasks that makes a key a bottleneck, if they wait for nothing but it.

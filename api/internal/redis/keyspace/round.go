@@ -42,7 +42,8 @@ type round struct {
 // lead runs one round of t. If t has no results afterwards, it must lead another, after it has taken turns on the returned keys.
 func (db *DB) lead(t *task) (turns [][]byte) {
 	r := &round{db: db, first: t, apart: t.mayWrite || len(t.turns)+len(t.lost) > 0}
-	switch held, ok := db.reserve(t); {
+	held, ok := db.reserve(t)
+	switch {
 	case !ok:
 		t.fail(errContended)
 		return nil
@@ -54,6 +55,9 @@ func (db *DB) lead(t *task) (turns [][]byte) {
 	ctx, cancel := r.gather()
 	defer cancel()
 	defer db.queues.giveBack(r.followers)
+	if held != nil {
+		db.dropExpired(ctx, held)
+	}
 	if len(t.turns)+len(r.reserved) == 0 && t.mayWrite {
 		return r.explore(ctx)
 	}

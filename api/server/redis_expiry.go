@@ -1,0 +1,149 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/txn"
+)
+
+// The Redis port sets punctual TTLs. The state machine lets such a key expire when a transaction comes for it after its deadline. A read
+// has no log entry, so one that meets a key without time left sends such a transaction.
+
+const (
+	// expiryKeys limits the keys of one such transaction. Each takes a condition and two operations.
+	expiryKeys = 256
+	// parallelExpiries limits the transactions that one read has in flight.
+	parallelExpiries = 256
+)
+
+func (s *redisStore) punctual() bool { return s.Level() >= feature.PunctualTTLs }
+
+// markPunctual makes the TTLs of puts and touches punctual, if all nodes understand that.
+func (s *redisStore) markPunctual(ops []command.TxnOp) {
+	for i := range ops {
+		if op := &ops[i]; op.TTL != 0 && op.Kind != command.OpAdd && !op.Punctual && s.punctual() {
+			op.Punctual = true
+		}
+	}
+}
+
+// isDue reports whether a key may have passed its deadline. Reads report a TTL of at least 1 ms.
+func isDue(ttl time.Duration) bool { return ttl == time.Millisecond }
+
+// dueKeys returns those of keys whose items may have passed their deadlines.
+func dueKeys(keys [][]byte, items []txn.Item) (due [][]byte) {
+	for i := range items {
+		if isDue(items[i].TTL) {
+			due = append(due, keys[i])
+		}
+	}
+	return due
+}
+
+// readOnTime returns the result of read without the punctual keys whose deadlines had passed at the call. One more read is enough for that:
+// the other keys still had time during the first.
+func (s *redisStore) readOnTime(
+	ctx context.Context, keys [][]byte, read func(context.Context, [][]byte) ([]txn.Item, error),
+) ([]txn.Item, error) {
+	claim := budget.Of(ctx)
+	before := claim.Bytes()
+	items, err := read(ctx, keys)
+	due := dueKeys(keys, items)
+	if err != nil || len(due) == 0 || !s.punctual() {
+		return items, err
+	}
+	claim.Reuse(before)
+	s.Expire(ctx, due)
+	return read(ctx, keys)
+}
+
+// getOnTime is readOnTime for one key. It needs no second read if the transaction has found the key absent.
+func (s *redisStore) getOnTime(ctx context.Context, key []byte) (txn.Item, error) {
+	it, err := s.get(ctx, key, api.Linearizable)
+	if err != nil || !isDue(it.TTL) || !s.punctual() {
+		return it, err
+	}
+	if s.Expire(ctx, [][]byte{key})[string(key)] {
+		return txn.Item{}, nil
+	}
+	return s.get(ctx, key, api.Linearizable)
+}
+
+// listOnTime removes from a page the punctual keys whose deadlines have passed.
+func (s *redisStore) listOnTime(ctx context.Context, items []Item) []Item {
+	var due [][]byte
+	for i := range items {
+		if isDue(items[i].TTL) {
+			due = append(due, items[i].Key)
+		}
+	}
+	absent := s.Expire(ctx, due)
+	return slices.DeleteFunc(items, func(it Item) bool { return absent[string(it.Key)] })
+}
+
+// Expire sends transactions of one partition each, so they hold no locks, and the readers of a key do not conflict. They get half of the
+// time, and may fail: a partition that takes no entries, as on full disks, must still be readable.
+func (s *redisStore) Expire(ctx context.Context, keys [][]byte) map[string]bool {
+	if len(keys) == 0 || !s.punctual() {
+		return nil
+	}
+	deadline, _ := ctx.Deadline()
+	timeout := max(time.Until(deadline)/2, time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	parts := s.expiryParts(keys)
+	results := make([][]command.OpResult, len(parts))
+	var group errgroup.Group
+	group.SetLimit(parallelExpiries)
+	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
+		group.Go(func() error {
+			out, err := s.txns.Transact(ctx, statRequest(parts[i], timeout))
+			if err == nil {
+				results[i] = out.Results
+			}
+			return err
+		})
+	}
+	_ = group.Wait() // those keys expire late
+	absent := make(map[string]bool, len(keys))
+	for i := range results {
+		for k := range results[i] {
+			absent[string(parts[i][k])] = !results[i][k].Exists
+		}
+	}
+	return absent
+}
+
+// expiryParts returns the keys of each transaction.
+func (s *redisStore) expiryParts(keys [][]byte) (parts [][][]byte) {
+	byPartition := make(map[ring.PartitionID][][]byte)
+	for _, key := range keys {
+		p := s.Partition(key)
+		byPartition[p] = append(byPartition[p], key)
+	}
+	for _, keys := range byPartition {
+		parts = slices.AppendSeq(parts, slices.Chunk(keys, expiryKeys))
+	}
+	return parts
+}
+
+// statRequest returns a transaction that needs exclusive locks on keys, and writes nothing. Both branches do the same. The conditions let it
+// pass a reservation of this node, whose holder may be the reader.
+func statRequest(keys [][]byte, timeout time.Duration) *txn.Request {
+	r := &txn.Request{HasElse: true, Timeout: timeout}
+	for _, key := range keys {
+		r.If = append(r.If, command.TxnCondition{Test: command.TestAbsent, Key: key})
+		r.Then = append(r.Then, command.TxnOp{Kind: command.OpStat, Key: key})
+	}
+	r.Else = r.Then
+	return r
+}
