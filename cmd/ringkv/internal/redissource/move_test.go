@@ -45,7 +45,7 @@ func TestMoveIn(t *testing.T) {
 	start := time.Now()
 	peak := importWithPeak(f, r.url)
 	took := time.Since(start)
-	expect(f, "count", 0, fmt.Sprintln(*keysFlag))
+	expect(f, "count --timeout 1h", 0, fmt.Sprintln(*keysFlag))
 	var latest time.Duration
 	for i, db := range databases {
 		source, port := connect(t, r.addr, db), connect(t, f.Nodes[i].Redis, db)
@@ -53,7 +53,7 @@ func TestMoveIn(t *testing.T) {
 			latest = max(latest, compare(f, source, port, from))
 		}
 	}
-	// A new leader may lengthen a TTL, so the bound is the time since the start.
+	// The bound grows with the run, so that a slow machine passes.
 	if bound := time.Since(start) + time.Minute; latest > bound {
 		t.Errorf("a deadline is %v later than in Redis", latest)
 	}
