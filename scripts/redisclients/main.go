@@ -1,4 +1,4 @@
-// Command redisclients uses go-redis, redsync and redis_rate as their manuals do, against the Redis port at the given address. It exits
+// Command redisclients uses go-redis, and Go libraries for locks, limits and sessions, against the Redis port at the given address. It exits
 // with 1 at the first wrong result. TestRedisPrograms in cmd/ringkv/systemtest runs it, and the other programs of this directory.
 package main
 
@@ -10,9 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-redis/redis_rate/v10"
-	"github.com/go-redsync/redsync/v4"
-	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -22,8 +19,11 @@ func main() {
 	c := redis.NewClient(&redis.Options{Addr: os.Args[1]})
 	commands(ctx, c)
 	transactions(ctx, c)
-	locks(ctx, c)
-	rateLimits(ctx, c)
+	useRedsync(ctx, c)
+	useRedislock(ctx, c)
+	useRedisRate(ctx, c)
+	useThrottled(ctx, c)
+	useSCS(ctx, os.Args[1])
 }
 
 func must[T any](v T, err error) T {
@@ -77,22 +77,4 @@ func transactions(ctx context.Context, c *redis.Client) {
 	}
 	clients.Wait()
 	want(must(c.Get(ctx, "go:counter").Int()), 20)
-}
-
-func locks(ctx context.Context, c *redis.Client) {
-	mutexes := redsync.New(goredis.NewPool(c))
-	first, second := mutexes.NewMutex("go:lock", redsync.WithExpiry(time.Hour)), mutexes.NewMutex("go:lock", redsync.WithExpiry(time.Hour))
-	want(first.LockContext(ctx), nil)
-	want(errors.As(second.TryLockContext(ctx), new(*redsync.ErrTaken)), true)
-	want(must(first.ExtendContext(ctx)), true)
-	want(must(first.UnlockContext(ctx)), true)
-	want(second.LockContext(ctx), nil)
-}
-
-func rateLimits(ctx context.Context, c *redis.Client) {
-	limiter, allowed := redis_rate.NewLimiter(c), 0
-	for range 5 {
-		allowed += must(limiter.Allow(ctx, "go:project", redis_rate.PerHour(3))).Allowed
-	}
-	want(allowed, 3)
 }

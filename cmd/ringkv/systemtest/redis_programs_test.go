@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"bufio"
 	"flag"
 	"net"
 	"os"
@@ -14,7 +15,7 @@ import (
 )
 
 var allRedisPrograms = flag.Bool("all-redis-programs", false,
-	"have TestRedisPrograms run those too that need the packages python3-django-redis, php-cli, php-redis and node-redis")
+	"have TestRedisPrograms run all programs, also against redis-server: scripts/redis-libraries-test.sh names their packages")
 
 // TestRedisPrograms runs programs that were written for Redis, each against another node. Most are in scripts/redisclients.
 func TestRedisPrograms(t *testing.T) {
@@ -26,7 +27,7 @@ func TestRedisPrograms(t *testing.T) {
 	f := fleet.New(t, 3)
 	addrs := freeport.ForTest(t, len(f.Nodes))
 	for i, addr := range addrs {
-		f.Extra = []string{"--partitions", "8", "--redis", addr}
+		f.Extra = []string{"--partitions", "8", "--redis", addr, "--redis-flush"}
 		f.Start(i)
 		f.Ready(i)
 	}
@@ -34,6 +35,35 @@ func TestRedisPrograms(t *testing.T) {
 	defer c.Close()
 	f.Settled(c, len(f.Nodes))
 
+	runRedisPrograms(t, addrs)
+	if *allRedisPrograms { // shows that the programs expect what Redis does
+		t.Run("redis-server", func(t *testing.T) { runRedisPrograms(t, []string{startReferenceRedis(t)}) })
+	}
+}
+
+// startReferenceRedis starts an empty redis-server, and returns its address once it accepts connections.
+func startReferenceRedis(t *testing.T) string {
+	addr := freeport.ForTest(t, 1)[0]
+	host, port, _ := net.SplitHostPort(addr)
+	server := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
+	out, err := server.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() })
+	var line string
+	for lines := bufio.NewScanner(out); !strings.Contains(line, "Ready to accept connections"); line = lines.Text() {
+		if !lines.Scan() {
+			t.Fatalf("redis-server has ended: %s", line)
+		}
+	}
+	return addr
+}
+
+func runRedisPrograms(t *testing.T, addrs []string) {
 	for i, p := range []struct {
 		name, command, output string
 		inCI                  bool
@@ -41,9 +71,14 @@ func TestRedisPrograms(t *testing.T) {
 		{"redis-cli", "redis-cli -3 -h HOST -p PORT INCRBY cli 42", "42\n", true},
 		{"redis-benchmark", "redis-benchmark -h HOST -p PORT -n 200 -c 4 -P 4 -r 100 -t ping,set,get,incr,mset --csv", `"MSET (10 keys)"`, true},
 		{"redis-py", "/usr/bin/python3 redis_py.py ADDR", "", true},
-		{"go-redis, redsync, redis_rate", "go run . ADDR", "", false},
+		{"Spring Session, replayed", "/usr/bin/python3 spring_session.py ADDR", "", true},
+		{"go-redis, redsync, redislock, redis_rate, throttled, scs", "go run . ADDR", "", false},
 		{"Django", "/usr/bin/python3 django_cache.py ADDR", "", false},
+		{"tooz", "/usr/bin/python3 tooz_locks.py ADDR", "", false},
 		{"PHP", "php session.php ADDR", "", false},
+		{"Laravel", "php laravel.php ADDR", "", false},
+		{"Symfony", "php symfony.php ADDR", "", false},
+		{"Rails, rack-attack, redis-rack", "ruby rack_apps.rb ADDR", "", false},
 		{"node-redis", "env NODE_PATH=/usr/share/nodejs node node_redis.js ADDR", "", false},
 	} {
 		if !p.inCI && !*allRedisPrograms {
