@@ -179,7 +179,7 @@ func TestNoFreePlace(t *testing.T) {
 
 // TestIdleClientGivesWay shows that a request gets the place of an idle client, also if strangers have been idle for longer.
 func TestIdleClientGivesWay(t *testing.T) {
-	bubble(t, server.Config{MaxConns: 64}, newFakeStore(), func(t *testing.T, _ *server.Server, l *pipeListener) {
+	bubble(t, server.Config{MaxConns: 64}, newFakeStore(), func(t *testing.T, s *server.Server, l *pipeListener) {
 		ask := func(request string, want int) {
 			conn := l.dial()
 			t.Cleanup(func() { _ = conn.Close() })
@@ -199,6 +199,9 @@ func TestIdleClientGivesWay(t *testing.T) {
 		ask(accepted, http.StatusNotFound)
 		if waited := time.Since(started); waited > time.Second {
 			t.Errorf("waited for %v", waited)
+		}
+		if got := metric(t, s, "ringkv_http_displaced_connections_total"); got != "1" {
+			t.Errorf("%s displaced connections, want 1", got)
 		}
 	})
 }

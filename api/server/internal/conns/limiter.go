@@ -34,6 +34,7 @@ type Limiter struct {
 	strangerLimit int           // includes those that wait for a place
 	left          chan struct{} // has a token when a stranger has left
 	evicted       atomic.Uint64 // strangers that were closed to make room
+	displaced     atomic.Uint64 // idle clients that were closed to make room
 	running       sync.WaitGroup
 	open          atomic.Int64 // the count of running
 
@@ -107,6 +108,8 @@ func (l *Limiter) Metrics() []metric.Sample {
 		metric.Gauge("ringkv_http_connections_limit", l.clientLimit, "Client connections that may be open."),
 		metric.Counter("ringkv_http_evicted_connections_total", l.evicted.Load(),
 			"Connections without an accepted request that were closed because there were too many of them."),
+		metric.Counter("ringkv_http_displaced_connections_total", l.displaced.Load(),
+			"Idle client connections, of HTTP and of the Redis port, that were closed at the limit to make room for new ones."),
 	}
 }
 
@@ -217,7 +220,9 @@ func (l *Limiter) await(ctx context.Context, c *Open, closeIdle func() bool) err
 	defer cancel()
 	ticks := time.Tick(idleCheckInterval)
 	for {
-		closeIdle()
+		if closeIdle() {
+			l.displaced.Add(1)
+		}
 		select {
 		case <-c.place:
 			return nil
