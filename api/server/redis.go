@@ -61,7 +61,8 @@ func (s *Server) openRedis(f promauto.Factory) error {
 		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, peers: peers, backups: s.backups, monitor: s.monitor},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
 		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.redisIdle,
-		Open: func(sock net.Conn) redis.Client { return newRedisClient(s, metrics, sock) },
+		Ready: s.store.Ready,
+		Open:  func(sock net.Conn, end func()) redis.Client { return newRedisClient(s, metrics, sock, end) },
 		Panicked: func(reason any) {
 			s.metrics.panics.Inc()
 			s.cfg.Logger.Error("panic in a Redis command", "panic", reason, "stack", string(debug.Stack()))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -20,19 +21,25 @@ type redisClient struct {
 	sock    net.Conn
 	open    *conns.Open
 	addr    string
+	end     func() // has the connection close at the end of a pipeline
 
 	credential string
-	sender     *api.Token // nil without a valid credential, and without access control
-	checked    time.Time  // when the credential was last found valid
+	sender     *api.Token       // nil without a valid credential, and without access control
+	checked    time.Time        // when the credential was last found valid
+	ended      func() time.Time // ends the connection since the credential has ended, and returns the time of its first call
+	unwatch    func()           // stops the checks of the credential in the background
 }
 
-func newRedisClient(s *Server, metrics *redisMetrics, sock net.Conn) *redisClient {
+func newRedisClient(s *Server, metrics *redisMetrics, sock net.Conn, end func()) *redisClient {
 	s.conns.Begin()
 	metrics.connections.Inc()
-	return &redisClient{server: s, metrics: metrics, sock: sock, open: conns.OfConn(sock), addr: sock.RemoteAddr().String()}
+	return &redisClient{
+		server: s, metrics: metrics, sock: sock, open: conns.OfConn(sock), addr: sock.RemoteAddr().String(), end: end, unwatch: func() {},
+	}
 }
 
 func (c *redisClient) Release() {
+	c.unwatch()
 	c.metrics.connections.Dec()
 	c.server.conns.End()
 }
@@ -64,8 +71,38 @@ func (c *redisClient) Login(ctx context.Context, password string) error {
 	}
 	if err == nil {
 		c.credential, c.sender, c.checked = password, sender, now
+		c.watchCredential()
 	}
 	return err
+}
+
+// watchCredential has the connection end with its credential, also while it is idle. Clients send a token only when they connect.
+func (c *redisClient) watchCredential() {
+	c.unwatch()
+	ended := sync.OnceValue(func() time.Time {
+		c.end()
+		return time.Now()
+	})
+	c.ended = ended
+	c.unwatch = c.server.access.whileValid(c.credential, func() { ended() })
+}
+
+// redisTokenGrace is how long a pipeline may go on once its token is found to have ended. Without it, a client could get two errors: NOAUTH,
+// and then the closed connection. With cachedFor and recheckInterval it stays below the 5 s that a revocation may take.
+const redisTokenGrace = time.Second
+
+// recheck forgets the sender if its credential has ended. It returns an error if the node cannot tell.
+func (c *redisClient) recheck(ctx context.Context) error {
+	now := time.Now()
+	switch sender, err := c.server.access.authenticate(ctx, c.credential); {
+	case err == nil:
+		c.sender, c.checked = sender, now
+	case !errors.Is(err, api.ErrUnauthorized):
+		return err
+	case time.Since(c.ended()) >= redisTokenGrace:
+		c.sender = nil
+	}
+	return nil
 }
 
 // redisPlaceTimeout is how long the first command waits for a place among the clients. It needs the rest of its time to run.
@@ -75,12 +112,9 @@ var errNoAuth = detailed{api.ErrUnauthorized, "Authentication required."} // the
 
 func (c *redisClient) Admit(ctx context.Context) error {
 	if c.sender != nil && time.Since(c.checked) >= recheckInterval {
-		now := time.Now()
-		sender, err := c.server.access.authenticate(ctx, c.credential)
-		if err != nil && !errors.Is(err, api.ErrUnauthorized) {
+		if err := c.recheck(ctx); err != nil {
 			return err
 		}
-		c.sender, c.checked = sender, now
 	}
 	if c.IsStranger() {
 		return errNoAuth

@@ -82,7 +82,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.httpServer.SetFarewell(s.farewell()) // not earlier: a node learns its cluster while it serves
 	s.cancelWaits()
 	if s.redis != nil {
-		s.redis.Stop()
+		s.redis.Stop(ctx)
 	}
 	defer time.AfterFunc(outageGrace, func() {
 		if s.monitor != nil && s.monitor.Outage() != "" {

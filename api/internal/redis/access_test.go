@@ -95,8 +95,8 @@ func TestCredentials(t *testing.T) {
 		r.run("MULTI → +OK", "SET a 1 → +QUEUED")
 		c.http("DELETE", "/v1/auth/tokens/"+token.ID, "")
 		time.Sleep(5 * time.Second)
-		r.run("EXEC → -EXECABORT Transaction discarded because of: NOAUTH…", "GET a → -NOAUTH…", "AUTH "+token.Token+" → -WRONGPASS…")
-		r.pipeline(strings.Split(strings.Repeat("AUTH guess → -WRONGPASS…\n", 11)+"AUTH "+operator+" → +OK", "\n")...)
+		r.pipeline("EXEC → -EXECABORT Transaction discarded because of: NOAUTH…", "GET a → -NOAUTH…", "AUTH "+token.Token+" → -WRONGPASS…")
+		c.dialTLS(clientTLS).pipeline(strings.Split(strings.Repeat("AUTH guess → -WRONGPASS…\n", 11)+"AUTH "+operator+" → +OK", "\n")...)
 
 		plain := c.dial(0)
 		plain.run("PING → !closed")

@@ -48,6 +48,8 @@ type settings struct {
 	flush bool
 	level feature.Level // at which several nodes found the cluster; 0 means the newest
 	free  *atomic.Int64 // bytes on each disk; nil means plenty
+
+	replicas int // 0 means the default
 }
 
 func (s settings) freeBytes(string) (int64, error) {
@@ -107,7 +109,7 @@ func (c *testCluster) start(s settings, ip netip.Addr, join []string) *testNode 
 	host := c.net.Host(ip)
 	cfg := cluster.Config{
 		Name: ip.String(), DataDir: c.t.TempDir(), HTTP: ip.String() + ":8080", Peer: ip.String() + ":7947", Gossip: ip.String() + ":7946",
-		Partitions: 4, MemoryBytes: budget.MinBytes,
+		Partitions: 4, Replicas: s.replicas, MemoryBytes: budget.MinBytes,
 		Machine: machine.Of(machine.Parts{Network: network.Of(host), FreeBytes: s.freeBytes, FoundingLevel: s.level}),
 	}
 	if len(join) > 1 {

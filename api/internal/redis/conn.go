@@ -3,14 +3,11 @@ package redis
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/api/internal/redis/session"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -22,8 +19,6 @@ const (
 	pipelineGap = 5 * time.Millisecond
 	maxGaps     = 50 * time.Millisecond
 )
-
-var errEnding = keyspace.Abort("the node closes this connection: connect again, or use another node")
 
 // conn is a connection. One goroutine at a time serves it: it reads commands, executes them, and writes their replies. If a write blocks,
 // that goroutine stays with the replies and a new one goes on serving.
@@ -39,15 +34,17 @@ type conn struct {
 	waited  time.Duration // for commands, since the session has halted
 	closing bool          // no further command is read
 
-	ending    atomic.Bool // set with mu held
-	mu        sync.Mutex  // guards the fields below
-	idle      bool        // the goroutine waits for a command
-	since     time.Time   // when that began; zero inside a transaction
-	idleTimer *time.Timer // calls endIfIdle; nil without IdleTimeout, and once the connection is closed
+	ending    atomic.Pointer[ending] // nil until end; set with mu held
+	mu        sync.Mutex             // guards the fields below
+	idle      bool                   // the goroutine waits for a command
+	since     time.Time              // when that began; zero inside a transaction
+	idleTimer *time.Timer            // calls endIfIdle; nil without IdleTimeout
+	closed    bool                   // the timers are stopped
 }
 
 func newConn(p *Port, sock net.Conn) *conn {
-	c := &conn{port: p, sock: sock, client: p.cfg.Open(sock)}
+	c := &conn{port: p, sock: sock}
+	c.client = p.cfg.Open(sock, c.end)
 	ctx, cancel := context.WithCancel(p.ctx)
 	c.ctx, c.cancel = budget.NewContext(ctx, p.cfg.Memory), cancel
 	c.in.init(c.ctx, sock, c.client)
@@ -73,9 +70,14 @@ func (c *conn) open() {
 // serve serves the connection until it ends, or another goroutine takes over. All its state is in c.
 func (c *conn) serve() {
 	for !c.out.failed.Load() {
-		busy := len(c.in.arrived) > 0 || c.session.Halted() && !c.closing
+		e := c.ending.Load()
+		draining := e == nil && c.session.Halted() && !c.closing
 		switch {
-		case c.out.isDue(busy, c.session.Halted()):
+		case e != nil && len(c.in.arrived) == 0 && !c.closing:
+			if !c.seekEnd(e) {
+				return
+			}
+		case c.out.isDue(len(c.in.arrived) > 0 || draining, draining):
 			if !c.out.flush() {
 				return
 			}
@@ -84,7 +86,7 @@ func (c *conn) serve() {
 		case c.closing:
 			c.close()
 			return
-		case c.session.Halted():
+		case draining:
 			c.drain()
 		default:
 			c.await()
@@ -101,32 +103,23 @@ func (c *conn) await() {
 	} else {
 		c.end()
 	}
-	switch c.endIdle(); {
-	case c.ending.Load():
-		c.session.Halt(errEnding)
-	case err != nil:
-		c.closing = true
-	default:
-		c.closing = !c.in.read()
+	if c.endIdle(); c.ending.Load() == nil {
+		c.closing = err != nil || !c.in.read()
 	}
 }
 
 // drain reads what has arrived behind a failure. The reply to that is not sent before, so that what the client sends after it is executed.
 func (c *conn) drain() {
 	began := time.Now()
-	err := os.ErrDeadlineExceeded
-	// It looks twice: if a busy machine lets the deadline pass first, a read fails although bytes have arrived.
-	for i := 0; i < 2 && errors.Is(err, os.ErrDeadlineExceeded); i++ {
-		_ = c.sock.SetReadDeadline(time.Now().Add(pipelineGap / 2))
-		err = c.in.await()
-	}
-	_ = c.sock.SetReadDeadline(time.Time{})
+	err := c.in.awaitFor(pipelineGap)
 	if c.waited += min(time.Since(began), pipelineGap); err == nil && c.waited < maxGaps {
 		c.closing = !c.in.read()
 		return
 	}
-	c.waited, c.closing = 0, c.ending.Load() || err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
-	c.session.Resume()
+	c.waited, c.closing = 0, err != nil && !isTimeout(err)
+	if c.ending.Load() == nil { // otherwise the reply is still held back
+		c.session.Resume()
+	}
 }
 
 func (c *conn) execute() {
@@ -136,11 +129,14 @@ func (c *conn) execute() {
 			c.closing, c.in.arrived = true, nil
 		}
 	}()
-	if c.ending.Load() {
+	if e := c.ending.Load(); e != nil && !time.Now().Before(e.refuseAt) {
 		c.session.Halt(errEnding)
 	}
 	c.out.expect()
 	c.in.drop(c.session.Execute(c.ctx, c.in.arrived))
+	if c.session.Halted() && c.port.unready.Load() {
+		c.end()
+	}
 	if c.session.HasQuit() {
 		c.closing, c.in.broken = true, nil
 		c.in.drop(len(c.in.arrived))
@@ -150,30 +146,20 @@ func (c *conn) execute() {
 
 // close sends why the input was not understood, waits until the replies are written, and closes the connection.
 func (c *conn) close() {
+	c.stopTimers()
 	_ = c.sock.SetWriteDeadline(time.Now().Add(c.port.cfg.WriteTimeout))
 	c.in.stopPace()
 	c.ctx.Claim.Release()
 	if c.out.wait(); c.in.broken != nil && !c.out.failed.Load() {
 		_, _ = c.sock.Write(resp.Errorf("ERR %v", c.in.broken).Append(nil, resp.RESP2))
 	}
+	if c.ending.Load() != nil {
+		c.linger()
+	}
 	_ = c.sock.Close()
-	c.stopIdleTimer()
 	c.cancel()
 	c.port.remove(c)
 	c.client.Release()
-}
-
-// end has the connection end after the commands that have arrived.
-func (c *conn) end() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.endLocked()
-}
-
-func (c *conn) endLocked() {
-	if c.ending.Store(true); c.idle {
-		_ = c.sock.SetReadDeadline(time.Now())
-	}
 }
 
 // endIfIdle ends the connection if it has been idle for IdleTimeout. Otherwise it sets the timer again, so commands need not.
@@ -186,18 +172,21 @@ func (c *conn) endIfIdle() {
 		left -= min(time.Since(c.since), quiet)
 	}
 	if left <= 0 {
-		c.endLocked()
-	} else if c.idleTimer != nil {
+		c.endLocked(endTime)
+	} else if !c.closed {
 		c.idleTimer.Reset(left)
 	}
 }
 
-func (c *conn) stopIdleTimer() {
+func (c *conn) stopTimers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.closed = true
 	if c.idleTimer != nil {
 		c.idleTimer.Stop()
-		c.idleTimer = nil
+	}
+	if e := c.ending.Load(); e != nil {
+		e.cut.Stop()
 	}
 }
 
@@ -205,7 +194,7 @@ func (c *conn) stopIdleTimer() {
 func (c *conn) beginIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.idle = !c.ending.Load(); c.idle && !c.session.InTransaction() {
+	if c.idle = c.ending.Load() == nil; c.idle && !c.session.InTransaction() {
 		c.since = time.Now()
 	}
 	return c.idle
@@ -221,7 +210,7 @@ func (c *conn) endIdle() {
 func (c *conn) idleSince() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ending.Load() {
+	if c.ending.Load() != nil {
 		return time.Time{}
 	}
 	return c.since

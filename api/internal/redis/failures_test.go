@@ -51,11 +51,11 @@ func TestStop(t *testing.T) {
 		r.send("INCR a", "MSET a 5 b 1", "INCR a") // these share no commit
 		time.Sleep(50 * time.Millisecond)
 		c.nodes[0].stop()
-		for _, want := range []string{":1", "-ABORTED the node closes…", "-ABORTED the node closes…", "!closed"} {
+		for _, want := range []string{":1", "+OK", ":6", "!closed"} {
 			r.expect("the pipeline", want)
 		}
 		idle.expect("nothing", "!closed")
-		c.dial(1).run(`MGET a b → *["1" nil]`)
+		c.dial(1).run(`MGET a b → *["6" "1"]`)
 	})
 }
 
@@ -109,6 +109,7 @@ func TestIdleClientMakesRoom(t *testing.T) {
 		idle.expect("nothing", "!closed")
 		c.dial(0).pipeline("MULTI → +OK", "SET a 1 → -ABORTED…", "EXEC → -ABORTED all 2 client connections…")
 		inMulti.run("GET a → +QUEUED", "EXEC → *[nil]")
+		c.wantMetrics("ringkv_http_displaced_connections_total 1")
 	})
 }
 

@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,10 @@ const (
 	readAhead = 256 << 10
 	// readAheadTime is how long whole commands wait for the rest of the next one.
 	readAheadTime = time.Millisecond
+	// A burst is input that ends where a read of the socket ends with a command. One of largeBurst bytes may have filled a buffer of the
+	// client or the window of TCP. So its pipeline may go on after a pause of up to burstGap.
+	largeBurst = 4 << 10
+	burstGap   = time.Second
 )
 
 // input reads the commands of a connection.
@@ -39,6 +44,11 @@ type input struct {
 	memory  int64 // of arrived
 	hasRead bool
 	broken  error // a resp.ErrProtocol that follows arrived
+
+	awaiting   bool      // a read of the socket would begin a burst
+	burst      int       // bytes of the last burst, up to largeBurst
+	heard      time.Time // when the last bytes were read
+	heardLarge time.Time // the same for a large burst
 }
 
 func (in *input) init(ctx *budget.Context, sock net.Conn, client Client) {
@@ -50,7 +60,37 @@ func (in *input) await() error {
 	if in.hasRead && !in.client.IsStranger() { // during a transition, only the first byte shows whether it is one
 		in.reader.Grow()
 	}
-	return in.reader.Await()
+	in.awaiting = true
+	err := in.reader.Await()
+	in.awaiting = false
+	return err
+}
+
+// awaitFor is await with a timeout.
+func (in *input) awaitFor(d time.Duration) error {
+	_ = in.sock.SetReadDeadline(time.Now().Add(d))
+	err := in.await()
+	// If a busy machine lets the deadline pass first, a read fails although bytes have arrived.
+	if isTimeout(err) && !in.client.ReadWouldBlock() {
+		_ = in.sock.SetReadDeadline(time.Now().Add(burstGap))
+		err = in.await()
+	}
+	_ = in.sock.SetReadDeadline(time.Time{})
+	in.stopPace()
+	return err
+}
+
+func isTimeout(err error) bool { return errors.Is(err, os.ErrDeadlineExceeded) }
+
+// isPending reports whether a further command has begun to arrive. It reads, because TLS has a buffer of its own.
+func (in *input) isPending() bool { return in.awaitFor(time.Microsecond) == nil }
+
+// burstWait returns how much longer the client must be silent until a large burst has ended. It is not positive without one.
+func (in *input) burstWait() time.Duration {
+	if in.heard.Sub(in.heardLarge) >= burstGap {
+		return 0
+	}
+	return burstGap - time.Since(in.heard)
 }
 
 // read reads one command, and those behind it that have arrived whole. It reports whether more can follow.
@@ -111,8 +151,24 @@ func (in *input) take(n int64) error {
 	return keyspace.AwaitMemory(in.ctx, n, keyspace.Timeout/2)
 }
 
-// Read reads from the socket. A client that holds memory and sends slowly is cut off if others need that.
+// Read reads from the socket, and measures bursts.
 func (in *input) Read(b []byte) (int, error) {
+	n, err := in.readPaced(b)
+	if n == 0 {
+		return 0, err
+	}
+	if in.awaiting {
+		in.burst = 0
+	}
+	in.heard = time.Now()
+	if in.burst = min(in.burst+n, largeBurst); in.burst == largeBurst {
+		in.heardLarge = in.heard
+	}
+	return n, err
+}
+
+// readPaced reads from the socket. A client that holds memory and sends slowly is cut off if others need that.
+func (in *input) readPaced(b []byte) (int, error) {
 	if in.pace == nil && in.ctx.Claim.Bytes() > budget.Small {
 		in.pace = in.ctx.Claim.Pool.Pace(in.waits, in.client.Cut)
 	}

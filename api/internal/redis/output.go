@@ -72,9 +72,12 @@ func (o *output) isDue(busy, hold bool) bool {
 
 // flush writes the gathered replies, or adds them to the backlog. It reports false if the write has blocked, so that another goroutine
 // serves the connection now.
-func (o *output) flush() (serving bool) {
-	chunk := o.gathered
-	if o.gathered = nil; o.postpone(chunk) {
+func (o *output) flush() (serving bool) { return o.flushAllBut(0) }
+
+// flushAllBut is flush, but keeps the last bytes.
+func (o *output) flushAllBut(keep int) (serving bool) {
+	chunk := o.gathered[:len(o.gathered)-keep]
+	if o.gathered = append([]byte(nil), o.gathered[len(chunk):]...); o.postpone(chunk) {
 		o.awaitRoom()
 		return true
 	}
@@ -83,7 +86,7 @@ func (o *output) flush() (serving bool) {
 	}
 	o.timer.Reset(takeOverAfter)
 	o.write(chunk)
-	if serving = o.timer.Stop(); serving && cap(chunk) <= flushBytes {
+	if serving = o.timer.Stop(); serving && keep == 0 && cap(chunk) <= flushBytes {
 		o.gathered = chunk[:0]
 	}
 	for chunk = o.next(chunk); chunk != nil; chunk = o.next(chunk) {

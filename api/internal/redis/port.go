@@ -8,12 +8,14 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/catalog"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/session"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // Config configures a Port. All fields are required.
@@ -21,8 +23,11 @@ type Config struct {
 	Store  keyspace.Store
 	Peers  catalog.Peers
 	Memory *budget.Pool
-	// Open returns the client of a new connection. The port calls its Release once.
-	Open func(net.Conn) Client
+	// Open returns the client of a new connection. The port calls its Release once. Later, any goroutine may call end, which has
+	// the connection close at the end of a pipeline.
+	Open func(sock net.Conn, end func()) Client
+	// Ready returns nil if a balancer should send clients to the node.
+	Ready func(context.Context) error
 	// Panicked is called with the reason of a panic in a command. The connection is then closed.
 	Panicked func(reason any)
 	// Flush allows FLUSHDB.
@@ -57,6 +62,7 @@ type Port struct {
 	catalog  *catalog.Catalog
 	commands *session.Commands
 	serving  sync.WaitGroup // calls of Serve
+	unready  atomic.Bool    // for maxUnready or longer
 
 	mu        sync.Mutex // guards the fields below
 	listeners []net.Listener
@@ -83,6 +89,7 @@ func (p *Port) Serve(l net.Listener) error {
 		return l.Close()
 	}
 	defer p.serving.Done()
+	defer routine.Start(p.ctx, p.followReadiness)()
 	for {
 		sock, err := l.Accept()
 		switch {
@@ -122,15 +129,24 @@ func (p *Port) remove(c *conn) {
 	delete(p.conns, c)
 }
 
-// Stop closes the listeners, and has every connection end once it has answered what has arrived. Commands that have not begun get ABORTED.
-// Stop does not wait for that, but Config.Open is not called after it.
-func (p *Port) Stop() {
+// endAll has every connection end within d. mu is held.
+func (p *Port) endAll(d time.Duration) {
+	for c := range p.conns {
+		c.endWithin(d)
+	}
+}
+
+// Stop closes the listeners, and has every connection end before the deadline of ctx. Stop does not wait for that, but Config.Open is not
+// called after it.
+func (p *Port) Stop(ctx context.Context) {
+	left := endTime
+	if deadline, ok := ctx.Deadline(); ok {
+		left = time.Until(deadline)
+	}
 	p.mu.Lock()
 	listeners := p.listeners
 	p.stopped, p.listeners = true, nil
-	for c := range p.conns {
-		c.end()
-	}
+	p.endAll(left)
 	p.mu.Unlock()
 	for _, l := range listeners {
 		_ = l.Close()

@@ -76,6 +76,9 @@ func (s *Session) Halted() bool { return s.halted != nil }
 // HasQuit reports whether the client has asked to end the connection.
 func (s *Session) HasQuit() bool { return s.quit }
 
+// InMulti reports whether MULTI is open.
+func (s *Session) InMulti() bool { return s.multi != nil }
+
 // InTransaction reports whether MULTI or WATCH has begun something that a new connection would lack.
 func (s *Session) InTransaction() bool { return s.multi != nil || s.watches.Memory() > 0 }
 
