@@ -162,6 +162,11 @@ var errRevoked = errors.New("the access token was revoked or has expired")
 
 // whileValid calls end when a credential is no longer valid, until stop is called. Without a credential it does nothing.
 func (a *access) whileValid(credential string, end func()) (stop func()) {
+	return a.checkEvery(recheckInterval, credential, end)
+}
+
+// checkEvery is whileValid with another interval.
+func (a *access) checkEvery(interval time.Duration, credential string, end func()) (stop func()) {
 	if credential == "" {
 		return func() {}
 	}
@@ -175,8 +180,8 @@ func (a *access) whileValid(credential string, end func()) (stop func()) {
 			end()
 			return
 		}
-		time.AfterFunc(recheckInterval, check)
+		time.AfterFunc(interval, check)
 	}
-	time.AfterFunc(recheckInterval, check)
+	time.AfterFunc(interval, check)
 	return cancel
 }

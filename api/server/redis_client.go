@@ -84,12 +84,12 @@ func (c *redisClient) watchCredential() {
 		return time.Now()
 	})
 	c.ended = ended
-	c.unwatch = c.server.access.whileValid(c.credential, func() { ended() })
+	c.unwatch = c.server.access.checkEvery(recheckInterval-redisTokenGrace, c.credential, func() { ended() })
 }
 
 // redisTokenGrace is how long a pipeline may go on once its token is found to have ended. Without it, a client could get two errors: NOAUTH,
-// and then the closed connection. With cachedFor and recheckInterval it stays below the 5 s that a revocation may take.
-const redisTokenGrace = time.Second
+// and then the closed connection. It is a part of recheckInterval, so a revocation takes no longer than for a stream.
+const redisTokenGrace = recheckInterval / 2
 
 // recheck forgets the sender if its credential has ended. It returns an error if the node cannot tell.
 func (c *redisClient) recheck(ctx context.Context) error {

@@ -11,7 +11,7 @@ const (
 	// endTime is how long a connection has to end, unless a stop gives it another time.
 	endTime = 12 * time.Second
 	// pauseWait is how long an ending connection waits for a pause of its client. One that many callers share may never have one.
-	pauseWait = 500 * time.Millisecond
+	pauseWait = 250 * time.Millisecond
 	// lingerTime is how long the last replies have to leave the socket.
 	lingerTime = time.Second
 )
