@@ -14,6 +14,7 @@ type combination struct {
 	sources   []source
 	aggregate func(total, score float64) float64
 	result    collection
+	reserved  int // for result, in the unit of View.Reserve
 }
 
 // source is a set or a sorted set, with the factor for its scores.
@@ -23,8 +24,8 @@ type source struct {
 	weight float64
 }
 
-// combining returns a command that begins with its smallest source, and calls add with each of the others.
-func combining(add func(*combination, source)) func(*keyspace.View, Args) resp.Value {
+// combining returns a command that stores the result of compute.
+func combining(compute func(*combination, *keyspace.View)) func(*keyspace.View, Args) resp.Value {
 	return func(v *keyspace.View, args Args) resp.Value {
 		c := &combination{aggregate: addScores, result: collection{contentType: sortedSetType}}
 		if reply := c.parse(v, args); reply.IsError() {
@@ -32,16 +33,10 @@ func combining(add func(*combination, source)) func(*keyspace.View, Args) resp.V
 		}
 		// This is the order of Redis. Sums of floats depend on it.
 		slices.SortStableFunc(c.sources, func(a, b source) int { return cmp.Compare(a.length, b.length) })
-		c.unite(c.sources[0])
-		for _, next := range c.sources[1:] {
-			v.CheckValue(c.result.size) // which bounds the memory
-			v.Fail(v.Context().Err())
-			if v.Err() != nil {
-				return null
-			}
-			add(c, next)
-		}
+		defer v.Drop() // the reply does not keep that memory
+		compute(c, v)
 		switch {
+		case v.Err() != nil:
 		case c.result.length > 0:
 			v.Put(args[1], c.result.Encode(), sortedSetType, keyspace.Forever)
 		case v.Exists(args[1]):
@@ -64,7 +59,7 @@ func (c *combination) parse(v *keyspace.View, args Args) resp.Value {
 	}
 	for _, key := range args[3 : 3+n] {
 		found := cmp.Or(collectionAt(v, key, sortedSetType), collectionAt(v, key, setType))
-		if found == nil {
+		if found == nil || !v.Running() {
 			return errWrongType
 		}
 		c.sources = append(c.sources, source{found, 1})
@@ -116,22 +111,52 @@ func unlessNaN(n, otherwise float64) float64 {
 	return n
 }
 
-func (c *combination) unite(s source) {
-	for m := range s.members() {
-		score := unlessNaN(m.score*s.weight, 0)
-		if total, found := c.result.score(m.name); found {
-			score = c.aggregate(total, score)
-		}
-		c.result.setScore(m.name, score)
+// setScore changes the result, within the limits of a value and of memory.
+func (c *combination) setScore(v *keyspace.View, name []byte, score float64) {
+	const bytesPerUnit = 16 // so it reserves four times the size: for the old bytes, the edits, and their merge
+	c.result.setScore(name, score)
+	v.CheckValue(c.result.size)
+	if more := c.result.size/bytesPerUnit - c.reserved; more > 0 {
+		c.reserved += more
+		v.Reserve(more)
 	}
 }
 
-func (c *combination) intersect(s source) {
-	for m := range c.result.members() {
-		if score, found := s.score(m.name); found {
-			c.result.setScore(m.name, c.aggregate(m.score, score*s.weight))
-		} else {
-			c.result.set(m.name, edit{})
+func (c *combination) unite(v *keyspace.View) {
+	for _, s := range c.sources {
+		for m := range s.members() {
+			if !v.Running() {
+				return
+			}
+			score := unlessNaN(m.score*s.weight, 0)
+			if total, found := c.result.score(m.name); found {
+				score = c.aggregate(total, score)
+			}
+			c.setScore(v, m.name, score)
 		}
 	}
+}
+
+func (c *combination) intersect(v *keyspace.View) {
+	for m := range c.sources[0].members() {
+		if !v.Running() {
+			return
+		}
+		if total, found := c.scoreInAll(m); found {
+			c.setScore(v, m.name, total)
+		}
+	}
+}
+
+// scoreInAll returns the total score for a member of the first source, and false if another source lacks it.
+func (c *combination) scoreInAll(m member) (float64, bool) {
+	total := unlessNaN(m.score*c.sources[0].weight, 0)
+	for _, s := range c.sources[1:] {
+		score, found := s.score(m.name)
+		if !found {
+			return 0, false
+		}
+		total = c.aggregate(total, score*s.weight)
+	}
+	return total, true
 }

@@ -1,14 +1,11 @@
 package command_test
 
 import (
-	"bytes"
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -25,15 +22,11 @@ func TestMemoryOfAJob(t *testing.T) {
 	defer cancel()
 	ctx, key := budget.NewContext(timed, budget.NewPool(64<<20)), []byte("h")
 	body := func(v *keyspace.View) resp.Value {
-		run := func(line string) resp.Value {
-			args, all := bytes.Fields([]byte(line)), command.All()
-			return all[slices.IndexFunc(all, func(s command.Spec) bool { return s.Name == string(args[0]) })].Run(v, args)
-		}
 		v.Delete(key)
-		if run("hset h small 1 large " + strings.Repeat("x", 1<<19)); ctx.Claim.Bytes() < 1<<19 {
+		if run(v, "hset h small 1 large "+strings.Repeat("x", 1<<19)); ctx.Claim.Bytes() < 1<<19 {
 			t.Errorf("a written value of 512 KiB takes %d bytes of the budget", ctx.Claim.Bytes())
 		}
-		replies := resp.Array(run("hget h small"), run("hmget h small small"))
+		replies := resp.Array(run(v, "hget h small"), run(v, "hmget h small small"))
 		want := replies.String()
 		if clear(v.Get(key).Value); replies.String() != want {
 			t.Errorf("the replies %s share the bytes of the hash", want)

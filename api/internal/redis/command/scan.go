@@ -82,8 +82,7 @@ func scanElements(v *keyspace.View, c *collection, args Args) resp.Value {
 		if len(e.name) > maxMatchSteps/max(len(pattern), 1) {
 			v.Fail(keyspace.Refusal("the pattern is too long for a field or member of %d bytes: use a shorter one", len(e.name)))
 		}
-		v.Fail(v.Context().Err())
-		if v.Err() != nil {
+		if !v.Running() {
 			return null
 		}
 		if !pattern.Match(e.name) {

@@ -129,7 +129,7 @@ func (s scoring) run(v *keyspace.View, args Args) resp.Value {
 		return null
 	}
 	for pair := range slices.Chunk(s.pairs, 2) {
-		if _, ok := parseScore(pair[0]); !ok {
+		if _, ok := parseScore(pair[0]); !ok || !v.Running() {
 			return errFloat
 		}
 	}
@@ -174,6 +174,8 @@ func (s scoring) apply(v *keyspace.View, c *collection, args Args) resp.Value {
 			score += old
 		}
 		switch {
+		case !v.Running():
+			return null
 		case s.skips(exists, old, score):
 			continue
 		case math.IsNaN(score): // only with adds, so nothing has changed yet

@@ -105,6 +105,12 @@ func (v *View) Fail(err error) {
 	}
 }
 
+// Running reports whether the attempt has no error and has time left. A command calls it in loops that may be slow.
+func (v *View) Running() bool {
+	v.Fail(v.ctx.Err())
+	return v.err == nil
+}
+
 // Get returns the state of a key.
 func (v *View) Get(key []byte) Item {
 	it := v.Describe(key)
