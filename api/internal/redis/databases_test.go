@@ -5,6 +5,7 @@ package redis_test
 import (
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -98,5 +99,32 @@ func TestUnsupportedCommandsAreLoggedOnce(t *testing.T) {
 				c.t.Errorf("the log has %s %d times, want %d", text, got, want)
 			}
 		}
+	})
+}
+
+// An application may start together with the cluster, and sends SELECT only once.
+func TestSelectBeforeTheClusterHasFormed(t *testing.T) {
+	for level, want := range map[feature.Level]string{feature.Newest: `*["a"]`, release.LatestLevel: "-ERR SELECT of a database other than 0…"} {
+		s := settings{level: level}
+		inCluster(t, s, func(c *testCluster) {
+			join := []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"}
+			start := func(i int) { c.nodes = append(c.nodes, c.start(s, netip.MustParseAddrPort(join[i]).Addr(), join)) }
+			start(0)
+			r := c.dial(0)
+			r.run("ZADD z 1 a → -ABORTED…", "SELECT 1 → +OK", "SET early 1 → -ABORTED…")
+			start(1)
+			start(2)
+			c.eventually("the node is ready", func() bool { return c.nodes[0].Ready(c.t.Context()) == nil && c.nodes[0].Incarnation() != 0 })
+			r.do("SET a 1")
+			r.run("KEYS * → "+want, "SELECT 0 → +OK", "KEYS * → *[]")
+		})
+	}
+}
+
+func TestSelectInTransactionWithUnknownOutcome(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		r := c.dial(0)
+		c.isolate()
+		r.run("MULTI → +OK", "SELECT 1 → +QUEUED", "SET a 1 → +QUEUED", "EXEC → -UNKNOWN…", "SET b 1 → -ERR the last SELECT has failed…")
 	})
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ringkv/ringkv/api/internal/redis/command"
 	"github.com/ringkv/ringkv/api/internal/redis/keyspace"
@@ -15,17 +16,21 @@ var (
 	errSelectFailed = keyspace.Refusal("the last SELECT has failed, so commands on keys are refused until one succeeds")
 )
 
-// databaseOf returns the database that a SELECT names. Its errors are refusals, so the other commands of a transaction or a script do not
+// databaseOf returns the database that a SELECT names. Its errors are no replies, so the other commands of a transaction or a script do not
 // run in the wrong database.
 func (c *Commands) databaseOf(args command.Args) (redisformat.Database, error) {
-	switch n, ok := resp.ParseInt(args[1]); {
-	case !ok, n < 0, n >= redisformat.Databases:
+	n, ok := resp.ParseInt(args[1])
+	if !ok || n < 0 || n >= redisformat.Databases {
 		return 0, errNoDatabase
-	case n > 0 && c.db.Level() < feature.RedisDatabases:
-		return 0, upgradePending("SELECT of a database other than 0")
-	default:
-		return redisformat.Database(n), nil
 	}
+	return redisformat.Database(n), c.checkDatabase(redisformat.Database(n))
+}
+
+func (c *Commands) checkDatabase(d redisformat.Database) error {
+	if d == 0 {
+		return nil
+	}
+	return c.requireLevel(feature.RedisDatabases, "SELECT of a database other than 0")
 }
 
 // selectDB remembers a failure, because some clients go on after it. Their keys would mix with those of another database.
@@ -35,6 +40,9 @@ func (s *Session) selectDB(_ context.Context, c *call) (resp.Value, error) {
 	}
 	var err error
 	s.database, err = s.databaseOf(c.Args)
+	if errors.Is(err, errNoLevel) { // a client sends SELECT only once, and permit checks the level for each command
+		err = nil
+	}
 	s.selectFailed = err != nil
 	return command.OK, err
 }

@@ -139,6 +139,9 @@ func (s *Session) exec(ctx context.Context, _ *call) (resp.Value, error) {
 	if err == nil {
 		replies, err = s.runTogether(ctx, m.calls, watches)
 	}
+	if keyspace.IsUnknown(err) && m.database != s.database { // the client cannot know which one is selected
+		s.selectFailed = true
+	}
 	if err != nil {
 		return resp.Value{}, discarded(err)
 	}

@@ -3,6 +3,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -148,14 +149,14 @@ func (s *Session) permit(ctx context.Context, c *call) error {
 	switch {
 	case s.multi != nil && c.inMulti == notAllowed:
 		return keyspace.Refusal("'%s' is not allowed inside a transaction", c.name)
-	case !c.usesKeys:
+	case !c.usesKeys, c.executes:
 		return nil
-	case s.selectFailed && !c.executes:
+	case s.selectFailed:
 		return errSelectFailed
 	case c.copied > 0:
 		if err := keyspace.AwaitMemory(ctx, c.copied, 0); err != nil {
 			return err
 		}
 	}
-	return s.permitKeys(c)
+	return cmp.Or(s.checkDatabase(c.database), s.permitKeys(c))
 }

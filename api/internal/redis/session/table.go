@@ -158,8 +158,11 @@ func (c *Commands) find(cmd *resp.Command, database redisformat.Database, alone 
 	case found.watches:
 		err = found.setKeys(command.AllArgs, command.Reads, false)
 	case found.data == nil:
-	case found.data.Level > 0 && found.data.Level > c.db.Level():
-		err = upgradePending(strings.ToUpper(found.name))
+	case found.data.Level > 0:
+		if err := c.requireLevel(found.data.Level, strings.ToUpper(found.name)); err != nil {
+			return found, err
+		}
+		fallthrough
 	default:
 		err = found.setKeys(found.data.Keys, found.data.Access(cmd.Args), alone && found.data.Many != nil)
 	}
