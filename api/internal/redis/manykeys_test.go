@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,12 @@ func TestManyKeysWithLargeValues(t *testing.T) {
 
 // One key moves from name to name. So at any moment exactly one exists.
 func TestManyKeysAreReadAtOneMoment(t *testing.T) {
+	t.Run("without locks", func(t *testing.T) { readMovingKey(t, 1100) })
+	t.Run("absent keys fit a transaction", func(t *testing.T) { readMovingKey(t, 600) })
+}
+
+func readMovingKey(t *testing.T, names int) {
+	t.Helper()
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
 		c.delay(5 * time.Millisecond)
 		w, r, end := c.dial(1), c.dial(0), time.Now().Add(5*time.Second)
@@ -54,7 +61,7 @@ func TestManyKeysAreReadAtOneMoment(t *testing.T) {
 		})
 		answered := 0
 		for time.Now().Before(end) {
-			if got := r.do("EXISTS " + manyKeys(1100)).String(); got == ":1" {
+			if got := r.do("EXISTS " + manyKeys(names)).String(); got == ":1" {
 				answered++
 			} else if !strings.HasPrefix(got, "-ABORTED") {
 				c.t.Errorf("got %s, want :1", got)
@@ -63,5 +70,41 @@ func TestManyKeysAreReadAtOneMoment(t *testing.T) {
 		if answered == 0 {
 			c.t.Error("every read was aborted")
 		}
+	})
+}
+
+// A removal changes the marks of all absent keys in its partition.
+func TestManyKeysAreReadBesideWriters(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(5 * time.Millisecond)
+		r := c.dial(0)
+		r.run("MSET "+manyKeys(1000)+" → +OK", "SET counter 0 → +OK")
+		var writers sync.WaitGroup
+		var done atomic.Bool
+		defer writers.Wait()
+		defer done.Store(true)
+		for i := range 8 {
+			w := c.dial(1)
+			writers.Go(func() {
+				for !done.Load() {
+					w.run(fmt.Sprintf("SET lock%d 1 → +OK", i), fmt.Sprintf("DEL lock%d → :1", i), "INCR counter → :…")
+				}
+			})
+		}
+		keys := manyKeys(1500) + " counter"
+		r.run("EXISTS "+keys+" → :501", "MGET "+keys+` → *["k1" nil "k3" nil …`)
+	})
+}
+
+// The keys of these reads nearly fill the pool, and their replies need more.
+func TestManyKeysWaitForMemory(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(50 * time.Millisecond)
+		var readers sync.WaitGroup
+		for range 8 {
+			r := c.dial(0)
+			readers.Go(func() { r.run("MGET " + manyKeys(30_000) + " → *[nil nil …") })
+		}
+		readers.Wait()
 	})
 }

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/ring"
@@ -26,13 +28,15 @@ const (
 	manyAttempts = 5
 )
 
-var errKeptChanging = Abort(fmt.Sprintf("the keys kept changing while they were read: name at most %d in one command", MaxKeys))
+var errKeptChanging = Abort(fmt.Sprintf("keys kept changing or being removed during the read: name at most %d in one command", MaxKeys))
 
 // piece is a part of the keys of a command, with what a read has found.
 type piece struct {
 	keys  [][]byte
 	marks []mark
 	items []txn.Item
+
+	latest []mark // of the last round that has compared marks
 }
 
 // cut returns pieces that have each key once. Each piece involves few partitions.
@@ -107,7 +111,8 @@ func partlyDeleted(n int64, err error) error {
 
 // ReadMany returns the reply of body, which reads up to ManyKeys as of one moment. Without values, body may only ask whether they exist.
 //
-// It takes no locks. It reads all keys, and then their marks. If none has changed, all were valid between the two rounds.
+// It reads all keys without locks, and then their marks. A key with the same mark was valid all the time between. The other keys are read
+// again at one moment, if they fit one transaction. The marks of the rest must then hold once more.
 func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body func(*View) resp.Value) (resp.Value, error) {
 	pieces, err := db.cut(ctx, keys)
 	if err != nil {
@@ -115,26 +120,57 @@ func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body fun
 	}
 	claim := budget.Of(ctx)
 	before := claim.Bytes()
+	var again piece
 	for attempt := 0; attempt < manyAttempts && (attempt == 0 || HasTime(ctx)); attempt++ {
-		claim.Set(before)
-		if err := db.readPieces(ctx, pieces, values); err != nil {
+		if attempt == 0 || len(again.keys) > api.MaxTxnItems {
+			again = piece{}
+			claim.Set(before)
+			err = db.readPieces(ctx, pieces, values)
+		} else {
+			again.items, err = db.readTogether(ctx, again.keys, values)
+		}
+		if err != nil {
 			return resp.Value{}, err
 		}
-		switch same, err := db.unchanged(ctx, pieces); {
+		switch same, err := db.unchanged(ctx, pieces, again.keys); {
 		case err != nil:
 			return resp.Value{}, err
-		case !same:
-			continue
+		case same:
+			return db.replyOf(ctx, append(pieces, &again), body)
 		}
-		v := &View{ctx: ctx, db: db, many: true, entries: make(map[string]*entry, len(keys))}
+		again.keys = unsteadyKeys(pieces)
+	}
+	return resp.Value{}, errKeptChanging
+}
+
+// replyOf runs body on the items of pieces. If a key is in several, the last one counts.
+func (db *DB) replyOf(ctx context.Context, pieces []*piece, body func(*View) resp.Value) (reply resp.Value, err error) {
+	err = budget.Of(ctx).Run(ctx, func() error {
+		v := &View{ctx: ctx, db: db, many: true, entries: make(map[string]*entry)}
 		for _, p := range pieces {
 			v.store(p.keys, p.items)
 		}
-		reply := body(v)
-		v.Keep(reply)
-		return reply, v.err
+		computed := body(v)
+		if v.Keep(computed); v.err == nil {
+			reply = computed
+		}
+		return v.err
+	})
+	return reply, ErrorOf(err, false)
+}
+
+// readTogether reads keys as of one moment, with locks if necessary.
+func (db *DB) readTogether(ctx context.Context, keys [][]byte, values bool) ([]txn.Item, error) {
+	if values {
+		items, err := db.store.Read(ctx, keys)
+		return items, ErrorOf(err, false)
 	}
-	return resp.Value{}, errKeptChanging
+	versions, err := db.versions(ctx, keys)
+	items := make([]txn.Item, len(versions))
+	for i, version := range versions {
+		items[i].Version = version
+	}
+	return items, err
 }
 
 func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool) error {
@@ -166,14 +202,29 @@ func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool) erro
 	})
 }
 
-func (db *DB) unchanged(ctx context.Context, pieces []*piece) (bool, error) {
+// unchanged reads the marks again. It reports whether all are as in the first round, but for those of some ascending keys.
+func (db *DB) unchanged(ctx context.Context, pieces []*piece, except [][]byte) (bool, error) {
 	var changed atomic.Bool
-	err := eachPiece(ctx, pieces, func(ctx context.Context, p *piece) error {
-		marks, err := db.marksOf(ctx, p.keys)
-		if !slices.Equal(marks, p.marks) {
-			changed.Store(true)
+	err := eachPiece(ctx, pieces, func(ctx context.Context, p *piece) (err error) {
+		p.latest, err = db.marksOf(ctx, p.keys)
+		for i, m := range p.latest {
+			if _, excepted := slices.BinarySearchFunc(except, p.keys[i], bytes.Compare); !excepted && m != p.marks[i] {
+				changed.Store(true)
+			}
 		}
 		return err
 	})
 	return !changed.Load(), err
+}
+
+// unsteadyKeys returns in order the keys that have changed, and the absent ones: any removal in its partition changes the mark of such a key.
+func unsteadyKeys(pieces []*piece) (keys [][]byte) {
+	for _, p := range pieces {
+		for i, m := range p.marks {
+			if m.version == 0 || m != p.latest[i] {
+				keys = append(keys, p.keys[i])
+			}
+		}
+	}
+	return distinct(keys)
 }
