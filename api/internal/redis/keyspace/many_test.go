@@ -3,6 +3,7 @@ package keyspace_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -30,10 +31,14 @@ func (s halvesStore) Transact(_ context.Context, r *txn.Request) (*txn.Outcome, 
 		return nil, api.ErrUnavailable
 	}
 	close(s.begun)
+	time.Sleep(time.Second) // so the abort is the first error
 	return &txn.Outcome{Results: []command.OpResult{{Exists: true}}}, s.first
 }
 
-func TestDeletionThatFailsPartWayIsUnknown(t *testing.T) {
+func TestDeletionThatFailsPartWayIsUnknown(t *testing.T) { synctest.Test(t, deletePartWay) }
+
+func deletePartWay(t *testing.T) {
+	t.Helper()
 	var keys [][]byte
 	for i := range 600 {
 		keys = append(keys, []byte{byte(i), byte(i >> 8)})
