@@ -56,6 +56,7 @@ func (db *DB) dropExpired(ctx context.Context, r *reservation) {
 	if len(due) == 0 {
 		return
 	}
+	db.hot.mark(due...) // without a reservation, both the next expiry and its commit would wait for those of other nodes
 	absent := db.store.Expire(ctx, due)
 	for i := range r.items {
 		if absent[string(r.keys[i])] {
