@@ -26,3 +26,6 @@ func (n *Node) AskPort(ctx context.Context, to ring.NodeID, question []byte) ([]
 func (n *Node) ReserveKeys(ctx context.Context, p ring.PartitionID, keys [][]byte) (set command.ReadSet, release func(), err error) {
 	return n.reserved.Reserve(ctx, p, keys)
 }
+
+// DisksFull reports whether full disks keep p from taking any write, as far as this node has heard.
+func (n *Node) DisksFull(p ring.PartitionID) bool { return n.disk.Full(p) }

@@ -41,6 +41,7 @@ type portPeers interface {
 	catalog.Peers
 	AnswerPorts(answer func(question []byte) []byte)
 	Partition(key []byte) (ring.PartitionID, error)
+	DisksFull(p ring.PartitionID) bool
 	Level() feature.Level
 }
 

@@ -91,7 +91,7 @@ func (s *redisStore) listOnTime(ctx context.Context, items []Item) []Item {
 }
 
 // Expire sends transactions of one partition each, so they hold no locks, and the readers of a key do not conflict. They get half of the
-// time, and may fail: a partition that takes no entries, as on full disks, must still be readable.
+// time, and may fail: a partition that takes no entries must still be readable.
 func (s *redisStore) Expire(ctx context.Context, keys [][]byte) map[string]bool {
 	if len(keys) == 0 || !s.punctual() {
 		return nil
@@ -123,15 +123,17 @@ func (s *redisStore) Expire(ctx context.Context, keys [][]byte) map[string]bool 
 	return absent
 }
 
-// expiryParts returns the keys of each transaction.
+// expiryParts returns the keys of each transaction. It omits partitions on full disks, where one could neither commit nor end.
 func (s *redisStore) expiryParts(keys [][]byte) (parts [][][]byte) {
 	byPartition := make(map[ring.PartitionID][][]byte)
 	for _, key := range keys {
 		p := s.Partition(key)
 		byPartition[p] = append(byPartition[p], key)
 	}
-	for _, keys := range byPartition {
-		parts = slices.AppendSeq(parts, slices.Chunk(keys, expiryKeys))
+	for p, keys := range byPartition {
+		if !s.peers.DisksFull(p) {
+			parts = slices.AppendSeq(parts, slices.Chunk(keys, expiryKeys))
+		}
 	}
 	return parts
 }

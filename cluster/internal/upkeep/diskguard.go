@@ -164,11 +164,14 @@ func (d *DiskGuard) Admit(p ring.PartitionID, cmd []byte) error {
 // AdmitWrite is Admit for puts, deletes and prepares. It also refuses a delete that no majority of the replicas would
 // store: its outcome would be unknown.
 func (d *DiskGuard) AdmitWrite(p ring.PartitionID, cmd []byte) error {
-	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.lacksMajority(p, worker.Full) {
+	if p != ring.MetaPartition && !command.NeedsSpace(cmd) && d.Full(p) {
 		return diskspace.ErrFull
 	}
 	return d.Admit(p, cmd)
 }
+
+// Full reports whether full disks leave p without a majority, so that it takes not even a delete.
+func (d *DiskGuard) Full(p ring.PartitionID) bool { return d.lacksMajority(p, worker.Full) }
 
 // lacksMajority reports whether disks with this usage or more leave a partition without a majority. Otherwise writes could be admitted that
 // no majority can store. Beside a tight disk, a node that is down has no room either: an entry that needs that disk would block the deletes
