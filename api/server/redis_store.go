@@ -67,10 +67,14 @@ func (s *redisStore) get(ctx context.Context, key []byte, consistency api.Consis
 }
 
 func (s *redisStore) ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
+	return s.readOnTime(ctx, keys, s.Peek)
+}
+
+func (s *redisStore) Peek(ctx context.Context, keys [][]byte) ([]txn.Item, error) {
 	if s.restoring() {
 		return nil, api.ErrRestoring
 	}
-	items, err := s.readOnTime(ctx, keys, s.reader.ReadItemsApart)
+	items, err := s.reader.ReadItemsApart(ctx, keys)
 	return items, s.txnError(err, true)
 }
 

@@ -38,6 +38,8 @@ type Store interface {
 	Read(ctx context.Context, keys [][]byte) ([]txn.Item, error)
 	// ReadEach is Read with a moment of its own for each partition. The items have LastRemoval.
 	ReadEach(ctx context.Context, keys [][]byte) ([]txn.Item, error)
+	// Peek is ReadEach that lets no key expire.
+	Peek(ctx context.Context, keys [][]byte) ([]txn.Item, error)
 	// ReadStale returns items that may be outdated, or nil if it fails.
 	ReadStale(ctx context.Context, keys [][]byte) []txn.Item
 	// Reserve has the leaders delay other writers of distinct keys until release is called, or for a limited time. The items may be
@@ -60,6 +62,9 @@ type Store interface {
 	// WriteMemory returns the memory that a write of n bytes needs.
 	WriteMemory(n int64) int64
 }
+
+// itemRead is Store.ReadEach or Store.Peek.
+type itemRead func(ctx context.Context, keys [][]byte) ([]txn.Item, error)
 
 // DB is the key space of one node. It is safe for concurrent use. The contexts of its methods must have a deadline.
 type DB struct {

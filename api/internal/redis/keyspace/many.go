@@ -121,11 +121,13 @@ func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body fun
 	claim := budget.Of(ctx)
 	before := claim.Bytes()
 	var again piece
+	read := db.store.ReadEach
 	for attempt := 0; attempt < manyAttempts && (attempt == 0 || HasTime(ctx)); attempt++ {
 		if attempt == 0 || len(again.keys) > api.MaxTxnItems {
 			again = piece{}
 			claim.Set(before)
-			err = db.readPieces(ctx, pieces, values)
+			err = db.readPieces(ctx, pieces, values, read)
+			read = db.store.Peek // if each round let keys expire, no two would agree while deadlines keep passing
 		} else {
 			again.items, err = db.readTogether(ctx, again.keys, values)
 		}
@@ -173,19 +175,19 @@ func (db *DB) readTogether(ctx context.Context, keys [][]byte, values bool) ([]t
 	return items, err
 }
 
-func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool) error {
+func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool, read itemRead) error {
 	claim := budget.Of(ctx)
 	var total atomic.Int64
 	return eachPiece(ctx, pieces, func(ctx context.Context, p *piece) (err error) {
 		if !values {
-			p.marks, err = db.marksOf(ctx, p.keys)
+			p.marks, err = db.marksOf(ctx, p.keys, read)
 			p.items = make([]txn.Item, len(p.marks))
 			for i, m := range p.marks {
 				p.items[i].Version = m.version
 			}
 			return err
 		}
-		items, err := db.store.ReadEach(ctx, p.keys)
+		items, err := read(ctx, p.keys)
 		if err != nil {
 			return err
 		}
@@ -206,7 +208,7 @@ func (db *DB) readPieces(ctx context.Context, pieces []*piece, values bool) erro
 func (db *DB) unchanged(ctx context.Context, pieces []*piece, except [][]byte) (bool, error) {
 	var changed atomic.Bool
 	err := eachPiece(ctx, pieces, func(ctx context.Context, p *piece) (err error) {
-		p.latest, err = db.marksOf(ctx, p.keys)
+		p.latest, err = db.marksOf(ctx, p.keys, db.store.Peek)
 		for i, m := range p.latest {
 			if _, excepted := slices.BinarySearchFunc(except, p.keys[i], bytes.Compare); !excepted && m != p.marks[i] {
 				changed.Store(true)

@@ -28,7 +28,7 @@ func (db *DB) Watch(ctx context.Context, w *Watches, keys [][]byte) error {
 	if len(w.keys)+len(keys) > MaxKeys {
 		return ErrTooManyKeys
 	}
-	marks, err := db.marksOf(ctx, keys)
+	marks, err := db.marksOf(ctx, keys, db.store.ReadEach)
 	if err != nil {
 		return err
 	}
@@ -43,16 +43,16 @@ func (db *DB) Watch(ctx context.Context, w *Watches, keys [][]byte) error {
 	return nil
 }
 
-func (db *DB) marksOf(ctx context.Context, keys [][]byte) ([]mark, error) {
+func (db *DB) marksOf(ctx context.Context, keys [][]byte, read itemRead) ([]mark, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	claim := budget.Of(ctx)
 	before := claim.Bytes()
-	items, err := db.store.ReadEach(ctx, keys)
+	items, err := read(ctx, keys)
 	if isTooLarge(err) {
 		claim.Reuse(before)
-		return db.marksOfLarge(ctx, keys)
+		return db.marksOfLarge(ctx, keys, read)
 	}
 	return marksIn(items), ErrorOf(err, false)
 }
@@ -68,7 +68,7 @@ func marksIn(items []txn.Item) []mark {
 }
 
 // marksOfLarge is marksOf for keys whose values are too large for one read. It reads only the absent ones.
-func (db *DB) marksOfLarge(ctx context.Context, keys [][]byte) ([]mark, error) {
+func (db *DB) marksOfLarge(ctx context.Context, keys [][]byte, read itemRead) ([]mark, error) {
 	versions, err := db.versions(ctx, keys)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (db *DB) marksOfLarge(ctx context.Context, keys [][]byte) ([]mark, error) {
 			absent = append(absent, keys[i])
 		}
 	}
-	rest, err := db.marksOf(ctx, absent)
+	rest, err := db.marksOf(ctx, absent, read)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (w *Watches) hold(v *View) bool {
 			return false
 		}
 	}
-	marks, err := v.db.marksOf(v.ctx, absent)
+	marks, err := v.db.marksOf(v.ctx, absent, v.db.store.ReadEach)
 	v.Fail(err)
 	return slices.EqualFunc(absent, marks, func(key []byte, now mark) bool { return now == w.marks[string(key)] })
 }
