@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
@@ -74,6 +75,7 @@ func (v *View) fetchIn(ctx context.Context, keys [][]byte, apart bool) error {
 	others := claim.Bytes() - v.loaded
 	defer func() { claim.Reuse(min(others+v.loaded, claim.Bytes())) }() // the store may have read the values twice
 	late := timeLeft(ctx) < Timeout/2
+	began := time.Now()
 	items, err := read(v.db.store, ctx, keys)
 	switch {
 	case late && errors.Is(err, api.ErrUnavailable) && timeLeft(ctx) <= 0: // the job has used up its time, not the partition
@@ -83,7 +85,28 @@ func (v *View) fetchIn(ctx context.Context, keys [][]byte, apart bool) error {
 	}
 	v.reads += moments
 	v.store(keys, items)
+	v.noteTimes(keys, items, began)
 	return nil
+}
+
+// noteTimes notes what expireOutlived needs of a read.
+func (v *View) noteTimes(keys [][]byte, items []txn.Item, began time.Time) {
+	for i := range items {
+		if items[i].Version == 0 {
+			v.missedAt = time.Now()
+		} else if ttl := items[i].TTL; ttl != 0 {
+			v.entry(keys[i]).dueAt = began.Add(ttl - time.Millisecond) // the partition clock is rounded down
+		}
+	}
+}
+
+// expireOutlived lets the keys expire that may have been overdue when another was found absent. The commit then fails. Otherwise a job
+// could find a pointer just before its deadline, and then miss the target that has the same deadline.
+func (v *View) expireOutlived(ctx context.Context) {
+	due := v.keys(func(e *entry) bool { return e.read && !e.dueAt.IsZero() && !e.dueAt.After(v.missedAt) })
+	if len(due) > 0 {
+		v.db.store.Expire(ctx, due)
+	}
 }
 
 // spread reports whether keys are in several partitions.

@@ -192,6 +192,9 @@ func (r *round) commit(ctx context.Context) (out *txn.Outcome, err error) {
 	if IsFailure(v.err) || errors.Is(v.err, errTooMuch) && !r.alone() {
 		return nil, v.err
 	}
+	if v.reads >= unconfirmed {
+		v.expireOutlived(ctx)
+	}
 	writes, size := v.writes(), 0
 	if writes {
 		size = v.written

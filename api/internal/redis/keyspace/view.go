@@ -58,6 +58,8 @@ type View struct {
 	base *View // has the earlier jobs of the round; nil for the first
 	many bool  // ReadMany has read the keys, so MaxKeys does not apply
 
+	missedAt time.Time // end of the last read that has found a key absent
+
 	entries  map[string]*entry
 	used     []*entry // in the order of their first use
 	tooLarge [][]byte // see Prefetch
@@ -77,6 +79,7 @@ type entry struct {
 	key     []byte
 	fetched bool            // Item began as the stored one
 	version command.Version // of that
+	dueAt   time.Time       // its deadline is no earlier; zero without one, or if the key is reserved
 	used    bool
 	read    bool // the reply or the writes depend on version
 	// What the View has changed: the value or the existence, and the TTL.
