@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -62,7 +63,7 @@ func (s *redisStore) readOnTime(
 		return items, err
 	}
 	claim.Reuse(before)
-	s.Expire(ctx, due)
+	s.expireForRead(ctx, due)
 	return read(ctx, keys)
 }
 
@@ -72,7 +73,7 @@ func (s *redisStore) getOnTime(ctx context.Context, key []byte) (txn.Item, error
 	if err != nil || !isDue(it.TTL) || !s.punctual() {
 		return it, err
 	}
-	if s.Expire(ctx, [][]byte{key})[string(key)] {
+	if s.expireForRead(ctx, [][]byte{key})[string(key)] {
 		return txn.Item{}, nil
 	}
 	return s.get(ctx, key, api.Linearizable)
@@ -86,39 +87,58 @@ func (s *redisStore) listOnTime(ctx context.Context, items []Item) []Item {
 			due = append(due, items[i].Key)
 		}
 	}
-	absent := s.Expire(ctx, due)
+	absent := s.expireForRead(ctx, due)
 	return slices.DeleteFunc(items, func(it Item) bool { return absent[string(it.Key)] })
 }
 
-// Expire sends transactions of one partition each, so they hold no locks, and the readers of a key do not conflict. They get half of the
-// time, and may fail: a partition that takes no entries must still be readable.
+// Expire shares no transaction with readers: theirs may wait for a reservation that the caller holds.
 func (s *redisStore) Expire(ctx context.Context, keys [][]byte) map[string]bool {
+	return s.expireInParts(ctx, keys, s.expirePart)
+}
+
+func (s *redisStore) expireForRead(ctx context.Context, keys [][]byte) map[string]bool {
+	return s.expireInParts(ctx, keys, func(ctx context.Context, keys [][]byte) map[string]bool {
+		return s.crowd.share(ctx, keys, s.expirePart)
+	})
+}
+
+// expireInParts makes transactions of one partition each, so they hold no locks, and the readers of a key do not conflict. They get half of
+// the time, and may fail: a partition that takes no entries must still be readable.
+func (s *redisStore) expireInParts(ctx context.Context, keys [][]byte, expire expireFunc) map[string]bool {
 	if len(keys) == 0 || !s.punctual() {
 		return nil
 	}
 	deadline, _ := ctx.Deadline()
-	timeout := max(time.Until(deadline)/2, time.Millisecond)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
 	parts := s.expiryParts(keys)
-	results := make([][]command.OpResult, len(parts))
+	results := make([]map[string]bool, len(parts))
 	var group errgroup.Group
 	group.SetLimit(parallelExpiries)
 	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
 		group.Go(func() error {
-			out, err := s.txns.Transact(ctx, statRequest(parts[i], timeout))
-			if err == nil {
-				results[i] = out.Results
-			}
-			return err
+			results[i] = expire(ctx, parts[i])
+			return nil
 		})
 	}
-	_ = group.Wait() // those keys expire late
+	_ = group.Wait() // none returns an error
 	absent := make(map[string]bool, len(keys))
-	for i := range results {
-		for k := range results[i] {
-			absent[string(parts[i][k])] = !results[i][k].Exists
-		}
+	for _, result := range results {
+		maps.Copy(absent, result)
+	}
+	return absent
+}
+
+// expirePart is an expireFunc. Its transaction has no gets, so it does not use the claim of ctx, which the parts have in common.
+func (s *redisStore) expirePart(ctx context.Context, keys [][]byte) map[string]bool {
+	deadline, _ := ctx.Deadline()
+	out, err := s.txns.Transact(ctx, statRequest(keys, max(time.Until(deadline), time.Millisecond)))
+	if err != nil {
+		return nil // the keys expire late
+	}
+	absent := make(map[string]bool, len(keys))
+	for i := range out.Results {
+		absent[string(keys[i])] = !out.Results[i].Exists
 	}
 	return absent
 }

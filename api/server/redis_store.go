@@ -22,6 +22,7 @@ type redisStore struct {
 	peers   portPeers
 	backups Backups // may be nil
 	monitor Monitor // may be nil
+	crowd   expiryCrowd
 }
 
 func (*redisStore) CheckKey(key []byte) error { return checkKey("key", len(key)) }
