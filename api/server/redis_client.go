@@ -26,7 +26,7 @@ type redisClient struct {
 	credential string
 	sender     *api.Token       // nil without a valid credential, and without access control
 	checked    time.Time        // when the credential was last found valid
-	ended      func() time.Time // ends the connection since the credential has ended, and returns the time of its first call
+	ended      func() time.Time // calls end once, and returns when it did
 	unwatch    func()           // stops the checks of the credential in the background
 }
 
@@ -58,7 +58,8 @@ func (c *redisClient) needsCredential() bool {
 	return c.server.access.guards(mixed)
 }
 
-func (c *redisClient) IsStranger() bool { return c.sender == nil && c.needsCredential() }
+func (c *redisClient) LacksCredential() bool { return c.sender == nil && c.needsCredential() }
+func (c *redisClient) IsStranger() bool      { return c.credential == "" && c.needsCredential() }
 
 func (c *redisClient) Login(ctx context.Context, password string) error {
 	if !c.needsCredential() {
@@ -116,7 +117,7 @@ func (c *redisClient) Admit(ctx context.Context) error {
 			return err
 		}
 	}
-	if c.IsStranger() {
+	if c.LacksCredential() {
 		return errNoAuth
 	}
 	if !c.open.IsStranger() {
@@ -131,7 +132,7 @@ func (c *redisClient) MayRead(key []byte) error  { return c.may("read", key) }
 func (c *redisClient) MayWrite(key []byte) error { return c.may("write", key) }
 
 func (c *redisClient) may(right string, key []byte) error {
-	if c.IsStranger() { // its token has ended since the command was admitted
+	if c.LacksCredential() { // its token has ended since the command was admitted
 		return errNoAuth
 	}
 	if c.sender == nil { // saves the copy of the key
@@ -151,7 +152,7 @@ func (c *redisClient) Finished(r session.Report) {
 	c.open.Answered()
 	status, result := redisStatus(&r)
 	c.metrics.observe(&r, status)
-	if r.Err != nil && !c.IsStranger() {
+	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)
 	}
 	if log := &c.server.auditLog; log.out != nil && (r.Audited || isRefusal(status)) {

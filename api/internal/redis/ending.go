@@ -80,7 +80,7 @@ func (c *conn) seekEnd(e *ending) (serving bool) {
 // awaitsExec reports whether a transaction is open. That includes WATCH, because some clients would connect again and go on without it.
 // But a client without a token cannot even send UNWATCH.
 func (c *conn) awaitsExec() bool {
-	return c.session.InMulti() || c.session.InTransaction() && !c.client.IsStranger()
+	return c.session.InMulti() || c.session.InTransaction() && !c.client.LacksCredential()
 }
 
 // linger ends the stream to the client, and drops its input until it closes too. A closed socket answers input with a reset, which

@@ -42,7 +42,10 @@ type Config struct {
 // Client is a connection as the node knows it.
 type Client interface {
 	session.Client
-	// IsStranger reports whether the connection needs a credential and has none.
+	// LacksCredential reports whether the connection needs a credential and has no valid one.
+	LacksCredential() bool
+	// IsStranger reports whether it needs one and has never had one. After its token has ended, a connection keeps the limits of a
+	// client: those of a stranger would cut off its last pipeline.
 	IsStranger() bool
 	// ShouldEnd reports whether the connection should end after its replies.
 	ShouldEnd() bool
