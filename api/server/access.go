@@ -182,6 +182,9 @@ func (a *access) checkEvery(interval time.Duration, credential string, end func(
 		}
 		time.AfterFunc(interval, check)
 	}
-	time.AfterFunc(interval, check)
-	return cancel
+	first := time.AfterFunc(interval, check)
+	return func() {
+		cancel()
+		first.Stop() // a pipeline of AUTH would otherwise pile up timers
+	}
 }
