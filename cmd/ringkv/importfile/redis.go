@@ -2,6 +2,8 @@ package importfile
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -31,20 +33,22 @@ func checkRedisObject(members []member, w wanted) error {
 		}
 		return ""
 	}
-	switch kind := text("type"); kind {
-	case "hash", "set", "zset", "sortedset", "list", "stream", "rejson-rl":
-		return fmt.Errorf(`the Redis type %q would become a string: %s, or remove "type"`, kind, redisAdvice)
-	case "string":
-	default:
-		return nil
-	}
-	if db := text("db"); db != "" && db != "0" {
-		return fmt.Errorf(`the key would move from Redis database %.20s to 0: %s, or remove "db"`, db, redisAdvice)
-	}
+	db, err := strconv.Atoi(text("db"))
+	hasDB, hasTTL := err == nil, text("ttl") != "" || text("ttl_ms") != ""
+	var deadline string // the member that has one
 	for _, name := range []string{"expiration", "expireat", "expiry", "pttl"} {
-		if at := text(name); at != "" && at != "0" && at != "-1" && text("ttl") == "" && text("ttl_ms") == "" {
-			return fmt.Errorf(`the key would lose its %q: %s, or give it a "ttl"`, name, redisAdvice)
+		if at := text(name); at != "" && at != "0" && at != "-1" {
+			deadline = name
 		}
+	}
+	switch kind := text("type"); {
+	case slices.Contains([]string{"zset", "sortedset", "rejson-rl"}, kind),
+		slices.Contains([]string{"hash", "set", "list", "stream"}, kind) && (hasDB || hasTTL || deadline != ""): // other programs use these words too
+		return fmt.Errorf(`the Redis type %q would become a string: %s, or remove "type"`, kind, redisAdvice)
+	case kind == "string" && db != 0:
+		return fmt.Errorf(`the key would move from Redis database %d to 0: %s, or remove "db"`, db, redisAdvice)
+	case kind == "string" && deadline != "" && !hasTTL:
+		return fmt.Errorf(`the key would lose its %q: %s, or give it a "ttl"`, deadline, redisAdvice)
 	}
 	return nil
 }

@@ -12,6 +12,10 @@ func TestRowsOfRedisTools(t *testing.T) {
 		`[{"key":"k","ttl":"-1","value":"30"}]`,
 		`{"key":"k","type":"price","db":7,"value":"30"}`,
 		`{"key":"k","type":"string","expiration":null,"value":"30"}`,
+		`{"key":"k","type":"set","value":"30"}`,
+		`{"key":"k","type":"list","value":30}`,
+		`{"key":"k","type":"hash","db":"users","value":"30"}`,
+		`{"key":"k","type":"string","db":"users","value":"30"}`,
 		"key,value,ttl\nk,30,-1\n",
 		"REDIS2030 export\nkey,value\nk,30\n",
 	} {
@@ -22,6 +26,8 @@ func TestRowsOfRedisTools(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"db":0,"key":"k","ttl":3600,"type":"hash","value":{"tea":"2"}}`:             `type "hash" would become a string`,
 		`[{"Key":"k","Type":"ZSET","Value":"a"}]`:                                     `type "zset" would become a string`,
+		`{"key":"k","ttl":-1,"type":"set","value":["a"]}`:                             `type "set" would become a string`,
+		`{"db":0,"key":"k","type":"list","value":["a"]}`:                              `type "list" would become a string`,
 		`{"db":1,"key":"k","type":"string","value":"30"}`:                             "from Redis database 1",
 		`{"key":"k","type":"string","value":"1","expiration":"2030-01-01T00:00:00Z"}`: `lose its "expiration"`,
 		`{"key":"k","ttl":-2,"value":"30"}`:                                           "is no duration",
