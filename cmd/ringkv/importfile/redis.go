@@ -9,8 +9,9 @@ import (
 
 const (
 	redisAdvice = "import from the running server, with ringkv import redis://HOST:PORT"
-	rdbAdvice   = "this is a dump of Redis, which only Redis reads: " + redisAdvice + ". Or have one load the file, and import from that:\n" +
-		"  redis-server --bind 127.0.0.1 --port 6390 --save '' --dir DIRECTORY --dbfilename FILE &\n" +
+	rdbAdvice   = "this is a dump of Redis, which only Redis reads: " + redisAdvice + ". Or have one load the file:\n" +
+		"  redis-server --bind 127.0.0.1 --port 6390 --save '' --dir DIRECTORY --dbfilename FILE\n" +
+		"When it is ready to accept connections, run in a second terminal:\n" +
 		"  ringkv import redis://127.0.0.1:6390"
 )
 
