@@ -177,6 +177,7 @@ var steps = map[string]step{
 		return err
 	}},
 	"Tokens":      {call: func(ctx context.Context, c *client.Client) error { _, err := c.Tokens(ctx); return err }},
+	"OwnToken":    {call: func(ctx context.Context, c *client.Client) error { _, err := c.OwnToken(ctx); return err }},
 	"RevokeToken": {call: func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, "0000000000000001") }},
 }
 

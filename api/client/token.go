@@ -20,6 +20,12 @@ func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
 	return v.Tokens, err
 }
 
+// OwnToken returns the name and the rights of the client's token, without the token itself. Errors: *Error, with api.ErrNotReady if the
+// cluster has no access control.
+func (c *Client) OwnToken(ctx context.Context) (api.Token, error) {
+	return fetch[api.Token](ctx, c, getCall("own token", api.PathSelf))
+}
+
 // RevokeToken ends the access token with this id (api.Token.ID). It needs the right admin. Errors: *Error with api.ErrNotFound.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.change(ctx, "revoke token", http.MethodDelete, api.PathTokens+"/"+url.PathEscape(id), nil)

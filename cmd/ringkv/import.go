@@ -91,7 +91,7 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, or one node of a Redis Cluster")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
@@ -136,6 +136,9 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 	}
 	return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 		if err := found.need.check(ctx, c); err != nil {
+			return err
+		}
+		if err := a.checkRights(ctx, c, f, f.items(in.again, found.keys)); err != nil {
 			return err
 		}
 		p := a.newKeyProgress("imported")

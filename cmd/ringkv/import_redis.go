@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -58,10 +59,10 @@ func (a *app) copyRedis(ctx context.Context, f *importFlags, server *redissource
 	if err := found.need.check(ctx, c); err != nil {
 		return err
 	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return &spoolError{err}
+	if err := a.checkRights(ctx, c, f, newRedisRecords(file, found.keys).all); err != nil {
+		return err
 	}
-	records := redisRecords{in: gob.NewDecoder(file), left: found.keys}
+	records := newRedisRecords(file, found.keys)
 	p := a.newKeyProgress("imported")
 	var all client.ImportResult
 	for err == nil && records.left > 0 {
@@ -152,9 +153,23 @@ type redisRecords struct {
 	left, expired int
 }
 
-// round yields the next items, each with the TTL that it has left.
+func newRedisRecords(file io.ReaderAt, keys int) *redisRecords {
+	return &redisRecords{in: gob.NewDecoder(io.NewSectionReader(file, 0, math.MaxInt64)), left: keys}
+}
+
+// round yields the next items for importRound.
 func (r *redisRecords) round(yield func(client.Item, error) bool) {
-	for start := time.Now(); r.left > 0 && time.Since(start) < importRound; {
+	start := time.Now()
+	for item, err := range r.all {
+		if !yield(item, err) || time.Since(start) >= importRound {
+			return
+		}
+	}
+}
+
+// all yields the remaining items, each with the TTL that it has left.
+func (r *redisRecords) all(yield func(client.Item, error) bool) {
+	for r.left > 0 {
 		var record redissource.Record
 		err := r.in.Decode(&record)
 		r.left--
