@@ -17,7 +17,8 @@ module=$(go list -m)
 # These tests repeat one scenario for each bit, file operation or hazard, or for thousands of callers or many megabytes. The race detector
 # sees its goroutines in smaller tests.
 exhaustive='^Test(FlipCensus|FailureOfEveryCall|PowerCutAtEveryCall|EveryReadAgainstEveryHazard|GiveUpOfASparseBlockRevivesNothing'
-exhaustive+='|CrowdOfWritersKeepsCommitting|PipelinesOnHotCounters|SettledWritesStayWithinTheMemoryOfViews|TransactionStaysWithinThePool|ManyKeys)$'
+exhaustive+='|CrowdOfWritersKeepsCommitting|PipelinesOnHotCounters|SettledWritesStayWithinTheMemoryOfViews|TransactionStaysWithinThePool|ManyKeys'
+exhaustive+='|StopDuringOnePipeline|ScriptReadsManyLargeSets|ManyKeysWaitForMemory|KeysWithLargeValues|LimiterRefusesNoneOfHundred)$'
 
 raced=() sequential=() whole=() few=() with_exhaustive=()
 for package in $packages; do
