@@ -24,14 +24,17 @@ var (
 	logCall      = regexp.MustCompile(`\.Logf?\(`)
 )
 
-// errorsOf returns the first message of each place in a test's output, each as one line. It leaves out what it knows to be logs, unless
-// there is nothing else.
+// errorsOf returns the first and the last message of each place in a test's output, each as one line. The last one matters because the
+// logs and the failure of a helper all have the place of its caller. It leaves out what it knows to be logs, unless there is nothing else.
 func errorsOf(pkg string, output []string) []string {
 	var errs, logs []string
-	seen := map[string]bool{}
+	seen, last := map[string]bool{}, map[string]int{}
+	for i, line := range output {
+		last[messageStart.FindString(line)] = i
+	}
 	for i, line := range output {
 		m := messageStart.FindStringSubmatch(line)
-		if m == nil || seen[m[0]] || nodeLog.MatchString(line) {
+		if m == nil || seen[m[0]] && i != last[m[0]] || nodeLog.MatchString(line) {
 			continue
 		}
 		seen[m[0]] = true

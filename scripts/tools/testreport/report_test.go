@@ -76,9 +76,9 @@ func TestLogsDoNotHideErrors(t *testing.T) {
 		}
 		fmt.Fprintf(&in, `{"Action":"fail","Package":".","Test":%q}`+"\n", test)
 	}
-	fail("TestA/phase", "a_test.go:1: broken pipe", "a_test.go:1: again", "a_test.go:2: peak")
+	fail("TestA/phase", "a_test.go:1: broken pipe", "a_test.go:1: again", "a_test.go:1: fatal", "a_test.go:2: peak")
 	fail("TestA", "fleet.go:9: log of n1:", "    level=WARN")
-	const want = "failed: . TestA/phase\n    a_test.go:1: broken pipe\n0 passed, 2 failed, 0 skipped\n"
+	const want = "failed: . TestA/phase\n    a_test.go:1: broken pipe\n    a_test.go:1: fatal\n0 passed, 2 failed, 0 skipped\n"
 	if err := run(strings.NewReader(in.String()), &out, true); err != nil || out.String() != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, &out, want)
 	}
