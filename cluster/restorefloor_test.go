@@ -27,6 +27,7 @@ func TestSecondRestoreRepeatsNoVersionOrToken(t *testing.T) {
 				t.Fatalf("version %d and fencing token %d after %d", res.Version, l.Token, last)
 			}
 			last = max(res.Version, l.Token)
+			time.Sleep(time.Millisecond) // the floor follows the clock, and in virtual time a whole restore can take no time
 		}
 	})
 }
