@@ -30,11 +30,11 @@ func Hash(r engine.Reader, id ring.PartitionID) (StateHash, error) {
 }
 
 type stateHasher struct {
-	r    engine.Reader
-	id   ring.PartitionID
-	live liveReader
-	sum  hash.Hash
-	buf  []byte // reused
+	r   engine.Reader
+	id  ring.PartitionID
+	p   *Partition // has only its Meta and its deferred keys
+	sum hash.Hash
+	buf []byte // reused
 }
 
 // notHashed are the buckets that other records determine, in ascending order. Verify compares them with those records. Chunks of
@@ -49,7 +49,10 @@ func (h *stateHasher) run() error {
 		return err
 	}
 	h.meta(&meta)
-	h.live = liveReader{r: h.r, id: h.id, threshold: &meta.ExpiryThreshold}
+	h.p = &Partition{id: h.id, meta: meta}
+	if err := h.p.loadDeferred(h.r); err != nil {
+		return err
+	}
 	start, end := layout.StateRange(h.id)
 	for _, b := range notHashed {
 		from, after := layout.BucketRange(h.id, b)
@@ -95,8 +98,8 @@ func (h *stateHasher) item(key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if expired, err := h.live.expired(key[1:], &rec); expired || err != nil {
-		return err
+	if h.p.expired(key[1:], &rec) {
+		return nil
 	}
 	full, stored := rec.Inline, rec
 	if rec.Chunked {

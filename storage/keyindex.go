@@ -10,8 +10,10 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// A step of BuildIndex writes about indexStepBytes, as Batch.Size counts them: 200 short keys. A seek counts as indexSeekBytes.
+// A step of BuildIndex writes about indexStepBytes, as Batch.Size counts them: 200 short keys. A seek counts as indexSeekBytes. A step
+// also ends after indexReadBytes of items, since the engine reads the values with their keys.
 const (
+	indexReadBytes = 128 << 10
 	indexStepBytes = 32 << 10
 	indexSeekBytes = 1 << 10
 )
@@ -96,16 +98,18 @@ func fillIndex(b engine.Batch, from []byte) (layout.IndexState, error) {
 	}
 	end := layout.PartitionRange(layout.IndexPartition).Start
 	var entry []byte
-	for seeks := 0; b.Size()+seeks*indexSeekBytes < indexStepBytes; seeks++ {
+	read := 0
+	for seeks := 0; b.Size()+seeks*indexSeekBytes < indexStepBytes && read < indexReadBytes; seeks++ {
 		var next []byte
-		err := b.Scan(from, end, true, func(k, _ []byte) (bool, error) {
+		err := b.Scan(from, end, false, func(k, value []byte) (bool, error) {
 			if len(k) < layout.PrefixBytes {
 				return false, engine.Corruptf("engine key of %d bytes", len(k))
 			}
-			if at := layout.NextItems(k); !bytes.Equal(at, k) || b.Size() >= indexStepBytes {
+			if at := layout.NextItems(k); !bytes.Equal(at, k) || b.Size() >= indexStepBytes || read >= indexReadBytes {
 				next = slices.Clone(at)
 				return false, nil
 			}
+			read += len(value)
 			entry = layout.AppendIndexKey(entry[:0], k)
 			return true, b.Set(entry, layout.IndexValue(k))
 		})

@@ -4,18 +4,19 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // txnVerifier checks the stored transactions of a partition for contradictions.
 type txnVerifier struct {
-	r               engine.Reader
-	id              ring.PartitionID
-	meta            *layout.Meta
-	p               *Partition // newly opened, which has checked that no locks conflict (I12)
-	bodies          uint64     // expected number of chunks of bodies
-	idempotencyKeys uint64     // number of idempotency keys
-	responseChunks  uint64     // expected number of chunks of responses
+	r      engine.Reader
+	id     ring.PartitionID
+	meta   *layout.Meta
+	p      *Partition // newly opened, which has checked that no locks conflict (I12)
+	bodies uint64     // expected number of chunks of bodies
+
+	idempotencyExpiries, responseChunks derived.Records
 }
 
 func (v *verifier) txns(meta *layout.Meta) error {
@@ -33,19 +34,13 @@ func (v *verifier) txns(meta *layout.Meta) error {
 	if err := t.newestPastDecisions(); err != nil {
 		return err
 	}
-	for _, c := range [...]struct {
-		col  layout.Bucket
-		want uint64
-	}{
-		{layout.BucketTxnChunk, t.bodies},
-		{layout.BucketIdempotencyExpiry, t.idempotencyKeys},
-		{layout.BucketResponseChunk, t.responseChunks},
-	} {
-		if err := layout.CheckCount(v.r, v.id, c.col, c.want); err != nil {
-			return err
-		}
+	if err := layout.CheckCount(v.r, v.id, layout.BucketTxnChunk, t.bodies); err != nil {
+		return err
 	}
-	return nil
+	if err := t.idempotencyExpiries.Check(v.r, v.id, layout.BucketIdempotencyExpiry); err != nil {
+		return err
+	}
+	return t.responseChunks.Check(v.r, v.id, layout.BucketResponseChunk)
 }
 
 func (t *txnVerifier) record(k, value []byte) error {
@@ -119,21 +114,19 @@ func (t *txnVerifier) body(r *txnRecord, body []byte) error {
 	return err
 }
 
-func (t *txnVerifier) idempotencyKey(k, _ []byte) error {
+func (t *txnVerifier) idempotencyKey(k, value []byte) error {
 	var key [16]byte
 	if len(k) != layout.PrefixBytes+len(key) {
 		return engine.Corruptf("token key of %d bytes", len(k))
 	}
 	copy(key[:], k[layout.PrefixBytes:])
-	r, inline, _, err := readIdempotency(t.r, t.id, key)
+	r, _, err := decodeIdempotency(key, value)
 	if err != nil {
 		return err
 	}
-	if _, err := readResponse(t.r, t.id, &r, inline); err != nil {
-		return err
+	if r.chunkCount() > 0 {
+		t.responseChunks.ExpectChunks(func(chunk uint32) []byte { return layout.ResponseChunkKey(t.id, key, chunk) }, r.response)
 	}
-	t.idempotencyKeys++
-	t.responseChunks += uint64(r.chunkCount())
-	_, err = t.r.Get(layout.IdempotencyExpiryKey(t.id, r.expiresAt, key[:]))
-	return layout.Missing(err, t.id, key[:])
+	t.idempotencyExpiries.Expect(layout.IdempotencyExpiryKey(t.id, r.expiresAt, key[:]), 0)
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -13,7 +14,7 @@ import (
 // Verify reads a whole partition and returns ErrCorrupt if its contents contradict each other: items that the Meta does not
 // count, missing chunks, a wrong expiry index, records without an item, deferred keys that are not locked; transaction records
 // and idempotency keys that do not decode or are incomplete, and conflicting locks (I12); inconsistent leases. It finds what an
-// engine lost without an error.
+// engine lost without an error. It scans each bucket, and gets no record for a key: its reader may have no cache.
 func Verify(r engine.Reader, id ring.PartitionID) error {
 	meta, err := layout.ReadMeta(r, id)
 	if err != nil {
@@ -30,7 +31,7 @@ type verifier struct {
 	r                engine.Reader
 	id               ring.PartitionID
 	tally            layout.Tally
-	expiries, chunks uint64
+	expiries, chunks derived.Records
 	p                *Partition   // newly opened
 	expired          layout.Tally // the expired part of tally
 	deferred         int
@@ -50,10 +51,10 @@ func (v *verifier) run(meta *layout.Meta) error {
 	if err := v.threshold(meta); err != nil {
 		return err
 	}
-	if err := layout.CheckCount(v.r, v.id, layout.BucketExpiry, v.expiries); err != nil {
+	if err := v.expiries.CheckWith(v.r, v.id, layout.BucketExpiry, v.indexedLength); err != nil {
 		return err
 	}
-	if err := layout.CheckCount(v.r, v.id, layout.BucketItemChunk, v.chunks); err != nil {
+	if err := v.chunks.Check(v.r, v.id, layout.BucketItemChunk); err != nil {
 		return err
 	}
 	if err := lease.Verify(v.r, v.id, meta); err != nil {
@@ -71,29 +72,21 @@ func (v *verifier) record(k, value []byte) (bool, error) {
 	if err := v.tally.Add(k, value); err != nil {
 		return false, err
 	}
-	v.chunks += uint64(rec.ChunkCount())
 	if rec.Chunked {
-		if _, err := rec.Value(v.r, v.id, key); err != nil {
-			return false, err
+		if rec.Length > command.MaxValueBytes {
+			return false, engine.Corruptf("value of %d bytes", rec.Length)
 		}
+		v.chunks.ExpectChunks(func(chunk uint32) []byte { return layout.ItemChunkKey(v.id, key, chunk) }, rec.Length)
 	}
-	if rec.ExpiresAt == 0 {
-		return true, nil
+	if rec.ExpiresAt != 0 {
+		v.expiry(key, &rec)
 	}
-	return true, v.expiry(key, &rec)
+	return true, nil
 }
 
-// expiry compares an item that has an expiry time with the expiry index, and counts it if it has expired.
-func (v *verifier) expiry(key []byte, rec *layout.Item) error {
-	v.expiries++
-	value, err := v.r.Get(layout.ExpiryKey(v.id, rec.ExpiresAt, key))
-	if err != nil {
-		return layout.Missing(err, v.id, key)
-	}
-	if length, err := v.p.lengthOf(v.r, key, value); err != nil || length != rec.Length {
-		return engine.Corruptf("partition %d key %q: a value of %d bytes, the expiry index says %d, %v", v.id, key, rec.Length,
-			length, err)
-	}
+// expiry expects an item that has an expiry time in the expiry index, and counts it if it has expired.
+func (v *verifier) expiry(key []byte, rec *layout.Item) {
+	v.expiries.Expect(layout.ExpiryKey(v.id, rec.ExpiresAt, key), rec.Length)
 	switch {
 	case v.p.expired(key, rec):
 		v.expired.Keys++
@@ -101,7 +94,15 @@ func (v *verifier) expiry(key []byte, rec *layout.Item) error {
 	case v.p.meta.ExpiryThreshold.Passed(rec.ExpiresAt, key):
 		v.deferred++
 	}
-	return nil
+}
+
+// indexedLength returns the length of the value that an entry of the expiry index names.
+func (v *verifier) indexedLength(k, value []byte) (uint64, error) {
+	_, key, err := layout.SplitExpiryKey(k)
+	if err != nil {
+		return 0, err
+	}
+	return v.p.lengthOf(v.r, key, value)
 }
 
 // threshold compares the expired keys with the Meta, and the deferred keys with the locks.

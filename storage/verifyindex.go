@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/internal/derived"
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
@@ -14,8 +15,13 @@ import (
 // DiscardIndex and BuildIndex repair it.
 var ErrBadIndex = errors.New("storage: the key index is damaged")
 
-// verifiedIndexBytes is about the memory of the entries that one VerifyIndex compares.
-const verifiedIndexBytes = 4 << 20
+// One VerifyIndex compares minPartBytes of the index, or partBytesEach for each partition if that is more. It scans a range of each
+// partition, and a scan reads some blocks beyond its ends. So the ranges must not get short. An entry counts as its key and entryBytes.
+const (
+	minPartBytes  = 4 << 20
+	partBytesEach = 64 << 10
+	entryBytes    = 48
+)
 
 // VerifyIndex compares a part of a complete key index with the items of all partitions, in both directions. The part begins at the key
 // from, nil for the first. next is where the next part begins, nil after the last. Each part may be read from another view, so that no view
@@ -23,53 +29,51 @@ const verifiedIndexBytes = 4 << 20
 //
 // It returns ErrBadIndex, or ErrCorrupt if items cannot be read. Errors name no key, as they reach logs and bug reports.
 func VerifyIndex(r engine.Reader, from []byte) (next []byte, err error) {
-	entries, next, err := readIndexPart(r, from)
+	ids, listErr := layout.Partitions(r)
+	entries, next, err := readIndexPart(r, from, max(minPartBytes, len(ids)*partBytesEach))
 	if errors.Is(err, engine.ErrCorrupt) {
 		return nil, fmt.Errorf("%w: %s", ErrBadIndex, err.Error())
 	}
 	if err != nil || entries == nil {
 		return nil, err
 	}
-	ids, err := layout.Partitions(r)
-	if err != nil {
-		return nil, err
+	if listErr != nil {
+		return nil, listErr
 	}
+	found := entries.Empty()
 	for _, id := range slices.DeleteFunc(ids, func(id ring.PartitionID) bool { return id == ring.MetaPartition }) {
 		items := itemRange(id, from, next)
 		err := r.Scan(items.Start, items.End, false, func(k, _ []byte) (bool, error) { // with values, so that a rate limit counts them
-			if at, ok := entries[string(k[layout.PrefixBytes:])]; !ok || at != id {
-				return false, fmt.Errorf("%w: a key of partition %d has no entry", ErrBadIndex, id)
-			}
-			delete(entries, string(k[layout.PrefixBytes:]))
+			found.Expect(k[layout.PrefixBytes:], uint64(id))
 			return true, nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	if len(entries) > 0 {
-		return nil, fmt.Errorf("%w: %d entries have no item", ErrBadIndex, len(entries))
+	if !entries.Equal(&found) {
+		return nil, fmt.Errorf("%w: an item has no entry, or an entry has no item", ErrBadIndex)
 	}
 	return next, nil
 }
 
-// readIndexPart returns the partitions of some keys, and the key after them. entries is nil if the index is incomplete.
-func readIndexPart(r engine.Reader, from []byte) (entries map[string]ring.PartitionID, next []byte, err error) {
+// readIndexPart returns some keys with their partitions, and the key after them. entries is nil if the index is incomplete.
+func readIndexPart(r engine.Reader, from []byte, maxBytes int) (entries *derived.Records, next []byte, err error) {
 	state, err := layout.ReadIndexState(r)
 	if err != nil || state.Phase != layout.IndexComplete {
 		return nil, nil, err
 	}
-	const mapEntryBytes = 48
-	entries = make(map[string]ring.PartitionID)
+	entries = new(derived.Records)
 	size, part := 0, itemRange(layout.IndexPartition, from, nil)
-	err = r.Scan(part.Start, part.End, false, func(k, value []byte) (_ bool, err error) {
+	err = r.Scan(part.Start, part.End, false, func(k, value []byte) (bool, error) {
 		key := k[layout.PrefixBytes:]
-		if size >= verifiedIndexBytes {
+		if size >= maxBytes {
 			next = slices.Clone(key)
 			return false, nil
 		}
-		size += len(key) + mapEntryBytes
-		entries[string(key)], err = layout.DecodeIndexEntry(value)
+		size += len(key) + entryBytes
+		id, err := layout.DecodeIndexEntry(value)
+		entries.Expect(key, uint64(id))
 		return true, err
 	})
 	return entries, next, err

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // modest is the largest claim that may use the reserve of a pool, and overtake those that wait.
@@ -195,6 +197,7 @@ func (p *Pool) await(ctx context.Context, held, want int64, until time.Time) boo
 	p.whole().waits.Add(1)
 	p.grant() // wake may have seen no waiter
 	p.mu.Unlock()
+	traffic.Of(ctx).Waited(traffic.Memory)
 
 	for since := time.Now(); ctx.Err() == nil; {
 		patience := p.patience(w, since, until)

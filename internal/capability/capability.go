@@ -27,6 +27,12 @@ type BackgroundSyncer interface {
 // Backgrounder is a view that can be read without changing the page cache.
 type Backgrounder interface{ Background() engine.View }
 
+// BackgroundCounter is an engine that counts the bytes that its views from Background read from the disk.
+type BackgroundCounter interface{ BackgroundBytes() int64 }
+
+// LossRecorder is an engine that knows in which ranges it has lost keys.
+type LossRecorder interface{ Lost() []engine.KeyRange }
+
 // Recoverer is a view of badgerdb. Its Recovery is a RecoveryView.
 type Recoverer interface{ Recovery() engine.View }
 

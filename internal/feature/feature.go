@@ -58,4 +58,9 @@ const (
 	SortedSets     Level = 12 // older Redis ports would serve a sorted set as a string
 	RedisDatabases Level = 12 // older Redis ports would list and flush the keys of databases 1 to 15 with those of database 0
 	PunctualTTLs   Level = 12 // TTLs of the Redis port: a transaction that comes after the deadline lets the key expire
+
+	ArchiveProblems Level = 13 // the report of an archiver says what keeps failing
+	ChangedNames    Level = 13 // a node keeps the names of changed keys for archives longer than their values
+	BusyClients     Level = 13 // hot spots have the busiest clients and keys
+	JobReports      Level = 13 // a node reports background jobs that keep failing, and the throttling of its CPU
 )

@@ -15,10 +15,14 @@ type Parts struct {
 	Network   network.Network
 	LogFS     raftlog.FS                      // holds the raft log
 	FreeBytes func(dir string) (int64, error) // measures the disk
+	// MergeFreeBytes measures the disk for the merges of the engine.
+	MergeFreeBytes func(dir string) (int64, error)
 	// Abandon gets what a node leaves open after a fault of its disk, for the end of the process to release.
 	Abandon func(io.Closer)
 	// FoundingLevel is the feature level at which nodes with --expect begin their cluster, as those of an earlier build would.
 	FoundingLevel feature.Level
+	// ChangeLogBytes is the size of the change log.
+	ChangeLogBytes int64
 	// Thresholds replace those of the engine. OnEngine shows that they take effect: any goroutine may call it, and it must not block.
 	Thresholds Thresholds
 	OnEngine   func(EngineEvent)

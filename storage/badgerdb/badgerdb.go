@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/storage/datasync"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -50,6 +51,8 @@ type Config struct {
 	CheckBytes int64
 	// IndexBytes limits the memory for parts of the tables' indexes. Default: 16 MiB.
 	IndexBytes int64
+	// Jobs gets the outcomes of merges and sweeps in a node. Other modules cannot set it.
+	Jobs *jobs.Board
 	// Machine is for tests of this module. Other modules cannot set it.
 	Machine *machine.Machine
 }
@@ -87,7 +90,11 @@ var _ engine.BulkWriter = (*Engine)(nil)
 // If an older build has crashed, its unsynced commits may be missing. The caller then finds an older applied index and repeats the
 // entries from the raft log. Everything that Open finds is durable when it returns.
 func Open(c Config) (*Engine, error) {
-	return open(c, newOSFS(), policyWith(c.parts().Thresholds), datasync.FreeBytes)
+	free := c.parts().MergeFreeBytes
+	if free == nil {
+		free = datasync.FreeBytes
+	}
+	return open(c, newOSFS(), policyWith(c.parts().Thresholds), free)
 }
 
 func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error)) (*Engine, error) {
@@ -103,7 +110,7 @@ func open(c Config, fs fileSystem, p policy, free func(dir string) (int64, error
 	if err := e.openFiles(c); err != nil {
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), e.closeFiles())
 	}
-	e.compactor = startCompactor(e.tree, p, free, c.Logger)
+	e.compactor = startCompactor(e.tree, p, free, c)
 	if salvage := e.compactor.salvageAll; e.tree.salvageForRead.Load() != nil {
 		e.tree.salvageForRead.Store(&salvage)
 	}

@@ -5,12 +5,15 @@ import "bytes"
 // compactAll merges all commits so far into the last level, without rests.
 func (c *compactor) compactAll() error {
 	defer c.pacer.hurry()()
-	c.merging.Lock()
-	defer c.merging.Unlock()
+	c.choosing.Lock()
+	defer c.choosing.Unlock()
 	defer c.pacer.idle()
 	all := &fullMerge{policy: &c.policy, commit: c.tree.lastCommit(), lastID: c.tree.lastID.Load()}
 	for {
-		if merged, err := c.mergeOnce(all.next); !merged {
+		c.merging.Lock() // Salvage runs between two merges
+		merged, err := c.mergeOnce(all.next)
+		c.merging.Unlock()
+		if !merged {
 			return err
 		}
 	}
@@ -35,8 +38,7 @@ func (f *fullMerge) next(l *levels, room int64) (merge, bool) {
 	}
 	for {
 		if t := f.nextTable(l); t != nil {
-			f.start = keyAfter(t.lastKey())
-			return merge{tables: []*tableFile{t}, level: min(f.level+1, lastLevel)}, true
+			return f.mergeTable(l, t), true
 		}
 		if f.level == lastLevel {
 			return merge{}, false
@@ -46,6 +48,16 @@ func (f *fullMerge) next(l *levels, room int64) (merge, bool) {
 			f.last = tables[len(tables)-1].lastKey()
 		}
 	}
+}
+
+// mergeTable returns the merge of a table of the level. The rest that a partial merge leaves is the next table. On the base level later
+// commits could fill that again for ever. So there the merge is whole; the size of the next level does not follow the data.
+func (f *fullMerge) mergeTable(l *levels, t *tableFile) merge {
+	partial := f.level < lastLevel && f.level > f.policy.baseLevel(l)
+	if !partial {
+		f.start = keyAfter(t.lastKey())
+	}
+	return merge{tables: []*tableFile{t}, level: min(f.level+1, lastLevel), partial: partial}
 }
 
 // nextTable returns the next table of the level, or nil. On the last level it takes only those in which an earlier merge has kept versions

@@ -1,19 +1,24 @@
 package badgerdb
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/internal/jobs"
 )
 
 const (
 	// spareBytes is the disk space that merges leave to commits and the raft log.
 	spareBytes = 64 << 20
+	// sweepBytes is how much of spareBytes a sweep may use, since it gives more back at once. A node takes deletes down to 64 MiB at the
+	// lowest. That leaves space for the largest table.
+	sweepBytes = spareBytes / 2
 	// retryAfter is the pause after a merge that failed or had no space.
 	retryAfter = 2 * time.Second
 )
@@ -23,18 +28,33 @@ type compactor struct {
 	tree   *tree
 	free   func(dir string) (int64, error)
 	logger *slog.Logger
+	board  *jobs.Board
 	pacer  *pacer
 
 	woken chan struct{} // holds a token after a commit
 	done  chan struct{} // closed when the goroutine has ended
 
-	merging sync.Mutex // held during a merge; guards policy.lastMerged
-	policy  policy
-	sweeper sweeper
+	choosing sync.Mutex // held by the goroutine or by compactAll, whichever chooses the merges; locked before merging
+	merging  sync.Mutex // held during a merge; guards the fields below
+	policy   policy
+	sweeper  sweeper
+
+	merges, sweeps attempts
+	failedLevel    int // target of the last merge that has failed
 }
 
-func startCompactor(t *tree, p policy, free func(dir string) (int64, error), logger *slog.Logger) *compactor {
-	c := &compactor{tree: t, policy: p, free: free, logger: logger, pacer: newPacer(), woken: make(chan struct{}, 1), done: make(chan struct{})}
+// attempts is how the merges or the sweeps of the goroutine fare.
+type attempts struct {
+	job     jobs.Name
+	failing bool
+	retryAt time.Time
+}
+
+func startCompactor(t *tree, p policy, free func(dir string) (int64, error), config Config) *compactor {
+	c := &compactor{
+		tree: t, policy: p, free: free, logger: config.Logger, board: config.Jobs, pacer: newPacer(),
+		woken: make(chan struct{}, 1), done: make(chan struct{}), merges: attempts{job: jobs.Merge}, sweeps: attempts{job: jobs.Sweep},
+	}
 	c.sweeper.tree, c.sweeper.policy, c.sweeper.began = t, &c.policy, time.Now()
 	go c.run()
 	return c
@@ -57,45 +77,102 @@ func (c *compactor) stop() {
 func (c *compactor) run() {
 	defer close(c.done)
 	defer c.pacer.idle()
-	for failing := false; ; {
-		c.merging.Lock()
-		merged, err := c.mergeOnce(c.next)
-		sweepIn := time.Until(c.sweeper.due())
-		c.merging.Unlock()
-		woken, retry := c.woken, (<-chan time.Time)(nil)
-		switch {
-		case errors.Is(err, errStopped), errors.Is(err, engine.ErrFailed): // the next commit reports a failure
-			return
-		case err != nil:
-			if !failing {
-				c.logger.Warn("compaction failed and is repeated; reads get slower until it succeeds", "err", err)
-			}
-			woken, retry = nil, time.After(retryAfter)
-		case c.policy.sweepEvery > 0:
-			retry = time.After(sweepIn)
-		}
-		if failing = err != nil; merged {
+	for c.ended() == nil { // the next commit reports a failure
+		merged, pause := c.work()
+		if merged {
 			continue
 		}
 		c.pacer.idle()
 		select {
 		case <-c.pacer.stopped:
-			return
-		case <-woken:
-		case <-retry:
+		case <-c.woken:
+		case <-pause:
 		}
 	}
 }
 
-// next returns the merge that the policy asks for, or else one that frees the space of garbage.
-func (c *compactor) next(l *levels, room int64) (merge, bool) {
-	if m, needed := c.policy.next(l, room); needed || c.policy.sweepEvery == 0 {
+// ended returns an error if no merge can run any more.
+func (c *compactor) ended() error { return errors.Join(c.pacer.err(), c.tree.failure()) }
+
+// work runs the merge that the policy asks for. If there is none, or it fails, work sweeps: that may free the space which the merge lacks.
+// Unless it has merged, pause fires when there is more to do without a commit.
+func (c *compactor) work() (merged bool, pause <-chan time.Time) {
+	c.choosing.Lock()
+	defer c.choosing.Unlock()
+	c.merging.Lock()
+	defer c.merging.Unlock()
+	if !time.Now().Before(c.merges.retryAt) && c.tryMerge() {
+		return true, nil
+	}
+	var due []time.Time
+	if c.merges.failing {
+		due = append(due, c.merges.retryAt)
+	}
+	if c.policy.sweepEvery > 0 {
+		if !time.Now().Before(c.sweepDue()) && c.trySweep() {
+			return true, nil
+		}
+		due = append(due, c.sweepDue())
+	}
+	if len(due) == 0 {
+		return false, nil
+	}
+	return false, time.After(time.Until(slices.MinFunc(due, time.Time.Compare)))
+}
+
+func (c *compactor) sweepDue() time.Time {
+	if due := c.sweeper.due(); due.After(c.sweeps.retryAt) {
+		return due
+	}
+	return c.sweeps.retryAt
+}
+
+// tryMerge runs the merge that the policy asks for. A success on another level does not end a failure: the small tables of level 0 are
+// merged beside most failures.
+func (c *compactor) tryMerge() (merged bool) {
+	var level int
+	merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) {
+		m, needed := c.policy.next(l, room)
+		level = m.level
 		return m, needed
+	})
+	if err != nil {
+		c.failedLevel = level
 	}
-	if s := &c.sweeper; len(s.left) == 0 && !time.Now().Before(s.due()) {
-		s.begin(l)
+	if !merged || level == c.failedLevel {
+		c.report(&c.merges, err)
 	}
-	return c.sweeper.next(l, room)
+	return merged
+}
+
+// trySweep begins a sweep or continues it. Only a whole sweep without an error ends a failure.
+func (c *compactor) trySweep() (merged bool) {
+	s := &c.sweeper
+	merged, err := c.mergeOnce(func(l *levels, room int64) (merge, bool) {
+		if len(s.left) == 0 {
+			s.begin(l)
+		}
+		return s.next(l, room)
+	})
+	err, s.sampleErr = cmp.Or(err, s.sampleErr), nil
+	if s.failed = s.failed || err != nil; err != nil || len(s.left) == 0 && !s.failed {
+		c.report(&c.sweeps, err)
+	}
+	return merged
+}
+
+// report tells the board the outcome of an attempt, and logs the first failure of a series.
+func (c *compactor) report(a *attempts, err error) {
+	if c.ended() != nil {
+		return
+	}
+	if err != nil && !a.failing {
+		c.logger.Warn("compaction failed and is repeated", "job", a.job, "err", err)
+	}
+	if a.failing = err != nil; a.failing {
+		a.retryAt = time.Now().Add(retryAfter)
+	}
+	c.board.Report(a.job, err)
 }
 
 // salvageAll replaces the tables that are known to be damaged.
@@ -116,28 +193,36 @@ func (c *compactor) checkSpace(bytes int64) error {
 	return err
 }
 
-// mergeOnce runs the merge that next returns, if there is one and the disk has space for it. The caller must hold merging.
+// mergeOnce runs the merge that next returns, if there is one and the disk has space for it. room is the free space beyond spareBytes. The
+// caller must hold merging.
 func (c *compactor) mergeOnce(next func(l *levels, room int64) (merge, bool)) (merged bool, err error) {
-	if err := errors.Join(c.pacer.err(), c.tree.failure()); err != nil {
+	if err := c.ended(); err != nil {
+		return false, err
+	}
+	free, err := c.free(c.tree.dir)
+	if err != nil {
 		return false, err
 	}
 	l, err := c.tree.acquire()
 	if err != nil {
 		return false, err
 	}
-	free, err := c.free(c.tree.dir)
-	outputBytes := c.policy.outputBytes(l)
-	stepBytes := (stepTables + 1) * outputBytes
-	m, needed := next(l, free-spareBytes-stepBytes)
-	l.release()
-	if err != nil || !needed {
-		return false, err
+	m, needed := next(l, free-spareBytes)
+	steps := merger{merge: m, tree: c.tree, outputBytes: c.policy.outputBytes(l), pacer: c.pacer, checkSpace: c.checkSpace}
+	need := totalBytes(m.tables)
+	if m.sweep {
+		steps.checkSpace = func(bytes int64) error { return c.checkSpace(bytes - sweepBytes) }
+	} else if m.level > 0 {
+		need += c.policy.stepBytes(l)
 	}
-	if err := c.checkSpace(totalBytes(m.tables) + stepBytes); err != nil {
+	if l.release(); !needed {
+		return false, nil
+	}
+	if err := steps.checkSpace(need); err != nil {
 		return false, err
 	}
 	c.pacer.begin()
-	steps := merger{merge: m, tree: c.tree, outputBytes: outputBytes, readers: c.tree.readers(), pacer: c.pacer, checkSpace: c.checkSpace}
+	steps.readers = c.tree.readers()
 	err = steps.run()
 	return err == nil, err
 }

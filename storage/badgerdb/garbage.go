@@ -55,40 +55,46 @@ func (e *estimate) update(keys int, oldestView uint64) {
 	}
 }
 
-// sample corrects the estimate of the step's one table. The samples suffice to tell whether it reaches a share.
-func (s *step) sample(share float64) {
+// sample corrects the estimate of the step's one table. The samples suffice to tell whether it reaches a share. After an error the
+// estimate stays, so that the next sweep tries again.
+func (s *step) sample(share float64) error {
 	const first, more = 2, 8 // samples that are garbage at that share, on average
+	found, err := s.garbageShare(int(first / share))
 	e := &s.inputs[0].garbage
+	if found > 0 {
+		found, err = s.garbageShare(int(more / share))
+	} else {
+		found = min(e.share, share/first)
+	}
+	if err != nil {
+		return err
+	}
 	if last := s.readers.newest(); min(s.readers.oldest(), s.levels.commit) < last { // the levels may lack the last commit
 		if e.held += e.share; e.heldUntil == 0 {
 			e.heldUntil = last
 		}
 	}
-	if e.sampled = true; s.garbageShare(int(first/share)) == 0 {
-		e.share = min(e.share, share/first)
-	} else {
-		e.share = s.garbageShare(int(more / share))
-	}
+	e.share, e.sampled = found, true
+	return nil
 }
 
 // garbageShare estimates what share of its one table the step would drop. It takes a random byte from each of n equal parts, and judges
-// the entry there as copyKey does. It returns 0 if the table is damaged.
-func (s *step) garbageShare(n int) float64 {
-	var err error
+// the entry there as copyKey does. It returns 0 after an error.
+func (s *step) garbageShare(n int) (share float64, err error) {
 	t, garbage := s.inputs[0], 0
 	c := newCursor(s.inputs, false, &err)
 	defer c.release()
 	rng := rand.New(rand.NewPCG(t.id, s.readers.oldest()))
 	for i := range n {
 		if !c.useTable(0) || !c.seekByte(int((float64(i)+rng.Float64())/float64(n)*float64(t.index.at))) {
-			return 0
+			return 0, err
 		}
 		key, commit := y.ParseKey(c.key), y.ParseTs(c.key)
 		if s.superseded(key, commit) || c.value.Meta&metaDelete != 0 && !s.needsDeletion(key, commit) {
 			garbage++
 		}
 	}
-	return float64(garbage) / float64(n)
+	return float64(garbage) / float64(n), nil
 }
 
 // superseded reports whether a verified read finds a newer version that hides this one from all views. The commit key is exempt: each

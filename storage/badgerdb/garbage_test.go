@@ -308,8 +308,8 @@ func TestSamplesEndAtAFailedRead(t *testing.T) {
 			}
 			return nil
 		}
-		if share := s.garbageShare(4); share != 0 {
-			t.Errorf("read %d fails: %v of the table is garbage", failing, share)
+		if share, err := s.garbageShare(4); share != 0 || failing == 0 && err != nil {
+			t.Errorf("read %d fails: %v of the table is garbage, %v", failing, share, err)
 		}
 		if reads == failing {
 			reads++

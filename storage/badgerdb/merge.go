@@ -9,8 +9,13 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// stepTables is how many tables of its target level a step of a merge replaces at most.
-const stepTables = 4
+const (
+	// stepTables is how many tables of its target level a step of a merge replaces at most.
+	stepTables = 4
+	// A partial merge ends when it has replaced so many tables, or taken so many steps. A table overlaps about levelRatio of the next
+	// level, but a sparse one may overlap all. Level 0 and Salvage would wait for that.
+	partialTables, partialSteps = 2 * levelRatio, 48
+)
 
 // merger carries out a merge in steps, by ascending keys. Each step replaces some tables of the target level and is installed by itself.
 // The tables of the merge stay until the last step. Until then some versions are stored twice, which readers do not notice. So a merge
@@ -32,13 +37,18 @@ func (m *merger) run() error {
 	if m.canMove() {
 		return m.tree.install(edit{remove: m.tables, add: m.tables, level: m.level})
 	}
-	for start, more := m.keyFrom(nil); more; {
+	var steps, replaced int
+	for start, more := m.keyFrom(nil); more; steps++ {
+		if m.partial && (replaced >= partialTables || steps == partialSteps) {
+			m.level, m.partial = m.level-1, false // there nothing overlaps the keys from start on, so this step is the last
+		}
 		// Each step acquires the levels again, so that the space of the tables that it has replaced is free after it.
 		l, err := m.tree.acquire()
 		if err != nil {
 			return err
 		}
 		s := m.nextStep(l, start)
+		replaced += len(s.replaced)
 		if more = s.end != nil; more {
 			start, more = m.keyFrom(s.end)
 		}

@@ -242,3 +242,28 @@ func TestFailedCommit(t *testing.T) {
 		t.Errorf("%q after the failure, %q after the next commit", before, after)
 	}
 }
+
+// The merge of a sparse table ends early, and leaves the rest of the table on its level. So Salvage and level 0 wait only for a few steps.
+func TestPartialMergeLeavesTheRest(t *testing.T) {
+	const tables = 2*partialTables + 1
+	tr := newTree(t)
+	var sparse []version
+	for n := range tables {
+		addTable(t, tr, 6, version{2 * n, 1, "old"}, version{2*n + 1, 1, "o"})
+		sparse = append(sparse, version{2 * n, 2, []string{"new", ""}[n%2]})
+	}
+	addTable(t, tr, 5, sparse...)
+	want, p := values(t, tr), new(policy)
+	for _, left := range []int{tables - partialTables, 1, 0} {
+		m := newMerger(tr, 6)
+		m.merge = p.mergeLevel(tr.current, 5)
+		must(t, m.run())
+		keys := 0
+		for _, rest := range tr.current.tables[5] {
+			keys += rest.keys
+		}
+		if got := values(t, tr); got != want || keys != left {
+			t.Fatalf("level 5 has %d keys, want %d\ngot  %s\nwant %s", keys, left, got, want)
+		}
+	}
+}

@@ -48,6 +48,8 @@ type merge struct {
 	tables []*tableFile
 	level  int
 	sweep  bool // it also drops versions that other tables hide, which takes a read for each key
+	// partial lets it end early, and leave the rest of its one table on the level above.
+	partial bool
 }
 
 // outputBytes returns the size of the tables that a merge writes.
@@ -55,12 +57,15 @@ func (p *policy) outputBytes(l *levels) int64 {
 	return min(max(p.tableBytes, l.plainBytes[lastLevel]/manyTables), maxTableGrowth*p.tableBytes)
 }
 
+// stepBytes returns the disk space that a merge into another level needs beyond the size of its tables.
+func (p *policy) stepBytes(l *levels) int64 { return (stepTables + 1) * p.outputBytes(l) }
+
 // backlog returns how full level 0 is. At 1 it is merged.
 func (p *policy) backlog(l *levels) float64 {
 	return max(float64(len(l.tables[0]))/float64(p.levelZeroTables), float64(totalBytes(l.tables[0]))/float64(p.levelZeroBytes))
 }
 
-// next returns the merge that is needed most, or false if none is. A merge of level 0 takes tables of at most room bytes.
+// next returns the merge that is needed most, or false if none is. A merge of level 0 takes as many tables as room bytes have space for.
 func (p *policy) next(l *levels, room int64) (merge, bool) {
 	if small := p.smallNewTables(l); len(small) >= smallTables {
 		return merge{tables: small}, true
@@ -98,7 +103,7 @@ func (p *policy) smallNewTables(l *levels) []*tableFile {
 // mergeLevelZero takes the oldest tables of level 0, at least one.
 func (p *policy) mergeLevelZero(l *levels, room int64) merge {
 	tables := l.tables[0]
-	for len(tables) > 1 && totalBytes(tables) > min(room, p.levelZeroBytes) {
+	for len(tables) > 1 && totalBytes(tables) > min(room-p.stepBytes(l), p.levelZeroBytes) {
 		tables = tables[1:]
 	}
 	return merge{tables: tables, level: p.baseLevel(l)}
@@ -123,5 +128,5 @@ func (p *policy) mergeLevel(l *levels, level int) merge {
 	tables := l.tables[level]
 	i := sort.Search(len(tables), func(i int) bool { return bytes.Compare(tables[i].firstKey(), p.lastMerged[level]) > 0 }) % len(tables)
 	p.lastMerged[level] = tables[i].lastKey()
-	return merge{tables: tables[i : i+1], level: level + 1}
+	return merge{tables: tables[i : i+1], level: level + 1, partial: true}
 }

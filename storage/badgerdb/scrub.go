@@ -7,7 +7,13 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/storage/engine"
+)
+
+var (
+	_ capability.BackgroundCounter = (*Engine)(nil)
+	_ capability.LossRecorder      = (*Engine)(nil)
 )
 
 // Scrub verifies every table on the disk, and what the page cache has of it. It brings nothing into that cache. It marks damaged tables
@@ -27,12 +33,12 @@ func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first e
 		switch {
 		case err == nil, t.retired.Load(): // a compaction has removed it
 		case errors.Is(err, engine.ErrCorrupt):
-			t.damaged.Store(true)
+			t.markDamaged()
 			first = cmp.Or(first, err)
 		default:
 			return err
 		}
-		if pace != nil && first == nil {
+		if pace != nil {
 			if err := pace(int(t.size())); err != nil {
 				return err
 			}
@@ -79,8 +85,11 @@ func compareCached(f reader, path string, contents []byte) error {
 	return nil
 }
 
-// DamageFound holds a token after a read or a compaction has met a damaged table. Compactions that need the table fail until Salvage has
-// replaced it. Reads of lost ranges add no token.
+// BackgroundBytes counts the bytes of the pages that views from Background have read since Open. It may be called from any goroutine.
+func (e *Engine) BackgroundBytes() int64 { return e.tree.backgroundBytes.Load() }
+
+// DamageFound holds a token after a read, a compaction or Scrub has met a damaged table. Compactions that need the table fail until Salvage
+// has replaced it. Reads of lost ranges add no token.
 func (e *Engine) DamageFound() <-chan struct{} { return e.tree.damageFound }
 
 // Salvage replaces each table that was found damaged by one with its intact blocks. Before that it records the keys of the other blocks as

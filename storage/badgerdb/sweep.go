@@ -38,6 +38,9 @@ type sweeper struct {
 	lastID uint64        // of a table when it began
 	share  float64       // of garbage from which on it rewrites a table
 	left   []merge       // of each table that it has yet to sample; the last one comes first
+	failed bool          // it could not sample or rewrite a table
+
+	sampleErr error // why next has returned early; its caller clears it
 }
 
 // SetLowOnSpace tells the engine whether its disk is nearly full. If so, it rewrites tables for less garbage, those with the most first,
@@ -68,7 +71,7 @@ func (s *sweeper) due() time.Time {
 func (s *sweeper) begin(l *levels) {
 	busy := float64(s.written.Swap(0)) > busyBytesPerSecond*time.Since(s.began).Seconds()
 	checks, before, oldestView := spotChecks, s.lastID, s.tree.readers().oldest()
-	s.began, s.wasted, s.lastID, s.share = time.Now(), 0, s.tree.lastID.Load(), quietShare
+	s.began, s.wasted, s.lastID, s.share, s.failed = time.Now(), 0, s.tree.lastID.Load(), quietShare, false
 	if s.scarce.Load() {
 		checks, s.share = scarceSpotChecks, scarceShare
 	} else if busy {
@@ -102,7 +105,8 @@ func (s *sweeper) least(t *tableFile) float64 {
 	return max(s.share, minGarbage*float64(s.policy.tableBytes)/float64(t.plainBytes))
 }
 
-// next samples some tables, and returns the merge that rewrites one of at most room bytes, or false.
+// next samples some tables, and returns the merge that rewrites one, or false. The first table for which room is too small makes
+// the sweep fail. Further ones are not worth their samples.
 func (s *sweeper) next(l *levels, room int64) (merge, bool) {
 	if s.scarce.Load() != (s.share == scarceShare) {
 		s.left = nil
@@ -111,11 +115,14 @@ func (s *sweeper) next(l *levels, room int64) (merge, bool) {
 		m := s.left[len(s.left)-1]
 		s.left = slices.Delete(s.left, len(s.left)-1, len(s.left))
 		t, start := m.tables[0], time.Now()
-		if !l.has(t, m.level) || t.usable() != nil || t.size() > room {
+		if !l.has(t, m.level) || t.usable() != nil || s.failed && t.size() > room+sweepBytes {
 			continue
 		}
 		rewrite := step{levels: l, losses: s.tree.currentLosses(), readers: s.tree.readers(), inputs: m.tables}
-		if rewrite.sample(min(s.share, quietShare)); t.garbage.share >= s.least(t) {
+		if s.sampleErr = rewrite.sample(min(s.share, quietShare)); s.sampleErr != nil {
+			break
+		}
+		if t.garbage.share >= s.least(t) {
 			s.follow(l, t, m.level)
 			return m, true
 		}

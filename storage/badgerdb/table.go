@@ -60,6 +60,8 @@ type store struct {
 	streak      streak
 	cursors     sync.Pool     // of *cursor
 	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
+
+	backgroundBytes atomic.Int64 // see Engine.BackgroundBytes
 }
 
 func newStore(fs fileSystem, c Config) *store {
@@ -125,6 +127,7 @@ func (t *tableFile) read(dst []byte, at int, background bool) error {
 	}
 	return t.store.files.use(t, func(f reader) error {
 		if background {
+			t.store.backgroundBytes.Add(int64((at%alignment + len(dst) + alignment - 1) / alignment * alignment))
 			return readInBackground(f, t.path, dst, at)
 		}
 		return readAt(f, t.path, dst, at)

@@ -33,16 +33,24 @@ func Decode(c Batch, after uint64) ([]Change, error) {
 		}
 		out = append(out, ch)
 	}
-	if d.empty { // a head without a change
-		d.Fail(codec.ErrEmpty)
-	}
-	if err := d.Finish(); err != nil {
-		return nil, command.Malformed("changes", err)
+	if err := d.finish(); err != nil {
+		return nil, err
 	}
 	if n := len(out); n > 0 {
 		out[n-1].Last = true
 	}
 	return out, nil
+}
+
+// AppendKeys appends the keys of all changes to dst, at a fraction of the cost of Decode. They alias c.Data. Errors: as Decode.
+func AppendKeys(dst [][]byte, c Batch) ([][]byte, error) {
+	d := batchDecoder{Decoder: command.NewDecoder(c.Data), from: c.From, index: c.From}
+	for len(d.Rest) > 0 {
+		if ch, ok := d.next(c.Through); ok {
+			dst = append(dst, ch.Key)
+		}
+	}
+	return dst, d.finish()
 }
 
 type batchDecoder struct {
@@ -52,6 +60,16 @@ type batchDecoder struct {
 	empty       bool
 	txn         command.TxnID
 	primary     ring.PartitionID
+}
+
+func (d *batchDecoder) finish() error {
+	if d.empty { // a head without a change
+		d.Fail(codec.ErrEmpty)
+	}
+	if err := d.Finish(); err != nil {
+		return command.Malformed("changes", err)
+	}
+	return nil
 }
 
 // next reads a header or a change. It returns false for a header.

@@ -10,6 +10,7 @@
 //   - Writers never wait and never fail because of the log. Nothing is synced. On a full disk new changes are lost.
 //   - Bounded size: 128 MiB in files of 8 MiB, and 24 bytes of memory for each record. Values over 64 KiB are left out; a reader
 //     takes them from the engine while the key has that version. Shrink applies a lower limit to an idle log.
+//   - Names outlast values. With KeepNames, the changed keys can be read for an hour, in at most 64 MiB more. See names.go.
 //
 // The log is not part of the replicated state, since an LSM tree would rewrite this queue with every compaction. So a new replica
 // begins with an empty log, and a power loss may cut the end of the log. Readers then ask other replicas.
@@ -19,11 +20,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
 	"sync"
 
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 )
@@ -33,6 +37,7 @@ type Options struct {
 	MaxBytes     int64        // approximate limit of all files; default 128 MiB
 	SegmentBytes int64        // size at which a file is closed, under 2 GiB; default MaxBytes/16
 	Logger       *slog.Logger // default: no log messages
+	Jobs         *jobs.Board  // hears of writes and removals that fail; default: nobody
 }
 
 func (o Options) withDefaults() Options {
@@ -48,6 +53,9 @@ type Log struct {
 	dir  string
 	opts Options
 
+	names  *Log // has the keys of older changes; nil in that log itself
+	filled chan struct{}
+
 	// Used only by Write and Publish.
 	active  *segment // nil if the next write must create one
 	next    uint64   // number of the next segment
@@ -59,7 +67,8 @@ type Log struct {
 	partitions map[ring.PartitionID]*partitionRecords
 	segments   []*segment // oldest first, the active one last
 	bytes      int64
-	traffic    int64 // bytes that were found, written or read since the last Shrink
+	traffic    int64    // bytes that were found, written or read since the last Shrink
+	unremoved  []string // paths of dropped files that could not be removed
 	listeners  map[*Listener]struct{}
 	closed     bool
 }
@@ -74,15 +83,35 @@ type stagedRecord struct {
 // Open opens the log in dir, which it creates if needed. A partition's changes can be read after SetApplied. Damaged records are
 // dropped.
 func Open(dir string, o Options) (*Log, error) {
-	l := &Log{
-		dir: dir, opts: o.withDefaults(),
-		partitions: make(map[ring.PartitionID]*partitionRecords), listeners: make(map[*Listener]struct{}),
-	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open change log: %w", err)
 	}
-	numbers, err := segmentNumbers(dir)
+	l, err := load(dir, o)
 	if err != nil {
+		return nil, err
+	}
+	if l.names, err = load(filepath.Join(dir, namesDir), Options{MaxBytes: l.opts.MaxBytes / 2, Logger: o.Logger}); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	for _, r := range l.names.partitions {
+		r.hasReplica = true // the first log decides that
+	}
+	unnamed := l.names.Through(namedFiles)
+	for _, s := range l.segments {
+		s.named = s.number < unnamed
+	}
+	l.next = max(l.next, unnamed) // a power loss may have taken the newest files
+	return l, nil
+}
+
+// load reads the files in dir, which need not exist.
+func load(dir string, o Options) (*Log, error) {
+	l := &Log{
+		dir: dir, opts: o.withDefaults(), filled: make(chan struct{}, 1),
+		partitions: make(map[ring.PartitionID]*partitionRecords), listeners: make(map[*Listener]struct{}),
+	}
+	numbers, err := segmentNumbers(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("open change log: %w", err)
 	}
 	for _, n := range numbers {
@@ -151,6 +180,14 @@ func (l *Log) SetApplied(p ring.PartitionID, applied uint64) {
 		r.reset(applied)
 	}
 	r.hasReplica = applied > 0
+	l.names.truncate(p, applied)
+}
+
+// truncate drops the records of a partition after an index.
+func (l *Log) truncate(p ring.PartitionID, index uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.partition(p).truncate(index)
 }
 
 // Forget drops the changes of a partition. It must be called when the replica is removed.
@@ -158,6 +195,7 @@ func (l *Log) Forget(p ring.PartitionID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.partitions, p)
+	l.names.truncate(p, 0)
 }
 
 // Through returns the raft index up to which the changes of a partition are in the log, or 0 if there is no replica.
@@ -179,6 +217,9 @@ func (l *Log) Close() error {
 	}
 	l.closed = true
 	var errs []error
+	if l.names != nil {
+		errs = append(errs, l.names.Close())
+	}
 	for _, s := range l.segments {
 		errs = append(errs, s.file.Close())
 	}

@@ -7,17 +7,23 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringkv/ringkv/storage/change"
 )
 
 // segment is one file. The log's mutex guards readers and removed.
 type segment struct {
+	number  uint64
 	path    string
 	file    *os.File
 	size    int64
 	readers int
 	removed bool
+
+	// Used only by KeepNames.
+	closedBy time.Time // when it first saw that the file is not written any more
+	named    bool      // its keys were copied
 }
 
 const segmentSuffix = ".changes"
@@ -32,7 +38,7 @@ func createSegment(dir string, number uint64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &segment{path: path, file: f}, nil
+	return &segment{number: number, path: path, file: f}, nil
 }
 
 // segmentNumbers lists the segments in a directory, oldest first. It ignores other files.
@@ -62,7 +68,7 @@ func openSegment(dir string, number uint64, visit func(*segment, int64, int, *ch
 	if err != nil {
 		return nil, err
 	}
-	s := &segment{path: path, file: f}
+	s := &segment{number: number, path: path, file: f}
 	for {
 		c, size, err := decodeRecord(b[s.size:])
 		if err != nil {

@@ -1,6 +1,12 @@
 package changelog
 
 import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/datasync"
@@ -9,6 +15,14 @@ import (
 // Write writes changes that are about to be committed. Readers see them after Publish. Write copies the changes' data. If the disk
 // refuses them, they are lost, and a warning is logged.
 func (l *Log) Write(changes []change.Batch) {
+	first := len(l.staged)
+	if err := l.stage(changes); err != nil {
+		l.markLost(l.staged[first:], err)
+	}
+}
+
+// stage writes changes, and adds them to l.staged, also after an error.
+func (l *Log) stage(changes []change.Batch) error {
 	l.buf = l.buf[:0]
 	first := len(l.staged)
 	for i := range changes {
@@ -21,12 +35,11 @@ func (l *Log) Write(changes []change.Batch) {
 		}
 		l.staged = append(l.staged, s)
 	}
-	if err := l.append(l.staged[first:]); err != nil {
-		l.markLost(l.staged[first:], err)
-	}
+	err := l.append(l.staged[first:])
 	if cap(l.buf) > maxKeptBuffer {
 		l.buf = nil
 	}
+	return err
 }
 
 // maxKeptBuffer is the largest buffer that is kept for the next write.
@@ -58,7 +71,10 @@ func (l *Log) append(records []stagedRecord) error {
 	if s.size += int64(len(l.buf)); s.size/writeBackBytes > before/writeBackBytes {
 		datasync.StartWrite(s.file)
 	}
-	l.failing = false
+	if l.failing {
+		l.failing = false
+		l.opts.Jobs.Report(jobs.ChangeLog, nil)
+	}
 	l.mu.Lock()
 	l.bytes += int64(len(l.buf))
 	l.traffic += int64(len(l.buf))
@@ -78,6 +94,7 @@ func (l *Log) rotate() error {
 	defer l.mu.Unlock()
 	l.segments = append(l.segments, s)
 	l.dropOldSegments()
+	routine.Signal(l.filled)
 	return nil
 }
 
@@ -100,15 +117,32 @@ func (l *Log) dropOldest() {
 	}
 	if err := s.remove(); err != nil {
 		l.opts.Logger.Warn("old change log file could not be removed", "path", s.path, "err", err)
+		l.unremoved = append(l.unremoved, s.path)
 	}
+}
+
+// removeAgain tries to remove the files that dropOldest has left, and returns an error of one that stays.
+func (l *Log) removeAgain() (failed error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unremoved = slices.DeleteFunc(l.unremoved, func(path string) bool {
+		err := os.Remove(path)
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			return true
+		}
+		failed = err
+		return false
+	})
+	return failed
 }
 
 // idleFraction is the part of Options.MaxBytes that an idle log writes and reads at most between two calls of Shrink: 1 MiB by default.
 const idleFraction = 128
 
 // Shrink removes the oldest files while the log has more than maxBytes, if it has been idle since the call before. A busy log keeps its
-// size, which covers little time anyway. So does a log in which a watcher catches up.
+// size, which covers little time anyway. So does a log in which a watcher catches up. Shrink also repeats removals that have failed.
 func (l *Log) Shrink(maxBytes int64) {
+	l.opts.Jobs.Report(jobs.Trimming, errors.Join(l.removeAgain(), l.names.removeAgain()))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	idle := !l.closed && l.traffic <= l.opts.MaxBytes/idleFraction
@@ -138,6 +172,7 @@ func (l *Log) markLost(records []stagedRecord, err error) {
 		l.opts.Logger.Warn("change log could not be written: watchers cannot read these changes from this node", "err", err)
 	}
 	l.failing = true
+	l.opts.Jobs.Report(jobs.ChangeLog, err)
 	for i := range records {
 		records[i].lost = true
 	}

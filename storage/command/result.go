@@ -59,6 +59,8 @@ type Result struct {
 	Count   uint32
 	Txn     *TxnReply   // StatusTxn, StatusBlocked
 	Lease   *LeaseReply // StatusLease
+	// Waited says that the command has waited for a lock. Only callbacks without a context get it; it is not encoded.
+	Waited bool
 }
 
 const resultFormat = 1

@@ -12,7 +12,13 @@ import (
 // Rebuild passes to emit the records in r that pass Verify, each with its entry of the expiry index. It reports whether it has left one out,
 // such as a waiter for a lost lease.
 func Rebuild(r engine.Reader, id ring.PartitionID, meta *layout.Meta, emit func(key, value []byte) error) (dropped bool, err error) {
-	v := verifier{r: r, id: id, meta: meta}
+	v := verifier{r: r, id: id, meta: meta, checkHeld: func(name string) error {
+		rec, err := readRecord(r, id, []byte(name))
+		if err == nil && !rec.held() {
+			err = engine.Corruptf("the lease %q is free, but has a waiter", name)
+		}
+		return err
+	}}
 	for _, b := range [...]struct {
 		bucket layout.Bucket
 		check  func(key, value []byte) (expiryKey []byte, err error)

@@ -35,6 +35,7 @@ type Engine struct {
 	batchTable *memTable // writes of the open batch
 	flush      *flush    // nil if none is running
 	synced     uint64    // number of the last commit that is durable
+	wanted     uint64    // number of the last commit that a sync was asked for
 	closed     bool
 
 	mu         sync.RWMutex  // guards the fields below, and the contents of current.mutable
@@ -142,11 +143,11 @@ func (e *Engine) commit(writes *memTable) error {
 		if err := e.waitFlush(); err != nil {
 			return err
 		}
-		e.startFlush(false)
+		e.startFlush()
 	}
 	e.addToMutable(writes)
 	if m := e.current.mutable; (m.bytes > e.maxFlushBytes/2 || m.arena.bytes > flushMemory) && e.flushDone() {
-		e.startFlush(false)
+		e.startFlush()
 	}
 	return nil
 }
@@ -204,7 +205,8 @@ func (e *Engine) Sync() error {
 	if err := e.waitFlush(); err != nil || e.synced == e.current.commit {
 		return err
 	}
-	e.startFlush(true)
+	e.wanted = e.current.commit
+	e.startFlush()
 	return e.waitFlush()
 }
 
@@ -214,16 +216,16 @@ var _ capability.BackgroundSyncer = (*Engine)(nil)
 // until it returns true, which means that they are durable, or an error.
 func (e *Engine) StartSync() func() (bool, error) {
 	target := e.current.commit
+	e.wanted = target
 	return func() (bool, error) {
-		switch {
+		switch idle := e.flushDone(); {
 		case e.usable() != nil:
-			return false, e.usable()
-		case !e.flushDone():
 			return false, e.usable()
 		case e.synced >= target:
 			return true, nil
+		case idle:
+			e.startFlush()
 		}
-		e.startFlush(true)
 		return false, nil
 	}
 }

@@ -28,8 +28,11 @@ const (
 )
 
 // startFlush makes the mutable memtable immutable and starts to flush it. No flush may be running.
-func (e *Engine) startFlush(sync bool) {
-	f := &flush{through: e.current.commit, sync: sync, done: make(chan struct{})}
+//
+// Whichever flush comes next does a sync that was asked for. Under heavy writes, commits start each flush as soon as the last one ends. A
+// sync that waited for a flush of its own would never run, and the raft log would keep every entry.
+func (e *Engine) startFlush() {
+	f := &flush{through: e.current.commit, sync: e.synced < e.wanted, done: make(chan struct{})}
 	e.mu.Lock()
 	e.current.immutable, e.current.mutable = e.current.mutable, newMemTable(len(e.current.mutable.keys))
 	f.table = e.current.immutable

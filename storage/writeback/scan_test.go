@@ -312,7 +312,7 @@ func TestScansOverSeveralPrefixes(t *testing.T) {
 		must(t, errors.Join(got.Commit(), model.Commit()))
 		if step%150 == 149 {
 			must(t, e.waitFlush())
-			e.startFlush(false)
+			e.startFlush()
 		}
 		in, reverse, limit := engine.KeyRange{Start: draw(0, 4), End: draw(0, 4)}, rng.IntN(2) == 0, 1+rng.IntN(1000)
 		if rng.IntN(3) == 0 {

@@ -110,6 +110,28 @@ func TestStepsAndCrashes(t *testing.T) {
 	}
 }
 
+// Each commit waits for the last flush and starts the next, so the function of StartSync never finds the engine idle.
+func TestSyncEndsUnderHeavyWrites(t *testing.T) {
+	disk := memdb.NewDisk()
+	inner, err := disk.Open(memdb.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := writeback.NewStepped(inner, 1, func() {})
+	commit(t, e, "ka", "before")
+	done := e.StartSync()
+	for commits := 0; ; commits++ {
+		if ok, err := done(); err != nil || !ok && commits == 2 {
+			t.Fatalf("not done after %d commits: %v", commits, err)
+		} else if ok {
+			break
+		}
+		commit(t, e, "k0", "later") // wantContents ignores it
+	}
+	disk.Crash(rand.New(worst{}))
+	wantContents(t, openStepped(t, disk, new(int)), "ka", "before")
+}
+
 func openStepped(t *testing.T, disk *memdb.Disk, flushes *int) *writeback.Engine {
 	t.Helper()
 	inner, err := disk.Open(memdb.Options{})

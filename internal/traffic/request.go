@@ -1,0 +1,157 @@
+// Package traffic follows the requests of clients through a node: who causes how much work, and what a request has waited for. It serves
+// only operators, so nothing that it records may change an answer.
+//
+// A port puts a Request into the context of each request. The code that reads, writes or waits on its behalf reports to that Request.
+// Work is added to the node's Board at once, so a long stream shows while it runs.
+package traffic
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// Waits is a set of things that a request has waited for. The values of Lock and Memory travel between nodes.
+type Waits uint8
+
+// What a request may wait for.
+const (
+	Lock     Waits = 1 << iota // a key that a transaction, a snapshot or a backup holds, or the turn on a contended key
+	Memory                     // a pool of package budget
+	Leader                     // a partition without a leader, or whose leader does not answer
+	ByDesign                   // what its client has asked to wait for, so the request is never slow
+)
+
+// String returns names such as "lock,leader", or "none".
+func (w Waits) String() string {
+	var names []string
+	for i, name := range [...]string{"lock", "memory", "leader"} {
+		if w&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	if names == nil {
+		return "none"
+	}
+	return strings.Join(names, ",")
+}
+
+// Sender is who has sent a request.
+type Sender struct {
+	Token  string // its name; "" if the request has none
+	Shared bool   // the credential does not tell programs apart
+	Addr   string // host and port
+}
+
+// Name returns the name of the token, else the host. A shared credential gives "name@host".
+func (s *Sender) Name() string {
+	if s.Token != "" && !s.Shared {
+		return s.Token
+	}
+	host, _, err := net.SplitHostPort(s.Addr)
+	if err != nil {
+		host = "unknown"
+	}
+	if s.Token == "" {
+		return host
+	}
+	return s.Token + "@" + host
+}
+
+// Request is the context of a request. Its methods are safe for concurrent use, also after the request has ended. They do nothing on a
+// nil Request.
+type Request struct {
+	context.Context
+	Board  *Board // nil: its work is not counted, as for the calls of other nodes
+	Sender Sender
+
+	waits atomic.Uint32
+}
+
+type requestKey struct{}
+
+// Value implements context.Context.
+func (r *Request) Value(key any) any {
+	if key == (requestKey{}) {
+		return r
+	}
+	return r.Context.Value(key)
+}
+
+// Of returns the request of ctx, nil if it has none.
+func Of(ctx context.Context) *Request {
+	r, _ := ctx.Value(requestKey{}).(*Request)
+	return r
+}
+
+// Attach returns a context that belongs to r, and ends as ctx does. It is for work that outlasts the connection of its request.
+func (r *Request) Attach(ctx context.Context) context.Context {
+	if r == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, requestKey{}, r)
+}
+
+// Waited adds to what the request has waited for.
+func (r *Request) Waited(w Waits) {
+	if r != nil && w != 0 {
+		r.waits.Or(uint32(w))
+	}
+}
+
+// Waits returns what the request has waited for so far.
+func (r *Request) Waits() Waits {
+	if r == nil {
+		return 0
+	}
+	return Waits(r.waits.Load())
+}
+
+// Queued reports that the request has waited at this node for its turn on a key.
+func (r *Request) Queued(key []byte, wait time.Duration) {
+	r.Waited(Lock)
+	if r != nil && r.Board != nil {
+		r.Board.queued.Add(key, time.Since(r.Board.start), wait)
+	}
+}
+
+// Work is an estimate of CPU time, in units of one request without keys: about 30 µs. It is not the time that requests take, which grows
+// most for the victims of a noisy client.
+const (
+	readWork        = 1.0 / 2
+	listWork        = 1.0 / 8
+	pageWork        = 2.0 // even an empty page has cost a scan on each node
+	writeWork       = 3.0
+	byteWork        = 1.0 / (8 << 10)
+	instructionWork = 1.0 / 1000
+)
+
+// Keys counts the keys that a request has used.
+type Keys struct {
+	Read, Listed, Written int
+	Bytes                 int // of these keys and their values
+	Pages                 int // of listings
+}
+
+// Count counts one request, or one command of a pipeline.
+func (r *Request) Count() { r.add(Usage{Requests: 1, Work: 1}) }
+
+// Used counts keys.
+func (r *Request) Used(k Keys) {
+	read, listed, written, bytes := float64(k.Read), float64(k.Listed), float64(k.Written), float64(k.Bytes)
+	work := read*readWork + listed*listWork + written*writeWork + bytes*byteWork + float64(k.Pages)*pageWork
+	r.add(Usage{Keys: read + listed + written, Bytes: bytes, Work: work})
+}
+
+// Computed counts the instructions of a script.
+func (r *Request) Computed(instructions int) {
+	r.add(Usage{Work: float64(instructions) * instructionWork})
+}
+
+func (r *Request) add(u Usage) {
+	if r != nil && r.Board != nil && u.Work > 0 {
+		r.Board.add(&r.Sender, u)
+	}
+}
