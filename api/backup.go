@@ -23,4 +23,6 @@ const MaxArchiveNameBytes = 64
 type ArchiveReport struct {
 	LagMs    int64 `json:"lag_ms"`     // since the last moment that the archive can restore
 	MaxLagMs int64 `json:"max_lag_ms"` // beyond it the cluster warns
+	// Problem says what keeps failing, in up to 256 bytes of printable characters. Everybody who may read health sees it.
+	Problem string `json:"problem,omitempty"`
 }

@@ -6,6 +6,20 @@ type Hot struct {
 	Keys         []ContendedKey  `json:"keys"`         // the most contended first, then the most requested
 	Locks        []WaitedLock    `json:"locks"`        // that somebody holds, the longest queue first
 	Transactions []OpenTxn       `json:"transactions"` // undecided for more than a second, the oldest first
+	// Clients are the 20 that cause the most work, the busiest first. They are nil below feature level 13.
+	Clients     []ClientLoad `json:"clients,omitzero"`
+	SilentNodes []string     `json:"silent_nodes,omitempty"` // did not answer, so their clients and keys are missing
+}
+
+// ClientLoad is what a client has asked of all nodes in the last 10 s, over both ports. The figures of a busy node come from samples.
+type ClientLoad struct {
+	// Name is that of its token, else its IP address. With the cluster's secret it is "operator@" and the address.
+	Name string `json:"name"`
+	// Share is its part of the work of all clients, from 0 to 1. Work is estimated from requests, keys, bytes and the instructions of scripts.
+	Share             float64 `json:"share"`
+	RequestsPerSecond float64 `json:"requests_per_second"` // each Redis command is one, and so is a batch
+	KeysPerSecond     float64 `json:"keys_per_second"`     // that were read, listed or written
+	BytesPerSecond    float64 `json:"bytes_per_second"`    // of these keys and their values
 }
 
 // PartitionLoad is the load of a partition.
@@ -21,7 +35,7 @@ type ContendedKey struct {
 	Key                string  `json:"key,omitempty"`
 	KeyB64             string  `json:"key_b64,omitempty"`    // if it is not valid UTF-8
 	RequestsPerSecond  float64 `json:"requests_per_second"`  // in the last 10 s, estimated from one request in 16; 0 if there were few
-	ConflictsPerMinute float64 `json:"conflicts_per_minute"` // requests that waited for a transaction, or were refused because of it
+	ConflictsPerMinute float64 `json:"conflicts_per_minute"` // requests that waited for a transaction or their turn, or were refused
 	WaitP99Ms          float64 `json:"wait_p99_ms"`          // of these
 }
 

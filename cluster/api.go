@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -24,12 +25,15 @@ import (
 // Get returns what is stored under key: with stale as some replica has it, else as of a moment between the call and the return at
 // which no transaction held the key. Errors: ErrNotFound, ErrUnavailable, ErrOverloaded, ErrLocked.
 func (n *Node) Get(ctx context.Context, key []byte, stale bool) (Item, error) {
-	return n.store.Get(ctx, key, stale)
+	it, err := n.store.Get(ctx, key, stale)
+	traffic.Of(ctx).Used(traffic.Keys{Read: 1, Bytes: len(key) + len(it.Value)})
+	return it, err
 }
 
 // Write executes a put or a delete. Errors: *ConditionError, ErrUnavailable, ErrOverloaded, ErrLocked and ErrDiskFull (nothing was
 // done), ErrUnknownOutcome.
 func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.PartitionID, error) {
+	traffic.Of(ctx).Used(traffic.Keys{Written: 1, Bytes: len(w.Key) + len(w.Value)})
 	return n.store.Write(ctx, w)
 }
 
@@ -37,12 +41,19 @@ func (n *Node) Write(ctx context.Context, w Write) (command.Result, ring.Partiti
 // caller's goroutine with the indexes of those whose results are set; last is true in the final call. The claim of ctx takes the
 // memory for values, and ended may give it back.
 func (n *Node) Batch(ctx context.Context, b Batch, ended func(indexes []int, last bool)) {
-	n.batches.Run(ctx, b, ended)
+	n.batches.Run(ctx, b, func(indexes []int, last bool) {
+		countOps(ctx, b.Ops, indexes)
+		ended(indexes, last)
+	})
 }
 
 // List reads one page. Every partition is read as of a moment of its own between the call and the return; with Snapshot all as of the
 // same. Errors: ErrUnavailable, ErrOverloaded; with Snapshot ErrNoMoment and ErrUpgradePending.
-func (n *Node) List(ctx context.Context, l List) (Page, error) { return n.lister.List(ctx, l) }
+func (n *Node) List(ctx context.Context, l List) (Page, error) {
+	page, err := n.lister.List(ctx, l)
+	countPage(ctx, &page)
+	return page, err
+}
 
 // Pauses are the ranges whose writes this node delays for snapshots, for the transactions of this module.
 func (n *Node) Pauses() *rangeread.Pauses { return n.store.Pauses() }

@@ -22,6 +22,11 @@ func (n *Node) ReportArchive(ctx context.Context, name string, lag, maxLag time.
 	return n.archives.Report(ctx, backups.Archive{Name: name, Lag: lag, MaxLag: maxLag})
 }
 
+// ReportArchiveProblem is ReportArchive with a text that says what keeps failing. Health shows it until a report has none.
+func (n *Node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
+	return n.archives.Report(ctx, backups.Archive{Name: name, Lag: lag, MaxLag: maxLag, Problem: problem})
+}
+
 // ForgetArchive deletes what ReportArchive has recorded. Errors: ErrNotFound, and those of a write.
 func (n *Node) ForgetArchive(ctx context.Context, name string) error {
 	return n.archives.Forget(ctx, name)

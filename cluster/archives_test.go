@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/metric"
 )
 
@@ -52,5 +54,49 @@ func TestArchiveFallsBehind(t *testing.T) {
 		if err := n.ReportArchive(t.Context(), "one more", 0, time.Hour); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("the 65th archive: %v", err)
 		}
+	})
+}
+
+// A problem shows on every node from its first report until one has none.
+func TestArchiveKeepsFailing(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(c *Config) { c.Tick = 100 * time.Millisecond })
+		c.beginArchive()
+		began := time.Now()
+		for _, problem := range []string{"full backups fail", "old files are not deleted", ""} {
+			c.must("report", c.nodes[1].ReportArchiveProblem(t.Context(), "a", 0, time.Minute, problem))
+			time.Sleep(3 * time.Second)
+			for _, n := range c.nodes {
+				report, err := n.monitor.Health(t.Context())
+				c.must("health", err)
+				warns := slices.ContainsFunc(report.Problems, func(p health.Problem) bool {
+					return p.Code == "archive_failing" && strings.Contains(p.Summary, problem) && p.Since.Sub(began).Abs() < time.Second
+				})
+				alerts := slices.ContainsFunc(n.monitor.Local(t.Context()).Metrics(), func(s metric.Sample) bool {
+					return s.Name == "ringkv_archive_failing" && s.Value == 1
+				})
+				if want := problem != ""; warns != want || alerts != want {
+					t.Errorf("%q at %s: metric %v, problems %+v", problem, n.cfg.Name, alerts, report.Problems)
+				}
+			}
+		}
+	})
+}
+
+// Nodes of an older build would not show a problem, so the archiver must learn that it was not taken.
+func TestArchiveProblemWaitsForItsFeatureLevel(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRoster(t, 1)
+		s := r.firstState(1)
+		s.Nodes[0].Incarnation = 1 // it has run an older build, so the level does not rise at once
+		r.foundAt(s, feature.ArchiveProblems-1)
+		r.start(1)
+		r.awaitReady()
+		n := r.running[1]
+		if err := n.ReportArchiveProblem(t.Context(), "a", 0, time.Minute, "full backups fail"); !errors.Is(err, ErrUpgradePending) {
+			t.Errorf("a report with a problem: %v", err)
+		}
+		r.must("a report without one", n.ReportArchive(t.Context(), "a", 0, time.Minute))
 	})
 }

@@ -79,6 +79,9 @@ type Config struct {
 
 	// CertificateExpiry returns when the certificate of the node's API expires. Default: it does not.
 	CertificateExpiry func() time.Time
+	// CPUThrottled returns the total length of the periods in which the CPU quota of the process has run out. The node calls it every
+	// 10 s. Default: there is no quota.
+	CPUThrottled func() time.Duration
 
 	// Version names this build to operators. Default: "unknown".
 	Version string

@@ -38,6 +38,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 	"github.com/ringkv/ringkv/storage/raftlog"
@@ -111,6 +112,7 @@ type Node struct {
 
 	timings   timings
 	recorder  history.Recorder
+	traffic   *traffic.Board
 	lastStats atomic.Pointer[workerStats]
 
 	stopped  chan struct{} // closed once everything has ended
@@ -133,7 +135,7 @@ func Start(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, logger: cfg.Logger, startTime: startTime, memory: budget.New(cfg.MemoryBytes), proc: proc, ctx: proc.Context(),
-		router: router.New(proc.ID), stopped: make(chan struct{}),
+		router: router.New(proc.ID), traffic: traffic.NewBoard(), stopped: make(chan struct{}),
 	}
 	n.executor = executor.New(executor.Config{Tick: cfg.Tick, StartTime: startTime, Router: n.router, QueueBytes: n.memory.QueueBytes})
 	// The node makes no promise before begin. So both searches for another process with its identity come first, and the one at its

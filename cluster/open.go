@@ -48,7 +48,7 @@ func (n *Node) openDisk() (err error) {
 	}
 	n.tables, err = badgerdb.Open(badgerdb.Config{
 		Dir: datadir.Engine(dir), Salvage: true, Aside: datadir.Damaged(dir), Logger: n.logger,
-		CheckBytes: n.cfg.checkBytes, IndexBytes: n.memory.IndexBytes, Machine: &n.cfg.Machine,
+		CheckBytes: n.cfg.checkBytes, IndexBytes: n.memory.IndexBytes, Jobs: n.proc.Jobs, Machine: &n.cfg.Machine,
 	})
 	if err != nil {
 		if errors.Is(err, engine.ErrCorrupt) {
@@ -66,7 +66,9 @@ func (n *Node) openDisk() (err error) {
 	if err := datadir.Protect(dir); err != nil { // after the engine, which may create files for all while it converts an old directory
 		n.logger.Warn("other users may be able to read this node's data", "data_dir", dir, "err", err)
 	}
-	n.changes, err = changelog.Open(datadir.Changes(dir), changelog.Options{Logger: n.logger})
+	n.changes, err = changelog.Open(datadir.Changes(dir), changelog.Options{
+		MaxBytes: machine.PartsOf(n.cfg.Machine).ChangeLogBytes, Logger: n.logger, Jobs: n.proc.Jobs,
+	})
 	return err
 }
 

@@ -76,11 +76,11 @@ func (n *Node) buildParts() (err error) {
 
 func (n *Node) buildUpkeep() {
 	n.disk = upkeep.NewDiskGuard(n.proc, n.space, n.router, n.executor, n.gossip)
-	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.tables, n.changes)
+	n.compactor = upkeep.NewCompactor(n.proc, n.space, n.executor, n.tables, n.changes, n.peers.ClusterLevel)
 	n.scrubber = scrub.New(scrub.Config{
 		Interval: n.cfg.ScrubInterval, DataDir: n.cfg.DataDir, Engine: n.engine, Tables: n.tables,
 		Replicas: upkeep.DamageMarks{Executor: n.executor}, Logger: n.logger, Unverified: n.tables.DiskBytes() > checkedAtStart,
-		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) },
+		RebuildIndex: func() { n.executor.Do((*worker.Worker).RebuildIndex) }, Jobs: n.proc.Jobs,
 	})
 	n.snapshots = n.newSnapshots()
 	n.snapshots.Handle(n.peers.Handle)
@@ -92,6 +92,7 @@ func (n *Node) buildUpkeep() {
 	n.checker = selfcheck.New(selfcheck.Config{
 		Interval: n.cfg.ScrubInterval, Self: n.proc.ID, Build: n.cfg.Version, Router: n.router, Executor: n.executor, Engine: n.engine,
 		Limit: n.scrubber.Limit, Usage: n.space.Usage, Corrupt: n.scrubber.Report, Replace: n.repairer.Replace, Logger: n.logger,
+		Jobs: n.proc.Jobs,
 	})
 }
 
@@ -113,6 +114,10 @@ func (n *Node) buildMonitor() {
 		Lacks:          n.snapshots.Lacks,
 		MetadataBehind: n.tokens.Behind,
 		Archives:       n.archiveLags,
+		CPUThrottled:   n.cfg.CPUThrottled,
+		Jobs:           n.proc.Jobs,
+		Traffic:        n.traffic,
+		Level:          n.peers.ClusterLevel,
 	})
 }
 

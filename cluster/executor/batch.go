@@ -82,7 +82,7 @@ func (r *request) endGroup() {
 func (g *GroupRead) Read(keys [][]byte) keyread.Read {
 	r := g.replica.read(g.Partition, g.index, keys)
 	if r.Err = g.Err; r.Err == nil {
-		g.e.samples.read(keys...)
+		g.e.samples.read(g.Partition, keys...)
 	}
 	return r
 }
@@ -125,7 +125,7 @@ func (e *Executor) ApplyAll(commands []Command, wait time.Duration, done func(ta
 	}
 	requests := make([]*request, len(commands))
 	for i, c := range commands {
-		e.samples.write(c.Data)
+		e.samples.write(c.Partition, c.Data)
 		r, tag := e.newRequest(c.Partition, worker.Write), c.Tag
 		r.Op.Data, r.Op.Deadline = c.Data, deadline
 		r.done = func(res command.Result, err error) { done(tag, res, err) }

@@ -27,7 +27,7 @@ func (e *Executor) FollowerView(ctx context.Context, p ring.PartitionID, keys ..
 	if v, ok = e.open(read); !ok {
 		return nil, 0, false
 	}
-	e.samples.read(keys...)
+	e.samples.read(p, keys...)
 	return v, clock, true
 }
 

@@ -25,10 +25,13 @@ type sampler struct {
 	now func() time.Duration
 }
 
-func (s *sampler) sampled() bool { return rand.Uint32()%sampling == 0 }
+// sampled leaves out the metadata, such as access tokens: no client may read their keys.
+func (s *sampler) sampled(p ring.PartitionID) bool {
+	return p != ring.MetaPartition && rand.Uint32()%sampling == 0
+}
 
-func (s *sampler) read(keys ...[]byte) {
-	if !s.sampled() {
+func (s *sampler) read(p ring.PartitionID, keys ...[]byte) {
+	if !s.sampled(p) {
 		return
 	}
 	now := s.now()
@@ -37,8 +40,8 @@ func (s *sampler) read(keys ...[]byte) {
 	}
 }
 
-func (s *sampler) write(cmd []byte) {
-	if !s.sampled() {
+func (s *sampler) write(p ring.PartitionID, cmd []byte) {
+	if !s.sampled(p) {
 		return
 	}
 	now := s.now()

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -53,6 +54,7 @@ func (r *request) end() {
 		r.endGroup()
 	case r.done != nil:
 		done, res, err := r.done, r.Op.Result, r.Op.Err
+		res.Waited = r.Op.Waited
 		r.e.release(r) // the worker does not use the op any more
 		done(res, err)
 	case r.stage.CompareAndSwap(pending, answered):
@@ -96,6 +98,9 @@ func (e *Executor) await(ctx context.Context, r *request, take func()) error {
 		}
 		<-r.ended
 	}
+	if r.Op.Waited {
+		traffic.Of(ctx).Waited(traffic.Lock)
+	}
 	err := r.Op.Err
 	if err == nil {
 		take()
@@ -129,7 +134,7 @@ func (e *Executor) Apply(ctx context.Context, p ring.PartitionID, cmd []byte) (c
 }
 
 func (e *Executor) apply(ctx context.Context, p ring.PartitionID, cmd []byte, acquire *worker.PendingAcquire) (res command.Result, err error) {
-	e.samples.write(cmd)
+	e.samples.write(p, cmd)
 	r := e.newRequest(p, worker.Write)
 	r.Op.Data, r.Op.Acquire = cmd, acquire
 	err = e.run(ctx, r, func() { res = r.Op.Result })
@@ -153,7 +158,7 @@ func (e *Executor) ApplyAsync(p ring.PartitionID, cmd []byte, wait time.Duration
 	if !e.started.Load() {
 		return router.ErrNotMember
 	}
-	e.samples.write(cmd)
+	e.samples.write(p, cmd)
 	r := e.newRequest(p, worker.Write)
 	r.Op.Data, r.done = cmd, done
 	if wait > 0 {

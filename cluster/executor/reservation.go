@@ -11,7 +11,7 @@ import (
 // Reserve reserves keys of a group that this node leads, and returns a view, which the caller must close. It does not confirm the
 // leadership, so the view may be outdated.
 func (e *Executor) Reserve(ctx context.Context, p ring.PartitionID, keys [][]byte, which worker.Reservation) (v engine.View, err error) {
-	e.samples.read(keys...)
+	e.samples.read(p, keys...)
 	r := e.newRequest(p, worker.Read)
 	r.Op.Keys, r.Op.Exact, r.Op.Reserve = keys, true, &which
 	err = e.run(ctx, r, func() { v = r.Op.View })

@@ -79,7 +79,7 @@ func (e *Executor) ReadLock(ctx context.Context, p ring.PartitionID, name []byte
 // held one of the keys, or of the client locks called names, exclusively. The caller must close it. During the restore of a backup it
 // succeeds only without keys and names, for the records of transactions.
 func (e *Executor) View(ctx context.Context, p ring.PartitionID, keys, names [][]byte) (v engine.View, err error) {
-	e.samples.read(keys...)
+	e.samples.read(p, keys...)
 	state, term, err := e.confirm(ctx, p)
 	if err != nil {
 		return nil, err

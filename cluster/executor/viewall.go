@@ -43,7 +43,7 @@ func (e *Executor) ViewAll(ctx context.Context, reads []KeysRead, begun func()) 
 	v := keyread.Open(e.engine, e, confirmed)
 	for i := range reads {
 		if reads[i].Failed = confirmed[i].Err != nil; !reads[i].Failed {
-			e.samples.read(reads[i].Keys...)
+			e.samples.read(reads[i].Partition, reads[i].Keys...)
 		}
 	}
 	return v

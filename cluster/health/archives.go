@@ -1,38 +1,42 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 )
 
-// Archive is how far an archive is behind, by the last report of its archiver.
+// Archive is the last report of an archiver. Its lag grows until the next.
 type Archive struct {
 	Name        string
 	Lag, MaxLag time.Duration
+	Problem     string        // what keeps failing; "" if nothing does
+	ProblemFor  time.Duration // since the first report with a problem
 }
 
-// checkArchives finds archives that are further behind than their archivers allow.
+// checkArchives finds archives whose archivers keep failing, or that are further behind than these allow.
 func checkArchives(f *Facts) (Check, []Problem) {
-	if len(f.Archives) == 0 {
-		return Check{}, nil
-	}
 	var problems []Problem
+	var lags []string
 	for _, a := range f.Archives {
-		if a.Lag <= a.MaxLag {
-			continue
+		lags = append(lags, fmt.Sprintf("%s is %s behind", a.Name, about(a.Lag)))
+		forget := Step{Text: "If the archive has ended for good, have the cluster forget it.", Action: "archive forget " + a.Name}
+		if a.Problem != "" {
+			problems = append(problems, Problem{
+				Code: "archive_failing", State: Warning, Since: f.Now.Add(-a.ProblemFor),
+				Summary: fmt.Sprintf("The archive %s keeps failing: %s.", a.Name, a.Problem),
+				Effect:  "Clients are not affected. The archive may lack new writes, take longer to restore, or fill its target.",
+				Steps:   []Step{{Text: `Mend what the log of "ringkv archive run" names, and start it again if it has ended.`}, forget},
+			})
 		}
-		problems = append(problems, Problem{
-			Code: "archive_behind", State: Warning, Since: f.Now.Add(a.MaxLag - a.Lag),
-			Summary: fmt.Sprintf("The archive %s is %s behind.", a.Name, about(a.Lag)),
-			Effect:  "Clients are not affected. If the cluster is lost, the archive may lack all writes of that time.",
-			Steps: []Step{
-				{Text: `Look at whether "ringkv archive run" runs, and at its log. Its target may be full or out of reach.`},
-				{Text: "If the archive has ended for good, have the cluster forget it.", Action: "archive forget " + a.Name},
-			},
-		})
+		if a.Lag > a.MaxLag {
+			problems = append(problems, Problem{
+				Code: "archive_behind", State: Warning, Since: f.Now.Add(a.MaxLag - a.Lag),
+				Summary: fmt.Sprintf("The archive %s is %s behind.", a.Name, about(a.Lag)),
+				Effect:  "Clients are not affected. If the cluster is lost, the archive may lack all writes of that time.",
+				Steps:   []Step{{Text: `Look at whether "ringkv archive run" runs, and at its log. Its target may be full or out of reach.`}, forget},
+			})
+		}
 	}
-	worst := slices.MaxFunc(f.Archives, func(a, b Archive) int { return cmp.Compare(a.Lag, b.Lag) })
-	return Check{Code: "archives", State: OK, Summary: about(worst.Lag) + " behind"}, problems
+	return Check{Code: "archives", State: OK, Summary: strings.Join(lags, ", ")}, problems
 }

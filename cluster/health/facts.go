@@ -4,7 +4,11 @@
 // It is pure: facts in, problems out. A sentence must be true whenever it is shown, so a rule says nothing that the facts leave open.
 package health
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringkv/ringkv/internal/jobs"
+)
 
 // Facts are what one node knows of the cluster and was told by the others.
 type Facts struct {
@@ -72,6 +76,12 @@ type Figures struct {
 
 	// UnequalPartitions are those whose replicas this node, which leads them, found to differ; nil if it has compared none.
 	UnequalPartitions []int
+
+	// FailingJobs are its background jobs that keep failing for a cause that no other problem reports.
+	FailingJobs []jobs.Failure `json:",omitempty"`
+
+	ThrottledShare float64       `json:",omitempty"` // of the last 10 s: the periods in which its CPU quota ran out
+	ThrottledFor   time.Duration `json:",omitempty"` // for how long that share has been high; 0 unless for minutes
 }
 
 // Partition is where a partition's replicas are. Nodes are indexes in Facts.Nodes.

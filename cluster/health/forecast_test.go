@@ -6,7 +6,7 @@ import (
 )
 
 func TestForecastReachesAsFarAsItsMeasurement(t *testing.T) {
-	const free = "Free space on the disk of n1, or enlarge it. The node notices that by itself."
+	const free = "Free space on the disk of n1, or enlarge it. No restart is needed. \"ringkv du\" shows the largest prefixes."
 	for name, tt := range map[string]struct {
 		figures    Figures
 		pace, step string // "": no problem

@@ -9,7 +9,7 @@ import (
 // as bad as the worst problem of its rule.
 var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkMetadata, checkNodes, checkLossy, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick,
-	checkBehind, checkWrites, checkEquality, checkArchives, checkCertificates, checkVersions,
+	checkThrottling, checkBehind, checkWrites, checkEquality, checkJobs, checkArchives, checkCertificates, checkVersions,
 }
 
 // Judge applies all rules. The worst problem comes first.

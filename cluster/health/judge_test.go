@@ -150,7 +150,8 @@ func TestSentences(t *testing.T) {
 			name: "disk nearly full, just now", nodes: 3, state: health.Warning, code: "disk_space",
 			change:  func(f *health.Facts) { f.Nodes[1].Figures.DiskLevel, f.Nodes[1].Figures.DiskFree = 1, 300e6 },
 			summary: "The disk of n2 is nearly full: 300 MB are free.", effect: "It hands the partitions that it leads over to other nodes, and clients are not affected.",
-			steps: "Free space on the disk of n2, or enlarge it. The node notices that by itself.|Or start another node: it takes a share of the data.|",
+			steps: "Free space on the disk of n2, or enlarge it. No restart is needed. \"ringkv du\" shows the largest prefixes.|" +
+				"Or start another node: it takes a share of the data.|",
 		},
 		{
 			name: "disk nearly full", nodes: 3, state: health.Warning, code: "disk_space",
@@ -161,14 +162,16 @@ func TestSentences(t *testing.T) {
 				}
 			},
 			summary: "The disk of n2 is nearly full: 300 MB are free.", effect: "Other nodes lead its partitions now, and clients are not affected.",
-			steps: "Free space on the disk of n2, or enlarge it. The node notices that by itself.|Or start another node: it takes a share of the data.|",
+			steps: "Free space on the disk of n2, or enlarge it. No restart is needed. \"ringkv du\" shows the largest prefixes.|" +
+				"Or start another node: it takes a share of the data.|",
 		},
 		{
 			name: "puts are refused", nodes: 3, state: health.Outage, code: "disk_space",
 			change:  func(f *health.Facts) { f.Nodes[1].Figures.DiskLevel, f.Nodes[2].Figures.DiskLevel = 2, 2 },
 			summary: "The disk of n2 is nearly full: 60 GB are free.",
 			effect:  "Puts to 8 of 8 partitions are refused, because too few of their nodes have space. Reads and deletes work.",
-			steps:   "Free space on the disk of n2, or enlarge it. The node notices that by itself.|Or start another node: it takes a share of the data.|",
+			steps: "Free space on the disk of n2, or enlarge it. No restart is needed. \"ringkv du\" shows the largest prefixes.|" +
+				"Or start another node: it takes a share of the data.|",
 		},
 		{
 			name: "restore", nodes: 3, state: health.Outage, code: "restoring", change: func(f *health.Facts) { f.Nodes[1].Figures.Restoring = true },
@@ -203,7 +206,8 @@ func TestSentences(t *testing.T) {
 				f.Nodes[1].Figures.DiskFullIn, f.Nodes[1].Figures.DiskTrend = 5*time.Hour, time.Hour
 			},
 			summary: "The disk of n2 will be full in about 5 hours.", effect: "That is at the pace of the last hour: 60 GB are free. Clients are not affected yet.",
-			steps: "Free space on the disk of n2, or enlarge it. The node notices that by itself.|Or start another node: it takes a share of the data.|",
+			steps: "Free space on the disk of n2, or enlarge it. No restart is needed. \"ringkv du\" shows the largest prefixes.|" +
+				"Or start another node: it takes a share of the data.|",
 		},
 		{
 			name: "slow fsync", nodes: 4, state: health.Warning, code: "slow_fsync",

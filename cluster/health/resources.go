@@ -135,14 +135,14 @@ func RefusesPuts(replicas, low, stores int) bool { return 2*low >= replicas || 2
 
 func moreSpace(name string) []Step {
 	return []Step{
-		{Text: "Free space on the disk of " + name + ", or enlarge it. The node notices that by itself."},
+		{Text: "Free space on the disk of " + name + `, or enlarge it. No restart is needed. "ringkv du" shows the largest prefixes.`},
 		{Text: "Or start another node: it takes a share of the data."},
 	}
 }
 
 func moreSpaceOnMany() []Step {
 	return []Step{
-		{Text: "Free space on their disks, or enlarge them. The nodes notice that by themselves."},
+		{Text: `Free space on their disks, or enlarge them. No restart is needed. "ringkv du" shows the largest prefixes.`},
 		{Text: "Or start more nodes: they take a share of the data."},
 	}
 }

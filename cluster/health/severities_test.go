@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/health"
+	"github.com/ringkv/ringkv/internal/jobs"
 )
 
 // problemOf names the problem on the dashboard that each alert of deploy/prometheus is about.
@@ -25,11 +26,14 @@ var problemOf = map[string]string{
 	"RingkvDiskFillsUp":        "disk_space",
 	"RingkvRefusesPuts":        "disk_space",
 	"RingkvSlowFsync":          "slow_fsync",
+	"RingkvCPUThrottled":       "cpu_throttled",
 	"RingkvNodeSick":           "sick_node",
 	"RingkvRefusedWrites":      "refused_writes",
 	"RingkvCertificateExpires": "certificate",
 	"RingkvCertificateExpired": "certificate",
 	"RingkvArchiveBehind":      "archive_behind",
+	"RingkvArchiveFailing":     "archive_failing",
+	"RingkvJobFailing":         "job_failing",
 	"RingkvMixedVersions":      "mixed_versions",
 	"RingkvUnequalReplicas":    "unequal_replicas",
 	"RingkvDamagedReplicas":    "damaged_replicas",
@@ -102,6 +106,9 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) { f.Nodes[1].Version = "1.3.9" },
 	func(f *health.Facts) { f.Nodes[1].Figures.MetadataBehind = time.Minute },
 	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Lag: time.Hour, MaxLag: time.Minute}} },
+	func(f *health.Facts) { f.Archives = []health.Archive{{Name: "a", Problem: "full backups fail"}} },
+	func(f *health.Facts) { f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: jobs.Scrub}} },
+	func(f *health.Facts) { f.Nodes[1].Figures.ThrottledFor = time.Hour },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Nodes[1].Figures.DamagedReplicas = 1 },
 }

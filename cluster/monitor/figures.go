@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/health"
 	"github.com/ringkv/ringkv/cluster/history"
+	"github.com/ringkv/ringkv/internal/feature"
 )
 
 const (
@@ -29,6 +30,10 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	}
 	if m.cfg.CertificateExpiry != nil {
 		f.CertificateExpiry = m.cfg.CertificateExpiry()
+	}
+	if m.hasLevel(feature.JobReports) {
+		f.FailingJobs = m.failingJobs()
+		f.ThrottledShare, f.ThrottledFor = m.throttled()
 	}
 	return &f
 }

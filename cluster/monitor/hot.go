@@ -13,6 +13,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/hotkeys"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -40,6 +42,10 @@ func (m *Monitor) measureLoad() {
 const (
 	maxKeys  = 20 // that a node names, of each kind
 	maxLocks = 20 // without waiting clients, that a node names
+
+	maxClients = 20 // that Hot names
+	// reportedClients is how many a node names. A client that uses all nodes may be among the first in sum, but at none of them.
+	reportedClients = 100
 )
 
 // Hot is what is busy, large or stuck.
@@ -48,6 +54,15 @@ type Hot struct {
 	Keys         []KeyLoad       // the most contended first, then the most requested
 	Locks        []HeldLock      // client locks with a holder, the longest queue first
 	Transactions []OpenTxn       // the oldest first
+	Clients      []ClientLoad    // the most work first; nil below feature.BusyClients
+	Silent       []string        // members that did not answer, so their figures are missing
+}
+
+// ClientLoad is what a client has asked of all nodes in the last 10 s.
+type ClientLoad struct {
+	Name                                             string
+	Share                                            float64 // of the estimated work of all clients, 0 to 1
+	RequestsPerSecond, KeysPerSecond, BytesPerSecond float64
 }
 
 type (
@@ -76,6 +91,7 @@ type KeyLoad struct {
 type hotSpots struct {
 	Requested []hotkeys.Key `json:"requested,omitempty"`
 	Contended []hotkeys.Key `json:"contended,omitempty"`
+	Clients   traffic.Tally `json:"clients,omitempty"` // since feature.BusyClients
 }
 
 // addHotSpots completes a report with the groups of this node.
@@ -87,8 +103,16 @@ func (m *Monitor) addHotSpots(ctx context.Context, r *report) error {
 	if err != nil {
 		return err
 	}
-	r.Hot = &hotSpots{m.cfg.Executor.HotKeys(maxKeys), contended}
+	r.Hot = &hotSpots{Requested: m.cfg.Executor.HotKeys(maxKeys), Contended: contended}
+	if m.namesClients() {
+		r.Hot.Clients = m.cfg.Traffic.Clients(reportedClients)
+		r.Hot.Contended = append(r.Hot.Contended, m.cfg.Traffic.QueuedKeys(maxKeys)...)
+	}
 	return m.addHeldLocks(r.Groups)
+}
+
+func (m *Monitor) namesClients() bool {
+	return m.cfg.Traffic != nil && m.hasLevel(feature.BusyClients)
 }
 
 // addHeldLocks adds client locks for which nobody waits.
@@ -123,9 +147,10 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 	for p, load := range sumLoad(s, answers) {
 		h.Partitions[p] = PartitionLoad{Partition: ring.PartitionID(p), RequestsPerSecond: load}
 	}
-	keys := make(map[string]KeyLoad)
+	keys, clients := make(map[string]KeyLoad), make(traffic.Tally)
 	for _, a := range answers {
 		if a.report == nil {
+			h.Silent = append(h.Silent, a.node.Name)
 			continue
 		}
 		for i := range a.report.Groups {
@@ -133,7 +158,11 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 		}
 		if a.report.Hot != nil {
 			a.report.Hot.addTo(keys)
+			clients.Add(a.report.Hot.Clients, 1)
 		}
+	}
+	if m.namesClients() {
+		h.Clients = busiestClients(clients)
 	}
 	h.Keys = slices.AppendSeq([]KeyLoad{}, maps.Values(keys))
 	slices.SortFunc(h.Keys, func(a, b KeyLoad) int {
@@ -143,6 +172,21 @@ func (m *Monitor) Hot(ctx context.Context) (Hot, error) {
 	slices.SortStableFunc(h.Locks, func(a, b worker.WaitingLock) int { return cmp.Compare(b.Waiters, a.Waiters) })
 	h.Transactions = mergeTxns(h.Transactions)
 	return h, nil
+}
+
+// busiestClients returns the first clients of t. The result is never nil.
+func busiestClients(t traffic.Tally) []ClientLoad {
+	total := 0.0
+	for _, u := range t {
+		total += u.Work
+	}
+	t.Keep(maxClients)
+	out := []ClientLoad{}
+	for _, name := range t.Busiest() {
+		u := t[name]
+		out = append(out, ClientLoad{name, u.Work / total, u.Requests, u.Keys, u.Bytes})
+	}
+	return out
 }
 
 // add adds a group that its leader has described.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -21,6 +22,9 @@ type Local struct {
 
 	Copies   int    // replicas that this node is receiving
 	Received uint64 // bytes of such copies since the start
+
+	FailingJobs    []jobs.Failure // see health.Figures
+	ThrottledShare float64        // see health.Figures
 
 	// Of a member:
 	Name       string // of this node; "" if it is none
@@ -54,6 +58,14 @@ func (l Local) Metrics() []metric.Sample {
 		metric.Gauge("ringkv_disk_reserve_bytes", l.Reserve, "Disk space to leave free (--min-free-bytes)."),
 		metric.Gauge("ringkv_copies_running", l.Copies, "Replicas that this node is receiving from other nodes."),
 		metric.Counter("ringkv_copied_bytes_total", l.Received, "Received bytes of such replicas."),
+		metric.Gauge("ringkv_cpu_throttled_ratio", l.ThrottledShare,
+			"Share of the last 10 s in whose periods a CPU quota of this node's cgroup, or of one above it, has run out."),
+	}
+	for _, f := range l.FailingJobs {
+		all = append(all, metric.Gauge("ringkv_job_failing_seconds", f.For.Seconds(),
+			"Time for which a background job of this node has kept failing. Jobs that work are left out, "+
+				"and so are failures that a full disk, a damaged replica or a node that is down explains.",
+			"name", string(f.Job), "cause", string(f.Cause)))
 	}
 	if l.Name == "" {
 		return all
@@ -72,7 +84,8 @@ func (l Local) Metrics() []metric.Sample {
 		all = append(all,
 			metric.Gauge("ringkv_archive_lag_seconds", a.Lag.Seconds(),
 				"Time since the last moment that an archive can restore, by the last report of its archiver.", "archive", a.Name),
-			metric.Gauge("ringkv_archive_max_lag_seconds", a.MaxLag.Seconds(), "Lag beyond which an archive is behind (--max-lag).", "archive", a.Name))
+			metric.Gauge("ringkv_archive_max_lag_seconds", a.MaxLag.Seconds(), "Lag beyond which an archive is behind (--max-lag).", "archive", a.Name),
+			metric.Flag("ringkv_archive_failing", a.Problem != "", "1 while the archiver reports that a part of its work keeps failing.", "archive", a.Name))
 	}
 	return append(all,
 		metric.Flag("ringkv_restoring", l.Restoring,
@@ -95,6 +108,8 @@ func (l Local) Metrics() []metric.Sample {
 // Local describes the cluster as this node knows it. If the worker does not answer before ctx ends, its part is that of the last call.
 func (m *Monitor) Local(ctx context.Context) Local {
 	l := Local{Version: m.cfg.Version, Reserve: m.cfg.Disk.Reserve(), Copies: len(m.cfg.Copies()), Received: m.cfg.Received()}
+	l.FailingJobs = m.failingJobs()
+	l.ThrottledShare, _ = m.throttled()
 	s := m.cfg.Router.State()
 	if !m.cfg.Member() || s == nil {
 		return l

@@ -26,7 +26,10 @@ import (
 	"github.com/ringkv/ringkv/cluster/transfer"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -37,7 +40,7 @@ const (
 	sharedFor = 500 * time.Millisecond
 )
 
-// Config is what a Monitor needs of its node. All fields but Lacks, Sick, Archives, CertificateExpiry and MetadataBehind are required.
+// Config is what a Monitor needs of its node. Sick, Lacks and the fields after it are optional.
 type Config struct {
 	Context  context.Context // ends when the node stops
 	Self     func() ring.NodeID
@@ -64,6 +67,12 @@ type Config struct {
 	Archives          func() []health.Archive
 	CertificateExpiry func() time.Time     // of HTTPS; nil: the node has no certificate that expires
 	MetadataBehind    func() time.Duration // see health.Figures
+	CPUThrottled      func() time.Duration // see cluster.Config
+
+	Traffic *traffic.Board // nil: reports have no clients
+
+	Jobs  *jobs.Board
+	Level func() feature.Level // of the cluster; nil: reports have no clients, jobs and throttling
 }
 
 // Monitor is safe for concurrent use.
@@ -84,7 +93,8 @@ type Monitor struct {
 	counted  []uint32             // requests of each partition, at the end of the last step
 	load     []float64            // requests a second of each partition, in the last step
 
-	dataBytes []int64 // size of the storage at the end of each step of the last hour, the oldest first
+	throttling throttling
+	dataBytes  []int64 // size of the storage at the end of each step of the last hour, the oldest first
 
 	lastGroups []worker.GroupMembers // as the worker said last
 	local      *health.Facts         // what this node knows by itself
@@ -99,12 +109,18 @@ func New(cfg Config) *Monitor {
 	return m
 }
 
+// hasLevel reports whether the cluster is known to have reached a feature level.
+func (m *Monitor) hasLevel(l feature.Level) bool { return m.cfg.Level != nil && m.cfg.Level() >= l }
+
 // Run ends a step of the recorder every 10 s, until the node stops.
 func (m *Monitor) Run() {
+	m.measureThrottling()
 	for routine.Sleep(m.cfg.Context, time.Until(time.Now().Truncate(history.Step).Add(history.Step))) {
 		m.measureData()
 		m.cfg.Recorder.EndStep(time.Now(), m.cfg.Disk.FreeBytes())
 		m.measureLoad()
+		m.measureThrottling()
+		m.failingJobs() // forgets the failures that another problem explains, also if nobody asks
 	}
 }
 

@@ -38,7 +38,7 @@ var (
 	ErrMalformed = errors.New("two nodes do not understand each other: do they run different versions?")
 )
 
-// The statuses of answers beside transport.StatusOK. They are part of the wire format: append only.
+// The statuses of answers beside transport.StatusOK. They are part of the wire format: append only. See also waitsShift.
 const (
 	statusNotLeader  uint8 = 1 // body: the node to ask instead, u32, 0 if not known
 	statusDropped    uint8 = 2 // nothing was done, ask again

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -21,6 +22,14 @@ import (
 // Send sends a request to another node, through a relay if there is no stream to it. Results and errors are those of
 // transport.Call.
 func (r *Router) Send(ctx context.Context, to ring.NodeID, method Number, body []byte) ([]byte, error) {
+	resp, waits, err := splitWaits(r.call(ctx, to, method, body))
+	if waits != 0 {
+		traffic.Of(ctx).Waited(waits)
+	}
+	return resp, err
+}
+
+func (r *Router) call(ctx context.Context, to ring.NodeID, method Number, body []byte) ([]byte, error) {
 	via := r.RelayTo(to)
 	if via == 0 {
 		return r.peers.Call(ctx, to, uint8(method), body)
@@ -30,17 +39,27 @@ func (r *Router) Send(ctx context.Context, to ring.NodeID, method Number, body [
 
 // SendAsync is Send without waiting. done is called as transport.Go says.
 func (r *Router) SendAsync(to ring.NodeID, method Number, until time.Time, body []byte, done func(resp []byte, err error)) {
+	r.SendForClient(to, method, until, body, func(resp []byte, _ traffic.Waits, err error) { done(resp, err) })
+}
+
+// SendForClient is SendAsync that also tells what the request has waited for at the other node. It is for this module.
+func (r *Router) SendForClient(to ring.NodeID, method Number, until time.Time, body []byte, done func([]byte, traffic.Waits, error)) {
 	via := r.RelayTo(to)
 	if via == 0 {
-		r.peers.Go(to, uint8(method), until, body, done)
+		r.peers.Go(to, uint8(method), until, body, func(resp []byte, err error) { done(splitWaits(resp, err)) })
 		return
 	}
-	r.peers.Go(via, uint8(NumberRelay), until, appendRelay(to, method, body), func(resp []byte, err error) { done(r.relayed(resp, err)) })
+	r.peers.Go(via, uint8(NumberRelay), until, appendRelay(to, method, body), func(resp []byte, err error) {
+		done(splitWaits(r.relayed(resp, err)))
+	})
 }
 
 // SendUrgent is SendAsync without a relay. The request does not wait for others to be sent with it.
 func (r *Router) SendUrgent(to ring.NodeID, method Number, until time.Time, body []byte, done func(resp []byte, err error)) {
-	r.peers.GoUrgent(to, uint8(method), until, body, done)
+	r.peers.GoUrgent(to, uint8(method), until, body, func(resp []byte, err error) {
+		resp, _, err = splitWaits(resp, err)
+		done(resp, err)
+	})
 }
 
 // Level is the feature level of a node's build.

@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -47,8 +48,12 @@ func (r *Router) Route(ctx context.Context, p ring.PartitionID, o Options, try f
 			retry = err != nil && r.ShouldRetry(p, to, o, err)
 		}
 		if !retry && (o.Stale || !damage.Retry(err)) { // a stale read has tried every replica
+			if err != nil {
+				traffic.Of(ctx).Waited(waitsOf(err))
+			}
 			return err
 		}
+		traffic.Of(ctx).Waited(traffic.Leader)
 		switch {
 		case attempt == 0:
 			begin = time.Now()

@@ -23,6 +23,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -79,14 +80,16 @@ func (r *Router) HandleRequest(ctx context.Context, from ring.NodeID, method uin
 		return statusMalformed, nil
 	}
 	var resp []byte
-	err := budget.Of(ctx).Run(ctx, func() (err error) {
-		resp, err = r.handlers[method](ctx, from, ring.PartitionID(binary.BigEndian.Uint16(body)), body[2:])
+	request := &traffic.Request{Context: ctx}
+	err := budget.Of(ctx).Run(request, func() (err error) {
+		resp, err = r.handlers[method](request, from, ring.PartitionID(binary.BigEndian.Uint16(body)), body[2:])
 		return err
 	})
+	status := transport.StatusOK
 	if err != nil {
-		return EncodeError(err)
+		status, resp = EncodeError(err)
 	}
-	return transport.StatusOK, resp
+	return r.WithWaits(status, request.Waits()), resp
 }
 
 // AsyncHandler takes another node's request that needs no goroutine while it waits. It must not block. within is the caller's

@@ -4,49 +4,107 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 const (
-	minRate  = 8 << 20 // bytes a second that a pass reads; more if it would take longer than half the interval
+	minRate  = 8 << 20 // bytes a second that all limited readers read together; more if they would take longer than half the interval
 	maxBurst = 1 << 20 // bytes that are read between two pauses
+
+	// readsOfData is how often an interval reads the data: a pass reads the tables, the partitions, and the items beside the key index.
+	// The comparison of replicas reads the partitions once more.
+	readsOfData = 4
+	// usualInterval gives the rate if passes begin only after damage.
+	usualInterval = 24 * time.Hour
 )
 
-// rateLimiter limits how fast a pass reads. A nil one does not limit.
+// rateLimiter limits how fast one goroutine reads. All of a Scrubber share the rate. A nil one does not limit.
 type rateLimiter struct {
-	ctx     context.Context
-	rate    float64 // bytes a second
-	pending int     // bytes read since the last pause
+	s    *Scrubber
+	ctx  context.Context
+	rate float64 // bytes a second
+
+	// disk is nil unless the engine counts what it reads. Keys and values say little of that: tables are compressed, and a read also
+	// passes garbage.
+	disk    capability.BackgroundCounter
+	counted int64 // its count at the last read or pause
 }
 
 func (s *Scrubber) newRateLimiter(ctx context.Context) *rateLimiter {
-	seconds := s.cfg.Interval / (2 * time.Second) // that a pass may take
+	interval := s.cfg.Interval
+	if interval <= 0 {
+		interval = usualInterval
+	}
+	seconds := interval / (2 * time.Second) // that the reads may take
 	if seconds == 0 {
 		return nil // a test's interval
 	}
-	return &rateLimiter{ctx: ctx, rate: max(minRate, 2*float64(s.cfg.Engine.DiskBytes())/float64(seconds))} // reads everything twice
+	l := &rateLimiter{s: s, ctx: ctx, rate: max(minRate, readsOfData*float64(s.cfg.Engine.DiskBytes())/float64(seconds))}
+	l.disk, _ = s.cfg.Tables.(capability.BackgroundCounter)
+	return l
 }
 
-// wait counts bytes that were read, and pauses if they are maxBurst or more. Error: the cause of ctx's end.
+// wait counts bytes that were read, and pauses after each maxBurst of them. The readers take turns at each pause, so one that counts whole
+// tables gets no more of the rate than the others. Error: the cause of ctx's end.
 func (l *rateLimiter) wait(bytes int) error {
-	if l == nil {
-		return nil
-	}
-	if l.pending += bytes; l.pending < maxBurst {
-		return nil
-	}
-	pause := time.Duration(float64(l.pending) / l.rate * float64(time.Second))
-	l.pending = 0
-	if !routine.Sleep(l.ctx, pause) {
-		return context.Cause(l.ctx)
+	for ; l != nil && bytes > 0; bytes -= maxBurst {
+		pause := l.s.pauseFor(min(bytes, maxBurst), l.rate)
+		if pause == 0 {
+			continue
+		}
+		if !routine.Sleep(l.ctx, pause) {
+			return context.Cause(l.ctx)
+		}
+		l.readFromDisk() // others have read that meanwhile
 	}
 	return nil
 }
 
-// Limit returns a reader that reads r at the rate of a pass until ctx ends.
+// pauseFor counts the bytes of any reader. Once they are maxBurst, it puts a pause behind those of the other readers, and returns the time
+// until its end.
+func (s *Scrubber) pauseFor(bytes int, rate float64) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unpaused += bytes; s.unpaused < maxBurst {
+		return 0
+	}
+	pause := max(time.Until(s.pausedUntil), 0) + time.Duration(float64(s.unpaused)/rate*float64(time.Second))
+	s.unpaused, s.pausedUntil = 0, time.Now().Add(pause)
+	return pause
+}
+
+// readFromDisk returns what the engine has read in the background since the last call. While two readers run at the same moment, both
+// count it, which only lowers the rate.
+func (l *rateLimiter) readFromDisk() int {
+	if l.disk == nil {
+		return 0
+	}
+	before := l.counted
+	l.counted = l.disk.BackgroundBytes()
+	return int(l.counted - before)
+}
+
+// waitAfter is wait for a record that a view has returned.
+func (l *rateLimiter) waitAfter(key, value []byte) error {
+	if l.disk == nil {
+		return l.wait(len(key) + len(value))
+	}
+	return l.wait(l.readFromDisk())
+}
+
+// Limit returns a reader that reads r, an UncachedView, until ctx ends. It shares the rate of a pass.
 func (s *Scrubber) Limit(ctx context.Context, r engine.Reader) engine.Reader {
-	return limitedReader{r, s.newRateLimiter(ctx)}
+	return s.newRateLimiter(ctx).reader(r)
+}
+
+func (l *rateLimiter) reader(r engine.Reader) engine.Reader {
+	if l == nil {
+		return r
+	}
+	l.readFromDisk() // not by this reader
+	return limitedReader{r, l}
 }
 
 // limitedReader is a Reader that reads at the rate of a pass.
@@ -58,16 +116,20 @@ type limitedReader struct {
 func (r limitedReader) Get(key []byte) ([]byte, error) {
 	value, err := r.Reader.Get(key)
 	if err == nil {
-		err = r.limit.wait(len(key) + len(value))
+		err = r.limit.waitAfter(key, value)
 	}
 	return value, err
 }
 
 func (r limitedReader) Scan(start, end []byte, keysOnly bool, fn func(key, value []byte) (bool, error)) error {
-	return r.Reader.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
-		if err := r.limit.wait(len(key) + len(value)); err != nil {
+	err := r.Reader.Scan(start, end, keysOnly, func(key, value []byte) (bool, error) {
+		if err := r.limit.waitAfter(key, value); err != nil {
 			return false, err
 		}
 		return fn(key, value)
 	})
+	if err != nil {
+		return err
+	}
+	return r.limit.waitAfter(nil, nil) // a scan also reads where it finds nothing
 }

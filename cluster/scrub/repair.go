@@ -7,9 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
+	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // The pause between two rounds of repairs doubles from minRepairPause to maxRepairPause while no repair succeeds.
@@ -104,7 +106,7 @@ func (s *Scrubber) repair(ctx context.Context, p ring.PartitionID, restore func(
 func (s *Scrubber) keep(ctx context.Context, p ring.PartitionID, d *damage, err error) {
 	var verified bool
 	if s.update(func() { verified, d.verified = d.verified, true }); !verified {
-		if s.salvage(ctx); s.Verify(p) == nil {
+		if _ = s.salvage(ctx); !s.lostKeys(p) && s.Verify(p) == nil {
 			s.cfg.Replicas.Unmark(p)
 		}
 	}
@@ -113,4 +115,11 @@ func (s *Scrubber) keep(ctx context.Context, p ring.PartitionID, d *damage, err 
 		s.cfg.Logger.Error("a replica stays damaged, since no healthy replica gives a copy; keep the data directory, and follow "+
 			`"Damaged replicas" in docs/troubleshooting.md`, "partition", p, "data_dir", s.cfg.DataDir, "err", err)
 	}
+}
+
+// lostKeys reports whether the engine knows that it has lost keys of p. Reading that replica cannot show that it is whole.
+func (s *Scrubber) lostKeys(p ring.PartitionID) bool {
+	tables, ok := s.cfg.Tables.(capability.LossRecorder)
+	start, end := layout.StateRange(p)
+	return ok && slices.ContainsFunc(tables.Lost(), engine.KeyRange{Start: start, End: end}.Overlaps)
 }

@@ -4,10 +4,12 @@
 // partitions and the key index, about once in an interval. The engine replaces a damaged table by its intact blocks, and records the keys
 // that it has lost. Every replica with such keys is marked, and restored from the leader of its group. If there is no healthy copy, the
 // replica is kept, the log says what to do, and Stats.Damaged stays above 0. A damaged index is built again from the node's own items.
+// A pass keeps its rate when it finds damage, and so does the one that follows damage that a read or a merge has found.
 // The raft log is not scrubbed: it is checked at every start and read.
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -22,7 +25,7 @@ import (
 	"github.com/ringkv/ringkv/storage/layout"
 )
 
-// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex and Replicas are required.
+// Config is what a Scrubber needs of its node. All fields but Interval, Unverified, Compact, RebuildIndex, Replicas and Jobs are required.
 type Config struct {
 	Interval time.Duration // between two passes, about; 0 or less: none
 	// Unverified says that the start has not verified all tables. The first pass then begins within minutes.
@@ -41,6 +44,7 @@ type Config struct {
 	// RebuildIndex has the key index discarded and built again. It must not block. Without it the index is not checked.
 	RebuildIndex func()
 
+	Jobs   *jobs.Board // gets the outcome of each pass
 	Logger *slog.Logger
 }
 
@@ -97,8 +101,11 @@ type Scrubber struct {
 	suspect  chan struct{} // holds a token if a pass should begin at once
 	failed   chan struct{} // holds a token after damaged files could not be replaced
 
-	mu    sync.Mutex // guards what follows
-	stats Stats
+	mu          sync.Mutex // guards what follows
+	unpaused    int        // bytes that the limited readers have read since the last pause
+	pausedUntil time.Time  // the end of the last pause of any limited reader
+	atTables    int        // passes that check the tables now
+	stats       Stats
 	// damaged are the replicas that were found damaged and are not restored yet.
 	damaged map[ring.PartitionID]*damage
 	tables  bool // damaged files could not be replaced
@@ -153,20 +160,25 @@ func (s *Scrubber) RunWith(ctx context.Context, restore func(context.Context, ri
 	defer repairs.Wait()
 	repairs.Go(func() { s.repairAll(ctx, restore) })
 	repairs.Go(func() { s.salvageFound(ctx) })
-	for first := true; ; first = false {
+	pause := s.cfg.Interval
+	if s.cfg.Unverified {
+		pause = min(pause, firstPassAfter)
+	}
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.suspect:
-			s.pass(ctx, nil)
-		case <-s.nextPass(first):
-			s.Pass(ctx)
+		case <-afterAbout(pause):
 		}
+		began := time.Now()
+		err := s.pass(ctx)
+		pause = s.pauseAfter(time.Since(began), err)
 	}
 }
 
 // salvageFound replaces the tables that reads and merges have found damaged, also during a slow pass, and repeats every salvage that
-// has failed. Then it asks for a pass, since damage seldom comes alone.
+// has failed. Then it asks for a pass unless one was checking the tables, since damage seldom comes alone.
 func (s *Scrubber) salvageFound(ctx context.Context) {
 	salvager, ok := s.cfg.Tables.(Salvager)
 	if !ok {
@@ -179,62 +191,87 @@ func (s *Scrubber) salvageFound(ctx context.Context) {
 		case <-salvager.DamageFound():
 		case <-s.failed:
 		}
-		if s.salvage(ctx) {
+		var atTables bool
+		s.update(func() { atTables = s.atTables > 0 })
+		if s.salvage(ctx) != nil {
+			routine.Sleep(ctx, salvagePause)
+		} else if !atTables {
 			routine.Signal(s.suspect)
-			continue
 		}
-		routine.Sleep(ctx, salvagePause)
 	}
 }
 
 // firstPassAfter lets a node catch up after its start. A whole interval would leave one that restarts daily without any pass.
 const firstPassAfter = 5 * time.Minute
 
-// nextPass is due about an interval from now, but not at all nodes at the same time.
-func (s *Scrubber) nextPass(first bool) <-chan time.Time {
-	interval := s.cfg.Interval
-	if interval <= 0 {
+// pauseAfter returns the time from the end of a pass to the next one. Passes begin an interval apart. One that has failed is repeated
+// sooner, so that health soon shows whether the failure lasts, but such repeats take at most a tenth of the time.
+func (s *Scrubber) pauseAfter(took time.Duration, err error) time.Duration {
+	pause := s.cfg.Interval - min(took, s.cfg.Interval/2)
+	if err != nil {
+		pause = min(pause, max(time.Minute, 10*took))
+	}
+	return pause
+}
+
+// afterAbout is time.After with a jitter, so that not all nodes scrub at the same time. Without a positive pause it never fires.
+func afterAbout(pause time.Duration) <-chan time.Time {
+	if pause <= 0 {
 		return nil
 	}
-	if first && s.cfg.Unverified {
-		interval = min(interval, firstPassAfter)
-	}
-	return time.After(interval*9/10 + rand.N(interval/5+1))
+	return time.After(pause*9/10 + rand.N(pause/5+1))
 }
 
 // Pass reads all tables, verifies all partitions, and reports what is damaged.
-func (s *Scrubber) Pass(ctx context.Context) { s.pass(ctx, s.newRateLimiter(ctx)) }
+func (s *Scrubber) Pass(ctx context.Context) { _ = s.pass(ctx) } // Config.Jobs gets the error
 
-// pass is Pass, at full speed if limit is nil.
-func (s *Scrubber) pass(ctx context.Context, limit *rateLimiter) {
-	tables := s.cfg.Tables.Scrub(ctx, limit.wait)
+// pass returns an error if it could not check everything. Damage is no such error: a pass is there to find it.
+func (s *Scrubber) pass(ctx context.Context) error {
+	limit := s.newRateLimiter(ctx)
+	err := cmp.Or(s.checkTables(ctx, limit), s.findDamaged(ctx, limit, s.Report), s.checkIndex(ctx, limit))
 	if ctx.Err() != nil {
-		return
+		return context.Cause(ctx)
 	}
-	if tables != nil {
-		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", tables)
-		limit = nil
+	s.cfg.Jobs.Report(jobs.Scrub, err)
+	if err != nil {
+		s.cfg.Logger.Warn("a scrub could not check everything", "err", err)
+		return err
 	}
-	if s.salvage(ctx) && tables != nil {
+	s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
+	return nil
+}
+
+// checkTables reads all tables, and has the damaged ones replaced.
+func (s *Scrubber) checkTables(ctx context.Context, limit *rateLimiter) error {
+	s.update(func() { s.atTables++ })
+	defer s.update(func() { s.atTables-- })
+	err := s.cfg.Tables.Scrub(ctx, limit.wait)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	damaged := errors.Is(err, engine.ErrCorrupt)
+	if damaged {
+		s.cfg.Logger.Error("a file of the storage is damaged; looking for what is in it", "err", err)
+		err = nil
+	}
+	if _, ok := s.cfg.Tables.(Salvager); ok {
+		_ = s.salvage(ctx) // salvageFound repeats it, and Stats.Damaged shows its failure
+	} else if damaged {
 		if s.cfg.Compact != nil {
 			s.cfg.Compact()
 		}
-		err := s.cfg.Tables.Scrub(ctx, nil)
-		s.update(func() { s.tables = err != nil })
+		stays := s.cfg.Tables.Scrub(ctx, limit.wait) != nil
+		s.update(func() { s.tables = stays })
 	}
-	s.findDamaged(ctx, limit, s.Report)
-	s.checkIndex(ctx, limit)
-	if ctx.Err() == nil {
-		s.update(func() { s.stats.Passes, s.stats.LastEnd = s.stats.Passes+1, time.Now() })
-	}
+	return err
 }
 
-// salvage replaces the tables that are known to be damaged, and marks the replicas that lose keys by that. It reports whether no such
+// salvage replaces the tables that are known to be damaged, and marks the replicas that lose keys by that. It returns an error if such a
 // table is left.
-func (s *Scrubber) salvage(ctx context.Context) bool {
+func (s *Scrubber) salvage(ctx context.Context) error {
 	salvager, ok := s.cfg.Tables.(Salvager)
 	if !ok {
-		return true
+		return nil
 	}
 	err := salvager.Salvage()
 	if err != nil {
@@ -250,27 +287,29 @@ func (s *Scrubber) salvage(ctx context.Context) bool {
 		}
 		s.tables = err != nil
 	})
-	return err == nil
+	return err
 }
 
 // FindDamaged verifies all partitions at full speed and returns the corrupt ones.
 func (s *Scrubber) FindDamaged(ctx context.Context) (damaged []ring.PartitionID) {
-	s.findDamaged(ctx, nil, func(p ring.PartitionID, _ error) { damaged = append(damaged, p) })
+	_ = s.findDamaged(ctx, nil, func(p ring.PartitionID, _ error) { damaged = append(damaged, p) })
 	return damaged
 }
 
-func (s *Scrubber) findDamaged(ctx context.Context, limit *rateLimiter, found func(ring.PartitionID, error)) {
-	all, err := s.cfg.Replicas.Partitions(ctx)
-	if err != nil && ctx.Err() == nil {
-		s.cfg.Logger.Warn("the partitions could not be listed for a scrub", "err", err)
-	}
+// findDamaged returns the first error that is no damage.
+func (s *Scrubber) findDamaged(ctx context.Context, limit *rateLimiter, found func(ring.PartitionID, error)) error {
+	all, failed := s.cfg.Replicas.Partitions(ctx)
 	for _, p := range all {
-		if err := s.verify(p, limit); ctx.Err() != nil {
-			return
-		} else if errors.Is(err, engine.ErrCorrupt) {
+		switch err := s.verify(p, limit); {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, engine.ErrCorrupt):
 			found(p, err)
+		default:
+			failed = cmp.Or(failed, err)
 		}
 	}
+	return failed
 }
 
 // Verify reads a partition at full speed and checks it.
@@ -283,20 +322,23 @@ func (s *Scrubber) verify(p ring.PartitionID, limit *rateLimiter) error {
 	if marker, err := layout.ReadMarker(v, p); err != nil || marker.Kind != layout.NoMarker {
 		return err
 	}
-	return storage.Verify(limitedReader{v, limit}, p)
+	return storage.Verify(limit.reader(v), p)
 }
 
 // checkIndex compares the key index with the items. It gives up at items that cannot be read: their replica is repaired first.
-func (s *Scrubber) checkIndex(ctx context.Context, limit *rateLimiter) {
+func (s *Scrubber) checkIndex(ctx context.Context, limit *rateLimiter) (err error) {
 	var from []byte
 	for more := s.cfg.RebuildIndex != nil; more && ctx.Err() == nil; more = from != nil {
-		var err error
 		v := s.cfg.Engine.UncachedView()
-		from, err = storage.VerifyIndex(limitedReader{v, limit}, from)
+		from, err = storage.VerifyIndex(limit.reader(v), from)
 		v.Close()
-		if errors.Is(err, storage.ErrBadIndex) {
-			s.cfg.Logger.Error("the key index is damaged; building it again", "err", err)
-			s.cfg.RebuildIndex()
-		}
 	}
+	switch {
+	case errors.Is(err, storage.ErrBadIndex):
+		s.cfg.Logger.Error("the key index is damaged; building it again", "err", err)
+		s.cfg.RebuildIndex()
+	case !errors.Is(err, engine.ErrCorrupt):
+		return err
+	}
+	return nil
 }

@@ -36,6 +36,7 @@ func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck
 		return replicacheck.Result{}, err
 	}
 	if len(voters) < 2 {
+		c.reportComparison(p, true) // there is nothing to compare
 		return replicacheck.Result{}, ErrNotCompared
 	}
 	cmd := command.Append(nil, &command.Command{Kind: command.KindCheck, Level: feature.ReplicaChecks})
@@ -50,6 +51,7 @@ func (c *Checker) Compare(ctx context.Context, p ring.PartitionID) (replicacheck
 		return replicacheck.Result{}, context.Cause(ctx)
 	}
 	r := replicacheck.Compare(len(voters), answers)
+	c.reportComparison(p, r.Compared >= 2)
 	if r.Compared < 2 {
 		return r, ErrNotCompared
 	}

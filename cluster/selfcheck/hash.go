@@ -73,10 +73,14 @@ func (c *Checker) hashView(ctx context.Context, j hashJob) {
 	switch {
 	case err == nil:
 		j.to.hash = hash[:]
+		c.reportHash(nil)
 	case errors.Is(err, engine.ErrCorrupt):
 		c.cfg.Corrupt(j.p, err)
 	case ctx.Err() == nil:
 		c.cfg.Logger.Warn("a replica could not be compared with the others", "partition", j.p, "index", j.to.index, "err", err)
+		if !errors.Is(err, errLowDisk) { // health has a problem for that
+			c.reportHash(err)
+		}
 	}
 }
 

@@ -36,6 +36,7 @@ func (c *Checker) compareInTurn(ctx context.Context) {
 			w.Led(func(p ring.PartitionID, _ uint64) { led = append(led, p) })
 			return led
 		})
+		c.forgetFailures(led)
 		if err != nil || c.cfg.Usage() > worker.Normal {
 			continue
 		}

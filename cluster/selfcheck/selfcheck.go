@@ -24,11 +24,12 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
-// Config is what a Checker needs of its node. All fields but Interval are required.
+// Config is what a Checker needs of its node. All fields but Interval and Jobs are required.
 type Config struct {
 	Interval time.Duration // between two comparisons of a partition, about; 0 or less: none
 	Self     func() ring.NodeID
@@ -45,6 +46,7 @@ type Config struct {
 	// Replace replaces this node's replica of p by a copy from one of the nodes, and returns the file with its former state.
 	Replace func(ctx context.Context, p ring.PartitionID, from []ring.NodeID) (kept string, err error)
 
+	Jobs   *jobs.Board // gets the outcomes of hashes and comparisons
 	Logger *slog.Logger
 }
 
@@ -61,6 +63,7 @@ type Checker struct {
 	outcomes map[ring.PartitionID]*knownOutcome
 	replaced map[ring.PartitionID]time.Time // when this node's replica was replaced last
 	count    uint64                         // replaced replicas
+	failed   failures
 }
 
 // New returns a Checker, and has the router answer other nodes.
@@ -68,7 +71,7 @@ func New(cfg Config) *Checker {
 	c := &Checker{
 		cfg: cfg, hashing: make(chan hashJob, maxViews), replace: make(chan replaceJob, maxViews),
 		hashes: make(map[ring.PartitionID]*replicaHash), outcomes: make(map[ring.PartitionID]*knownOutcome),
-		replaced: make(map[ring.PartitionID]time.Time),
+		replaced: make(map[ring.PartitionID]time.Time), failed: failures{uncompared: make(map[ring.PartitionID]bool)},
 	}
 	c.method = router.RegisterJSON(cfg.Router, router.NumberReplicaCheck, c.answer)
 	return c

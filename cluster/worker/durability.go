@@ -77,6 +77,7 @@ func (d *durability) persist(pass []groupReady) error {
 
 // writeRecord writes the batch to the log.
 func (d *durability) writeRecord(sync bool) error {
+	d.retention.noteWritten(d.batch.Size())
 	err := d.log.Write(&d.batch, sync)
 	d.batch.Clear()
 	d.entries = reuse(d.entries) // releases the values

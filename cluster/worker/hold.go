@@ -110,6 +110,9 @@ func (l *leader) delayHeld(data []byte, op *Op) bool {
 	if l.shared.hold.id == 0 || l.g.id == ring.MetaPartition {
 		return false
 	}
+	if op != nil {
+		op.Waited = true
+	}
 	l.shared.hold.proposals = append(l.shared.hold.proposals, heldProposal{l, data, op})
 	return true
 }

@@ -46,9 +46,9 @@ func (w *Worker) ContendedKeys(n int) []hotkeys.Key {
 
 // noteConflict starts the measurement of a request that met a conflict.
 func (l *leader) noteConflict(op *Op) {
-	op.queuedAt = l.now
+	op.queuedAt, op.Waited = l.now, true
 	c := l.lockQueue.ConflictOf(op.queueEntry, l.g.part.Locks())
-	if c.Lock != nil && (c.Lock.Space == command.ItemSpace || c.Lock.Space == command.RangeSpace) {
+	if c.Lock != nil && l.g.id != ring.MetaPartition && (c.Lock.Space == command.ItemSpace || c.Lock.Space == command.RangeSpace) {
 		op.conflictKey = c.Lock.Key
 	}
 }

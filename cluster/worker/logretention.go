@@ -16,7 +16,12 @@ const (
 	mostEntries     = 4_000_000 // with more in the log, nothing is kept for absent members. An entry takes 24 bytes of memory.
 	compactEvery    = 16        // ticks
 	reclaimEvery    = 16        // ticks
-	reclaimBytes    = 1 << 20   // of log segments to check in one turn
+	reclaimBytes    = 1 << 20   // of log segments to check in one step
+	// Ticks alone would let the log grow with the rate of writes. So all groups are also compacted whenever the log has grown by
+	// this part of its budget, and at least by reclaimBytes.
+	compactsPerBudget = 16
+	// reclaimPerByte is how many bytes of old segments are checked for each that is written. Up to half of them are written again.
+	reclaimPerByte = 3
 	// An entry is old one to two such periods after it was applied. Old entries stay only while they are smaller than their
 	// partition, or a member lacks them. So deleted and overwritten values leave the log without new writes.
 	ageEvery     = 200     // ticks
@@ -31,6 +36,14 @@ type logRetention struct {
 	share       int64  // bytes that each group may keep
 	oldShare    int64  // of keepBytesOld for each group
 	reclaiming  bool   // log segments may be without live entries
+	grown       int64  // bytes written since keepUp last compacted
+	unreclaimed int64  // bytes written since the last call of reclaim
+}
+
+// noteWritten counts a record of the log.
+func (r *logRetention) noteWritten(bytes int) {
+	r.grown += int64(bytes)
+	r.unreclaimed += int64(bytes)
 }
 
 // divide divides the budget among the groups. Groups that need less leave the rest to others. Entries get three eighths of the
@@ -111,15 +124,29 @@ func (r *logRetention) neededAfter(g *group, first uint64) uint64 {
 	return least
 }
 
-// reclaim deletes log segments without live entries, a few at a time.
-func (r *logRetention) reclaim() error {
-	if !r.reclaiming {
-		return nil
+// LogExcess returns by how many bytes the raft log exceeds twice its budget, apart from the entries that stay for other members and for
+// repairs. If that lasts, compaction does not work, for example because the engine completes no sync. It is 0 while the disk is full.
+func (w *Worker) LogExcess() int64 {
+	if w.err != nil || w.diskUsage == Full {
+		return 0
 	}
-	more, err := r.log.Reclaim(reclaimBytes)
-	r.reclaiming = more
-	if err != nil {
-		return fmt.Errorf("delete old segments of the raft log: %w", err)
+	r := &w.disk.retention
+	allowed := r.budget
+	for _, g := range w.replicas.sorted {
+		if g.halted() || g.install != nil || g.pins > 0 || g.lead != nil && r.neededAfter(g, r.log.FirstIndex(g.id)) < g.durable {
+			allowed += r.log.Bytes(g.id)
+		}
+	}
+	return max(0, r.log.Stats().DiskBytes-2*allowed) // as much as is live may be dead
+}
+
+// reclaim deletes log segments without live entries. It takes one step, and more after a turn that has written much.
+func (r *logRetention) reclaim() (err error) {
+	steps := 1 + reclaimPerByte*r.unreclaimed/reclaimBytes
+	for r.unreclaimed = 0; r.reclaiming && steps > 0; steps-- {
+		if r.reclaiming, err = r.log.Reclaim(reclaimBytes); err != nil {
+			return fmt.Errorf("delete old segments of the raft log: %w", err)
+		}
 	}
 	return nil
 }
@@ -141,6 +168,25 @@ func (r retainedIndexes) of(id replica.ID, m replica.Member, first uint64) uint6
 		return first
 	}
 	return index
+}
+
+// keepUp does the periodic work on the log ahead of its ticks, if the log has grown much. The sync is for the next call.
+func (d *durability) keepUp(groups []*group, usage DiskUsage) error {
+	r := &d.retention
+	if r.grown < max(r.budget/compactsPerBudget, reclaimBytes) {
+		return nil
+	}
+	r.grown, r.reclaiming, d.sync.due = 0, true, true
+	r.divide(groups, usage)
+	for _, g := range groups {
+		if g.install != nil {
+			continue
+		}
+		if err := d.compact(g, usage); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // compact deletes entries from the log of a group that hardly anybody needs.

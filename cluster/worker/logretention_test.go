@@ -1,14 +1,21 @@
 package worker_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/tier"
+	"github.com/ringkv/ringkv/ring"
+	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
 
@@ -46,6 +53,80 @@ func TestLogBudget(t *testing.T) {
 		m.powerCut()
 		m.open()
 		m.settle()
+	}
+}
+
+// expiringPut returns a transaction with an idempotency key that puts a key with a TTL.
+func expiringPut(seq uint64, key, value string) *worker.Op {
+	var once command.IdempotencyKey
+	binary.BigEndian.PutUint64(once.Hash[:], seq)
+	return &worker.Op{Kind: worker.Write, Data: command.TxnCommand(command.KindSingle, &command.Txn{
+		ID: command.TxnID{Node: 1, Incarnation: 1, Seq: seq}, Attempt: 1, Prepare: &command.Prepare{
+			Protocol: command.OnePhase, Participants: []ring.PartitionID{0}, Partitions: 1, IdempotencyKey: &once,
+			Then: []command.TxnOp{{Kind: command.OpPut, Key: []byte(key), Value: []byte(value), TTL: 60_000}},
+		},
+	})}
+}
+
+// The log keeps its budget however much is written between two ticks: here there are none. One group trickles, so each segment has live
+// entries that must be moved. Even then compaction reads each byte of the log once, and writes less than it frees.
+func TestLogBudgetUnderHeavyWrites(t *testing.T) {
+	tier.Long(t)
+	const turns, perTurn, valueBytes = 48, 64, 32 << 10
+	m := newTestNode(t)
+	m.logBytes, m.segmentBytes = 32<<20, 2<<20
+	m.bootstrap()
+	m.open()
+	m.settle()
+	value := strings.Repeat("v", valueBytes)
+	for turn := range turns {
+		for i := range perTurn - 1 {
+			m.ask(expiringPut(uint64(turn*perTurn+i+1), fmt.Sprint(i), value))
+		}
+		last := m.ask(put(1, "k", value))
+		m.settle()
+		last.want(t, nil)
+		if size := m.log.Stats().DiskBytes; size > m.logBytes {
+			t.Fatalf("turn %d: the log has %d MiB, its budget is %d", turn, size>>20, m.logBytes>>20)
+		}
+	}
+	written, moved := int64(turns*perTurn*valueBytes), int64(m.log.Stats().MovedBytes)
+	t.Logf("for %d MiB of entries, compaction has read %d MiB and written %d", written>>20, m.logRead>>20, moved>>20)
+	if m.get(0, "0") != value || moved == 0 || moved > written || m.logRead > written+moved {
+		t.Error("want the value, some entries moved, and no more than that read")
+	}
+}
+
+// A log beyond its budget is in excess if the engine completes no sync, and is not if a member needs its entries.
+func TestLogExcess(t *testing.T) {
+	const budget, values = 256 << 10, 200
+	m := newTestNode(t)
+	m.logBytes = budget
+	m.wrapEngine = func(e engine.Engine) engine.Engine { return &slowSyncEngine{Engine: e, polls: math.MaxInt} }
+	m.bootstrap()
+	m.open()
+	m.settle()
+	m.fill(values, 1, func() { m.passTime(100 * time.Millisecond) })
+	if m.worker.LogExcess() == 0 {
+		t.Errorf("without syncs: no excess in a log of %d bytes", m.log.Stats().DiskBytes)
+	}
+
+	m = followerWithData(t)
+	m.logBytes = budget
+	m.powerCut()
+	if err := m.tryOpen(2); err != nil {
+		t.Fatal(err)
+	}
+	m.lead()
+	tick := func() { m.tickAsLeader(1) }
+	m.fill(values*3/2, values*3/2, tick)
+	m.worker.Deliver(0, &raftpb.Message{ // its last message
+		Type: raftpb.MsgAppResp.Enum(), To: new(uint64(follower)), From: new(uint64(other)), Term: new(m.term()), Index: new(m.meta(0).Applied),
+	})
+	m.fill(values, values, tick)
+	m.tickAsLeader(40)
+	if size, excess := m.log.Stats().DiskBytes, m.worker.LogExcess(); size <= 2*budget || excess > 0 {
+		t.Errorf("with an absent member: an excess of %d in a log of %d bytes", excess, size)
 	}
 }
 

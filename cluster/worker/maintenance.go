@@ -48,6 +48,9 @@ func (w *Worker) stepMaintenance() error {
 	if err != nil {
 		return err
 	}
+	if err := w.disk.keepUp(w.replicas.sorted, w.diskUsage); err != nil {
+		return err
+	}
 	return w.disk.retention.reclaim()
 }
 

@@ -64,6 +64,8 @@ type Op struct {
 	// View shows all keys as of one moment. The receiver must close it.
 	View  engine.View
 	Lease lease.Lease // of LeaseName
+	// Waited says that a lock, a reservation or a hold has delayed it, or refused it.
+	Waited bool
 	// Err is nil, a *replica.NotLeaderError, replica.ErrDropped or ErrLocked (the request had no effect), or
 	// replica.ErrOutcomeUnknown (Write only).
 	Err error

@@ -27,7 +27,9 @@ func (l *leader) admitRead(op *Op) {
 	r.Locks = lockqueue.Merge(r.Locks)
 	if v := l.lockQueue.Submit(r, l.g.part.Locks()); v != lockqueue.Wait {
 		l.applyDecision(lockqueue.Decision{Request: r, Verdict: v})
+		return
 	}
+	op.Waited = true
 }
 
 // locked reports whether a transaction exclusively holds a key or name that op reads.

@@ -93,6 +93,7 @@ func (l *leader) delayBehind(r *reservation, d delayedOp) bool {
 	if len(r.delayed) >= maxDelayed || l.now >= d.op.Deadline {
 		return false
 	}
+	d.op.Waited = true
 	r.delayed = append(r.delayed, d)
 	return true
 }

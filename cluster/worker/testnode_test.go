@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -38,6 +39,7 @@ type testNode struct {
 	rng              *rand.Rand  // decides what a power loss deletes
 	keepEntries      uint64      // worker.Config.KeepEntries
 	logBytes         int64       // worker.Config.LogBytes
+	segmentBytes     int64       // of the log; default 64 KiB
 	snapshots        map[string][]byte
 	batchDelay       time.Duration // worker.Config.BatchDelay
 	groupCommitDelay time.Duration // worker.Config.GroupCommitDelay
@@ -46,6 +48,7 @@ type testNode struct {
 	electionTicks    int           // worker.Config.ElectionTicks
 
 	log     *raftlog.Log
+	logRead int64 // bytes read from the segments that the log has created
 	engine  *memdb.Engine
 	worker  *worker.Worker
 	checker *stateChecker
@@ -62,6 +65,27 @@ type testNode struct {
 
 func newTestNode(t testing.TB) *testNode {
 	return &testNode{t: t, fs: memfs.New(), disk: memdb.NewDisk(), snapshots: make(map[string][]byte), failAfter: -1, electionTicks: 4, rng: rand.New(rand.NewPCG(1, 2))}
+}
+
+// meteredFS counts the bytes that are read from new files.
+type meteredFS struct {
+	raftlog.FS
+	read *int64
+}
+
+type meteredFile struct {
+	raftlog.File
+	read *int64
+}
+
+func (m meteredFS) Create(path string) (raftlog.File, error) {
+	f, err := m.FS.Create(path)
+	return meteredFile{f, m.read}, err
+}
+
+func (f meteredFile) ReadAt(b []byte, at int64) (int, error) {
+	*f.read += int64(len(b))
+	return f.File.ReadAt(b, at)
 }
 
 // worstCase is a random source for a power loss that deletes everything it may.
@@ -107,7 +131,7 @@ func (m *testNode) openDisks() {
 		}
 		return memdb.FaultNone
 	}
-	if m.log, err = raftlog.Open(m.fs, dir, raftlog.Options{SegmentBytes: 64 << 10, ID: 1}); err != nil {
+	if m.log, err = raftlog.Open(meteredFS{m.fs, &m.logRead}, dir, raftlog.Options{SegmentBytes: cmp.Or(m.segmentBytes, 64<<10), ID: 1}); err != nil {
 		m.t.Fatal(err)
 	}
 	if m.engine, err = m.disk.Open(memdb.Options{OnCommit: func(uint64) memdb.Fault { return fault() }, OnSync: fault}); err != nil {

@@ -152,6 +152,17 @@ groups:
           summary: "{{ $labels.member }} is slow: its fsyncs take up to {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#slow-fsyncs
 
+      - alert: RingkvCPUThrottled
+        expr: |
+          (ringkv_cpu_throttled_ratio >= 0.25)
+            * on (job, instance) group_left (member) ringkv_build_info
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.member }} is throttled by its CPU quota."
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
+
       # A node that loses packets seems to be down now and then, and is left out of the metric meanwhile.
       - alert: RingkvNodeSick
         expr: max by (job, member, cause) (max_over_time(ringkv_member_sick[30s])) == 1
@@ -205,6 +216,26 @@ groups:
         annotations:
           summary: The archive {{ $labels.archive }} is {{ $value | humanizeDuration }} behind.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
+
+      # Most nodes decide, since one whose metadata are behind has an older report.
+      - alert: RingkvArchiveFailing
+        expr: avg by (job, archive) (ringkv_archive_failing) >= 0.5
+        labels:
+          severity: warning
+        annotations:
+          summary: The archive {{ $labels.archive }} keeps failing. "ringkv status" says why.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
+
+      - alert: RingkvJobFailing
+        expr: |
+          (ringkv_job_failing_seconds > 0)
+            * on (job, instance) group_left (member) ringkv_build_info
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The background job {{ $labels.name }} keeps failing on {{ $labels.member }} ({{ $labels.cause }}).
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-background-job-keeps-failing
 
       - alert: RingkvMixedVersions
         expr: count by (job) (count by (job, version) (ringkv_build_info)) > 1

@@ -163,6 +163,23 @@ tests:
               summary: The archive default is 2m 0s behind.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-is-behind
 
+  - name: full backups fail for five minutes, and two nodes are cut off in turn
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_archive_failing{job="ringkv", instance="a", archive="default"}', values: 0x4 1x4 0x5}
+      - {series: 'ringkv_archive_failing{job="ringkv", instance="b", archive="default"}', values: 0x4 1x10}
+      - {series: 'ringkv_archive_failing{job="ringkv", instance="c", archive="default"}', values: 0x15}
+    alert_rule_test:
+      - {alertname: RingkvArchiveFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: RingkvArchiveFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: ringkv, archive: default, severity: warning}
+            exp_annotations:
+              summary: The archive default keeps failing. "ringkv status" says why.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#an-archive-keeps-failing
+      - {alertname: RingkvArchiveFailing, eval_time: 12m, exp_alerts: []}
+
   - name: a restore that was interrupted
     interval: 15s
     input_series:
@@ -223,6 +240,43 @@ tests:
           - exp_labels: {job: ringkv, member: n4, cause: slow_fsync, severity: warning}
             exp_annotations: {summary: 'n4 is sick with a slow disk, and gives its leaderships away.', runbook_url: *sick}
       - {alertname: RingkvNodeSick, eval_time: 6m, exp_alerts: []}
+
+  - name: a node that is throttled for minutes, one in bursts, and one a little
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_build_info{job="ringkv", instance="a", member="n1", version="v1"}', values: 1x10}
+      - {series: 'ringkv_build_info{job="ringkv", instance="b", member="n2", version="v1"}', values: 1x10}
+      - {series: 'ringkv_build_info{job="ringkv", instance="c", member="n3", version="v1"}', values: 1x10}
+      - {series: 'ringkv_cpu_throttled_ratio{job="ringkv", instance="a"}', values: 1 1 0 1 1 0 1 1 0}
+      - {series: 'ringkv_cpu_throttled_ratio{job="ringkv", instance="b"}', values: 0.8x5 0x4}
+      - {series: 'ringkv_cpu_throttled_ratio{job="ringkv", instance="c"}', values: 0.2x10}
+    alert_rule_test:
+      - {alertname: RingkvCPUThrottled, eval_time: 1m, exp_alerts: []}
+      - alertname: RingkvCPUThrottled
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: ringkv, instance: b, member: n2, severity: warning}
+            exp_annotations:
+              summary: n2 is throttled by its CPU quota.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-cpu-quota-throttles-a-node
+      - {alertname: RingkvCPUThrottled, eval_time: 7m, exp_alerts: []}
+
+  - name: a background job that keeps failing, and one that recovers
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_build_info{job="ringkv", instance="b", member="n2", version="v1"}', values: 1x20}
+      - {series: 'ringkv_job_failing_seconds{job="ringkv", instance="b", name="scrub", cause="disk_error"}', values: '60+60x10 stale'}
+      - {series: 'ringkv_job_failing_seconds{job="ringkv", instance="b", name="merge", cause="no_space"}', values: '60+60x2 stale'}
+    alert_rule_test:
+      - {alertname: RingkvJobFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvJobFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: ringkv, instance: b, member: n2, name: scrub, cause: disk_error, severity: warning}
+            exp_annotations:
+              summary: The background job scrub keeps failing on n2 (disk_error).
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-background-job-keeps-failing
+      - {alertname: RingkvJobFailing, eval_time: 12m, exp_alerts: []}
 
   - name: replicas that differ
     interval: 1m

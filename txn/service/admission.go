@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -34,6 +35,8 @@ type ticket struct {
 	state  ticketState
 	turn   chan struct{} // closed when it starts; nil if it did not have to wait
 	listed bool          // it is among the candidates
+
+	queuedAt []byte // if it had to wait: the key with the longest line at its arrival
 
 	// These are set when it starts, and are constant from then on.
 	started   time.Time
@@ -117,8 +120,14 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 	if plan.Request.Reserved {
 		return t // those ahead of it in a line wait for it at a leader
 	}
-	s.contention.arrive(t, plan, s.sched.Now())
-	if t.turn != nil && !s.awaitTurn(ctx, t, deadline) {
+	arrived := s.sched.Now()
+	s.contention.arrive(t, plan, arrived)
+	if t.turn == nil {
+		return t
+	}
+	started := s.awaitTurn(ctx, t, deadline)
+	traffic.Of(ctx).Queued(t.queuedAt, s.sched.Now().Sub(arrived))
+	if !started {
 		s.contention.leave(t, s.sched.Now())
 		return nil
 	}
@@ -173,9 +182,13 @@ func (c *contention) arrive(t *ticket, p *txn.Plan, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.issue(t, p, now)
+	longest := 0
 	for _, u := range t.uses {
-		if u.writes {
-			u.line.tickets = append(u.line.tickets, t)
+		if !u.writes {
+			continue
+		}
+		if u.line.tickets = append(u.line.tickets, t); len(u.line.tickets) > longest {
+			t.queuedAt, longest = u.key, len(u.line.tickets)
 		}
 	}
 	if t.mayRun(now) {

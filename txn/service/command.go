@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
@@ -33,6 +35,11 @@ func (c *pendingCommand) encode() []byte {
 }
 
 func (c *pendingCommand) firstTryDone(res command.Result, err error) {
+	if res.Waited {
+		c.task.request.Waited(traffic.Lock)
+	} else if errors.Is(err, cluster.ErrUnknownOutcome) {
+		c.task.request.Waited(traffic.Leader)
+	}
 	if err == nil && res.Txn != nil {
 		c.replied(res.Txn)
 		return
@@ -50,7 +57,7 @@ func (c *pendingCommand) replied(r *command.TxnReply) {
 // first try certainly did not reach the log, or there was none.
 func (c *pendingCommand) retry(ctx context.Context, notProposed bool) {
 	s := c.task.s
-	ctx, cancel := s.sched.WithDeadline(ctx, c.command.Deadline)
+	ctx, cancel := s.sched.WithDeadline(c.task.request.Attach(ctx), c.command.Deadline)
 	defer cancel()
 	groups := s.cfg.Groups
 	if !s.awaitAvailable(ctx, c.command.To) {

@@ -54,6 +54,7 @@ func (k *keyState) hot(now time.Time) bool { return k.score >= hotScore && k.con
 // keyUse is a key of a request.
 type keyUse struct {
 	*keyState
+	key    []byte
 	group  ring.PartitionID
 	writes bool
 	age    float64 // tickets since its previous writer; infinite if none is known
@@ -96,7 +97,7 @@ func (c *contention) use(t *ticket, group ring.PartitionID, key []byte, writes b
 	if k.lastWriter > 0 {
 		age = float64(t.number - k.lastWriter)
 	}
-	t.uses = append(t.uses, keyUse{keyState: k, group: group, writes: writes, age: age})
+	t.uses = append(t.uses, keyUse{keyState: k, key: key, group: group, writes: writes, age: age})
 	if !writes {
 		return
 	}

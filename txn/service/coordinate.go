@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
@@ -29,7 +30,7 @@ type coordination struct {
 
 // Transact runs a transaction. Errors are *txn.Error around an error of package txn, or a *command.RangeError. If ctx ends, a
 // transaction that has started continues, and the error is ErrUnknownOutcome.
-func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error) {
+func (s *Service) Transact(ctx context.Context, r *txn.Request) (o *txn.Outcome, err error) {
 	arrived := s.sched.Now()
 	timeout := cmp.Or(r.Timeout, defaultTimeout)
 	deadline := arrived.Add(timeout)
@@ -47,6 +48,7 @@ func (s *Service) Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, e
 	if err := plan.Fits(command.MaxTxnBytes); err != nil {
 		return nil, &txn.Error{Err: err}
 	}
+	defer func() { countTxn(ctx, r, o) }()
 	if s.cfg.Level() >= feature.FullDiskWrites {
 		plan.DeclareSpace()
 	}
@@ -104,6 +106,7 @@ func (s *Service) coordinate(ctx context.Context, plan *txn.Plan, t *ticket, dea
 		s.contention.leave(t, s.sched.Now())
 		return nil, err
 	}
+	c.task.request = traffic.Of(ctx)
 	c.task.step(txn.Start{})
 	if s.sched.Wait(c.answered, ctx.Done(), s.ctx.Done()) == 1 {
 		c.task.step(txn.Cancel{})

@@ -75,6 +75,7 @@ func (s *Service) ReserveItems(ctx context.Context, keys [][]byte) (items []txn.
 		}
 		r.sets = append(r.sets, set)
 	}
+	r.count(ctx)
 	return r.items(), release
 }
 
@@ -122,6 +123,7 @@ func (s *Service) readItems(ctx context.Context, keys [][]byte, together bool) (
 		}
 		return err
 	})
+	r.count(ctx)
 	switch r.ended = s.sched.Now(); {
 	case memoryError(err) != nil:
 		return nil, memoryError(err)

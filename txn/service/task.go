@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -20,6 +21,7 @@ type task struct {
 	onEffects func(*txn.Effects)            // for the machine's owner; called with mu held, so it must not block
 	observe   func(txn.Event, *txn.Effects) // from Config.Observer, or nil
 	metDamage atomic.Bool                   // a leader has refused a command because it has lost one of its keys
+	request   *traffic.Request              // of the client; nil for a recovery; set before the first step
 
 	mu      sync.Mutex // guards the fields below, and serializes the machine's steps
 	machine machine

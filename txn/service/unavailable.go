@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -105,6 +106,7 @@ func (s *Service) awaitOutages(ctx context.Context, groups []ring.PartitionID, p
 		if o == nil {
 			return true
 		}
+		traffic.Of(ctx).Waited(traffic.Leader)
 		if s.sched.Wait(o.ended, ctx.Done(), noMajority) != 0 {
 			return false
 		}

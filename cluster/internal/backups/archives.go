@@ -23,10 +23,12 @@ const (
 	maxArchives = 64
 )
 
-// Archive is how far an archive is behind.
+// Archive is how far an archive is behind, and what keeps failing.
 type Archive struct {
 	Name        string
 	Lag, MaxLag time.Duration
+	Problem     string
+	ProblemFor  time.Duration // since the first report with a problem; Report ignores it
 }
 
 // storedArchive is the last report of an archiver. Its lag grows by the wall clock, which every node can read alone, also while the
@@ -35,6 +37,9 @@ type storedArchive struct {
 	ReportedAt int64 `json:"reported_at_ms"` // since 1970
 	Lag        int64 `json:"lag_ms"`
 	MaxLag     int64 `json:"max_lag_ms"`
+
+	Problem    string `json:"problem,omitempty"` // since feature.ArchiveProblems
+	ProblemFor int64  `json:"problem_for_ms,omitempty"`
 }
 
 // Archives keeps what archivers report in the metadata group. Nothing but health and a metric depends on it.
@@ -48,19 +53,22 @@ func (a *Archives) Report(ctx context.Context, r Archive) error {
 	switch {
 	case a.cfg.Router.State() == nil:
 		return router.ErrNotMember
-	case a.cfg.Level() < feature.Archives:
+	case a.cfg.Level() < feature.Archives, r.Problem != "" && a.cfg.Level() < feature.ArchiveProblems:
 		return keys.ErrUpgradePending
 	}
+	s := storedArchive{ReportedAt: time.Now().UnixMilli(), Lag: r.Lag.Milliseconds(), MaxLag: r.MaxLag.Milliseconds(), Problem: r.Problem}
 	others := 0
 	for _, known := range a.List() {
 		if known.Name != r.Name {
 			others++
+		} else if r.Problem != "" {
+			s.ProblemFor = known.ProblemFor.Milliseconds()
 		}
 	}
 	if others >= maxArchives {
 		return fmt.Errorf(`%w: the cluster knows %d archives already; end one with "ringkv archive forget"`, router.ErrOverloaded, maxArchives)
 	}
-	value, err := json.Marshal(storedArchive{time.Now().UnixMilli(), r.Lag.Milliseconds(), r.MaxLag.Milliseconds()})
+	value, err := json.Marshal(s)
 	if err == nil {
 		_, err = a.cfg.Store.WriteMeta(ctx, keys.Write{Key: []byte(archivePrefix + r.Name), Value: value})
 	}
@@ -91,10 +99,14 @@ func (a *Archives) List() (list []Archive) {
 			continue
 		}
 		age := max(time.Since(time.UnixMilli(s.ReportedAt)), 0)
-		list = append(list, Archive{
+		known := Archive{
 			Name: strings.TrimPrefix(string(items[i].Key), archivePrefix),
 			Lag:  time.Duration(s.Lag)*time.Millisecond + age, MaxLag: time.Duration(s.MaxLag) * time.Millisecond,
-		})
+		}
+		if s.Problem != "" {
+			known.Problem, known.ProblemFor = s.Problem, time.Duration(s.ProblemFor)*time.Millisecond+age
+		}
+		list = append(list, known)
 	}
 	return list
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
-	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -16,8 +15,8 @@ import (
 
 // ChangeLog has the recent changes of this node's replicas. changelog.Log documents the methods.
 type ChangeLog interface {
-	Check(p ring.PartitionID, after uint64) error
-	Read(p ring.PartitionID, after uint64, maxBytes int) (change.History, error)
+	CheckNames(p ring.PartitionID, after uint64) error
+	Names(p ring.PartitionID, after, upTo uint64, maxBytes int) (keys [][]byte, through uint64, err error)
 }
 
 const (
@@ -26,7 +25,8 @@ const (
 	nameOverhead = 48        // of a key in a piece
 )
 
-// piece is the keys that the entries in (after, through] of a partition have changed. A key may be in several pieces.
+// piece has the keys that the entries in (after, through] of a partition have changed. Surplus keys do no harm, because all values
+// come from the view. A key may be in several pieces.
 type piece struct {
 	after, through uint64
 	keys           []string // ascending
@@ -41,19 +41,17 @@ func (p *viewPart) readPiece(log ChangeLog, after uint64) (*piece, error) {
 		}
 	}
 	for through < p.meta.Applied && size < pieceBytes {
-		h, err := log.Read(p.Partition, through, logReadBytes)
-		if err == nil && h.Through <= through {
+		keys, next, err := log.Names(p.Partition, through, p.meta.Applied, logReadBytes)
+		if err == nil && next <= through {
 			err = errors.New("it ends before the view")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the change log: %w", err)
 		}
-		for i := range h.Changes {
-			if c := &h.Changes[i]; c.Index <= p.meta.Applied {
-				add(c.Key)
-			}
+		for _, key := range keys {
+			add(key)
 		}
-		through = min(h.Through, p.meta.Applied)
+		through = next
 	}
 	if through >= p.meta.Applied {
 		for _, key := range p.settledKeys {
@@ -84,11 +82,16 @@ func (p *viewPart) readChanged(log ChangeLog, from *backupPosition, out *openBlo
 			return false, err
 		}
 	}
+	// A request that is repeated reads its piece again. If the log has only names left by then, the piece may end later, and have new keys
+	// before from.Key. Older builds, which keep no names, do not pass Through on.
+	if from.Through != 0 && from.Through != p.piece.through {
+		from.Key = nil
+	}
 	first, _ := slices.BinarySearch(p.piece.keys, string(from.Key))
 	for _, name := range p.piece.keys[first:] {
 		key := []byte(name)
 		if out.full() {
-			from.Key = key
+			from.Key, from.Through = key, p.piece.through
 			return false, nil
 		}
 		switch it, err := storage.Get(p.reader, p.Partition, key); {
@@ -100,7 +103,7 @@ func (p *viewPart) readChanged(log ChangeLog, from *backupPosition, out *openBlo
 			out.addItem(key, &it, p.Clock)
 		}
 	}
-	from.After, from.Key, p.piece = p.piece.through, nil, nil
+	from.After, from.Through, from.Key, p.piece = p.piece.through, 0, nil, nil
 	return from.After >= p.meta.Applied, nil
 }
 

@@ -40,6 +40,9 @@ type copier struct {
 // copy writes the records of all views.
 func (t *taken) copy(ctx context.Context, prefix []byte, w *backupfile.Writer) error {
 	reads := t.cfg.readsAtOnce()
+	if t.changes { // every node takes writes, so every node must work on them
+		reads = max(reads, min(len(t.shares), maxReads))
+	}
 	c := copier{taken: t, prefix: prefix, reading: make(chan struct{}, reads), blocks: make(chan *backupfile.Records)}
 	g, ctx := errgroup.WithContext(ctx)
 	var readers sync.WaitGroup
@@ -116,7 +119,8 @@ func (c *copier) copyPartition(ctx context.Context, node ring.NodeID, p ring.Par
 }
 
 // copyBlock has a node read and compress a block. About one node works at a time, and rests for longer than it took: so processors and
-// disks are free for clients most of the time, and a backup gives way when they are busy.
+// disks are free for clients most of the time, and a backup gives way when they are busy. Changes do not rest: they must keep up
+// with the writers.
 func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, r Request) (next []byte, err error) {
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()
@@ -136,6 +140,8 @@ func (c *copier) copyBlock(ctx context.Context, node ring.NodeID, r Request) (ne
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	routine.Sleep(ctx, time.Until(rested))
+	if !c.changes {
+		routine.Sleep(ctx, time.Until(rested))
+	}
 	return block.next, context.Cause(ctx)
 }

@@ -56,7 +56,7 @@ func (t *taken) plan(ctx context.Context, prefix []byte, since *position.Positio
 		return planned{}, fmt.Errorf("settle open transactions: %w", backupError(err))
 	}
 	slices.Sort(sum.Whole)
-	t.planned = true
+	t.planned, t.changes = true, since != nil
 	return sum, nil
 }
 
@@ -88,7 +88,7 @@ func (b *Views) plan(v *backupView, plan *readPlan) ([]byte, error) {
 
 // logReaches reports whether the change log has all that a partition has applied since the earlier cut.
 func (b *Views) logReaches(part *viewPart) bool {
-	return part.since.Applied == part.meta.Applied || b.cfg.Changes.Check(part.Partition, part.since.Applied) == nil
+	return part.since.Applied == part.meta.Applied || b.cfg.Changes.CheckNames(part.Partition, part.since.Applied) == nil
 }
 
 // settle commits transactions on top of the view, unless that is done. It returns the bookkeeping after them.

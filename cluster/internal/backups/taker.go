@@ -50,6 +50,7 @@ type taken struct {
 	viewed  []viewedPartition // by partition
 	settled map[ring.PartitionID][]backup.Settled
 	held    time.Duration // of a paced cut: how long it may have held a node
+	changes bool          // only changes are read
 	planned bool          // the nodes have their readPlan
 }
 

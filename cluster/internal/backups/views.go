@@ -79,6 +79,7 @@ type backupPosition struct {
 	Partition ring.PartitionID
 	Key, End  []byte // End: nil for no bound
 	After     uint64 `json:",omitempty"` // of changes: Key is in the piece that follows this index
+	Through   uint64 `json:",omitempty"` // and ends with this one
 	Responses bool
 	Hash      []byte
 }

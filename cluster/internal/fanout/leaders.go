@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -75,6 +76,7 @@ func NewLoop(r *router.Router, pause time.Duration) *Loop {
 // Next waits for the next round. It returns a router.ErrNoLeader if ctx ends, or if one of the partitions that are left has lost its
 // majority: see Router.CheckMajority.
 func (l *Loop) Next(ctx context.Context, left []ring.PartitionID) error {
+	traffic.Of(ctx).Waited(traffic.Leader)
 	if err := l.router.CheckMajority(l.begin, left); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -200,6 +201,7 @@ func (b *batch) await(ctx context.Context) {
 			return
 		}
 		if b.giveUp(ctx) {
+			traffic.Of(ctx).Waited(traffic.Leader)
 			return
 		}
 		done = nil
@@ -231,7 +233,9 @@ func (b *batch) giveUp(ctx context.Context) bool {
 
 func (b *batch) handle(ctx context.Context, events []event) {
 	var confirmed []*executor.GroupRead
+	request := traffic.Of(ctx)
 	for i := range events {
+		request.Waited(events[i].waits | waitsOf(&events[i].result))
 		switch e := &events[i]; e.source {
 		case fromWorker:
 			if b.Ops[e.op].stage == inBatch { // otherwise it was given up

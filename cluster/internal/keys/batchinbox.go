@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -34,6 +35,7 @@ type event struct {
 	group   *executor.GroupRead
 	message *message
 	answer  []byte
+	waits   traffic.Waits // at the node of the answer
 	single  *single
 	err     error
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -44,9 +45,9 @@ func (b *batch) send(ctx context.Context, m *message) {
 // to a slow client for longer than ticketLife.
 func (in *inbox) call(r *router.Router, m *message, until time.Time, method router.Number, body []byte) {
 	in.expect(fromPeer, 1)
-	r.SendAsync(m.to, method, until, body, func(answer []byte, err error) {
+	r.SendForClient(m.to, method, until, body, func(answer []byte, waits traffic.Waits, err error) {
 		ticket, _ := binary.Uvarint(answer) // 0 if it is malformed
-		in.post(event{source: fromPeer, message: m, answer: answer, err: err})
+		in.post(event{source: fromPeer, message: m, answer: answer, waits: waits, err: err})
 		if err == nil && ticket != 0 && !in.abandoned.Load() {
 			in.call(r, m, until, router.NumberBatchRest, binary.AppendUvarint(router.AppendPartition(nil, 0), ticket))
 		}
@@ -59,6 +60,8 @@ func (b *batch) answered(ctx context.Context, m *message, answer []byte, err err
 	if err == nil {
 		m.accepted = true
 		ticket, err = b.takeResults(budget.Of(ctx), m, answer)
+	} else if !errors.Is(err, transport.ErrOverloaded) {
+		traffic.Of(ctx).Waited(traffic.Leader)
 	}
 	if err == nil && ticket != 0 {
 		return

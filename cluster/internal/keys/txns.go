@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -68,13 +69,14 @@ func (t *Txns) Begin(p ring.PartitionID, cmd []byte, until time.Time, done func(
 	case to == t.cfg.Router.Self():
 		t.beginLocal(p, cmd, within, func(res command.Result, err error) { done(res, t.attemptError(p, to, err)) })
 	default:
-		t.cfg.Router.SendAsync(to, router.NumberTransact, until, router.EncodeBytes(p, cmd), func(resp []byte, err error) {
+		t.cfg.Router.SendForClient(to, router.NumberTransact, until, router.EncodeBytes(p, cmd), func(resp []byte, w traffic.Waits, err error) {
 			var res command.Result
 			if err != nil {
 				err = router.DecodeError(p, err)
 			} else {
 				res, err = command.DecodeResult(resp)
 			}
+			res.Waited = w&traffic.Lock != 0
 			done(res, t.attemptError(p, to, err))
 		})
 	}
@@ -107,11 +109,20 @@ func (t *Txns) beginLocal(p ring.PartitionID, cmd []byte, within time.Duration, 
 func (t *Txns) handleTransact(p ring.PartitionID, cmd []byte, within time.Duration, respond transport.Respond) {
 	t.beginLocal(p, cmd, within, func(res command.Result, err error) {
 		if err != nil {
-			respond(router.EncodeError(err))
+			status, body := router.EncodeError(err)
+			respond(t.cfg.Router.WithWaits(status, waitsOf(&res)), body)
 			return
 		}
-		respond(transport.StatusOK, router.EncodeResult(res))
+		respond(t.cfg.Router.WithWaits(transport.StatusOK, waitsOf(&res)), router.EncodeResult(res))
 	})
+}
+
+// waitsOf returns what a command has waited for at this node.
+func waitsOf(res *command.Result) traffic.Waits {
+	if res.Waited {
+		return traffic.Lock
+	}
+	return 0
 }
 
 func (t *Txns) transactLocal(ctx context.Context, p ring.PartitionID, cmd []byte) (command.Result, error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cluster/diskspace"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -21,6 +22,7 @@ type Process struct {
 	DataDir    string
 	InstanceID string // random: no other process has it
 	Logger     *slog.Logger
+	Jobs       *jobs.Board // background jobs report their outcomes here
 
 	identity   atomic.Pointer[datadir.Identity]
 	member     atomic.Bool
@@ -39,7 +41,7 @@ func Open(dataDir, name string, logger *slog.Logger) (*Process, error) {
 	if err := checkNoConflict(dataDir); err != nil {
 		return nil, err
 	}
-	p := &Process{DataDir: dataDir, InstanceID: rand.Text(), Logger: logger}
+	p := &Process{DataDir: dataDir, InstanceID: rand.Text(), Logger: logger, Jobs: jobs.NewBoard(logger)}
 	p.identity.Store(&id)
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	p.doneCtx, p.cancelDone = context.WithCancelCause(p.ctx)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/sched"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 const (
@@ -103,6 +104,7 @@ func (t *Pauses) Wait(ctx context.Context, deadline time.Time, changes func(star
 		defer cancel()
 	}
 	for _, p := range met {
+		traffic.Of(ctx).Waited(traffic.Lock)
 		t.sched.Wait(p.ended, ctx.Done(), nil)
 	}
 }

@@ -1,6 +1,8 @@
 package upkeep
 
 import (
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/datadir"
@@ -8,6 +10,8 @@ import (
 	"github.com/ringkv/ringkv/cluster/executor"
 	"github.com/ringkv/ringkv/cluster/internal/local"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/changelog"
 )
@@ -22,18 +26,24 @@ const (
 )
 
 // Compactor frees disk space. It has the engine look harder for garbage while the disk is nearly full, shrinks the change log, and removes
-// the damaged tables that no replica needs.
+// the damaged tables that no replica needs. It keeps the names of the changes that the log is about to lose, and reports a raft log
+// that is not compacted.
 type Compactor struct {
 	proc     *local.Process
 	disk     *diskspace.Monitor
 	executor *executor.Executor
 	tables   *badgerdb.Engine
 	changes  *changelog.Log
+	level    func() feature.Level // of the cluster
+
+	logExcess int64 // at the last check; only the worker's goroutine uses it
 }
 
 // NewCompactor returns a Compactor. Run must run.
-func NewCompactor(p *local.Process, d *diskspace.Monitor, e *executor.Executor, tables *badgerdb.Engine, changes *changelog.Log) *Compactor {
-	return &Compactor{p, d, e, tables, changes}
+func NewCompactor(
+	p *local.Process, d *diskspace.Monitor, e *executor.Executor, tables *badgerdb.Engine, changes *changelog.Log, level func() feature.Level,
+) *Compactor {
+	return &Compactor{proc: p, disk: d, executor: e, tables: tables, changes: changes, level: level}
 }
 
 // Run works until the node stops.
@@ -46,9 +56,15 @@ func (c *Compactor) Run() {
 			return
 		case <-shrink:
 			c.shrinkChanges()
+		case <-c.changes.Filled():
+			c.keepNames(math.MaxInt64)
 		case <-ticks:
+			c.keepNames(math.MaxInt64)
 			c.removeDamaged()
 			c.tables.SetLowOnSpace(c.disk.Usage() != worker.Normal)
+			if c.proc.IsMember() {
+				c.executor.Do(c.checkLog)
+			}
 		}
 	}
 }
@@ -58,9 +74,18 @@ func (c *Compactor) removeDamaged() {
 	if len(removed) > 0 {
 		c.proc.Logger.Info("removed the damaged tables that were set aside, since no replica lacks their keys", "tables", removed)
 	}
-	if err != nil {
-		c.proc.Logger.Warn("a damaged table that was set aside is not removed", "err", err)
+	c.proc.Jobs.Report(jobs.Cleanup, err)
+}
+
+// checkLog reports a raft log that is far too large and does not shrink. An error of the log itself stops the node.
+func (c *Compactor) checkLog(w *worker.Worker) {
+	var err error
+	excess := w.LogExcess()
+	if excess > 0 && excess >= c.logExcess {
+		err = fmt.Errorf("the raft log has %d MiB more than twice --raft-log-bytes, and no member needs them", excess>>20)
 	}
+	c.logExcess = excess
+	c.proc.Jobs.Report(jobs.LogCompaction, err)
 }
 
 func (c *Compactor) shrinkChanges() {
@@ -68,6 +93,20 @@ func (c *Compactor) shrinkChanges() {
 		return
 	}
 	if stored, err := executor.Ask(c.proc.Context(), c.executor, (*worker.Worker).StoredBytes); err == nil {
-		c.changes.Shrink(max(int64(stored), minChangeBytes))
+		limit := max(int64(stored), minChangeBytes)
+		c.keepNames(limit * 3 / 4) // the log may grow meanwhile
+		c.changes.Shrink(limit)
 	}
+}
+
+// keepNames keeps the names of the changes beyond maxBytes for archives, unless the disk is nearly full.
+func (c *Compactor) keepNames(maxBytes int64) {
+	var err error
+	switch {
+	case c.disk.Usage() != worker.Normal:
+		c.changes.DropNames()
+	case c.level() >= feature.ChangedNames:
+		err = c.changes.KeepNames(time.Now(), maxBytes)
+	}
+	c.proc.Jobs.Report(jobs.ChangedNames, err)
 }

@@ -1,0 +1,73 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/ringkv/ringkv/internal/jobs"
+)
+
+// jobWords name each background job, and say what follows if it keeps failing.
+var jobWords = map[jobs.Name]struct{ name, effect string }{
+	jobs.Scrub:         {"The scrub", "Clients are not affected, but damage on the disk may stay unnoticed."},
+	jobs.Comparison:    {"The comparison of replicas", "Clients are not affected, but a replica that differs may stay unnoticed."},
+	jobs.Merge:         {"The merging of tables", "Reads and writes get slower, and the disk fills up."},
+	jobs.Sweep:         {"The sweep of deleted data", "Deletes free no disk space."},
+	jobs.LogCompaction: {"The compaction of the raft log", "The raft log grows, and the disk fills up."},
+	jobs.ChangedNames:  {"The keeping of names for archives", "Under heavy writes an archive may get a gap and a full backup."},
+	jobs.ChangeLog:     {"The writing of the change log", "Watchers and archives depend on the change logs of other nodes, and may get gaps."},
+	jobs.Trimming:      {"The trimming of the change log", "Clients are not affected at first, but the files in changes/ fill the disk."},
+	jobs.Cleanup:       {"The removal of damaged tables", "Clients are not affected, but the files in damaged/ take disk space."},
+}
+
+// causeWords end the sentence about a failing job, and say what to do.
+var causeWords = map[jobs.Cause]struct{ because, remedy string }{
+	jobs.NoSpace:    {": it lacks disk space", "Free space on the disk, or enlarge it. Look for a quota, and for a lack of inodes."},
+	jobs.Damage:     {": it meets damaged data", "Look at the kernel's log for errors of the disk. If the damage stays, replace the disk."},
+	jobs.DiskError:  {": the disk returns errors", "Look at the kernel's log, and at whether the disk is mounted read-only. Replace a disk that fails."},
+	jobs.Permission: {": access to a file is denied", "Give all files in the data directory to the user who runs the node."},
+	jobs.OpenFiles:  {": too many files are open", "Raise the limit of open files (ulimit -n), and restart the node."},
+	jobs.Peers:      {": other nodes do not take part", "Look at the logs of the other nodes, and at the network between them."},
+}
+
+// checkJobs finds background jobs that keep failing. The nodes leave out the failures that another problem explains.
+func checkJobs(f *Facts) (Check, []Problem) {
+	groups := make(map[string]*alike) // by summary
+	for i := range f.Nodes {
+		n := &f.Nodes[i]
+		if n.Figures == nil {
+			continue
+		}
+		for _, failure := range n.Figures.FailingJobs {
+			many := jobFails(failure)
+			if groups[many.summary] == nil {
+				groups[many.summary] = many
+			}
+			groups[many.summary].add(Problem{
+				Code: "job_failing", State: Warning, Subject: n.Name, Since: f.Now.Add(-failure.For),
+				Summary: fmt.Sprintf(many.summary, n.Name), Effect: many.effect, Steps: many.steps,
+			})
+		}
+	}
+	var problems []Problem
+	for _, summary := range slices.Sorted(maps.Keys(groups)) {
+		problems = append(problems, groups[summary].grouped()...)
+	}
+	return Check{}, problems
+}
+
+// jobFails returns the words for a failure. A node with a newer build may name a job or a cause that has none here.
+func jobFails(failure jobs.Failure) *alike {
+	job, cause := jobWords[failure.Job], causeWords[failure.Cause]
+	a := &alike{
+		summary: cmp.Or(job.name, "The background job "+string(failure.Job)) + " keeps failing on %s" + cause.because + ".",
+		effect:  cmp.Or(job.effect, "Its work is not done."),
+		steps:   []Step{{Text: `Look for "a background job keeps failing" in the node's log: that line has the error. The node tries again by itself.`}},
+	}
+	if cause.remedy != "" {
+		a.steps = slices.Insert(a.steps, 0, Step{Text: cause.remedy})
+	}
+	return a
+}
