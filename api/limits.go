@@ -7,6 +7,7 @@ const (
 	PathKV         = "/v1/kv"
 	PathTxn        = "/v1/txn" // for the status, a slash and the transaction's id follow
 	PathBatch      = "/v1/batch"
+	PathTxnBatch   = "/v1/batch/txn"
 	PathLocks      = "/v1/locks" // a slash and the lock's name follow, encoded like a key
 	PathWatch      = "/v1/watch"
 	PathCluster    = "/v1/cluster"

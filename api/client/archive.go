@@ -30,7 +30,13 @@ func (c *Client) Changes(ctx context.Context, since []byte) (io.ReadCloser, erro
 // ReportArchive records that the last moment which an archive can restore is lag ago. The lag then grows with time, and beyond maxLag
 // the cluster warns, until the next report or ForgetArchive. It needs the right admin. Errors: *Error.
 func (c *Client) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
-	body, err := json.Marshal(api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds()})
+	return c.ReportArchiveProblem(ctx, name, lag, maxLag, "")
+}
+
+// ReportArchiveProblem is ReportArchive with a text that says what keeps failing. The cluster warns until a report has none. Errors:
+// *Error, with ErrUpgradePending below feature level 13, and ErrInvalid from nodes of older builds.
+func (c *Client) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
+	body, err := json.Marshal(api.ArchiveReport{LagMs: lag.Milliseconds(), MaxLagMs: maxLag.Milliseconds(), Problem: problem})
 	if err != nil {
 		return &Error{Op: "report archive", Err: err}
 	}

@@ -43,6 +43,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	a := c.begin(cl)
 	for {
 		e := a.route.next()
+		cl.merges = cl.merges && (!cl.isTxn() || slices.Contains(a.route.first, e)) // another address may be a proxy that buffers
 		v := a.send(ctx, e)
 		if a.note(e, &v); v.err == nil {
 			return v.resp, nil
@@ -97,10 +98,12 @@ func (a *attempts) note(e *endpoint, v *attemptResult) {
 	}
 	if cl.replayable {
 		a.pending.record(v, time.Now())
-		cl.keepsToken = a.pending.open() && a.key != ""
+		cl.keepsToken = a.pending.open() && a.key != "" && a.c.auth.secretFile == "" // all secrets share their idempotency keys
 	}
 	switch {
 	case a.lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(a.lastErr.Err)):
+		a.lastErr = cl.failed(e, *v)
+	case !a.reached && isTLSMismatch(v.err): // a node runs, which says more than that another is down
 		a.lastErr = cl.failed(e, *v)
 	case v.ended != nil: // a node has said before why the read fails
 		a.lastErr.Err = withCause(a.lastErr.Err, v.ended)

@@ -78,10 +78,13 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		return nil, &Error{Op: op, Err: err}
 	}
 	route := c.route(&call{op: op})
-	var answered *Error // the last refusal by a node: it says more than that another node is down
+	var answered *Error // the last refusal by a node, or of its certificate: it says more than that another node is down
 	for n := 1; ; n++ {
 		e, last := route.next(), n >= c.cfg.MaxAttempts
-		if c.ping(ctx, e) != nil && !last && !canceled(ctx) {
+		if err := c.ping(ctx, e); err != nil && !last && !canceled(ctx) {
+			if answered == nil && isTLSMismatch(err) && !readOnce(body) {
+				answered = &Error{Op: op, Node: e.addr, Err: &unreachableError{err}}
+			}
 			e.markFailed()
 			continue
 		}

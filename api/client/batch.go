@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -24,10 +25,48 @@ import (
 // batchPause is how long no batch is sent to a node that has not understood one. The node may be upgraded meanwhile.
 const batchPause = time.Minute
 
-// takesBatches reports whether batches are sent to e.
-func (e *endpoint) takesBatches() bool {
-	at := e.batchesAt.Load()
+// lanes are the queues to a node for one kind of batch. Reads and writes are apart, because reads would wait for the disk with writes.
+type lanes struct {
+	reads, writes callQueue
+	resumeAt      atomic.Int64 // time of the endpoint from which batches are sent again, after one was not understood
+}
+
+// lanes returns the queues for transactions, or those for single keys. Nodes up to 0.4.0 know only the latter.
+func (e *endpoint) lanes(txns bool) *lanes {
+	if txns {
+		return &e.txnLanes
+	}
+	return &e.keyLanes
+}
+
+// takesBatches reports whether batches of transactions, or of single keys, are sent to e.
+func (e *endpoint) takesBatches(txns bool) bool {
+	at := e.lanes(txns).resumeAt.Load()
 	return at == 0 || at <= e.now()
+}
+
+func (e *endpoint) pauseBatches(txns bool) { e.lanes(txns).resumeAt.Store(e.now() + int64(batchPause)) }
+
+func (cl *call) isTxn() bool { return cl.req.target == api.PathTxn }
+
+// batchItem stands for a request in a batch. Its value or body is that of the call.
+type batchItem struct {
+	op  api.BatchOp
+	txn batchwire.Txn // in place of op, if it has a body
+}
+
+// batchItem returns false if a batch cannot carry the request of cl.
+func (cl *call) batchItem() (it batchItem, ok bool) {
+	if !cl.isTxn() {
+		it.op, ok = cl.batchOp()
+		return it, ok
+	}
+	it.txn = batchwire.Txn{Body: cl.req.body, IdempotencyKey: cl.req.header.Get(api.HeaderIdempotencyKey)}
+	return it, it.txn.IdempotencyKey == "" || batchwire.IsIdempotencyKey(it.txn.IdempotencyKey)
+}
+
+func (it *batchItem) size() int {
+	return len(it.op.Key) + len(it.op.Value) + len(it.op.ContentType) + len(it.txn.Body) + len(it.txn.IdempotencyKey)
 }
 
 // batchOp returns the operation that stands for the request of cl, a get, put or delete. It returns false if the request has an option
@@ -114,30 +153,79 @@ func (a *answer) exchanged() (resp *response, sent bool, err error) {
 
 // batchRequest is an encoded batch.
 type batchRequest struct {
+	txns     bool // it has transactions, and no operations on single keys
 	body     []byte
 	count    int // of operations
 	token    string
 	deadline time.Time
 }
 
+// encode sets the body of b to the items of waiters, which have size bytes.
+func (b *batchRequest) encode(waiters []*waiter, size int) {
+	b.body, b.count = make([]byte, 0, size+32*len(waiters)), len(waiters)
+	if b.txns {
+		for _, w := range waiters {
+			b.body = batchwire.AppendTxn(b.body, w.txn)
+		}
+		b.body = batchwire.EndTxns(b.body)
+		return
+	}
+	b.body = batchwire.AppendHeader(b.body, true, 0)
+	for _, w := range waiters {
+		b.body = batchwire.AppendOp(b.body, &w.op)
+	}
+}
+
+// batchFormat is how one kind of batch is sent, and how its results are read.
+type batchFormat struct {
+	path, sends, accepts string
+	read                 func(body io.Reader, cluster string, take func(index int, a answer) error) error
+}
+
+func (b *batchRequest) format() batchFormat {
+	if b.txns {
+		return batchFormat{api.PathTxnBatch, api.TypeJSON, api.TypeNDJSON, readTxnResults}
+	}
+	return batchFormat{api.PathBatch, api.TypeBatch, api.TypeBatch, readKeyResults}
+}
+
+func readKeyResults(body io.Reader, cluster string, take func(int, answer) error) error {
+	return batchwire.ReadResults(body, func(r batchwire.Result) error {
+		return take(r.Index, answer{alone: r.Status == batchwire.Deferred, result: r, cluster: cluster})
+	})
+}
+
+func readTxnResults(body io.Reader, cluster string, take func(int, answer) error) error {
+	return batchwire.ReadTxnResults(body, maxBodyBytes, func(r batchwire.TxnResult) error {
+		if r.TooLarge {
+			return take(r.Index, answer{sent: true, err: errBodyTooLarge})
+		}
+		resp := &response{status: r.Status, body: r.Body, cluster: cluster, replayed: strconv.FormatBool(r.Replayed)}
+		if r.RetryAfter > 0 {
+			resp.retryAfter = strconv.Itoa(r.RetryAfter)
+		}
+		return take(r.Index, answer{resp: resp, sent: true})
+	})
+}
+
 // sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
 func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, deliver func(index int, a answer)) {
-	answered := make([]bool, b.count)
+	answered, format := make([]bool, b.count), b.format()
 	req := request{
-		method: http.MethodPost, target: api.PathBatch, token: b.token, body: b.body,
-		header: http.Header{api.HeaderContentType: {api.TypeBatch}, api.HeaderAccept: {api.TypeBatch}},
+		method: http.MethodPost, target: format.path, token: b.token, body: b.body,
+		header: http.Header{api.HeaderContentType: {format.sends}, api.HeaderAccept: {format.accepts}},
 	}
 	req.consume = func(resp *response, body io.Reader) error {
-		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != api.TypeBatch {
-			e.pauseBatches()
+		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != format.accepts {
+			e.pauseBatches(b.txns)
 			return fmt.Errorf("%w: the results of a batch have the media type %.64q", errMalformed, resp.contentType)
 		}
-		return batchwire.ReadResults(body, func(r batchwire.Result) error {
-			if r.Index >= b.count || answered[r.Index] {
+		return format.read(body, resp.cluster, func(index int, a answer) error {
+			if index >= b.count || answered[index] {
 				return fmt.Errorf("%w: a batch has a surplus result", errMalformed)
 			}
-			answered[r.Index] = true
-			deliver(r.Index, answer{alone: r.Status == batchwire.Deferred, result: r, cluster: resp.cluster})
+			answered[index] = true
+			deliver(index, a)
 			return nil
 		})
 	}
@@ -147,7 +235,7 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 	}
 	rest := answer{sent: sent, err: err}
 	if err == nil {
-		rest = e.withoutResult(resp)
+		rest = e.withoutResult(resp, b.txns)
 	}
 	for i, done := range answered {
 		if !done {
@@ -156,14 +244,12 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 	}
 }
 
-func (e *endpoint) pauseBatches() { e.batchesAt.Store(e.now() + int64(batchPause)) }
-
 // withoutResult returns the answer for an operation that has no result in a complete response. If the batch was refused as a whole,
 // the operation goes alone, and gets an error of its own or none. Released nodes refuse with 404 or 405, and proxies with any status.
-func (e *endpoint) withoutResult(resp *response) answer {
+func (e *endpoint) withoutResult(resp *response, txns bool) answer {
 	if resp.status < http.StatusBadRequest { // a call must not take it for its success
 		if resp.status != http.StatusOK {
-			e.pauseBatches()
+			e.pauseBatches(txns)
 		}
 		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
 	}
@@ -173,12 +259,12 @@ func (e *endpoint) withoutResult(resp *response) answer {
 	}
 	switch resp.status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		e.pauseBatches()
+		e.pauseBatches(txns)
 		return answer{alone: true}
 	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooManyRequests:
 	default:
 		if p == nil && resp.status < http.StatusInternalServerError {
-			e.pauseBatches()
+			e.pauseBatches(txns)
 		}
 	}
 	return answer{alone: writeOutcome(resp.status, p) == api.Aborted, resp: resp, sent: true}

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/network"
 )
 
 // Client sends requests to one cluster. Create it with New and close it with Close. It is safe for concurrent use.
@@ -66,7 +64,7 @@ func New(cfg Config) (*Client, error) {
 			seeds = append(seeds, c.known[addr])
 		}
 	}
-	c.streaming = newHTTPTransport(cfg, auth, cmp.Or(cfg.HTTPClient, newStreamingClient(cfg)))
+	c.streaming = newHTTPTransport(cfg, auth, cmp.Or(cfg.HTTPClient, newStreamingClient(newDialer(cfg, auth))))
 	c.trans, c.batches = c.streaming, c.streaming
 	if cfg.HTTPClient == nil {
 		// A node serves a connection faster as long as it has no batch on it.
@@ -81,11 +79,11 @@ func New(cfg Config) (*Client, error) {
 const expectContinueTimeout = 2 * time.Second
 
 // newStreamingClient returns a client for streams: one connection for each response, closed with it.
-func newStreamingClient(cfg Config) *http.Client {
+func newStreamingClient(d dialer) *http.Client {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return d.dial(ctx, addr, time.Time{}) }
 	return &http.Client{Transport: &http.Transport{
-		DialContext:            network.Dialer(cfg.Network, net.Dialer{Timeout: cfg.DialTimeout}),
-		TLSClientConfig:        cfg.TLS,
-		TLSHandshakeTimeout:    cfg.DialTimeout,
+		DialContext:            dial,
+		DialTLSContext:         dial,
 		ExpectContinueTimeout:  expectContinueTimeout,
 		DisableKeepAlives:      true,
 		DisableCompression:     true,

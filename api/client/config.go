@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -26,7 +27,8 @@ type Config struct {
 	Direct bool
 
 	// NoMerge sends every call as a request of its own. By default, concurrent calls of Get, Put and Delete to one node share requests,
-	// which takes far less CPU time on both sides. Set it if a proxy or an HTTPClient must see each key, or each caller's context.
+	// and so do small transactions unless Direct is set. That takes far less CPU time on both sides.
+	// Set it if a proxy or an HTTPClient must see each key, or each caller's context.
 	NoMerge bool
 
 	// MaxAttempts is how many times one request is sent at most. Default 10.
@@ -52,9 +54,14 @@ type Config struct {
 	// request. Failures refresh it at once. A client that only watches or waits for a lock refreshes it less often. Default 5s.
 	RefreshInterval time.Duration
 
-	// TLS, if set, makes the client use HTTPS. For the certificates that nodes make from the cluster's secret, set
+	// TLS, if set, makes the client use HTTPS. For the certificates that nodes make from the cluster's secret, use CAFile, or set
 	// RootCAs to the output of `ringkv ca` and ServerName to "ringkv.internal". Not with HTTPClient, which has its own.
 	TLS *tls.Config
+
+	// CAFile is a file with the output of `ringkv ca`, or other authorities in PEM. It makes the client use HTTPS. The client reads it
+	// again whenever it does not trust a node's certificate, so the cluster's secret can be replaced while the program runs. If
+	// TLS.RootCAs is set too, the client begins with those. Not with HTTPClient.
+	CAFile string
 
 	// Token is sent with every request: an access token of the cluster.
 	Token string
@@ -63,7 +70,13 @@ type Config struct {
 	// So the token can be replaced while the program runs. If Token is set too, the client begins with that.
 	TokenFile string
 
-	envFile, envToken string // TokenFile and Token as ConfigFromEnv has set them
+	// SecretFile is a file with the cluster's secret, for the tools of operators: it has all rights. It takes the place of CAFile, Token
+	// and TokenFile, and is read again as those files are. Not with HTTPClient.
+	SecretFile string
+
+	envFile, envToken string         // TokenFile and Token as ConfigFromEnv has set them
+	envCA             string         // the file of RINGKV_CA
+	envRoots          *x509.CertPool // a copy of TLS.RootCAs as ConfigFromEnv has set them
 
 	// HTTPClient, if set, sends all requests in place of the client's own HTTP/1.1 transport. Use it for proxies, TLS
 	// or instrumentation. It needs two to three times the CPU. Its Timeout and CheckRedirect apply.
@@ -83,12 +96,17 @@ func (cfg Config) withDefaults() Config {
 	return cfg
 }
 
+// usesTLS reports whether the client's own transports use HTTPS.
+func (cfg *Config) usesTLS() bool { return cfg.TLS != nil || cfg.CAFile != "" || cfg.SecretFile != "" }
+
 func (cfg Config) validate() error {
 	switch {
 	case len(cfg.Nodes) == 0:
 		return errors.New("no nodes given")
 	case cfg.TLS != nil && cfg.HTTPClient != nil:
 		return errors.New("TLS and HTTPClient are both set: configure TLS in the HTTPClient")
+	case cfg.usesTLS() && cfg.HTTPClient != nil:
+		return errors.New("HTTPClient is set beside CAFile or SecretFile: configure TLS in the HTTPClient, and use Token or TokenFile")
 	case cfg.MaxAttempts < 1:
 		return errors.New("MaxAttempts is negative")
 	case min(cfg.Backoff, cfg.DialTimeout, cfg.ReadTimeout, cfg.WriteTimeout, cfg.RefreshInterval) < 0:
@@ -102,7 +120,7 @@ func (cfg *Config) parseNode(node string) (scheme, addr string, err error) {
 	raw := node
 	switch {
 	case strings.Contains(raw, "://"):
-	case cfg.TLS != nil:
+	case cfg.usesTLS():
 		raw = "https://" + raw
 	default:
 		raw = "http://" + raw
@@ -114,11 +132,11 @@ func (cfg *Config) parseNode(node string) (scheme, addr string, err error) {
 	switch {
 	case u.Scheme != "http" && u.Scheme != "https":
 		return "", "", fmt.Errorf("node %q: scheme %q is not http or https", node, u.Scheme)
-	case u.Scheme == "https" && cfg.TLS == nil && cfg.HTTPClient == nil:
+	case u.Scheme == "https" && !cfg.usesTLS() && cfg.HTTPClient == nil:
 		return "", "", fmt.Errorf("node %q: https needs the cluster's certificate authority: set Config.TLS or RINGKV_CA, "+
 			"or give a command --ca or --secret-file", node)
-	case u.Scheme == "http" && cfg.TLS != nil:
-		return "", "", fmt.Errorf("node %q: want https, because Config.TLS is set", node)
+	case u.Scheme == "http" && cfg.usesTLS():
+		return "", "", fmt.Errorf("node %q: want https, because Config.TLS, CAFile or SecretFile is set", node)
 	case u.Hostname() == "" || u.Port() == "":
 		return "", "", fmt.Errorf("node %q: want host:port", node)
 	case u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":

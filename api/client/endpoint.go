@@ -31,8 +31,7 @@ type endpoint struct {
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
 
-	batchesAt     atomic.Int64 // time from which batches are sent again, after one was not understood
-	reads, writes callQueue    // apart, because reads would wait for the disk with writes
+	keyLanes, txnLanes lanes
 }
 
 func newEndpoint(scheme, addr string) *endpoint {

@@ -159,6 +159,9 @@ var steps = map[string]step{
 	"ReportArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ReportArchive(ctx, "a", 0, time.Minute), api.ErrNoRoute)
 	}},
+	"ReportArchiveProblem": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.ReportArchiveProblem(ctx, "a", 0, time.Minute, "full backups fail"), api.ErrNoRoute)
+	}},
 	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
 	}},

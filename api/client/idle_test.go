@@ -27,7 +27,7 @@ func closed(conn net.Conn) bool {
 // node is not used any more.
 func TestIdleConnectionsAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		trans := newLeanTransport(Config{DialTimeout: time.Second}, nil, readBuffer)
+		trans := newLeanTransport(Config{DialTimeout: time.Second}, new(credential), readBuffer)
 		defer trans.closeIdle()
 		left, stays := &endpoint{}, &endpoint{}
 		var old []net.Conn

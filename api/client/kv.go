@@ -26,6 +26,8 @@ type Item struct {
 	Partition       api.PartitionID // zero in a listing
 	// Folded says that this is no key, but the beginning of one or more keys, up to and with ListOptions.Delimiter. Only Key is set.
 	Folded bool
+	// Size is the length of the value in a listing with ListOptions.Sizes, and otherwise 0. It is -1 if an older node does not tell it.
+	Size int
 }
 
 // PutResult is the result of a Put.

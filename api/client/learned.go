@@ -38,11 +38,15 @@ func wrongCluster(own, found string) error {
 
 // dialOwn is dial for a learned address. It returns a connection on which a node of the cluster id has just responded.
 func (t *leanTransport) dialOwn(ctx context.Context, e *endpoint, id string, deadline time.Time) (c *leanConn, err error) {
-	limit := time.Now().Add(t.dialer.Timeout)
+	limit := time.Now().Add(t.dialer.timeout)
 	if deadline.Before(limit) {
 		limit = deadline
 	}
 	err = verifyCluster(id, t.auth, func(req *request) (resp *response, err error) {
+		if c != nil && !t.trusts(c) {
+			_ = c.Close()
+			c = nil
+		}
 		if c == nil {
 			if c, err = t.dial(ctx, e, id, limit); err != nil {
 				return nil, err

@@ -24,6 +24,7 @@ type ListOptions struct {
 	PageSize int    // items for each request, 1 to 1000; default 500
 	KeysOnly bool   // omit values
 	Reverse  bool   // the last key first; a cluster that is being upgraded may refuse it
+	Sizes    bool   // set Item.Size; with KeysOnly that measures values without transferring them
 
 	// Delimiter folds keys, as directories do with "/": all keys that contain it behind Prefix and are equal up to it become one Item with
 	// Folded set. Limit and PageSize count that as one. A cluster that is being upgraded may refuse it.
@@ -56,7 +57,7 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 				yield(Item{}, err)
 				return
 			}
-			items, err := listed(&page, opts.Reverse, c.space)
+			items, err := opts.listed(&page, c.space)
 			if err != nil {
 				yield(Item{}, err)
 				return
@@ -81,12 +82,12 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 }
 
 // listed returns the items and the folded keys of a page in the order of the listing. Error: *Error.
-func listed(page *api.ListPage, reverse bool, space keySpace) ([]Item, error) {
+func (o *ListOptions) listed(page *api.ListPage, space keySpace) ([]Item, error) {
 	items := make([]Item, 0, len(page.Items)+len(page.Prefixes)+len(page.PrefixesB64))
 	for i := range page.Items {
 		it := &page.Items[i]
 		if key := space.short(it.Key); key != "" {
-			items = append(items, Item{Key: key, Value: it.Value, Version: it.Version, TTL: it.TTL})
+			items = append(items, o.item(key, it))
 		}
 	}
 	if len(page.Prefixes)+len(page.PrefixesB64) == 0 {
@@ -103,12 +104,27 @@ func listed(page *api.ListPage, reverse bool, space keySpace) ([]Item, error) {
 		items = append(items, Item{Key: space.short(prefix), Folded: true})
 	}
 	slices.SortFunc(items, func(a, b Item) int {
-		if reverse {
+		if o.Reverse {
 			a, b = b, a
 		}
 		return strings.Compare(a.Key, b.Key)
 	})
 	return items, nil
+}
+
+// item converts an item of the HTTP API. The result shares its value.
+func (o *ListOptions) item(key string, it *api.Item) Item {
+	item := Item{Key: key, Value: it.Value, Version: it.Version, TTL: it.TTL}
+	switch {
+	case !o.Sizes:
+	case !o.KeysOnly:
+		item.Size = len(it.Value)
+	case it.Size != nil:
+		item.Size = *it.Size
+	default:
+		item.Size = -1
+	}
+	return item
 }
 
 // target returns the request for the page at cursor. left is the number of items still wanted, 0 or less for all.
@@ -158,7 +174,7 @@ var errEnough = errors.New("no more items are wanted")
 
 // listStream is List by one stream. full has the keys as the cluster names them.
 func (c *Client) listStream(ctx context.Context, full *ListOptions, yield func(Item, error) bool) {
-	e := &export{c: c, op: "list", list: *full, w: &itemWriter{yield, full.Limit}}
+	e := &export{c: c, op: "list", list: *full, w: &itemWriter{full, yield, full.Limit}}
 	if err := e.run(ctx); err != nil && !errors.Is(err, errEnough) {
 		yield(Item{}, err)
 	}
@@ -166,6 +182,7 @@ func (c *Client) listStream(ctx context.Context, full *ListOptions, yield func(I
 
 // itemWriter yields the items of whole lines. left is the number still wanted, 0 or less for all.
 type itemWriter struct {
+	opts  *ListOptions
 	yield func(Item, error) bool
 	left  int
 }
@@ -176,7 +193,8 @@ func (w *itemWriter) Write(lines []byte) (int, error) {
 		if err := it.UnmarshalJSON(line); err != nil {
 			return 0, &Error{Op: "list", Err: malformed(err)}
 		}
-		if w.left--; !w.yield(Item{Key: string(it.Key), Value: bytes.Clone(it.Value), Version: it.Version, TTL: it.TTL}, nil) || w.left == 0 {
+		it.Value = bytes.Clone(it.Value)
+		if w.left--; !w.yield(w.opts.item(string(it.Key), &it), nil) || w.left == 0 {
 			return 0, errEnough
 		}
 	}

@@ -144,7 +144,7 @@ func (m *many) sendSingles(ctx context.Context) {
 }
 
 func (m *many) sendBatches(ctx context.Context, e *endpoint, calls []*manyCall) {
-	for inARow := 0; len(calls) > 1 && ctx.Err() == nil && e.takesBatches(); {
+	for inARow := 0; len(calls) > 1 && ctx.Err() == nil && e.takesBatches(false); {
 		b := m.nextBatch(calls)
 		if inARow += b.count; m.sendBatch(ctx, e, &b, calls[:b.count]) < b.count {
 			inARow = 0

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 )
 
@@ -17,20 +16,24 @@ import (
 // calls without an answer, a new call leaves at once, as a request of its own. Otherwise it queues. The queue leaves as one batch, and
 // is the next round, when the round is answered or too old. So a call waits for at most maxHold, whatever happens to others.
 //
-// The batches are prompt: a node defers an operation that would have to wait, and its call then sends it alone. So a locked key delays
-// no other even behind a proxy that holds back a response until its end.
+// Batches of single keys are prompt: a node defers an operation that would have to wait, and its call then sends it alone. So a locked key
+// delays no other, even behind a proxy that holds back a response until its end.
+//
+// A node cannot defer a transaction that has begun. Behind such a proxy, one that waits would delay its whole batch. So transactions are
+// merged only on their way to the leader's own address.
 
 const (
 	mergeFrom = 2
 	// The limits of callQueue.hold.
 	minReadHold, minWriteHold, maxHold = time.Millisecond, 2 * time.Millisecond, 20 * time.Millisecond
 
-	// maxMergedValue is the size in bytes of the largest value that is put in a shared request. Nodes defer gets of twice as much.
+	// maxMergedValue is the size in bytes of the largest value or transaction in a shared request. Nodes defer gets of twice as much.
 	maxMergedValue = 16 << 10
 	// A queue with so many calls or bytes leaves at once.
-	maxMergedCalls = 256
+	maxMergedCalls = batchwire.MaxTxns
 	maxMergedBytes = 256 << 10
-	// afterLargeValue is how many gets go alone after one of a large value. Otherwise each of a series of those would be deferred.
+	// afterLargeValue is how many calls go alone after a large response. If more large responses follow, a batch would defer them
+	// or wait for them.
 	afterLargeValue = 8
 )
 
@@ -45,20 +48,20 @@ type callQueue struct {
 	least time.Duration // the shortest such time; it rises slowly, in case the way to the node gets longer
 
 	queue   []*waiter
-	bytes   int         // of the queue's keys and values
+	bytes   int         // of the queue's keys, values and transactions
 	timer   *time.Timer // sends the queue; nil if it is empty
 	leaving bool        // a goroutine is about to take the queue
 }
 
 // waiter is an attempt in a queue or in a shared request.
 type waiter struct {
-	op       api.BatchOp // its value is the caller's, so it is read only while the waiter is in the queue
-	token    string
-	deadline time.Time
-	answered chan struct{} // closed after answer and round are set
-	answer   answer
-	round    uint64  // in which it goes alone, 0 for none
-	flight   *flight // nil while it is in the queue
+	batchItem // has memory of the caller, so it is read only while the waiter is in the queue
+	token     string
+	deadline  time.Time
+	answered  chan struct{} // closed after answer and round are set
+	answer    answer
+	round     uint64  // in which it goes alone, 0 for none
+	flight    *flight // nil while it is in the queue
 }
 
 // flight is a shared request.
@@ -77,13 +80,15 @@ type flight struct {
 
 // roundTrip is transport.roundTrip for an attempt of cl, which may share a request.
 func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline time.Time) (resp *response, sent bool, err error) {
-	if !cl.merges || c.cfg.NoMerge || !e.takesBatches() {
+	txn := cl.isTxn()
+	if !cl.merges || c.cfg.NoMerge || !e.takesBatches(txn) {
 		return c.trans.roundTrip(ctx, e, &cl.req, deadline)
 	}
 	cl.merges = false // whatever has failed an attempt may fail only batches
-	m := merger{c, e, &e.reads, minReadHold}
+	lanes := e.lanes(txn)
+	m := merger{c, e, &lanes.reads, minReadHold, txn}
 	if cl.write {
-		m.callQueue, m.minHold = &e.writes, minWriteHold
+		m.callQueue, m.minHold = &lanes.writes, minWriteHold
 	}
 	began := time.Now()
 	round, w := m.enter(cl, began, deadline)
@@ -92,16 +97,23 @@ func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline 
 			return nil, w.flight != nil, err
 		}
 		if !w.answer.alone {
-			return w.answer.exchanged()
+			resp, sent, err = w.answer.exchanged()
+			if isLarge(resp) {
+				m.finish(0, 1, time.Since(began), true)
+			}
+			return resp, sent, err
 		}
 		round, began = w.round, time.Now()
 	}
 	resp, sent, err = c.trans.roundTrip(ctx, e, &cl.req, deadline)
-	if m.finish(round, 1, time.Since(began), err == nil && len(resp.body) > 2*maxMergedValue) {
+	if m.finish(round, 1, time.Since(began), isLarge(resp)) {
 		go m.send()
 	}
 	return resp, sent, err
 }
+
+// isLarge reports whether a response would delay others in a batch. It may be nil.
+func isLarge(resp *response) bool { return resp != nil && len(resp.body) > 2*maxMergedValue }
 
 // merger is a callQueue with what it needs to send.
 type merger struct {
@@ -109,6 +121,7 @@ type merger struct {
 	e *endpoint
 	*callQueue
 	minHold time.Duration
+	txns    bool
 }
 
 // heldUntil returns when the round is too old. The caller must hold mu.
@@ -133,11 +146,11 @@ func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waite
 		m.open++
 		return m.round, nil
 	}
-	op, ok := cl.batchOp()
+	item, ok := cl.batchItem()
 	if !ok || len(m.queue) > 0 && m.queue[0].token != cl.req.token {
 		return 0, nil
 	}
-	w := &waiter{op: op, token: cl.req.token, deadline: deadline, answered: make(chan struct{})}
+	w := &waiter{batchItem: item, token: cl.req.token, deadline: deadline, answered: make(chan struct{})}
 	m.queue, m.bytes = append(m.queue, w), m.bytes+w.size()
 	switch {
 	case m.leaving:
@@ -149,8 +162,6 @@ func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waite
 	}
 	return 0, w
 }
-
-func (w *waiter) size() int { return len(w.op.Key) + len(w.op.Value) + len(w.op.ContentType) }
 
 func (q *callQueue) beginRound(now time.Time, calls int) {
 	q.round++
@@ -237,9 +248,10 @@ func (m merger) take() *flight {
 	}
 	f := &flight{waiters: waiters, round: m.round, waiting: make([]bool, n), callers: n}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.body, f.count, f.token = batchwire.AppendHeader(make([]byte, 0, size+16*n), true, 0), n, waiters[0].token
+	f.txns, f.token = m.txns, waiters[0].token
+	f.encode(waiters, size)
 	for i, w := range waiters {
-		f.body, f.waiting[i], w.flight = batchwire.AppendOp(f.body, &w.op), true, f
+		f.waiting[i], w.flight = true, f
 		if w.deadline.After(f.deadline) {
 			f.deadline = w.deadline
 		}

@@ -36,7 +36,8 @@ type rig struct {
 
 	mu       sync.Mutex // guards what follows
 	onBatch  func(w http.ResponseWriter, r *http.Request, ops []api.BatchOp)
-	requests []string // "PUT key", or "batch key key …"
+	onTxns   http.HandlerFunc
+	requests []string // "PUT key", "batch key key …", "TXN key" or "txns key key …"
 }
 
 // withRig runs a test with each transport.
@@ -46,6 +47,11 @@ func withRig(t *testing.T, cfg client.Config, test func(t *testing.T, r *rig)) {
 
 // withRigAt is withRig with this latency between client and node.
 func withRigAt(t *testing.T, latency time.Duration, cfg client.Config, test func(t *testing.T, r *rig)) {
+	cfg.Direct = true
+	runRig(t, latency, cfg, test)
+}
+
+func runRig(t *testing.T, latency time.Duration, cfg client.Config, test func(t *testing.T, r *rig)) {
 	for _, name := range []string{"lean", "net/http"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,7 +65,7 @@ func withRigAt(t *testing.T, latency time.Duration, cfg client.Config, test func
 				server := &http.Server{Handler: r}
 				go func() { _ = server.Serve(l) }()
 				cfg := cfg
-				cfg.Nodes, cfg.Direct, cfg.Network = []string{addr}, true, network.Of(links.Host(netip.MustParseAddr("10.0.0.2")))
+				cfg.Nodes, cfg.Network = []string{addr}, network.Of(links.Host(netip.MustParseAddr("10.0.0.2")))
 				if name == "net/http" {
 					cfg.HTTPClient = &http.Client{Transport: &http.Transport{DialContext: network.Dialer(cfg.Network, net.Dialer{})}}
 				}
@@ -77,16 +83,23 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	req.Body = io.NopCloser(bytes.NewReader(body))
 	key, single := strings.CutPrefix(req.URL.Path, api.PathKV+"/")
 	r.mu.Lock()
-	onBatch := r.onBatch
+	onBatch, onTxns := r.onBatch, r.onTxns
 	var ops []api.BatchOp
-	if req.URL.Path == api.PathBatch {
+	switch {
+	case req.URL.Path == api.PathBatch:
 		b, _, _ := batchwire.Decode(body, 1<<20)
 		ops, key = b.Ops, "batch"
 		for _, op := range ops {
 			key += " " + string(op.Key)
 		}
 		r.requests = append(r.requests, key)
-	} else if single && key != "stuck" {
+	case req.URL.Path == api.PathTxnBatch:
+		r.requests = append(r.requests, describeTxns(body))
+	case req.URL.Path == api.PathTxn:
+		if key = firstKey(body); key != "stuck" {
+			r.requests = append(r.requests, strings.TrimSpace("TXN "+key+" "+req.Header.Get(api.HeaderPriority)))
+		}
+	case single && key != "stuck":
 		r.requests = append(r.requests, req.Method+" "+key)
 	}
 	r.mu.Unlock()
@@ -95,6 +108,8 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		<-req.Context().Done()
 	case ops != nil && onBatch != nil:
 		onBatch(w, req, ops)
+	case req.URL.Path == api.PathTxnBatch && onTxns != nil:
+		onTxns(w, req)
 	default:
 		r.node.ServeHTTP(w, req)
 	}
@@ -128,6 +143,8 @@ func (r *rig) together(calls ...func() error) []error {
 	for range client.MergeFrom {
 		stuck.Go(func() { _, _ = r.Get(ctx, "stuck") })
 		stuck.Go(func() { _ = r.Delete(ctx, "stuck") })
+		stuck.Go(func() { _, _ = r.Transact(ctx, client.NewTxn().Get("stuck")) })
+		stuck.Go(func() { _, _ = r.Transact(ctx, client.NewTxn().Delete("stuck")) })
 	}
 	errs := make([]error, len(calls))
 	for i, call := range calls {

@@ -52,6 +52,8 @@ type transport interface {
 	closeIdle()
 }
 
+var errBodyTooLarge = fmt.Errorf("%w: body of more than %d bytes", errMalformed, maxBodyBytes)
+
 // readBody reads the body of resp, up to maxBodyBytes.
 func readBody(resp *http.Response) ([]byte, error) {
 	if n := resp.ContentLength; n > maxBodyBytes {
@@ -63,7 +65,7 @@ func readBody(resp *http.Response) ([]byte, error) {
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes+1))
 	if err == nil && len(body) > maxBodyBytes {
-		err = fmt.Errorf("%w: body of more than %d bytes", errMalformed, maxBodyBytes)
+		err = errBodyTooLarge
 	}
 	return body, err
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -16,7 +17,6 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/network"
 )
 
 const (
@@ -45,11 +45,9 @@ const (
 // No goroutine watches idle connections. A connection is checked for an end of stream when it is reused, so that no
 // request is written to one that the node has closed.
 type leanTransport struct {
-	network network.Network
-	dialer  net.Dialer
-	tls     *tls.Config // nil: no TLS
-	auth    *credential // for the requests that verify a learned address
-	buffer  int         // bytes, for the responses on each connection
+	dialer dialer
+	auth   *credential // for the requests that verify a learned address
+	buffer int         // bytes, for the responses on each connection
 
 	mu     sync.Mutex                // guards what follows
 	idle   map[*endpoint][]*leanConn // the most recently used at the end
@@ -58,14 +56,7 @@ type leanTransport struct {
 }
 
 func newLeanTransport(cfg Config, auth *credential, buffer int) *leanTransport {
-	t := &leanTransport{
-		network: cfg.Network, auth: auth, dialer: net.Dialer{Timeout: cfg.DialTimeout}, buffer: buffer, idle: make(map[*endpoint][]*leanConn),
-	}
-	if cfg.TLS != nil {
-		t.tls = cfg.TLS.Clone()
-		t.tls.DynamicRecordSizingDisabled = true // otherwise the first requests are split, and each part costs a system call
-	}
-	return t
+	return &leanTransport{dialer: newDialer(cfg, auth), auth: auth, buffer: buffer, idle: make(map[*endpoint][]*leanConn)}
 }
 
 // leanConn is a connection. One exchange at a time owns it.
@@ -76,6 +67,7 @@ type leanConn struct {
 	out     []byte           // buffer for the request
 	lines   string           // of the header of every request: the cluster
 	cluster string           // that the other end belongs to; "" for an address of Config.Nodes
+	tls     *tls.Config      // the client's when the connection was opened
 	idleAt  time.Time
 }
 
@@ -130,7 +122,8 @@ func interruptible(ctx context.Context, c *leanConn, partingWait time.Duration) 
 func (t *leanTransport) take(ctx context.Context, e *endpoint, deadline time.Time) (*leanConn, error) {
 	cluster := e.clusterID()
 	for c := t.pop(e); c != nil; c = t.pop(e) {
-		if c.cluster == cluster && !e.foreign.Load() && c.SetDeadline(deadline) == nil && time.Since(c.idleAt) < maxIdleTime && stillOpen(c.Conn) {
+		if c.cluster == cluster && !e.foreign.Load() && t.trusts(c) &&
+			c.SetDeadline(deadline) == nil && time.Since(c.idleAt) < maxIdleTime && stillOpen(c.Conn) {
 			return c, nil
 		}
 		_ = c.Close()
@@ -141,47 +134,23 @@ func (t *leanTransport) take(ctx context.Context, e *endpoint, deadline time.Tim
 	return t.dial(ctx, e, "", deadline)
 }
 
+// trusts reports whether the authorities are still those that have vouched for c. A deleted one may have leaked, so its connections must
+// not get the next token.
+func (t *leanTransport) trusts(c *leanConn) bool { return c.tls == t.auth.tls.Load() }
+
 // dial opens a connection whose requests name cluster, unless that is "".
 func (t *leanTransport) dial(ctx context.Context, e *endpoint, cluster string, deadline time.Time) (*leanConn, error) {
-	d := t.dialer
-	d.Deadline = deadline
-	conn, err := network.Dialer(t.network, d)(ctx, "tcp", e.addr)
+	trusted := t.auth.tls.Load()
+	conn, err := t.dialer.dial(ctx, e.addr, deadline)
 	if err != nil {
 		return nil, err
 	}
-	if t.tls != nil {
-		_ = conn.SetDeadline(deadline) // an error shows in the handshake
-		if conn, err = t.secure(ctx, conn, e); err != nil {
-			return nil, err
-		}
-	}
-	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, cluster: cluster}
+	c := &leanConn{Conn: conn, limited: io.LimitedReader{R: conn}, cluster: cluster, tls: trusted}
 	if cluster != "" {
 		c.lines = api.HeaderCluster + ": " + cluster + "\r\n"
 	}
 	c.br = bufio.NewReaderSize(&c.limited, t.buffer)
 	return c, c.SetDeadline(deadline)
-}
-
-// secure does the TLS handshake, within the time for a new connection.
-func (t *leanTransport) secure(ctx context.Context, conn net.Conn, e *endpoint) (net.Conn, error) {
-	cfg := t.tls
-	if cfg.ServerName == "" {
-		host, _, err := net.SplitHostPort(e.addr)
-		if err != nil {
-			return nil, errors.Join(err, conn.Close())
-		}
-		cfg = cfg.Clone()
-		cfg.ServerName = host
-	}
-	ctx, cancel := context.WithTimeout(ctx, t.dialer.Timeout)
-	defer cancel()
-	secured := tls.Client(conn, cfg)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return secured, nil
 }
 
 // pop removes and returns the most recently used idle connection to e, nil if there is none.
@@ -345,6 +314,7 @@ func (c *leanConn) readAny(req *request) (*response, bool, error) {
 	c.limited.N = maxBodyBytes + maxHeaderBytes
 	resp := responseFrom(hresp)
 	if req.consume != nil && resp.status == http.StatusOK { // the body is not closed, since that would wait for its end
+		c.limited.N = math.MaxInt64 // consume limits each result, and their number
 		err := consumeBody(resp, hresp.Body, req.consume)
 		return resp, err == nil && !hresp.Close && c.br.Buffered() == 0, err
 	}

@@ -368,8 +368,8 @@ class Client:
     wherever the nodes' own addresses cannot be reached.
 
     A cluster with a secret needs ca, the file that "ringkv ca" writes, and a token or a token_file. Their defaults are
-    RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. The token_file is
-    read again when its token is refused, so the token can be replaced while the program runs.
+    RINGKV_CA, RINGKV_TOKEN and RINGKV_TOKEN_FILE. Without a ca, the authorities of the system are trusted. Both files are
+    read again when the token or a node's certificate is refused, so tokens and the secret can be replaced while the program runs.
 
     timeout is the time limit for each call with all its repetitions; most methods take another one.
 
@@ -832,6 +832,8 @@ class Client:
         """
         if status not in (401, 429) or not os.path.isfile(self._token_file):  # a pipe would block
             return False
+        if self._tls:
+            self._tls.reread()  # tokens are revoked after a secret has leaked: its authority must go too
         try:
             self._token = token = self._read_token()
         except (OSError, ValueError):  # it is being replaced; the error of the request says enough
@@ -1926,6 +1928,7 @@ class _Call:
         self.once = False  # the first refusal ends the call, unless an attempt is in doubt
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
+        self._untrusted = ""  # about the last node that runs, but whose certificate was refused
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
 
@@ -1935,6 +1938,8 @@ class _Call:
 
     def not_reached(self, node: _Node, cause: Exception) -> None:
         """Notes that a node did not get the request. What another one has answered says more."""
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
 
@@ -1994,6 +1999,8 @@ class _Call:
             return unknown
         if self.failure.node:
             return self.failure
+        if self._untrusted:
+            return UnavailableError(f'{op}: {self._untrusted}. Write the output of "ringkv ca" into the file of ca or RINGKV_CA')
         advice = 'Start a node again. If they never return, "ringkv salvage" saves what is on their disks'
         if not met:
             advice = 'Check the addresses in Client(…) or RINGKV_NODES, and that the nodes run; "ringkv dev" starts a first cluster'
@@ -2049,14 +2056,37 @@ class _TLS:
     """How to recognise the nodes of a secured cluster."""
 
     def __init__(self, ca: Optional[str]) -> None:
+        self._ca = os.path.abspath(ca) if ca else ""  # the program may change its directory
+        self._text = b""  # of the file when it was last read again
+        self._read()
+
+    def _read(self) -> None:
         try:
-            self.context = ssl.create_default_context(cafile=ca)
+            context = ssl.create_default_context(cafile=self._ca or None)
         except ssl.SSLError as e:
-            raise ValueError(f"{ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
-        certificates: List[Any] = self.context.get_ca_certs() if ca else []
+            raise ValueError(f"{self._ca} has no certificates in PEM ({e}): write it with \"ringkv ca\"") from None
+        certificates: List[Any] = context.get_ca_certs() if self._ca else []
         names = [value for c in certificates for part in c["subject"] for name, value in part if name == "commonName"]
         ours = bool(names) and all(name.startswith("ringkv HTTPS") for name in names)
-        self.server = "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
+        self.context, self.server = context, "ringkv.internal" if ours else ""  # the name in all certificates that nodes make
+
+    def reread(self) -> bool:
+        """Reads the file again, and returns whether it could be used. Otherwise it is being replaced, and the old authorities stay."""
+        if not os.path.isfile(self._ca):  # a pipe would block
+            return False
+        try:
+            with open(self._ca, "rb") as file:
+                text = file.read()
+            if text != self._text:  # a new context ends all kept connections
+                self._read()
+                self._text = text
+        except (OSError, ValueError):
+            return False
+        return True
+
+    def secure(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
+        """Does the handshake. After an error the socket is closed."""
+        return self.context.wrap_socket(sock, server_hostname=self.server or host)
 
 
 class _WrongCluster(OSError):
@@ -2086,8 +2116,15 @@ class _Connection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         super().connect()
-        if self._tls:
-            self.sock = self._tls.context.wrap_socket(self.sock, server_hostname=self._tls.server or self.host)
+        if not self._tls:
+            return
+        try:
+            self.sock = self._tls.secure(self.sock, self.host)
+        except ssl.SSLCertVerificationError:
+            if not self._tls.reread():
+                raise
+            super().connect()
+            self.sock = self._tls.secure(self.sock, self.host)
 
     def __del__(self) -> None:
         self.close()
@@ -2096,6 +2133,8 @@ class _Connection(http.client.HTTPConnection):
         """Whether the node has kept it open. A child process must not use the connections of its parent."""
         if self.sock is None or self.process != os.getpid() or time.monotonic() - self.used > 60:
             return False
+        if self._tls and isinstance(self.sock, ssl.SSLSocket) and self.sock.context is not self._tls.context:
+            return False  # its authority may have leaked, so it must not get the next token
         self.sock.settimeout(0)
         try:
             socket.socket.recv(self.sock, 1, socket.MSG_PEEK)

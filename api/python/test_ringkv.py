@@ -371,6 +371,31 @@ class TestSecured(unittest.TestCase):
                 ringkv.Client(node.http).get("shop/a")
             with self.assertRaisesRegex(ringkv.UnavailableError, "certificate"):
                 ringkv.Client(node.http, token="x").get("shop/a")
+            right = run("ca", "--secret-file", secret)
+            run("secret", secret + ".old")
+            old = run("ca", "--secret-file", secret + ".old")
+            write(ca, old)
+            with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE) as kv:
+                kv._met = True  # as if the secret had been replaced since
+                for text in (old, "", right[:99], None):
+                    if text is None:
+                        os.remove(ca)
+                    else:
+                        write(ca, text)
+                    with self.assertRaises(ringkv.UnavailableError) as caught:
+                        kv.get("shop/a", timeout=0.5)
+                    if "CERTIFICATE_VERIFY_FAILED" in str(caught.exception):  # on a busy machine the handshake may time out
+                        self.assertRegex(str(caught.exception), 'Write the output of "ringkv ca" into the file of ca or RINGKV_CA$')
+                write(ca, right)
+                self.assertIsNotNone(kv.get("shop/a"))
+            write(token, "x" * 40)
+            with ringkv.Client(node.http, ca=ca, token_file=token, timeout=PATIENCE) as kv:
+                with self.assertRaises(ringkv.AccessDeniedError):
+                    kv.get("shop/a")
+                write(ca, old)
+                write(token, valid)
+                with self.assertRaises(ringkv.Error):  # the kept connection of a deleted authority must not get the new token
+                    kv.get("shop/a", timeout=0.5)
 
 
 def write(path: str, text: str) -> None:

@@ -85,7 +85,10 @@ func (*topology) Health(context.Context) (api.Health, error) {
 }
 
 func (*topology) Hot(context.Context, func([]byte) bool) (api.Hot, error) {
-	return api.Hot{Partitions: []api.PartitionLoad{}, Keys: []api.ContendedKey{}, Locks: []api.WaitedLock{}, Transactions: []api.OpenTxn{}}, nil
+	return api.Hot{
+		Partitions: []api.PartitionLoad{}, Keys: []api.ContendedKey{}, Locks: []api.WaitedLock{}, Transactions: []api.OpenTxn{},
+		Clients: []api.ClientLoad{},
+	}, nil
 }
 
 func (t *topology) Recorder() *history.Recorder             { return &t.recorder }

@@ -1,7 +1,7 @@
-// Package batchwire encodes batches and their results in the media type api.TypeBatch. docs/writing-a-client.md specifies the format.
-// It costs a fraction of the CPU time of JSON, and carries any bytes without base64.
+// Package batchwire encodes the batches that the Go SDK sends, and their results. docs/writing-a-client.md specifies the formats.
 //
-// Numbers are unsigned varints of the shortest form, and byte strings have their length before them.
+// Requests for single keys have the media type api.TypeBatch. It costs a fraction of the CPU time of JSON, and carries any bytes without
+// base64. Numbers are unsigned varints of the shortest form, and byte strings have their length before them. Transactions are in txns.go.
 package batchwire
 
 import (

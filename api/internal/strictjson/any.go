@@ -14,6 +14,9 @@ type Value struct {
 // Len returns the length of Bytes.
 func (v Value) Len() int { return v.size }
 
+// Raw returns the text as it is written, from its first token to its last. It shares memory with the Scanner's text.
+func (v Value) Raw() []byte { return v.raw }
+
 // Bytes returns the text without white space between the tokens. Strings and numbers stay as they are written. If there is no such
 // white space, the result shares memory with the Scanner's text.
 func (v Value) Bytes() []byte {
