@@ -56,23 +56,24 @@ func detachItems(items []Item, keysOnly bool) (_ []Item, d detached) {
 // detachResults detaches the values of a transaction's results, unless they are small.
 func detachResults(results []api.TxnOpResult) (d detached) {
 	size := 0
-	for i := range results {
-		eachValue(&results[i], func(value *[]byte) { size += len(*value) })
-	}
-	for i := 0; size > attachedBytes && i < len(results); i++ {
-		eachValue(&results[i], d.detach)
+	eachValue(results, func(value *[]byte) { size += len(*value) })
+	if size > attachedBytes {
+		eachValue(results, d.detach)
 	}
 	return d
 }
 
-// eachValue visits the values in the JSON of a result, in their order.
-func eachValue(r *api.TxnOpResult, visit func(value *[]byte)) {
-	if r.Value != nil {
-		visit(&r.Value)
-	}
-	for i := range r.Items {
-		if r.Items[i].Value != nil {
-			visit(&r.Items[i].Value)
+// eachValue visits the values in the JSON of results, in their order.
+func eachValue(results []api.TxnOpResult, visit func(value *[]byte)) {
+	for i := range results {
+		r := &results[i]
+		if r.Value != nil {
+			visit(&r.Value)
+		}
+		for i := range r.Items {
+			if r.Items[i].Value != nil {
+				visit(&r.Items[i].Value)
+			}
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/labstack/echo/v4"
 
@@ -24,11 +25,18 @@ type archiveStore interface {
 	ForgetArchive(ctx context.Context, name string) error
 }
 
-const (
-	maxChangesBody = 256 << 10 // bytes; a position has up to 30 bytes for each partition
-	maxReportBody  = 1 << 10
+// archiveProblemStore is an archiveStore that also takes reports with a problem.
+type archiveProblemStore interface {
+	ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error
+}
 
-	needsArchives = "an archive" // feature.Archives
+const (
+	maxChangesBody  = 256 << 10 // bytes; a position has up to 30 bytes for each partition
+	maxReportBody   = 2 << 10
+	maxProblemBytes = 256 // of api.ArchiveReport.Problem
+
+	needsArchives        = "an archive"                // feature.Archives
+	needsArchiveProblems = "the problem of an archive" // feature.ArchiveProblems
 )
 
 var archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%d}$`, api.MaxArchiveNameBytes-1))
@@ -84,8 +92,18 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 		return &api.InvalidError{Where: "lag_ms", Detail: fmt.Sprintf("must be from 0 to %d", most)}
 	case r.MaxLagMs < 1 || r.MaxLagMs > most:
 		return &api.InvalidError{Where: "max_lag_ms", Detail: fmt.Sprintf("must be from 1 to %d", most)}
+	case len(r.Problem) > maxProblemBytes || strings.ContainsFunc(r.Problem, func(c rune) bool { return !unicode.IsPrint(c) }):
+		return &api.InvalidError{Where: "problem", Detail: fmt.Sprintf("must be up to %d bytes of printable characters", maxProblemBytes)}
 	}
-	return reply(c, nil, store.ReportArchive(ctx, name, time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond))
+	lag, maxLag := time.Duration(r.LagMs)*time.Millisecond, time.Duration(r.MaxLagMs)*time.Millisecond
+	if r.Problem == "" {
+		return reply(c, nil, store.ReportArchive(ctx, name, lag, maxLag))
+	}
+	problems, ok := store.(archiveProblemStore)
+	if !ok {
+		return &api.InvalidError{Where: "problem", Detail: "is not known to this node's store"}
+	}
+	return reply(c, nil, problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
 }
 
 // forgetArchive answers DELETE /v1/admin/archives/{name}.
@@ -125,6 +143,10 @@ func (n node) BackupChanges(ctx context.Context, since []byte, start func() io.W
 
 func (n node) ReportArchive(ctx context.Context, name string, lag, maxLag time.Duration) error {
 	return nodeErrorOf(needsArchives, n.Node.ReportArchive(ctx, name, lag, maxLag))
+}
+
+func (n node) ReportArchiveProblem(ctx context.Context, name string, lag, maxLag time.Duration, problem string) error {
+	return nodeErrorOf(needsArchiveProblems, n.Node.ReportArchiveProblem(ctx, name, lag, maxLag, problem))
 }
 
 func (n node) ForgetArchive(ctx context.Context, name string) error {

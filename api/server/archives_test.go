@@ -1,14 +1,20 @@
 package server_test
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 func TestArchiveRoutes(t *testing.T) {
@@ -37,6 +43,10 @@ func TestArchiveRoutes(t *testing.T) {
 		{"PUT", archive + strings.Repeat("a", api.MaxArchiveNameBytes), report, 400, "name must be"},
 		{"PUT", archive, `{"lag_ms":-1,"max_lag_ms":9}`, 400, "lag_ms must be from 0"},
 		{"PUT", archive, `{"lag_ms":1}`, 400, "max_lag_ms must be from 1"},
+		{"PUT", archive, `{"max_lag_ms":9,"problem":"full backups fail"}`, 204, ""},
+		{"PUT", archive, `{"max_lag_ms":9,"problem":"\u001b[2J"}`, 400, "problem must be"},
+		{"PUT", archive, `{"max_lag_ms":9,"problem":"a\u202eb"}`, 400, "problem must be"},
+		{"PUT", archive, `{"max_lag_ms":9,"problem":"` + strings.Repeat("a", 257) + `"}`, 400, "problem must be"},
 		{"DELETE", archive + "b", "", 404, `knows no archive \"ab\"; it knows a"`},
 		{"DELETE", archive, "", 204, ""},
 		{"DELETE", archive, "", 404, `knows no archive \"a\""`},
@@ -46,4 +56,32 @@ func TestArchiveRoutes(t *testing.T) {
 			t.Errorf("%s %s %s: %d %s", tt.method, tt.target, tt.body, w.Code, w.Body)
 		}
 	}
+}
+
+// reports is a store of archives that only takes reports.
+type reports struct{ server.Backups }
+
+func (reports) BackupChanges(context.Context, []byte, func() io.Writer) error             { return nil }
+func (reports) ForgetArchive(context.Context, string) error                               { return nil }
+func (reports) ReportArchive(context.Context, string, time.Duration, time.Duration) error { return nil }
+
+func TestAuditLogSumsUpAnArchiver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log testlog.Log
+		s := newServer(t, server.Config{AuditLog: &log}, newFakeStore(), server.WithBackups(reports{}))
+		for range 20 {
+			do(t, s, call{method: "POST", target: api.PathChanges, body: "{}"})
+			do(t, s, call{method: "PUT", target: api.PathArchives + "/a", body: `{"max_lag_ms":9}`})
+			do(t, s, call{method: "PUT", target: api.PathArchives + "/b", body: `{"max_lag_ms":9}`})
+			time.Sleep(2 * time.Second)
+		}
+		time.Sleep(2 * time.Minute)
+		var got []string
+		for _, line := range auditLines(t, &log) {
+			got = append(got, fmt.Sprint(line["subject"], " ", line["repeated"]))
+		}
+		if want := "<nil> <nil>, a <nil>, b <nil>, <nil> 19, a 19, b 19"; strings.Join(got, ", ") != want {
+			t.Errorf("subjects and repetitions %q, want %q", got, want)
+		}
+	})
 }

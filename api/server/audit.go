@@ -24,7 +24,7 @@ type auditEntry struct {
 	Client      string    `json:"client"` // IP address
 	Status      int       `json:"status"`
 	Result      string    `json:"result"`             // "ok" or the code of the error
-	Repeated    int       `json:"repeated,omitempty"` // further refusals like this one in the last minute
+	Repeated    int       `json:"repeated,omitempty"` // further requests like this one in the last minute
 }
 
 const (
@@ -33,18 +33,18 @@ const (
 	otherClient = "others"
 )
 
-// auditLog writes the audit log. Refusals are summed up, so that strangers cannot fill the disk.
+// auditLog writes the audit log. Refusals are summed up, so that strangers cannot fill the disk. So are the requests of archivers.
 type auditLog struct {
 	out io.Writer // nil: no audit log
 
-	mu      sync.Mutex // guards the fields below
-	refused []*refusals
-	timer   *time.Timer // writes the sums; nil if refused is empty
-	closed  bool        // no further timer starts
+	mu     sync.Mutex // guards the fields below
+	series []*series
+	timer  *time.Timer // writes the sums; nil if series is empty
+	closed bool        // no further timer starts
 }
 
-// refusals are those of one client with the same token and status.
-type refusals struct {
+// series is the repeated requests of one client with the same token and status. An archiver's also have the same action and subject.
+type series struct {
 	net  any // as from clientNet, or otherClient
 	last auditEntry
 }
@@ -81,11 +81,16 @@ func (a *auditLog) add(remoteAddr string, sender *api.Token, e auditEntry) {
 	if sender != nil {
 		e.TokenID, e.TokenName = sender.ID, sender.Name
 	}
-	if isRefusal(e.Status) {
-		a.refuse(clientNet(remoteAddr), e)
+	if isRefusal(e.Status) || isArchiving(&e) {
+		a.count(clientNet(remoteAddr), e)
 	} else {
 		a.write(&e)
 	}
+}
+
+// isArchiving reports whether an action is one that an archiver repeats every few seconds.
+func isArchiving(e *auditEntry) bool {
+	return e.Result == "ok" && (e.Action == "POST "+api.PathChanges || e.Action == "PUT "+api.PathArchives+"/{name}")
 }
 
 // action returns the method and the path of the route. Requests without a valid token were not routed.
@@ -106,12 +111,12 @@ func (a *auditLog) write(e *auditEntry) {
 	_, _ = a.out.Write(append([]byte(redact(string(mustJSON(e)))), '\n'))
 }
 
-// refuse writes the first refusal of a client at once, and counts further ones.
-func (a *auditLog) refuse(net any, e auditEntry) {
+// count writes the first request of a series at once, and counts further ones.
+func (a *auditLog) count(net any, e auditEntry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.find(net, &e)
-	if r == nil && len(a.refused) >= maxRefused {
+	if r == nil && len(a.series) >= maxRefused && isRefusal(e.Status) {
 		net, e.Client, e.TokenID, e.TokenName = otherClient, otherClient, "", ""
 		r = a.find(net, &e)
 	}
@@ -121,36 +126,37 @@ func (a *auditLog) refuse(net any, e auditEntry) {
 		return
 	}
 	a.write(&e)
-	a.refused = append(a.refused, &refusals{net, e})
+	a.series = append(a.series, &series{net, e})
 	if a.timer == nil {
 		a.timer = time.AfterFunc(sumInterval, a.sum)
 	}
 }
 
-// find returns the refusals that are like e. mu is held.
-func (a *auditLog) find(net any, e *auditEntry) *refusals {
-	for _, r := range a.refused {
-		if r.net == net && r.last.Status == e.Status && r.last.TokenID == e.TokenID {
+// find returns the series of e, nil if there is none. mu is held.
+func (a *auditLog) find(net any, e *auditEntry) *series {
+	for _, r := range a.series {
+		sameAction := isRefusal(e.Status) || r.last.Action == e.Action && r.last.Subject == e.Subject
+		if r.net == net && r.last.Status == e.Status && r.last.TokenID == e.TokenID && sameAction {
 			return r
 		}
 	}
 	return nil
 }
 
-// sum writes a line for each client that was refused again since the last one, and forgets the others.
+// sum writes a line for each series that has grown since its last line, and forgets the others.
 func (a *auditLog) sum() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	again := a.refused[:0]
-	for _, r := range a.refused {
+	again := a.series[:0]
+	for _, r := range a.series {
 		if r.last.Repeated > 0 {
 			a.write(&r.last)
 			r.last.Repeated = 0
 			again = append(again, r)
 		}
 	}
-	clear(a.refused[len(again):])
-	a.refused = again
+	clear(a.series[len(again):])
+	a.series = again
 	if a.timer = nil; len(again) > 0 && !a.closed {
 		a.timer = time.AfterFunc(sumInterval, a.sum)
 	}

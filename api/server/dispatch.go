@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // ServeHTTP answers one request, if its sender may send it.
@@ -99,7 +100,7 @@ func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc
 	return func(c echo.Context) error {
 		started := time.Now()
 		s.metrics.inFlight.Inc()
-		defer s.finish(c, m, started)
+		defer s.finish(c, m, s.trace(c, m), started)
 		c.Response().Header()[headerCacheControl] = valueNoStore // default, which handlers may replace
 		if err := handle(c); err != nil {
 			s.fail(c, err)
@@ -108,17 +109,42 @@ func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc
 	}
 }
 
-// finish records the metrics of a request and recovers from a panic of its handler.
-func (s *Server) finish(c echo.Context, m *routeMetrics, started time.Time) {
+// trace counts a request for its client, and puts the result into its context. It returns nil for the routes of operators.
+func (s *Server) trace(c echo.Context, m *routeMetrics) *traffic.Request {
+	if !m.traced {
+		return nil
+	}
+	r := c.Request()
+	both := &struct { // one allocation
+		traced traffic.Request
+		http   http.Request
+	}{traced: traffic.Request{Context: r.Context(), Board: s.traffic, Sender: senderAt(r.RemoteAddr, senderOf(r))}}
+	both.http = *r.WithContext(&both.traced)
+	c.SetRequest(&both.http)
+	both.traced.Count()
+	return &both.traced
+}
+
+// finish records the metrics of a request, logs it if it was slow, and recovers from a panic of its handler.
+func (s *Server) finish(c echo.Context, m *routeMetrics, traced *traffic.Request, started time.Time) {
 	reason := recover()
 	if err, _ := reason.(error); reason != nil && !errors.Is(err, http.ErrAbortHandler) {
 		reason = s.failPanic(c, reason)
 	}
 	s.metrics.inFlight.Dec()
 	status := c.Response().Status
-	m.observe(s.countedStatus(c, m, status), time.Since(started))
+	s.observe(c, m, traced, status, time.Since(started))
 	s.audit(c, m, status)
 	if reason != nil {
 		panic(reason)
+	}
+}
+
+// observe records the metrics of a request, or of a transaction in a batch, and logs it if it was slow.
+func (s *Server) observe(c echo.Context, m *routeMetrics, traced *traffic.Request, status int, took time.Duration) {
+	counted := s.countedStatus(c, m, status)
+	m.observe(counted, took)
+	if isSlow(traced, took) {
+		s.slowLog.add(traced, s.action(c, m), counted, took)
 	}
 }

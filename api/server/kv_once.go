@@ -7,6 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -60,7 +61,7 @@ func (h *keyHandler) writeOnce(c echo.Context, same *command.Command, op command
 		If: conditionsOf(op.Key, &same.Cond), Then: []command.TxnOp{{Kind: command.OpStat, Key: op.Key}, op}, Timeout: timeout,
 		IdempotencyKey: hashIdempotencyKey(principal(c.Request()), key, command.Append(nil, same)),
 	}
-	ctx, cancel := context.WithTimeout(h.ctx, timeout+responseGrace)
+	ctx, cancel := context.WithTimeout(traffic.Of(c.Request().Context()).Attach(h.ctx), timeout+responseGrace)
 	defer cancel()
 	h.cfg.extendWriteDeadline(c, timeout+responseGrace)
 	out, err := h.txns.Transact(ctx, req)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -74,6 +75,7 @@ func (h *lockHandler) acquireLock(c echo.Context) error {
 	defer cancel()
 	defer context.AfterFunc(h.waitCtx, cancel)()
 	if req.Wait > 0 {
+		traffic.Of(ctx).Waited(traffic.ByDesign)
 		defer h.access.whileValid(h.access.credential(r), cancel)()
 	}
 	lock, err := h.acquire(ctx, c, name, req)

@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -72,7 +73,8 @@ func lockKey(c echo.Context, name []byte, req *api.LockRequest) (*command.Idempo
 // storeToken stores the token of a lock that was acquired under an idempotency key. It releases the lock only if no request with the key
 // can get it any more.
 func (h *lockHandler) storeToken(c echo.Context, lock *api.Lock, key *command.IdempotencyKey) (api.Lock, error) {
-	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.RequestTimeout+responseGrace) // also if the client has disconnected: it may come back
+	// The transaction continues if the client disconnects, because the client may repeat its request.
+	ctx, cancel := context.WithTimeout(traffic.Of(c.Request().Context()).Attach(h.ctx), h.cfg.RequestTimeout+responseGrace)
 	defer cancel()
 	out, err := h.txns.Transact(ctx, tokenRequest(lock, key, h.cfg.RequestTimeout))
 	switch {

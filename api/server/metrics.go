@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +46,7 @@ func newMetrics(f promauto.Factory) *metrics {
 		background: newBackgroundGate(),
 	}
 	m.unrouted = m.route("any", "none")
+	m.unrouted.traced = true // a flood of refused requests is work too
 	return m
 }
 
@@ -57,6 +59,7 @@ type routeMetrics struct {
 	all           *metrics
 	method, route string
 	admin         bool              // a change that only administrators may make
+	traced        bool              // its requests count for their clients, and may be slow
 	recorder      *history.Recorder // nil if requests of this route do not count as load
 	timed         bool              // their latencies do count
 	byStatus      [maxStatus]atomic.Pointer[statusMetrics]
@@ -90,8 +93,8 @@ func (m *routeMetrics) observe(status int, took time.Duration) {
 // loadOf returns the metrics of a route. Requests for keys, transactions and locks also count in the history of monitor, unless that is nil.
 func (m *metrics) loadOf(method string, r *route, monitor Monitor) *routeMetrics {
 	load := m.route(method, r.path)
-	load.admin = isWrite(method) && r.right == rightAdmin
-	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && r.path != api.PathBatch { // a batch counts its operations
+	load.admin, load.traced = isWrite(method) && r.right == rightAdmin, r.right == rightKeys
+	if monitor != nil && r.right == rightKeys && r.path != api.PathWatch && !strings.HasPrefix(r.path, api.PathBatch) { // a batch counts its operations
 		load.recorder, load.timed = monitor.Recorder(), r.path == keyPath || r.path == api.PathTxn
 	}
 	return load

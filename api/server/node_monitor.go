@@ -74,6 +74,10 @@ func (n node) Hot(ctx context.Context, mayRead func(key []byte) bool) (api.Hot, 
 		}),
 		Transactions: convert(h.Transactions, func(t *monitor.OpenTxn) api.OpenTxn { return n.openTxn(t, mayRead) }),
 		Keys:         []api.ContendedKey{},
+		SilentNodes:  h.Silent,
+	}
+	if h.Clients != nil {
+		out.Clients = convert(h.Clients, func(c *monitor.ClientLoad) api.ClientLoad { return api.ClientLoad(*c) })
 	}
 	for _, k := range h.Keys {
 		if mayRead(k.Key) {

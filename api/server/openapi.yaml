@@ -353,6 +353,52 @@ paths:
         "500": {$ref: "#/components/responses/InternalWrite"}
         "503": {$ref: "#/components/responses/UnavailableWrite"}
 
+  /v1/batch/txn:
+    post:
+      operationId: runTxnBatch
+      tags: [transactions]
+      summary: Run many independent transactions
+      description: |
+        Carries up to 256 requests to `POST /v1/txn` in a body of up to 1 MiB. They run concurrently, in no order. Each has its own
+        rights, timeout, idempotency key and outcome, and continues if the client disconnects.
+
+        An invalid transaction fails alone, unless it is not valid JSON. After any status but 200 and 500 nothing has happened. A node
+        that lacks the memory for the batch answers 503 at once. The header `Idempotency-Key` is refused with 400.
+      parameters:
+        - name: Priority
+          in: header
+          description: As for `POST /v1/txn`. It applies to each transaction.
+          schema: {type: string, example: u=7}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/TxnBatch"}
+            example:
+              txns:
+                - {txn: {then: [{op: add, key: a, by: 1}]}, idempotency_key: visit-9}
+                - {txn: {then: [{op: get, key: b}]}}
+      responses:
+        "200":
+          description: |
+            A line for each transaction, sent when its result is known. It has the `index` in `txns`, and the `status` and `body` that
+            the single request would have got. `replayed` stands for the header `Idempotency-Replayed`, and `retry_after` for
+            `Retry-After`. The last line is `{"end":true,"count":N}`. The outcome of a transaction without a line is unknown.
+          content:
+            application/x-ndjson:
+              schema: {type: string}
+              example: |
+                {"index":1,"status":200,"body":{"txn":"04g2o0r1c6tq3v5h8k9n","committed":true,"branch":"then","results":[{"key":"b","exists":false}],"protocol":"1pc","partitions":[88],"attempts":1}}
+                {"index":0,"status":200,"replayed":true,"body":{"txn":"04g2o0r1c6tq3v5h8k9m","committed":true,"branch":"then","results":[{"key":"a","value":"1","version":4}],"protocol":"1pc","partitions":[12],"attempts":1}}
+                {"end":true,"count":2}
+        "400": {$ref: "#/components/responses/InvalidWrite"}
+        "401": {$ref: "#/components/responses/UnauthorizedWrite"}
+        "403": {$ref: "#/components/responses/ForbiddenWrite"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLargeWrite"}
+        "500": {$ref: "#/components/responses/InternalWrite"}
+        "503": {$ref: "#/components/responses/UnavailableWrite"}
+
   /v1/txn:
     post:
       operationId: runTxn
@@ -1016,6 +1062,8 @@ paths:
                 locks:
                   - {name: nightly, owner: worker-7, ttl_ms: 21000, waiting: 2}
                 transactions: []
+                clients:
+                  - {name: crawler, share: 0.82, requests_per_second: 40, keys_per_second: 40000, bytes_per_second: 880000}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1463,6 +1511,12 @@ paths:
               properties:
                 lag_ms: {type: integer, minimum: 0, description: Since the last moment that the archive can restore.}
                 max_lag_ms: {type: integer, minimum: 1}
+                problem:
+                  type: string
+                  maxLength: 256
+                  description: >-
+                    What keeps failing, in printable characters. Health shows it as `archive_failing` until a report has none. It needs
+                    feature level 13.
             example: {lag_ms: 1200, max_lag_ms: 60000}
       responses:
         "204": {description: The report is stored.}
@@ -2622,8 +2676,8 @@ components:
                 type: string
                 description: >-
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
-                  damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions,
-                  metadata_behind, archive_behind; later versions may have more.
+                  damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
+                  cpu_throttled, metadata_behind, archive_failing, archive_behind; later versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}
@@ -2706,7 +2760,7 @@ components:
               key: {type: string}
               key_b64: {type: string, contentEncoding: base64}
               requests_per_second: {type: number, description: "In the last 10 seconds, estimated from one request in 16. 0 if there were few."}
-              conflicts_per_minute: {type: number, description: "Writes and transactions that waited for a transaction with the key, or were refused because of it."}
+              conflicts_per_minute: {type: number, description: "Requests that waited for a transaction with the key or for their turn on it, or were refused because of it."}
               wait_p99_ms: {type: number, description: Of these.}
         locks:
           type: array
@@ -2730,6 +2784,22 @@ components:
               waits_for: {type: string, description: The key or the lock for which it waits. Missing if it waits for none or the caller may not read it.}
               waits_for_b64: {type: string, contentEncoding: base64}
               blocked_by: {type: string, description: The transaction that holds it.}
+        clients:
+          type: array
+          description: "The 20 that cause the most work on all nodes, over HTTP and the Redis port, the busiest first. Missing below feature level 13."
+          items:
+            type: object
+            properties:
+              name: {type: string, description: "Of its token, else its IP address. With the cluster's secret, `operator@` and the address."}
+              share:
+                type: number
+                description: >-
+                  Its part of the work of all clients, from 0 to 1. Work is an estimate of CPU time from requests, keys, bytes and
+                  the instructions of scripts.
+              requests_per_second: {type: number, description: "Each Redis command is one, and so is a batch."}
+              keys_per_second: {type: number, description: "That were read, listed or written."}
+              bytes_per_second: {type: number, description: Of these keys and their values.}
+        silent_nodes: {type: array, items: {type: string}, description: "Members that did not answer. Their clients and keys are missing."}
     Replication:
       type: object
       required: [replicas]
@@ -2863,6 +2933,27 @@ components:
       properties:
         ops: {type: array, maxItems: 1024, items: {$ref: "#/components/schemas/BatchOp"}}
         timeout: {type: string, description: "Time limit of each operation: a Go duration, 1ms to 60s. The default is that of single requests."}
+    TxnBatch:
+      type: object
+      required: [txns]
+      additionalProperties: false
+      properties:
+        txns:
+          type: array
+          maxItems: 256
+          items:
+            type: object
+            required: [txn]
+            additionalProperties: false
+            properties:
+              txn: {$ref: "#/components/schemas/Txn"}
+              idempotency_key:
+                type: string
+                minLength: 1
+                maxLength: 256
+                description: |
+                  As the header `Idempotency-Key`, but only printable ASCII without a space at either end. The key is bound to the bytes
+                  of `txn`, from its first brace to its last. A single request with exactly that body is the same request.
     BatchOp:
       type: object
       required: [op]

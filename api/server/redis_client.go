@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis/session"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/internal/mixedtls"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // redisClient gives a connection to the Redis port the access control, the limits and the audit log of HTTP.
@@ -22,6 +23,10 @@ type redisClient struct {
 	open    *conns.Open
 	addr    string
 	end     func() // has the connection close at the end of a pipeline
+
+	request *traffic.Request // of the commands that are being executed
+	starved time.Duration    // how long their arguments have waited for memory
+	logged  bool             // one of them was slow
 
 	credential string
 	sender     *api.Token       // nil without a valid credential, and without access control
@@ -73,6 +78,7 @@ func (c *redisClient) Login(ctx context.Context, password string) error {
 	if err == nil {
 		c.credential, c.sender, c.checked = password, sender, now
 		c.watchCredential()
+		c.Begin(ctx, c.starved) // so that the login counts for its token
 	}
 	return err
 }
@@ -148,14 +154,36 @@ func (c *redisClient) Prefixes() (read, write []string) {
 	return c.sender.Read, c.sender.Write
 }
 
+// leastStarved tells a wait for the memory of arguments from the time that it takes to get free memory on a busy machine.
+const leastStarved = 50 * time.Millisecond
+
+func (c *redisClient) Begin(ctx context.Context, starved time.Duration) context.Context {
+	c.request = &traffic.Request{Context: ctx, Board: c.server.traffic, Sender: senderAt(c.addr, c.sender)}
+	c.starved, c.logged = starved, false
+	if starved >= leastStarved {
+		c.request.Waited(traffic.Memory)
+	}
+	return c.request
+}
+
 func (c *redisClient) Finished(r session.Report) {
 	c.open.Answered()
 	status, result := redisStatus(&r)
 	c.metrics.observe(&r, status)
+	c.trace(&r, status)
 	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)
 	}
 	if log := &c.server.auditLog; log.out != nil && (r.Audited || isRefusal(status)) {
 		log.add(c.addr, c.sender, auditEntry{Action: "REDIS " + strings.ToUpper(r.Command), Status: status, Result: string(result)})
+	}
+}
+
+// trace counts a command for its client, and logs it if it was slow. The commands of a pipeline that share a commit get one line.
+func (c *redisClient) trace(r *session.Report, status int) {
+	c.request.Count()
+	if took := c.starved + r.Took; isSlow(c.request, took) && !c.logged {
+		c.logged = true
+		c.server.slowLog.add(c.request, "REDIS "+strings.ToUpper(r.Command), status, took)
 	}
 }

@@ -101,15 +101,20 @@ func (s *Server) problem(r *http.Request, err error, write bool) *api.Problem {
 // failPanic responds to a request whose handler panicked with reason. It returns the value to panic with again if the
 // response has begun, else nil.
 func (s *Server) failPanic(c echo.Context, reason any) any {
-	r := c.Request()
-	s.cfg.Logger.Error("handler panicked", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
-		slog.String("reason", redact(fmt.Sprint(reason))), slog.String("stack", string(debug.Stack())))
-	s.metrics.panics.Inc()
+	p := s.panicProblem(c.Request(), reason)
 	if c.Response().Committed {
 		return http.ErrAbortHandler
 	}
-	writeProblem(c, api.NewProblem(api.ErrInternal, isWrite(r.Method)))
+	writeProblem(c, p)
 	return nil
+}
+
+// panicProblem logs and counts a panic, and returns its problem document. Call it from the deferred function, for the stack.
+func (s *Server) panicProblem(r *http.Request, reason any) *api.Problem {
+	s.cfg.Logger.Error("handler panicked", slog.String("method", r.Method), slog.String("path", redact(r.URL.EscapedPath())),
+		slog.String("reason", redact(fmt.Sprint(reason))), slog.String("stack", string(debug.Stack())))
+	s.metrics.panics.Inc()
+	return api.NewProblem(api.ErrInternal, isWrite(r.Method))
 }
 
 func writeProblem(c echo.Context, p *api.Problem) {
@@ -118,8 +123,7 @@ func writeProblem(c echo.Context, p *api.Problem) {
 	}
 	p.Where, p.Detail = redact(p.Where), redact(p.Detail)
 	h := c.Response().Header()
-	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests || p.Code == api.CodeIdempotencyInFlight ||
-		p.Code == api.CodeUnknownOutcome && p.Retryable {
+	if asksForPause(p) {
 		h[api.HeaderRetryAfter] = valueRetryAfter
 	}
 	if p.Version != nil && *p.Version != 0 {
@@ -127,6 +131,12 @@ func writeProblem(c echo.Context, p *api.Problem) {
 	}
 	h[headerCacheControl] = valueNoStore // the handler may have set another value
 	_ = writeBody(c, p.Status, valueProblem, append(mustJSON(p), '\n'))
+}
+
+// asksForPause reports whether the response with p has Retry-After.
+func asksForPause(p *api.Problem) bool {
+	return p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests || p.Code == api.CodeIdempotencyInFlight ||
+		p.Code == api.CodeUnknownOutcome && p.Retryable
 }
 
 // mustJSON encodes a value that has only strings, numbers and times.

@@ -86,6 +86,8 @@ func rightsOfKeys() []rightsRow {
 		batch(writers, put),
 		batch(writers, `{"op":"delete","key":"a/1"}`),
 		batch(readWrite, `{"op":"delete","key":"a/1","if_version":1}`),
+		{may: readers, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + get + `]}`}).body},
+		{may: writers, operation: "POST /v1/batch/txn", body: txnBatchOf([]string{`{"then":[` + put + `]}`}).body},
 		txn(readers, `"then":[`+get+`]`),
 		txn(writers, `"then":[`+put+`]`),
 		txn(writers, `"then":[{"op":"delete","key":"a/1"}]`),
@@ -138,7 +140,8 @@ func TestEveryRouteNeedsItsRight(t *testing.T) {
 			found = true
 			for token := range strings.FieldsSeq(anyToken) {
 				w := do(t, s, row.call(method, token))
-				refused := w.Code == http.StatusForbidden || strings.HasPrefix(w.Body.String(), `{"results":[{"status":403,`)
+				refused := w.Code == http.StatusForbidden || strings.HasPrefix(w.Body.String(), `{"results":[{"status":403,`) ||
+					strings.HasPrefix(w.Body.String(), `{"index":0,"status":403,`)
 				if w.Code == http.StatusUnauthorized || refused == slices.Contains(strings.Fields(row.may), token) {
 					t.Errorf("%s, %+v with the token %q: status %d %.200s", method, row, token, w.Code, w.Body)
 				}

@@ -38,6 +38,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
 	return []route{
 		{"POST", api.PathBatch, rightKeys, s.newBatchHandler(f).batch},
+		{"POST", api.PathTxnBatch, rightKeys, s.newTxnBatchHandler(f, txns).batch},
 		{"GET HEAD", keyPath, rightKeys, keys.get},
 		{"PUT", keyPath, rightKeys, keys.put},
 		{"DELETE", keyPath, rightKeys, keys.remove},

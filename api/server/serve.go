@@ -105,6 +105,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.redis.Close()
 	}
 	s.auditLog.close()
+	s.slowLog.endPeriod()
 	return err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/redis"
 	"github.com/ringkv/ringkv/api/server/http1"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Server serves the HTTP API of a node. Create it with New. Serve and Shutdown run it on a listener; tests can call
@@ -37,6 +38,8 @@ type Server struct {
 	origins   *origins
 	bodies    *bodies
 	auditLog  auditLog
+	slowLog   slowLog
+	traffic   *traffic.Board // nil if the Store is no node
 	metrics   *metrics
 	clusterID atomic.Pointer[[]string] // see clusterHeader
 
@@ -72,6 +75,10 @@ func New(cfg Config, store Store, options ...Option) (*Server, error) {
 	s := &Server{
 		cfg: &cfg, store: store, guesses: newGuesses(), origins: origins, bodies: &bodies{cfg: &cfg, memory: memory, turns: newTurns()},
 		auditLog: auditLog{out: cfg.AuditLog}, echo: echo.New(), paths: make(map[string]string), redisIdle: redisIdle,
+	}
+	s.slowLog.log = cfg.Logger
+	if n, ok := store.(trafficSource); ok {
+		s.traffic = n.Traffic()
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)

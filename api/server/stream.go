@@ -12,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // maxSnapshotStreams limits the streams that keep views open: the engines of all nodes cannot reclaim what those show. Config.WriteTimeout
@@ -30,6 +31,7 @@ func (h *listHandler) stream(c echo.Context, l *listing) error {
 		l.views = new(cluster.SnapshotStream)
 		defer l.views.Close()
 	}
+	traffic.Of(c.Request().Context()).Waited(traffic.ByDesign)
 	_, long := h.access.beginLong(c) // a page has its own time limit
 	return long.end(h.streamPages(c, l, long))
 }

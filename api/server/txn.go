@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -55,22 +56,42 @@ func (h *txnHandler) transact(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	if isBackground(c.Request().Header) {
+	bodyMemory, background := ctx.Claim.Bytes(), isBackground(c.Request().Header)
+	h.cfg.extendWriteDeadline(c, longestRun(req, background))
+	out, err := h.run(ctx, traffic.Of(c.Request().Context()), req, background)
+	markReplayed(c, out != nil && out.Replayed)
+	if err != nil {
+		return err
+	}
+	return h.answerTxn(c, out, &ctx.Claim, bodyMemory)
+}
+
+// longestRun returns how long run takes at most.
+func longestRun(req *txn.Request, background bool) time.Duration {
+	if background {
+		return 2*req.Timeout + responseGrace
+	}
+	return req.Timeout + responseGrace
+}
+
+// run runs a transaction with the memory of ctx, which it gives a deadline. The error is that for the client. A transaction whose
+// conditions have failed has an outcome too.
+func (h *txnHandler) run(ctx *budget.Context, traced *traffic.Request, req *txn.Request, background bool) (*txn.Outcome, error) {
+	if background {
+		traced.Waited(traffic.ByDesign)
 		wait, ended := context.WithTimeout(h.ctx, req.Timeout)
 		leave, err := h.background.enter(wait)
 		ended()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		defer leave()
 	}
 	// The context does not depend on the request's, so the transaction continues if the client disconnects.
 	started := time.Now()
-	limited, done := context.WithTimeout(h.ctx, req.Timeout+responseGrace)
+	limited, done := context.WithTimeout(traced.Attach(h.ctx), req.Timeout+responseGrace)
 	defer done()
 	ctx.Context = limited
-	bodyMemory := ctx.Claim.Bytes()
-	h.cfg.extendWriteDeadline(c, req.Timeout+responseGrace)
 	out, err := h.txns.Transact(ctx, req)
 	if err == nil && out.Decision == command.DecideNothing {
 		err = failedError(out, req)
@@ -87,11 +108,7 @@ func (h *txnHandler) transact(c echo.Context) error {
 		}
 	}
 	h.metrics.observe(req, out, err, time.Since(started))
-	markReplayed(c, out != nil && out.Replayed)
-	if err != nil {
-		return err
-	}
-	return h.answerTxn(c, out, &ctx.Claim, bodyMemory)
+	return out, err
 }
 
 // answerTxn sends the result of a committed transaction, whether it fits into memory or not.
@@ -128,11 +145,8 @@ var errNoTransactor = detailed{api.ErrNotReady, "this node does not run transact
 // of a form.
 func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request, error) {
 	r := c.Request()
-	if err := noQuery(r); err != nil {
+	if err := h.checkRequest(r); err != nil {
 		return nil, err
-	}
-	if h.txns == nil {
-		return nil, errNoTransactor
 	}
 	key, err := idempotencyKey(r.Header)
 	if err != nil {
@@ -142,6 +156,22 @@ func (h *txnHandler) readTxn(c echo.Context, claim *budget.Claim) (*txn.Request,
 	if err != nil {
 		return nil, err
 	}
+	return h.decode(r, body, key)
+}
+
+// checkRequest makes the checks that need no body.
+func (h *txnHandler) checkRequest(r *http.Request) error {
+	if err := noQuery(r); err != nil {
+		return err
+	}
+	if h.txns == nil {
+		return errNoTransactor
+	}
+	return nil
+}
+
+// decode validates a transaction, and the rights of the sender of r to it. key is its idempotency key, "" for none.
+func (h *txnHandler) decode(r *http.Request, body []byte, key string) (*txn.Request, error) {
 	wire, err := api.DecodeTxn(body, h.cfg.MaxValueBytes)
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Watches watches keys. Its methods must be safe for concurrent use.
@@ -80,6 +81,8 @@ func (h *watchHandler) watch(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	traced := traffic.Of(c.Request().Context())
+	traced.Waited(traffic.ByDesign)
 	w, fill, err := h.beginWatch(c.Request(), &q)
 	if errors.Is(err, errBadWatchCursor) {
 		err = q.badCursor()
@@ -93,7 +96,7 @@ func (h *watchHandler) watch(c echo.Context) error {
 		return err
 	}
 	if fill != nil {
-		conn.state = &initialState{conn: conn, watch: fill, prefix: q.Prefix, exact: q.Exact}
+		conn.state = &initialState{conn: conn, watch: fill, traced: traced, prefix: q.Prefix, exact: q.Exact}
 	}
 	go h.streamWatch(conn, h.access.credential(c.Request()))
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // initialState sends the state with which a watch begins (watch.Copy). None of its events has an id: a client that resumed there would
@@ -17,6 +18,7 @@ import (
 type initialState struct {
 	conn   *watchConn
 	watch  FillingWatch
+	traced *traffic.Request // counts the pages for the client
 	prefix []byte
 	exact  bool // prefix is a single key
 
@@ -81,7 +83,7 @@ func (s *initialState) Apply(e *watch.Event) error {
 // ListNext implements watch.Copy. A page takes memory as that of a listing does, and a slow client loses it in the same way.
 func (s *initialState) ListNext(ctx context.Context) (more bool, err error) {
 	h := s.conn.h
-	memory := budget.NewContext(ctx, h.bodies.memory.Clients)
+	memory := budget.NewContext(s.traced.Attach(ctx), h.bodies.memory.Clients)
 	defer memory.Claim.Release()
 	if err := s.flush(""); err != nil {
 		return false, err

@@ -325,7 +325,12 @@ func (s *scene) hotSpots() object {
 		partitions[id]["bytes"] = size
 	}
 	return object{
-		"partitions":   partitions,
+		"partitions": partitions,
+		"clients": []api.ClientLoad{
+			{Name: "shop", Share: 0.61, RequestsPerSecond: 12_400, KeysPerSecond: 14_900, BytesPerSecond: 5.1e6},
+			{Name: "crawler", Share: 0.38, RequestsPerSecond: 84, KeysPerSecond: 84_000, BytesPerSecond: 2.2e6},
+			{Name: "operator@2001:db8:85a3::8a2e:370:7334", Share: 0.01, RequestsPerSecond: 0.4, KeysPerSecond: 0.4, BytesPerSecond: 90},
+		},
 		"keys":         []object{{"key": "acct/fees", "conflicts_per_minute": 212, "wait_p99_ms": 48}, {"key": "seq/invoice", "conflicts_per_minute": 74, "wait_p99_ms": 21}, {"key": "stock/sku-8841", "requests_per_second": 5904, "conflicts_per_minute": 31, "wait_p99_ms": 9}, {"key_b64": "/wABY2FjaGU=", "requests_per_second": 310}},
 		"locks":        []object{{"name": "ledger-close", "owner": "worker-7", "ttl_ms": 21_000, "waiting": 6}, {"name": "payout/2026-12-20", "owner": "pay-2", "ttl_ms": 8000, "waiting": 1}, {"name": "nightly-report", "owner": "cron-1", "ttl_ms": 3_240_000, "waiting": 0}},
 		"transactions": []object{{"id": "0c81r2f7k3m9p1t5", "age_ms": 4200, "waits_for": "acct/fees"}, {"id": "0c81qvk3b8d2f6h0", "age_ms": 1600, "waits_for": "acct/fees", "blocked_by": "0c81r2f7k3m9p1t5"}},

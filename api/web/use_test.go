@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -30,6 +31,7 @@ func TestUse(t *testing.T) {
 		{"totals", "ok", "now", totals},
 		{"long keys keep their ends", "ok", "now", longKeys},
 		{"markup stays text", "ok", "keys", markupStaysText},
+		{"names in hot spots stay text", "ok", "now", hotNamesStayText},
 		{"bytes that are no text", "ok", "keys?key=photo", noText},
 		{"remove a node", "ok", `ring?plan=[{"do":"remove","name":"n3"}]`, removeNode},
 		{"drain a node from a step", "big", "now", drainFromStep},
@@ -186,6 +188,31 @@ func markupStaysText(t *testing.T, _ *mock, tab *browser.Tab) {
 	tab.Until("key and value", fmt.Sprintf(`document.querySelector("h1")?.innerText === %q && document.querySelector(".code")?.innerText.trim() === %[1]q`, markup))
 	if browser.Eval[bool](tab, `"pwned" in window || !!document.querySelector("main img")`) {
 		t.Error("the page took a key or a value for HTML")
+	}
+}
+
+func hotNamesStayText(t *testing.T, m *mock, tab *browser.Tab) {
+	const name = markup + "\x1b[2J\u202e"
+	m.set(func(m *mock) {
+		m.scene.hot = object{
+			"partitions": m.scene.hot["partitions"], "keys": []object{{"key": name, "conflicts_per_minute": 1}}, "silent_nodes": []string{markup},
+			"clients": []api.ClientLoad{{Name: name, Share: 0.9, KeysPerSecond: 50_000}, {Name: "shop", Share: 0.1}},
+		}
+		for _, p := range m.scene.hot["partitions"].([]object) {
+			p["requests_per_second"] = 10
+		}
+	})
+	browser.Eval[string](tab, `location.hash = "#hot"`)
+	tab.Do(chromedp.Reload())
+	const shown = markup + `\u{1b}[2J\u{202e}`
+	tab.UntilText("of the work: " + shown)
+	tab.UntilText("do not answer: " + markup)
+	got := browser.Eval[[]string](tab, `[...document.querySelectorAll("td .long")].map(e => e.textContent)`)
+	if want := []string{shown, "shop", shown}; !slices.Equal(got, want) {
+		t.Errorf("the tables have %q, want %q", got, want)
+	}
+	if browser.Eval[bool](tab, `"pwned" in window || !!document.querySelector("main img")`) {
+		t.Error("the page took a name for HTML")
 	}
 }
 

@@ -143,6 +143,10 @@ const faults = `(() => {
 		if (a.contains(b) || b.contains(a)) continue;
 		if (as.some(p => bs.some(q => Math.min(p.right, q.right) - Math.max(p.left, q.left) > 2 && Math.min(p.bottom, q.bottom) - Math.max(p.top, q.top) > 5))) out.push("over each other: " + say(a) + " | " + say(b));
 	}
+	const columns = row => [...row.cells].reduce((n, c) => n + (c.checkVisibility() ? c.colSpan : 0), 0);
+	for (const head of scope.querySelectorAll(".matrix thead tr")) for (const row of head.closest("table").rows) {
+		if (columns(head) && columns(row) !== columns(head)) out.push("not the columns of its heading: " + say(row));
+	}
 	return out.slice(0, 10);
 })()`
 

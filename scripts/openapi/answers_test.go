@@ -54,6 +54,8 @@ var exchanges = []exchange{
 	{operation: "POST /v1/batch", body: `{"ops":[{"op":"get","key":"d"}]}`, header: "Accept: application/x-ndjson", status: 200},
 	{operation: "POST /v1/batch", body: `{"ops":[{"op":"add","key":"d"}]}`, status: 400},
 	{operation: "POST /v1/batch", body: `{"ops":[{"op":"get","key":"` + strings.Repeat("k", 2000) + `"}]}`, status: 413},
+	{operation: "POST /v1/batch/txn", body: `{"txns":[{"txn":{"then":[{"op":"get","key":"d"}]},"idempotency_key":"2"}]}`, status: 200},
+	{operation: "POST /v1/batch/txn", body: `{"txns":[{}]}`, status: 400},
 
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"me","ttl":"1h"}`, status: 201},
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"you"}`, status: 423},

@@ -133,7 +133,9 @@ func (c *conn) execute() {
 		c.session.Halt(errEnding)
 	}
 	c.out.expect()
-	c.in.drop(c.session.Execute(c.ctx, c.in.arrived))
+	ctx := c.client.Begin(c.ctx, c.in.starved)
+	c.in.starved = 0
+	c.in.drop(c.session.Execute(ctx, c.in.arrived))
 	if c.session.Halted() && c.port.unready.Load() {
 		c.end()
 	}

@@ -41,7 +41,8 @@ type input struct {
 
 	arrived []resp.Command // read and not executed
 	room    [4]resp.Command
-	memory  int64 // of arrived
+	memory  int64         // of arrived
+	starved time.Duration // spent in take since the last command was executed
 	hasRead bool
 	broken  error // a resp.ErrProtocol that follows arrived
 
@@ -148,6 +149,9 @@ func (in *input) drop(n int) {
 
 // take waits for the memory of an argument.
 func (in *input) take(n int64) error {
+	if in.ctx.Claim.Bytes()+n > budget.Small { // others never wait
+		defer func(began time.Time) { in.starved += time.Since(began) }(time.Now())
+	}
 	return keyspace.AwaitMemory(in.ctx, n, keyspace.Timeout/2)
 }
 

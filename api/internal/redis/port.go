@@ -42,6 +42,8 @@ type Config struct {
 // Client is a connection as the node knows it.
 type Client interface {
 	session.Client
+	// Begin returns the context for the next call of Session.Execute, whose arguments have waited so long for their memory.
+	Begin(ctx context.Context, starved time.Duration) context.Context
 	// LacksCredential reports whether the connection needs a credential and has no valid one.
 	LacksCredential() bool
 	// IsStranger reports whether it needs one and has never had one. After its token has ended, a connection keeps the limits of a

@@ -31,6 +31,8 @@ type place struct {
 	queues []*keyQueue
 	taken  bool          // the round of another task has it, and may change it
 	wake   chan struct{} // gets a token when it has the turn, or is given back
+
+	queuedAt string // the key of its longest queue when it last had to wait; only join sets it
 }
 
 func (t *task) isFirst() bool {
@@ -64,7 +66,7 @@ func (q *keyQueues) join(t *task) bool {
 	if t.isFirst() {
 		return true
 	}
-	t.wake = make(chan struct{}, 1)
+	t.wake, t.queuedAt = make(chan struct{}, 1), t.longestQueue().key
 	return false
 }
 

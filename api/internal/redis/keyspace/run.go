@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // Job is a command, a transaction or a script that computes from what it reads.
@@ -78,7 +80,9 @@ func (db *DB) Run(ctx context.Context, jobs ...Job) []Result {
 	for {
 		if !db.join(t, updates) {
 			db.bottlenecks.mark(db.hot.noteWait(t.turns)...)
+			began := time.Now()
 			db.queues.await(t, before)
+			traffic.Of(ctx).Queued([]byte(t.queuedAt), time.Since(began))
 		}
 		if t.results != nil {
 			return t.results

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/internal/redis/resp"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/traffic"
 )
 
 // The bounds of a script.
@@ -134,6 +135,7 @@ type Call = func(args [][]byte) (resp.Value, error)
 func (s *Script) Run(ctx context.Context, keys, args [][]byte, call Call) (reply resp.Value, err error) {
 	r := newRun(ctx, call)
 	defer func() {
+		traffic.Of(ctx).Computed(r.instructions)
 		if r.refusal != nil {
 			_ = recover() // of run.end
 			err = r.refusal

@@ -21,6 +21,7 @@ function draw() {
   const loads = data.partitions.map(p => p.requests_per_second), sizes = data.partitions.map(p => p.bytes), mean = list => list.reduce((a, x) => a + x, 0) / (list.length || 1);
   return [
     sayPlain(...sentence(data, mean(loads))),
+    data.clients && h('div', { class: 'clients' }, clients(data.clients, data.silent_nodes)),
     h('div', { class: 'head' }, h('h2', {}, 'Partitions'), h('span', { class: 'muted' }, `Requests/s upwards, data downwards. Average ${num(mean(loads), mean(loads) < 10 ? 1 : 0)}/s and ${bytes(mean(sizes))}.`)),
     h('div', { class: 'scroll', tabindex: 0, role: 'group', 'aria-label': 'Partitions', mounted: showPeak }, chart(data.partitions, feeds.ring.data, nodesOf(feeds.cluster.data))),
     h('div', { class: 'three' }, busyKeys(data.keys || []), locks(data.locks || []), transactions(data.transactions || [])),
@@ -32,7 +33,7 @@ const chart = memo(unrolled);
 // showPeak scrolls to the busiest partition where the chart is wider than the window.
 const showPeak = box => setTimeout(() => { box.scrollLeft = (box.querySelector('.peak')?.getBBox().x || 0) - box.clientWidth / 2; }, 0);
 
-function sentence({ partitions, keys, transactions }, mean) {
+function sentence({ partitions, keys, transactions, clients }, mean) {
   const total = mean * partitions.length, share = x => `${num((100 * x.requests_per_second) / total)}\u00a0%`, stands = x => x?.requests_per_second > Math.max(100, total / 10);
   const busiest = list => list.reduce((a, b) => (b.requests_per_second || 0) > (a?.requests_per_second || 0) ? b : a, null);
   const old = transactions?.find(t => t.age_ms > 10_000), key = busiest(keys || []), partition = busiest(partitions), contended = keys?.[0];
@@ -40,8 +41,14 @@ function sentence({ partitions, keys, transactions }, mean) {
   if (stands(key)) return [`One key gets ${share(key)} of all requests: ${keyText(key)}.`, 'Reads that tolerate slightly old values can use all replicas, with consistency=stale.'];
   if (stands(partition) && partitions.length > 10) return [`Partition ${num(partition.id)} gets ${share(partition)} of all requests.`, 'Spread its keys, or let reads that tolerate slightly old values use all replicas, with consistency=stale.'];
   if (contended?.conflicts_per_minute >= 10) return [`Transactions wait for each other at ${keyText(contended)}.`, COUNTERS];
+  if (isNoisy(clients)) return [`One client causes ${percent(clients[0].share)} of the work: ${clientText(clients[0])}.`, 'If other programs are slow, look at this one first.'];
   return ['No hot spots.', 'The load is spread evenly, and nothing is stuck.'];
 }
+
+// isNoisy reports whether the first of several clients does most of a load that is worth a look.
+const isNoisy = list => list?.length > 1 && list[0].share > 2 / 3 && Math.max(list[0].requests_per_second, list[0].keys_per_second) > 1000;
+const percent = share => `${num(100 * share)}\u00a0%`;
+const clientText = c => keyText({ key: c.name });
 
 const COUNTERS = 'If it is a counter, change it with the operation “add”, without reading it first.';
 
@@ -59,10 +66,18 @@ const table = (heads, rows, none) => rows.length ? h('div', { class: 'sideways' 
 
 const figure = (x, unit = '') => h('td', { class: `num ${x ? '' : 'muted'}` }, x ? num(x) + unit : '–');
 
+const SHOWN_CLIENTS = 5;
+const rate = x => h('td', { class: 'num' }, num(x, x < 10 ? 1 : 0));
+
+// clients lists who causes the most work, over HTTP and the Redis port.
+const clients = (list, silent) => panel('Clients', table(['Client', 'Work', 'Requests/s', 'Keys/s', 'Data/s'], list.slice(0, SHOWN_CLIENTS).map(c => h('tr', { key: c.name },
+  h('td', {}, long(clientText(c))), h('td', { class: 'num' }, percent(c.share)), rate(c.requests_per_second), rate(c.keys_per_second), h('td', { class: 'num' }, bytes(c.bytes_per_second)))),
+'None has sent requests in the last 10 s.'), silent && h('p', { class: 'muted' }, `Not included, because they do not answer: ${silent.join(', ')}.`));
+
 // busyKeys lists keys that many requests want, or that transactions wait for.
 const busyKeys = keys => panel('Keys', table(['Key', 'Requests/s', 'Conflicts/min', 'Wait p99'], keys.map(k => h('tr', { key: keyText(k) },
   h('td', {}, h('a', { class: 'mono long', href: link('keys', { key: keyOf(k) }), title: keyText(k) }, halves(keyText(k)))), figure(k.requests_per_second), figure(k.conflicts_per_minute), figure(k.wait_p99_ms, ' ms'))),
-'None stands out.'), keys.some(k => k.conflicts_per_minute) && h('p', { class: 'muted' }, 'Conflicts: requests that met a transaction on the same key.'));
+'None stands out.'), keys.some(k => k.conflicts_per_minute) && h('p', { class: 'muted' }, 'Conflicts: requests that met a transaction on the same key, or waited for their turn.'));
 
 const locks = list => panel('Locks', table(['Lock', 'Holder', 'Ends in', 'Waiting'], list.map(l => h('tr', { key: keyText(l) },
   h('td', {}, long(keyText(l))), h('td', {}, h('span', { class: 'long', title: l.owner }, halves(l.owner || ''))), h('td', { class: 'num' }, span(l.ttl_ms / 1000)),
