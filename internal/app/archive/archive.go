@@ -20,7 +20,7 @@ import (
 )
 
 // Target stores files. Names are relative, with slashes. Its methods are called concurrently. An error that no retry mends is
-// fs.ErrPermission or fs.ErrInvalid.
+// fs.ErrPermission or fs.ErrInvalid. A full target returns syscall.ENOSPC or syscall.EDQUOT.
 type Target interface {
 	// Put stores what r yields up to io.EOF. The file gets its name only when it is durable, and never if r fails. estimate is about
 	// how many bytes it will have at most.
@@ -29,8 +29,9 @@ type Target interface {
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// GetFrom is Get without the bytes before offset, which is above 0 and below the file's size.
 	GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error)
-	// List calls found for every file, in any order.
-	List(ctx context.Context, found func(name string, size int64)) error
+	// List calls found for every file in a folder, in any order. The folder "" is the top. Its listing also has the other folders,
+	// whose names end with a slash.
+	List(ctx context.Context, folder string, found func(name string, size int64)) error
 	// Delete deletes a file, if it exists.
 	Delete(ctx context.Context, name string) error
 	// String names the target in messages.
@@ -90,7 +91,11 @@ type Archive struct {
 
 // Open opens an archive. key is nil if it is not encrypted. Errors: ErrNoArchive, ErrBadLabel, ErrWrongKey.
 func Open(ctx context.Context, t Target, key *Key) (*Archive, error) {
-	a, err := openLocked(ctx, t)
+	return open(ctx, t, key, readCatalog)
+}
+
+func open(ctx context.Context, t Target, key *Key, read catalogReader) (*Archive, error) {
+	a, err := openLocked(ctx, t, read)
 	if err != nil {
 		return nil, err
 	}
@@ -102,19 +107,19 @@ func Open(ctx context.Context, t Target, key *Key) (*Archive, error) {
 
 // List returns what the names of an archive's files show. It needs no key.
 func List(ctx context.Context, t Target) (*Catalog, error) {
-	a, err := openLocked(ctx, t)
+	a, err := openLocked(ctx, t, readCatalog)
 	if err != nil {
 		return nil, err
 	}
 	return a.Catalog, nil
 }
 
-func openLocked(ctx context.Context, t Target) (*Archive, error) {
+func openLocked(ctx context.Context, t Target, read catalogReader) (*Archive, error) {
 	l, missing := readLabel(ctx, t)
 	if missing != nil && !errors.Is(missing, ErrNoArchive) {
 		return nil, missing
 	}
-	c, err := readCatalog(ctx, t)
+	c, err := read(ctx, t)
 	switch {
 	case err != nil:
 		return nil, err
@@ -124,7 +129,7 @@ func openLocked(ctx context.Context, t Target) (*Archive, error) {
 		l, err = readLabel(ctx, t) // an archiver may have begun since
 	}
 	if errors.Is(err, ErrNoArchive) {
-		err = fmt.Errorf("%w: %v has %d files of an archive without it. Put a copy back, or write it again as docs/archive.md says", ErrBadLabel, t, len(c.files))
+		err = fmt.Errorf("%w: %v has files of an archive without it. Put a copy back, or write it again as docs/archive.md says", ErrBadLabel, t)
 	}
 	if err != nil {
 		return nil, err

@@ -2,12 +2,9 @@ package archive
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math"
-	"path"
 	"regexp"
-	"slices"
 	"sort"
 	"strconv"
 	"time"
@@ -80,36 +77,6 @@ type link struct {
 }
 
 const none = -1
-
-func readCatalog(ctx context.Context, t Target) (*Catalog, error) {
-	c := new(Catalog)
-	err := t.List(ctx, func(name string, size int64) {
-		if f, ok := parseName(name); ok {
-			f.Size = size
-			c.files = append(c.files, f)
-		} else if r, ok := parseLagRecord(name); ok {
-			c.lags = append(c.lags, r)
-		} else if name == endedName {
-			c.Ended = true
-		} else if ext := path.Ext(name); ext == ".backup" || ext == ".changes" {
-			c.Ignored = append(c.Ignored, name)
-		}
-	})
-	if err == nil && c.Ended {
-		c.lastNumber, err = readLastNumber(ctx, t)
-	}
-	if err != nil {
-		return nil, asTargetError(err)
-	}
-	slices.Sort(c.Ignored)
-	slices.SortFunc(c.lags, func(a, b lagRecord) int { return cmp.Or(compareCuts(a.from, b.from), cmp.Compare(a.maxLag, b.maxLag)) })
-	slices.SortFunc(c.files, func(a, b File) int { // a full backup has the lowest After
-		return cmp.Or(compareCuts(a, b), cmp.Compare(a.After, b.After), cmp.Compare(a.Name, b.Name))
-	})
-	c.linkChains()
-	c.linkSpans()
-	return c, nil
-}
 
 // linkChains finds the shortest chain of each file. A file applies to any state with a number from its After to its Number.
 func (c *Catalog) linkChains() {
@@ -192,18 +159,4 @@ func (c *Catalog) Totals() (t Totals) {
 		}
 	}
 	return t
-}
-
-// expired returns the files before the newest full backup that is older than keep. Age is the sum of the steps between files, each of at
-// most maxStep. So neither a jump of the clock nor a time without an archiver ages the archive. Steps back count against it: the files of
-// two archivers alternate between their clocks.
-func (c *Catalog) expired(keep, maxStep time.Duration) []File {
-	var age time.Duration
-	for i := len(c.files) - 1; i > 0; i-- {
-		if c.files[i].Full && age >= keep {
-			return c.files[:i]
-		}
-		age += min(max(c.files[i].Time.Sub(c.files[i-1].Time), -maxStep), maxStep)
-	}
-	return nil
 }

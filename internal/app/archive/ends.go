@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"regexp"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // endBytes is more than manifestEnd matches, and less than any complete file has.
@@ -43,16 +46,28 @@ func (a *Archive) checkEnd(ctx context.Context, f File) error {
 	} else if a.cipher != nil {
 		return nil
 	}
-	in, err := a.target.GetFrom(ctx, f.Name, f.Size-endBytes)
+	for {
+		end, err := readEnd(ctx, a.target, f, endBytes)
+		switch {
+		case err == nil && !manifestEnd.Match(end):
+			return errNoEnd
+		case err == nil, isDamage(err), errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
+			return err
+		case !routine.Sleep(ctx, time.Minute): // an outage of the target says nothing about the file
+			return ctx.Err()
+		}
+	}
+}
+
+// readEnd returns the last n bytes of a file.
+func readEnd(ctx context.Context, t Target, f File, n int64) ([]byte, error) {
+	in, err := openAt(ctx, t, f.Name, max(f.Size-n, 0))
 	if err != nil {
-		return err
+		return nil, targetError{err}
 	}
 	defer in.Close()
-	end, err := io.ReadAll(io.LimitReader(in, endBytes))
-	if err == nil && !manifestEnd.Match(end) {
-		return errNoEnd
-	}
-	return err
+	end, err := io.ReadAll(io.LimitReader(in, n))
+	return end, asTargetError(err)
 }
 
 // replaceBase makes a full backup due, and reports no moment until that is stored.

@@ -237,8 +237,11 @@ func TestAnotherHistory(t *testing.T) {
 						t.Errorf("the archive has ended: %v", ended)
 					}
 					delete(w.target.files, "ended.json")
-					if !maps.EqualFunc(before, w.target.copy().files, slices.Equal) || len(w.cluster.reports) != reports {
-						t.Errorf("the archiver has written or reported: %v", w.target.names(""))
+					if !maps.EqualFunc(before, w.target.copy().files, slices.Equal) {
+						t.Errorf("the archiver has written: %v", w.target.names(""))
+					}
+					if since := w.cluster.reports[reports:]; len(since) != 1 || !strings.Contains(since[0].problem, "has ended") || since[0].lag < w.MaxLag {
+						t.Errorf("the archiver must report its end, and no moment: %v", since)
 					}
 				})
 			})

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -18,7 +15,8 @@ const (
 	minChanged = 64 << 20
 	// maxBroken streams of changes in a row bring a full backup, in case something is wrong with those changes.
 	maxBroken = 3
-	deleters  = 8 // files that are deleted at a time
+	// longestRest limits the pause after failed full backups that the newest moments do not need.
+	longestRest = time.Hour
 )
 
 // fullBackup is one that is being stored.
@@ -46,7 +44,19 @@ func (w *writer) needsFull() bool {
 	if w.running != nil || now.Before(w.fullRetry) {
 		return false
 	}
-	return w.since == nil || !now.Before(w.fullDue) || w.changed > max(w.base.Size, minChanged) || w.broken >= maxBroken
+	if w.since == nil || w.provisional || w.broken >= maxBroken { // there is no new moment without it
+		return true
+	}
+	return !now.Before(w.fullRest) && (!now.Before(w.fullDue) || w.changed > max(w.base.Size, minChanged))
+}
+
+// noteOverdue covers full backups that never end, as when the archiver is killed during each.
+func (w *writer) noteOverdue() {
+	problem := ""
+	if !w.fullDue.IsZero() && time.Since(w.fullDue)-w.MaxLag > w.FullEvery {
+		problem = problemTexts[overdue]
+	}
+	w.reporter.setProblem(overdue, problem)
 }
 
 // beginFull waits for the header of a full backup. Changes go on while the rest is stored.
@@ -86,7 +96,8 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 		}
 		return r.err
 	}
-	w.fullErrors.note(ctx, nil)
+	w.outcome(ctx, backingUp, &w.fullErrors, nil)
+	w.fullRest = time.Time{}
 	w.Logger.Info("full backup stored", "file", full.Name, "bytes", r.size, "took", took.Round(time.Millisecond))
 	w.base, w.baseSeen, w.stored = full.File, time.Now(), true
 	w.base.Size, w.changed, w.fullDue = r.size, w.changed-full.changedBefore, full.arrived.Add(w.FullEvery)
@@ -98,6 +109,7 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 		last = w.since
 	}
 	w.provisional, w.broken = false, 0
+	w.noteOverdue()
 	w.reporter.restorable(last.arrived)
 	routine.Signal(w.prune)
 	return nil
@@ -106,45 +118,12 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 // fullFailed sets the time of the next attempt. backOff says that this one has cost the cluster a cut. If the target or the cut has failed,
 // the cluster also rests as long as it has worked in vain.
 func (w *writer) fullFailed(ctx context.Context, err error, took time.Duration, backOff bool) {
-	w.fullErrors.note(ctx, err)
+	w.outcome(ctx, backingUp, &w.fullErrors, err)
+	w.fullRest = time.Now().Add(min(w.fullErrors.lasted()/4, longestRest))
 	if w.fullRetry = time.Now(); backOff {
 		w.fullRetry = w.fullRetry.Add(w.fullErrors.pause(w.Interval))
 	}
 	if isTargetError(err) || errors.Is(err, api.ErrUnavailable) {
 		w.fullRetry = w.fullRetry.Add(took)
 	}
-}
-
-// pruneOnRequest deletes old files after each full backup.
-func (w *writer) pruneOnRequest(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.prune:
-		}
-		if deleted, err := prune(ctx, w.Target, &w.Settings); err != nil && ctx.Err() == nil {
-			w.Logger.Warn("old files were not deleted; the next attempt follows the next full backup", "error", err)
-		} else if err == nil && deleted > 0 {
-			w.Logger.Info("old files deleted", "files", deleted)
-		}
-	}
-}
-
-// prune deletes the expired files. It begins with the newest, so that an interruption leaves a shorter span and not files without a base.
-func prune(ctx context.Context, t Target, s *Settings) (deleted int, err error) {
-	c, err := readCatalog(ctx, t)
-	if err != nil {
-		return 0, err
-	}
-	expired := c.expired(s.Keep, s.MaxLag)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(deleters)
-	for _, f := range slices.Backward(expired) {
-		if ctx.Err() != nil {
-			break
-		}
-		g.Go(func() error { return t.Delete(ctx, f.Name) })
-	}
-	return len(expired), g.Wait()
 }

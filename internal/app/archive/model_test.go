@@ -64,15 +64,17 @@ type cluster struct {
 
 	fullRequests int
 
-	tooOld   bool          // a trimmed log gives 410, not a whole partition
-	refusal  error         // of every request
-	breaks   map[bool]int  // streams that end early: of full backups, of changes
-	fullTime time.Duration // between the header of a full backup and its end
+	tooOld     bool          // a trimmed log gives 410, not a whole partition
+	refusal    error         // of every request
+	noProblems error         // of a report with a problem, from older nodes
+	breaks     map[bool]int  // streams that end early: of full backups, of changes
+	fullTime   time.Duration // between the header of a full backup and its end
 }
 
 type report struct {
-	at  time.Time
-	lag time.Duration
+	at          time.Time
+	lag, maxLag time.Duration
+	problem     string
 }
 
 func newCluster(id string) *cluster {
@@ -299,15 +301,19 @@ func (b *slowBody) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-func (c *cluster) ReportArchive(_ context.Context, _ string, lag, _ time.Duration) error {
+func (c *cluster) ReportArchiveProblem(_ context.Context, _ string, lag, maxLag time.Duration, problem string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refusal != nil {
 		return c.refusal
 	}
-	c.reports = append(c.reports, report{time.Now(), lag})
+	if problem != "" && c.noProblems != nil {
+		return c.noProblems
+	}
+	r := report{time.Now(), lag, maxLag, problem}
+	c.reports = append(c.reports, r)
 	if c.onReport != nil {
-		c.onReport(report{time.Now(), lag})
+		c.onReport(r)
 	}
 	return nil
 }
@@ -321,6 +327,16 @@ func (c *cluster) lag() time.Duration {
 	}
 	last := c.reports[len(c.reports)-1]
 	return last.lag + time.Since(last.at)
+}
+
+// problem is what health would show.
+func (c *cluster) problem() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.reports) == 0 {
+		return ""
+	}
+	return c.reports[len(c.reports)-1].problem
 }
 
 // readBackup reads a backup as a restore does. It refuses a key that comes twice.

@@ -68,11 +68,8 @@ func (s storedReader) Read(p []byte) (int, error) {
 
 // read calls fn with a reader of f. Its errors are a *FileError, those of fn too.
 func (a *Archive) read(ctx context.Context, f File, progress Progress, fn func(*reader) error) error {
-	in, err := a.target.Get(ctx, f.Name)
-	if err != nil {
-		return &FileError{f.Name, targetError{err}}
-	}
-	defer in.Close()
+	in := &download{ctx: ctx, target: a.target, file: f}
+	defer in.close()
 	return a.readFrom(storedReader{in, ctx.Err, progress}, f, fn)
 }
 

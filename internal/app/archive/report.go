@@ -1,24 +1,30 @@
 package archive
 
 import (
+	"cmp"
 	"context"
-	"log/slog"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-const reportTime = 15 * time.Second
+const (
+	reportTime     = 15 * time.Second
+	lastReportTime = 5 * time.Second // it delays the exit
+)
 
-// reporter tells the cluster how old the archive's last moment is. The cluster lets that lag grow by itself, so an archiver that has died or
-// hangs needs to say nothing. A report does not delay the files.
+// reporter tells the cluster how old the archive's last moment is, and what keeps failing. The cluster lets that lag grow by itself, so an
+// archiver that has died or hangs needs to say nothing. A report does not delay the files.
 type reporter struct {
 	cfg  *Config
 	wake chan struct{}
 
-	mu     sync.Mutex // guards moment
-	moment time.Time  // the last that can be restored; without one, since when there should be one
+	mu       sync.Mutex    // guards the fields below
+	moment   time.Time     // the last that can be restored; without one, since when there should be one
+	problems [tasks]string // "" for a task that works
 }
 
 func newReporter(cfg *Config) *reporter {
@@ -42,10 +48,17 @@ func (r *reporter) behindSince(moment time.Time) {
 	r.moment = moment
 }
 
-func (r *reporter) lag() time.Duration {
+// setProblem changes the next report. One follows at least every half --max-lag, unless the lag is within that limit.
+func (r *reporter) setProblem(t task, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return max(time.Since(r.moment), 0)
+	r.problems[t] = text
+}
+
+func (r *reporter) state() (lag time.Duration, problem string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return max(time.Since(r.moment), 0), cmp.Or(r.problems[:]...)
 }
 
 func (r *reporter) run(ctx context.Context) {
@@ -60,40 +73,31 @@ func (r *reporter) run(ctx context.Context) {
 			return
 		case <-r.wake:
 		case <-time.After(pause):
-			if failures.count == 0 && r.lag() <= r.cfg.MaxLag {
+			if lag, _ := r.state(); failures.count == 0 && lag <= r.cfg.MaxLag {
 				continue
 			}
 		}
 		limit, cancel := context.WithTimeout(ctx, reportTime)
-		failures.note(ctx, r.cfg.Cluster.ReportArchive(limit, r.cfg.Name, r.lag(), r.cfg.MaxLag))
+		lag, problem := r.state()
+		failures.note(ctx, r.send(limit, lag, problem))
 		cancel()
 	}
 }
 
-// failureLog logs the first of a series of failures, then one each minute, and the end.
-type failureLog struct {
-	log               *slog.Logger
-	failed, recovered string
-	count             int // in a row
-	logged            time.Time
+// reportEnd is called after run. Without it, a cluster that has never had a report would not know that it lacks its archive.
+// The lag is at least --max-lag: an archiver that could not read the target knows none, and each restart would reset it.
+func (r *reporter) reportEnd(ctx context.Context, cause error) {
+	ctx, cancel := context.WithTimeout(ctx, lastReportTime)
+	defer cancel()
+	lag, _ := r.state()
+	_ = r.send(ctx, max(lag, r.cfg.MaxLag), problemTexts[running]+because(cause)) // the exit's own message matters more
 }
 
-func (f *failureLog) note(ctx context.Context, err error) {
-	switch {
-	case ctx.Err() != nil:
-	case err != nil:
-		if f.count++; f.count == 1 || time.Since(f.logged) >= time.Minute {
-			f.log.Warn(f.failed, "error", err, "attempts", f.count)
-			f.logged = time.Now()
-		}
-	case f.count > 0:
-		f.log.Info(f.recovered, "failed_attempts", f.count)
-		f.count = 0
+// send reports to the cluster. One below feature.ArchiveProblems refuses a problem, so it gets a limit that makes it warn of the lag.
+func (r *reporter) send(ctx context.Context, lag time.Duration, problem string) error {
+	err := r.cfg.Cluster.ReportArchiveProblem(ctx, r.cfg.Name, lag, r.cfg.MaxLag, problem)
+	if problem != "" && (errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrUpgradePending)) {
+		return r.cfg.Cluster.ReportArchiveProblem(ctx, r.cfg.Name, lag, time.Millisecond, "")
 	}
-}
-
-// pause returns the time before the next attempt. It doubles with each failure, from first up to 30 s.
-func (f *failureLog) pause(first time.Duration) time.Duration {
-	const most = 30 * time.Second
-	return min(min(first, most)<<min(max(f.count-1, 0), 16), most)
+	return err
 }

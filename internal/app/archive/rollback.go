@@ -45,9 +45,9 @@ type rollbackError struct{ error }
 
 func (e rollbackError) Unwrap() error { return e.error }
 
-func endedError(t Target) error {
-	return fmt.Errorf("%v has ended, as its %s records: %w", t, endedName, ErrOtherCluster)
-}
+var errEnded = fmt.Errorf("has ended, as its %s records: %w", endedName, ErrOtherCluster)
+
+func endedError(t Target) error { return fmt.Errorf("%v %w", t, errEnded) }
 
 // readLastNumber returns the LastNumber of ended.json, 0 if that is damaged. Damage there must not prevent a restore.
 func readLastNumber(ctx context.Context, t Target) (uint64, error) {
@@ -129,6 +129,7 @@ func (w *writer) explainRefusal(ctx context.Context, refusal error) error {
 // endArchive stores ended.json, and repeats that until ctx ends. If the archiver exited without it, a restart would forget the rollback.
 func (w *writer) endArchive(ctx context.Context, cause error) {
 	w.Logger.Error("the cluster's history has gone back, so the archive ends", "error", cause)
+	w.reporter.setProblem(running, problemTexts[running]+because(cause))
 	r := endRecord{Time: w.Now().UTC(), Cause: cause.Error()}
 	r.LastNumber = max(w.base.Number, 1) // this writer's files precede the end, also if the clock went back with the cluster
 	if w.since != nil {
@@ -153,7 +154,7 @@ func (w *writer) endArchive(ctx context.Context, cause error) {
 // storeEnd lists the target first, because another archiver may have stored newer files, or the end. A file with a later time than the
 // end does not count: its archiver has missed the rollback.
 func storeEnd(ctx context.Context, t Target, r endRecord) error {
-	c, err := List(ctx, t)
+	c, err := openLocked(ctx, t, recentFiles(r.Time))
 	if err != nil || c.Ended {
 		return err
 	}

@@ -16,24 +16,34 @@ import (
 type archiver struct {
 	Config
 	reporter *reporter
+	refusals refusals
 	stored   bool   // a file was stored, so the credentials and the target are no typing error
 	label    *label // nil until the target has one
 }
 
 // Run keeps an archive up to date until ctx ends, and then returns nil. It repeats whatever fails, unless no repetition can succeed:
-// ErrOtherCluster, ErrWrongKey, ErrBadLabel, ErrForeignFile, or rights that are missing from the start.
+// ErrOtherCluster, ErrWrongKey, ErrBadLabel, ErrForeignFile, rights that are missing from the start, or credentials that stay refused.
+// It reports such an end to the cluster.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Check(); err != nil {
 		return err
 	}
 	a := &archiver{Config: cfg}
 	a.reporter = newReporter(&a.Config)
+	err := a.run(ctx)
+	if err != nil {
+		a.reporter.reportEnd(ctx, err)
+	}
+	return err
+}
+
+func (a *archiver) run(ctx context.Context) error {
 	defer routine.Start(ctx, a.reporter.run)()
 	failures := failureLog{log: a.Logger, failed: "archive cannot be opened", recovered: "archive opened"}
 	for {
 		w, err := a.resume(ctx)
 		if err == nil {
-			failures.note(ctx, nil)
+			a.outcome(ctx, storing, &failures, nil)
 			err = w.run(ctx)
 		}
 		if errors.As(err, new(rollbackError)) {
@@ -42,7 +52,7 @@ func Run(ctx context.Context, cfg Config) error {
 		if ctx.Err() == nil && a.isFinal(err) {
 			return err
 		}
-		failures.note(ctx, err)
+		a.outcome(ctx, storing, &failures, err)
 		if !routine.Sleep(ctx, failures.pause(a.Interval)) {
 			return nil
 		}
@@ -59,16 +69,16 @@ func (a *archiver) isFinal(err error) bool {
 		}
 		return false
 	}
-	if is(ErrOtherCluster, ErrWrongKey, ErrForeignFile) {
+	if is(ErrOtherCluster, ErrWrongKey, ErrForeignFile, errRefused) {
 		return true
 	}
 	return !a.stored && (is(ErrBadLabel, api.ErrUnauthorized, api.ErrForbidden) || isTargetError(err) && is(fs.ErrPermission, fs.ErrInvalid))
 }
 
-// resume lists the target, and returns a writer that continues at the last file that can be restored.
+// resume lists the newest folders, and returns a writer that continues at the last file that can be restored.
 func (a *archiver) resume(ctx context.Context) (*writer, error) {
 	w := newWriter(a)
-	found, err := Open(ctx, a.Target, a.Key)
+	found, err := open(ctx, a.Target, a.Key, recentFiles(a.Now()))
 	switch {
 	case errors.Is(err, ErrNoArchive) && a.label == nil:
 		a.Logger.Info("archive begins", "target", a.Target.String())

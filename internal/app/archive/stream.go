@@ -118,12 +118,19 @@ func (s *stream) Read(p []byte) (int, error) {
 	if s.fill(1); s.broken() != nil || s.verified.Len() == 0 {
 		return 0, s.err
 	}
-	n, err := s.verified.Read(p)
-	s.Size += int64(n)
-	return n, err
+	return s.verified.Read(p)
 }
 
-// store writes the rest of a stream to the target.
+// byteCounter is a writer that only counts.
+type byteCounter struct{ n *int64 }
+
+// Write implements io.Writer.
+func (c byteCounter) Write(p []byte) (int, error) {
+	*c.n += int64(len(p))
+	return len(p), nil
+}
+
+// store writes the rest of a stream to the target, and sets its Size.
 func (a *Archive) store(ctx context.Context, s *stream) error {
 	const recordOverhead = 32
 	var estimate int64
@@ -132,7 +139,7 @@ func (a *Archive) store(ctx context.Context, s *stream) error {
 	}
 	stored, err := a.cipher.encrypt(s)
 	if err == nil {
-		err = a.target.Put(ctx, s.Name, stored, estimate)
+		err = a.target.Put(ctx, s.Name, io.TeeReader(stored, byteCounter{&s.Size}), estimate)
 	}
 	switch {
 	case s.broken() != nil:

@@ -2,6 +2,7 @@ package archive_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -34,8 +35,9 @@ type memory struct {
 	files       map[string][]byte
 	full        error            // of every Put
 	unreachable error            // of every call
+	locked      error            // of every Delete
 	unreadable  map[string]error // of every read of a file
-	lists, puts int
+	lists, puts int              // lists counts those of the top
 }
 
 func (m *memory) String() string { return "memory" }
@@ -76,15 +78,23 @@ func (m *memory) GetFrom(_ context.Context, name string, offset int64) (io.ReadC
 	if err := m.unreadable[name]; err != nil {
 		return io.NopCloser(iotest.ErrReader(err)), nil
 	}
-	return io.NopCloser(bytes.NewReader(content[offset:])), nil
+	return io.NopCloser(bytes.NewReader(content[min(offset, int64(len(content))):])), nil
 }
 
-func (m *memory) List(_ context.Context, found func(string, int64)) error {
+func (m *memory) List(_ context.Context, folder string, found func(string, int64)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lists++
+	if folder == "" {
+		m.lists++
+	}
+	folders := map[string]bool{}
 	for name, content := range m.files {
-		found(name, int64(len(content)))
+		if in := name[:strings.Index(name, "/")+1]; in == folder {
+			found(name, int64(len(content)))
+		} else if folder == "" && !folders[in] {
+			folders[in] = true
+			found(in, 0)
+		}
 	}
 	return m.unreachable
 }
@@ -92,10 +102,11 @@ func (m *memory) List(_ context.Context, found func(string, int64)) error {
 func (m *memory) Delete(_ context.Context, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.unreachable == nil {
+	err := cmp.Or(m.unreachable, m.locked)
+	if err == nil {
 		delete(m.files, name)
 	}
-	return m.unreachable
+	return err
 }
 
 // names returns the files whose names end in a suffix, in the order of their numbers.

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/position"
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // errVanished ends a writer whose files are gone. The next one lists the target.
@@ -27,6 +28,8 @@ type writer struct {
 	resumed []File             // from the last full backup to the file at which the writer began
 	workers sync.WaitGroup
 	prune   chan struct{}
+	checked bool // a header has shown that the cluster continues the archive
+	intact  bool // resumed has passed its check
 
 	recordedLag time.Duration // the --max-lag that the target states for new files
 
@@ -45,7 +48,10 @@ type writer struct {
 	running    *fullBackup // nil if none
 	fullDue    time.Time
 	fullRetry  time.Time // no attempt before it
+	fullRest   time.Time // nor before this, while the changes give new moments
 	fullErrors failureLog
+
+	pruneErrors failureLog // of the goroutine that prunes
 }
 
 func newWriter(a *archiver) *writer {
@@ -53,6 +59,7 @@ func newWriter(a *archiver) *writer {
 		archiver: a, prune: make(chan struct{}, 1), baseSeen: time.Now(),
 		changeErrors: failureLog{log: a.Logger, failed: "changes were not archived", recovered: "changes are archived again"},
 		fullErrors:   failureLog{log: a.Logger, failed: "full backup failed", recovered: "full backup succeeded again"},
+		pruneErrors:  failureLog{log: a.Logger, failed: "old files were not deleted", recovered: "old files are deleted again"},
 	}
 }
 
@@ -62,10 +69,11 @@ func (w *writer) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w.workers.Go(func() { w.pruneOnRequest(ctx) })
-	checked := make(chan error, 1)
-	if archive := w.archive; len(w.resumed) > 0 { // in a bucket this may take minutes, so the changes do not wait for it
-		w.workers.Go(func() { checked <- archive.checkEnds(ctx, w.resumed) })
+	checked, resumedBase := make(chan error, 1), w.base.Name
+	if archive, files := w.archive, w.resumed; len(files) > 0 { // in a bucket this may take minutes, so the changes do not wait for it
+		w.workers.Go(func() { checked <- archive.checkEnds(ctx, files) })
 	}
+	w.resumed = nil
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -76,9 +84,11 @@ func (w *writer) run(ctx context.Context) error {
 		case result := <-w.running.result():
 			err = w.endFull(ctx, result)
 		case bad := <-checked:
-			if bad != nil && ctx.Err() == nil && w.base.Name == w.resumed[0].Name { // after a new full backup, no moment needs the file
+			if bad != nil && ctx.Err() == nil && w.base.Name == resumedBase { // after a new full backup, no moment needs the file
 				w.replaceBase(bad)
 			}
+			w.intact = bad == nil
+			w.pruneAtStart()
 		case <-next.C:
 			began, pause := time.Now(), w.Interval
 			if err = w.turn(ctx); isTargetError(err) { // each attempt costs the cluster a cut, of ever more changes
@@ -95,12 +105,13 @@ func (w *writer) run(ctx context.Context) error {
 // turn takes the changes, and begins a full backup if one is needed. It returns a final error, or that of the changes.
 func (w *writer) turn(ctx context.Context) error {
 	var failed error
+	w.noteOverdue()
 	if w.since != nil {
 		failed = w.takeChanges(ctx)
 		if w.isFinal(failed) || errors.Is(failed, errVanished) {
 			return failed
 		}
-		w.changeErrors.note(ctx, failed)
+		w.outcome(ctx, storing, &w.changeErrors, failed)
 	}
 	// While a leader is missing, a request for a full backup would hold the writers of all other partitions again and again.
 	if began := time.Now(); w.needsFull() && !errors.Is(failed, api.ErrUnavailable) {
@@ -113,14 +124,14 @@ func (w *writer) turn(ctx context.Context) error {
 	return failed
 }
 
-// checkBase looks now and then whether the last full backup is still there. Without it no later file is a moment.
+// checkBase looks now and then whether the last full backup is still there, up to its last byte. Without it no later file is a moment.
 func (w *writer) checkBase(ctx context.Context) error {
 	if w.base.Name == "" || w.provisional || time.Since(w.baseSeen) < w.MaxLag/2 {
 		return nil
 	}
-	_, err := readFile(ctx, w.Target, w.base.Name, 1)
+	end, err := readEnd(ctx, w.Target, w.base, 1)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist), err == nil && len(end) == 0 && w.base.Size > 0:
 		return fmt.Errorf("%w: %s", errVanished, w.base.Name)
 	case err == nil:
 		w.baseSeen = time.Now()
@@ -131,7 +142,7 @@ func (w *writer) checkBase(ctx context.Context) error {
 // open sends a request for a file, and checks that its cut continues the archive.
 func (w *writer) open(ctx context.Context, request func(context.Context) (io.ReadCloser, error)) (*stream, error) {
 	s, err := openStream(ctx, w.Now, request)
-	if errors.Is(err, api.ErrOtherHistory) {
+	if err = w.refusals.note(err); errors.Is(err, api.ErrOtherHistory) {
 		return nil, w.explainRefusal(ctx, err)
 	} else if err != nil {
 		return nil, err
@@ -146,8 +157,19 @@ func (w *writer) open(ctx context.Context, request func(context.Context) (io.Rea
 		s.close()
 		return nil, err
 	}
-	w.history = s.position
+	if w.history = s.position; !w.checked {
+		w.checked = true
+		w.pruneAtStart()
+	}
 	return s, nil
+}
+
+// pruneAtStart lets a shorter --keep free a full target, which stores no full backup. It waits for both checks of a start: if the last
+// full backup is damaged, an older one may be the only base.
+func (w *writer) pruneAtStart() {
+	if w.checked && w.intact {
+		routine.Signal(w.prune)
+	}
 }
 
 // prepareStore must succeed before a file is stored.

@@ -166,14 +166,21 @@ func (a *archiver) read(opened *archive.Archive, number uint64) (*archive.Moment
 }
 
 func (a *archiver) someNumbers() (numbers []uint64) {
-	err := a.target.List(a.run.ctx, func(name string, _ int64) {
+	folders := []string{""}
+	found := func(name string, _ int64) {
+		if strings.HasSuffix(name, "/") {
+			folders = append(folders, name)
+			return
+		}
 		text, _, _ := strings.Cut(path.Base(name), "-")
 		if n, err := strconv.ParseUint(text, 10, 64); err == nil && !slices.Contains(numbers, n) {
 			numbers = append(numbers, n)
 		}
-	})
-	if err != nil {
-		a.run.Fail("list the archive: %v", err)
+	}
+	for i := 0; i < len(folders); i++ {
+		if err := a.target.List(a.run.ctx, folders[i], found); err != nil {
+			a.run.Fail("list the archive: %v", err)
+		}
 	}
 	a.run.stream(6000).Shuffle(len(numbers), func(i, j int) { numbers[i], numbers[j] = numbers[j], numbers[i] })
 	return numbers[:min(len(numbers), maxMoments)]

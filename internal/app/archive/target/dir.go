@@ -133,18 +133,14 @@ func (d *dir) GetFrom(_ context.Context, name string, offset int64) (io.ReadClos
 	return f, nil
 }
 
-// List implements Target. It enters only subdirectories that begin with a digit, which leaves out lost+found. It follows links.
-func (d *dir) List(ctx context.Context, found func(name string, size int64)) error {
-	return d.list(ctx, "", found)
-}
-
-func (d *dir) list(ctx context.Context, sub string, found func(name string, size int64)) error {
-	entries, err := os.ReadDir(d.path(sub))
+// List implements Target. Its folders are the subdirectories that begin with a digit, which leaves out lost+found. It follows links.
+func (d *dir) List(ctx context.Context, folder string, found func(name string, size int64)) error {
+	entries, err := os.ReadDir(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for i := 0; i < len(entries) && err == nil; i++ {
-		name := path.Join(sub, entries[i].Name())
+		name := folder + entries[i].Name()
 		var info fs.FileInfo
 		switch info, err = os.Stat(d.path(name)); {
 		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
@@ -153,8 +149,8 @@ func (d *dir) list(ctx context.Context, sub string, found func(name string, size
 		case info.Mode().IsRegular() && !strings.HasPrefix(name, partialPrefix):
 			found(name, info.Size())
 			err = ctx.Err()
-		case info.IsDir() && sub == "" && '0' <= name[0] && name[0] <= '9':
-			err = d.list(ctx, name, found)
+		case info.IsDir() && folder == "" && '0' <= name[0] && name[0] <= '9':
+			found(name+"/", 0)
 		}
 	}
 	return err

@@ -17,7 +17,7 @@ type Target interface {
 	Put(ctx context.Context, name string, r io.Reader, estimate int64) error
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error)
-	List(ctx context.Context, found func(name string, size int64)) error
+	List(ctx context.Context, folder string, found func(name string, size int64)) error
 	Delete(ctx context.Context, name string) error
 	String() string
 }

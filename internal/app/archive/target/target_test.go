@@ -60,7 +60,18 @@ func openBucket(t *testing.T, url string, env []string, servers ...string) Targe
 func list(t *testing.T, target Target) map[string]int64 {
 	t.Helper()
 	files := map[string]int64{}
-	must(t, target.List(t.Context(), func(name string, size int64) { files[name] = size }))
+	for folders := []string{""}; len(folders) > 0; folders = folders[1:] {
+		must(t, target.List(t.Context(), folders[0], func(name string, size int64) {
+			if _, twice := files[name]; twice {
+				t.Errorf("%s is listed twice", name)
+			}
+			if strings.HasSuffix(name, "/") {
+				folders = append(folders, name)
+			} else {
+				files[name] = size
+			}
+		}))
+	}
 	return files
 }
 
@@ -204,7 +215,7 @@ func TestSilentServerIsLeft(t *testing.T) {
 		ours, theirs := net.Pipe()
 		defer theirs.Close()
 		go theirs.Read(make([]byte, 1))
-		conn := stallingConn{ours}
+		conn := stallingConn{ours, maxStall}
 		if _, err := conn.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}

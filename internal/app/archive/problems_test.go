@@ -1,0 +1,139 @@
+package archive_test
+
+import (
+	"fmt"
+	"io/fs"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+)
+
+func (w *world) hasProblem(want string) {
+	w.t.Helper()
+	if got := w.cluster.problem(); got != want {
+		w.t.Errorf("health shows the problem %q, want %q\n%s", got, want, &w.log)
+	}
+}
+
+func TestFailingFullBackupsAreReported(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.Interval, w.FullEvery, w.Keep = 10*time.Second, 10*time.Minute, 70*time.Minute
+		w.start()
+		w.cluster.change(func() { w.cluster.breaks[true] = 1 << 30 })
+		w.work(30 * 60) // 30 times --full-every
+		w.hasProblem("full backups fail, because the stream from the node breaks")
+		w.cluster.change(func() {
+			if w.cluster.breaks[true] = 0; w.cluster.fullRequests > 40 {
+				t.Errorf("the cluster has begun %d full backups in vain", w.cluster.fullRequests)
+			}
+		})
+		w.work(6 * 61)
+		w.hasProblem("")
+	})
+}
+
+// The pause after failed full backups must not delay one without which there is no new moment.
+func TestGapEndsThePauseOfFullBackups(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.Interval, w.FullEvery = 30*time.Second, time.Minute
+		w.start()
+		w.cluster.change(func() { w.cluster.breaks[true] = 1 << 30 })
+		w.work(500)
+		w.cluster.change(func() { w.cluster.breaks[true], w.cluster.tooOld = 0, true })
+		w.cluster.put("lost", "by the change log", 0)
+		w.cluster.trim(0, 1, 2, 3)
+		w.work(3)
+		w.isCurrent()
+	})
+}
+
+func TestLastingFailuresOfTheTargetAreReported(t *testing.T) {
+	refused := fmt.Errorf("the key hunter2 is not valid: %w", fs.ErrPermission)
+	for want, fault := range map[string]func(*memory){
+		"no changes are stored, because the target refuses the archiver's credentials or rights":     func(m *memory) { m.unreachable = refused },
+		"no changes are stored, because the target is full":                                          func(m *memory) { m.full = syscall.ENOSPC },
+		"no changes are stored, because the target fails or is out of reach":                         func(m *memory) { m.unreachable = syscall.EHOSTUNREACH },
+		"old files are not deleted, because the target refuses the archiver's credentials or rights": func(m *memory) { m.locked = refused },
+	} {
+		t.Run(want, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.Interval, w.FullEvery, w.Keep = 10*time.Second, 10*time.Minute, 0
+				w.start()
+				w.work(59)
+				w.target.change(func() { fault(w.target) })
+				w.work(5)
+				w.hasProblem("")
+				w.work(15)
+				w.hasProblem(want)
+				w.target.change(func() { w.target.full, w.target.unreachable, w.target.locked = nil, nil, nil })
+				w.work(15)
+				w.hasProblem("")
+				w.hasFulls(1)
+			})
+		})
+	}
+}
+
+func TestFullBackupsThatNeverEndAreReported(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.Interval, w.FullEvery = 10*time.Second, 10*time.Minute
+		w.start()
+		w.cluster.change(func() { w.cluster.fullTime = 4 * time.Minute })
+		for i := range 8 { // the archiver is killed every three minutes
+			if i < 7 {
+				w.hasProblem("")
+			}
+			w.stop()
+			w.start()
+			w.work(18)
+		}
+		w.hasProblem("the last full backup is older than twice --full-every")
+		w.work(7)
+		w.hasProblem("")
+	})
+}
+
+// After a disaster the cluster has had no report, so without this one it would know of no archive.
+func TestEndIsReportedBeforeTheExit(t *testing.T) {
+	for want, fault := range map[string]func(*testing.T, *world){
+		"its target has the archive of another cluster": func(_ *testing.T, w *world) { w.cluster.id = "new" },
+		"needs a new target":                            func(_ *testing.T, w *world) { w.target.files["ended.json"] = nil },
+		"refuses the archiver's credentials":            func(_ *testing.T, w *world) { w.target.unreachable = fs.ErrPermission },
+		"the bucket does not exist":                     func(_ *testing.T, w *world) { w.target.unreachable = fs.ErrInvalid },
+		"--key-file does not fit":                       func(t *testing.T, w *world) { w.key = newKey(t) },
+		"archive.json is missing":                       func(_ *testing.T, w *world) { delete(w.target.files, "archive.json") },
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.start()
+			w.stop()
+			fault(t, w)
+			exit := w.start().exit()
+			if got := w.cluster.problem(); exit == nil || !strings.HasPrefix(got, "the archiver has ended, because") || !strings.Contains(got, want) {
+				t.Errorf("exit %v, problem %q, want %q", exit, got, want)
+			}
+		})
+	}
+}
+
+// Release 0.4.0 refuses a report with a problem as invalid, and newer nodes do until the upgrade is finished.
+func TestOlderClustersWarnOfProblemsToo(t *testing.T) {
+	for _, refusal := range []error{api.ErrInvalid, api.ErrUpgradePending} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.Interval, w.FullEvery, w.cluster.noProblems = 10*time.Second, time.Minute, refusal
+			w.start()
+			for _, breaks := range []int{1 << 30, 0} {
+				w.cluster.change(func() { w.cluster.breaks[true] = breaks })
+				w.work(30)
+				lag := w.cluster.lag()
+				w.cluster.change(func() {
+					if warns := lag > w.cluster.reports[len(w.cluster.reports)-1].maxLag; warns != (breaks > 0) || lag > w.Interval {
+						t.Errorf("%v, %d streams break: lag %v, warning %v", refusal, breaks, lag, warns)
+					}
+				})
+			}
+		})
+	}
+}

@@ -1,0 +1,157 @@
+package archive
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+const (
+	deleters   = 8 // files that are deleted at a time
+	pruneRetry = time.Minute
+	// listingRest times the duration of a listing pass before the next. Under heavy writes a full backup may end every few seconds.
+	listingRest = 20
+)
+
+// pruneOnRequest deletes old files, and repeats that until it succeeds.
+func (w *writer) pruneOnRequest(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.prune:
+		}
+		began := time.Now()
+		stretches, err := readStretches(ctx, w.Target, &w.Settings)
+		rest := listingRest * time.Since(began)
+		if err == nil {
+			err = w.deleteExpired(ctx, stretches)
+		}
+		if w.outcome(ctx, pruning, &w.pruneErrors, err); err != nil {
+			rest = max(rest, pruneRetry)
+			routine.Signal(w.prune)
+		}
+		routine.Sleep(ctx, rest)
+	}
+}
+
+// stretch sums up the files of a folder from a full backup, or the folder's first file, up to the next full backup. So pruning has the
+// names of only one folder in memory.
+type stretch struct {
+	folder      string
+	first, last File
+	length      time.Duration // the sum of the steps from first to last
+	outlasted   bool          // an earlier stretch has a later file, so the next step does not begin at last
+}
+
+// step returns by how much the time between two files ages the archive. It is limited, so that neither a jump of the clock nor a time
+// without an archiver counts. Steps back count against the age: the files of two archivers alternate between their clocks.
+//
+// A step to a full backup may be longer. If the nodes keep losing the changes, nearly all time passes in such steps.
+func (s *Settings) step(from, to *File) time.Duration {
+	most := s.MaxLag
+	if to.Full {
+		most = max(most, s.FullEvery)
+	}
+	return min(max(to.Time.Sub(from.Time), -s.MaxLag), most)
+}
+
+// readStretches lists all folders. The result is in the order of the cluster's history, which after a jump of the clock is not theirs.
+func readStretches(ctx context.Context, t Target, s *Settings) (all []stretch, err error) {
+	_, folders, err := readTop(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range onlyDated(folders) {
+		files, err := readFolder(ctx, t, folder)
+		if err != nil {
+			return nil, err
+		}
+		for i, f := range files {
+			if i == 0 || f.Full {
+				all = append(all, stretch{folder: folder, first: f, last: f})
+				continue
+			}
+			open := &all[len(all)-1]
+			open.length += s.step(&open.last, &f)
+			open.last = f
+		}
+	}
+	slices.SortFunc(all, func(a, b stretch) int { return compareFiles(a.first, b.first) })
+	var newest File
+	for i := range all {
+		if all[i].outlasted = compareFiles(all[i].last, newest) < 0; !all[i].outlasted {
+			newest = all[i].last
+		}
+	}
+	return all, nil
+}
+
+// firstKept returns the stretch that begins with the newest full backup older than --keep, or 0.
+func (s *Settings) firstKept(all []stretch) int {
+	var age time.Duration
+	for i := len(all) - 1; i > 0; i-- {
+		this := &all[i]
+		length := this.length
+		if i+1 < len(all) {
+			length = s.lengthUpTo(this, &all[i+1].first)
+		}
+		if age += length; this.first.Full && age >= s.Keep {
+			return i
+		}
+	}
+	return 0
+}
+
+// lengthUpTo returns by how much a stretch ages the archive, up to the first file of the next. Stretches overlap if two archivers write to
+// different folders, or if the clock was on another day for a while, and that time must not count twice.
+func (s *Settings) lengthUpTo(this *stretch, next *File) time.Duration {
+	length := this.length
+	if !this.outlasted && compareFiles(this.last, *next) < 0 {
+		length += s.step(&this.last, next)
+	}
+	return max(min(length, next.Time.Sub(this.first.Time)), -s.MaxLag)
+}
+
+// deleteExpired begins with the newest file, so that an interruption leaves a shorter span and not files without a base.
+func (w *writer) deleteExpired(ctx context.Context, all []stretch) error {
+	kept, deleted, done := w.firstKept(all), 0, map[string]bool{}
+	for _, expired := range slices.Backward(all[:kept]) {
+		if done[expired.folder] {
+			continue
+		}
+		done[expired.folder] = true
+		files, err := readFolder(ctx, w.Target, expired.folder)
+		if err != nil {
+			return err
+		}
+		n, _ := slices.BinarySearchFunc(files, all[kept].first, compareFiles)
+		if err := deleteFiles(ctx, w.Target, files[:n]); err != nil {
+			return err
+		}
+		deleted += n
+	}
+	if deleted > 0 {
+		w.Logger.Info("old files deleted", "files", deleted)
+	}
+	return nil
+}
+
+func deleteFiles(ctx context.Context, t Target, files []File) error {
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(deleters)
+	for _, f := range slices.Backward(files) {
+		if running.Err() != nil {
+			break
+		}
+		g.Go(func() error { return t.Delete(running, f.Name) })
+	}
+	if err := g.Wait(); err != nil {
+		return targetError{err}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,125 @@
+package target
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// Each test gives the mock what a provider documents or is known for, beyond the rules that the mock always has.
+
+// stores requires that a file of some size is stored, with requests for a number of parts.
+func stores(t *testing.T, m *mock, b Target, size, partRequests int) {
+	t.Helper()
+	clear(m.requests)
+	content := bytes.Repeat([]byte("0123456789"), size/10+1)[:size]
+	must(t, b.Put(t.Context(), "2030-01-31/file", bytes.NewReader(content), 0))
+	if !bytes.Equal(m.objects["shop/2030-01-31/file"], content) || m.requests["part"] != partRequests || len(m.uploads) > 0 {
+		t.Errorf("%d of %d bytes are stored, after the requests %v", len(m.objects["shop/2030-01-31/file"]), size, m.requests)
+	}
+	clear(m.objects)
+}
+
+// refuses requires that an answer to a put is a lasting error of a kind.
+func refuses(t *testing.T, m *mock, b Target, status int, code string, kind error) {
+	t.Helper()
+	m.fail("put", 2, refuse(status, code)) // the library repeats some once
+	if err := b.Put(t.Context(), "refused", strings.NewReader("x"), 0); !errors.Is(err, kind) {
+		t.Errorf("%d %s: %v, want %v", status, code, err, kind)
+	}
+	clear(m.faults)
+}
+
+func TestAmazon(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock, b Target) {
+		m.fail("part", 4, refuse(http.StatusServiceUnavailable, "SlowDown"))
+		m.fail("part", 2, refuse(http.StatusBadRequest, "RequestTimeout"))
+		m.fail("begin", 2, refuse(http.StatusConflict, "OperationAborted"))
+		m.fail("complete", 2, func(w http.ResponseWriter, r *http.Request) { // 200, blanks for minutes, and then an error
+			for range 12 {
+				io.WriteString(w, " ")
+				w.(http.Flusher).Flush()
+				time.Sleep(10 * time.Second)
+			}
+			io.WriteString(w, "<Error><Code>InternalError</Code></Error>")
+		})
+		stores(t, m, b, singlePut, 7)
+
+		refuses(t, m, b, http.StatusBadRequest, "ExpiredToken", fs.ErrPermission)
+		refuses(t, m, b, http.StatusForbidden, "RequestTimeTooSkewed", fs.ErrPermission)
+		refuses(t, m, b, http.StatusMovedPermanently, "PermanentRedirect", fs.ErrInvalid)
+
+		m.objects["shop/"], m.objects["shop/2030-01-31/"] = nil, nil // folders that the console has created
+		if files := list(t, b); len(files) > 0 {
+			t.Errorf("files %v", files)
+		}
+	})
+}
+
+// The library sends no parts to Google's host by itself, so Put must do that from singlePut on.
+func TestGoogle(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock, b Target) {
+		m.deleteMissing = http.StatusNotFound
+		keepsContract(t, b, 1000)
+		stores(t, m, b, singlePut-1, 0)
+
+		m.fail("part", 3, refuse(http.StatusTooManyRequests, "TooManyRequests"))
+		m.fail("part", 3, refuse(http.StatusRequestTimeout, "RequestTimeout"))
+		m.fail("complete", 1<<30, func(w http.ResponseWriter, r *http.Request) { // it may take minutes
+			select {
+			case <-time.After(4 * time.Minute):
+				m.answer(w, r)
+			case <-r.Context().Done():
+			}
+		})
+		stores(t, m, b, singlePut, 7)
+	})
+}
+
+func TestCloudflareR2(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock, b Target) {
+		m.fail("part", 1, refuse(http.StatusBadRequest, "ClientDisconnect"))
+		m.fail("part", 1, refuse(http.StatusBadRequest, "IncompleteBody"))
+		stores(t, m, b, 2*minPart+1, 5)
+
+		m.fail("put", 3, refuse(http.StatusTooManyRequests, "TooManyRequests")) // one write of a key each second
+		stores(t, m, b, 1, 0)
+		refuses(t, m, b, http.StatusUnauthorized, "Unauthorized", fs.ErrPermission)
+
+		m.pageSize, m.emptyPages = 2, true // only IsTruncated says whether a listing goes on
+		keepsContract(t, b, 1000)
+
+		m.locked = true
+		m.fail("put", 1, m.loseAnswer)
+		must(t, b.Put(t.Context(), "locked", strings.NewReader("x"), 0))
+		if err := b.Delete(t.Context(), "locked"); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("delete a locked file: %v", err)
+		}
+		if _, err := b.GetFrom(t.Context(), "locked", 1); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("read beyond a file's end: %v", err)
+		}
+	})
+}
+
+func TestMinIO(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock, b Target) {
+		m.fail("complete", 1, m.loseAnswer) // the next attempt gets NoSuchUpload
+		stores(t, m, b, minPart, 1)
+
+		m.fail("complete", 1, refuse(http.StatusNotFound, "NoSuchUpload")) // it has deleted a stale upload
+		if err := b.Put(t.Context(), "stale", bytes.NewReader(make([]byte, singlePut)), 0); err == nil {
+			t.Error("a file that is not stored counts as stored")
+		}
+
+		m.fail("put", 8, refuse(http.StatusServiceUnavailable, "XMinioServerNotInitialized"))
+		stores(t, m, b, 1, 0)
+		refuses(t, m, b, http.StatusInsufficientStorage, "XMinioStorageFull", syscall.ENOSPC)
+		refuses(t, m, b, http.StatusBadRequest, "XMinioAdminBucketQuotaExceeded", syscall.ENOSPC)
+	})
+}
