@@ -91,7 +91,7 @@ func (a *app) newClient(cfg client.Config) (*client.Client, error) {
 			return nil, fmt.Errorf("node %q: write https, or leave out --secret-file, --ca and --token-file, and their variables", node)
 		}
 	}
-	cfg.TokenFile = a.tokenPath()
+	cfg.TokenFile, cfg.CAFile, cfg.SecretFile = a.tokenPath(), a.orEnv(a.ca, "ca"), a.secretPath()
 	return client.New(cfg)
 }
 

@@ -30,7 +30,7 @@ type benchFlags struct {
 
 const benchLong = `Send requests to a cluster from this machine, and measure throughput and
 latency. Each client sends its next request when it has the response to the last
-one. Every get and put is an HTTP request of its own, unless --merge is given.
+one. Every operation is an HTTP request of its own, unless --merge is given.
 
 Workloads:
   put      overwrite random keys
@@ -92,7 +92,7 @@ func (a *app) benchCommand() *cobra.Command {
 			if f.cfg.TLS, f.cfg.Token, err = a.credentials(); err != nil {
 				return err
 			}
-			f.cfg.TokenFile = a.tokenPath()
+			f.cfg.TokenFile, f.cfg.CAFile, f.cfg.SecretFile = a.tokenPath(), a.orEnv(a.ca, "ca"), a.secretPath()
 			return a.bench(cmd.Context(), &f)
 		},
 	})
@@ -111,7 +111,7 @@ func (a *app) benchCommand() *cobra.Command {
 	fs.DurationVar(&f.cfg.SampleEvery, "every", 0, "print the servers' memory at this interval, and with --local their disk space")
 	fs.DurationVar(&f.cfg.Warmup, "warmup", 2*time.Second, "warm-up before measuring")
 	fs.IntSliceVar(&f.cfg.PIDs, "server-pids", nil, "process ids of the nodes, to measure their CPU time and memory")
-	fs.BoolVar(&f.cfg.Merge, "merge", false, "let concurrent gets and puts share requests, as the Go SDK does by default")
+	fs.BoolVar(&f.cfg.Merge, "merge", false, "let concurrent operations share requests, as the Go SDK does by default")
 	fs.BoolVar(&f.cfg.AnyNode, "any-node", false, "spread requests over the given nodes instead of sending them to the leaders")
 	fs.BoolVar(&f.cfg.NetHTTP, "net-http", false, "use Go's net/http instead of the client's own transport")
 	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON")

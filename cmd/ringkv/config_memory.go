@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/sysmem"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
@@ -21,7 +21,7 @@ func (c *serveConfig) checkMemory() error {
 
 // settleMemory replaces a MemoryBytes of 0 by the default. root is the file system, in which it finds the limit of the cgroup.
 func (c *serveConfig) settleMemory(root fs.FS, log *slog.Logger) {
-	machine, limit := sysmem.Machine(root), sysmem.CgroupLimit(root)
+	machine, limit := syslimit.Machine(root), syslimit.CgroupLimit(root)
 	if machine > 0 && limit >= machine {
 		limit = 0 // it limits nothing
 	}
@@ -32,7 +32,7 @@ func (c *serveConfig) settleMemory(root fs.FS, log *slog.Logger) {
 	default:
 		c.MemoryBytes = max(machine/2, budget.MinBytes)
 	}
-	c.MemoryBytes = min(c.MemoryBytes, sysmem.Addressable)
+	c.MemoryBytes = min(c.MemoryBytes, syslimit.Addressable)
 	if limit > 0 && limit < max(c.MemoryBytes, budget.MinBytes) {
 		log.Warn("the cgroup allows less memory than this node may use, so large requests can get it killed; raise the limit",
 			"cgroup_bytes", limit, "needed_bytes", max(c.MemoryBytes, budget.MinBytes))

@@ -32,6 +32,7 @@ var asked = []struct {
 	{command: "touch", args: "touch k --ttl 1h"},
 	{command: "list", args: "list"},
 	{command: "count", args: "count"},
+	{command: "du", args: "du"},
 	{command: "export", args: "export"},
 	{command: "import", args: "import importfile/testdata/plain.csv"},
 	{command: "watch", args: "watch --limit 1"},
@@ -42,6 +43,7 @@ var asked = []struct {
 	{command: "lock", args: "lock free -- true"},
 	{command: "lock", args: "lock free --wait 0s -- true"},
 	{command: "status", args: "status"},
+	{command: "top", args: "top"},
 	{command: "doctor", args: "doctor -"},
 	{command: "plan", args: "plan --drain n1", code: exitError}, // a clienttest.Node can't be drained, but it answers
 	{command: "ring", args: "ring"},

@@ -57,9 +57,16 @@ const maxShownMoves = 20
 // watchStatus shows problems and moves until ctx ends. A terminal shows the present ones only; elsewhere each change follows the one
 // before.
 func (a *app) watchStatus(ctx context.Context, c *client.Client, timeout time.Duration) error {
+	return a.refresh(ctx, timeout, func(ctx context.Context) (string, error) { return statusText(ctx, c) })
+}
+
+// refresh shows what look returns, every second until ctx ends. Only an error of the first look ends it.
+func (a *app) refresh(ctx context.Context, timeout time.Duration, look func(context.Context) (string, error)) error {
 	last := ""
 	for ctx.Err() == nil {
-		text, err := statusText(ctx, c, timeout)
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		text, err := look(limited)
+		cancel()
 		if err != nil && ctx.Err() == nil { // for example during an election
 			if last == "" {
 				return err
@@ -88,9 +95,7 @@ func (a *app) showStatus(text, last string) (err error) {
 }
 
 // statusText describes problems and moves.
-func statusText(ctx context.Context, c *client.Client, timeout time.Duration) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+func statusText(ctx context.Context, c *client.Client) (string, error) {
 	h, err := c.Health(ctx)
 	if err != nil {
 		return "", err

@@ -5,18 +5,19 @@ package main_test
 var layers = []string{
 	// Small libraries.
 	"internal/codec", "internal/feature", "internal/freeport", "internal/bitflip", "internal/routine", "internal/textfile",
-	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "internal/budget",
-	"internal/network", "internal/redisformat", "ring",
+	"internal/secret", "internal/certfile", "internal/mixedtls", "internal/sched", "internal/metric", "cluster/hotkeys",
+	"internal/traffic", "internal/budget", "internal/network", "internal/redisformat", "ring",
 
 	// What one replica holds.
-	"storage/engine", "internal/keyrange", "internal/capability",
+	"storage/engine", "internal/keyrange", "internal/capability", "internal/jobs",
 	"storage/command", "internal/position", "storage/layout", "storage/locktable", "storage/change",
+	"storage/internal/derived",
 	"storage/snapshot", "storage/lease", "storage", "storage/memdb", "storage/datasync", "storage/filelock", "storage/raftlog",
 	"internal/machine", "storage/badgerdb", "storage/writeback", "storage/changelog",
 
 	// Replication, and the commit protocol.
 	"cluster/wire", "cluster/gossip", "cluster/deadline", "cluster/transport", "cluster/replica", "cluster/meta",
-	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue", "cluster/hotkeys",
+	"cluster/bootstrap", "cluster/readindex", "cluster/watch", "cluster/worker/lockqueue",
 	"cluster/internal/leaders", "cluster/worker", "cluster/backup/backupfile", "internal/backuplevel", "cluster/backup", "txn",
 
 	// The parts of a node, and the node.
@@ -36,7 +37,7 @@ var layers = []string{
 
 	// Programs.
 	"internal/app/archive/target", "internal/app/archive", "internal/app/wholenode", "cmd/ringkv/demo", "cmd/ringkv/output",
-	"cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/units", "cmd/ringkv/process", "cmd/ringkv/internal/watchdog",
+	"cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/units", "cmd/ringkv/process", "cmd/ringkv/internal/watchdog",
 	"cmd/ringkv/localcluster", "cmd/ringkv/bench", "cmd/ringkv/importfile", "cmd/ringkv/internal/redissource", "cmd/ringkv",
 }
 
@@ -55,7 +56,7 @@ var exactImports = map[string][]string{
 	"ring": {},
 	"storage": {
 		"internal/codec", "internal/feature", "ring", "storage/engine", "storage/command", "storage/layout", "storage/locktable",
-		"storage/change", "storage/lease",
+		"storage/change", "storage/lease", "storage/internal/derived",
 	},
 	"cluster/replica":   {"ring", "storage/raftlog"},
 	"cluster/meta":      {"internal/feature", "ring", "cluster/replica"},
@@ -65,7 +66,7 @@ var exactImports = map[string][]string{
 		"storage/change", "storage/snapshot", "storage/lease", "storage", "storage/raftlog", "cluster/replica", "cluster/meta",
 		"cluster/readindex", "cluster/worker/lockqueue", "cluster/hotkeys", "cluster/internal/leaders", "internal/capability",
 	},
-	"cluster/internal/rangeread": {"internal/sched", "ring", "storage/change"},
+	"cluster/internal/rangeread": {"internal/sched", "internal/traffic", "ring", "storage/change"},
 	"txn":                        {"internal/metric", "internal/codec", "internal/feature", "ring", "storage/command"},
 
 	// A program that imports the SDK pulls in no server.
@@ -74,7 +75,7 @@ var exactImports = map[string][]string{
 	"api/internal/mediatype":   {},
 	"api/internal/strictjson":  {},
 	"api":                      {"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"},
-	"api/internal/batchwire":   {"internal/codec", "api/internal/mediatype", "api"},
+	"api/internal/batchwire":   {"internal/codec", "api/internal/jsontext", "api/internal/strictjson", "api/internal/mediatype", "api"},
 	"api/client": {
 		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
 		"api/internal/mediatype", "api",
@@ -112,7 +113,7 @@ var vendors = []vendor{
 	{"github.com/spf13", []string{"cmd/ringkv"}},
 	{"github.com/HdrHistogram/hdrhistogram-go", []string{"cmd/ringkv/bench", "cmd/ringkv/demo"}},
 	{"github.com/google/uuid", []string{"cluster", "cluster/internal/membership", "cluster/datadir", "cluster/formation", "cluster/gossip"}},
-	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/sysmem", "cmd/ringkv/internal/watchdog"}},
+	{"golang.org/x/sys", []string{"internal/test/measure/sizetest", "storage/badgerdb", "api/server/internal/conns", "storage/raftlog", "storage/datasync", "cluster", "cmd/ringkv", "cmd/ringkv/internal/syslimit", "cmd/ringkv/internal/watchdog"}},
 	{"golang.org/x/text", []string{"cmd/ringkv/importfile"}},
 	{"golang.org/x/term", []string{"cmd/ringkv/output", "cmd/ringkv/internal/watchdog"}},
 }

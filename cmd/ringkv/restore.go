@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/archive/target"
@@ -167,6 +168,9 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if err != nil {
 		return err
 	}
+	if err := m.askFirst(ctx, c); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
 	if err := a.checkMoment(ctx, moment, a.stdout); err != nil {
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
@@ -204,6 +208,22 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		err = fmt.Errorf("%w\n%w", failed, err)
 	}
 	return m.adviseMoment(err, f.at, moment)
+}
+
+// askFirst finds a wrong --node, and a cluster that has keys, before a merge that may take hours. The node decides again when the backup
+// arrives. So a listing may fail, as it does after an interrupted restore.
+func (m move) askFirst(ctx context.Context, c *client.Client) error {
+	if _, err := c.Cluster(ctx); err != nil || m.isPartial() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	for _, err := range c.List(ctx, client.ListOptions{KeysOnly: true, Limit: 1}) {
+		if err == nil {
+			return fmt.Errorf("%w: a moment can only be restored into a cluster without keys", api.ErrNotEmpty)
+		}
+	}
+	return nil
 }
 
 // adviseMoment adds to the error of a restore how to select the same moment again.

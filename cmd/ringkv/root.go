@@ -81,7 +81,7 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
 	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.txnCommand(), a.lockCommand())
-	add("look", a.statusCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
+	add("look", a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
 	completeNoFiles(root)
 	acceptUnits(root)
 	showUnits(root)

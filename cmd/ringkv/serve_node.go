@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -101,6 +103,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 		return nil, err
 	}
 	clusterConfig.CertificateExpiry = serverConfig.CertificateExpiry
+	clusterConfig.CPUThrottled = func() time.Duration { return syslimit.CPUThrottled(os.DirFS("/")) }
 	if c.Node, err = wholenode.Start(clusterConfig); err != nil {
 		return nil, err
 	}

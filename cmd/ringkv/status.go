@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -21,10 +22,10 @@ func (a *app) statusCommand() *cobra.Command {
 	cmd := a.clientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
-		Long: `Show the nodes of the cluster, as one node sees them, and below them what is
-wrong, the effect on clients, and what to do. With --json that part is the member
-"health", and nodes that have left are included. It is missing if the token lacks
-the right "monitor".
+		Long: `Show the nodes of the cluster, as one node sees them, and below them its archives,
+what is wrong, the effect on clients, and what to do. With --json that part is the
+member "health", and nodes that have left are included. It is missing if the token
+lacks the right "monitor".
 
 The exit code is 0 if a node answers, even in an outage. With --check it is 1 in
 an outage, and if the node cannot tell; warnings leave it 0.
@@ -68,7 +69,7 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	text := clusterText(&cluster)
 	health, healthErr := c.Health(ctx)
 	if healthErr == nil {
-		all.Health, text = &health, text+"\n"+healthText(&health)
+		all.Health, text = &health, text+archivesText(&health)+"\n"+healthText(&health)
 	}
 	if err := a.printResult(all, "%s", text); err != nil {
 		return err
@@ -84,6 +85,17 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 		return nil
 	}
 	return healthErr
+}
+
+// archivesText names the archives, so that a cluster which has lost its archiver, such as a restored one, shows that.
+func archivesText(h *api.Health) string {
+	summary := "none"
+	if i := slices.IndexFunc(h.Checks, func(c api.HealthCheck) bool { return c.Code == "archives" }); i >= 0 {
+		summary = h.Checks[i].Summary
+	}
+	var b bytes.Buffer
+	writeFolded(&b, "archives: ", summary)
+	return b.String()
 }
 
 // members returns the nodes that have not left the cluster.

@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands.
-const Newest Level = 12
+const Newest Level = 13
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (

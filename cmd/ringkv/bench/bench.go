@@ -26,6 +26,8 @@ type Config struct {
 	TLS        *tls.Config // nil: plain HTTP
 	Token      string      // access token; "" for none
 	TokenFile  string      // has the next token if Token is refused; "" for none
+	CAFile     string      // as in client.Config; not used with NetHTTP
+	SecretFile string      // likewise
 	Partitions int         // of the cluster
 	Workloads  []string    // names; they run one after another
 	Clients    int         // each has one request under way
@@ -188,6 +190,8 @@ func (l *load) openClients() error {
 		c.TLS, c.Token, c.TokenFile, c.NoMerge = l.cfg.TLS, l.cfg.Token, l.cfg.TokenFile, !l.cfg.Merge
 		if l.cfg.NetHTTP { // with one idle connection for each worker
 			c.HTTPClient, c.TLS = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: l.cfg.Clients, TLSClientConfig: l.cfg.TLS}}, nil
+		} else {
+			c.CAFile, c.SecretFile = l.cfg.CAFile, l.cfg.SecretFile
 		}
 		opened, err := client.New(c)
 		if err != nil {

@@ -40,12 +40,20 @@ func Progress(w io.Writer) ProgressFunc {
 // oneRow cuts a line to the width of a terminal, because only the row of the cursor can be replaced.
 func oneRow(terminal io.Writer, line string) string {
 	row := []rune(strings.NewReplacer("\n", " ", "\t", " ").Replace(line))
-	if f, ok := terminal.(*os.File); ok {
-		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
-			row = row[:min(len(row), width)]
-		}
+	if width, _ := Size(terminal); width > 0 {
+		row = row[:min(len(row), width)]
 	}
 	return string(row)
+}
+
+// Size returns the columns and rows of a terminal, 0 if they are not known.
+func Size(w io.Writer) (width, height int) {
+	if f, ok := Unguarded(w).(*os.File); ok {
+		if width, height, err := term.GetSize(int(f.Fd())); err == nil {
+			return width, height
+		}
+	}
+	return 0, 0
 }
 
 // Table returns a writer that aligns tab-separated columns. The caller must flush it.

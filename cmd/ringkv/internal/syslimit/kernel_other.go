@@ -1,5 +1,5 @@
 //go:build !darwin
 
-package sysmem
+package syslimit
 
 func fromKernel() int64 { return 0 }

@@ -1,10 +1,10 @@
-package sysmem_test
+package syslimit_test
 
 import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/ringkv/ringkv/cmd/ringkv/internal/sysmem"
+	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 )
 
 func TestCgroupLimit(t *testing.T) {
@@ -31,7 +31,7 @@ func TestCgroupLimit(t *testing.T) {
 		for name, text := range tc.files {
 			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := sysmem.CgroupLimit(root); got != tc.want {
+		if got := syslimit.CgroupLimit(root); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestLimitsOfVersion1InContainers(t *testing.T) {
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte(tc.limit)},
 			"sys/fs/cgroup/memory/memory.stat":           {Data: []byte(tc.stat)},
 		}
-		if got := sysmem.CgroupLimit(root); got != 1<<30 {
+		if got := syslimit.CgroupLimit(root); got != 1<<30 {
 			t.Errorf("%s: %d, want 1 GiB", tc.name, got)
 		}
 	}

@@ -1,4 +1,4 @@
-package sysmem
+package syslimit
 
 import "golang.org/x/sys/unix"
 

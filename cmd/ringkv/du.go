@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+)
+
+func (a *app) duCommand() *cobra.Command {
+	var limit int
+	cmd := a.streamCommand(&cobra.Command{
+		Use:   "du [PREFIX]",
+		Short: "Show which prefixes have the most data",
+		Long: `Show the keys and bytes for each next part of a prefix, or of all keys, the
+largest first. A part ends with the next / or :, or with the key. Give a part as
+PREFIX to look inside it.
+
+Bytes are those of keys and values, counted once and before compression. A disk
+also has logs, idempotency keys and deleted values.
+
+The command lists all keys with the prefix, so the nodes read all their data
+below it, and the token needs the right to read it. Keys that are written
+meanwhile may be missing.`,
+		Example: examples("ringkv du", "ringkv du shop/ --limit 50", "ringkv du session: --json"),
+		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit < 1 {
+				return usageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
+			}
+			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				return a.du(ctx, c, &partCounter{prefix: strings.Join(args, ""), limit: limit})
+			})
+		},
+	})
+	cmd.Flags().IntVar(&limit, "limit", 20, "number of parts to show; the others are summed in one line")
+	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	a.acceptPrefix(cmd, true)
+	return cmd
+}
+
+func (a *app) du(ctx context.Context, c *client.Client, counter *partCounter) error {
+	if err := a.countParts(ctx, c, counter); err != nil {
+		return err
+	}
+	parts, others := counter.result()
+	if a.asJSON {
+		return a.printJSON(duJSON(parts, others, counter.total))
+	}
+	return a.printf("%s", duTable(parts, others, counter.total))
+}
+
+// countParts passes all keys of the prefix to counter.
+func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCounter) error {
+	p := a.newKeyProgress("counted")
+	defer p.end()
+	for item, err := range c.List(ctx, client.ListOptions{Prefix: counter.prefix, KeysOnly: true, Sizes: true, PageSize: api.MaxListLimit}) {
+		if err != nil {
+			return err
+		}
+		if item.Size < 0 {
+			return fmt.Errorf("a node of an older release does not tell the size of key %q: upgrade all nodes (ringkv upgrade)", item.Key)
+		}
+		counter.add(item.Key, item.Size)
+		p.set(counter.total.Keys, 0)
+	}
+	return nil
+}
+
+func duTable(parts []keyPart, others otherParts, total keyUsage) string {
+	var rows []keyPart
+	for _, p := range parts {
+		rows = append(rows, keyPart{string(appendPlain(nil, p.name)), p.keyUsage})
+	}
+	if others.Parts == 1 {
+		rows = append(rows, keyPart{"(1 other part)", others.keyUsage})
+	} else if others.Parts > 1 {
+		rows = append(rows, keyPart{fmt.Sprintf("(%d other parts)", others.Parts), others.keyUsage})
+	}
+	rows = append(rows, keyPart{"(total)", total})
+	return table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
+		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
+	})
+}
+
+func duJSON(parts []keyPart, others otherParts, total keyUsage) any {
+	type part struct {
+		Prefix    string `json:"prefix,omitempty"`
+		PrefixB64 []byte `json:"prefix_b64,omitempty"` // if it is not UTF-8
+		keyUsage
+	}
+	result := struct {
+		keyUsage
+		Parts  []part     `json:"parts"`
+		Others otherParts `json:"others"`
+	}{total, []part{}, others}
+	for _, p := range parts {
+		if utf8.ValidString(p.name) {
+			result.Parts = append(result.Parts, part{Prefix: p.name, keyUsage: p.keyUsage})
+		} else {
+			result.Parts = append(result.Parts, part{PrefixB64: []byte(p.name), keyUsage: p.keyUsage})
+		}
+	}
+	return result
+}
