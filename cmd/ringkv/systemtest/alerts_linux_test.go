@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,8 +21,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -48,7 +51,11 @@ func TestAlerts(t *testing.T) {
 	w.prometheus = newPrometheus(f)
 	w.interruptRestore(c)
 	w.storeTables(c)
+	endFailure := w.failJob()
+	endThrottling := w.throttle(f.Nodes[0])
 	w.wantsSame("RingkvFewReplicas")
+	w.wants("RingkvCPUThrottled")
+	endThrottling()
 
 	if err := <-other; err != nil {
 		t.Fatal(err)
@@ -71,6 +78,8 @@ func TestAlerts(t *testing.T) {
 	w.delayArchive(c)
 	w.slowDown(c, f.Nodes[2])
 	w.panelsHaveData()
+	w.wants("RingkvJobFailing")
+	endFailure()
 
 	fillDisk(f, f.Nodes[1], diskReserve+100*mib)
 	w.wants("RingkvDiskFillsUp")
@@ -138,17 +147,59 @@ func (w *alertWatch) interruptRestore(c *client.Client) {
 	}
 }
 
-// delayArchive reports an archive that is behind until the alert fires, and then one that has caught up.
+// delayArchive reports an archive that is behind and keeps failing until the alerts fire, and then one that has caught up.
 func (w *alertWatch) delayArchive(c *client.Client) {
 	w.f.T.Helper()
-	report := func(lag time.Duration) {
+	report := func(lag time.Duration, problem string) {
 		w.f.Within(fleet.Patience, "the report of an archive", func() bool {
-			return c.ReportArchive(w.f.T.Context(), "default", lag, time.Hour) == nil
+			return c.ReportArchiveProblem(w.f.T.Context(), "default", lag, time.Hour, problem) == nil
 		})
 	}
-	report(2 * time.Hour)
+	report(2*time.Hour, "full backups fail")
 	w.wants("RingkvArchiveBehind")
-	report(0)
+	w.wants("RingkvArchiveFailing")
+	report(0, "")
+}
+
+// failJob puts a directory among the damaged tables of n1, which the node cannot remove. The alert fires a minute later.
+func (w *alertWatch) failJob() (end func()) {
+	t, dir := w.f.T, filepath.Join(datadir.Damaged(w.f.Nodes[0].Dir), "000000.sst")
+	t.Helper()
+	if err := os.MkdirAll(filepath.Join(dir, "inside"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// throttle has a node share a small CPU quota with a process that uses it up. The node's metric shows that after 10 to 20 s.
+func (w *alertWatch) throttle(p *fleet.Node) (end func()) {
+	t := w.f.T
+	t.Helper()
+	cgroup, busy := sizetest.NewCPUCgroup(t), exec.Command("sh", "-c", "while :; do :; done")
+	if err := busy.Start(); err != nil {
+		t.Fatal(err)
+	}
+	endBusy := sync.OnceFunc(func() {
+		_ = busy.Process.Kill()
+		_ = busy.Wait() // it was killed
+	})
+	t.Cleanup(func() { // only an empty cgroup can be removed
+		endBusy()
+		p.Kill()
+	})
+	if err := errors.Join(cgroup.LimitCPU(0.2), cgroup.Add(busy.Process.Pid), cgroup.Add(p.PID())); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		endBusy()
+		if err := cgroup.LimitCPU(0); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // damagedValue is the value of storedValues keys, which is found in the tables of n1.
@@ -160,7 +211,7 @@ const storedValues = 50
 func (w *alertWatch) storeTables(c *client.Client) {
 	w.f.T.Helper()
 	for i := range storedValues {
-		if _, err := c.Put(w.f.T.Context(), fmt.Sprintf("damaged/%d", i), damagedValue); err != nil {
+		if _, err := c.Put(w.f.T.Context(), fmt.Sprintf("rotting/%d", i), damagedValue); err != nil {
 			w.f.T.Fatal(err)
 		}
 	}
@@ -347,14 +398,14 @@ func (w *alertWatch) damageTables(own *client.Client) {
 		t.Fatal("no table has several of the values")
 	}
 	for i := range storedValues {
-		_, _ = own.Get(t.Context(), fmt.Sprintf("damaged/%d", i), client.Stale()) // one of them is damaged
+		_, _ = own.Get(t.Context(), fmt.Sprintf("rotting/%d", i), client.Stale()) // one of them is damaged
 	}
 	w.wants("RingkvDamagedReplicas")
 
 	path := filepath.Join(t.TempDir(), "report.tar.gz")
 	w.f.Ringkv("doctor", path, "--timeout", "3s")
 	log := unpackReport(t, path)["n1/log.txt"]
-	if !strings.Contains(log, "path=/v1/kv/#") || strings.Contains(log, "damaged/") || strings.Contains(log, fmt.Sprintf("%x", "damaged/")) {
+	if !strings.Contains(log, "path=/v1/kv/#") || strings.Contains(log, "rotting/") || strings.Contains(log, fmt.Sprintf("%x", "rotting/")) {
 		t.Errorf("a bug report should have marks for the keys that n1 has logged:\n%s", log)
 	}
 }

@@ -253,14 +253,28 @@ func TestDisasterCommands(t *testing.T) {
 	run(f, steps[0])
 	has(c, "other=new shop/hat=red shop/new=since shop/till=0 shop/\xff=")
 	run(f, steps[1])
-	const mended = "check/hat=red check/till=100 check/\xff= other=new shop/hat=red shop/new=since shop/till=100 shop/\xff="
+	const mended = "other=new shop/hat=red shop/new=since shop/till=100 shop/\xff="
 	has(c, mended)
 
 	a.AwaitMoment(c)
 	f.Nodes[0].Kill()
 	second, c := fleet.StartCluster(t, 1, "--partitions", "2")
+	says := func(texts ...string) {
+		t.Helper()
+		second.Eventually(fmt.Sprintf("status says %q", texts), func() bool {
+			out := strings.Join(strings.Fields(a.Must(second, "status")), " ")
+			return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
+		})
+	}
+	says("archives: none")
+	a.End(syscall.SIGTERM)
+	if out, err := a.Command(second, "archive", "run", a.Target).CombinedOutput(); err == nil { // as its supervisor would
+		t.Errorf("the old archive was continued: %s", out)
+	}
+	says("archives: default is", "keeps failing: the archiver has ended, because its target has the archive of another cluster")
 	run(second, steps[2])
 	has(c, mended)
+	second.Eventually("the warning ends", func() bool { return !strings.Contains(a.Must(second, "status", "--json"), "archive_failing") })
 }
 
 // TestArchiverRefusesOldDirectories puts the only data directory back to an old copy.
@@ -298,4 +312,46 @@ func TestArchiverRefusesOldDirectories(t *testing.T) {
 	p.Dir = newer // no index is behind the archive, as after enough new writes
 	f.StartReady(0)
 	archiverRefuses(a, f)
+}
+
+// TestArchiveBytes holds the bytes that docs/archive.md names under "Requests". Keys with a TTL and idempotency keys must be stored when
+// they are written, and not again in every file.
+func TestArchiveBytes(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	const valueSize, perWrite, perFile = 1000, 1000 + 150, 1 << 10
+	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
+	random := rand.NewChaCha8([32]byte{})
+	write := func(round, n int) {
+		for i := range n {
+			value := make([]byte, valueSize)
+			random.Read(value)
+			if _, err := c.Put(t.Context(), fmt.Sprint("key/", i), value, client.TTL(time.Hour), client.IdempotencyKey(fmt.Sprint(round, "/", i))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	dir := t.TempDir()
+	a, seen := f.NewArchiver(dir, dir, "--interval", "50ms"), map[string]bool{}
+	grows := func(what string, writes int) {
+		a.AwaitMoment(c)
+		files, bytes := 0, 0
+		for _, name := range slices.DeleteFunc(a.Files(), func(name string) bool { return seen[name] }) {
+			content, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen[name], files, bytes = true, files+1, bytes+len(content)
+		}
+		t.Logf("%s: %d bytes in %d files", what, bytes, files)
+		if most := writes*perWrite + files*perFile; bytes < writes*valueSize || bytes > most {
+			t.Errorf("%s: want %d to %d bytes", what, writes*valueSize, most)
+		}
+	}
+	write(0, 200)
+	a.Start()
+	grows("a full backup of 200 keys", 200)
+	write(1, 50)
+	grows("50 writes", 50)
+	grows("only the writes that mark a moment", 0)
 }

@@ -39,6 +39,7 @@ func testKill(t *testing.T) {
 		}
 	}
 	l.goOn()
+	l.requireMerged()
 	l.finish(f.Nodes...)
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // TestReplaceSecret replaces the secret of a running cluster under load as docs/security.md says: three changes of the file, on one node
-// after the other, without a restart.
+// after the other, without a restart. Clients that were given their files by name go on.
 func TestReplaceSecret(t *testing.T) {
 	tier.Long(t)
 	f := fleet.New(t, 3)
@@ -40,6 +40,8 @@ func TestReplaceSecret(t *testing.T) {
 	oldClient, nextClient := l.clientWith(old), l.clientWith(next, old)
 	f.Settled(oldClient, 3)
 	l.use(old)
+	lasting := startLastingClients(f, files[0], old)
+	lasting.work(t, oldClient)
 	kept := http.Client{Transport: &http.Transport{TLSClientConfig: secret.ClientTLS([]secret.Secret{old}), MaxConnsPerHost: 1}}
 	defer kept.CloseIdleConnections()
 	if endsAfter(t, &kept, f.Nodes[0]) {
@@ -57,6 +59,7 @@ func TestReplaceSecret(t *testing.T) {
 	} {
 		if step.secrets[0] == next {
 			l.use(next, old) // accepted since the first step
+			lasting.trust(step.secrets...)
 			asked = nextClient
 		}
 		want := "on " + strings.Join(secret.IDs(step.secrets), " ")
@@ -71,6 +74,7 @@ func TestReplaceSecret(t *testing.T) {
 			out, err := exec.Command(fleet.Binary(t), "secret", "status", "--node", f.Nodes[0].HTTP, "--secret-file", files[0]).CombinedOutput()
 			return err == nil && strings.Contains(string(out), step.says)
 		})
+		lasting.work(t, asked)
 	}
 	if !endsAfter(t, &kept, f.Nodes[0]) {
 		t.Error("a client's connection stays open after its secret was deleted")
@@ -85,6 +89,13 @@ func TestReplaceSecret(t *testing.T) {
 			t.Errorf("%s lost a connection:\n%s", p.Name, log)
 		}
 	}
+	if err := f.Nodes[0].Stop(); err != nil { // so that every client needs a new connection
+		t.Fatal(err)
+	}
+	f.Extra = []string{"--secret-file", files[0]}
+	f.Start(0)
+	f.Settled(nextClient, 3)
+	lasting.work(t, nextClient)
 }
 
 // endsAfter sends a request, and reports whether the node ends the connection with its response.

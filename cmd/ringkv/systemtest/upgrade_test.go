@@ -66,6 +66,9 @@ func upgradeFrom(t *testing.T, commit string) {
 			l.goOn()
 			if i > 0 { // the builds are mixed
 				l.require(transfers)
+				if successes > 0 {
+					l.requireMerged()
+				}
 				if commit == release.Latest {
 					wantNoSortedSet(f)
 					wantRedisTTLs(f)
@@ -77,6 +80,7 @@ func upgradeFrom(t *testing.T, commit string) {
 			} else {
 				replaceBuild(f, i, path)
 			}
+			l.RenewVolleys()
 		}
 	}
 	if level < feature.Newest {
@@ -87,6 +91,7 @@ func upgradeFrom(t *testing.T, commit string) {
 	}
 	l.Rush()
 	l.require(l.Progress(workload.All, 2))
+	l.requireMerged()
 	l.finish(f.Nodes...)
 	if level >= release.LatestLevel && l.trace.Counts()[workload.CountOrders] == 0 {
 		t.Error("no order of a crowd was acknowledged")

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,31 +17,29 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
-	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/badgerdb"
-	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
 var (
-	sizesMB   = flag.String("sizes-mb", "", "ascending sizes at which TestNodeAtSize measures, such as 2000,20000; empty: it does not run")
-	sizeDir   = flag.String("size-dir", "", "data directory that TestNodeAtSize keeps, and fills further in the next run; empty: a temporary one")
+	sizesMB   = flag.String("sizes-mb", "", "ascending sizes at which TestNodeAtSize measures, such as 600,6000; empty: it does not run")
 	cgroupMiB = flag.Int64("cgroup-mib", 2048, "memory of the node in TestNodeAtSize, with the page cache; 0: no limit")
 )
 
-const sizeValueBytes, sizePartitions = 4000, 64
+const (
+	sizeValueBytes = 4000
+	sizeLogBytes   = 256 << 20 // the default of --raft-log-bytes
+)
 
 // sizedNode is the only node of a cluster, in a cgroup.
 type sizedNode struct {
 	*fleet.Fleet
 	*fleet.Node
 	c    *client.Client
-	tags [sizePartitions]string // of each partition
 	keys int
 }
 
-// TestNodeAtSize fills one node. At each size it starts the node again with an empty page cache, and prints what the start, a cold get and a
-// commit cost, and the heap.
+// TestNodeAtSize fills one node through its API. At each size it stops the node at once, and starts it with an empty page cache. It prints
+// what the load, the start, a cold get and a commit cost, and the heap. The raft log must keep its limit, and no start may read more than
+// twice as much as the first. For that the first size must fill the logs: 600 MB do.
 func TestNodeAtSize(t *testing.T) {
 	if *sizesMB == "" {
 		t.Skip("needs -sizes-mb")
@@ -50,12 +47,10 @@ func TestNodeAtSize(t *testing.T) {
 	cgroup, f := sizetest.NewCgroup(t, *cgroupMiB<<20), fleet.New(t, 1)
 	n := &sizedNode{Fleet: f, Node: f.Nodes[0]}
 	f.Use(cgroup.Confine(t, fleet.Binary(t)), 0)
-	f.Extra = append(f.Extra, "--partitions", fmt.Sprint(sizePartitions))
-	n.Dir = cmp.Or(*sizeDir, n.Dir)
-	n.findTags()
 	f.Start(0)
 	f.Ready(0)
 	n.c = n.ClientOf(0)
+	var first int64
 	for size := range strings.SplitSeq(*sizesMB, ",") {
 		mb, err := strconv.Atoi(size)
 		if err != nil {
@@ -63,24 +58,18 @@ func TestNodeAtSize(t *testing.T) {
 		}
 		t.Logf("%d MB of values", mb)
 		n.load(mb * (1e6 / sizeValueBytes))
-		n.restart()
+		read := n.restart()
+		if first = cmp.Or(first, read); read > 2*first {
+			t.Errorf("the start has read %d MB, the first one %d MB", read/1e6, first/1e6)
+		}
 		n.settle()
 		n.coldGets()
 		n.commits()
 	}
 }
 
-// key returns a key of partition i modulo their number.
-func (n *sizedNode) key(i int) string { return fmt.Sprintf("%sorder/%010d", n.tags[i%len(n.tags)], i) }
-
-func (n *sizedNode) findTags() {
-	r, err := ring.New(sizePartitions)
-	n.must(err)
-	for i := 0; slices.Contains(n.tags[:], ""); i++ {
-		tag := fmt.Sprintf("{%d}", i)
-		n.tags[r.Partition([]byte(tag))] = tag
-	}
-}
+// key returns keys in random order.
+func (*sizedNode) key(i int) string { return fmt.Sprintf("order/%016x", sizetest.Scatter(i)) }
 
 func (n *sizedNode) must(err error) {
 	n.T.Helper()
@@ -91,58 +80,33 @@ func (n *sizedNode) must(err error) {
 
 func (n *sizedNode) usage() sizetest.Usage { return sizetest.UsageOf(n.PID()) }
 
-// load stops the node, and adds keys to its engine in their order. That takes a fifth of the time of an import.
+// load imports keys until the node has so many, and stops it.
 func (n *sizedNode) load(keys int) {
-	n.must(n.Stop())
-	e, err := badgerdb.Open(badgerdb.Config{Dir: datadir.Engine(n.Dir), CheckBytes: 1})
-	n.must(err)
-	n.must(e.Upgrade())
-	for p := range sizePartitions {
-		n.loadPartition(e, ring.PartitionID(p), keys)
-	}
-	n.keys = keys
-	n.loadIndex(e)
-	sizetest.AwaitQuiet(os.Getpid(), 5*time.Second)
-	n.must(e.Close())
-}
-
-func (n *sizedNode) loadPartition(e *badgerdb.Engine, p ring.PartitionID, keys int) {
-	v := e.View()
-	meta, err := layout.ReadMeta(v, p)
-	v.Close()
-	n.must(err)
-	var items []engine.Write
-	var values []byte
-	for i := int(meta.Keys)*sizePartitions + int(p); i < keys; i += sizePartitions {
-		meta.Revision, meta.Keys, meta.Bytes = meta.Revision+1, meta.Keys+1, meta.Bytes+uint64(len(n.key(i))+sizeValueBytes)
-		key, start := layout.AppendItemKey(nil, p, []byte(n.key(i))), len(values)
-		values = layout.AppendItem(values, &layout.Item{Version: meta.Revision, Length: sizeValueBytes, Inline: sizetest.Value(i, sizeValueBytes)})
-		items = append(items, engine.Write{Key: key, Value: values[start:]})
-		if len(values) > 5e6 {
-			n.must(e.WriteAll(items))
-			items, values = items[:0], values[:0]
-		}
-	}
-	meta.Longest = sizeValueBytes
-	n.must(e.WriteAll(append(items, engine.Write{Key: layout.MetaKey(p, layout.MetaRecord), Value: layout.AppendMeta(nil, &meta)})))
-}
-
-// loadIndex writes the key index. It comes last, so that the commits of the items do not overlap.
-func (n *sizedNode) loadIndex(e *badgerdb.Engine) {
-	var writes []engine.Write
-	for p := range sizePartitions {
-		for i := p; i < n.keys; i += sizePartitions {
-			key := layout.AppendItemKey(nil, ring.PartitionID(p), []byte(n.key(i)))
-			if writes = append(writes, engine.Write{Key: layout.AppendIndexKey(nil, key), Value: layout.IndexValue(key)}); len(writes) == 80_000 {
-				n.must(e.WriteAll(writes))
-				writes = writes[:0]
+	items := func(yield func(client.Item, error) bool) {
+		for i := n.keys; i < keys; i++ {
+			if !yield(client.Item{Key: n.key(i), Value: sizetest.Value(i, sizeValueBytes)}, nil) {
+				return
 			}
 		}
 	}
-	n.must(e.WriteAll(writes))
+	var largestLog int64
+	before, start := n.usage(), time.Now()
+	_, err := n.c.Import(n.T.Context(), items, client.ImportOptions{Progress: func(client.ImportResult) {
+		largestLog = max(largestLog, bytesIn(datadir.RaftLog(n.Dir)))
+	}})
+	n.must(err)
+	after, took, loaded := n.usage(), time.Since(start), float64(keys-n.keys)*sizeValueBytes
+	n.must(n.Stop())
+	n.keys = keys
+	n.T.Logf("  load: %.1f MB/s, %.0f s of CPU for each GB, %.1f bytes written for each; the raft log had up to %d MiB",
+		loaded/1e6/took.Seconds(), (after.CPU-before.CPU).Seconds()*1e9/loaded, float64(after.Written-before.Written)/loaded, largestLog>>20)
+	if largestLog > sizeLogBytes {
+		n.T.Errorf("the raft log has exceeded its limit of %d MiB", sizeLogBytes>>20)
+	}
 }
 
-func (n *sizedNode) restart() {
+// restart returns the bytes that the node reads until it is ready.
+func (n *sizedNode) restart() (read int64) {
 	tables := sizetest.Evict(n.T, datadir.Engine(n.Dir))
 	logs := sizetest.Evict(n.T, n.Dir) - tables
 	files, _ := filepath.Glob(filepath.Join(datadir.Engine(n.Dir), "*.sst"))
@@ -150,8 +114,10 @@ func (n *sizedNode) restart() {
 	start := time.Now()
 	n.Start(0)
 	n.Ready(0)
+	read = n.usage().Read
 	n.T.Logf("  start: %.1f s, %.1f MB read; the disk has %.0f MB in %d tables, and %.1f MB of logs", time.Since(start).Seconds(),
-		float64(n.usage().Read)/1e6, float64(tables)/1e6, len(files), float64(logs)/1e6)
+		float64(read)/1e6, float64(tables)/1e6, len(files), float64(logs)/1e6)
+	return read
 }
 
 // settle writes until commits read little. Those of a small node first read all keys, for the filter of package writeback.

@@ -26,6 +26,7 @@ func withLeastMemory(t *testing.T, nodes, replicas int, play func(*world)) {
 	s := shape{
 		seed: 1, nodes: nodes, replicas: replicas, partitions: 8, expect: true, threads: 1, memory: budget.MinBytes,
 		deadAfter: time.Hour, scrubInterval: 24 * time.Hour, latency: time.Millisecond, fsync: time.Millisecond,
+		raftLogBytes: 1 << 30, // a smaller log has memtables flushed before they are full
 	}
 	runScript(t, s, func(w *world) {
 		if w.form(); w.makeWhole() {

@@ -3,6 +3,7 @@
 package wholetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
 const (
@@ -44,19 +46,25 @@ func (w *world) startProcess(n *node) *process {
 	p := &process{host: w.net.Host(n.ip), disk: n.disk, trace: w.trace, ended: make(chan struct{})}
 	var abandoned io.Closer
 	log := w.Logger(n.name, &p.killed)
+	var logFS raftlog.FS = p.disk
+	if w.logInFiles {
+		logFS = raftlog.OS()
+	}
 	cfg := cluster.Config{
 		Name: n.name, DataDir: p.disk.dir, Zone: n.zone, Weight: w.shape.weights[n.name], Join: n.join, Expect: n.expect,
 		HTTP: n.http(), Peer: n.addr("7947"), Gossip: n.gossip(),
 		Partitions: w.shape.partitions, Replicas: w.shape.replicas,
 		DeadAfter: w.shape.deadAfter, ScrubInterval: w.shape.scrubInterval,
-		MinFreeBytes: minFreeBytes, RaftLogBytes: cluster.MinRaftLogBytes, MemoryBytes: w.shape.memory, Logger: log,
+		MinFreeBytes: minFreeBytes, RaftLogBytes: cmp.Or(w.shape.raftLogBytes, cluster.MinRaftLogBytes),
+		MemoryBytes: w.shape.memory, Logger: log,
 		Machine: machine.Of(machine.Parts{
-			Network: network.Of(p.host), LogFS: p.disk,
-			FreeBytes:     func(string) (int64, error) { return p.disk.free.Load(), nil },
-			FoundingLevel: w.foundingLevel,
-			Abandon:       func(c io.Closer) { abandoned = c },
-			Thresholds:    w.shape.thresholds,
-			OnEngine:      func(e machine.EngineEvent) { w.add(engineCount(e), 1) },
+			Network: network.Of(p.host), LogFS: logFS,
+			FreeBytes:      func(string) (int64, error) { return p.disk.free.Load(), nil },
+			FoundingLevel:  w.foundingLevel,
+			Abandon:        func(c io.Closer) { abandoned = c },
+			ChangeLogBytes: w.shape.changeLogBytes,
+			Thresholds:     w.shape.thresholds,
+			OnEngine:       func(e machine.EngineEvent) { w.add(engineCount(e), 1) },
 		}),
 	}
 	serverCfg := server.Config{Logger: log}
@@ -113,17 +121,19 @@ func (w *world) checkMemory(name string, p *process) {
 // scraper is the credential with which a process reads its own metrics.
 const scraper = "scraper"
 
-// countBatches adds the operations that s has got in batches to the counts of the run.
+// countBatches adds the operations and transactions that s has got in batches to the counts of the run.
 func (p *process) countBatches(s *server.Server) {
 	r, w := httptest.NewRequest(http.MethodGet, "https://localhost/metrics", nil), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+scraper)
 	s.ServeHTTP(w, r)
-	var n int
-	_, rest, _ := strings.Cut(w.Body.String(), "\nringkv_batch_operations_total ")
-	if _, err := fmt.Sscan(rest, &n); err != nil {
-		p.trace.fail("the metrics have no count of batches: status %d: %v", w.Code, err)
+	for metric, count := range map[string]string{"ringkv_batch_operations_total": countBatched, "ringkv_batch_transactions_total": countMergedTxns} {
+		var n int
+		_, rest, _ := strings.Cut(w.Body.String(), "\n"+metric+" ")
+		if _, err := fmt.Sscan(rest, &n); err != nil {
+			p.trace.fail("the metrics have no %s: status %d: %v", metric, w.Code, err)
+		}
+		p.trace.add(count, n)
 	}
-	p.trace.add(countBatched, n)
 }
 
 func (p *process) serveClients(ctx context.Context, ln, redis net.Listener, n *wholenode.Node, cfg server.Config) error {

@@ -25,6 +25,8 @@ type shape struct {
 	reckless                           bool          // faults may destroy a majority
 	threads                            int
 	memory                             int64             // of each node; 0 for the default
+	changeLogBytes                     int64             // likewise
+	raftLogBytes                       int64             // of each node; 0 for the minimum
 	weights                            map[string]uint32 // by name; the default for the others
 	thresholds                         machine.Thresholds
 	steps                              int

@@ -22,6 +22,10 @@ const workers = workload.DefaultClients
 const redisPort = "6379"
 
 func (w *world) startWorkload(parts workload.Parts) *workload.Workload {
+	return workload.Start(w.t.Context(), w.workloadConfig(parts))
+}
+
+func (w *world) workloadConfig(parts workload.Parts) workload.Config {
 	s := w.shape
 	cfg := workload.Config{
 		Trace: &w.Trace, Seed: s.seed, Parts: parts, Level: cmp.Or(w.foundingLevel, feature.Newest),
@@ -31,7 +35,7 @@ func (w *world) startWorkload(parts workload.Parts) *workload.Workload {
 	if s.tls {
 		cfg.RedisPassword = w.secret.Operator()
 	}
-	return workload.Start(w.t.Context(), cfg)
+	return cfg
 }
 
 func (w *world) connect(id int, direct bool, rng *rand.Rand) *client.Client {

@@ -40,6 +40,7 @@ type world struct {
 	large         bool // see enlarge
 	distances     distances
 	foundingLevel feature.Level // 0: the newest
+	logInFiles    bool          // raft logs are real files, so they do not count as heap. No fault of a disk reaches them
 
 	nodes     []*node // also those that have left
 	processes sync.WaitGroup
@@ -115,6 +116,7 @@ func (w *world) run() {
 		return
 	}
 	w.load = w.startWorkload(workload.All)
+	w.load.RenewVolleys() // the other clients draw only a few in a short run
 	w.playFaults()
 }
 
@@ -151,6 +153,9 @@ func (w *world) end() {
 	}
 	w.processes.Wait()
 	time.Sleep(time.Minute) // memberlist does not wait for its goroutines
+	if c := w.Counts(); c[workload.CountVolleys] >= manyVolleys && c[countMergedTxns] == 0 {
+		w.fail("no transaction of %d volleys was merged", c[workload.CountVolleys])
+	}
 	if w.failed() {
 		w.t.Fail()
 	}

@@ -59,6 +59,8 @@ func (b *bank) setUp(ctx context.Context, c *worker) error {
 
 func (b *bank) step(ctx context.Context, c *worker) {
 	switch {
+	case c.drawVolley():
+		b.volley(ctx, c)
 	case c.rng.IntN(3+b.Accounts/100) == 0: // less often in a large bank, where an audit holds up many transfers
 		_, _ = b.audit(ctx, c)
 	case c.rng.IntN(4) == 0:
@@ -68,6 +70,15 @@ func (b *bank) step(ctx context.Context, c *worker) {
 	default:
 		b.transfer(c, "transfer", func(t *transfer) error { return b.add(ctx, c, t) })
 	}
+}
+
+// volley makes several transfers from one account together. The amounts are small, so that an account can mostly pay for all.
+func (b *bank) volley(ctx context.Context, c *worker) {
+	const transfers = 5
+	among, from := b.drawPayer(c)
+	b.together(c, transfers, func(c *worker, _ int) {
+		b.transferFrom(c, "transfer of a volley", among, from, openingBalance/transfers, func(t *transfer) error { return b.add(ctx, c, t) })
+	})
 }
 
 func (b *bank) transferAndAudit(ctx context.Context, c *worker) (err error) {
@@ -117,10 +128,20 @@ func (b *bank) readAndWrite(ctx context.Context, tx *client.Tx, t *transfer) err
 
 // transfer draws a transfer, has send make it, and records its outcome.
 func (b *bank) transfer(c *worker, kind string, send func(*transfer) error) {
-	among := pick(c.rng, hotAccounts, b.Accounts, b.Accounts, b.Accounts)
-	from := c.rng.IntN(among)
+	among, from := b.drawPayer(c)
+	b.transferFrom(c, kind, among, from, openingBalance, send)
+}
+
+// drawPayer returns among how many of the first accounts a transfer takes place, and the one that pays.
+func (b *bank) drawPayer(c *worker) (among, from int) {
+	among = pick(c.rng, hotAccounts, b.Accounts, b.Accounts, b.Accounts)
+	return among, c.rng.IntN(among)
+}
+
+// transferFrom is transfer with a given payer and a largest amount.
+func (b *bank) transferFrom(c *worker, kind string, among, from int, most int64, send func(*transfer) error) {
 	to := (from + 1 + c.rng.IntN(among-1)) % among
-	t := b.ledger.begin(b.keys[from], b.keys[to], 1+c.rng.Int64N(openingBalance), b.Now())
+	t := b.ledger.begin(b.keys[from], b.keys[to], 1+c.rng.Int64N(most), b.Now())
 	var counted int64
 	if among == hotAccounts {
 		counted, t.counters = 1, append(t.counters, counterKey)

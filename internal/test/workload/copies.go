@@ -16,7 +16,7 @@ import (
 
 const (
 	copyPrefix = "copy/"
-	// copyRound is the time between two bursts of writes. Each copy reconnects during each burst, so that its listing meets changes.
+	// copyRound is the least time between two bursts of writes. Each copy reconnects during each burst, so that its listing meets changes.
 	copyRound = 3 * time.Second
 )
 
@@ -76,7 +76,10 @@ func startCopies(ctx context.Context, s *run, c *worker) *copies {
 	return p
 }
 
-func (p *copies) untilRound() time.Duration { return copyRound - p.Now()%copyRound }
+func (p *copies) untilRound() time.Duration {
+	round := max(copyRound, p.Pause)
+	return round - p.Now()%round
+}
 
 // burst changes two keys a few times in a row: by puts, some with a TTL, by deletes, and by transactions.
 func (p *copies) burst(ctx context.Context, c *worker, keys []string) {

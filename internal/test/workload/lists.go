@@ -40,20 +40,23 @@ func newLists(s *run) *lists {
 
 func (l *lists) setUp(context.Context, *worker) error { return nil }
 
-// next returns some keys, and a new element for them.
-func (l *lists) next(c *worker) (keys []string, v serial.Value) {
+// next returns n keys, and the first of so many new elements for them.
+func (l *lists) next(c *worker, n, elements int) (keys []string, v serial.Value) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
-	for _, i := range c.rng.Perm(len(l.live))[:1+c.rng.IntN(4)] {
+	for _, i := range c.rng.Perm(len(l.live))[:n] {
 		if l.live[i] == "" || l.appends[l.live[i]] >= maxAppends {
 			l.live[i] = fmt.Sprint("list/", len(l.all))
 			l.all = append(l.all, l.live[i])
 		}
 		keys = append(keys, l.live[i])
 	}
-	l.appends[keys[0]]++
-	l.last++
-	return keys, l.last
+	v = l.last + 1
+	for _, key := range keys[:elements] {
+		l.appends[key]++
+		l.last++
+	}
+	return keys, v
 }
 
 func (l *lists) parse(key string, value []byte) (list []serial.Value) {
@@ -80,22 +83,40 @@ func drawProtocol(rng *rand.Rand, exactlyOnce bool) []client.TxnOption {
 
 // step reads some lists. Mostly it then appends to some of them if they are unchanged, and reads the others again.
 func (l *lists) step(ctx context.Context, c *worker) {
-	keys, v := l.next(c)
-	seen, err := l.read(ctx, c, keys)
-	if err != nil || c.rng.IntN(4) == 0 {
+	if c.drawVolley() {
+		l.volley(ctx, c)
 		return
 	}
+	keys, v := l.next(c, 1+c.rng.IntN(4), 1)
+	if seen, err := l.read(ctx, c, keys); err == nil && c.rng.IntN(4) > 0 {
+		l.appendTo(ctx, c, seen, v, 0, 1+c.rng.IntN(len(keys)))
+	}
+}
+
+// volley reads all live lists. Then it sends a transaction for each, which appends to it and reads the lists before it.
+func (l *lists) volley(ctx context.Context, c *worker) {
+	keys, v := l.next(c, liveLists, liveLists)
+	if seen, err := l.read(ctx, c, keys); err == nil {
+		l.together(c, len(keys), func(c *worker, i int) { l.appendTo(ctx, c, seen[:i+1], v+serial.Value(i), i, i+1) })
+	}
+}
+
+// appendTo appends v to the lists seen[from:to] if they are unchanged, and reads the others again.
+func (l *lists) appendTo(ctx context.Context, c *worker, seen []client.OpResult, v serial.Value, from, to int) {
 	txn := client.NewTxn(AnyProtocol(c.rng)...)
 	var ops []serial.Op
 	var reads [][]serial.Value
-	written := 1 + c.rng.IntN(len(keys))
-	for i, key := range keys {
+	var written, read []string
+	for i := range seen {
+		key := seen[i].Key
 		ops = append(ops, serial.Read(serial.Key(key)))
 		reads = append(reads, l.parse(key, seen[i].Value))
-		if i >= written {
+		if i < from || i >= to {
 			txn.Get(key)
+			read = append(read, key)
 			continue
 		}
+		written = append(written, key)
 		if seen[i].Exists {
 			txn.IfVersion(key, seen[i].Version)
 		} else {
@@ -106,19 +127,24 @@ func (l *lists) step(ctx context.Context, c *worker) {
 	}
 	began, h := l.Now(), l.recorder.Begin(serial.Client(c.id), ops...)
 	result, err := c.Transact(ctx, txn)
-	l.request(c, "append", began, err, "%d to %v, read %v", v, keys[:written], keys[written:])
+	l.request(c, "append", began, err, "%d to %v, read %v", v, written, read)
 	switch {
 	case outcomeOf(err) == serial.Aborted:
 		h.Abort()
-	case err != nil, result.Lost && written < len(keys):
+	case err != nil, result.Lost && len(read) > 0:
+		h.Unknown()
+	case !result.Lost && len(result.Results) != len(seen):
+		l.Fail("an append with %d operations has %d results", len(seen), len(result.Results))
 		h.Unknown()
 	default:
-		for i := written; i < len(keys); i++ {
-			reads[i] = l.parse(keys[i], result.Results[i].Value)
+		for i := range seen {
+			if i < from || i >= to {
+				reads[i] = l.parse(seen[i].Key, result.Results[i].Value)
+			}
 		}
 		h.Commit(reads...)
 		if c.rng.IntN(2) == 0 { // at once, while the commit is on its way to the participants
-			_, _ = l.read(ctx, c, []string{pick(c.rng, keys[:written]...)})
+			_, _ = l.read(ctx, c, []string{pick(c.rng, written...)})
 		}
 	}
 }

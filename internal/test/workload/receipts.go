@@ -49,6 +49,10 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 	}
 	r.last += n
 	r.lock.Unlock()
+	if n > 1 && c.drawVolley() {
+		r.together(c, n, func(c *worker, i int) { r.transact(ctx, c, fmt.Sprintf("%s{%d}%d", receiptPrefix, first, first+i)) })
+		return
+	}
 	var puts sync.WaitGroup
 	var many []client.KeyValue
 	spread, inBatch := pick(c.rng, 0, r.spread, r.spread), c.rng.IntN(3) == 0 && c.direct // the client merges puts that begin together
@@ -59,7 +63,7 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 			continue
 		}
 		if spread > 0 && c.rng.IntN(3) == 0 && r.has(feature.IdempotentWrites) {
-			opts = append(opts, client.IdempotencyKey(key))
+			opts = append(opts, client.IdempotencyKey(r.idempotencyKey(key)))
 		}
 		puts.Go(func() {
 			time.Sleep(delay)
@@ -75,6 +79,17 @@ func (r *receipts) step(ctx context.Context, c *worker) {
 		r.record(c, many[i].Key, began, res.Err)
 	}
 	puts.Wait()
+}
+
+// transact creates a key by a transaction, every second time with an idempotency key.
+func (r *receipts) transact(ctx context.Context, c *worker, key string) {
+	var opts []client.TxnOption
+	if c.rng.IntN(2) == 0 {
+		opts = append(opts, client.ExactlyOnce())
+	}
+	began := r.Now()
+	_, err := c.Transact(ctx, client.NewTxn(opts...).IfAbsent(key).Put(key, nil))
+	r.record(c, key, began, err)
 }
 
 func (r *receipts) record(c *worker, key string, began time.Duration, err error) {

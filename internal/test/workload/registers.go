@@ -178,7 +178,7 @@ func (r *registers) put(ctx context.Context, c *worker, op *registerOp, opts ...
 		length = r.LargestValue
 	}
 	if c.rng.IntN(4) == 0 && r.has(feature.IdempotentWrites) {
-		opts = append(opts, client.IdempotencyKey(fmt.Sprint("put-", op.value)))
+		opts = append(opts, client.IdempotencyKey(r.idempotencyKey(fmt.Sprint("put-", op.value))))
 	}
 	op.began = r.Now()
 	result, err := c.Put(ctx, op.key, valueOf(op.value, length), opts...)

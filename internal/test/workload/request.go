@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 // Names of counts in the trace.
 const (
 	CountMany        = "operations of GetMany and PutMany"
+	CountVolleys     = "volleys of transactions"
 	CountRedisWrites = "writes acknowledged at the Redis port"
 	CountOrders      = "orders acknowledged in crowds"
 	CountDecided     = "histories of ranges, in order"
@@ -37,11 +39,15 @@ type run struct {
 
 func (r *run) has(level feature.Level) bool { return feature.Level(r.level.Load()) >= level }
 
+// idempotencyKey returns a key that a workload with another seed does not use. The cluster remembers it longer than the keys that it wrote.
+func (r *run) idempotencyKey(name string) string { return fmt.Sprint(r.Seed, "/", name) }
+
 // worker is a client in the hands of one goroutine.
 type worker struct {
 	*client.Client // nil for a client of the Redis port
 	id             int
 	direct         bool // sends all requests to one node, also for partitions that it does not lead
+	onlyVolleys    bool // it sends a volley of transactions whenever a step can be one
 	rng            *rand.Rand
 }
 
@@ -58,6 +64,21 @@ func (c *worker) fork() *worker {
 	other := *c
 	other.rng = rand.New(rand.NewPCG(c.rng.Uint64(), 0))
 	return &other
+}
+
+// drawVolley reports whether a step is a volley of transactions. The SDK merges none of a direct client.
+func (c *worker) drawVolley() bool { return c.onlyVolleys || !c.direct && c.rng.IntN(5) == 0 }
+
+// together sends a volley of n transactions, which must have their first keys in one partition. The SDK sends two of them alone, and merges
+// the others.
+func (r *run) together(c *worker, n int, send func(c *worker, i int)) {
+	r.Add(CountVolleys, 1)
+	var calls sync.WaitGroup
+	for i := range n {
+		caller := c.fork()
+		calls.Go(func() { send(caller, i) })
+	}
+	calls.Wait()
 }
 
 // exempt returns c for the record of a request that may fail in a strict run.

@@ -60,6 +60,8 @@ type Workload struct {
 	stopSteps context.CancelFunc
 	lanes     sync.WaitGroup
 
+	stopVolleys context.CancelFunc // of the client of RenewVolleys; nil before the first call
+
 	watcher  *watcher // these three are nil unless they have started
 	copies   *copies
 	archiver *archiver
@@ -131,7 +133,7 @@ func (l *Workload) startLanes(set Parts) {
 	lane := func(c *worker, pause time.Duration, mix ...Parts) {
 		mix = slices.DeleteFunc(mix, func(p Parts) bool { return set&p == 0 })
 		if len(mix) > 0 {
-			l.lanes.Go(func() { l.work(c, pause, mix) })
+			l.lanes.Go(func() { l.work(l.stepping, c, pause, mix) })
 		}
 	}
 	pause := l.run.Pause
@@ -147,15 +149,16 @@ func (l *Workload) startLanes(set Parts) {
 	}
 }
 
-// work takes steps of parts that it draws from mix. All workers are busy in the same short bursts, so that few requests still meet.
-func (l *Workload) work(c *worker, mean time.Duration, mix []Parts) {
+// work takes steps of parts that it draws from mix, until stepping ends. All workers are busy in the same short bursts, so that few requests
+// still meet.
+func (l *Workload) work(stepping context.Context, c *worker, mean time.Duration, mix []Parts) {
 	r := l.run
 	for {
 		pause := between(c.rng, 0, 2*mean)
 		if mean > 0 && c.rng.IntN(3) > 0 {
 			pause = mean - r.Now()%mean + between(c.rng, 0, 4*r.Latency+r.Fsync)
 		}
-		if !sleep(l.stepping, pause) {
+		if !sleep(stepping, pause) {
 			return
 		}
 		limit := pick(c.rng, r.shortLimit(c.rng), time.Second, 3*time.Second, 3*time.Second, 3*time.Second, 20*time.Second)
@@ -171,6 +174,20 @@ func (l *Workload) Rush() {
 	if l.started&Sale != 0 {
 		l.parts[Sale].(*sale).rush(l.clients, &l.lanes)
 	}
+}
+
+// RenewVolleys starts a new client that sends volleys whenever it can of transactions, in place of that of the last call. Call it after the upgrade of a
+// node: the other clients merge no transactions for a minute after a released node at its address has refused a batch.
+func (l *Workload) RenewVolleys() {
+	if l.stopVolleys != nil {
+		l.stopVolleys()
+	}
+	var stepping context.Context
+	stepping, l.stopVolleys = context.WithCancel(l.stepping)
+	c := l.run.connect(1)
+	c.onlyVolleys, c.rng = true, l.reader.fork().rng
+	mix := slices.DeleteFunc([]Parts{Bank, Bank, Lists, Receipts}, func(p Parts) bool { return l.started&p == 0 })
+	l.lanes.Go(func() { l.work(stepping, c, 2*l.run.Pause, mix) })
 }
 
 // Reconnect replaces the clients by new ones of Config.Connect, after their current steps. Watches and the archiver keep theirs.

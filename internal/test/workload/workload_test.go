@@ -40,6 +40,7 @@ func newStepped(t *testing.T, parts Parts, strict bool) *stepped {
 	})
 	t.Cleanup(s.Close)
 	s.Stop()
+	s.reader.direct = true // as its client is
 	return s
 }
 

@@ -57,21 +57,36 @@ func (c Cgroup) LimitCPU(cores float64) error {
 	}
 }
 
+// Add moves a process into the cgroup.
+func (c Cgroup) Add(pid int) error { return c.write("cgroup.procs", pid) }
+
 func (c Cgroup) write(file string, value any) error {
 	return os.WriteFile(filepath.Join(c.dir, file), fmt.Append(nil, value), 0o600)
 }
 
-func create(t *testing.T, controller string) Cgroup {
-	t.Helper()
+// CreateCgroup creates a cgroup of a controller, for programs that are no tests. The caller must remove it.
+func CreateCgroup(controller string) (Cgroup, error) {
 	c, err := findParent(controller)
 	if err == nil {
-		c.dir, err = os.MkdirTemp(c.dir, "ringkv-test-") //nolint:usetesting // it is a cgroup, not a temporary directory
+		c.dir, err = os.MkdirTemp(c.dir, "ringkv-test-")
 	}
 	if err != nil {
-		t.Fatalf("create a cgroup, which needs root or a delegated %s controller: %v", controller, err)
+		return Cgroup{}, fmt.Errorf("create a cgroup, which needs root or a delegated %s controller: %w", controller, err)
+	}
+	return c, nil
+}
+
+// Remove removes a cgroup of CreateCgroup. Its processes must have ended.
+func (c Cgroup) Remove() error { return os.Remove(c.dir) }
+
+func create(t *testing.T, controller string) Cgroup {
+	t.Helper()
+	c, err := CreateCgroup(controller)
+	if err != nil {
+		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := os.Remove(c.dir); err != nil {
+		if err := c.Remove(); err != nil {
 			t.Error(err)
 		}
 	})
