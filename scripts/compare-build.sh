@@ -2,7 +2,8 @@
 # Usage: scripts/compare-build.sh COMMIT [FLAG...]
 #
 # Builds COMMIT and this checkout, and runs "ringkv bench --local" with each of them in turn, ROUNDS times (default 3). For each of
-# WORKLOADS (default "put get") it prints the CPU time of the nodes for one operation in every run, and the ratio of the medians.
+# WORKLOADS (default "put get") it prints the CPU time of the nodes for one operation and the rate of every run, and the
+# ratios of the medians. Each build uses its own client.
 # The flags go to ringkv bench, for example --keys 1000000.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -27,14 +28,17 @@ for ((round = 0; round < ${ROUNDS:-3}; round++)); do
 		"$work/$build" bench "${workloads[@]}" --local --idle 0s --json "$@" 2>"$work/log" >"$work/result" || { cat "$work/log" >&2 && exit 1; }
 		tr ',{' '\n' <"$work/result" | awk -F '[": ]+' -v prefix="$work/$build." '
 			$2 == "workload" { workload = $3 }
-			$2 == "server_cpu_us_per_operation" { printf "%.1f\n", $3 >>(prefix workload) }'
+			$2 == "server_cpu_us_per_operation" { printf "%.1f\n", $3 >>(prefix workload ".cpu_us") }
+			$2 == "operations_per_second" { printf "%.0f\n", $3 >>(prefix workload ".rate") }'
 	done
 done
 
 runs() { sort -n "$work/$1" | xargs; }
 median() { sort -n "$work/$1" | awk '{ run[NR] = $1 } END { print (run[int((NR + 1) / 2)] + run[int(NR / 2) + 1]) / 2 }'; }
-printf '%-10s %-32s %-32s %s\n' workload "$commit, us" 'checkout, us' ratio
+printf '%-16s %-40s %-40s %s\n' figure "$commit" checkout ratio
 for workload in "${workloads[@]}"; do
-	printf '%-10s %-32s %-32s %.2f\n' "$workload" "$(runs "other.$workload")" "$(runs "this.$workload")" \
-		"$(awk "BEGIN { print $(median "this.$workload") / $(median "other.$workload") }")"
+	for figure in "$workload".{cpu_us,rate}; do
+		printf '%-16s %-40s %-40s %.2f\n' "$figure" "$(runs "other.$figure")" "$(runs "this.$figure")" \
+			"$(awk "BEGIN { print $(median "this.$figure") / $(median "other.$figure") }")"
+	done
 done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
-#                                [--profiles DIR] [--plot FILE] [--cache DIR]
+#                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N] [--clients N]
 #
 # Compares ringkv to etcd on this machine (Linux) and prints tables in Markdown. One load generator, scripts/tools/compare,
 # measures both: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
@@ -13,15 +13,22 @@
 #   connections  up to 5,000 clients with a connection each
 #   watchers     up to 2,000 watchers of one prefix
 #   listings     0, 10 and 100 of 50,000 keys, within a tag and over 64 and 1,024 partitions; takes about two minutes
-#   orders       up to 2,000 buyers of one article and of 100,000; --plot draws this table into FILE, as SVG
+#   orders       up to 2,000 buyers of one article and of 100,000
+#   scale        3, 6 and 9 nodes that have the same share of a core each, with messages, system calls and fsyncs for each
+#                operation; needs root or a delegated CPU controller, and takes about three minutes for each round
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
 # keys of the table sizes: --keys 100000,1000000 leaves out the one that takes longest. --only measures one SYSTEM: etcd or ringkv.
+# --commit also measures the nodes of another COMMIT. --plot draws the table orders or scale into FILE, as SVG.
 # docs/performance.md explains the columns.
 #
-# --rows selects rows of goals, from put,get,transfer,read16,write16,event,large,partitions,many. All but many take about
-# 5 minutes together. many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile
+# For scale, --nodes lists the clusters (default 3,6,9,3x3; the last is three clusters of three nodes at once). Each node gets
+# --share of a core (default 0.15) and --clients (default 32).
+#
+# --rows selects rows of goals, from put,get,transfer,add,read16,write16,event,large,partitions,many; scale has the first four.
+# All but many take about 5 minutes together.
+# many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile
 # of each ringkv node for each measurement in DIR, named by the second in which the measurement began.
 #
 # The first time it builds etcd, through the Go module proxy, and keeps the binary in DIR (default: ringkv-compare in
@@ -33,7 +40,7 @@ export LC_ALL=C
 unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
-readonly all_tables='goals operations sizes nodes values connections watchers listings orders'
+readonly all_tables='goals operations sizes nodes values connections watchers listings orders scale'
 
 rounds=2
 seconds=5
@@ -41,6 +48,7 @@ cache=${XDG_CACHE_HOME:-$HOME/.cache}/ringkv-compare
 keys=100000,1000000,10000000
 only=''
 plot=''
+commit=''
 options=() # further flags of the load generator
 tables=()
 work=''  # the temporary directory
@@ -58,7 +66,9 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only) [ $# -ge 2 ] || die "$1 wants a value" ;;
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients)
+			[ $# -ge 2 ] || die "$1 wants a value"
+			;;
 		-*) die "unknown flag $1; see --help" ;;
 		*)
 			[[ " $all_tables " == *" $1 "* ]] || die "unknown table $1: want one of $all_tables"
@@ -72,7 +82,8 @@ parse_flags() {
 		--seconds) seconds=$2 ;;
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
-		--rows) options+=(-rows "$2") ;;
+		--commit) commit=$2 ;;
+		--rows | --nodes | --share | --clients) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;
@@ -80,7 +91,7 @@ parse_flags() {
 		shift 2
 	done
 	[ "${#tables[@]}" -gt 0 ] || tables=(operations)
-	[[ -z $plot || " ${tables[*]} " == *" orders "* ]] || die "--plot wants the table orders"
+	[[ -z $plot || ${tables[*]} =~ ^(orders|scale)$ ]] || die "--plot wants one table: orders or scale"
 	[[ $rounds =~ ^[1-9][0-9]?$ ]] || die "--rounds $rounds: want 1 to 99"
 	[[ $seconds =~ ^[1-9][0-9]?$ ]] || die "--seconds $seconds: want 1 to 99"
 	[[ $keys =~ ^[1-9][0-9]{0,7}(,[1-9][0-9]{0,7})*$ ]] || die "--keys $keys: want numbers up to 99999999, separated by commas"
@@ -149,6 +160,12 @@ if [ "$only" != etcd ]; then
 	await go build -o "$work/ringkv" ./cmd/ringkv
 	systems+=(-ringkv "$work/ringkv")
 fi
+if [ -n "$commit" ]; then
+	mkdir "$work/source"
+	git archive "$commit" | tar -x -C "$work/source"
+	await go -C "$work/source" build -o "$work/other" ./cmd/ringkv
+	systems+=(-other "$work/other")
+fi
 await go -C scripts/tools/compare build -o "$work/compare" .
 if [ -n "$plot" ]; then
 	await go -C scripts/tools/plot build -o "$work/plot" .
@@ -158,5 +175,5 @@ say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, 
 mkdir "$work/data"
 await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${options[@]}" "${systems[@]}" "${tables[@]}"
 if [ -n "$plot" ]; then
-	"$work/plot" <"$work/points.csv" >"$plot"
+	"$work/plot" "${tables[0]}" <"$work/points.csv" >"$plot"
 fi

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/test/measure/sizetest"
 )
 
 const (
@@ -37,6 +38,7 @@ type node struct {
 	process *exec.Cmd
 	log     string // file with its output
 	ended   chan error
+	cgroup  *sizetest.Cgroup // that limits its CPU time; nil for none
 }
 
 // cluster is a running cluster of one system.
@@ -78,6 +80,9 @@ func (c *cluster) stop() error {
 	for _, n := range c.nodes {
 		n.end(syscall.SIGKILL)
 		errs = append(errs, os.RemoveAll(n.dir))
+		if n.cgroup != nil {
+			errs = append(errs, n.cgroup.Remove())
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -239,18 +244,23 @@ func (n *node) restart(ctx context.Context) (time.Duration, error) {
 
 // heap returns the bytes of the node's Go heap that are in use.
 func (n *node) heap(ctx context.Context) (int64, error) {
+	return n.metric(ctx, "go_memstats_heap_inuse_bytes")
+}
+
+// metric returns the value of a metric without labels.
+func (n *node) metric(ctx context.Context, name string) (int64, error) {
 	resp, err := request(ctx, "http://"+n.addr+"/metrics")
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-		if value, found := strings.CutPrefix(lines.Text(), "go_memstats_heap_inuse_bytes "); found {
-			bytes, err := strconv.ParseFloat(value, 64)
-			return int64(bytes), err
+		if text, found := strings.CutPrefix(lines.Text(), name+" "); found {
+			value, err := strconv.ParseFloat(text, 64)
+			return int64(value), err
 		}
 	}
-	return 0, fmt.Errorf("node %s reports no heap", n.name)
+	return 0, fmt.Errorf("node %s has no metric %s", n.name, name)
 }
 
 // request sends a GET on a connection of its own. It fails unless the status is 200.

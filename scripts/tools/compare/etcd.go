@@ -47,6 +47,8 @@ func (e etcd) layout(ctx context.Context, n int, dir string) ([]*node, error) {
 	return nodes, nil
 }
 
+func (etcd) fsyncMetric() string { return "etcd_disk_wal_fsync_duration_seconds_count" }
+
 func (etcd) settle(context.Context, []string) error { return nil }
 
 // open returns one client, which balances its requests over all addrs. That is how etcd is fastest: with more clients there are more

@@ -15,6 +15,7 @@ const (
 	loadPut        = "put"
 	loadGet        = "get"
 	loadSwap       = "transfer"
+	loadAdd        = "add"
 	loadRead16     = "read16"
 	loadWrite16    = "write16"
 	loadEvent      = "event"
@@ -23,7 +24,7 @@ const (
 	loadTransfer   = "partitions"
 	idle           = "idle"
 	loadManyKeys   = "many"
-	goalRows       = "put,get,transfer,read16,write16,event,large,partitions,many"
+	goalRows       = "put,get,transfer,add,read16,write16,event,large,partitions,many"
 	txnKeys        = 16
 	manyPartitions = 1024
 )
@@ -55,6 +56,10 @@ func goalsOf(manyKeys int) []goal {
 		both("put, each store's own Go client", loadPut, rate, true, 3, &nodesCPU),
 		both("get, the same", loadGet, rate, true, 3, &nodesCPU),
 		both("read two keys and write both, the same", loadSwap, rate, true, 2, &nodesCPU),
+		{
+			what: "a transfer by two adds, beside etcd's transfer", figure: rate,
+			of: side{loadAdd, "ringkv"}, to: side{loadSwap, "etcd"}, least: true, limit: 5, besides: &nodesCPU,
+		},
 		both("16 random keys read in one transaction", loadRead16, nodesCPU, false, 1, &rate),
 		both("16 random keys written in one transaction", loadWrite16, nodesCPU, false, 1.5, &rate),
 		both("the same, p99", loadWrite16, p99, false, 2, nil),
@@ -76,7 +81,7 @@ func withPartitions(load string, n int) string { return fmt.Sprintf("%s, %d", lo
 func goals(ctx context.Context, cfg *config) (*table, error) {
 	most := slices.Max(cfg.sizes)
 	t := &table{columns: []column{perSecond, nodesCPU, clientCPU, p50, p90, p99, shareOfCore}, goals: goalsOf(most)}
-	if cfg.wants(loadPut, loadGet, loadSwap, loadRead16, loadWrite16, loadEvent, loadLarge) {
+	if cfg.wants(loadPut, loadGet, loadSwap, loadAdd, loadRead16, loadWrite16, loadEvent, loadLarge) {
 		err := cfg.eachRound(ctx, localNodes, func(ctx context.Context, c *cluster) error {
 			return errors.Join(cfg.smallValues(ctx, t, c), cfg.eventsAndLargeValues(ctx, t, c))
 		})
@@ -116,7 +121,7 @@ func (cfg *config) setRows(list string) error {
 }
 
 func (cfg *config) smallValues(ctx context.Context, t *table, c *cluster) error {
-	if !cfg.wants(loadPut, loadGet, loadSwap, loadRead16, loadWrite16) {
+	if !cfg.wants(loadPut, loadGet, loadSwap, loadAdd, loadRead16, loadWrite16) {
 		return nil
 	}
 	l := load{clients: clients, keys: keys, valueBytes: valueBytes, warmup: warmup, duration: cfg.duration}
@@ -130,15 +135,36 @@ func (cfg *config) smallValues(ctx context.Context, t *table, c *cluster) error 
 		return err
 	}
 	defer own.close()
-	for _, w := range []struct {
-		what  string
-		step  step
-		store store
-	}{{loadPut, put, own}, {loadGet, get, own}, {loadSwap, swap, own}, {loadRead16, readMany, plain}, {loadWrite16, writeMany, plain}} {
-		if l.step = w.step; cfg.wants(w.what) {
-			if err := l.into(ctx, t, w.what, c, w.store); err != nil {
-				return err
-			}
+	return cfg.eachStep(append(ownSteps(own), namedStep{loadRead16, readMany, plain}, namedStep{loadWrite16, writeMany, plain}), func(s namedStep) error {
+		l.step = s.step
+		return l.into(ctx, t, s.what, c, s.store)
+	})
+}
+
+// namedStep is a step with its name in -rows, and the store that it uses.
+type namedStep struct {
+	what  string
+	step  step
+	store store
+}
+
+// ownSteps returns the steps for a store of system.openOwn.
+func ownSteps(own store) []namedStep {
+	steps := []namedStep{{loadPut, put, own}, {loadGet, get, own}, {loadSwap, swap, own}}
+	if _, adds := own.(adder); adds {
+		steps = append(steps, namedStep{loadAdd, transfer, own})
+	}
+	return steps
+}
+
+// eachStep calls fn for the steps that -rows has, up to the first error.
+func (cfg *config) eachStep(steps []namedStep, fn func(namedStep) error) error {
+	for _, s := range steps {
+		if !cfg.wants(s.what) {
+			continue
+		}
+		if err := fn(s); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -221,10 +247,15 @@ func writeMany(ctx context.Context, w *worker) error {
 	return w.store.putAll(ctx, w.someKeys(txnKeys), w.value)
 }
 
-// transfer is for ringkv only: etcd cannot add.
+// adder is a store that can add. Those of etcd are not.
+type adder interface {
+	// transfer moves 1 from one counter to another.
+	transfer(ctx context.Context, from, to string) error
+}
+
 func transfer(ctx context.Context, w *worker) error {
 	accounts := w.someKeys(2)
-	return w.store.(*httpStore).transfer(ctx, accounts[0], accounts[1])
+	return w.store.(adder).transfer(ctx, "count/"+accounts[0], "count/"+accounts[1]) // the keys themselves hold no numbers
 }
 
 // someKeys returns n different random keys.

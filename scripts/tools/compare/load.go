@@ -24,6 +24,7 @@ type load struct {
 	duration   time.Duration // measured after the warm-up
 	step       step
 	noMemory   bool // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
+	counted    bool // the result has counts
 }
 
 // step is the operation that all clients repeat.
@@ -200,6 +201,10 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 	if !sleep(ctx, l.warmup) {
 		return nil, context.Cause(ctx)
 	}
+	counted, err := l.counts(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	servers, err := c.cpu()
 	if err != nil {
 		return nil, err
@@ -221,7 +226,12 @@ func (l *load) measure(ctx context.Context, c *cluster, began *atomic.Pointer[ti
 	}
 	r.elapsed, r.clientCPU = time.Since(now), process.OwnCPU()-client
 	after, err := c.cpu()
+	if err != nil {
+		return nil, err
+	}
 	r.serverCPU = after - servers
+	r.counts, err = l.counts(ctx, c)
+	r.counts.subtract(counted)
 	return r, err
 }
 
@@ -233,6 +243,8 @@ type result struct {
 	disk, engine         int64         // of the fullest node, bytes, with and without logs; only if the table has it
 	restart              time.Duration // of a node; only if the table has it
 	valueBytes           int
+	counts               counts  // only if the load is counted
+	baseline             *result // with which it is compared; only if the table has one
 
 	ops, failed        int
 	err                error // the first failure
@@ -251,6 +263,9 @@ func (r *result) gather(workers []*worker) error {
 	)
 	for _, w := range workers {
 		for _, op := range w.done {
+			if time.Duration(op.ended)*time.Microsecond > r.elapsed {
+				break // it ended while the nodes were asked for their counts
+			}
 			all = append(all, op.took)
 			if s := int(op.ended / 1e6); s < len(seconds) {
 				seconds[s] = append(seconds[s], op.took)

@@ -24,7 +24,10 @@ type config struct {
 	sizes    []int         // numbers of keys for the table of sizes
 	rows     []string      // of the table of goals
 	profiles string        // directory for CPU profiles; "": none
-	points   string        // file for the points of the table of orders; "": none
+	points   string        // file for the points of the table orders or scale; "": none
+	share    float64       // of a core, for each node of the table scale
+	clients  int           // for each node of the table scale
+	shapes   []shape       // of the table scale
 }
 
 // warmup is the load's time before each measurement.
@@ -44,6 +47,7 @@ func run(ctx context.Context) error {
 	var cfg config
 	etcdPath := flag.String("etcd", "", "binary of etcd; none: do not measure it")
 	ringkvPath := flag.String("ringkv", "", "binary of ringkv; none: do not measure it")
+	otherPath := flag.String("other", "", "binary of another commit of ringkv; none: do not measure one")
 	seconds := flag.Int("seconds", 5, "length of a measurement")
 	flag.StringVar(&cfg.dir, "dir", "", "empty directory for the data")
 	flag.IntVar(&cfg.rounds, "rounds", 2, "rounds in which each system is measured; the tables have the medians")
@@ -52,17 +56,27 @@ func run(ctx context.Context) error {
 	cfg.rows = strings.Split(goalRows, ",")
 	flag.Func("rows", "rows of the table of goals, separated by commas", cfg.setRows)
 	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
-	flag.StringVar(&cfg.points, "points", "", "file for the table of orders as CSV, which scripts/tools/plot draws")
+	flag.StringVar(&cfg.points, "points", "", "file for the table orders or scale as CSV, which scripts/tools/plot draws")
+	flag.Float64Var(&cfg.share, "share", 0.15, "share of a core for each node of the table scale")
+	flag.IntVar(&cfg.clients, "clients", 32, "clients for each node of the table scale")
+	cfg.shapes = []shape{{1, 3}, {1, 6}, {1, 9}, {3, 3}}
+	flag.Func("nodes", "clusters of the table scale, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)
 	flag.Parse()
 	cfg.duration = time.Duration(*seconds) * time.Second
 	if *etcdPath != "" {
 		cfg.systems = append(cfg.systems, etcd(*etcdPath))
+	}
+	if *otherPath != "" {
+		cfg.systems = append(cfg.systems, otherBuild{ringkv(*otherPath)})
 	}
 	if *ringkvPath != "" {
 		cfg.systems = append(cfg.systems, ringkv(*ringkvPath))
 	}
 	if len(cfg.systems) == 0 || cfg.dir == "" {
 		return errors.New("want -dir, and -etcd or -ringkv")
+	}
+	if cfg.share < 0.05 || cfg.clients < 1 { // Linux has no quota below 1 ms
+		return errors.New("want a -share of at least 0.05, and at least 1 of -clients")
 	}
 	for _, name := range flag.Args() {
 		if err := cfg.measure(ctx, name); err != nil {
@@ -89,7 +103,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 	make, found := map[string]func(context.Context, *config) (*table, error){
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
-		"listings": listings, "orders": orders,
+		"listings": listings, "orders": orders, "scale": scale,
 	}[name]
 	if !found {
 		return errors.New("no such table")

@@ -50,6 +50,11 @@ func (r ringkv) layout(ctx context.Context, n int, dir string) ([]*node, error) 
 	return nodes, nil
 }
 
+// otherBuild is the ringkv of another commit. It gets its requests from the SDK of this one.
+type otherBuild struct{ ringkv }
+
+func (otherBuild) name() string { return "ringkv of --commit" }
+
 // ringkvWith is ringkv with another number of partitions.
 type ringkvWith struct {
 	ringkv
@@ -63,6 +68,8 @@ func (r ringkvWith) layout(ctx context.Context, n int, dir string) ([]*node, err
 	}
 	return nodes, err
 }
+
+func (ringkv) fsyncMetric() string { return "ringkv_raftlog_fsync_seconds_count" }
 
 func (ringkv) settle(ctx context.Context, addrs []string) error {
 	return localcluster.AwaitPlacement(ctx, client.Config{Nodes: addrs})
@@ -117,6 +124,11 @@ func (s sdkStore) swap(ctx context.Context, one, other string, value []byte) err
 		}
 		return nil
 	})
+}
+
+func (s sdkStore) transfer(ctx context.Context, from, to string) error {
+	_, err := s.client.Transact(ctx, client.NewTxn().Add(from, -1).Add(to, 1))
+	return err
 }
 
 type httpStore struct {
@@ -174,7 +186,6 @@ func (s *httpStore) getAll(ctx context.Context, keys []string) error {
 	return s.transact(ctx, &api.Txn{Then: gets})
 }
 
-// transfer moves 1 from one counter to another.
 func (s *httpStore) transfer(ctx context.Context, from, to string) error {
 	return s.transact(ctx, &api.Txn{Then: []api.TxnOp{{Kind: api.OpAdd, Key: []byte(from), By: -1}, {Kind: api.OpAdd, Key: []byte(to), By: 1}}})
 }

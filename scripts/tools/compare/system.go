@@ -13,6 +13,8 @@ type system interface {
 	open(addrs []string) (store, error)
 	// openOwn returns a store whose puts, gets and swaps are those of the system's own Go client.
 	openOwn(addrs []string) (store, error)
+	// fsyncMetric names the metric that counts the fsyncs of a node's raft log.
+	fsyncMetric() string
 }
 
 // store sends requests to a cluster. It is safe for concurrent use.
