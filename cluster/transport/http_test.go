@@ -213,7 +213,8 @@ func TestCloseWaitsForPlainHandlers(t *testing.T) {
 	})
 }
 
-// tcpConfig returns the Config of a node that listens on a loopback port.
+// tcpConfig returns the Config of a node that listens on a loopback port. A busy machine can pause a test for seconds, so its
+// timeouts are long. The tests in virtual time check the default ones.
 func tcpConfig(t *testing.T, id ring.NodeID) transport.Config {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -224,6 +225,9 @@ func tcpConfig(t *testing.T, id ring.NodeID) transport.Config {
 		Identity: func() transport.Identity { return transport.Identity{Cluster: "c1", Node: id} },
 		Listener: ln,
 		Handler:  handlerFunc(echo),
+
+		DialTimeout: time.Minute,
+		ReadTimeout: time.Minute,
 	}
 }
 

@@ -219,7 +219,6 @@ func testFlush(t *testing.T, secured func() (*tls.Config, error)) {
 	t.Cleanup(open)
 	cfgA := tcpConfig(t, 1)
 	cfgA.TLS = secured
-	cfgA.ReadTimeout = time.Minute // B sends no pongs while its reader is blocked
 	a := start(t, cfgA)
 	a.SetPeers(map[ring.NodeID]string{2: b.Addr().String()})
 	if _, err := a.Call(t.Context(), 2, 1, nil); err != nil { // starts the writer
