@@ -146,7 +146,7 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	result, err := a.runLocked(l, cmp.Or(f.ttl, api.DefaultLockTTL), argv)
 	ended := exitOf(name, result, err)
 	if result.Survivors {
-		_, _ = fmt.Fprintln(a.stderr, "ringkv: SIGKILL has not ended all processes of the command. End them: the lock is not released, but expires after its TTL")
+		_, _ = fmt.Fprintln(a.stderr, "ringkv: processes of the command may still run. End them: the lock is not released, but expires after its TTL")
 		return ended
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)

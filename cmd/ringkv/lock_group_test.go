@@ -24,7 +24,8 @@ type lockedScript struct {
 	cluster  *clienttest.Cluster
 	ringkv   *exec.Cmd
 	stdin    *os.File // the script exits with 9 when this is closed
-	pipe     int      // the script and its child have the other end open
+	stdout   *bufio.Reader
+	pipe     int // the script and its child have the other end open
 	watchdog int
 
 	cut          atomic.Bool  // the node does not answer
@@ -64,7 +65,8 @@ func startLocked(t *testing.T, ttl time.Duration, script string) *lockedScript {
 	s.must(err)
 	s.must(s.ringkv.Start())
 	t.Cleanup(func() { _, _, _, _ = in.Close(), stdin.Close(), s.ringkv.Process.Kill(), s.ringkv.Wait() })
-	_, err = fmt.Fscan(bufio.NewReader(out), &s.watchdog)
+	s.stdout = bufio.NewReader(out)
+	_, err = fmt.Fscan(s.stdout, &s.watchdog)
 	s.must(err)
 	return s
 }
@@ -182,7 +184,11 @@ func TestRenewalsKeepTheGroupRunning(t *testing.T) {
 
 func TestGroupEndsWithItsWatchdog(t *testing.T) {
 	t.Parallel()
-	s := startLockedScript(t, time.Minute)
+	// ringkv forwards signals as soon as it knows the group. TestWatchdogKilledBeforeItsReport covers the time until then.
+	s := startLocked(t, time.Minute, `exec 4>"$1"; trap "echo forwarded" WINCH; (trap "" TERM; echo $PPID; exec sleep 120) & wait; wait`)
+	s.must(s.ringkv.Process.Signal(syscall.SIGWINCH))
+	_, err := fmt.Fscan(s.stdout, new(string))
+	s.must(err)
 	s.must(syscall.Kill(s.watchdog, syscall.SIGKILL))
 	s.wantExit(exitSignal + int(syscall.SIGKILL))
 }

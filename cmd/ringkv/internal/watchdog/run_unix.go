@@ -57,6 +57,7 @@ type runner struct {
 	watchdog *exec.Cmd
 	link     *os.File
 	renewed  <-chan struct{} // closed when the watchdog needs a new deadline
+	mayRun   bool            // the watchdog was told to start the command
 }
 
 // start starts the watchdog.
@@ -113,9 +114,9 @@ func inheritedFiles() (files []*os.File) {
 
 // supervise returns when the command's group has ended.
 func (r *runner) supervise(reports <-chan report) (Result, error) {
-	var ( // both wait until there is a command
-		signals <-chan os.Signal
-		lost    <-chan struct{}
+	var (
+		signals <-chan os.Signal // nil until the watchdog has reported the command's group
+		lost    <-chan struct{}  // nil until the watchdog may start the command
 	)
 	for {
 		renewed := r.renewed
@@ -134,12 +135,14 @@ func (r *runner) supervise(reports <-chan report) (Result, error) {
 			switch {
 			case !ok:
 				return r.watchdogLost()
-			case m.Ready:
+			case m.Ready: // from here on the command may run, even if the watchdog is stopped or killed before its next report
+				r.mayRun = true
+				lost = r.lock.Lost()
 				r.sendDeadline()
 			case m.Failed != "":
 				return Result{}, errors.New(m.Failed)
 			case m.Group != 0:
-				signals, lost = r.signals, r.lock.Lost()
+				signals = r.signals
 				r.job.started(group(m.Group))
 			case m.Ended != nil:
 				return *m.Ended, nil
@@ -163,10 +166,10 @@ func (r *runner) send(o order) {
 	send(r.link, o)
 }
 
-// watchdogLost kills the group of a command whose watchdog was killed.
+// watchdogLost kills the group of a command whose watchdog was killed. If it has not reported the group, there may be survivors.
 func (r *runner) watchdogLost() (Result, error) {
-	if r.job.command == 0 {
+	if !r.mayRun {
 		return Result{}, errors.New("the lock's watchdog has ended before it started the command")
 	}
-	return Result{Signal: int(syscall.SIGKILL), Survivors: !kill(r.job.command)}, nil
+	return Result{Signal: int(syscall.SIGKILL), Survivors: r.job.command == 0 || !kill(r.job.command)}, nil
 }

@@ -31,7 +31,7 @@ type Result struct {
 	Signal int // the number of the signal that ended it
 	// Lost means that the command was ended, or not started, because the lock was lost or about to expire.
 	Lost bool
-	// Survivors means that SIGKILL has not ended all processes of the group. The lock must not be released.
+	// Survivors means that processes of the group may still run. The lock must not be released.
 	Survivors bool
 }
 
