@@ -7,117 +7,17 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/api/internal/mediatype"
 )
 
 // A batch carries one attempt each of several calls. Every call gets what its own request would have got, so outcomes, errors and
 // retries are judged in one place. A batch itself is never repeated.
-
-// batchPause is how long no batch is sent to a node that has not understood one. The node may be upgraded meanwhile.
-const batchPause = time.Minute
-
-// lanes are the queues to a node for one kind of batch. Reads and writes are apart, because reads would wait for the disk with writes.
-type lanes struct {
-	reads, writes callQueue
-	resumeAt      atomic.Int64 // time of the endpoint from which batches are sent again, after one was not understood
-}
-
-// lanes returns the queues for transactions, or those for single keys. Nodes up to 0.4.0 know only the latter.
-func (e *endpoint) lanes(txns bool) *lanes {
-	if txns {
-		return &e.txnLanes
-	}
-	return &e.keyLanes
-}
-
-// takesBatches reports whether batches of transactions, or of single keys, are sent to e.
-func (e *endpoint) takesBatches(txns bool) bool {
-	at := e.lanes(txns).resumeAt.Load()
-	return at == 0 || at <= e.now()
-}
-
-func (e *endpoint) pauseBatches(txns bool) { e.lanes(txns).resumeAt.Store(e.now() + int64(batchPause)) }
-
-func (cl *call) isTxn() bool { return cl.req.target == api.PathTxn }
-
-// batchItem stands for a request in a batch. Its value or body is that of the call.
-type batchItem struct {
-	op  api.BatchOp
-	txn batchwire.Txn // in place of op, if it has a body
-}
-
-// batchItem returns false if a batch cannot carry the request of cl.
-func (cl *call) batchItem() (it batchItem, ok bool) {
-	if !cl.isTxn() {
-		it.op, ok = cl.batchOp()
-		return it, ok
-	}
-	it.txn = batchwire.Txn{Body: cl.req.body, IdempotencyKey: cl.req.header.Get(api.HeaderIdempotencyKey)}
-	return it, it.txn.IdempotencyKey == "" || batchwire.IsIdempotencyKey(it.txn.IdempotencyKey)
-}
-
-func (it *batchItem) size() int {
-	return len(it.op.Key) + len(it.op.Value) + len(it.op.ContentType) + len(it.txn.Body) + len(it.txn.IdempotencyKey)
-}
-
-// batchOp returns the operation that stands for the request of cl, a get, put or delete. It returns false if the request has an option
-// that batches lack, or one that a node would refuse: that would fail the whole batch.
-func (cl *call) batchOp() (op api.BatchOp, ok bool) {
-	op = api.BatchOp{Kind: api.OpGet, Key: []byte(cl.routingKey), Value: cl.req.body}
-	switch cl.req.method {
-	case http.MethodPut:
-		op.Kind = api.OpPut
-	case http.MethodDelete:
-		op.Kind = api.OpDelete
-	}
-	for name, values := range cl.req.header {
-		if !setHeader(&op, name, values[0]) {
-			return op, false
-		}
-	}
-	_, query, found := strings.Cut(cl.req.target, "?")
-	return op, !found || setQuery(&op, query)
-}
-
-func setHeader(op *api.BatchOp, name, value string) bool {
-	switch {
-	case name == api.HeaderContentType:
-		op.ContentType = value
-		return mediatype.IsValid(value) && len(value) <= api.MaxContentTypeBytes
-	case op.IfVersion != nil:
-		return false
-	case name == api.HeaderIfNoneMatch:
-		op.IfVersion = new(api.Version(0))
-		return value == "*"
-	case name == api.HeaderIfMatch:
-		version, ok := api.ParseETag(value)
-		op.IfVersion = &version
-		return ok && version > 0 && version <= api.MaxVersion
-	}
-	return false
-}
-
-func setQuery(op *api.BatchOp, query string) bool {
-	if query == api.QueryKeepTTL+"=true" {
-		op.KeepTTL = true
-		return true
-	}
-	text, ok := strings.CutPrefix(query, api.QueryTTL+"=")
-	text, err := url.QueryUnescape(text)
-	if ok && err == nil {
-		op.TTL, err = time.ParseDuration(text)
-	}
-	return ok && err == nil && op.TTL >= api.MinTTL && op.TTL <= api.MaxTTL
-}
 
 // answer is what a batch brings for one of its operations.
 type answer struct {
@@ -158,54 +58,6 @@ type batchRequest struct {
 	count    int // of operations
 	token    string
 	deadline time.Time
-}
-
-// encode sets the body of b to the items of waiters, which have size bytes.
-func (b *batchRequest) encode(waiters []*waiter, size int) {
-	b.body, b.count = make([]byte, 0, size+32*len(waiters)), len(waiters)
-	if b.txns {
-		for _, w := range waiters {
-			b.body = batchwire.AppendTxn(b.body, w.txn)
-		}
-		b.body = batchwire.EndTxns(b.body)
-		return
-	}
-	b.body = batchwire.AppendHeader(b.body, true, 0)
-	for _, w := range waiters {
-		b.body = batchwire.AppendOp(b.body, &w.op)
-	}
-}
-
-// batchFormat is how one kind of batch is sent, and how its results are read.
-type batchFormat struct {
-	path, sends, accepts string
-	read                 func(body io.Reader, cluster string, take func(index int, a answer) error) error
-}
-
-func (b *batchRequest) format() batchFormat {
-	if b.txns {
-		return batchFormat{api.PathTxnBatch, api.TypeJSON, api.TypeNDJSON, readTxnResults}
-	}
-	return batchFormat{api.PathBatch, api.TypeBatch, api.TypeBatch, readKeyResults}
-}
-
-func readKeyResults(body io.Reader, cluster string, take func(int, answer) error) error {
-	return batchwire.ReadResults(body, func(r batchwire.Result) error {
-		return take(r.Index, answer{alone: r.Status == batchwire.Deferred, result: r, cluster: cluster})
-	})
-}
-
-func readTxnResults(body io.Reader, cluster string, take func(int, answer) error) error {
-	return batchwire.ReadTxnResults(body, maxBodyBytes, func(r batchwire.TxnResult) error {
-		if r.TooLarge {
-			return take(r.Index, answer{sent: true, err: errBodyTooLarge})
-		}
-		resp := &response{status: r.Status, body: r.Body, cluster: cluster, replayed: strconv.FormatBool(r.Replayed)}
-		if r.RetryAfter > 0 {
-			resp.retryAfter = strconv.Itoa(r.RetryAfter)
-		}
-		return take(r.Index, answer{resp: resp, sent: true})
-	})
 }
 
 // sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
