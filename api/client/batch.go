@@ -53,7 +53,7 @@ func (a *answer) exchanged() (resp *response, sent bool, err error) {
 
 // batchRequest is an encoded batch.
 type batchRequest struct {
-	txns     bool // it has transactions, and no operations on single keys
+	kind     batchKind
 	body     []byte
 	count    int // of operations
 	token    string
@@ -62,14 +62,14 @@ type batchRequest struct {
 
 // sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
 func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, deliver func(index int, a answer)) {
-	answered, format := make([]bool, b.count), b.format()
+	answered, format := make([]bool, b.count), b.kind.format()
 	req := request{
 		method: http.MethodPost, target: format.path, token: b.token, body: b.body,
 		header: http.Header{api.HeaderContentType: {format.sends}, api.HeaderAccept: {format.accepts}},
 	}
 	req.consume = func(resp *response, body io.Reader) error {
 		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != format.accepts {
-			e.pauseBatches(b.txns)
+			e.pauseBatches(b.kind)
 			return fmt.Errorf("%w: the results of a batch have the media type %.64q", errMalformed, resp.contentType)
 		}
 		return format.read(body, resp.cluster, func(index int, a answer) error {
@@ -87,7 +87,7 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 	}
 	rest := answer{sent: sent, err: err}
 	if err == nil {
-		rest = e.withoutResult(resp, b.txns)
+		rest = e.withoutResult(resp, b.kind)
 	}
 	for i, done := range answered {
 		if !done {
@@ -98,10 +98,10 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 
 // withoutResult returns the answer for an operation that has no result in a complete response. If the batch was refused as a whole,
 // the operation goes alone, and gets an error of its own or none. Released nodes refuse with 404 or 405, and proxies with any status.
-func (e *endpoint) withoutResult(resp *response, txns bool) answer {
+func (e *endpoint) withoutResult(resp *response, kind batchKind) answer {
 	if resp.status < http.StatusBadRequest { // a call must not take it for its success
 		if resp.status != http.StatusOK {
-			e.pauseBatches(txns)
+			e.pauseBatches(kind)
 		}
 		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
 	}
@@ -111,12 +111,12 @@ func (e *endpoint) withoutResult(resp *response, txns bool) answer {
 	}
 	switch resp.status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		e.pauseBatches(txns)
+		e.pauseBatches(kind)
 		return answer{alone: true}
 	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooManyRequests:
 	default:
 		if p == nil && resp.status < http.StatusInternalServerError {
-			e.pauseBatches(txns)
+			e.pauseBatches(kind)
 		}
 	}
 	return answer{alone: writeOutcome(resp.status, p) == api.Aborted, resp: resp, sent: true}

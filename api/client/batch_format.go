@@ -13,7 +13,22 @@ import (
 	"github.com/ringkv/ringkv/api/internal/mediatype"
 )
 
-func (cl *call) isTxn() bool { return cl.req.target == api.PathTxn }
+// batchKind says what a batch carries. Each kind has its own route and format.
+type batchKind uint8
+
+const (
+	keyBatch batchKind = iota // gets, puts and deletes
+	txnBatch                  // transactions; nodes up to 0.4.0 do not know it
+	batchKinds
+)
+
+// batchKind returns the kind of batch that could carry the request of cl.
+func (cl *call) batchKind() batchKind {
+	if cl.req.target == api.PathTxn {
+		return txnBatch
+	}
+	return keyBatch
+}
 
 // batchItem stands for a request in a batch. Its value or body is that of the call.
 type batchItem struct {
@@ -23,7 +38,7 @@ type batchItem struct {
 
 // batchItem returns false if a batch cannot carry the request of cl.
 func (cl *call) batchItem() (it batchItem, ok bool) {
-	if !cl.isTxn() {
+	if cl.batchKind() == keyBatch {
 		it.op, ok = cl.batchOp()
 		return it, ok
 	}
@@ -88,7 +103,7 @@ func setQuery(op *api.BatchOp, query string) bool {
 // encode sets the body of b to the items of waiters, which have size bytes.
 func (b *batchRequest) encode(waiters []*waiter, size int) {
 	b.body, b.count = make([]byte, 0, size+32*len(waiters)), len(waiters)
-	if b.txns {
+	if b.kind == txnBatch {
 		for _, w := range waiters {
 			b.body = batchwire.AppendTxn(b.body, w.txn)
 		}
@@ -107,8 +122,8 @@ type batchFormat struct {
 	read                 func(body io.Reader, cluster string, take func(index int, a answer) error) error
 }
 
-func (b *batchRequest) format() batchFormat {
-	if b.txns {
+func (k batchKind) format() batchFormat {
+	if k == txnBatch {
 		return batchFormat{api.PathTxnBatch, api.TypeJSON, api.TypeNDJSON, readTxnResults}
 	}
 	return batchFormat{api.PathBatch, api.TypeBatch, api.TypeBatch, readKeyResults}

@@ -14,18 +14,12 @@ type lanes struct {
 	resumeAt      atomic.Int64 // time of the endpoint from which batches are sent again, after one was not understood
 }
 
-// lanes returns the queues for transactions, or those for single keys. Nodes up to 0.4.0 know only the latter.
-func (e *endpoint) lanes(txns bool) *lanes {
-	if txns {
-		return &e.txnLanes
-	}
-	return &e.keyLanes
-}
-
-// takesBatches reports whether batches of transactions, or of single keys, are sent to e.
-func (e *endpoint) takesBatches(txns bool) bool {
-	at := e.lanes(txns).resumeAt.Load()
+// takesBatches reports whether batches of that kind are sent to e.
+func (e *endpoint) takesBatches(kind batchKind) bool {
+	at := e.lanes[kind].resumeAt.Load()
 	return at == 0 || at <= e.now()
 }
 
-func (e *endpoint) pauseBatches(txns bool) { e.lanes(txns).resumeAt.Store(e.now() + int64(batchPause)) }
+func (e *endpoint) pauseBatches(kind batchKind) {
+	e.lanes[kind].resumeAt.Store(e.now() + int64(batchPause))
+}

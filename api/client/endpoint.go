@@ -31,7 +31,7 @@ type endpoint struct {
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
 
-	keyLanes, txnLanes lanes
+	lanes [batchKinds]lanes
 }
 
 func newEndpoint(scheme, addr string) *endpoint {

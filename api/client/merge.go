@@ -80,13 +80,13 @@ type flight struct {
 
 // roundTrip is transport.roundTrip for an attempt of cl, which may share a request.
 func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline time.Time) (resp *response, sent bool, err error) {
-	txn := cl.isTxn()
-	if !cl.merges || c.cfg.NoMerge || !e.takesBatches(txn) {
+	kind := cl.batchKind()
+	if !cl.merges || c.cfg.NoMerge || !e.takesBatches(kind) {
 		return c.trans.roundTrip(ctx, e, &cl.req, deadline)
 	}
 	cl.merges = false // whatever has failed an attempt may fail only batches
-	lanes := e.lanes(txn)
-	m := merger{c, e, &lanes.reads, minReadHold, txn}
+	lanes := &e.lanes[kind]
+	m := merger{c, e, &lanes.reads, minReadHold, kind}
 	if cl.write {
 		m.callQueue, m.minHold = &lanes.writes, minWriteHold
 	}
@@ -121,7 +121,7 @@ type merger struct {
 	e *endpoint
 	*callQueue
 	minHold time.Duration
-	txns    bool
+	kind    batchKind
 }
 
 // heldUntil returns when the round is too old. The caller must hold mu.
@@ -248,7 +248,7 @@ func (m merger) take() *flight {
 	}
 	f := &flight{waiters: waiters, round: m.round, waiting: make([]bool, n), callers: n}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.txns, f.token = m.txns, waiters[0].token
+	f.kind, f.token = m.kind, waiters[0].token
 	f.encode(waiters, size)
 	for i, w := range waiters {
 		f.waiting[i], w.flight = true, f
