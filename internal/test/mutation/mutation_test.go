@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,6 +20,24 @@ func TestEveryBugApplies(t *testing.T) {
 	}
 	if _, err := mutate(root, bugs); err != nil {
 		t.Error(err)
+	}
+}
+
+// A new text can name what a change of the shipped code has renamed. Then no bug of the command can run.
+func TestEveryBugCompiles(t *testing.T) {
+	tier.Long(t)
+	bugs, err := loadBugs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := newLab(root, t.TempDir(), bugs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", "-overlay", l.overlay, "./...")
+	build.Dir = l.root
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 
