@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -36,6 +37,9 @@ func newClient(t *testing.T, cfg client.Config) *client.Client {
 	}
 	if v := virtualNetworkOf(t); v != nil {
 		cfg.Network = network.Of(v.clients)
+	} else if cfg.MaxAttempts == 1 { // a busy machine can pause the only attempt for longer than the default timeouts
+		cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Minute)
+		cfg.ReadTimeout = cmp.Or(cfg.ReadTimeout, time.Minute)
 	}
 	c, err := client.New(cfg)
 	if err != nil {

@@ -163,8 +163,17 @@ func TestGroupEndsBeforeItsLockExpires(t *testing.T) {
 			t.Parallel()
 			s := startLockedScript(t, ttl)
 			s.must(c.fault(s))
-			poll(t, "the end of the script and its child", func() bool { return !s.running() })
-			if late := time.Since(time.Unix(0, s.extended.Load())) - ttl; late > slack {
+			extended := func() time.Time { return time.Unix(0, s.extended.Load()) }
+			ranUntil := extended() // at least; a pause of the test itself must not count
+			poll(t, "the end of the script and its child", func() bool {
+				now := time.Now()
+				if !s.running() {
+					return true
+				}
+				ranUntil = now
+				return false
+			})
+			if late := ranUntil.Sub(extended()) - ttl; late > slack {
 				t.Errorf("they ran %v longer than the lock", late)
 			}
 			_ = s.ringkv.Process.Signal(syscall.SIGCONT)

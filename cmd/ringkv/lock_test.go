@@ -23,7 +23,10 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			var said strings.Builder
 			a := &app{stdin: strings.NewReader(""), stdout: in, stderr: &said, env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}
 			code := make(chan int, 1)
-			go func() { code <- a.main([]string{"lock", "m", "--ttl", "3s", "--", "sh", "-c", script}) }()
+			go func() {
+				code <- a.main([]string{"lock", "m", "--ttl", "6s", "--", "sh", "-c", script})
+				_ = in.Close()
+			}()
 			if line, err := bufio.NewReader(out).ReadString('\n'); line != "up\n" {
 				t.Fatalf("%q, %v", line, err)
 			}

@@ -194,12 +194,14 @@ func TestChecksFail(t *testing.T) {
 			cluster, c := newClient(t)
 			ctx := context.WithoutCancel(t.Context())
 			n := atomic.Int64{}
-			cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-				if r.Method == http.MethodPost && n.Add(1) == 100 {
-					meddleWith(ctx, t, cluster, test.key, test.meddle)
-				}
-				return false
-			})
+			for _, node := range cluster.Nodes { // the client changes its node after a timeout
+				node.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+					if r.Method == http.MethodPost && n.Add(1) == 100 {
+						meddleWith(ctx, t, cluster, test.key, test.meddle)
+					}
+					return false
+				})
+			}
 			report, err := demo.Run(t.Context(), c, demo.Config{Business: test.business, Clients: 1, Size: 3, Count: 150})
 			if !errors.Is(err, demo.ErrBroken) || !strings.Contains(err.Error(), test.promise) {
 				t.Fatalf("%+v, %v", report, err)
