@@ -362,8 +362,9 @@ paths:
         Carries up to 256 requests to `POST /v1/txn` in a body of up to 1 MiB. They run concurrently, in no order. Each has its own
         rights, timeout, idempotency key and outcome, and continues if the client disconnects.
 
-        An invalid transaction fails alone, unless it is not valid JSON. After any status but 200 and 500 nothing has happened. A node
-        that lacks the memory for the batch answers 503 at once. The header `Idempotency-Key` is refused with 400.
+        An invalid `txn` fails alone, unless it is not valid JSON. An invalid `idempotency_key` or an unknown field beside `txn` fails
+        the whole batch. After any status but 200 and 500 nothing has happened. A node that lacks the memory for the batch answers 503
+        at once. The header `Idempotency-Key` is refused with 400.
       parameters:
         - name: Priority
           in: header
@@ -2094,7 +2095,7 @@ components:
         success and 412 are stored, so a refusal is repeated as well: take a new key to try anew. The stored response says what
         was true then; read again to learn what is true now. Results of transactions over 2 MiB are not stored, see
         `results_truncated`. Another request with the key gets 422. While the first request is running, the status is 409
-        with `Retry-After`.
+        with `Retry-After`. A key belongs to one access token: under another token the same request runs again.
       schema: {type: string, minLength: 1, maxLength: 256}
       example: 3b2c7f0e-order-17
     ReadIfMatch:
