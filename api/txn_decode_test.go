@@ -102,7 +102,8 @@ func TestDecodeTxnRefuses(t *testing.T) {
 		{"null", `null`, "body", "not null"},
 		{"trailing data", `{"then":[O]} {}`, "body", "unexpected text after the end"},
 		{"trailing comma", `{"then":[O],}`, "body", "expected a member name"},
-		{"byte order mark", "\ufeff" + `{"then":[O]}`, "body", "expected an object"},
+		{"byte order mark", "\ufeff" + `{"then":[O]}`, "body", "expected an object, not a byte order mark"},
+		{"UTF-16", "\xff\xfe{\x00}\x00", "body", "send UTF-8"},
 		{"comment", `{"then":[O] /* */}`, "body", "a comma"},
 		{"cut off", `{"then":[O`, "/then", "unexpected end"},
 

@@ -1,6 +1,7 @@
 package strictjson
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"math/bits"
@@ -309,8 +310,17 @@ func (s *Scanner) next() byte {
 func (s *Scanner) syntax(detail string) *Error {
 	if s.pos >= len(s.text) {
 		detail = "unexpected end of the text"
+	} else if s.pos == 0 && hasByteOrderMark(s.text) { // no editor shows it
+		detail += ", not a byte order mark: send UTF-8 without one"
 	}
 	return &Error{Pointer: s.Pointer(), Offset: s.pos, Detail: detail}
+}
+
+// hasByteOrderMark reports whether text begins with that of UTF-8 or UTF-16.
+func hasByteOrderMark(text []byte) bool {
+	return slices.ContainsFunc([]string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"}, func(mark string) bool {
+		return bytes.HasPrefix(text, []byte(mark))
+	})
 }
 
 // mismatch returns the error for a value of the wrong type.
