@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -80,15 +79,14 @@ const expectContinueTimeout = 2 * time.Second
 
 // newStreamingClient returns a client for streams: one connection for each response, closed with it.
 func newStreamingClient(d dialer) *http.Client {
-	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return d.dial(ctx, addr, time.Time{}) }
-	return &http.Client{Transport: &http.Transport{
-		DialContext:            dial,
-		DialTLSContext:         dial,
+	return &http.Client{Transport: boundDials{&http.Transport{
+		DialContext:            d.dialForRequest,
+		DialTLSContext:         d.dialForRequest,
 		ExpectContinueTimeout:  expectContinueTimeout,
 		DisableKeepAlives:      true,
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeaderBytes,
-	}}
+	}}}
 }
 
 // Close stops background work, deletes ephemeral keys and closes idle connections. It returns when that is done. Running calls continue;

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/network"
@@ -56,4 +57,21 @@ func (d dialer) dialWith(ctx context.Context, cfg *tls.Config, addr string, dead
 		return nil, err
 	}
 	return secured, nil
+}
+
+// boundDials ends each dial with its request, if the transport dials by dialForRequest. net/http would finish the dial for a later
+// request, even after Client.Close. Streams never share a connection.
+type boundDials struct{ *http.Transport }
+
+// requestContext is the key of a request's own context. The context of a dial keeps only the values of that one.
+type requestContext struct{}
+
+// RoundTrip implements http.RoundTripper.
+func (b boundDials) RoundTrip(req *http.Request) (*http.Response, error) {
+	ctx := req.Context()
+	return b.Transport.RoundTrip(req.WithContext(context.WithValue(ctx, requestContext{}, ctx)))
+}
+
+func (d dialer) dialForRequest(ctx context.Context, _, addr string) (net.Conn, error) {
+	return d.dial(ctx.Value(requestContext{}).(context.Context), addr, time.Time{})
 }

@@ -269,6 +269,21 @@ func TestNodeThatFreezesMidway(t *testing.T) {
 	}
 }
 
+// TestDialEndsWithItsStream shows that no goroutine keeps dialing for a caller who has left. Virtual time fails a test that leaves one.
+func TestDialEndsWithItsStream(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newClient(t, client.Config{Nodes: []string{liveNode(t).Addr()}, Direct: true})
+		if _, err := c.Get(t.Context(), "k"); err != nil { // or a health check would come before the dial
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond) // less than a round trip
+		defer cancel()
+		if _, err := c.Watch(ctx, "k"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
+
 // liveNode returns a node of a cluster that contains the key k.
 func liveNode(t *testing.T) *clienttest.Node {
 	cluster := newCluster(t, 1)
