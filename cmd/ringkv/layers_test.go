@@ -120,7 +120,7 @@ var vendors = []vendor{
 
 // testVendors may be imported by all _test.go files, and by the named packages, which are test support themselves.
 var testVendors = []vendor{
-	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim"}},
+	{"pgregory.net/rapid", []string{"storage/enginetest", "cluster/sim", "internal/test/seed"}},
 	{"github.com/anishathalye/porcupine", []string{"internal/test/check/register"}},
 	{"go.uber.org/goleak", []string{"internal/test/fleet"}},
 	{"github.com/chromedp", []string{"internal/test/browser"}},
