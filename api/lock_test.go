@@ -10,11 +10,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // This test shows that requests for locks are decoded to what was encoded.
 func TestLockRequestRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := api.LockRequest{
 			Owner: rapid.StringMatching(`[a-z"\\ é]{1,50}`).Draw(t, "owner"),
 			TTL:   time.Duration(rapid.Int64Range(100, 86_400_000).Draw(t, "ttl")) * time.Millisecond,
@@ -31,7 +32,7 @@ func TestLockRequestRoundTrip(t *testing.T) {
 }
 
 func TestLockRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := api.Lock{
 			Name: rapid.SliceOfN(rapid.Byte(), 1, 20).Draw(t, "name"), Owner: rapid.String().Draw(t, "owner"),
 			Token: api.FencingToken(rapid.Uint64Range(1, 1<<53-1).Draw(t, "token")),

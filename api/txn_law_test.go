@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // anyName generates a key or the name of a lock: text with characters that must be escaped, or bytes.
@@ -65,7 +66,7 @@ func anyMillis(t *rapid.T, name string, most time.Duration) time.Duration {
 
 // TestTxnsSurviveTheWire shows that any transaction is decoded to what was encoded, also by encoding/json.
 func TestTxnsSurviveTheWire(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		sent := api.Txn{
 			If: rapid.SliceOfN(anyCondition(), 1, 5).Draw(t, "if"), Then: rapid.SliceOfN(anyOp(), 0, 5).Draw(t, "then"),
 			Protocol: rapid.SampledFrom([]api.TxnProtocol{"", api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC}).Draw(t, "protocol"),

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -11,23 +10,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-var changesSeed = flag.Uint64("changes-seed", 1, "of TestChangesAgainstModel")
+var changesSeed = seed.Flag("changes-seed", "of TestChangesAgainstModel")
 
 // TestChangesAgainstModel draws writes, transactions that stay in doubt, expiry, restarts and lost change logs. After each cut the archive
 // must equal a full backup of the same moment, and have all that was acknowledged.
 func TestChangesAgainstModel(t *testing.T) {
 	t.Parallel()
 	tier.Long(t)
-	seed := *changesSeed
+	s := changesSeed(t)
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, func(c *Config) { c.Tick = 100 * time.Millisecond })
 		m := &changesModel{
-			testCluster: c, rng: rand.New(rand.NewPCG(seed, 0)), archive: c.beginArchive(),
+			testCluster: c, rng: rand.New(rand.NewPCG(s, 0)), archive: c.beginArchive(),
 			values: make(map[string][]byte), hashes: make(map[[16]byte]bool),
 		}
 		for i := 0; len(m.keys[0]) < 3 || len(m.keys[1]) < 3; i++ {
@@ -43,7 +43,7 @@ func TestChangesAgainstModel(t *testing.T) {
 			m.cut()
 		}
 		if m.compared < cuts/2 {
-			t.Errorf("seed %d: only %d cuts had the moment of their full backup", seed, m.compared)
+			t.Errorf("seed %d: only %d cuts had the moment of their full backup", s, m.compared)
 		}
 	})
 }

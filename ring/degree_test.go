@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // TestAnotherNumberOfReplicas shows that the guarantees hold after any change of the number of replicas.
 func TestAnotherNumberOfReplicas(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q, members := drawPartitions(t), drawMembers(t, 12)
 		var pl Placement
 		for _, n := range rapid.SliceOfN(rapid.IntRange(1, 9), 2, 4).Draw(t, "N") {

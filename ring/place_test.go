@@ -11,6 +11,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"pgregory.net/rapid"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // TestGrowAndShrink grows clusters of equal nodes from 1 to 100 members one by one, then removes three at a time. Each step copies
@@ -58,7 +60,7 @@ func checkStep(t *testing.T, q, n int, members []Member, from, to Placement) {
 
 // TestLaws checks the guarantees for random clusters and changes.
 func TestLaws(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q, n := drawPartitions(t), rapid.IntRange(1, 5).Draw(t, "n")
 		members := drawMembers(t, 100)
 		var pl Placement
@@ -121,7 +123,7 @@ func drawChange(t *rapid.T, members []Member, id NodeID) []Member {
 // TestJoinOfEqualNodes: among equal nodes, a join copies replicas only to the new node and as few as possible, whatever the
 // placement before.
 func TestJoinOfEqualNodes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q, n := drawPartitions(t), rapid.IntRange(1, 5).Draw(t, "n")
 		members := equalMembers(rapid.IntRange(1, 100).Draw(t, "first members"))
 		pl := mustPlace(t, q, n, members, Placement{})

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // TestFairSharesAreFair checks the definition of a fair division under limits: the shares add up, none exceeds a limit, and a node
 // that gets less for each unit of weight than another one is at a limit.
 func TestFairSharesAreFair(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q := drawPartitions(t)
 		members := drawMembers(t, 40)
 		f, err := newEligibleNodes(members)

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -116,7 +117,7 @@ func drawAny(t *rapid.T, w *drawer, waiter uint64) *command.Command {
 // TestBatchesDoNotMatter applies the same entries with a batch for each, and in random batches that overflow at random writes.
 // Results, changes for watchers and stored bytes must be equal.
 func TestBatchesDoNotMatter(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		e := &failingEngine{Engine: memdb.New(), err: engine.ErrTooLarge}
 		each, many, w := newBatcher(t, memdb.New()), newBatcher(t, e), newDrawer()
 		for n := range uint64(rapid.IntRange(100, 300).Draw(t, "commands")) {

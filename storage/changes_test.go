@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -159,7 +160,7 @@ func (s replay) follow(t *rapid.T, changes []change.Change) {
 
 // TestChangesTellEverything checks that the state as of any index, with the changes after it, is the current state.
 func TestChangesTellEverything(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r, w := newRecorded(t, theirs), newDrawer()
 		states := []replay{{}}
 		for range rapid.IntRange(1, 25).Draw(t, "commands") {
@@ -184,7 +185,7 @@ func TestChangesTellEverything(t *testing.T) {
 
 // TestChangesAreTheSameEverywhere checks that replicas that take their changes at different times record the same.
 func TestChangesAreTheSameEverywhere(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		one, other, w := newRecorded(t, theirs), newRecorded(t, theirs), newDrawer()
 		for range rapid.IntRange(1, 20).Draw(t, "commands") {
 			data := command.Append(nil, w.command(t))

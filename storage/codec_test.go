@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/snapshot"
@@ -74,7 +75,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 }
 
 func TestResultRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := command.Result{
 			Status:  command.Status(rapid.IntRange(0, int(command.StatusExpired)).Draw(t, "status")),
 			Version: command.Version(rapid.Uint64().Draw(t, "version")),

@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -339,7 +340,7 @@ func (n *indexNode) Check(t *rapid.T) {
 }
 
 func TestIndexFollowsItems(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		n := &indexNode{disk: memdb.NewDisk(), saved: map[ring.PartitionID][]byte{}, drawer: newDrawer()}
 		if n.open(t); rapid.Bool().Draw(t, "new cluster") {
 			check(t, storage.CreateIndex(n.e))

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/lease"
 )
@@ -147,7 +148,7 @@ func (m *leaseModel) lapse(until command.Millis) {
 // TestLeaseModel compares random commands, with restarts and snapshots between them, with the model, including fencing tokens.
 // Clocks stay below EndedWaiterTTL, so that no ended waiter is forgotten.
 func TestLeaseModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r := newReplica(t, 1)
 		m := &leaseModel{leases: map[string]*leaseState{}, over: map[command.WaiterID]bool{}}
 		last := map[string]command.Version{}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -141,7 +142,7 @@ func TestFilterAfterALaterAttempt(t *testing.T) {
 // TestFilterUntilTheBatchIsCommitted checks that a released lock stays in the filter until the batch with its effects is
 // committed, however often it is taken again.
 func TestFilterUntilTheBatchIsCommitted(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r := newReplica(t, 0)
 		key := []byte("k")
 		r.hold(1, locking(opOf(command.OpPut, "k")))

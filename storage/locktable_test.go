@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/locktable"
@@ -128,7 +129,7 @@ func TestLockTableHoldersStop(t *testing.T) {
 
 // TestLockTableIsAMap compares the table with a map, for any number of names and any order.
 func TestLockTableIsAMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r := newReplica(t, 0)
 		x, s := map[string]uint64{}, map[string]map[uint64]bool{} // names to who holds them
 		parts := map[uint64]*command.Prepare{}

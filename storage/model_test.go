@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -248,7 +249,7 @@ func drawCommand(t *rapid.T, clock command.Millis) *command.Command {
 
 // TestModel compares random commands with the model, with restarts and snapshots in between.
 func TestModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r, m := newReplica(t, 7), newModel()
 		for range rapid.IntRange(1, 30).Draw(t, "commands") {
 			c := drawCommand(t, m.clock)
@@ -320,7 +321,7 @@ func TestDeterminism(t *testing.T) {
 	}
 	defer e.Close()
 	id := ring.PartitionID(0)
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		id++
 		m := newModel()
 		one, many := newReplicaOn(t, id, memdb.New()), newReplicaOn(t, id, e)

@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -87,7 +88,7 @@ func (p *passing) sweep() {
 // TestPastDecisions checks that the primary remembers decisions for PastDecisionTTL after a record was removed, through
 // restarts and snapshots, and then forgets them. Replicas are equal, however the entries were batched.
 func TestPastDecisions(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		p := &passing{replica: newReplica(t, theirs), ended: map[command.TxnID]ending{}}
 		gap := rapid.SampledFrom([]uint64{1, 64, 1 << 20, 1 << 50}).Draw(t, "gap")
 		seq := uint64(0)

@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -29,7 +30,7 @@ func (r *replica) readPart(p *command.Prepare) command.ReadSet {
 
 // TestEvaluateReads checks that EvaluateReads returns the vote that the participant would have given.
 func TestEvaluateReads(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r := newReplica(t, theirs)
 		for _, key := range theirKeys() {
 			if rapid.Bool().Draw(t, "there") {

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -348,7 +349,7 @@ func drawPrepare(t *rapid.T) *command.Prepare {
 }
 
 func TestPrepareRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := command.Command{
 			Kind: command.KindPrepare, Clock: command.Millis(rapid.Uint64().Draw(t, "clock")),
 			Txn: &command.Txn{

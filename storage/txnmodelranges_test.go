@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -28,7 +29,7 @@ func rangeKeys() []string {
 
 // TestRangeModel is TestTxnModel with ranges.
 func TestRangeModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		w := newDrawer()
 		w.ranges = true
 		checkTxnModel(t, w)

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -218,7 +219,7 @@ func (w *drawer) txn(t *rapid.T, kind command.Kind) *command.Txn {
 
 // TestTxnModel compares a partition with the model, with restarts, snapshots and lost batches in between.
 func TestTxnModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { checkTxnModel(t, newDrawer()) })
+	seed.Check(t, func(t *rapid.T) { checkTxnModel(t, newDrawer()) })
 }
 
 func checkTxnModel(t *rapid.T, w *drawer) {
@@ -338,7 +339,7 @@ func TestTxnDeterminism(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer e.Close()
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		one, many := newReplicaOn(t, theirs, memdb.New()), newReplicaOn(t, theirs, e)
 		w := newDrawer()
 		w.ranges = rapid.Bool().Draw(t, "ranges?")

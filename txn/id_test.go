@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -25,7 +26,7 @@ func anyTxnID(t *rapid.T) command.TxnID {
 }
 
 func TestIDsComeBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		id, home := anyTxnID(t), ring.PartitionID(rapid.Uint16().Draw(t, "home"))
 		cluster := rapid.String().Draw(t, "cluster")
 		s := txn.FormatID(id, home, cluster)
@@ -61,7 +62,7 @@ func TestIDIsStable(t *testing.T) {
 
 // TestIDIsKeyed compares the checksum with crypto/hmac, also for a cluster ID that is longer than a block.
 func TestIDIsKeyed(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		id, home := anyTxnID(t), ring.PartitionID(rapid.Uint16().Draw(t, "home"))
 		cluster := rapid.StringN(0, 200, -1).Draw(t, "cluster")
 		var body []byte

@@ -3,8 +3,10 @@ package txn_test
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -14,6 +16,21 @@ var (
 	modelOnly = flag.Bool("model-only", false, "leave the real participants out")
 	manySeed  = flag.Uint64("seed", 0, "run only this one, with its trace")
 )
+
+// manyRegressions are seeds that have failed in a search. TestMany runs them with each protocol.
+var manyRegressions = []uint64{}
+
+// manySeeds returns the seeds that TestMany runs.
+func manySeeds(t *testing.T) []uint64 {
+	if *manySeed != 0 {
+		return []uint64{*manySeed}
+	}
+	seeds := slices.Clone(manyRegressions)
+	for s := range seed.Series(t, *manyRuns) {
+		seeds = append(seeds, s+1) // -seed cannot repeat 0
+	}
+	return seeds
+}
 
 func everyProtocol() []command.Protocol {
 	return []command.Protocol{command.Auto, command.TwoPhase, command.ThreePhase}
@@ -83,11 +100,7 @@ func TestMany(t *testing.T) {
 	}
 	for name, protocols := range mixes {
 		t.Run(name, func(t *testing.T) {
-			first, last := uint64(1), uint64(*manyRuns)
-			if *manySeed != 0 {
-				first, last = *manySeed, *manySeed
-			}
-			for seed := first; seed <= last; seed++ {
+			for _, seed := range manySeeds(t) {
 				cfg := worldConfig{seed: seed, groups: 2 + int(seed%2), protocols: protocols, weights: lastAgents(), trace: *manySeed != 0}
 				if seed%4 >= 2 {
 					cfg.weights.ranges = rangeReaders().ranges
@@ -112,7 +125,7 @@ func TestMany(t *testing.T) {
 	mustHaveSeen(t, seen)
 }
 
-// mustHaveSeen fails if an event that the runs must cover never happened.
+// mustHaveSeen fails if an event that the fixed seeds must cover never happened. Other seeds may miss a rare one.
 func mustHaveSeen(t *testing.T, seen map[string]int) {
 	for _, what := range []string{
 		"answer: then", "answer: else", "answer: nothing", "answer: replayed", "answer: unknown", "answer: conflict",
@@ -122,7 +135,7 @@ func mustHaveSeen(t *testing.T, seen map[string]int) {
 		"last agent: committed", "last agent: refused", "list: empty", "list: found", "list: replayed",
 	} {
 		t.Logf("%-22s %d", what, seen[what])
-		if seen[what] == 0 && *manySeed == 0 {
+		if seen[what] == 0 && *manySeed == 0 && seed.Base(t) == 0 {
 			t.Errorf("never happened: %s", what)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -56,7 +57,7 @@ func anyOutcome(t *rapid.T) *txn.Outcome {
 }
 
 func TestOutcomesComeBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		o := anyOutcome(t)
 		b := txn.AppendOutcome([]byte("before"), o)
 		got, err := txn.DecodeOutcome(b[len("before"):])

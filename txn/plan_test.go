@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -40,7 +41,7 @@ func TestPlanLaws(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		r := anyRequest(t)
 		plan, err := txn.NewPlan(rg, r)
 		if len(r.If)+len(r.Then)+len(r.Else) == 0 && r.IdempotencyKey == nil {
@@ -128,7 +129,7 @@ func TestPlanFits(t *testing.T) {
 // TestOutcomeLaws checks that decision and outcome do not depend on the order of the votes, that the decision equals that of a
 // simpler function, and that results are in the client's order.
 func TestOutcomeLaws(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		votes := anyVotes(t)
 		d := txn.Decide(votes)
 		if want := decide(votes); d != want {

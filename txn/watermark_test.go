@@ -5,13 +5,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
 
 // TestWatermark checks that the watermark is the lowest unfinished seq, in whatever order transactions finish (R9).
 func TestWatermark(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		l := txn.NewWatermarkTracker(3, 7)
 		running, next := map[uint64]bool{}, uint64(1)
 		for range rapid.IntRange(0, 400).Draw(t, "steps") {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/freeport"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -22,6 +23,7 @@ import (
 // Without -count=1, Go may repeat the result of the last run, because it does not know the Python files.
 func TestPython(t *testing.T) {
 	tier.Long(t)
+	t.Log("seed:", seed.Base(t)) // Python reads TEST_SEED itself; this read is for the cache of go test
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		if os.Getenv("CI") != "" {

@@ -1,6 +1,7 @@
 """Tests the pauses of run_transaction with a crowd, against a model of a cluster in virtual time."""
 
 import heapq
+import os
 import random
 import unittest
 from typing import Iterator
@@ -54,6 +55,14 @@ class Model:
 
 
 class TestCrowd(unittest.TestCase):
+    def setUp(self) -> None:
+        """Seeds the draws of the model and the pauses of the client."""
+        text = os.environ.get("TEST_SEED") or "0"
+        if not text.isdecimal() or int(text) >= 2**32:
+            self.fail(f"TEST_SEED={text!r}: want a decimal number from 0 to {2**32 - 1}")
+        self.addCleanup(random.setstate, random.getstate())
+        random.seed(int(text))
+
     def test_one_key(self) -> None:
         self.assertGreater(Model(1).rate(2000, 40), 80)
 

@@ -3,16 +3,16 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
 
 // TestOverlay compares an overlay with a batch of an engine that has the same contents.
 func TestOverlay(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := seed.Rand(t)
 	key := func() []byte { return fmt.Appendf(nil, "key%02d", rng.IntN(30)) }
 	for range 200 {
 		db := memdb.New()

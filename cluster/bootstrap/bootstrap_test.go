@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/bootstrap"
 	"github.com/ringkv/ringkv/cluster/meta"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -217,13 +218,13 @@ func run(w *world, expect int) (clusters int, formed bool) {
 func TestNeverTwoClusters(t *testing.T) {
 	tier.Long(t)
 	early := 0
-	for seed := range uint64(7000) {
-		addresses := 1 + int(seed%7)
-		expect := addresses/2 + 1 + int(seed/7)%(addresses-addresses/2)
-		w := newWorld(seed, expect, addresses)
+	for s := range seed.Series(t, 7000) {
+		addresses := 1 + int(s%7)
+		expect := addresses/2 + 1 + int(s/7)%(addresses-addresses/2)
+		w := newWorld(s, expect, addresses)
 		clusters, formed := run(w, expect)
 		if clusters > 1 || !formed {
-			t.Fatalf("seed %d: expect %d of %d nodes: %d clusters, formed in the end: %v", seed, expect, addresses, clusters, formed)
+			t.Fatalf("seed %d: expect %d of %d nodes: %d clusters, formed in the end: %v", s, expect, addresses, clusters, formed)
 		}
 		early += w.early
 	}
@@ -234,10 +235,10 @@ func TestNeverTwoClusters(t *testing.T) {
 
 // TestNetworkPartition splits six nodes in every possible way; four must agree.
 func TestNetworkPartition(t *testing.T) {
-	for seed := range uint64(64 * 50) {
-		w := newWorld(seed, 4, 6)
+	for s := range seed.Series(t, 64*50) {
+		w := newWorld(s, 4, 6)
 		for i := range w.nodes {
-			w.side[i] = seed>>i&1 == 1
+			w.side[i] = s>>i&1 == 1
 		}
 		for range 200 {
 			switch i := w.rng.IntN(6); w.rng.IntN(10) {
@@ -250,7 +251,7 @@ func TestNetworkPartition(t *testing.T) {
 			}
 		}
 		if formed := w.endFaults(4); !formed || len(w.clusters) != 1 {
-			t.Fatalf("seed %d: %d clusters, formed in the end: %v", seed, len(w.clusters), formed)
+			t.Fatalf("seed %d: %d clusters, formed in the end: %v", s, len(w.clusters), formed)
 		}
 	}
 }

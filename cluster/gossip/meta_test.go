@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -28,7 +29,7 @@ func drawMeta(t *rapid.T) Meta {
 }
 
 func TestMetaRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		m := drawMeta(t)
 		b, err := m.append(nil)
 		if err != nil {

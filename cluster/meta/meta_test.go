@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -156,7 +157,7 @@ func (h *history) checkMeta(t *rapid.T) {
 }
 
 func TestInvariantsOfChanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		s, err := meta.Bootstrap("c", 1<<rapid.IntRange(0, 4).Draw(t, "log2(Q)"), rapid.IntRange(1, 4).Draw(t, "N"),
 			meta.Node{UUID: "u0", Name: "n0", Weight: 1})
 		if err != nil {

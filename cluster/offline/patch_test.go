@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/offline"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -163,9 +164,9 @@ func testTokensThatMayBeRevokedAreLeftOut(t *testing.T, kind rot.Kind) {
 // has a value that it once had. It has its last one, unless the report doubts it.
 func TestPatchedReplicasKeepPromises(t *testing.T) {
 	doubted, exact := 0, 0
-	for seed := range uint64(tier.Pick(t, 15, 30)) {
+	for s := range seed.Series(t, tier.Pick(t, 15, 30)) {
 		w, _ := written(t)
-		w.rng = newWorld(t, seed).rng
+		w.rng = newWorld(t, s).rng
 		last, ever := w.overwrite(w.groups[1])
 		var found []*offline.Node
 		for i := range 1 + w.rng.IntN(2) {
@@ -177,13 +178,13 @@ func TestPatchedReplicasKeepPromises(t *testing.T) {
 		for key, values := range ever {
 			switch {
 			case !slices.Contains(values, got[key]):
-				t.Errorf("seed %d: %s has the value %.20q of %d bytes, which it never had", seed, key, got[key], len(got[key]))
+				t.Errorf("seed %d: %s has the value %.20q of %d bytes, which it never had", s, key, got[key], len(got[key]))
 			case got[key] == last[key]:
 				exact++
 			case report.Doubts(1, key):
 				doubted++
 			default:
-				t.Errorf("seed %d: %s is %.20q, want %.20q:\n%s", seed, key, got[key], last[key], report.Text(found, time.Now()))
+				t.Errorf("seed %d: %s is %.20q, want %.20q:\n%s", s, key, got[key], last[key], report.Text(found, time.Now()))
 			}
 		}
 		for _, n := range found {
@@ -197,8 +198,8 @@ func TestPatchedReplicasKeepPromises(t *testing.T) {
 
 // The records of running transactions are lost. The keys that no transaction writes are salvaged, and the report has a warning.
 func TestLostTransactionRecordsCostNoOtherKeys(t *testing.T) {
-	for seed := range uint64(tier.Pick(t, 5, 15)) {
-		w := newWorld(t, seed)
+	for s := range seed.Series(t, tier.Pick(t, 5, 15)) {
+		w := newWorld(t, s)
 		for range 300 {
 			w.step()
 		}
@@ -216,11 +217,11 @@ func TestLostTransactionRecordsCostNoOtherKeys(t *testing.T) {
 		report, got := salvaged(t, n)
 		for _, p := range w.puts {
 			if p.at < p.g.has[0] && !got[p.key] {
-				t.Errorf("seed %d: %s is missing", seed, p.key)
+				t.Errorf("seed %d: %s is missing", s, p.key)
 			}
 		}
 		if text := report.Text([]*offline.Node{n}, time.Now()); !strings.Contains(text, "running in partitions 0 to 3 may be there in part") {
-			t.Errorf("seed %d:\n%s", seed, text)
+			t.Errorf("seed %d:\n%s", s, text)
 		}
 		n.Engine.Close()
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/offline"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/txn"
 )
 
@@ -21,18 +22,18 @@ var (
 // be written is there if a node that is left had received it. A transaction is there completely, or not at all, or it is reported.
 func TestSalvageKeepsPromises(t *testing.T) {
 	var sum stats
-	first, last := uint64(1), *seedsFlag
+	first, last := seed.Base(t)+1, seed.Base(t)+*seedsFlag
 	if *seedFlag != 0 {
 		first, last = *seedFlag, *seedFlag
 	}
-	for seed := first; seed <= last && !t.Failed(); seed++ {
-		w := newWorld(t, seed)
+	for s := first; s <= last && !t.Failed(); s++ {
+		w := newWorld(t, s)
 		for range 50 + w.rng.IntN(300) {
 			w.step()
 		}
 		w.check(&sum)
 		if t.Failed() {
-			t.Logf("to repeat: -seed %d", seed)
+			t.Logf("to repeat: -seed %d", s)
 		}
 	}
 	t.Logf("%+v", sum)

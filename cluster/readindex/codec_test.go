@@ -11,11 +11,12 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
 func TestRequestsRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q := readindex.Request{Number: rapid.Uint64().Draw(t, "number")}
 		for range rapid.IntRange(0, 5).Draw(t, "claims") {
 			q.Claims = append(q.Claims, readindex.Claim{
@@ -31,7 +32,7 @@ func TestRequestsRoundTrip(t *testing.T) {
 }
 
 func TestResponsesRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		a := readindex.Response{
 			Number:  rapid.Uint64().Draw(t, "number"),
 			Version: readindex.TermVersion{Instance: rapid.Uint64().Draw(t, "run"), Changes: rapid.Uint64().Draw(t, "moves")},

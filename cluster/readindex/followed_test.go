@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/readindex"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -185,7 +186,7 @@ func TestCancelledAndClosedReadsOfAFollower(t *testing.T) {
 }
 
 func TestMessagesOfFollowersRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		q, a := readindex.Request{Number: rapid.Uint64().Draw(t, "number")}, readindex.Response{Number: 7}
 		for range rapid.IntRange(0, 3).Draw(t, "reads") {
 			q.Reads = append(q.Reads, readindex.Claim{Group: 3, Replica: 1 << 40, Term: rapid.Uint64().Draw(t, "term")})

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // evenly draws from 0 to n-1 with equal probability. rapid itself prefers small numbers.
@@ -144,7 +146,7 @@ func (w *world) step(t *rapid.T) {
 // that were acknowledged by then. Once elections have ended and no message is lost any more, all reads end, even if a minority
 // does not answer.
 func TestReadsAreLinearizable(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		w := start(t)
 		for _, n := range w.nodes {
 			n.eager = evenly(t, 4, "lazy") > 0

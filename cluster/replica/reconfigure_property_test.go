@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -32,7 +33,7 @@ func nodesOf(list []uint64) []ring.NodeID {
 // If all members answer, a group gets from any configuration to its target, with the preferred leader. No step removes more
 // voters than the target allows, nor the leader itself.
 func TestReconfigurationReachesTarget(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	seed.Check(t, func(rt *rapid.T) {
 		all := rapid.Permutation([]ring.NodeID{1, 2, 3, 4, 5, 6, 7}).Draw(rt, "members")
 		voters := rapid.IntRange(1, 5).Draw(rt, "voters")
 		learners := rapid.IntRange(0, len(all)-voters).Draw(rt, "learners")

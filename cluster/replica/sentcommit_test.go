@@ -7,13 +7,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // peer.checkSentCommit checks every Ready of all tests. This test adds late, duplicate and lost messages and changes of leader.
 func TestSentCommitCoversAllMessages(t *testing.T) {
-	for seed := range tier.Pick[uint64](t, 10, 50) {
-		rng := rand.New(rand.NewPCG(seed, 1))
+	for s := range seed.Series(t, tier.Pick(t, 10, 50)) {
+		rng := rand.New(rand.NewPCG(s, 1))
 		ps := members(t, 3)
 		elect(t, ps...)
 		var wire []*raftpb.Message
@@ -40,7 +41,7 @@ func TestSentCommitCoversAllMessages(t *testing.T) {
 			most = max(most, p.maxSentCommit)
 		}
 		if most <= firstIndex {
-			t.Fatalf("seed %d: no commit index was sent", seed)
+			t.Fatalf("seed %d: no commit index was sent", s)
 		}
 	}
 }

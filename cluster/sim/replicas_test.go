@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"math/rand/v2"
 	"testing"
 
 	"github.com/ringkv/ringkv/cluster/sim"
@@ -12,7 +11,7 @@ import (
 // find each, and have it replaced by the state of the majority. -seed repeats one run.
 func TestAlteredReplicas(t *testing.T) {
 	tier.Long(t)
-	first, runs := rand.Uint64()>>16, 12
+	first, runs := firstSeed(t), 12
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		first, runs = seed, 1
 	}

@@ -3,7 +3,6 @@ package sim_test
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster/sim"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	flag.Int("replicas", 0, "replicas of each group; 0: from the seed")
 	flag.Int("txns", 0, "clients that run transactions; 0: the default, -1: none")
 	flag.Int("locks", 6, "clients that take locks; they require -txns")
-	flag.Bool("ranges", false, "most clients use ranges, and none takes locks; without it, that holds for every third new seed")
+	flag.Bool("ranges", false, "most clients use ranges, and none takes locks; without it, that holds for every third seed of a series")
 	flag.Bool("direct", false, "nodes have no memtables, as in the oldest regression seeds")
 	flag.Bool("backups", true, "take backups beside the transactions")
 	flag.Bool("ttls", true, "let plain clients put keys with a TTL")
@@ -62,7 +62,8 @@ func withRanges(cfg sim.Config) sim.Config {
 	return cfg
 }
 
-// TestSim runs the regression seeds, and in the long tier new ones. A failure prints the command that repeats the run.
+// TestSim runs the regression seeds, and in the long tier a series of others, which TEST_SEED replaces. A failure prints the command
+// that repeats the run.
 func TestSim(t *testing.T) {
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		cfg := configOf(t, seed)
@@ -95,8 +96,8 @@ func TestSim(t *testing.T) {
 	if !tier.IsLong(t) && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
 		return
 	}
-	first, more := rand.Uint64()>>16, budget(t)
-	t.Logf("new seeds from %d on", first)
+	first, more := firstSeed(t), budget(t)
+	t.Logf("seeds from %d on", first)
 	for i := uint64(0); more(int(i)) || i < maxExtraRuns && missingFaults(sum) != nil && option[int](t, "seeds") == 0; i++ {
 		if cfg := configOf(t, first+i); cfg.Seed%3 == 0 {
 			run(withRanges(cfg))
@@ -116,12 +117,21 @@ func TestSim(t *testing.T) {
 	}
 }
 
-// maxExtraRuns limits the runs that wait for missing kinds of faults after the time is over. The rarest, a node that leaves, happens in one
-// of about 16 runs.
+// firstSeed returns the first seed of a series. The flags -seeds and -duration ask for new seeds, even without TEST_SEED.
+func firstSeed(t *testing.T) uint64 {
+	t.Helper()
+	if option[int](t, "seeds") > 0 || option[time.Duration](t, "duration") > 0 {
+		return seed.NewBase(t) + 1
+	}
+	return seed.Base(t) + 1
+}
+
+// maxExtraRuns limits the runs that wait for missing kinds of faults after the budget is spent. The rarest, a node that leaves, happens in
+// one of about 16 runs.
 const maxExtraRuns = 250
 
 // regressions returns runs that have found bugs. After a change of the code a seed gives another run, so it need not reach the same
-// state again.
+// state again. Add a run that has failed in a search here, with the flags that it has printed.
 func regressions() []sim.Config {
 	return []sim.Config{
 		{Seed: 1, TxnClients: -1, NoMemtables: true},
@@ -197,7 +207,7 @@ func missingFaults(s sim.Stats) (kinds []string) {
 // TestRestore restores a backup into a new cluster under faults. -seed repeats one run.
 func TestRestore(t *testing.T) {
 	tier.Long(t)
-	first, runs := rand.Uint64()>>16, 20
+	first, runs := firstSeed(t), 20
 	if seed := option[uint64](t, "seed"); seed != 0 {
 		first, runs = seed, 1
 	}

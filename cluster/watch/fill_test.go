@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -204,15 +205,15 @@ func TestFillWhileSourceIsDown(t *testing.T) {
 
 // A writer never rests. The first event of each key after Fill must follow the one that the copy has.
 func TestFillBesideWriter(t *testing.T) {
-	for seed := range uint64(30) {
+	for s := range seed.Series(t, 30) {
 		synctest.Test(t, func(t *testing.T) {
-			rng, f := rand.New(rand.NewPCG(seed, 0)), newFake(4, 1)
+			rng, f := rand.New(rand.NewPCG(s, 0)), newFake(4, 1)
 			f.indexDelay = 3 * time.Millisecond
 			h := f.hub(t, 1, watch.Config{QueueEvents: 1 << rng.IntN(8)})
 			defer h.Close()
 			go func() {
 				for i := range 400 {
-					p := rand.New(rand.NewPCG(seed, uint64(i))).IntN(4)
+					p := rand.New(rand.NewPCG(s, uint64(i))).IntN(4)
 					f.commit(ring.PartitionID(p), fmt.Sprint("a", p), fmt.Sprint("b", p))
 					time.Sleep(time.Millisecond)
 				}
@@ -234,12 +235,12 @@ func TestFillBesideWriter(t *testing.T) {
 					break
 				}
 				if want := fmt.Sprintf("%d.%d.%d", e.Partition, e.Index-1, e.Number); to.keys[string(e.Key)] != want {
-					t.Fatalf("seed %d: %s=%s follows %q", seed, e.Key, e.Value, to.keys[string(e.Key)])
+					t.Fatalf("seed %d: %s=%s follows %q", s, e.Key, e.Value, to.keys[string(e.Key)])
 				}
 				to.keys[string(e.Key)] = string(e.Value)
 			}
 			if want := f.state(); !maps.Equal(to.keys, want) {
-				t.Errorf("seed %d: the copy is %v, want %v", seed, to.keys, want)
+				t.Errorf("seed %d: the copy is %v, want %v", s, to.keys, want)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -434,9 +435,9 @@ func TestClose(t *testing.T) {
 // Watchers are resumed again and again on three nodes that lag, fail, and lose and regain replicas, while keys change. Each
 // sequence of watchers sees every change under its prefix once, in order.
 func TestExactlyOnce(t *testing.T) {
-	for seed := range tier.Pick[uint64](t, 15, 60) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { wander(t, rand.New(rand.NewPCG(seed, 1))) })
+	for s := range seed.Series(t, tier.Pick(t, 15, 60)) {
+		t.Run(fmt.Sprint(s), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { wander(t, rand.New(rand.NewPCG(s, 1))) })
 		})
 	}
 }

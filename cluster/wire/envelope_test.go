@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // next returns the first envelope, which must be of the given kind.
@@ -27,7 +28,7 @@ func next(t interface{ Fatalf(string, ...any) }, payload []byte, kind wire.Kind)
 }
 
 func TestEnvelopesRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		m := drawMessage(t)
 		req := wire.Request{
 			ID:      rapid.Uint64().Draw(t, "id"),
@@ -148,7 +149,7 @@ func frameOf(payload []byte) []byte {
 }
 
 func TestFrameRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		payloads := rapid.SliceOfN(rapid.SliceOf(rapid.Byte()), 1, 4).Draw(t, "payloads")
 		var stream []byte
 		for _, p := range payloads {

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // optional draws a pointer that is nil in half of the cases.
@@ -88,7 +89,7 @@ func drawMessage(t *rapid.T) *raftpb.Message {
 }
 
 func TestRaftRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		group := rapid.Uint16().Draw(t, "group")
 		m := drawMessage(t)
 		prefix := []byte("kept")
@@ -136,7 +137,7 @@ func TestAllFieldsAreEncoded(t *testing.T) {
 
 // A truncated encoding and one with trailing bytes are refused.
 func TestDecodeRaftChecksLength(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		b := wire.AppendRaft(nil, 7, drawMessage(t))
 		cut := rapid.IntRange(0, len(b)-1).Draw(t, "cut")
 		if _, m, err := wire.DecodeRaft(b[:cut]); !errors.Is(err, wire.ErrMalformed) {

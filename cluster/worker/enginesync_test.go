@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/meta"
 	"github.com/ringkv/ringkv/cluster/replica"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -193,13 +194,13 @@ func TestDeletionIsDurableBeforeNewReplica(t *testing.T) {
 
 // A deletion that a power loss has undone is repeated.
 func TestDeletionIsRepeatedAfterCrash(t *testing.T) {
-	for seed := range uint64(20) {
+	for s := range seed.Series(t, 20) {
 		m := followerWithData(t)
 		if err := m.worker.DestroyReplica(0, follower); err != nil {
 			t.Fatal(err)
 		}
 		m.settle()
-		m.rng = rand.New(rand.NewPCG(seed, 1))
+		m.rng = rand.New(rand.NewPCG(s, 1))
 		m.powerCut()
 		if err := m.tryOpen(2); err != nil {
 			t.Fatal(err)
@@ -209,7 +210,7 @@ func TestDeletionIsRepeatedAfterCrash(t *testing.T) {
 		left, err := layout.Partitions(v)
 		v.Close()
 		if err != nil || len(left) > 0 {
-			t.Fatalf("seed %d: partitions %v remain, %v", seed, left, err)
+			t.Fatalf("seed %d: partitions %v remain, %v", s, left, err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -174,7 +175,7 @@ func TestDamagedSnapshotFileDoesNotStopTheNode(t *testing.T) {
 func testDamagedSnapshotFileDoesNotStopTheNode(t *testing.T, kind rot.Kind) {
 	for _, restart := range []bool{false, true} {
 		n := newInstaller(t)
-		long := put(0, "k", string(rot.Noise(rot.SectorBytes))) // so that the header is not in the last sector
+		long := put(0, "k", string(rot.Noise(seed.Rand(t), rot.SectorBytes))) // so that the header is not in the last sector
 		md, received := n.snapshotOf(0, "second", long.Data, 40, 4, leader, follower, other)
 		n.deliverTo(0, follower, md, received)
 		file := n.snapshots["second"]

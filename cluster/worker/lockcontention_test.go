@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -177,7 +178,7 @@ func counter(t *rapid.T, v engine.Reader, p ring.PartitionID, name string) int {
 
 // TestContention checks that every transaction ends, with the real log, state machine and lock queue.
 func TestContention(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	seed.Check(t, func(rt *rapid.T) {
 		c := &contention{testNode: ready(t), t: rt, rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 1))}
 		for i := range rapid.IntRange(1, 8).Draw(rt, "transactions") {
 			m := &client{seq: uint64(i + 1), age: command.Millis(c.rng.IntN(5)), groups: []ring.PartitionID{0, 1}, from: "a", to: "b"}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/memdb"
@@ -195,8 +196,8 @@ func appendFrom(term, index, prev uint64, n int, commit uint64) *raftpb.Message 
 func TestInstallSurvivesACrashAtEveryStep(t *testing.T) {
 	for name, fault := range map[string]memdb.Fault{"lost": memdb.FaultLost, "kept": memdb.FaultKept} {
 		t.Run(name+", all of it", func(t *testing.T) { crashEverywhere(t, fault, worstCase{}) })
-		for seed := range uint64(8) {
-			t.Run(name, func(t *testing.T) { crashEverywhere(t, fault, rand.NewPCG(1, seed)) })
+		for s := range seed.Series(t, 8) {
+			t.Run(name, func(t *testing.T) { crashEverywhere(t, fault, rand.NewPCG(1, s)) })
 		}
 	}
 }

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // The counter must agree with a map of all parts, although it forgets most of them.
 func TestLargestPartsAreExactWithBoundedMemory(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		prefix := rapid.SampledFrom([]string{"", "a", "a/", "a:b"}).Draw(t, "prefix")
 		sizes := rapid.MapOfN(rapid.StringMatching(`[ab.0/:]{1,4}`), rapid.IntRange(0, 50), 0, 200).Draw(t, "sizes")
 		counter := partCounter{prefix: prefix, limit: rapid.IntRange(1, 5).Draw(t, "limit")}

@@ -3,7 +3,6 @@ package budget_test
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 const mib = 1 << 20
@@ -108,9 +108,11 @@ func TestRun(t *testing.T) {
 	inPool(t, func(t *testing.T, p *budget.Pool) {
 		var wg sync.WaitGroup
 		var allocated atomic.Int64
+		rng := seed.Rand(t)
 		for range 50 {
+			values := 1 + rng.IntN(8)
 			wg.Go(func() {
-				ctx, values := budget.NewContext(t.Context(), p), 1+rand.N(8)
+				ctx := budget.NewContext(t.Context(), p)
 				defer ctx.Claim.Release()
 				err := ctx.Claim.Run(ctx, func() error {
 					for range values {

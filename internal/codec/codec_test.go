@@ -8,10 +8,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func TestRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOf(rapid.Uint64()).Draw(t, "numbers")
 		text := rapid.SliceOf(rapid.Byte()).Draw(t, "text")
 		b := binary.AppendUvarint(nil, uint64(len(numbers)))

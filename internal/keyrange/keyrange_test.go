@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -15,7 +16,7 @@ func TestAgainstSetsOfKeys(t *testing.T) {
 	ranges := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) engine.KeyRange {
 		return engine.KeyRange{Start: bound.Draw(t, "start"), End: bound.Draw(t, "end")}
 	}), 0, 3)
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		a, b, one := ranges.Draw(t, "a"), ranges.Draw(t, "b"), bound.Draw(t, "one")
 		both := Intersect(a, b...)
 		for _, key := range keys {

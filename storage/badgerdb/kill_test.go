@@ -4,12 +4,12 @@ import (
 	"bufio"
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 )
@@ -66,9 +66,10 @@ func TestKill(t *testing.T) {
 	tier.Long(t)
 	const times, most = 18, 60
 	dir := t.TempDir()
+	rng := seed.Rand(t)
 	var reported uint64
 	for range times {
-		reported = max(reported, runAndKill(t, dir, 1+rand.IntN(most)))
+		reported = max(reported, runAndKill(t, dir, 1+rng.IntN(most)))
 		found := committed(t, dir)
 		if found < reported {
 			t.Fatalf("%d commits were reported, %d are there", reported, found)

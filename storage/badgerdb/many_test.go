@@ -4,7 +4,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
@@ -151,21 +151,22 @@ func TestManyTables(t *testing.T) {
 	e.Started()
 	e.tree.files.limit = openLimit
 
+	rng := seed.Rand(t)
 	v := e.View()
 	get := cpuOf(count, func(int) {
-		key := manyKey(rand.N(2 * count))
+		key := manyKey(rng.IntN(2 * count))
 		if got, err := v.Get(key); string(got) != string(key) || fs.open.Load() > openLimit {
 			t.Fatalf("get %q: %q, %v; %d files are open", key, got, err, fs.open.Load())
 		}
 	})
 	scan := cpuOf(count, func(int) {
-		must(t, v.Scan(manyKey(rand.N(2*count)), nil, false, func(_, _ []byte) (bool, error) { return false, nil }))
+		must(t, v.Scan(manyKey(rng.IntN(2*count)), nil, false, func(_, _ []byte) (bool, error) { return false, nil }))
 	})
 	expectAllOfMany(t, v, 2*count)
 	v.Close()
 
 	commit := func(int) {
-		key := manyKey(rand.N(2 * count))
+		key := manyKey(rng.IntN(2 * count))
 		must(t, e.WriteAll([]engine.Write{{Key: key, Value: key}}))
 	}
 	e.compactor.merging.Lock()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -128,7 +129,7 @@ func TestMergesKeepContents(t *testing.T) {
 		engine.View
 		want map[string]string
 	}
-	rng, dir, want := rand.New(rand.NewPCG(3, 4)), t.TempDir(), make(map[string]string)
+	rng, dir, want := rand.New(rand.NewPCG(seed.Base(t)+3, 4)), t.TempDir(), make(map[string]string)
 	mostLevels := 0
 	for life := range 6 {
 		e, err := OpenSmall(dir)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyrange"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -194,8 +195,8 @@ func TestRecoveryReadsATableThatIsWholeAgain(t *testing.T) {
 // Tables and their replacements lose random sectors. The files that are set aside stay, vanish, or become whole.
 func TestRecoveryRevivesNothing(t *testing.T) {
 	kept := 0
-	for seed := range tier.Pick(t, 4, 12) {
-		rng := rand.New(rand.NewPCG(uint64(seed), 3))
+	for n := range seed.Series(t, tier.Pick(t, 4, 12)) {
+		rng := rand.New(rand.NewPCG(n, 3))
 		s := newSparse(t, feature.Newest, rng)
 		for range 4 {
 			table := s.tables()[rng.IntN(len(s.tables()))]

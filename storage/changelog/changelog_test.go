@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -165,7 +166,7 @@ func (n *node) check(id ring.PartitionID, after uint64, maxBytes int) (compacted
 
 // TestModel writes, crashes at random points, cuts random files, and reads: changes are right or compacted.
 func TestModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "changelog") //nolint:usetesting // rapid's T has no directory
 		must(t, err)
 		defer os.RemoveAll(dir)

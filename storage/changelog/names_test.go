@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/change"
 	"github.com/ringkv/ringkv/storage/changelog"
@@ -122,7 +123,7 @@ func (n *namer) filesOfNames() (files []string, size int64) {
 
 // TestNamesAreCompleteOrRefused shows that no crash, damage, new state or failure to keep up makes the log omit a key.
 func TestNamesAreCompleteOrRefused(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "changelog") //nolint:usetesting // rapid's T has no directory
 		must(t, err)
 		defer os.RemoveAll(dir)

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -18,7 +19,7 @@ func TestSpanHasTheKeysOfItsRange(t *testing.T) {
 	key := func(t *rapid.T, name string) []byte {
 		return append([]byte(rapid.SampledFrom([]string{"{t}", "{t}", "{t}", "{t", ""}).Draw(t, name)), text.Draw(t, name)...)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		prefix, r := append([]byte("{t}"), text.Draw(t, "prefix")...), command.Range{Start: key(t, "start"), End: key(t, "end")}
 		span := r.Span(prefix)
 		for _, k := range []string{string(key(t, "key")), string(prefix), string(prefix) + "\xff\xff", string(r.Start), string(r.End)} {

@@ -7,12 +7,13 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 func TestTxnStatusRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		s := command.TxnStatus{
 			State: command.TxnState(rapid.IntRange(0, 4).Draw(t, "state")), Attempt: command.Attempt(rapid.Uint32().Draw(t, "attempt")),
 			Reason: command.Reason(rapid.IntRange(0, 9).Draw(t, "reason")), Decision: command.Decision(rapid.IntRange(0, 4).Draw(t,

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -157,7 +158,7 @@ func (m model) contents() string {
 
 // testModel runs random operations and crashes, and compares the engine with a map.
 func testModel(t *testing.T, fixture func(t *testing.T) Fixture) {
-	rapid.Check(t, func(rt *rapid.T) {
+	seed.Check(t, func(rt *rapid.T) {
 		f := fixture(t)
 		defer f.Remove()
 		m := &machine{t: rt, f: f, e: open(rt, f), want: model{}}

@@ -5,13 +5,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
 // TestItemHead: the head of a record says the same as the whole, or that the whole is needed.
 func TestItemHead(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		rec := Item{
 			Version:     command.Version(rapid.Uint64Min(1).Draw(t, "version")),
 			ExpiresAt:   command.Millis(rapid.Uint64().Draw(t, "expires")),

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -82,7 +83,7 @@ func TestRecordsOfAFailedSyncAreWrittenAgain(t *testing.T) { powerFailsAfterTheN
 
 func powerFailsAfterTheNextProcess(t *testing.T, forgetFailedSyncs bool) {
 	for k, err := 0, errInjected; err != nil; k++ {
-		for seed := range uint64(8) {
+		for s := range seed.Series(t, 8) {
 			fs := newFS()
 			fs.Fail, fs.ForgetFailedSyncs = failAfter(k), forgetFailedSyncs
 			_, err = scenario(fs)
@@ -93,13 +94,13 @@ func powerFailsAfterTheNextProcess(t *testing.T, forgetFailedSyncs bool) {
 				write(t, l, func(b *raftlog.Batch) { b.Append(2, run(l.LastIndex(2)+1, 1, 1, 1000)) })
 			}
 			last := l.LastIndex(1)
-			fs.Crash(rand.New(rand.NewPCG(uint64(k), seed)))
+			fs.Crash(rand.New(rand.NewPCG(uint64(k), s)))
 			l, reopened := raftlog.Open(fs, dir, small)
 			if reopened != nil {
-				t.Fatalf("call %d failed, seed %d: %v", k, seed, reopened)
+				t.Fatalf("call %d failed, seed %d: %v", k, s, reopened)
 			}
 			if l.LastIndex(1) != last || l.LastIndex(2) != 12 {
-				t.Fatalf("call %d failed, seed %d: %d and %d entries", k, seed, l.LastIndex(1), l.LastIndex(2))
+				t.Fatalf("call %d failed, seed %d: %d and %d entries", k, s, l.LastIndex(1), l.LastIndex(2))
 			}
 		}
 	}
@@ -107,7 +108,7 @@ func powerFailsAfterTheNextProcess(t *testing.T, forgetFailedSyncs bool) {
 
 // Open writes the records again that a killed process had not synced. A power loss during that is no damage.
 func TestPowerFailsWhileRecordsAreWrittenAgain(t *testing.T) {
-	for seed := range uint64(300) {
+	for s := range seed.Series(t, 300) {
 		fs := newFS()
 		l := open(t, fs, small)
 		var b raftlog.Batch
@@ -126,9 +127,9 @@ func TestPowerFailsWhileRecordsAreWrittenAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		fs.Fail = nil
-		fs.Crash(rand.New(rand.NewPCG(seed, 1)))
+		fs.Crash(rand.New(rand.NewPCG(s, 1)))
 		if _, err := raftlog.Open(fs, dir, small); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+			t.Fatalf("seed %d: %v", s, err)
 		}
 	}
 }

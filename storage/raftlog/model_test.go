@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/raftlog"
 	"github.com/ringkv/ringkv/storage/raftlog/memfs"
 )
@@ -303,7 +304,7 @@ func drawCompact(t *rapid.T, b *raftlog.Batch, id raftlog.GroupID, g *modelGroup
 // After any sequence of operations, crashes and faults, the log has all acknowledged batches. Of the others it has the first
 // ones, each completely.
 func TestLogAgainstModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		m := &machine{t: t, fs: memfs.New(), now: model{}, possible: []model{{}}}
 		m.opt = raftlog.Options{ID: 1, SegmentBytes: rapid.SampledFrom([]int64{4096, 9999, 1 << 16}).Draw(t, "segment")}
 		m.open()

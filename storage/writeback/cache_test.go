@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/memdb"
 )
@@ -312,7 +313,7 @@ func TestCacheProperty(t *testing.T) {
 		{"five entries", 1 << 10, 5, 1, filter{maxKeys: 12, step: 5}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			seed.Check(t, func(t *rapid.T) {
 				m := &cacheMachine{inner: memdb.New(), now: make(map[string]string)}
 				m.engine = NewStepped(m.inner, c.memTable, func() {})
 				m.engine.cache.maxBlocks, m.engine.cache.maxEntries = c.blocks, c.entries

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/memdb"
@@ -98,7 +99,7 @@ func TestScansAmongDeletions(t *testing.T) {
 	must(t, err)
 	e := NewStepped(inner, 1<<20, func() {})
 	defer func() { must(t, e.Close()) }()
-	rng, model, withGaps := rand.New(rand.NewPCG(1, 2)), map[string]bool{}, 0
+	rng, model, withGaps := rand.New(rand.NewPCG(seed.Base(t)+1, 2)), map[string]bool{}, 0
 	var views [4]oldView
 	const steps = 1500
 	for step := range steps {

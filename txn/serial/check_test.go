@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/txn/serial"
 )
 
@@ -19,7 +20,7 @@ func (d rapidDice) IntN(n int) int { return rapid.IntRange(0, n-1).Draw(d.t, "di
 // TestRightStoresPass checks that correct stores give no finding.
 func TestRightStoresPass(t *testing.T) {
 	for name, newStore := range map[string]func() store{"serial": newSerial, "locking": newLocking} {
-		t.Run(name, rapid.MakeCheck(func(t *rapid.T) {
+		t.Run(name, seed.MakeCheck(func(t *rapid.T) {
 			l := large()
 			l.txns, l.unknown = rapid.IntRange(1, 60).Draw(t, "txns"), rapid.IntRange(0, 50).Draw(t, "unknown")
 			h, final := simulate(rapidDice{t}, l, newStore())
@@ -35,7 +36,7 @@ func TestRightStoresPass(t *testing.T) {
 
 // TestAgreesWithOracle compares the results for small histories with those of trying every order.
 func TestAgreesWithOracle(t *testing.T) {
-	t.Run("rapid", rapid.MakeCheck(func(t *rapid.T) {
+	t.Run("rapid", seed.MakeCheck(func(t *rapid.T) {
 		if _, err := compare(rapidDice{t}); err != nil {
 			t.Fatal(err)
 		}
@@ -43,16 +44,16 @@ func TestAgreesWithOracle(t *testing.T) {
 	t.Run("many", func(t *testing.T) {
 		const runs = 10_000
 		verdicts := map[serial.Anomaly]int{}
-		for seed := range uint64(runs) {
-			worst, err := compare(rand.New(rand.NewPCG(seed, 2)))
+		for s := range seed.Series(t, runs) {
+			worst, err := compare(rand.New(rand.NewPCG(s, 2)))
 			if err != nil {
-				t.Fatalf("seed %d: %v", seed, err)
+				t.Fatalf("seed %d: %v", s, err)
 			}
 			verdicts[worst]++
 		}
 		t.Log(verdicts)
 		for a := serial.None; a <= serial.G2Realtime; a++ {
-			if verdicts[a] == 0 {
+			if verdicts[a] == 0 && seed.Base(t) == 0 { // other seeds may miss a rare anomaly
 				t.Errorf("%v never happened in %d histories", a, runs)
 			}
 		}

@@ -5,12 +5,13 @@ package redis_test
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func memStats() (m runtime.MemStats) {
@@ -60,7 +61,7 @@ func TestFillingOneSetIsLinear(t *testing.T) {
 // TestManyChangesOfOneHash compares transactions with a map. They are long enough for the edits to be merged on the way.
 func TestManyChangesOfOneHash(t *testing.T) {
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
-		r, random, model := c.dial(0), rand.New(rand.NewPCG(1, 1)), map[string]string{}
+		r, random, model := c.dial(0), seed.Rand(c.t), map[string]string{}
 		for range 3 {
 			lines, replies := []string{"MULTI → +OK"}, []string{}
 			queue := func(command, reply string) {

@@ -16,11 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var (
-	seedFlag   = flag.Uint64("seed", 1, "seed of TestAgainstRedis")
+	seedOf     = seed.Flag("seed", "seed of TestAgainstRedis")
 	roundsFlag = flag.Int("rounds", 500, "rounds of TestAgainstRedis in each version of the protocol")
 )
 
@@ -56,7 +57,7 @@ func TestAgainstRedis(t *testing.T) {
 	tier.Long(t)
 	socks := startRedis(t)
 	inCluster(t, settings{nodes: 3, flush: true}, func(c *testCluster) {
-		g := &generator{Rand: rand.New(rand.NewPCG(*seedFlag, 0)), theme: sortedSetForms}
+		g := &generator{Rand: rand.New(rand.NewPCG(seedOf(c.t), 0)), theme: sortedSetForms}
 		first, second := pair{c.dial(0), newClient(c.t, socks[0])}, pair{c.dial(1), newClient(c.t, socks[1])}
 		for _, version := range []string{"2", "3"} {
 			for _, p := range []pair{first, second} {
@@ -88,7 +89,7 @@ func (p pair) compare(commands ...[]string) {
 			queued = append(queued, args)
 		}
 		if sortReply(args, queued, got); !sameReply(got, sortReply(args, queued, want)) {
-			p.port.t.Errorf("seed %d: command %d of %q:\ngot  %v\nwant %v", *seedFlag, i, commands, got, want)
+			p.port.t.Errorf("seed %d: command %d of %q:\ngot  %v\nwant %v", seedOf(p.port.t), i, commands, got, want)
 		}
 	}
 }

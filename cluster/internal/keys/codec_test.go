@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/watch"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/change"
@@ -31,7 +32,7 @@ func drawItem(t *rapid.T) Item {
 }
 
 func TestItemRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := drawItem(t)
 		got, err := decodeItem(AppendItem(nil, &want))
 		if err != nil || !reflect.DeepEqual(got, want) {
@@ -57,7 +58,7 @@ func FuzzDecodeItem(f *testing.F) {
 }
 
 func TestReadKeysRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		names := rapid.SliceOfN(rapid.SliceOfN(rapid.Byte(), 0, 9), 0, 5)
 		keys, locks := names.Draw(t, "keys"), names.Draw(t, "locks")
 		b := encodeReadKeys(7, readKeysRequest{keys, locks})
@@ -98,7 +99,7 @@ func TestTxnIDRoundTrip(t *testing.T) {
 }
 
 func TestHistoryQueryRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := watch.Query{
 			Wait:     time.Duration(rapid.IntRange(0, 30_000).Draw(t, "wait")) * time.Millisecond,
 			MaxBytes: rapid.IntRange(0, maxHistoryBytes).Draw(t, "bytes"),
@@ -145,7 +146,7 @@ func FuzzHistoryAnswers(f *testing.F) {
 }
 
 func TestLeaseRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		l := lease.Lease{
 			FencingToken: command.Version(rapid.Uint64Range(1, 1<<53).Draw(t, "token")), TTL: command.Millis(rapid.Uint64Range(0, 1<<53).Draw(t, "ttl")),
 			Waiters: rapid.IntRange(0, 1<<31).Draw(t, "waiters"), Owner: rapid.String().Draw(t, "owner"),

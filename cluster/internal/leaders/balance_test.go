@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -108,7 +109,7 @@ func drawLoad(t *rapid.T, partitions int) []float64 {
 
 // From the result of any earlier load, one call is enough. It names only replicas that can lead.
 func TestBalanceConverges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
 		before := leaders.Balance(c, nil)
 		c.Load = drawLoad(t, len(c.Load))
@@ -126,7 +127,7 @@ func TestBalanceConverges(t *testing.T) {
 
 // Noise may still push a node over a limit. But the leaders never return to where they all were before.
 func TestNothingMovesBackAndForth(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
 		steady, rng := c.Load, rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "noise"), 0))
 		past := []leaders.Moved{leaders.Balance(c, nil)}
@@ -158,7 +159,7 @@ func TestEightBusyPartitionsSpread(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Placement = placed.Replicas
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		busy := rapid.SampledFrom(members).Draw(t, "busy node").ID
 		c.Load = slices.Repeat([]float64{rapid.Float64Range(0, 10).Draw(t, "other load")}, len(c.Placement))
 		var own []int

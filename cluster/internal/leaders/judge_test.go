@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringkv/ringkv/cluster/internal/leaders"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -139,7 +140,7 @@ func TestProbation(t *testing.T) {
 
 // Whatever the disks are, half of the nodes at most fall sick, and then the verdicts stay.
 func TestVerdictsSettle(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		times := rapid.SliceOfN(rapid.SampledFrom([]time.Duration{ms, 20 * ms, 50 * ms, 150 * ms, 400 * ms, time.Second}), 3, 7).Draw(t, "fsyncs")
 		var j leaders.Judge
 		first := judgeFor(&j, 3, disks(times...))

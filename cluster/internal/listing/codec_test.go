@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -28,7 +29,7 @@ func drawItem(t *rapid.T) Item {
 }
 
 func TestScanRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := scanRequest{List: List{
 			Start: rapid.SliceOf(rapid.Byte()).Draw(t, "start"), Limit: rapid.IntRange(1, 1000).Draw(t, "limit"),
 			MaxBytes: rapid.IntRange(0, 1<<30).Draw(t, "bytes"), KeysOnly: rapid.Bool().Draw(t, "keys only"),
@@ -47,7 +48,7 @@ func TestScanRoundTrip(t *testing.T) {
 }
 
 func TestScanAnswerRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		var want scanResponse
 		if rapid.Bool().Draw(t, "more") {
 			want.Next = rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "next")
@@ -100,7 +101,7 @@ func FuzzDecodeScan(f *testing.F) {
 // A page of many parts is a prefix of what one sorted list of everything would give, and its Next goes on right behind it,
 // also where the parts were cut before their first item.
 func TestMergeIsAPrefix(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		all := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-e]{1,4}`), 0, 40, rapid.ID[string]).Draw(t, "keys")
 		split := rapid.IntRange(1, 5).Draw(t, "parts")
 		parts := make([]Page, split)

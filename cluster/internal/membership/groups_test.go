@@ -8,11 +8,12 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replica"
 	"github.com/ringkv/ringkv/cluster/worker"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func TestMembersRoundTrip(t *testing.T) {
 	ids := rapid.SliceOf(rapid.Custom(func(t *rapid.T) replica.ID { return replica.ID(rapid.Uint64().Draw(t, "id")) }))
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := worker.Members{
 			Current: ids.Draw(t, "now"), Target: ids.Draw(t, "target"), AtTarget: rapid.Bool().Draw(t, "settled"), Epoch: rapid.Uint32().Draw(t, "epoch"),
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -430,7 +431,7 @@ func (g *group) changeLeader() {
 
 // TestNoDeadlock checks that all transactions end in any order of events, with changes of leader and duplicates.
 func TestNoDeadlock(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
 		for _, ranges := range []bool{false, true} {
 			if err := newWorld(rand.New(rand.NewPCG(seed, 1)), nil, ranges).run(); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // read returns the rows of a file as lines, and its notes.
@@ -194,7 +195,7 @@ func TestFiles(t *testing.T) {
 // TestTablesRoundTrip writes random tables as spreadsheets do, and reads them.
 func TestTablesRoundTrip(t *testing.T) {
 	cell := rapid.StringOfN(rapid.RuneFrom([]rune("aé世 \",;\t\r\n=0")), 0, 8, -1)
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		comma := rapid.SampledFrom([]string{",", ";", "\t", "|"}).Draw(t, "separator")
 		end := rapid.SampledFrom([]string{"\n", "\r\n", "\r"}).Draw(t, "line end")
 		items := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) client.Item {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func newClient(t *testing.T) *client.Client {
@@ -55,7 +56,7 @@ func randomItems(random *rand.Rand, n int) []client.Item {
 
 // TestExportRoundTrip puts random items into a cluster, and imports its export into another one.
 func TestExportRoundTrip(t *testing.T) {
-	items, from, to := randomItems(rand.New(rand.NewPCG(1, 2)), 300), newClient(t), newClient(t)
+	items, from, to := randomItems(seed.Rand(t), 300), newClient(t), newClient(t)
 	for _, it := range items {
 		opts := []client.PutOption{client.ContentType(cmp.Or(it.ContentType, api.TypeOctetStream)), client.ContentEncoding(it.ContentEncoding)}
 		if it.TTL != 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/s3test"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -80,7 +81,7 @@ func testArchiveDrill(t *testing.T) {
 	archivers[0].AwaitMoment(c)
 	once, before := placeOrder(t, old, "before the disaster"), useEverything(t, old) // only the changes have these
 
-	kills := killWithArchivers(old, archivers)
+	kills := killWithArchivers(old, l.faults, archivers)
 	l.require(l.enough)
 	archived := l.trace.Now() // the latest moment must have all that was acknowledged until now
 	for _, a := range archivers {
@@ -123,14 +124,15 @@ func pickByFlag[T any](flag time.Duration, without, with T) T {
 }
 
 // killWithArchivers kills at least one node, and meanwhile the archivers in turn.
-func killWithArchivers(f *fleet.Fleet, archivers []*fleet.Archiver) (kills int) {
+func killWithArchivers(f *fleet.Fleet, rng *rand.Rand, archivers []*fleet.Archiver) (kills int) {
 	ctx, cancel := context.WithCancel(f.T.Context())
 	var killing sync.WaitGroup
 	defer killing.Wait()
 	defer cancel()
+	pauses := seed.New(rng.Uint64(), "archivers")
 	killing.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			f.Pause(time.Second + rand.N(time.Second+*archiveFor/10))
+			f.Pause(time.Second + seed.N(pauses, time.Second+*archiveFor/10))
 			a := archivers[i%len(archivers)]
 			if code := a.End(syscall.SIGKILL); code != -1 {
 				f.T.Errorf("an archiver has ended by itself, with %d", code)
@@ -140,7 +142,7 @@ func killWithArchivers(f *fleet.Fleet, archivers []*fleet.Archiver) (kills int) 
 	})
 	for begun := time.Now(); kills == 0 || time.Since(begun) < *archiveFor; kills++ {
 		f.Pause(4 * time.Second)
-		killOne(f)
+		killOne(f, rng)
 	}
 	return kills
 }

@@ -52,7 +52,7 @@ func testDisasterDrill(t *testing.T) {
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			old.Pause(4 * time.Second)
-			killOne(old)
+			killOne(old, l.faults)
 		}
 	})
 	var began, end time.Duration // of the last backup
@@ -210,8 +210,9 @@ func placeOrder(t *testing.T, f *fleet.Fleet, key string) string {
 func TestBadBackups(t *testing.T) {
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1)
+	rng := newRand(t)
 	for i := range 20 {
-		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), rot.Noise(1000)); err != nil {
+		if _, err := c.Put(t.Context(), fmt.Sprintf("k%d", i), rot.Noise(rng, 1000)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -41,9 +41,9 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 			t.Fatalf("too little happens: %d damaged places, %d replicas restored", flips, restored())
 		}
 		f.Pause(time.Second)
-		if flips += damageTables(victim, kind); round%10 == 5 {
+		if flips += damageTables(victim, kind, l.faults); round%10 == 5 {
 			victim.Kill()
-			flips += damageTables(victim, kind)
+			flips += damageTables(victim, kind, l.faults)
 			f.Start(1)
 			f.Ready(1)
 		}
@@ -66,10 +66,10 @@ func testBankWithFlippedBits(t *testing.T, kind rot.Kind) {
 }
 
 // damageTables damages a random place in each table of a node, and returns their number. A merge may remove tables meanwhile.
-func damageTables(p *fleet.Node, kind rot.Kind) (damaged int) {
+func damageTables(p *fleet.Node, kind rot.Kind, rng *rand.Rand) (damaged int) {
 	tables, _ := filepath.Glob(filepath.Join(p.Dir, "data", "*.sst"))
 	for _, path := range tables {
-		if info, err := os.Stat(path); err == nil && info.Size() > 0 && kind.File(path, rand.IntN(int(info.Size()))) == nil {
+		if info, err := os.Stat(path); err == nil && info.Size() > 0 && kind.File(path, rng.IntN(int(info.Size()))) == nil {
 			damaged++
 		}
 	}

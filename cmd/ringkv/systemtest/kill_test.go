@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -35,7 +36,7 @@ func testKill(t *testing.T) {
 			l.goOn()
 			f.StartReady(i)
 			l.goOn()
-			killOne(f) // it may be back before the others have elected new leaders
+			killOne(f, l.faults) // it may be back before the others have elected new leaders
 		}
 	}
 	l.goOn()
@@ -44,10 +45,10 @@ func testKill(t *testing.T) {
 }
 
 // killOne kills a random node, and starts it again within three seconds.
-func killOne(f *fleet.Fleet) {
-	i := rand.IntN(len(f.Nodes))
+func killOne(f *fleet.Fleet, rng *rand.Rand) {
+	i := rng.IntN(len(f.Nodes))
 	f.Nodes[i].Kill()
-	f.Pause(rand.N(3 * time.Second))
+	f.Pause(seed.N(rng, 3*time.Second))
 	f.StartReady(i)
 }
 

@@ -18,15 +18,29 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 )
 
-var seedFlag = flag.Uint64("seed", 0, "seed of the clients' requests; default: a random one")
+var seedFlag = flag.Uint64("seed", 0, "seed of the clients' requests and of the faults; default: a fixed one, or one from TEST_SEED")
+
+// seedOf returns the seed of a test's requests and faults.
+func seedOf(t testing.TB) uint64 {
+	t.Helper()
+	return cmp.Or(*seedFlag, seed.Base(t)+1)
+}
+
+// newRand is seed.Rand that follows -seed.
+func newRand(t testing.TB) *rand.Rand {
+	t.Helper()
+	return seed.New(seedOf(t), t.Name())
+}
 
 // load is the checked workload on a fleet.
 type load struct {
 	*workload.Workload
 	f      *fleet.Fleet
+	faults *rand.Rand // draws the faults beside the load
 	trace  *workload.Trace
 	teller *client.Client // for goOn
 	enough func() error   // passes once each part has shown that it works
@@ -53,9 +67,9 @@ const (
 // startLoad completes cfg for a fleet, and starts the workload. The Redis clients take part after Fleet.OpenRedisPorts.
 func startLoad(f *fleet.Fleet, cfg workload.Config) *load {
 	f.T.Helper()
-	l := &load{f: f, trace: newTrace(f.T)}
+	l := &load{f: f, faults: newRand(f.T), trace: newTrace(f.T)}
 	cfg.Trace, cfg.Await, cfg.RealTime = l.trace, l.await, true
-	cfg.Seed = cmp.Or(*seedFlag, rand.Uint64())
+	cfg.Seed = seedOf(f.T)
 	cfg.Latency, cfg.Fsync = time.Millisecond, 2*time.Millisecond
 	cfg.Keys, cfg.Accounts = 12, cmp.Or(cfg.Accounts, usualAccounts)
 	if cfg.Connect == nil {

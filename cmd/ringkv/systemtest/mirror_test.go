@@ -37,11 +37,12 @@ func testMirror(t *testing.T) {
 	}
 	defer m.Close()
 
+	rng := newRand(t)
 	for victim := range 3 {
 		writing, stop := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
 		for range 4 {
-			writers.Go(func() { churn(writing, t, c) })
+			writers.Go(func() { churn(writing, t, c, rng) })
 		}
 		next := m.Changed()
 		f.Nodes[victim].Kill()
@@ -58,15 +59,15 @@ func testMirror(t *testing.T) {
 }
 
 // churn changes random keys until ctx ends.
-func churn(ctx context.Context, t *testing.T, c *client.Client) {
+func churn(ctx context.Context, t *testing.T, c *client.Client, rng *rand.Rand) {
 	for ctx.Err() == nil {
-		key := fmt.Sprint("m/", rand.IntN(200))
+		key := fmt.Sprint("m/", rng.IntN(200))
 		var err error
-		switch rand.IntN(4) {
+		switch rng.IntN(4) {
 		case 0:
 			err = c.Delete(ctx, key)
 		case 1:
-			_, err = c.Put(ctx, key, []byte("brief"), client.TTL(time.Duration(1+rand.IntN(500))*time.Millisecond))
+			_, err = c.Put(ctx, key, []byte("brief"), client.TTL(time.Duration(1+rng.IntN(500))*time.Millisecond))
 		default:
 			_, err = c.Transact(ctx, client.NewTxn().Put(key, []byte("x")).Put("m/last", []byte(key)))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -39,7 +40,7 @@ func TestChangeReplicas(t *testing.T) {
 
 	l := startLoad(f, workload.Config{Pause: calmPause, Accounts: manyAccounts})
 	for _, n := range []int{3, 5, 3} {
-		changeReplicasWithKill(f, c, n)
+		changeReplicasWithKill(f, l.faults, c, n)
 		survives(l, (n-1)/2)
 	}
 	l.finish(f.Nodes...)
@@ -76,11 +77,11 @@ func refuses(f *fleet.Fleet, want string, args ...string) {
 }
 
 // changeReplicasWithKill begins a change, kills a node while replicas move, and waits for the end.
-func changeReplicasWithKill(f *fleet.Fleet, c *client.Client, n int) {
+func changeReplicasWithKill(f *fleet.Fleet, rng *rand.Rand, c *client.Client, n int) {
 	f.T.Helper()
 	prints(f, "the cluster is ", "replicas", strconv.Itoa(n), "--no-wait")
-	f.Pause(rand.N(700 * time.Millisecond))
-	victim := rand.IntN(len(f.Nodes))
+	f.Pause(seed.N(rng, 700*time.Millisecond))
+	victim := rng.IntN(len(f.Nodes))
 	f.Nodes[victim].Kill()
 	f.T.Logf("killed %s", f.Nodes[victim].Name)
 	f.Pause(time.Second)

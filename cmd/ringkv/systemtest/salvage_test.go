@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,7 +49,7 @@ func testSalvageDrill(t *testing.T) {
 	kills.Wait()
 	l.Close()
 
-	left := old.Nodes[rand.IntN(3)]
+	left := old.Nodes[l.faults.IntN(3)]
 	was := hashOf(t, left.Dir)
 	file := filepath.Join(t.TempDir(), "ringkv.backup")
 	out, err := exec.Command(fleet.Binary(t), "salvage", left.Dir, "-o", file).CombinedOutput()

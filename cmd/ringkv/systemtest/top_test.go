@@ -24,6 +24,7 @@ func TestTopNamesTheNoisyProgram(t *testing.T) {
 	operator := f.StartAll()
 	tlsConfig, _ := fleet.Credentials()
 	ctx, stop := context.WithCancel(t.Context())
+	rng := newRand(t)
 	var programs sync.WaitGroup
 	defer programs.Wait()
 	defer stop()
@@ -36,7 +37,7 @@ func TestTopNamesTheNoisyProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		programs.Go(func() { putRandomKeys(ctx, c, name, keysAtOnce) })
+		programs.Go(func() { putRandomKeys(ctx, c, rng, name, keysAtOnce) })
 	}
 	top := func() (shown struct{ Clients []api.ClientLoad }) {
 		if err := json.Unmarshal([]byte(f.Ringkv("top", "--json")), &shown); err != nil {
@@ -59,12 +60,12 @@ func TestTopNamesTheNoisyProgram(t *testing.T) {
 }
 
 // putRandomKeys writes so many keys ten times a second until ctx ends, and closes c.
-func putRandomKeys(ctx context.Context, c *client.Client, prefix string, keysAtOnce int) {
+func putRandomKeys(ctx context.Context, c *client.Client, rng *rand.Rand, prefix string, keysAtOnce int) {
 	defer c.Close()
 	keys := make([]client.KeyValue, keysAtOnce)
 	for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
 		for i := range keys {
-			keys[i] = client.KeyValue{Key: fmt.Sprint(prefix, ":", rand.Uint32()), Value: []byte("x")}
+			keys[i] = client.KeyValue{Key: fmt.Sprint(prefix, ":", rng.Uint32()), Value: []byte("x")}
 		}
 		_, _ = c.PutMany(ctx, keys) // the test fails if too few arrive
 	}

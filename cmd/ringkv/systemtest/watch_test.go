@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/check/watchcheck"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 )
@@ -114,13 +115,14 @@ func (w *watchTest) write() []*watchcheck.Writer {
 	defer writers.Wait()
 	defer stop()
 	var all []*watchcheck.Writer
+	pauses := newRand(w.t)
 	for i := range 6 {
 		s := w.newWriter(i)
 		all = append(all, s)
 		writers.Go(func() {
 			for writing.Err() == nil {
 				s.Step(writing)
-				w.f.Pause(rand.N(2 * briskPause))
+				w.f.Pause(seed.N(pauses, 2*briskPause))
 			}
 		})
 	}
@@ -138,7 +140,7 @@ func (w *watchTest) newWriter(id int) *watchcheck.Writer {
 		w.t.Fatal(err)
 	}
 	w.t.Cleanup(func() { _ = c.Close() })
-	s := w.writes.NewWriter(c, fmt.Sprintf("w/%d/", id), rand.New(rand.NewPCG(uint64(id), 3)))
+	s := w.writes.NewWriter(c, fmt.Sprintf("w/%d/", id), rand.New(rand.NewPCG(seedOf(w.t), uint64(id))))
 	if id == 0 {
 		s.Timeout = 150 * time.Millisecond
 	}

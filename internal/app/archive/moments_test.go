@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/app/archive"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // TestMomentsAgainstModel runs archivers through random writes and faults. Each moment must be exactly the state of its cut. Each report
@@ -22,7 +23,7 @@ func TestMomentsAgainstModel(t *testing.T) {
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
 		checks.Value.Set("15")
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		rapid.SyncTest(t, func(t *rapid.T) {
 			w := newWorld(t)
 			defer w.stop()

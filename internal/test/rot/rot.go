@@ -2,8 +2,9 @@
 package rot
 
 import (
-	"crypto/rand"
+	"encoding/binary"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"testing"
 )
@@ -61,8 +62,10 @@ func (k Kind) File(path string, at int) error {
 }
 
 // Noise returns n bytes that do not compress. Tests use it to make a file longer than a sector.
-func Noise(n int) []byte {
-	b := make([]byte, n)
-	_, _ = rand.Read(b) // never fails
-	return b
+func Noise(rng *rand.Rand, n int) []byte {
+	b := make([]byte, 0, n+8)
+	for len(b) < n {
+		b = binary.LittleEndian.AppendUint64(b, rng.Uint64())
+	}
+	return b[:n]
 }

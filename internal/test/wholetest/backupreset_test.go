@@ -4,7 +4,6 @@ package wholetest
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"testing"
@@ -12,15 +11,16 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // The connections of another node break once, and are back at once. Its view is still open, so the backup can go on.
 func TestBackupSurvivesBrokenConnection(t *testing.T) {
 	script(t, func(w *world) {
-		value := make([]byte, 64<<10)
+		rng := seed.Rand(t)
 		for i := range 160 {
-			_, _ = rand.Read(value)
-			_, err := w.nodes[0].admin.Put(w.within(patience), fmt.Sprint("k", i), value)
+			_, err := w.nodes[0].admin.Put(w.within(patience), fmt.Sprint("k", i), rot.Noise(rng, 64<<10))
 			w.must(err)
 		}
 		leader := w.leaders(w.nodes[0])[0]

@@ -28,6 +28,7 @@ func freeBytes(dir string) (int64, error) { return datasync.FreeBytes(dir) }
 // disk is a data directory. The raft log is in memory, the other files are real. It implements raftlog.FS.
 type disk struct {
 	dir string
+	rng *rand.Rand // decides which call fails; safe for concurrent use
 
 	fsync    atomic.Int64 // how long one takes, a time.Duration
 	free     atomic.Int64
@@ -42,7 +43,7 @@ type disk struct {
 func (w *world) newDisk() *disk {
 	dir, err := os.MkdirTemp(w.scratch, "disk")
 	w.must(err)
-	d := &disk{dir: dir, log: memfs.New(), syncing: make(chan struct{})}
+	d := &disk{dir: dir, rng: w.diskRNG, log: memfs.New(), syncing: make(chan struct{})}
 	d.fsync.Store(int64(w.shape.fsync))
 	d.free.Store(plenty)
 	return d
@@ -141,7 +142,7 @@ func (d *disk) sync(do func() error) error {
 }
 
 func (d *disk) fails() bool {
-	fails := rand.IntN(2) == 0 && d.failNext.CompareAndSwap(true, false)
+	fails := d.failNext.Load() && d.rng.IntN(2) == 0 && d.failNext.CompareAndSwap(true, false)
 	if fails {
 		d.failed.Store(true)
 	}

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -102,9 +102,10 @@ func TestFarSnapshotsAndBackupsBesideTransfers(t *testing.T) {
 	playFarCuts(t, func(f farCuts) {
 		const accounts = 300
 		f.fill("acct/", accounts, []byte("0"), noOptions)
+		rng := seed.Rand(f.t)
 		stop := f.write(func(ctx context.Context, c *client.Client) error {
-			from := rand.IntN(accounts)
-			to := (from + 1 + rand.IntN(accounts-1)) % accounts
+			from := rng.IntN(accounts)
+			to := (from + 1 + rng.IntN(accounts-1)) % accounts
 			_, err := c.Transact(ctx, client.NewTxn().Add(fmt.Sprintf("acct/%03d", from), -1).Add(fmt.Sprintf("acct/%03d", to), 1))
 			return err
 		})
@@ -162,8 +163,9 @@ func TestFarSnapshotsBesideLargeValuesAndExpiry(t *testing.T) {
 	playFarCuts(t, func(f farCuts) {
 		value := make([]byte, 40_000)
 		f.fill("large/", 60, value, noOptions)
+		rng := seed.Rand(f.t)
 		stop := f.write(func(ctx context.Context, c *client.Client) error {
-			_, err := c.Put(ctx, fmt.Sprintf("large/%03d", rand.IntN(60)), value)
+			_, err := c.Put(ctx, fmt.Sprintf("large/%03d", rng.IntN(60)), value)
 			return err
 		})
 		for _, o := range []client.ListOptions{{}, {Limit: 45, Reverse: true}} {

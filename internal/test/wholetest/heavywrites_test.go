@@ -5,12 +5,12 @@ package wholetest
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math/rand/v2"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -24,6 +24,8 @@ import (
 	"github.com/ringkv/ringkv/internal/app/archive/target"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -35,6 +37,7 @@ const changeLogBytes = 128 << 20
 // heavyWrites is a cluster with an archiver, and the checksums of the values that it must have.
 type heavyWrites struct {
 	*world
+	values *rand.Rand
 	target archive.Target
 	want   map[string]uint32
 	losses atomic.Int64 // requests for changes that a node had lost
@@ -48,7 +51,7 @@ func playHeavyWrites(t *testing.T, s shape, founding feature.Level, play func(h 
 		if w.form(); w.makeWhole() {
 			dir, err := target.Parse(filepath.Join(w.scratch, "archive"), nil)
 			w.must(err)
-			play(&heavyWrites{world: w, target: dir, want: make(map[string]uint32)})
+			play(&heavyWrites{world: w, values: seed.Rand(w.t), target: dir, want: make(map[string]uint32)})
 		}
 	})
 }
@@ -92,8 +95,7 @@ func (h *heavyWrites) startArchiver() (stop func()) {
 func (h *heavyWrites) put(keys, valueBytes int, name func(i int) string) {
 	all := make([]client.KeyValue, keys)
 	for i := range all {
-		all[i] = client.KeyValue{Key: name(i), Value: make([]byte, valueBytes)}
-		_, _ = rand.Read(all[i].Value)
+		all[i] = client.KeyValue{Key: name(i), Value: rot.Noise(h.values, valueBytes)}
 		h.want[all[i].Key] = crc32.ChecksumIEEE(all[i].Value)
 	}
 	_, err := h.nodes[0].admin.PutMany(h.within(time.Minute), all)

@@ -97,7 +97,7 @@ func (s largeShape) run(w *world) {
 	w.playFaults()
 }
 
-// largeSeeds run without flags.
+// largeSeeds run without flags. Add a seed that has failed with -large here.
 var largeSeeds = []uint64{20}
 
 func TestLargeShapes(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -36,7 +36,7 @@ var (
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
-// fixedRuns run without flags.
+// fixedRuns run without flags. Each must show that calls were merged and that its thresholds had an effect.
 var fixedRuns = []struct {
 	name string
 	seed uint64
@@ -51,6 +51,13 @@ var fixedRuns = []struct {
 	{"full cluster and expiry", 5, "fill-cluster,expire-in-ranges,kill"},
 	{"two operators and revocations", 12, "two-commands,restore-and-undo,revoke-during-cut"},
 }
+
+// regressions are runs that have failed in a search, with the values of -seed and -only that they have printed. They run in the long
+// tier. Those with -large belong in largeSeeds.
+var regressions = []struct {
+	seed uint64
+	only string
+}{}
 
 // Operations in batches that are not those of GetMany and PutMany are calls that a client has merged. A fixed run must have leastMerged.
 const (
@@ -86,6 +93,10 @@ func TestWholeNodes(t *testing.T) {
 		if !tier.IsLong(t) || detectsRaces() {
 			runs = runs[:1]
 		}
+		if seed.Base(t) != 0 {
+			runNewSeeds(t, len(runs))
+			return
+		}
 		for _, r := range runs {
 			t.Run(r.name, func(t *testing.T) {
 				total := counts{}
@@ -111,6 +122,24 @@ func TestWholeNodes(t *testing.T) {
 	}
 }
 
+// runNewSeeds runs n seeds of TEST_SEED with all actions. Unlike the fixed runs, they need not show any particular effect.
+func runNewSeeds(t *testing.T, n int) {
+	for s := range seed.Series(t, n) {
+		t.Run(fmt.Sprint(s), func(t *testing.T) { runInChild(t, s, "", counts{}) })
+	}
+}
+
+func TestRegressionSeeds(t *testing.T) {
+	tier.Long(t)
+	if detectsRaces() {
+		t.Skip("the race detector multiplies the time of a run")
+	}
+	skipIfFlagsAskForSeeds(t)
+	for _, r := range regressions {
+		t.Run(fmt.Sprint(r.seed), func(t *testing.T) { runInChild(t, r.seed, r.only, counts{}) })
+	}
+}
+
 // detectsRaces reports whether the race detector is on, which multiplies the time of a run.
 func detectsRaces() bool {
 	info, ok := debug.ReadBuildInfo()
@@ -119,19 +148,19 @@ func detectsRaces() bool {
 
 // hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.
 func hunt(t *testing.T) {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = 1 + rand.Uint64N(1e9)
+	next := *seedFlag
+	if next == 0 {
+		next = seed.NewBase(t) + 1
 	}
 	total, start, printed := counts{}, time.Now(), time.Now()
-	fmt.Println("first seed:", seed)
+	fmt.Println("first seed:", next)
 	for total["failed runs"] < *failuresFlag && (*runsFlag == 0 || total["runs"] < *runsFlag) && (*durationFlag == 0 || time.Since(start) < *durationFlag) {
 		total["runs"]++
-		if !runInChild(t, seed, *onlyFlag, total) {
+		if !runInChild(t, next, *onlyFlag, total) {
 			total["failed runs"]++
 		}
 		if !*repeatFlag {
-			seed++
+			next++
 		}
 		if time.Since(printed) > time.Minute {
 			fmt.Println(total.headline())

@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -202,8 +203,9 @@ func TestCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T) {
 
 func testCopiesThatAreDamagedBeforeTheirInstallation(t *testing.T, kind rot.Kind) {
 	scriptOn(t, shape{nodes: 3, replicas: 3, partitions: 8}, func(w *world) {
+		rng := seed.Rand(w.t)
 		for i := range 32 { // so that a copy's header is not in its last sector
-			_, err := w.nodes[0].admin.Put(w.within(patience), fmt.Sprint("large/", i), rot.Noise(rot.SectorBytes))
+			_, err := w.nodes[0].admin.Put(w.within(patience), fmt.Sprint("large/", i), rot.Noise(rng, rot.SectorBytes))
 			w.must(err)
 		}
 		n := w.addNode()

@@ -6,13 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // expireInRanges lets keys of one tag expire in a whole cluster, beside the workload and beside readers whose locks on the tag overlap. The
@@ -57,9 +57,10 @@ func (w *world) expireInRanges() bool {
 
 // readRange has clients lock the first key of a range, or all up to it, with a key that is mostly in another partition.
 func (w *world) readRange(c *client.Client, r client.Range, clients int, pause time.Duration) (stop func()) {
+	rng := seed.Rand(w.t)
 	return repeatRequests(w, clients, func(ctx context.Context, _ int) {
 		_, _ = c.Transact(ctx, client.NewTxn().ListKeys(r, 1).Get("config"))
-		time.Sleep(rand.N(pause))
+		time.Sleep(seed.N(rng, pause))
 	})
 }
 

@@ -5,11 +5,11 @@ package wholetest
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // Transfers between two accounts wait for each other in a lock queue. None is stuck, and none fails. A snapshot must find a moment.
@@ -49,6 +49,7 @@ func TestFarSnapshotBesideWritersWithADeadline(t *testing.T) {
 		w.enlarge(distances{equal, roundTrip})
 		w.pass(8 * time.Second)
 		app := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[0].http()}})
+		rng := seed.Rand(w.t)
 		defer repeatRequests(w, 32, func(ctx context.Context, i int) {
 			turn, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
@@ -56,7 +57,7 @@ func TestFarSnapshotBesideWritersWithADeadline(t *testing.T) {
 			if err != nil && ctx.Err() == nil {
 				w.fail("a transfer: %v", err)
 			}
-			time.Sleep(rand.N(2 * roundTrip))
+			time.Sleep(seed.N(rng, 2*roundTrip))
 		})()
 		for i := 0; i < 5 && !w.failed(); i++ {
 			w.pass(2 * time.Second)

@@ -23,6 +23,7 @@ import (
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/secret"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/workload"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -34,6 +35,7 @@ type world struct {
 	shape   shape
 	scratch string
 	rng     *rand.Rand // of the current step
+	diskRNG *rand.Rand // shared by all disks
 	net     *memnet.Network
 	secret  secret.Secret
 
@@ -100,6 +102,7 @@ func newWorld(t *testing.T, s shape, tr *trace, scratch string) *world {
 	tr.Start = time.Now()
 	w := &world{trace: tr, t: t, shape: s, replicas: s.replicas, scratch: scratch, net: memnet.New(s.seed, s.latency), secret: secret.New()}
 	w.rng = rand.New(rand.NewPCG(s.seed, 1))
+	w.diskRNG = seed.New(s.seed, "disks")
 	w.desk = w.net.Host(clientIP(200))
 	return w
 }

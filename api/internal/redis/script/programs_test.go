@@ -7,11 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
 var (
-	seedFlag     = flag.Uint64("seed", 1, "seed of TestRandomPrograms")
+	seedOf       = seed.Flag("seed", "seed of TestRandomPrograms")
 	programsFlag = flag.Int("programs", 10000, "programs of TestRandomPrograms")
 )
 
@@ -23,7 +24,7 @@ func TestRandomPrograms(t *testing.T) {
 	g := generator{rules: parseGrammar(readFile(t, "testdata/grammar.txt"))}
 	completed, different := 0, 0
 	for i := range *programsFlag {
-		g.Rand = rand.New(rand.NewPCG(*seedFlag, uint64(i)))
+		g.Rand = rand.New(rand.NewPCG(seedOf(t), uint64(i)))
 		program := g.expand("$program"+template, place{depth: 4 + i%6, variadic: true})
 		got, want := ask(prelude + program)
 		if want[0] != '-' {
@@ -38,7 +39,7 @@ func TestRandomPrograms(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	t.Logf("seed %d: %d programs, of which %d ran to their end and %d differ", *seedFlag, *programsFlag, completed, different)
+	t.Logf("seed %d: %d programs, of which %d ran to their end and %d differ", seedOf(t), *programsFlag, completed, different)
 	if completed < *programsFlag*9/10 {
 		t.Error("more than a tenth of the programs end with an error, which hides what they have computed")
 	}

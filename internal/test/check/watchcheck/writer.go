@@ -59,7 +59,7 @@ func (s *Writer) Step(ctx context.Context) {
 // wait waits for a random time up to d.
 func (s *Writer) wait(ctx context.Context, d time.Duration) {
 	select {
-	case <-time.After(rand.N(d)):
+	case <-time.After(time.Duration(s.rng.Int64N(int64(d)))):
 	case <-ctx.Done():
 	}
 }
