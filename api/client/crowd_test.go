@@ -8,10 +8,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 // modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes 2 ms more.
 type modelCluster struct {
+	rng *rand.Rand // safe for concurrent use
+
 	mu               sync.Mutex // guards what follows
 	busyUntil        time.Time
 	versions         []int
@@ -36,7 +40,7 @@ func (m *modelCluster) request(ctx context.Context, serve func()) bool {
 
 // readThenWrite is Client.Txn on two random keys, which may be the same.
 func (m *modelCluster) readThenWrite(ctx context.Context, q *waitQueues) (committed bool) {
-	keys := [2]int{rand.N(len(m.versions)), rand.N(len(m.versions))}
+	keys := [2]int{m.rng.IntN(len(m.versions)), m.rng.IntN(len(m.versions))}
 	r := q.newRetrier()
 	defer r.done()
 	for {
@@ -88,7 +92,7 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, queues := &modelCluster{versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
+				m, queues := &modelCluster{rng: seed.Rand(t), versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
 				crowd, leave := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
 				defer wg.Wait()
@@ -97,7 +101,7 @@ func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 					wg.Go(func() {
 						for committed := false; crowd.Err() == nil; {
 							if !committed {
-								time.Sleep(rand.N(time.Second))
+								time.Sleep(seed.N(m.rng, time.Second))
 							}
 							ctx, cancel := context.WithTimeout(crowd, c.timeout)
 							committed = m.readThenWrite(ctx, &queues[i%c.clients])

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func mirror(t *testing.T, c *client.Client, prefix string) *client.Mirror {
@@ -123,13 +124,13 @@ func TestMirrorEnds(t *testing.T) {
 }
 
 // unsteady makes the watches of a node end after a few bytes, as too old, or as too slow.
-func unsteady(n *clienttest.Node, old *atomic.Int64) {
+func unsteady(n *clienttest.Node, old *atomic.Int64, rng *rand.Rand) {
 	n.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path != api.PathWatch {
 			return false
 		}
 		cursor := r.Header.Get(api.HeaderLastEventID)
-		switch p := rand.IntN(10); {
+		switch p := rng.IntN(10); {
 		case p < 2 && cursor != "":
 			old.Add(1)
 			clienttest.WriteProblem(w, r, api.ErrCursorTooOld)
@@ -141,7 +142,7 @@ func unsteady(n *clienttest.Node, old *atomic.Int64) {
 		case p < 5:
 			clienttest.WriteProblem(w, r, api.ErrUnavailable)
 		default:
-			n.Answer(&cutting{ResponseWriter: w, left: 100 + rand.IntN(600)}, r)
+			n.Answer(&cutting{ResponseWriter: w, left: 100 + rng.IntN(600)}, r)
 		}
 		return true
 	})
@@ -153,8 +154,9 @@ func TestMirrorOfAnUnsteadyCluster(t *testing.T) {
 	cluster := newCluster(t, 3)
 	c := newClient(t, client.Config{Nodes: cluster.Addrs()})
 	var old atomic.Int64
+	rng := seed.Rand(t)
 	for _, n := range cluster.Nodes {
-		unsteady(n, &old)
+		unsteady(n, &old, seed.New(rng.Uint64(), "faults"))
 	}
 	m := mirror(t, c, "k/")
 	seen := make(map[string]api.Version)
@@ -168,9 +170,9 @@ func TestMirrorOfAnUnsteadyCluster(t *testing.T) {
 		}
 	}
 	for range 1500 {
-		key := fmt.Sprint("k/", rand.IntN(100))
+		key := fmt.Sprint("k/", rng.IntN(100))
 		var err error
-		if rand.IntN(3) == 0 {
+		if rng.IntN(3) == 0 {
 			err = c.Delete(t.Context(), key)
 		} else {
 			_, err = c.Put(t.Context(), key, []byte(key))

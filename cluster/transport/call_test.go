@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -45,10 +45,11 @@ func ended(t *testing.T, c <-chan outcome) outcome {
 }
 
 func TestConcurrentCalls(t *testing.T) {
+	rng := seed.Rand(t)
 	synctest.Test(t, func(t *testing.T) {
 		a, _ := pair(t, newNetwork(), func(_, b *transport.Config) {
 			b.Handler = handlerFunc(func(_ context.Context, from ring.NodeID, method uint8, body []byte) (uint8, []byte) {
-				time.Sleep(rand.N(time.Second)) // virtual time; responses arrive in random order
+				time.Sleep(seed.N(rng, time.Second)) // virtual time; responses arrive in random order
 				return transport.StatusOK, fmt.Appendf(nil, "%d %d %s", from, method, body)
 			})
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -49,6 +50,7 @@ func await(ctx context.Context, start asyncCall, body []byte) ([]byte, error) {
 }
 
 func testOutcomes(t *testing.T, call caller, async bool) {
+	rng := seed.Rand(t)
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		handled := make(map[uint64]int)
@@ -59,7 +61,7 @@ func testOutcomes(t *testing.T, call caller, async bool) {
 				mu.Lock()
 				handled[binary.LittleEndian.Uint64(body)]++
 				mu.Unlock()
-				time.Sleep(rand.N(20 * time.Millisecond))
+				time.Sleep(seed.N(rng, 20*time.Millisecond))
 			}
 			b.Handler = handlerFunc(func(_ context.Context, _ ring.NodeID, _ uint8, body []byte) (uint8, []byte) {
 				handle(body)
@@ -77,7 +79,7 @@ func testOutcomes(t *testing.T, call caller, async bool) {
 		})
 		stop := make(chan struct{})
 		var faults sync.WaitGroup
-		faults.Go(func() { breakLinks(t, net, stop) })
+		faults.Go(func() { breakLinks(t, net, rng, stop) })
 		outcomes := map[string]int{}
 		var clients sync.WaitGroup
 		for client := range 80 {
@@ -88,7 +90,7 @@ func testOutcomes(t *testing.T, call caller, async bool) {
 					mu.Lock()
 					outcomes[outcome]++
 					mu.Unlock()
-					time.Sleep(rand.N(30 * time.Millisecond))
+					time.Sleep(seed.N(rng, 30*time.Millisecond))
 				}
 			})
 		}
@@ -137,16 +139,16 @@ func checkCall(t *testing.T, a *node, call caller, id uint64, handled map[uint64
 }
 
 // breakLinks repeatedly stalls and cuts the newest link until stop is closed.
-func breakLinks(t *testing.T, net *network, stop <-chan struct{}) {
+func breakLinks(t *testing.T, net *network, rng *rand.Rand, stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
 			return
-		case <-time.After(rand.N(60 * time.Millisecond)):
+		case <-time.After(seed.N(rng, 60*time.Millisecond)):
 		}
 		lk := net.latest(t, "b")
 		resume := lk.forward.stall()
-		time.Sleep(rand.N(10 * time.Millisecond))
+		time.Sleep(seed.N(rng, 10*time.Millisecond))
 		lk.cut()
 		resume()
 	}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server/http1"
+	"github.com/ringkv/ringkv/internal/test/seed"
 )
 
 func startWithFarewell(t testing.TB, handler http.HandlerFunc, change func(*http.Server)) *node {
@@ -29,6 +29,7 @@ func startWithFarewell(t testing.TB, handler http.HandlerFunc, change func(*http
 func TestFarewell(t *testing.T) {
 	for name, start := range map[string]start{"plain": startWithFarewell, "TLS": secured(startWithFarewell)} {
 		t.Run(name, func(t *testing.T) {
+			rng := seed.Rand(t)
 			var handled sync.Map
 			n := start(t, func(_ http.ResponseWriter, r *http.Request) { handled.Store(r.URL.RawQuery, true) }, nil)
 			statuses, stopping, stopped := make([]int, 60), make(chan struct{}), make(chan struct{})
@@ -39,7 +40,7 @@ func TestFarewell(t *testing.T) {
 				send(t, conn, in, "GET", fmt.Sprintf("GET /%s HTTP/1.1\r\nHost: x\r\n\r\n", first))
 				clients.Go(func() {
 					<-stopping
-					if time.Sleep(245*time.Millisecond + rand.N(30*time.Millisecond)); i < 4 {
+					if time.Sleep(245*time.Millisecond + seed.N(rng, 30*time.Millisecond)); i < 4 {
 						<-stopped // each kind of connection gets at least one farewell
 					}
 					_, _ = io.WriteString(conn, fmt.Sprintf("PUT /%s?%d HTTP/1.1\r\nHost: x\r\n\r\n", last, i)) // it may be closed
