@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/budget"
@@ -48,8 +49,10 @@ func newGroups(t *testing.T) *groups {
 	return newGroupsOf(t, partitions)
 }
 
+// newGroupsOf must be called in virtual time.
 func newGroupsOf(t *testing.T, partitions int) *groups {
 	t.Helper()
+	synctest.Wait() // panics outside a bubble
 	rg, err := ring.New(partitions)
 	if err != nil {
 		t.Fatal(err)
