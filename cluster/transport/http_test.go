@@ -3,20 +3,16 @@ package transport_test
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -213,36 +209,18 @@ func TestCloseWaitsForPlainHandlers(t *testing.T) {
 	})
 }
 
-// tcpConfig returns the Config of a node that listens on a loopback port. A busy machine can pause a test for seconds, so its
-// timeouts are long. The tests in virtual time check the default ones.
-func tcpConfig(t *testing.T, id ring.NodeID) transport.Config {
+// withTLS returns a Config.TLS for both ends of a connection.
+func withTLS(t testing.TB) func() (*tls.Config, error) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return transport.Config{
-		Identity: func() transport.Identity { return transport.Identity{Cluster: "c1", Node: id} },
-		Listener: ln,
-		Handler:  handlerFunc(echo),
-
-		DialTimeout: time.Minute,
-		ReadTimeout: time.Minute,
-	}
+	conf := nodeTLS(certificate(t))
+	return func() (*tls.Config, error) { return conf, nil }
 }
 
-// withTLS returns a configuration for both ends of a connection.
-var withTLS = sync.OnceValues(func() (*tls.Config, error) {
-	server := httptest.NewTLSServer(http.NotFoundHandler()) // it has a certificate
-	defer server.Close()
-	roots := x509.NewCertPool()
-	roots.AddCert(server.Certificate())
-	return &tls.Config{Certificates: server.TLS.Certificates, RootCAs: roots, ServerName: "example.com", MinVersion: tls.VersionTLS13}, nil
-})
-
 func TestTLS(t *testing.T) {
+	testnet.Real(t)
 	cfgA, cfgB, plain := tcpConfig(t, 1), tcpConfig(t, 2), tcpConfig(t, 3)
-	cfgA.TLS, cfgB.TLS = withTLS, withTLS
+	secured := withTLS(t)
+	cfgA.TLS, cfgB.TLS = secured, secured
 	a, b, c := start(t, cfgA), start(t, cfgB), start(t, plain)
 	peers := map[ring.NodeID]string{2: b.Addr().String()}
 	a.SetPeers(peers)

@@ -10,11 +10,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -29,7 +32,9 @@ type network struct {
 	dials     int
 }
 
+// newNetwork must be called in virtual time.
 func newNetwork() *network {
+	synctest.Wait() // panics outside a bubble
 	return &network{listeners: make(map[string]*memListener)}
 }
 
@@ -224,6 +229,29 @@ func (n *network) config(id ring.NodeID, addr string) transport.Config {
 		Dial:     n.dial,
 		Handler:  handlerFunc(echo),
 	}
+}
+
+// testnetConfig returns the Config of a node in the network of package testnet. Unlike those of network, its connections have
+// buffers, which TLS alerts and nonblocking writes need.
+func testnetConfig(t testing.TB, id ring.NodeID) transport.Config {
+	t.Helper()
+	return transport.Config{
+		Identity: func() transport.Identity { return transport.Identity{Cluster: "c1", Node: id} },
+		Listener: testnet.Listen(t),
+		Dial:     testnet.Dialer(t),
+		Handler:  handlerFunc(echo),
+	}
+}
+
+// tcpConfig is testnetConfig for a test that has called testnet.Real. The node uses the default dialer, and its timeouts outlast a
+// pause of the process.
+func tcpConfig(t testing.TB, id ring.NodeID) transport.Config {
+	t.Helper()
+	cfg := testnetConfig(t, id)
+	cfg.Dial = nil
+	cfg.DialTimeout = time.Minute
+	cfg.ReadTimeout = time.Minute
+	return cfg
 }
 
 func start(t *testing.T, cfg transport.Config) *node {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // fullConn accepts only room bytes of nonblocking writes, and everything of blocking ones.
@@ -37,12 +38,9 @@ func (c *fullConn) Write(b []byte) (int, error) {
 
 // A nonblocking write writes as much as the socket buffer takes.
 func TestNonblockingWrite(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	out, err := net.Dial("tcp", ln.Addr().String())
+	testnet.Real(t)
+	ln := testnet.Listen(t)
+	out, err := testnet.Dialer(t)(t.Context(), "tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

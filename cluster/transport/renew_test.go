@@ -16,11 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // certificate returns a new certificate that signs itself.
-func certificate(t *testing.T) tls.Certificate {
+func certificate(t testing.TB) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -52,7 +53,11 @@ func nodeTLS(certs ...tls.Certificate) *tls.Config {
 
 // TestRenewTLS replaces the certificates of two nodes step by step while they call each other. No call is lost, not even one that
 // takes longer than the replacement. A node that still has the old certificate is cut off in the end.
+//
+// It needs the real clock: its callers never pause, and a renewal waits on a mutex for the dial of the previous one. Either stops
+// virtual time.
 func TestRenewTLS(t *testing.T) {
+	testnet.Real(t)
 	old, next := certificate(t), certificate(t)
 	var current atomic.Pointer[tls.Config]
 	current.Store(nodeTLS(old))

@@ -15,14 +15,15 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/wire"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
 // proxy forwards TCP connections to a target until cut is called.
 type proxy struct {
-	ln     net.Listener
-	target string
-	wg     sync.WaitGroup
+	ln   net.Listener
+	dial func() (net.Conn, error) // the target
+	wg   sync.WaitGroup
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -30,11 +31,8 @@ type proxy struct {
 
 func newProxy(t *testing.T, target string) *proxy {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{ln: ln, target: target}
+	ln, dial := testnet.Listen(t), testnet.Dialer(t)
+	p := &proxy{ln: ln, dial: func() (net.Conn, error) { return dial(t.Context(), "tcp", target) }}
 	p.wg.Go(p.accept)
 	t.Cleanup(func() {
 		_ = ln.Close()
@@ -50,7 +48,7 @@ func (p *proxy) accept() {
 		if err != nil {
 			return
 		}
-		out, err := net.Dial("tcp", p.target)
+		out, err := p.dial()
 		if err != nil {
 			_ = in.Close()
 			continue
@@ -80,8 +78,15 @@ func (p *proxy) cut() {
 }
 
 // Calls over real sockets, with a proxy that cuts the connection.
-func TestStreamOverTCP(t *testing.T) { testStream(t, nil) }
-func TestStreamOverTLS(t *testing.T) { testStream(t, withTLS) }
+func TestStreamOverTCP(t *testing.T) {
+	testnet.Real(t)
+	testStream(t, nil)
+}
+
+func TestStreamOverTLS(t *testing.T) {
+	testnet.Real(t)
+	testStream(t, withTLS(t))
+}
 
 func testStream(t *testing.T, secured func() (*tls.Config, error)) {
 	cfgB := tcpConfig(t, 2)
@@ -134,8 +139,9 @@ func testStream(t *testing.T, secured func() (*tls.Config, error)) {
 //
 // On two cores of an AMD EPYC, a call takes 7 to 16 µs.
 func BenchmarkCall(b *testing.B) {
+	testnet.Real(b)
 	b.Run("tcp", func(b *testing.B) { benchmarkCall(b, nil) })
-	b.Run("tls", func(b *testing.B) { benchmarkCall(b, withTLS) })
+	b.Run("tls", func(b *testing.B) { benchmarkCall(b, withTLS(b)) })
 }
 
 func benchmarkCall(b *testing.B, secured func() (*tls.Config, error)) {
@@ -157,8 +163,9 @@ func benchmarkCall(b *testing.B, secured func() (*tls.Config, error)) {
 
 // BenchmarkRaft measures queued messages, 64 between two flushes.
 func BenchmarkRaft(b *testing.B) {
+	testnet.Real(b)
 	b.Run("tcp", func(b *testing.B) { benchmarkRaft(b, nil) })
-	b.Run("tls", func(b *testing.B) { benchmarkRaft(b, withTLS) })
+	b.Run("tls", func(b *testing.B) { benchmarkRaft(b, withTLS(b)) })
 }
 
 func benchmarkRaft(b *testing.B, secured func() (*tls.Config, error)) {
@@ -177,17 +184,11 @@ func benchmarkRaft(b *testing.B, secured func() (*tls.Config, error)) {
 func benchPair(b *testing.B, secured func() (*tls.Config, error)) *transport.Transport {
 	var nodes [2]*transport.Transport
 	for i := range nodes {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
-		}
-		nodes[i], err = transport.New(transport.Config{
-			Identity: func() transport.Identity { return transport.Identity{Cluster: "c1", Node: ring.NodeID(i + 1)} },
-			Listener: ln,
-			Handler:  handlerFunc(echo),
-			OnRaft:   func(ring.NodeID, []wire.RaftMessage) {},
-			TLS:      secured,
-		})
+		cfg := tcpConfig(b, ring.NodeID(i+1))
+		cfg.OnRaft = func(ring.NodeID, []wire.RaftMessage) {}
+		cfg.TLS = secured
+		var err error
+		nodes[i], err = transport.New(cfg)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -199,15 +200,20 @@ func benchPair(b *testing.B, secured func() (*tls.Config, error)) *transport.Tra
 }
 
 // Flush does not block if the socket buffer is full. The rest arrives later, complete and in order.
-func TestFlushDoesNotBlock(t *testing.T)        { testFlush(t, nil) }
-func TestFlushDoesNotBlockWithTLS(t *testing.T) { testFlush(t, withTLS) }
+func TestFlushDoesNotBlock(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) { testFlush(t, nil) })
+}
+
+func TestFlushDoesNotBlockWithTLS(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) { testFlush(t, withTLS(t)) })
+}
 
 func testFlush(t *testing.T, secured func() (*tls.Config, error)) {
 	const messages, size = 400, 100_000
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	arrived := make(chan *raftpb.Message, messages)
-	cfgB := tcpConfig(t, 2)
+	cfgB := testnetConfig(t, 2)
 	cfgB.TLS = secured
 	cfgB.OnRaft = func(_ ring.NodeID, batch []wire.RaftMessage) {
 		<-gate // until it is closed, nothing is read and the socket buffers fill up
@@ -217,7 +223,7 @@ func testFlush(t *testing.T, secured func() (*tls.Config, error)) {
 	}
 	b := start(t, cfgB)
 	t.Cleanup(open)
-	cfgA := tcpConfig(t, 1)
+	cfgA := testnetConfig(t, 1)
 	cfgA.TLS = secured
 	a := start(t, cfgA)
 	a.SetPeers(map[ring.NodeID]string{2: b.Addr().String()})
@@ -225,6 +231,7 @@ func testFlush(t *testing.T, secured func() (*tls.Config, error)) {
 		t.Fatal(err)
 	}
 	body := func(i int) []byte { return bytes.Repeat([]byte{byte(i), byte(i >> 8)}, size/2) }
+	before := time.Now()
 	for i := range messages {
 		m := appendOf(i, 0)
 		m.Entries[0].Data = body(i)
@@ -232,6 +239,9 @@ func testFlush(t *testing.T, secured func() (*tls.Config, error)) {
 			t.Fatalf("message %d was refused", i)
 		}
 		a.Flush()
+	}
+	if took := time.Since(before); took > 0 {
+		t.Errorf("Flush has blocked for %v", took)
 	}
 	if a.Peers()[0].QueuedBytes == 0 {
 		t.Error("the socket buffers took everything: the test is void")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/transport"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -20,38 +21,40 @@ func startTrusting(t *testing.T, cfg transport.Config, current *atomic.Pointer[t
 
 // Node 1 deletes the secret of node 2 between the check of its certificate and the registration of its stream.
 func TestStreamThatBeginsWhileItsSecretIsDeletedEnds(t *testing.T) {
-	old, next := certificate(t), certificate(t)
-	var current, stale atomic.Pointer[tls.Config]
-	current.Store(nodeTLS(next, old))
-	stale.Store(nodeTLS(old, next))
-	var pause atomic.Bool
-	paused, resume := make(chan struct{}), make(chan struct{})
-	cfg := tcpConfig(t, 1)
-	cfg.Identity = func() transport.Identity { // checkHandshake calls it
-		if pause.CompareAndSwap(true, false) {
-			close(paused)
-			<-resume
+	testnet.Virtual(t, func(t *testing.T) {
+		old, next := certificate(t), certificate(t)
+		var current, stale atomic.Pointer[tls.Config]
+		current.Store(nodeTLS(next, old))
+		stale.Store(nodeTLS(old, next))
+		var pause atomic.Bool
+		paused, resume := make(chan struct{}), make(chan struct{})
+		cfg := testnetConfig(t, 1)
+		cfg.Identity = func() transport.Identity { // checkHandshake calls it
+			if pause.CompareAndSwap(true, false) {
+				close(paused)
+				<-resume
+			}
+			return transport.Identity{Cluster: "c1", Node: 1}
 		}
-		return transport.Identity{Cluster: "c1", Node: 1}
-	}
-	member, left := startTrusting(t, cfg, &current), startTrusting(t, tcpConfig(t, 2), &stale)
+		member, left := startTrusting(t, cfg, &current), startTrusting(t, testnetConfig(t, 2), &stale)
 
-	pause.Store(true)
-	left.SetPeers(map[ring.NodeID]string{1: member.Addr().String()})
-	<-paused
-	current.Store(nodeTLS(next))
-	member.RenewTLS()
-	close(resume)
-	eventually(t, func() bool { return left.Connected(1) || left.Peers()[0].LastError != "" })
-	if got, err := left.Call(t.Context(), 1, 1, []byte("x")); err == nil {
-		t.Errorf("a call is answered after the deletion of its secret: %q", got)
-	}
+		pause.Store(true)
+		left.SetPeers(map[ring.NodeID]string{1: member.Addr().String()})
+		<-paused
+		current.Store(nodeTLS(next))
+		member.RenewTLS()
+		close(resume)
+		eventually(t, func() bool { return left.Connected(1) || left.Peers()[0].LastError != "" })
+		if got, err := left.Call(t.Context(), 1, 1, []byte("x")); err == nil {
+			t.Errorf("a call is answered after the deletion of its secret: %q", got)
+		}
+	})
 }
 
 // A call keeps a stream open that a renewal has replaced. Then the caller, or the other node, deletes the secret of the other end.
 func TestReplacedStreamEndsWithItsSecret(t *testing.T) {
 	for name, deleting := range map[string]int{"at the caller": 0, "at the callee": 1} {
-		t.Run(name, func(t *testing.T) {
+		testnet.Run(t, name, func(t *testing.T) {
 			certs := []tls.Certificate{certificate(t), certificate(t)}
 			next := certificate(t)
 			var trust [2]atomic.Pointer[tls.Config]
@@ -59,7 +62,7 @@ func TestReplacedStreamEndsWithItsSecret(t *testing.T) {
 			begun := make(chan struct{})
 			for i := range nodes {
 				trust[i].Store(nodeTLS(certs[i], certs[1-i], next))
-				cfg := tcpConfig(t, ring.NodeID(i+1))
+				cfg := testnetConfig(t, ring.NodeID(i+1))
 				cfg.Handler = handlerFunc(func(ctx context.Context, _ ring.NodeID, _ uint8, _ []byte) (uint8, []byte) {
 					close(begun)
 					<-ctx.Done()
