@@ -7,55 +7,57 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/testlog"
 )
 
 func TestArchiveRoutes(t *testing.T) {
-	n := startNode(t, cluster.Config{Partitions: 1})
-	s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)))
-	var since []byte
-	eventually(t, "a backup with a position", func() bool {
-		h, _, _ := backupfile.Verify(do(t, s, call{method: "POST", target: api.PathBackup}).Body, func(*backupfile.Header, int) {})
-		since, _ = json.Marshal(api.ChangesRequest{Since: h.Position})
-		return h.Position != nil
-	})
-	const archive, report = api.PathArchives + "/a", `{"lag_ms":5,"max_lag_ms":9}`
-	for _, tt := range []struct {
-		method, target, body string
-		status               int
-		text                 string
-	}{
-		{"POST", api.PathChanges, string(since), 200, `"format":2`},
-		{"POST", api.PathChanges, `{"since_b64":"AQFjAAEFAAA="}`, 409, `"other_history"`},
-		{"POST", api.PathChanges, `{}`, 400, "since_b64 must be the position_b64"},
-		{"POST", api.PathChanges, `{"since":"AA=="}`, 400, "unknown field"},
-		{"POST", api.PathChanges, string(since) + "{}", 400, "goes on"},
-		{"POST", api.PathChanges + "?prefix=a", string(since), 400, "prefix"},
-		{"PUT", archive, report, 204, ""},
-		{"PUT", archive + "/b", report, 400, "name must be"},
-		{"PUT", archive + strings.Repeat("a", api.MaxArchiveNameBytes), report, 400, "name must be"},
-		{"PUT", archive, `{"lag_ms":-1,"max_lag_ms":9}`, 400, "lag_ms must be from 0"},
-		{"PUT", archive, `{"lag_ms":1}`, 400, "max_lag_ms must be from 1"},
-		{"PUT", archive, `{"max_lag_ms":9,"problem":"full backups fail"}`, 204, ""},
-		{"PUT", archive, `{"max_lag_ms":9,"problem":"\u001b[2J"}`, 400, "problem must be"},
-		{"PUT", archive, `{"max_lag_ms":9,"problem":"a\u202eb"}`, 400, "problem must be"},
-		{"PUT", archive, `{"max_lag_ms":9,"problem":"` + strings.Repeat("a", 257) + `"}`, 400, "problem must be"},
-		{"DELETE", archive + "b", "", 404, `knows no archive \"ab\"; it knows a"`},
-		{"DELETE", archive, "", 204, ""},
-		{"DELETE", archive, "", 404, `knows no archive \"a\""`},
-	} {
-		w := do(t, s, call{method: tt.method, target: tt.target, body: tt.body})
-		if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.text) {
-			t.Errorf("%s %s %s: %d %s", tt.method, tt.target, tt.body, w.Code, w.Body)
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startNode(t, cluster.Config{Partitions: 1})
+		s := newServer(t, server.Config{}, server.ForNode(n), server.WithBackups(server.BackupsOf(n)))
+		var since []byte
+		eventually(t, "a backup with a position", func() bool {
+			h, _, _ := backupfile.Verify(do(t, s, call{method: "POST", target: api.PathBackup}).Body, func(*backupfile.Header, int) {})
+			since, _ = json.Marshal(api.ChangesRequest{Since: h.Position})
+			return h.Position != nil
+		})
+		const archive, report = api.PathArchives + "/a", `{"lag_ms":5,"max_lag_ms":9}`
+		for _, tt := range []struct {
+			method, target, body string
+			status               int
+			text                 string
+		}{
+			{"POST", api.PathChanges, string(since), 200, `"format":2`},
+			{"POST", api.PathChanges, `{"since_b64":"AQFjAAEFAAA="}`, 409, `"other_history"`},
+			{"POST", api.PathChanges, `{}`, 400, "since_b64 must be the position_b64"},
+			{"POST", api.PathChanges, `{"since":"AA=="}`, 400, "unknown field"},
+			{"POST", api.PathChanges, string(since) + "{}", 400, "goes on"},
+			{"POST", api.PathChanges + "?prefix=a", string(since), 400, "prefix"},
+			{"PUT", archive, report, 204, ""},
+			{"PUT", archive + "/b", report, 400, "name must be"},
+			{"PUT", archive + strings.Repeat("a", api.MaxArchiveNameBytes), report, 400, "name must be"},
+			{"PUT", archive, `{"lag_ms":-1,"max_lag_ms":9}`, 400, "lag_ms must be from 0"},
+			{"PUT", archive, `{"lag_ms":1}`, 400, "max_lag_ms must be from 1"},
+			{"PUT", archive, `{"max_lag_ms":9,"problem":"full backups fail"}`, 204, ""},
+			{"PUT", archive, `{"max_lag_ms":9,"problem":"\u001b[2J"}`, 400, "problem must be"},
+			{"PUT", archive, `{"max_lag_ms":9,"problem":"a\u202eb"}`, 400, "problem must be"},
+			{"PUT", archive, `{"max_lag_ms":9,"problem":"` + strings.Repeat("a", 257) + `"}`, 400, "problem must be"},
+			{"DELETE", archive + "b", "", 404, `knows no archive \"ab\"; it knows a"`},
+			{"DELETE", archive, "", 204, ""},
+			{"DELETE", archive, "", 404, `knows no archive \"a\""`},
+		} {
+			w := do(t, s, call{method: tt.method, target: tt.target, body: tt.body})
+			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.text) {
+				t.Errorf("%s %s %s: %d %s", tt.method, tt.target, tt.body, w.Code, w.Body)
+			}
 		}
-	}
+	})
 }
 
 // reports is a store of archives that only takes reports.
@@ -66,7 +68,7 @@ func (reports) ForgetArchive(context.Context, string) error                     
 func (reports) ReportArchive(context.Context, string, time.Duration, time.Duration) error { return nil }
 
 func TestAuditLogSumsUpAnArchiver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		var log testlog.Log
 		s := newServer(t, server.Config{AuditLog: &log}, newFakeStore(), server.WithBackups(reports{}))
 		for range 20 {

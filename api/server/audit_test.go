@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/testlog"
 )
 
@@ -33,7 +34,7 @@ func auditLines(t *testing.T, log *testlog.Log) (lines []map[string]any) {
 }
 
 func TestAuditLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		var log testlog.Log
 		s := newServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }}, newFakeStore(),
 			server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))

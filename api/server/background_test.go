@@ -5,10 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func TestIsBackground(t *testing.T) {
@@ -20,7 +20,7 @@ func TestIsBackground(t *testing.T) {
 }
 
 func TestBackgroundGate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		g := newBackgroundGate()
 		// run has a transaction that takes a time, and returns how long it had to wait.
 		run := func(takes time.Duration) time.Duration {

@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/testlog"
 )
 
@@ -62,10 +63,15 @@ type wrapped struct{ server.Store }
 
 // onEachStore runs a test with batches that a node executes, and with those that become calls of a Store, in both forms of JSON.
 func onEachStore(t *testing.T, test func(t *testing.T, s *server.Server, prefix, accept string)) {
-	n := server.ForNode(startNode(t, cluster.Config{Partitions: 4}))
-	for name, store := range map[string]server.Store{"node": n, "store": wrapped{n}} {
+	for _, name := range []string{"node", "store"} {
 		for _, accept := range []string{api.TypeJSON, api.TypeNDJSON} {
-			t.Run(name+" "+accept, func(t *testing.T) { test(t, newServer(t, server.Config{}, store), name+accept, "Accept: "+accept) })
+			testnet.Run(t, name+" "+accept, func(t *testing.T) {
+				store := server.ForNode(startNode(t, cluster.Config{Partitions: 4}))
+				if name == "store" {
+					store = wrapped{store}
+				}
+				test(t, newServer(t, server.Config{}, store), name+accept, "Accept: "+accept)
+			})
 		}
 	}
 }
@@ -160,40 +166,42 @@ func TestBadBatchHasNoEffect(t *testing.T) {
 }
 
 func TestBatchRightsAuditAndMetrics(t *testing.T) {
-	var log testlog.Log
-	s := newServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }},
-		server.ForNode(startNode(t, cluster.Config{Partitions: 4})), server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))
-	t.Cleanup(func() { _ = s.Shutdown(context.Background()) }) // t.Context has ended by then
-	operator := []string{"Authorization: Bearer right"}
-	var shop api.Token
-	w := do(t, s, call{method: "POST", target: api.PathTokens, header: operator, body: `{"name":"shop","read":["r"],"write":["w"]}`})
-	if err := json.Unmarshal(w.Body.Bytes(), &shop); err != nil {
-		t.Fatal(err)
-	}
-	auditLines(t, &log)
-	results := resultsOf(t, s, []string{
-		`{"op":"get","key":"r"}`, `{"op":"put","key":"w","value":""}`, `{"op":"get","key":"w"}`, `{"op":"put","key":"r","value":""}`,
-		`{"op":"delete","key":"r"}`, `{"op":"put","key":"w2","value":"","if_version":0}`,
-	}, "Authorization: Bearer "+shop.Token)
-	const refusedWrite = "status=403 code=forbidden outcome=aborted"
-	for i, want := range []string{"status=404", "status=201", "status=403 outcome=<nil>", refusedWrite, refusedWrite, refusedWrite} {
-		has(t, results[i], want)
-	}
-	if lines := auditLines(t, &log); len(lines) != 1 || lines[0]["action"] != "POST /v1/batch" || lines[0]["result"] != "forbidden" {
-		t.Errorf("audit log: %v", lines)
-	}
-	metrics := do(t, s, call{method: "GET", target: api.PathMetrics, header: operator}).Body.String()
-	for _, want := range []string{
-		`ringkv_http_requests_total{method="PUT",route="/v1/kv/{key}",status="403"} 2`,
-		`ringkv_http_requests_total{method="GET",route="/v1/kv/{key}",status="404"} 1`, "ringkv_batch_operations_total 6",
-	} {
-		if !strings.Contains(metrics, want+"\n") {
-			t.Errorf("the metrics lack %s", want)
+	testnet.Virtual(t, func(t *testing.T) {
+		var log testlog.Log
+		s := newServer(t, server.Config{AuditLog: &log, Authenticate: func(c string) bool { return c == "right" }},
+			server.ForNode(startNode(t, cluster.Config{Partitions: 4})), server.WithTokens(&memoryTokens{byKey: make(map[[32]byte]api.Token)}))
+		t.Cleanup(func() { _ = s.Shutdown(context.Background()) }) // t.Context has ended by then
+		operator := []string{"Authorization: Bearer right"}
+		var shop api.Token
+		w := do(t, s, call{method: "POST", target: api.PathTokens, header: operator, body: `{"name":"shop","read":["r"],"write":["w"]}`})
+		if err := json.Unmarshal(w.Body.Bytes(), &shop); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, r := range resultsOf(t, s, []string{`{"op":"get","key":"r"}`, `{"op":"get","key":"w2"}`}, operator...) {
-		has(t, r, "status=404")
-	}
+		auditLines(t, &log)
+		results := resultsOf(t, s, []string{
+			`{"op":"get","key":"r"}`, `{"op":"put","key":"w","value":""}`, `{"op":"get","key":"w"}`, `{"op":"put","key":"r","value":""}`,
+			`{"op":"delete","key":"r"}`, `{"op":"put","key":"w2","value":"","if_version":0}`,
+		}, "Authorization: Bearer "+shop.Token)
+		const refusedWrite = "status=403 code=forbidden outcome=aborted"
+		for i, want := range []string{"status=404", "status=201", "status=403 outcome=<nil>", refusedWrite, refusedWrite, refusedWrite} {
+			has(t, results[i], want)
+		}
+		if lines := auditLines(t, &log); len(lines) != 1 || lines[0]["action"] != "POST /v1/batch" || lines[0]["result"] != "forbidden" {
+			t.Errorf("audit log: %v", lines)
+		}
+		metrics := do(t, s, call{method: "GET", target: api.PathMetrics, header: operator}).Body.String()
+		for _, want := range []string{
+			`ringkv_http_requests_total{method="PUT",route="/v1/kv/{key}",status="403"} 2`,
+			`ringkv_http_requests_total{method="GET",route="/v1/kv/{key}",status="404"} 1`, "ringkv_batch_operations_total 6",
+		} {
+			if !strings.Contains(metrics, want+"\n") {
+				t.Errorf("the metrics lack %s", want)
+			}
+		}
+		for _, r := range resultsOf(t, s, []string{`{"op":"get","key":"r"}`, `{"op":"get","key":"w2"}`}, operator...) {
+			has(t, r, "status=404")
+		}
+	})
 }
 
 // slowPuts is a Store whose puts end only with their context, or when release is closed.
@@ -212,48 +220,52 @@ func (s slowPuts) Put(ctx context.Context, p server.Put) (server.WriteResult, er
 }
 
 func TestBatchStreamsResultsAndTimesOut(t *testing.T) {
-	store := slowPuts{newFakeStore(), make(chan struct{})}
-	s := newServer(t, server.Config{}, store)
-	const ops = `{"ops":[{"op":"put","key":"slow","value":""},{"op":"get","key":"absent"}]`
-	w := do(t, s, call{method: "POST", target: api.PathBatch, body: ops + `,"timeout":"1ms"}`})
-	if body := w.Body.String(); !strings.HasPrefix(body, `{"results":[{"status":504,`) || !strings.Contains(body, `"outcome":"unknown"`) {
-		t.Errorf("after the timeout: %s", body)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		store := slowPuts{newFakeStore(), make(chan struct{})}
+		s := newServer(t, server.Config{}, store)
+		const ops = `{"ops":[{"op":"put","key":"slow","value":""},{"op":"get","key":"absent"}]`
+		w := do(t, s, call{method: "POST", target: api.PathBatch, body: ops + `,"timeout":"1ms"}`})
+		if body := w.Body.String(); !strings.HasPrefix(body, `{"results":[{"status":504,`) || !strings.Contains(body, `"outcome":"unknown"`) {
+			t.Errorf("after the timeout: %s", body)
+		}
 
-	req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+listen(t, s)+api.PathBatch, strings.NewReader(ops+`,"timeout":"60s"}`))
-	req.Header.Set("Accept", api.TypeNDJSON)
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	for i, want := range []string{`{"index":1,"status":404,`, `{"index":0,"status":201,`, `{"end":true,"count":2}`} {
-		if !lines.Scan() || !strings.HasPrefix(lines.Text(), want) {
-			t.Fatalf("line %q, want %s", lines.Text(), want)
+		req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+listen(t, s)+api.PathBatch, strings.NewReader(ops+"}"))
+		req.Header.Set("Accept", api.TypeNDJSON)
+		req.Close = true
+		resp, err := httpClient(t).Do(req)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if i == 0 {
-			close(store.release)
+		defer resp.Body.Close()
+		lines := bufio.NewScanner(resp.Body)
+		for i, want := range []string{`{"index":1,"status":404,`, `{"index":0,"status":201,`, `{"end":true,"count":2}`} {
+			if !lines.Scan() || !strings.HasPrefix(lines.Text(), want) {
+				t.Fatalf("line %q, want %s", lines.Text(), want)
+			}
+			if i == 0 {
+				close(store.release)
+			}
 		}
-	}
+	})
 }
 
 func TestBatchWithoutMemory(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, cluster.Config{Partitions: 4})
-	s, pool := newServer(t, server.Config{}, server.ForNode(n)), n.Memory().Clients
-	put(t, s, "/v1/kv/large", strings.Repeat("v", 1<<20))
-	put(t, s, "/v1/kv/small", "v")
-	pool.Add(pool.Size())
-	results := resultsOf(t, s, []string{`{"op":"get","key":"large"}`, `{"op":"get","key":"small"}`})
-	has(t, results[0], "status=503 code=overloaded retryable=true")
-	has(t, results[1], "value=v")
-	pool.Add(-pool.Size())
-	has(t, resultsOf(t, s, []string{`{"op":"get","key":"large"}`})[0], "status=200")
-	if pool.Used() != 0 {
-		t.Errorf("%d bytes are still taken", pool.Used())
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startNode(t, cluster.Config{Partitions: 4})
+		s, pool := newServer(t, server.Config{}, server.ForNode(n)), n.Memory().Clients
+		put(t, s, "/v1/kv/large", strings.Repeat("v", 1<<20))
+		put(t, s, "/v1/kv/small", "v")
+		pool.Add(pool.Size())
+		results := resultsOf(t, s, []string{`{"op":"get","key":"large"}`, `{"op":"get","key":"small"}`})
+		has(t, results[0], "status=503 code=overloaded retryable=true")
+		has(t, results[1], "value=v")
+		pool.Add(-pool.Size())
+		has(t, resultsOf(t, s, []string{`{"op":"get","key":"large"}`})[0], "status=200")
+		if pool.Used() != 0 {
+			t.Errorf("%d bytes are still taken", pool.Used())
+		}
+	})
 }
 
 func FuzzDecodeBatch(f *testing.F) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -122,6 +123,7 @@ func BenchmarkTxn(b *testing.B) {
 
 // BenchmarkGetOverTCP measures requests over TCP with a net/http client, including the client's cost.
 func BenchmarkGetOverTCP(b *testing.B) {
+	testnet.Real(b)
 	conn := dial(b, listen(b, benchServer(b)))
 	request := []byte("GET /v1/kv/key-0000001234567 HTTP/1.1\r\nHost: x\r\n\r\n")
 	answer := make([]byte, 4096)
@@ -138,6 +140,7 @@ func BenchmarkGetOverTCP(b *testing.B) {
 
 // BenchmarkPutOverTCP measures the same for a put of 256 bytes.
 func BenchmarkPutOverTCP(b *testing.B) {
+	testnet.Real(b)
 	conn := dial(b, listen(b, benchServer(b)))
 	var request bytes.Buffer
 	_, _ = io.WriteString(&request, "PUT /v1/kv/key-0000001234567 HTTP/1.1\r\nHost: x\r\nContent-Length: 256\r\n\r\n")

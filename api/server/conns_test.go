@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/internal/secret"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -47,7 +48,7 @@ func status(t *testing.T, conn net.Conn, request string) int {
 func TestStrangersLeaveRoom(t *testing.T) {
 	tier.Long(t)
 	for name, tlsConfig := range map[string]*tls.Config{"plain": nil, "TLS": serverTLS()} {
-		t.Run(name, func(t *testing.T) {
+		testnet.Run(t, name, func(t *testing.T) {
 			store := newFakeStore()
 			store.items["a"] = server.Item{Key: []byte("a"), Value: []byte{}, Version: 1}
 			s := newServer(t, server.Config{MaxConns: 16, TLS: tlsConfig, Authenticate: func(c string) bool { return c == "right" }}, store)
@@ -117,32 +118,34 @@ func serverTLS() *tls.Config {
 
 // TestMonitoringWhileAllClientsAreBusy shows that a node without a free connection still tells its state.
 func TestMonitoringWhileAllClientsAreBusy(t *testing.T) {
-	release, entered := make(chan struct{}), make(chan struct{}, 2)
-	store := newFakeStore()
-	store.before = func(_ context.Context, op string) error {
-		if strings.HasPrefix(op, "get ") {
-			entered <- struct{}{}
-			<-release
+	testnet.Virtual(t, func(t *testing.T) {
+		release, entered := make(chan struct{}), make(chan struct{}, 2)
+		store := newFakeStore()
+		store.before = func(_ context.Context, op string) error {
+			if strings.HasPrefix(op, "get ") {
+				entered <- struct{}{}
+				<-release
+			}
+			return nil
 		}
-		return nil
-	}
-	s := newServer(t, server.Config{MaxConns: 2}, store)
-	addr := listen(t, s)
-	var busy sync.WaitGroup
-	for range 2 {
-		conn := dial(t, addr)
-		busy.Go(func() { status(t, conn, accepted) })
-		<-entered
-	}
-	for _, path := range []string{api.PathHealth, api.PathReady, api.PathMetrics} {
-		for range 5 { // more often than there is room for strangers
-			if got := status(t, dial(t, addr), fmt.Sprintf("GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)); got != http.StatusOK {
-				t.Errorf("%s: status %d", path, got)
+		s := newServer(t, server.Config{MaxConns: 2}, store)
+		addr := listen(t, s)
+		var busy sync.WaitGroup
+		for range 2 {
+			conn := dial(t, addr)
+			busy.Go(func() { status(t, conn, accepted) })
+			<-entered
+		}
+		for _, path := range []string{api.PathHealth, api.PathReady, api.PathMetrics} {
+			for range 5 { // more often than there is room for strangers
+				if got := status(t, dial(t, addr), fmt.Sprintf("GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)); got != http.StatusOK {
+					t.Errorf("%s: status %d", path, got)
+				}
 			}
 		}
-	}
-	close(release)
-	busy.Wait()
+		close(release)
+		busy.Wait()
+	})
 }
 
 // TestNoFreePlace shows that a request beyond MaxConns waits for a place, and is refused if none becomes free.
@@ -243,8 +246,11 @@ func TestLimitsForStrangers(t *testing.T) {
 
 // TestDeletedSecretEndsConnections shows that package secret recognises the server's connections.
 func TestDeletedSecretEndsConnections(t *testing.T) {
+	testnet.Real(t)
 	keys := secret.NewKeys([]secret.Secret{secret.New()}, nil, time.Now)
-	s := newServer(t, server.Config{TLS: keys.HTTPS(), Authenticate: func(c string) bool { return c == "right" }, ShouldEnd: keys.ShouldEnd}, newFakeStore())
+	s := newServer(t, server.Config{
+		TLS: keys.HTTPS(), Authenticate: func(c string) bool { return c == "right" }, ShouldEnd: keys.ShouldEnd, ReadHeaderTimeout: time.Minute,
+	}, newFakeStore())
 	socket := dial(t, listen(t, s))
 	conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true})
 	if got := status(t, conn, accepted); got != http.StatusNotFound {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func TestProfiles(t *testing.T) {
+	testnet.Real(t)
 	s := newServer(t, server.Config{}, newFakeStore())
 	for _, target := range []string{api.PathProfile, api.PathProfile + "?seconds=1"} {
 		w := do(t, s, call{method: "GET", target: target})

@@ -1,6 +1,36 @@
 package server
 
-import "github.com/ringkv/ringkv/internal/budget"
+import (
+	"errors"
+	"net"
+	"net/http"
+	"syscall"
+
+	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/budget"
+)
 
 // Memory returns the server's budget.
 func (s *Server) Memory() *budget.Budget { return s.bodies.memory }
+
+// ServeAsSockets is Serve for a listener of package memnet. Serve would leave all its connections without TLS to net/http.
+func (s *Server) ServeAsSockets(l net.Listener) error {
+	secure := func(conn net.Conn) net.Conn { return s.cfg.secure(virtualSocket{conn.(*conns.Open)}) }
+	if err := s.httpServer.Serve(s.conns.Listen(l, secure)); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// virtualSocket has the methods that package http1 needs of a socket. A peek never finds that the client has disconnected.
+type virtualSocket struct{ *conns.Open }
+
+func (s virtualSocket) CloseWrite() error {
+	return s.Conn.(interface{ CloseWrite() error }).CloseWrite()
+}
+
+func (virtualSocket) SyscallConn() (syscall.RawConn, error) { return noDescriptor{}, nil }
+
+type noDescriptor struct{ syscall.RawConn }
+
+func (noDescriptor) Control(func(uintptr)) error { return nil }

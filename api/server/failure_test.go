@@ -12,11 +12,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func TestStoreErrors(t *testing.T) {
@@ -101,7 +101,7 @@ func TestPanicIsAnsweredAndLogged(t *testing.T) {
 }
 
 func TestRequestTimeoutReachesTheStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		store := newFakeStore()
 		store.before = func(ctx context.Context, _ string) error {
 			<-ctx.Done()
@@ -120,7 +120,7 @@ func TestRequestTimeoutReachesTheStore(t *testing.T) {
 
 // TestLeavingReachesTheStore shows that the context of the Store ends when the client disconnects, and not before.
 func TestLeavingReachesTheStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		store := newFakeStore()
 		ends := make(chan error, 2)
 		store.before = func(ctx context.Context, _ string) error {

@@ -11,30 +11,33 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // TestFoldedPagesCoverEverythingOnce compares pages of a real node, of every size and in both directions, with keys that are folded here.
 func TestFoldedPagesCoverEverythingOnce(t *testing.T) {
-	s := serveTxns(t)
-	keys := []string{"a", "a/", "a/b", "a/b/c", "b", "b/x", "c//d", "c/e", "\xff\xff/1", "\xff\xff/2"}
-	for i := range 150 {
-		keys = append(keys, fmt.Sprintf("big/%d", i), fmt.Sprintf("one%d/x", i))
-	}
-	for _, k := range keys {
-		put(t, s, "/v1/kv/"+url.PathEscape(k), "v")
-	}
-	slices.Sort(keys)
-	for _, prefix := range []string{"", "a", "a/", "big/", "c/", "none"} {
-		want := fold(keys, prefix)
-		for _, limit := range []int{1, 2, 7, 1000} {
-			for _, reverse := range []bool{false, true} {
-				got := browse(t, s, prefix, limit, reverse)
-				if slices.Sort(got); !slices.Equal(got, want) {
-					t.Errorf("prefix %q, limit %d, reverse %v: got %q, want %q", prefix, limit, reverse, got, want)
+	testnet.Virtual(t, func(t *testing.T) {
+		s := serveTxns(t)
+		keys := []string{"a", "a/", "a/b", "a/b/c", "b", "b/x", "c//d", "c/e", "\xff\xff/1", "\xff\xff/2"}
+		for i := range 150 {
+			keys = append(keys, fmt.Sprintf("big/%d", i), fmt.Sprintf("one%d/x", i))
+		}
+		for _, k := range keys {
+			put(t, s, "/v1/kv/"+url.PathEscape(k), "v")
+		}
+		slices.Sort(keys)
+		for _, prefix := range []string{"", "a", "a/", "big/", "c/", "none"} {
+			want := fold(keys, prefix)
+			for _, limit := range []int{1, 2, 7, 1000} {
+				for _, reverse := range []bool{false, true} {
+					got := browse(t, s, prefix, limit, reverse)
+					if slices.Sort(got); !slices.Equal(got, want) {
+						t.Errorf("prefix %q, limit %d, reverse %v: got %q, want %q", prefix, limit, reverse, got, want)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // fold returns the keys with a prefix, in order. Those with a slash behind it are cut there, and stand once.
@@ -105,17 +108,19 @@ func TestDelimiterIsPartOfTheQuery(t *testing.T) {
 
 // A page with a delimiter ends at the byte limit, as other pages do. The values in folders do not count.
 func TestFoldedPagesObeyTheByteLimit(t *testing.T) {
-	s := serveTxns(t)
-	value := strings.Repeat("v", 1<<20)
-	for i := range 6 {
-		put(t, s, fmt.Sprintf("/v1/kv/a%d/x", i), value)
-		put(t, s, fmt.Sprintf("/v1/kv/b%d", i), value)
-	}
-	first := getPage(t, s, "/v1/kv?delimiter=/&limit=1000")
-	if len(first.Prefixes) != 6 || len(first.Items) != 4 || first.NextCursor == "" {
-		t.Fatalf("first page: %d prefixes, %d values of 1 MiB", len(first.Prefixes), len(first.Items))
-	}
-	if next := getPage(t, s, "/v1/kv?cursor="+first.NextCursor); len(next.Items) != 2 || string(next.Items[1].Value) != value || next.NextCursor != "" {
-		t.Errorf("next page: %d items", len(next.Items))
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		s := serveTxns(t)
+		value := strings.Repeat("v", 1<<20)
+		for i := range 6 {
+			put(t, s, fmt.Sprintf("/v1/kv/a%d/x", i), value)
+			put(t, s, fmt.Sprintf("/v1/kv/b%d", i), value)
+		}
+		first := getPage(t, s, "/v1/kv?delimiter=/&limit=1000")
+		if len(first.Prefixes) != 6 || len(first.Items) != 4 || first.NextCursor == "" {
+			t.Fatalf("first page: %d prefixes, %d values of 1 MiB", len(first.Prefixes), len(first.Items))
+		}
+		if next := getPage(t, s, "/v1/kv?cursor="+first.NextCursor); len(next.Items) != 2 || string(next.Items[1].Value) != value || next.NextCursor != "" {
+			t.Errorf("next page: %d items", len(next.Items))
+		}
+	})
 }

@@ -1,16 +1,13 @@
 package server_test
 
 import (
-	"context"
 	"io"
-	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"testing"
 
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // FuzzSameByNetHTTPAlone sends any text to a running Server, and to its handler behind net/http. It shows that both send the
@@ -28,54 +25,32 @@ func FuzzSameByNetHTTPAlone(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	served, plain := newServer(f, server.Config{}, newFakeStore()), newServer(f, server.Config{}, newFakeStore())
-	alone := &http.Server{Handler: plain, MaxHeaderBytes: 32 << 10, DisableGeneralOptionsHandler: true}
-	ours := serveUnix(f, served.Serve, served.Shutdown)
-	theirs := serveUnix(f, alone.Serve, alone.Shutdown)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if got, want := say(t, ours, text), say(t, theirs, text); got != want {
-			t.Errorf("%q is answered with\n%.500s\nwhere net/http alone says\n%.500s", text, got, want)
-		}
+		testnet.Virtual(t, func(t *testing.T) {
+			served, plain := newServer(t, server.Config{}, newFakeStore()), newServer(t, server.Config{}, newFakeStore())
+			for _, s := range []*server.Server{served, plain} {
+				put(t, s, "/v1/kv/a", "x", "Content-Type: text/css", "Content-Encoding: gzip")
+			}
+			alone := &http.Server{Handler: plain, MaxHeaderBytes: 32 << 10, DisableGeneralOptionsHandler: true}
+			l := testnet.Listen(t)
+			go func() { _ = alone.Serve(l) }()
+			defer alone.Shutdown(t.Context())
+			if got, want := say(t, listen(t, served), text), say(t, l.Addr().String(), text); got != want {
+				t.Errorf("%q is answered with\n%.500s\nwhere net/http alone says\n%.500s", text, got, want)
+			}
+		})
 	})
-}
-
-// serveUnix serves on a unix socket, because after thousands of TCP connections the machine would have no free ports for a
-// minute.
-func serveUnix(f *testing.F, serve func(net.Listener) error, shutdown func(context.Context) error) string {
-	dir, err := os.MkdirTemp("", "") // f.TempDir is too long for the name of a socket
-	if err != nil {
-		f.Fatal(err)
-	}
-	addr := filepath.Join(dir, "s")
-	l, err := net.Listen("unix", addr)
-	if err != nil {
-		f.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = serve(l)
-	}()
-	f.Cleanup(func() {
-		_ = shutdown(context.Background())
-		<-ended
-		_ = os.RemoveAll(dir)
-	})
-	return addr
 }
 
 var dateLine = regexp.MustCompile(`\r\nDate: [^\r]*\r\n`)
 
 // say sends text, and returns all responses without their dates, until the server closes the connection.
 func say(t *testing.T, addr string, text []byte) string {
-	conn, err := net.Dial("unix", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := dial(t, addr)
 	defer conn.Close()
 	// A server that answers and closes before it has read everything may reset the connection: what came counts.
 	_, _ = conn.Write(text)
-	_ = conn.(*net.UnixConn).CloseWrite()
+	_ = closeWrite(conn)
 	all, _ := io.ReadAll(conn)
 	return dateLine.ReplaceAllString(string(all), "\r\n")
 }

@@ -4,16 +4,16 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // TestWrongTokens shows that the eleventh wrong token within a second gets 429, and that this slows nobody else down.
 func TestWrongTokens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		s := newServer(t, server.Config{Authenticate: func(c string) bool { return c == "right" }}, newFakeStore())
 		ask := func(addr, token string, want int) {
 			t.Helper()

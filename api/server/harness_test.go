@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // newServer returns a Server for store, with defaults for the zero fields of cfg.
@@ -86,15 +87,12 @@ func problem(t testing.TB, method string, w *httptest.ResponseRecorder) *api.Pro
 	return &p
 }
 
-// listen runs s on a loopback port until the test ends, and returns its address.
+// listen runs s on the test's network until the test ends, and returns its address.
 func listen(t testing.TB, s *server.Server) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testnet.Listen(t)
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
+	go func() { served <- serve(s, l) }()
 	t.Cleanup(func() {
 		if err := s.Shutdown(context.Background()); err != nil {
 			t.Errorf("Shutdown: %v", err)
@@ -104,4 +102,18 @@ func listen(t testing.TB, s *server.Server) string {
 		}
 	})
 	return l.Addr().String()
+}
+
+// serve is s.Serve. It lets package http1 serve connections in memory too, as it does those of TCP.
+func serve(s *server.Server, l net.Listener) error {
+	if _, ok := l.(*net.TCPListener); ok {
+		return s.Serve(l)
+	}
+	return s.ServeAsSockets(l)
+}
+
+// httpClient returns a client for the test's network.
+func httpClient(t testing.TB) *http.Client {
+	t.Helper()
+	return &http.Client{Transport: testnet.Transport(t)}
 }

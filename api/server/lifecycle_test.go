@@ -16,9 +16,10 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
-// pipeListener is a net.Listener with connections in memory, which synctest needs to control the time.
+// pipeListener is a net.Listener with connections in memory. Unlike those of package testnet, they have no latency and no buffer.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -51,9 +52,9 @@ func (l *pipeListener) dial() net.Conn {
 	return client
 }
 
-// bubble runs fn with a running Server in a synctest bubble.
+// bubble runs fn in virtual time, with a Server that runs on pipes.
 func bubble(t *testing.T, cfg server.Config, store server.Store, fn func(t *testing.T, s *server.Server, l *pipeListener), options ...server.Option) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		s := newServer(t, cfg, store, options...)
 		l := newPipeListener()
 		served := make(chan error, 1)
@@ -157,42 +158,44 @@ func TestStreamOutlivesTheWriteTimeout(t *testing.T) {
 }
 
 func TestStreamErrorCutsTheConnection(t *testing.T) {
-	store := newFakeStore()
-	store.pageSize = 1
-	for _, key := range []string{"a", "b", "c"} {
-		store.items[key] = server.Item{Key: []byte(key), Value: []byte{}, Version: 1}
-	}
-	calls := 0
-	store.before = func(context.Context, string) error {
-		if calls++; calls == 3 {
-			return api.ErrUnavailable
+	testnet.Virtual(t, func(t *testing.T) {
+		store := newFakeStore()
+		store.pageSize = 1
+		for _, key := range []string{"a", "b", "c"} {
+			store.items[key] = server.Item{Key: []byte(key), Value: []byte{}, Version: 1}
 		}
-		return nil
-	}
-	s := newServer(t, server.Config{}, store)
-	conn := dial(t, listen(t, s))
-	if _, err := io.WriteString(conn, "GET /v1/kv HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("the client cannot see that the stream was cut: %v", err)
-	}
-	if strings.Count(string(body), "\n") != 2 || strings.Contains(string(body), "end") {
-		t.Errorf("got %q", body)
-	}
-	if got := metric(t, s, "ringkv_http_panics_total"); got != "0" {
-		t.Errorf("the cut counts as %s panics", got)
-	}
+		calls := 0
+		store.before = func(context.Context, string) error {
+			if calls++; calls == 3 {
+				return api.ErrUnavailable
+			}
+			return nil
+		}
+		s := newServer(t, server.Config{}, store)
+		conn := dial(t, listen(t, s))
+		if _, err := io.WriteString(conn, "GET /v1/kv HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		if !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("the client cannot see that the stream was cut: %v", err)
+		}
+		if strings.Count(string(body), "\n") != 2 || strings.Contains(string(body), "end") {
+			t.Errorf("got %q", body)
+		}
+		if got := metric(t, s, "ringkv_http_panics_total"); got != "0" {
+			t.Errorf("the cut counts as %s panics", got)
+		}
+	})
 }
 
 func TestShutdownLetsRequestsFinish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		entered, release := make(chan struct{}), make(chan struct{})
 		store := newFakeStore()
 		store.before = func(context.Context, string) error {
@@ -285,44 +288,43 @@ func TestShutdownEndsWaitsForLocks(t *testing.T) {
 }
 
 func TestShutdownOutOfPatienceCancelsRequests(t *testing.T) {
-	entered := make(chan struct{})
-	store := newFakeStore()
-	var cause error
-	store.before = func(ctx context.Context, _ string) error {
-		close(entered)
-		<-ctx.Done()
-		cause = ctx.Err()
-		return cause
-	}
-	s := newServer(t, server.Config{RequestTimeout: time.Hour, WriteTimeout: 2 * time.Hour}, store)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	conn := dial(t, l.Addr().String())
-	if _, err := io.WriteString(conn, "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx"); err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(errors.New("out of patience"))
-	if err := s.Shutdown(ctx); err == nil || err.Error() != "out of patience" {
-		t.Errorf("Shutdown: %v", err)
-	}
-	if err := <-served; err != nil {
-		t.Errorf("Serve: %v", err)
-	}
-	if got := metric(t, s, "ringkv_http_connections"); got != "0" {
-		t.Errorf("Shutdown returned with %s connections left", got)
-	}
-	if !errors.Is(cause, context.Canceled) {
-		t.Errorf("the store saw %v", cause)
-	}
-	if err := s.Shutdown(t.Context()); err != nil {
-		t.Errorf("second Shutdown: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		entered := make(chan struct{})
+		store := newFakeStore()
+		var cause error
+		store.before = func(ctx context.Context, _ string) error {
+			close(entered)
+			<-ctx.Done()
+			cause = ctx.Err()
+			return cause
+		}
+		s := newServer(t, server.Config{RequestTimeout: time.Hour, WriteTimeout: 2 * time.Hour}, store)
+		l := testnet.Listen(t)
+		served := make(chan error, 1)
+		go func() { served <- serve(s, l) }()
+		conn := dial(t, l.Addr().String())
+		if _, err := io.WriteString(conn, "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx"); err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(errors.New("out of patience"))
+		if err := s.Shutdown(ctx); err == nil || err.Error() != "out of patience" {
+			t.Errorf("Shutdown: %v", err)
+		}
+		if err := <-served; err != nil {
+			t.Errorf("Serve: %v", err)
+		}
+		if got := metric(t, s, "ringkv_http_connections"); got != "0" {
+			t.Errorf("Shutdown returned with %s connections left", got)
+		}
+		if !errors.Is(cause, context.Canceled) {
+			t.Errorf("the store saw %v", cause)
+		}
+		if err := s.Shutdown(t.Context()); err != nil {
+			t.Errorf("second Shutdown: %v", err)
+		}
+	})
 }
 
 // TestManyIdleConnections shows that the server responds while 2,000 connections are idle, and stops in time. TestMain checks

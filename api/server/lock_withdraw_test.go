@@ -6,11 +6,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -84,7 +84,7 @@ func TestRevokedTokenEndsWaitForLock(t *testing.T) {
 		"another request was told": {granted: true, header: []string{key}, stored: 1, held: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testnet.Virtual(t, func(t *testing.T) {
 				tokens := &memoryTokens{byKey: map[[32]byte]api.Token{sha256.Sum256([]byte("app")): {ID: "1", Name: "app", Write: []string{""}}}}
 				var revoked time.Time
 				store := &slowLocks{fakeStore: newFakeStore(), meanwhile: func(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // memberStore is the Store of a node that may be a member of the cluster c1.
@@ -24,35 +25,39 @@ func (m *memberStore) ClusterID() string {
 }
 
 func TestEveryResponseNamesTheCluster(t *testing.T) {
-	addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}))
-	for _, c := range []call{
-		{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}},
-		{method: "GET", target: "/v1/kv/a"},
-		{method: "GET", target: "/v1/kv/a", header: []string{"If-None-Match: *"}},
-		{method: "GET", target: "/v1/kv/absent"},
-		{method: "GET", target: "/v1/kv", header: []string{"Accept: application/x-ndjson"}},
-		{method: "PUT", target: "/v1/kv/a", header: []string{"Origin: https://other.test"}},
-		{method: "GET", target: "/healthz"},
-		{method: "GET", target: "/metrics"},
-		{method: "GET", target: "/nothing"},
-	} {
-		resp, _ := ask(t, addr, c)
-		if got := resp.Header.Get("Ringkv-Cluster"); got != "c1" || resp.StatusCode == http.StatusMisdirectedRequest {
-			t.Errorf("%v: status %d of cluster %q", c, resp.StatusCode, got)
+	testnet.Virtual(t, func(t *testing.T) {
+		addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}))
+		for _, c := range []call{
+			{method: "PUT", target: "/v1/kv/a", body: "1", header: []string{"Ringkv-Cluster: c1"}},
+			{method: "GET", target: "/v1/kv/a"},
+			{method: "GET", target: "/v1/kv/a", header: []string{"If-None-Match: *"}},
+			{method: "GET", target: "/v1/kv/absent"},
+			{method: "GET", target: "/v1/kv", header: []string{"Accept: application/x-ndjson"}},
+			{method: "PUT", target: "/v1/kv/a", header: []string{"Origin: https://other.test"}},
+			{method: "GET", target: "/healthz"},
+			{method: "GET", target: "/metrics"},
+			{method: "GET", target: "/nothing"},
+		} {
+			resp, _ := ask(t, addr, c)
+			if got := resp.Header.Get("Ringkv-Cluster"); got != "c1" || resp.StatusCode == http.StatusMisdirectedRequest {
+				t.Errorf("%v: status %d of cluster %q", c, resp.StatusCode, got)
+			}
 		}
-	}
+	})
 }
 
 func TestWatchNamesTheCluster(t *testing.T) {
-	addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}, server.WithWatches(&fakeWatches{})))
-	resp, err := http.Get("http://" + addr + api.PathWatch)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK || resp.Header.Get("Ringkv-Cluster") != "c1" {
-		t.Errorf("%d %v", resp.StatusCode, resp.Header)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		addr := listen(t, newServer(t, server.Config{}, &memberStore{fakeStore: newFakeStore()}, server.WithWatches(&fakeWatches{})))
+		resp, err := httpClient(t).Get("http://" + addr + api.PathWatch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK || resp.Header.Get("Ringkv-Cluster") != "c1" {
+			t.Errorf("%d %v", resp.StatusCode, resp.Header)
+		}
+	})
 }
 
 func TestRequestForAnotherClusterDoesNothing(t *testing.T) {

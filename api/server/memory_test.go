@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -38,7 +39,7 @@ func leaveMemory(t *testing.T, s *server.Server, free int64) (giveBack func()) {
 }
 
 func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		store, txns := newFakeStore(), &fakeTxns{}
 		store.items["stored"] = server.Item{Key: []byte("stored"), Value: make([]byte, mib), Version: 1}
 		s := newServer(t, server.Config{}, store, server.WithTransactor(txns))
@@ -75,7 +76,7 @@ func TestWithoutMemoryOnlyLargeRequestsAreRefused(t *testing.T) {
 }
 
 func TestResultOfAWriteIsNeverRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		result := command.OpResult{Kind: command.OpGet, Key: []byte("k"), Exists: true, Value: make([]byte, mib)}
 		s := txnServer(t, answering(&txn.Outcome{Decision: command.DecideThen, Results: []command.OpResult{result}}, nil))
 		defer leaveMemory(t, s, 0)()
@@ -175,7 +176,7 @@ func TestRefusedBodyIsReadWhileItMoves(t *testing.T) {
 // One put fits at a time, and takes a second.
 func TestPutsWaitWhileTheirQueueMoves(t *testing.T) {
 	for query, want := range map[string]int{"": 8, "?timeout=3s": 3, "?timeout=1m": 12} {
-		synctest.Test(t, func(t *testing.T) {
+		testnet.Virtual(t, func(t *testing.T) {
 			store := newFakeStore()
 			store.before = func(context.Context, string) error { time.Sleep(time.Second); return nil }
 			s := newServer(t, server.Config{}, store)
@@ -210,7 +211,7 @@ func TestPromptBatchDoesNotWaitForMemory(t *testing.T) {
 		"with only the reserve":    {0, http.StatusOK, 16, 0},
 		"without even the reserve": {-1 << 30, http.StatusServiceUnavailable, 0, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testnet.Virtual(t, func(t *testing.T) {
 			store := newFakeStore()
 			s := newServer(t, server.Config{}, store)
 			defer leaveMemory(t, s, c.free)()
@@ -238,7 +239,7 @@ func TestPromptBatchDoesNotWaitForMemory(t *testing.T) {
 
 // The streams need more than the pool has, and take turns. Only a first page may be read in vain: each run costs all nodes a scan.
 func TestStreamsThatTakeTurnsReadLaterPagesOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		const streams, pages = 6, 5
 		store := newFakeStore()
 		for i := range 4 * pages {

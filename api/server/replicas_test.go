@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // nodeCall is a request, and the status and a part of the body of its response.
@@ -20,13 +21,15 @@ type nodeCall struct {
 // askNode sends requests to a cluster of one node, n1, that is set to 3 replicas.
 func askNode(t *testing.T, requests []nodeCall) {
 	t.Helper()
-	n := startNode(t, cluster.Config{Partitions: 2})
-	s := newServer(t, server.Config{}, server.ForNode(n), server.WithMonitor(server.MonitorOf(n)))
-	for _, e := range requests {
-		if w := do(t, s, call{method: e.method, target: e.target, body: e.body}); w.Code != e.status || !strings.Contains(w.Body.String(), e.want) {
-			t.Errorf("%s %s %.40s: %d %s", e.method, e.target, e.body, w.Code, w.Body)
+	testnet.Virtual(t, func(t *testing.T) {
+		n := startNode(t, cluster.Config{Partitions: 2})
+		s := newServer(t, server.Config{}, server.ForNode(n), server.WithMonitor(server.MonitorOf(n)))
+		for _, e := range requests {
+			if w := do(t, s, call{method: e.method, target: e.target, body: e.body}); w.Code != e.status || !strings.Contains(w.Body.String(), e.want) {
+				t.Errorf("%s %s %.40s: %d %s", e.method, e.target, e.body, w.Code, w.Body)
+			}
 		}
-	}
+	})
 }
 
 func TestReplicasRoute(t *testing.T) {

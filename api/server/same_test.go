@@ -2,23 +2,24 @@ package server_test
 
 import (
 	"bufio"
-	"context"
-	"net"
 	"net/http"
 	"reflect"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // TestSameByNetHTTPAlone sends requests to a running Server, which serves most of them without net/http, and to its handler
 // behind net/http. It shows that the responses are the same.
 func TestSameByNetHTTPAlone(t *testing.T) {
+	testnet.Real(t)
 	served := listen(t, sameServer(t))
-	plain := listenPlain(t, sameServer(t))
+	plain := testnet.Serve(t, sameServer(t)).Listener.Addr().String()
 	for _, c := range []call{
 		{method: "GET", target: "/v1/kv/a"},
 		{method: "HEAD", target: "/v1/kv/a"},
@@ -74,24 +75,7 @@ func TestSameByNetHTTPAlone(t *testing.T) {
 func sameServer(t *testing.T) *server.Server {
 	store := newFakeStore()
 	store.items["large"] = server.Item{Key: []byte("large"), Value: make([]byte, 100_000), Version: 1}
-	return newServer(t, server.Config{}, store, server.WithTransactor(&fakeTxns{}))
-}
-
-func listenPlain(t *testing.T, handler http.Handler) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &http.Server{Handler: handler}
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	t.Cleanup(func() {
-		if err := s.Shutdown(context.Background()); err != nil {
-			t.Errorf("Shutdown: %v", err)
-		}
-		<-served
-	})
-	return l.Addr().String()
+	return newServer(t, server.Config{ReadHeaderTimeout: time.Minute}, store, server.WithTransactor(&fakeTxns{}))
 }
 
 // ask sends c on its own connection, and returns the response without its date.

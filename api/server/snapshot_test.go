@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // observedStore calls listed before each page.
@@ -71,34 +72,38 @@ func (s *overloadedStore) List(ctx context.Context, q server.ListQuery) (server.
 
 // A client cannot continue a snapshot that was cut.
 func TestSnapshotStreamWaitsForAnOverloadedNode(t *testing.T) {
-	store := &overloadedStore{fakeStore: newFakeStore()}
-	store.pageSize = 3
-	s := newServer(t, server.Config{}, store)
-	listStore(t, s)
-	checkStream(t, s, "/v1/kv?prefix=a/&consistency=snapshot", []string{"a/1", "a/2", "a/3", "a/4", "a/5"})
+	testnet.Virtual(t, func(t *testing.T) {
+		store := &overloadedStore{fakeStore: newFakeStore()}
+		store.pageSize = 3
+		s := newServer(t, server.Config{}, store)
+		listStore(t, s)
+		checkStream(t, s, "/v1/kv?prefix=a/&consistency=snapshot", []string{"a/1", "a/2", "a/3", "a/4", "a/5"})
+	})
 }
 
 func TestSnapshotStreamsAreLimited(t *testing.T) {
-	begun, finish := make(chan struct{}, 17), make(chan struct{})
-	s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q server.ListQuery) {
-		if q.Stream != nil {
-			begun <- struct{}{}
-			<-finish
+	testnet.Virtual(t, func(t *testing.T) {
+		begun, finish := make(chan struct{}, 17), make(chan struct{})
+		s := newServer(t, server.Config{}, observedStore{newFakeStore(), func(q server.ListQuery) {
+			if q.Stream != nil {
+				begun <- struct{}{}
+				<-finish
+			}
+		}})
+		const target = "/v1/kv?consistency=snapshot&keys_only=true&limit=1"
+		stream := call{method: "GET", target: target, header: []string{"Accept: " + api.TypeNDJSON}}
+		var streams sync.WaitGroup
+		for range 16 {
+			streams.Go(func() { do(t, s, stream) })
+			<-begun
 		}
-	}})
-	const target = "/v1/kv?consistency=snapshot&keys_only=true&limit=1"
-	stream := call{method: "GET", target: target, header: []string{"Accept: " + api.TypeNDJSON}}
-	var streams sync.WaitGroup
-	for range 16 {
-		streams.Go(func() { do(t, s, stream) })
-		<-begun
-	}
-	if w := do(t, s, stream); w.Code != http.StatusTooManyRequests || problem(t, "GET", w).Limit != 16 {
-		t.Errorf("one more: %d %s", w.Code, w.Body)
-	}
-	getPage(t, s, target)
-	checkStream(t, s, "/v1/kv", nil)
-	close(finish)
-	streams.Wait()
-	checkStream(t, s, target, nil)
+		if w := do(t, s, stream); w.Code != http.StatusTooManyRequests || problem(t, "GET", w).Limit != 16 {
+			t.Errorf("one more: %d %s", w.Code, w.Body)
+		}
+		getPage(t, s, target)
+		checkStream(t, s, "/v1/kv", nil)
+		close(finish)
+		streams.Wait()
+		checkStream(t, s, target, nil)
+	})
 }

@@ -12,11 +12,11 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/api/server/internal/conns"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // starvedConn is a pipe with the readiness of a real socket. While that is ready, a call that blocks in the pipe looks like one whose
@@ -138,7 +138,7 @@ func TestStalledHTTP2StreamIsEvicted(t *testing.T) {
 
 // There is room for two strangers. The older one has sent bytes that nobody has read.
 func TestStrangerWithUnreadBytesIsNotSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		pipes := newPipeListener()
 		l := conns.NewLimiter(1, 1).Listen(pipes, func(c net.Conn) net.Conn { return c })
 		unread, _ := newStarvedConn(t)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // hookedListener is a listener of the kernel at which a test decides the order of events.
@@ -25,10 +26,7 @@ type hookedListener struct {
 
 func newHookedListener(t *testing.T) *hookedListener {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testnet.Listen(t)
 	return &hookedListener{TCPListener: l.(*net.TCPListener), beforeAccept: func() {}, beforeClose: func() {}}
 }
 
@@ -60,12 +58,7 @@ func (l *hookedListener) serve(t *testing.T, cfg server.Config) (stop func()) {
 
 func (l *hookedListener) dial(t *testing.T) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return conn
+	return dial(t, l.Addr().String())
 }
 
 func sendPut(conn net.Conn, key string) {
@@ -86,6 +79,7 @@ func wantStatusOn(t *testing.T, conn net.Conn, oneOf ...int) {
 }
 
 func TestShutdownAnswersQueuedConnections(t *testing.T) {
+	testnet.Real(t)
 	l := newHookedListener(t)
 	l.beforeAccept = func() { time.Sleep(50 * time.Millisecond) } // as without a CPU
 	conn := l.dial(t)
@@ -96,9 +90,10 @@ func TestShutdownAnswersQueuedConnections(t *testing.T) {
 
 // The kernel would reset a connection that it completes between the last Accept and Close.
 func TestShutdownRefusesClientsBeforeItClosesTheListener(t *testing.T) {
+	testnet.Real(t)
 	l := newHookedListener(t)
 	l.beforeClose = func() {
-		conn, err := net.Dial("tcp", l.Addr().String())
+		conn, err := testnet.Dialer(t)(t.Context(), "tcp", l.Addr().String())
 		if err == nil {
 			conn.Close()
 		}
@@ -110,6 +105,7 @@ func TestShutdownRefusesClientsBeforeItClosesTheListener(t *testing.T) {
 }
 
 func TestShutdownAnswersDuringTheTransition(t *testing.T) {
+	testnet.Real(t)
 	l := newHookedListener(t)
 	stop := l.serve(t, server.Config{TLS: &tls.Config{}, AcceptPlain: true, Authenticate: func(string) bool { return false }})
 	unused, idle := l.dial(t), l.dial(t)

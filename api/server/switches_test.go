@@ -6,23 +6,26 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func TestSwitchWithoutValueIsOn(t *testing.T) {
-	s := newServer(t, server.Config{}, newFakeStore())
-	put(t, s, "/v1/kv/a?ttl=1h", "1")
-	for _, tt := range []struct {
-		query string
-		kept  bool
-	}{{"keepttl", true}, {"timeout=1s&keepttl&ttl=", true}, {"keepttl=", false}} {
-		put(t, s, "/v1/kv/a?"+tt.query, "2")
-		if ttl := do(t, s, call{method: "GET", target: "/v1/kv/a"}).Header().Get(api.HeaderTTLMs); tt.kept != (ttl != "") {
-			t.Errorf("after PUT ?%s the TTL is %q", tt.query, ttl)
+	testnet.Virtual(t, func(t *testing.T) {
+		s := newServer(t, server.Config{}, newFakeStore())
+		put(t, s, "/v1/kv/a?ttl=1h", "1")
+		for _, tt := range []struct {
+			query string
+			kept  bool
+		}{{"keepttl", true}, {"timeout=1s&keepttl&ttl=", true}, {"keepttl=", false}} {
+			put(t, s, "/v1/kv/a?"+tt.query, "2")
+			if ttl := do(t, s, call{method: "GET", target: "/v1/kv/a"}).Header().Get(api.HeaderTTLMs); tt.kept != (ttl != "") {
+				t.Errorf("after PUT ?%s the TTL is %q", tt.query, ttl)
+			}
 		}
-	}
-	if body := do(t, s, call{method: "GET", target: "/v1/kv?keys_only"}).Body.String(); !strings.Contains(body, `"a"`) || strings.Contains(body, `"value"`) {
-		t.Errorf("?keys_only lists %s", body)
-	}
+		if body := do(t, s, call{method: "GET", target: "/v1/kv?keys_only"}).Body.String(); !strings.Contains(body, `"a"`) || strings.Contains(body, `"value"`) {
+			t.Errorf("?keys_only lists %s", body)
+		}
+	})
 }
 
 func TestTokensWithoutSecretAreNotRetryable(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // TestTimeout shows that a client can shorten or lengthen the time that any request for keys may take.
@@ -21,7 +22,6 @@ func TestTimeout(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	s := newServer(t, server.Config{}, store)
 	for _, c := range []struct {
 		call
 		code api.Code
@@ -33,13 +33,14 @@ func TestTimeout(t *testing.T) {
 		{call{method: "GET", target: "/v1/kv", header: []string{"Accept: application/x-ndjson"}}, api.CodeUnavailable},
 	} {
 		path := c.target
-		t.Run(c.method+" "+path, func(t *testing.T) {
+		testnet.Run(t, c.method+" "+path, func(t *testing.T) {
+			s := newServer(t, server.Config{}, store)
 			c.target = path + "?timeout=5ms"
 			if p := problem(t, c.method, do(t, s, c.call)); p.Code != c.code {
 				t.Errorf("%+v, want %s", p, c.code)
 			}
 			c.target = path + "?timeout=1m"
-			if do(t, s, c.call); left < 30*time.Second {
+			if do(t, s, c.call); left != time.Minute {
 				t.Errorf("with a minute, the Store gets %v", left)
 			}
 			for _, bad := range []string{"999us", "61s", "5", "-1s"} {

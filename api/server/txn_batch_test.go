@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/internal/testlog"
 	"github.com/ringkv/ringkv/internal/traffic"
 	"github.com/ringkv/ringkv/storage/command"
@@ -86,7 +87,7 @@ type counted struct {
 func (c counted) Traffic() *traffic.Board { return c.board }
 
 func TestBatchedTxnsGetWhatSingleOnesGet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		var log, audit testlog.Log
 		cfg, store := knowsOperator(), counted{newFakeStore(), traffic.NewBoard()}
 		cfg.Logger, cfg.AuditLog = slog.New(slog.NewTextHandler(&log, nil)), &audit
@@ -142,7 +143,7 @@ func TestBadTxnBatchHasNoEffect(t *testing.T) {
 			t.Errorf("%s: %+v after %d transactions", where, p, txns.count())
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		s := txnServer(t, txns)
 		defer leaveMemory(t, s, 0)()
 		p := problem(t, "POST", do(t, s, txnBatchOf(slices.Repeat([]string{oneGet}, batchwire.MaxTxns))))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/server"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
@@ -67,7 +68,7 @@ func TestTxnRequest(t *testing.T) {
 		}},
 	}
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) {
+		testnet.Run(t, c.name, func(t *testing.T) {
 			txns := &fakeTxns{}
 			if w := do(t, txnServer(t, txns), post(c.body)); w.Code != http.StatusOK {
 				t.Fatalf("%d %s", w.Code, w.Body)

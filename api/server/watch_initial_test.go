@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/watch"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/change"
 )
 
@@ -116,42 +116,44 @@ func TestWatchStateAndMemory(t *testing.T) {
 
 // The state has several pages of the largest values. They change while the client has read only the beginning.
 func TestWatchStateOfNode(t *testing.T) {
-	const keys = 10
-	s, addr := serveNode(t, cluster.Config{Partitions: 4})
-	value := func(round int) string { return strings.Repeat(fmt.Sprint(round), 1<<20) }
-	write := func(round int) {
+	testnet.Virtual(t, func(t *testing.T) {
+		const keys = 10
+		s, addr := serveNode(t, cluster.Config{Partitions: 4})
+		value := func(round int) string { return strings.Repeat(fmt.Sprint(round), 1<<20) }
+		write := func(round int) {
+			for i := range keys {
+				if w := do(t, s, call{method: "PUT", target: fmt.Sprint("/v1/kv/p/", i), body: value(round)}); w.Code/100 != 2 {
+					t.Fatal(w.Code, w.Body)
+				}
+			}
+		}
+		write(1)
+		resp, err := httpClient(t).Get("http://" + addr + "/v1/watch?prefix=p/&initial=true")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		r := bufio.NewReader(resp.Body)
+		if got := lines(t, r, 1); got != resetEvent {
+			t.Fatal(got)
+		}
+		write(2)
+		write(3)
+		state := map[string]string{}
+		for ready := false; !ready; {
+			var c api.WatchChange
+			name, data, _ := strings.Cut(lines(t, r, 1), "\ndata: ")
+			if ready = name == "event: ready"; name == "event: put" {
+				if err := c.UnmarshalJSON([]byte(data)); err != nil || len(c.Value) != 1<<20 {
+					t.Fatalf("%.100s: %v", data, err)
+				}
+				state[string(c.Key)] = string(c.Value)
+			}
+		}
 		for i := range keys {
-			if w := do(t, s, call{method: "PUT", target: fmt.Sprint("/v1/kv/p/", i), body: value(round)}); w.Code/100 != 2 {
-				t.Fatal(w.Code, w.Body)
+			if got := state[fmt.Sprint("p/", i)]; got != value(3) {
+				t.Errorf("key %d is %.10q", i, got)
 			}
 		}
-	}
-	write(1)
-	resp, err := http.Get("http://" + addr + "/v1/watch?prefix=p/&initial=true")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	r := bufio.NewReader(resp.Body)
-	if got := lines(t, r, 1); got != resetEvent {
-		t.Fatal(got)
-	}
-	write(2)
-	write(3)
-	state := map[string]string{}
-	for ready := false; !ready; {
-		var c api.WatchChange
-		name, data, _ := strings.Cut(lines(t, r, 1), "\ndata: ")
-		if ready = name == "event: ready"; name == "event: put" {
-			if err := c.UnmarshalJSON([]byte(data)); err != nil || len(c.Value) != 1<<20 {
-				t.Fatalf("%.100s: %v", data, err)
-			}
-			state[string(c.Key)] = string(c.Value)
-		}
-	}
-	for i := range keys {
-		if got := state[fmt.Sprint("p/", i)]; got != value(3) {
-			t.Errorf("key %d is %.10q", i, got)
-		}
-	}
+	})
 }
