@@ -13,8 +13,9 @@ import (
 
 // adminHandler changes the cluster's members, number of replicas and feature level.
 type adminHandler struct {
-	cfg   *Config
-	store Operator
+	cfg      *Config
+	store    Operator
+	replicas replicaSetter // may be nil
 }
 
 // changeNode returns the handler for an operation on a node. The response is the node's new state.
@@ -53,12 +54,11 @@ func (h *adminHandler) setReplicas(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	store, ok := h.store.(replicaSetter)
-	if !ok {
+	if h.replicas == nil {
 		return fmt.Errorf("%w: this node's store has a fixed number", api.ErrReplicasRefused)
 	}
 	c.Set(auditSubject, strconv.Itoa(req.Replicas))
 	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	return reply(c, &req, store.SetReplicas(ctx, req.Replicas))
+	return reply(c, &req, h.replicas.SetReplicas(ctx, req.Replicas))
 }

@@ -43,12 +43,11 @@ var archiveName = regexp.MustCompile(fmt.Sprintf(`^[A-Za-z0-9][A-Za-z0-9._-]{0,%
 
 // archives returns the store of archives. It fails if there is none, or the request has a query.
 func (h *backupHandler) archives(c echo.Context) (archiveStore, error) {
-	store, ok := h.backups.(archiveStore)
-	if !ok {
+	if h.archiveStore == nil {
 		return nil, fmt.Errorf("%w: this node's store has no archives", api.ErrNoRoute)
 	}
 	_, err := h.parse(c, nil)
-	return store, err
+	return h.archiveStore, err
 }
 
 // changes answers POST /v1/admin/changes.
@@ -99,11 +98,10 @@ func (h *backupHandler) reportArchive(ctx context.Context, c echo.Context) error
 	if r.Problem == "" {
 		return reply(c, nil, store.ReportArchive(ctx, name, lag, maxLag))
 	}
-	problems, ok := store.(archiveProblemStore)
-	if !ok {
+	if h.problems == nil {
 		return &api.InvalidError{Where: "problem", Detail: "is not known to this node's store"}
 	}
-	return reply(c, nil, problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
+	return reply(c, nil, h.problems.ReportArchiveProblem(ctx, name, lag, maxLag, r.Problem))
 }
 
 // forgetArchive answers DELETE /v1/admin/archives/{name}.

@@ -39,10 +39,12 @@ const (
 
 // backupHandler answers requests for backups.
 type backupHandler struct {
-	backups Backups // may be nil
-	access  *access
-	log     *slog.Logger
-	fail    func(echo.Context, error) // responds with an error at once
+	backups      Backups             // may be nil
+	archiveStore archiveStore        // may be nil
+	problems     archiveProblemStore // may be nil
+	access       *access
+	log          *slog.Logger
+	fail         func(echo.Context, error) // responds with an error at once
 }
 
 // unlessRestoring refuses requests for keys and locks while a backup is being restored.

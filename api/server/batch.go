@@ -53,8 +53,8 @@ func (s *Server) newBatchHandler(f promauto.Factory) *batchHandler {
 			Name: "ringkv_batch_operations_total", Help: "Gets, puts and deletes that came in batches. They also count as single requests.",
 		}),
 	}
-	if n, ok := s.store.(node); ok { // not a Store that wraps one: its methods must see every operation
-		h.run = n.Batch
+	if s.optional.node != nil {
+		h.run = s.optional.node.Batch
 	}
 	return h
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/internal/traffic"
+	"github.com/ringkv/ringkv/txn/service"
 )
 
 // metricSource is a part that declares its own metrics.
@@ -19,17 +20,67 @@ type budgeted interface{ Memory() *budget.Budget }
 // trafficSource is a Store that tells operators who its busiest clients are.
 type trafficSource interface{ Traffic() *traffic.Board }
 
-// The server finds these by type assertion. A changed signature must not switch one off.
+// capabilities has the optional interfaces of a Server's parts. A field is nil if its part is absent or lacks the methods.
+type capabilities struct {
+	// Of the Store.
+	node         *node // nil for a Store that wraps a node: its methods must see every operation
+	budget       budgeted
+	traffic      trafficSource
+	member       member
+	losses       lossStore
+	replicas     replicaSetter
+	peers        portPeers
+	storeMetrics metricSource
+
+	// Of the Transactor.
+	reader     itemReader
+	reserver   itemReserver
+	txnMetrics metricSource
+
+	// Of Backups, Watches and Tokens.
+	archives        archiveStore
+	archiveProblems archiveProblemStore
+	opener          WatchOpener
+	tokens          replicatedTokens
+}
+
+// findCapabilities has all type assertions on the parts of s. Each needs a check at compile time below.
+func (s *Server) findCapabilities() capabilities {
+	var c capabilities
+	if n, ok := s.store.(node); ok {
+		c.node = &n
+	}
+	c.budget, _ = s.store.(budgeted)
+	c.traffic, _ = s.store.(trafficSource)
+	c.member, _ = s.store.(member)
+	c.losses, _ = s.store.(lossStore)
+	c.replicas, _ = s.store.(replicaSetter)
+	c.peers, _ = s.store.(portPeers)
+	c.storeMetrics, _ = s.store.(metricSource)
+	c.reader, _ = s.txns.(itemReader)
+	c.reserver, _ = s.txns.(itemReserver)
+	c.txnMetrics, _ = s.txns.(metricSource)
+	c.archives, _ = s.backups.(archiveStore)
+	c.archiveProblems, _ = s.backups.(archiveProblemStore)
+	c.opener, _ = s.watches.(WatchOpener)
+	c.tokens, _ = s.access.tokens.stored.(replicatedTokens)
+	return c
+}
+
+// A real node has all capabilities. A changed signature must break the build, not switch one off.
 var (
-	_ archiveProblemStore = node{}
-	_ archiveStore        = node{}
 	_ budgeted            = node{}
-	_ lossStore           = node{}
-	_ member              = node{}
-	_ metricSource        = node{}
-	_ portPeers           = node{}
-	_ replicaSetter       = node{}
-	_ replicatedTokens    = node{}
 	_ trafficSource       = node{}
+	_ member              = node{}
+	_ lossStore           = node{}
+	_ replicaSetter       = node{}
+	_ portPeers           = node{}
+	_ metricSource        = node{}
+	_ itemReader          = (*service.Service)(nil)
+	_ itemReserver        = (*service.Service)(nil)
+	_ metricSource        = (*service.Service)(nil)
+	_ archiveStore        = node{}
+	_ archiveProblemStore = node{}
 	_ WatchOpener         = node{}
+	_ replicatedTokens    = node{}
 )

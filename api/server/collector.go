@@ -39,10 +39,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collectorOf returns the metrics that a part declares itself, or fallback if it implements only the exported interface.
-func collectorOf(part any, fallback collector) collector {
-	if p, ok := part.(metricSource); ok {
-		return p.Metrics
+// collectorOf returns the metrics that a part declares itself, or fallback if part is nil.
+func collectorOf(part metricSource, fallback collector) collector {
+	if part != nil {
+		return part.Metrics
 	}
 	return fallback
 }
@@ -51,9 +51,9 @@ func collectorOf(part any, fallback collector) collector {
 func (s *Server) newRegistry() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector(s.ownMetrics))
-	r.MustRegister(collectorOf(s.store, func(context.Context) []metric.Sample { return clusterStats(s.store.Stats()).Metrics() }))
+	r.MustRegister(collectorOf(s.optional.storeMetrics, func(context.Context) []metric.Sample { return clusterStats(s.store.Stats()).Metrics() }))
 	if s.txns != nil {
-		r.MustRegister(collectorOf(s.txns, func(context.Context) []metric.Sample { return s.txns.TxnCounts().Metrics() }))
+		r.MustRegister(collectorOf(s.optional.txnMetrics, func(context.Context) []metric.Sample { return s.txns.TxnCounts().Metrics() }))
 	}
 	if s.monitor != nil {
 		r.MustRegister(collector(func(ctx context.Context) []metric.Sample { return s.monitor.Local(ctx).Metrics() }))
@@ -88,7 +88,7 @@ func (s *Server) ownMetrics(ctx context.Context) []metric.Sample {
 		all = append(all, metric.Gauge("ringkv_https_certificate_expiry_seconds", s.cfg.CertificateExpiry().Unix(),
 			"Unix time at which the HTTPS certificate of --tls-cert expires."))
 	}
-	if tokens, ok := s.access.tokens.stored.(replicatedTokens); ok && s.cfg.Authenticate != nil {
+	if tokens := s.optional.tokens; tokens != nil && s.cfg.Authenticate != nil {
 		ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 		defer cancel()
 		all = append(all, metric.Flag("ringkv_access_tokens_stale", !tokens.TokensAreCurrent(ctx),

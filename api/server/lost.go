@@ -33,9 +33,9 @@ type lossHandler struct {
 	access *access
 }
 
-func newLossHandler(store Store, a *access) *lossHandler {
-	if s, ok := store.(lossStore); ok {
-		return &lossHandler{s, a}
+func newLossHandler(store lossStore, a *access) *lossHandler {
+	if store != nil {
+		return &lossHandler{store, a}
 	}
 	return &lossHandler{noLosses{}, a}
 }

@@ -18,8 +18,8 @@ func (s *Server) clusterHeader() []string {
 	if known := s.clusterID.Load(); known != nil {
 		return *known
 	}
-	m, ok := s.store.(member)
-	if !ok || m.ClusterID() == "" {
+	m := s.optional.member
+	if m == nil || m.ClusterID() == "" {
 		return nil
 	}
 	value := []string{m.ClusterID()}
@@ -36,7 +36,7 @@ func (s *Server) checkCluster(r *http.Request, own []string) error {
 		if own != nil {
 			return fmt.Errorf("%w: the request is for cluster %.64q, and this node is a member of %q", api.ErrWrongCluster, named, own[0])
 		}
-		if _, ok := s.store.(member); ok { // the node could join another cluster while the request runs
+		if s.optional.member != nil { // the node could join another cluster while the request runs
 			return detailed{api.ErrNotReady, "this node is not a member of a cluster yet"}
 		}
 	}

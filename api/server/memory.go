@@ -25,10 +25,10 @@ type bodies struct {
 	buffers sync.Pool // of *[]byte, for responses
 }
 
-// budgetOf returns the budget of the node behind store, or a default one if store is no node.
-func budgetOf(store Store) *budget.Budget {
-	if n, ok := store.(budgeted); ok {
-		return n.Memory()
+// budgetOf returns the budget of store, or a default one if store is nil.
+func budgetOf(store budgeted) *budget.Budget {
+	if store != nil {
+		return store.Memory()
 	}
 	return budget.New(0)
 }

@@ -52,14 +52,16 @@ func (s *Server) openRedis(f promauto.Factory) error {
 	if s.redisConfig == nil {
 		return nil
 	}
-	reader, reads := s.txns.(itemReader)
-	peers, asks := s.store.(portPeers)
-	if !reads || !asks {
+	reader, peers := s.optional.reader, s.optional.peers
+	if reader == nil || peers == nil {
 		return errNoRedis
 	}
 	metrics := newRedisMetrics(f, s.metrics, s.monitor)
 	s.redis = redis.New(s.ctx, redis.Config{
-		Store: &redisStore{cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, peers: peers, backups: s.backups, monitor: s.monitor},
+		Store: &redisStore{
+			cfg: s.cfg, store: s.store, txns: s.txns, reader: reader, reserver: s.optional.reserver, peers: peers,
+			backups: s.backups, monitor: s.monitor,
+		},
 		Peers: peers, Memory: s.bodies.memory.Clients, Flush: s.redisConfig.Flush,
 		HandshakeTimeout: s.cfg.ReadHeaderTimeout, WriteTimeout: s.cfg.WriteTimeout, IdleTimeout: s.redisIdle,
 		Ready: s.store.Ready,

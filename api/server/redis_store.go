@@ -15,14 +15,15 @@ import (
 
 // redisStore gives the Redis port the reads, listings and transactions of HTTP, with their limits and errors.
 type redisStore struct {
-	cfg     *Config
-	store   Store
-	txns    Transactor
-	reader  itemReader
-	peers   portPeers
-	backups Backups // may be nil
-	monitor Monitor // may be nil
-	crowd   expiryCrowd
+	cfg      *Config
+	store    Store
+	txns     Transactor
+	reader   itemReader
+	reserver itemReserver // may be nil
+	peers    portPeers
+	backups  Backups // may be nil
+	monitor  Monitor // may be nil
+	crowd    expiryCrowd
 }
 
 func (*redisStore) CheckKey(key []byte) error { return checkKey("key", len(key)) }
@@ -80,8 +81,8 @@ func (s *redisStore) Peek(ctx context.Context, keys [][]byte) ([]txn.Item, error
 }
 
 func (s *redisStore) Reserve(ctx context.Context, keys [][]byte) (items []txn.Item, release func()) {
-	if r, ok := s.txns.(itemReserver); ok && !s.restoring() {
-		return r.ReserveItems(ctx, keys)
+	if s.reserver != nil && !s.restoring() {
+		return s.reserver.ReserveItems(ctx, keys)
 	}
 	return nil, func() {}
 }

@@ -32,7 +32,7 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 		cfg: s.cfg, txns: s.txns, bodies: s.bodies, background: s.metrics.background, metrics: newTxnMetrics(f), ctx: s.ctx,
 	}
 	watches := &watchHandler{
-		cfg: s.cfg, watches: s.watches, store: s.store, bodies: s.bodies, access: s.access, conns: s.conns,
+		cfg: s.cfg, watches: s.watches, opener: s.optional.opener, store: s.store, bodies: s.bodies, access: s.access, conns: s.conns,
 		panics: s.metrics.panics, waitCtx: s.waitCtx,
 	}
 	locks := &lockHandler{cfg: s.cfg, store: s.store, txns: s.txns, access: s.access, seconds: newLockSeconds(f), ctx: s.ctx, waitCtx: s.waitCtx}
@@ -55,10 +55,14 @@ func (s *Server) dataRoutes(f promauto.Factory) []route {
 
 // operatorRoutes are the routes that describe and change the cluster, and those of probes and the dashboard.
 func (s *Server) operatorRoutes(registry *prometheus.Registry) []route {
-	cluster, monitor, admin := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}, &adminHandler{s.cfg, s.store}
+	cluster, monitor := &clusterHandler{s.store}, &monitorHandler{s.cfg, s.monitor}
+	admin := &adminHandler{s.cfg, s.store, s.optional.replicas}
 	tokens, diagnostics := &tokenHandler{s.access.tokens.stored}, &diagnosticsHandler{s.diagnose, s.waitCtx}
-	backups := &backupHandler{backups: s.backups, access: s.access, log: s.cfg.Logger, fail: s.fail}
-	losses := newLossHandler(s.store, s.access)
+	backups := &backupHandler{
+		backups: s.backups, archiveStore: s.optional.archives, problems: s.optional.archiveProblems,
+		access: s.access, log: s.cfg.Logger, fail: s.fail,
+	}
+	losses := newLossHandler(s.optional.losses, s.access)
 	timed, files := s.cfg.timed, web.Files()
 	monitored := func(handle timedFunc) echo.HandlerFunc { return timed(only(s.monitor != nil, errNoMonitor, handle)) }
 	secured := func(handle timedFunc) echo.HandlerFunc {

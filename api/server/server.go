@@ -28,6 +28,7 @@ type Server struct {
 	monitor  Monitor                // nil without WithMonitor
 	backups  Backups                // nil without WithBackups
 	diagnose func() api.Diagnostics // nil without WithDiagnostics
+	optional capabilities
 
 	redisConfig *RedisConfig  // nil without WithRedis
 	redis       *redis.Port   // nil without WithRedis
@@ -64,28 +65,30 @@ func WithTransactor(t Transactor) Option { return func(s *Server) { s.txns = t }
 
 // New returns a Server for store. It fails if cfg is invalid.
 func New(cfg Config, store Store, options ...Option) (*Server, error) {
-	memory := budgetOf(store)
-	clients := cmp.Or(cfg.MaxConns, memory.Connections)
-	redisIdle := cfg.IdleTimeout
+	maxConns, redisIdle := cfg.MaxConns, cfg.IdleTimeout // without their defaults
 	cfg = cfg.withDefaults()
 	origins, err := newOrigins(&cfg)
 	if err := cmp.Or(cfg.validate(), err); err != nil {
 		return nil, fmt.Errorf("configure HTTP server: %w", err)
 	}
 	s := &Server{
-		cfg: &cfg, store: store, guesses: newGuesses(), origins: origins, bodies: &bodies{cfg: &cfg, memory: memory, turns: newTurns()},
+		cfg: &cfg, store: store, guesses: newGuesses(), origins: origins,
 		auditLog: auditLog{out: cfg.AuditLog}, echo: echo.New(), paths: make(map[string]string), redisIdle: redisIdle,
 	}
 	s.slowLog.log = cfg.Logger
-	if n, ok := store.(trafficSource); ok {
-		s.traffic = n.Traffic()
-	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.waitCtx, s.cancelWaits = context.WithCancel(s.ctx)
 	s.access = &access{cfg: &cfg, ctx: s.ctx, waitCtx: s.waitCtx}
 	for _, option := range options {
 		option(s)
 	}
+	s.optional = s.findCapabilities()
+	if s.optional.traffic != nil {
+		s.traffic = s.optional.traffic.Traffic()
+	}
+	memory := budgetOf(s.optional.budget)
+	s.bodies = &bodies{cfg: &cfg, memory: memory, turns: newTurns()}
+	clients := cmp.Or(maxConns, memory.Connections)
 	// Memory does not lower the limit of strangers, or a burst of new connections would be closed instead of answered.
 	s.conns = conns.NewLimiter(min(clients, cfg.MaxConns), cfg.MaxConns)
 	registry := s.newRegistry()

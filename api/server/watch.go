@@ -56,7 +56,8 @@ func WithWatches(w Watches) Option { return func(s *Server) { s.watches = w } }
 // watchHandler answers watches.
 type watchHandler struct {
 	cfg     *Config
-	watches Watches // may be nil
+	watches Watches     // may be nil
+	opener  WatchOpener // may be nil
 	store   Store
 	bodies  *bodies
 	access  *access
@@ -155,23 +156,22 @@ func (q *watchQuery) badCursor() error {
 func (h *watchHandler) beginWatch(r *http.Request, q *watchQuery) (w Watch, fill FillingWatch, err error) {
 	ctx, cancel := h.cfg.withTimeout(r)
 	defer cancel()
-	opener, ok := h.watches.(WatchOpener)
 	switch {
 	case h.watches == nil:
 		return nil, nil, errNoWatches
 	case !q.initial && !q.Exact:
 		w, err = h.watches.Watch(ctx, q.Prefix, q.Cursor)
 		return w, nil, err
-	case !ok && q.Exact: // as older builds answer, so that clients fall back
+	case h.opener == nil && q.Exact: // as older builds answer, so that clients fall back
 		return nil, nil, invalidParam(api.QueryKey, "is unknown; allowed are prefix, cursor")
-	case !ok:
+	case h.opener == nil:
 		return nil, nil, invalidParam(api.QueryInitial, "is unknown; allowed are prefix, cursor")
 	case q.Cursor != "" || !q.initial:
-		if w, err = opener.OpenWatch(ctx, q.Request); !q.initial || !errors.Is(err, api.ErrCursorTooOld) {
+		if w, err = h.opener.OpenWatch(ctx, q.Request); !q.initial || !errors.Is(err, api.ErrCursorTooOld) {
 			return w, nil, err
 		}
 	}
-	fill, err = opener.OpenWatch(ctx, watch.Request{Prefix: q.Prefix, Exact: q.Exact})
+	fill, err = h.opener.OpenWatch(ctx, watch.Request{Prefix: q.Prefix, Exact: q.Exact})
 	return fill, fill, err
 }
 
