@@ -11,6 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/capability"
 )
 
 // Backups backs up and restores the whole cluster.
@@ -113,7 +114,9 @@ func (w stallingWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// Flush sends what was written.
+var _ capability.Flusher = stallingWriter{}
+
+// Flush implements capability.Flusher.
 func (w stallingWriter) Flush() error { return w.long.conn.Flush() }
 
 // stallingReader ends the request if the client sends nothing for backupStall.

@@ -66,3 +66,13 @@ type Divisible interface {
 	// PartitionIndex is AppliedIndexes for one partition.
 	PartitionIndex(ctx context.Context, p ring.PartitionID) (uint64, error)
 }
+
+// Flusher is the writer of a backup that buffers. Flush sends what was written.
+type Flusher interface{ Flush() error }
+
+// AcceptQueue is a listener whose queue can be emptied before it is closed.
+type AcceptQueue interface {
+	// RefuseNew keeps further connections out of the queue, if the system can. It returns false if there is no queue.
+	RefuseNew() bool
+	HasQueued() bool
+}

@@ -67,6 +67,9 @@ func (c *Conn) Write(b []byte) (int, error) { return c.inner().Write(b) }
 // Close implements net.Conn.
 func (c *Conn) Close() error { return c.inner().Close() }
 
+// The servers of HTTP and Redis find CloseWrite by type assertion.
+var _ interface{ CloseWrite() error } = (*Conn)(nil)
+
 // CloseWrite ends the stream to the client.
 func (c *Conn) CloseWrite() error {
 	if half, ok := c.inner().(interface{ CloseWrite() error }); ok {

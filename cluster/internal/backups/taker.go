@@ -18,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/transport"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/backuplevel"
+	"github.com/ringkv/ringkv/internal/capability"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/position"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -145,7 +146,7 @@ func (t *taken) position() *position.Position {
 // stream sends the header, which w has written to out, and then the records. An archiver takes the time of a file from the header's
 // arrival (A6).
 func (t *taken) stream(ctx context.Context, prefix []byte, out io.Writer, w *backupfile.Writer) error {
-	if f, ok := out.(interface{ Flush() error }); ok {
+	if f, ok := out.(capability.Flusher); ok {
 		if err := f.Flush(); err != nil {
 			return err
 		}

@@ -46,6 +46,8 @@ func (v *View) Writes(r rangeread.Range) []Write {
 	return v.writes[min(search(r.Start), to):to]
 }
 
+var _ capability.Retainer = (*View)(nil)
+
 // Retained implements capability.Retainer.
 func (v *View) Retained(visit func(id any, bytes int64)) {
 	if r, ok := v.View.(capability.Retainer); ok {

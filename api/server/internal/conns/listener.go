@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/capability"
 )
 
 // boundedListener accepts connections as long as there is room for strangers. A stranger is a connection on which no request has been
@@ -18,6 +20,8 @@ type boundedListener struct {
 	once    sync.Once
 	closed  chan struct{}
 }
+
+var _ capability.AcceptQueue = (*boundedListener)(nil)
 
 // Listen returns a listener whose connections l limits. secure wraps each of them, for TLS.
 func (l *Limiter) Listen(inner net.Listener, secure func(net.Conn) net.Conn) net.Listener {
@@ -108,6 +112,12 @@ type trackedTCP struct {
 	*net.TCPConn
 	tracked *Open
 }
+
+// Packages http1, redis and secret find these methods by type assertion.
+var _ interface {
+	syscall.Conn
+	CloseWrite() error
+} = (*trackedTCP)(nil)
 
 // Read implements net.Conn.
 func (c *trackedTCP) Read(b []byte) (int, error) { return c.tracked.Read(b) }
