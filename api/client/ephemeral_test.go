@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func ephemeral(t *testing.T, c *client.Client, ttl time.Duration) *client.Ephemeral {
@@ -26,51 +26,55 @@ func ephemeral(t *testing.T, c *client.Client, ttl time.Duration) *client.Epheme
 }
 
 func TestEphemeralKeyEndsWithItsClient(t *testing.T) {
-	cluster, other := bank(t, 1)
-	for _, whole := range []bool{false, true} {
-		c := newClient(t, client.Config{Nodes: cluster.Addrs()})
-		e := ephemeral(t, c, time.Hour)
-		if item, err := other.Get(t.Context(), "svc"); err != nil || string(item.Value) != "here" || item.TTL != time.Hour || e.Err() != nil {
-			t.Fatalf("%+v, %v, %v", item, err, e.Err())
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, other := bank(t, 1)
+		for _, whole := range []bool{false, true} {
+			c := newClient(t, client.Config{Nodes: cluster.Addrs()})
+			e := ephemeral(t, c, time.Hour)
+			if item, err := other.Get(t.Context(), "svc"); err != nil || string(item.Value) != "here" || item.TTL != time.Hour || e.Err() != nil {
+				t.Fatalf("%+v, %v, %v", item, err, e.Err())
+			}
+			if _, err := other.PutEphemeral(t.Context(), "svc", []byte("here"), time.Hour); !errors.Is(err, client.ErrConditionFailed) {
+				t.Errorf("a second holder: %v", err)
+			}
+			if whole {
+				_ = c.Close()
+			}
+			err := e.Close(t.Context())
+			if exists, _ := other.Exists(t.Context(), "svc"); err != nil || exists || !isClosed(e.Done()) || !errors.Is(e.Err(), client.ErrClosed) {
+				t.Errorf("client closed %v: %v, exists %v, %v", whole, err, exists, e.Err())
+			}
 		}
-		if _, err := other.PutEphemeral(t.Context(), "svc", []byte("here"), time.Hour); !errors.Is(err, client.ErrConditionFailed) {
-			t.Errorf("a second holder: %v", err)
+		if _, err := other.PutEphemeral(t.Context(), "svc", nil, 0); !errors.Is(err, client.ErrInvalid) {
+			t.Errorf("no TTL: %v", err)
 		}
-		if whole {
-			_ = c.Close()
-		}
-		err := e.Close(t.Context())
-		if exists, _ := other.Exists(t.Context(), "svc"); err != nil || exists || !isClosed(e.Done()) || !errors.Is(e.Err(), client.ErrClosed) {
-			t.Errorf("client closed %v: %v, exists %v, %v", whole, err, exists, e.Err())
-		}
-	}
-	if _, err := other.PutEphemeral(t.Context(), "svc", nil, 0); !errors.Is(err, client.ErrInvalid) {
-		t.Errorf("no TTL: %v", err)
-	}
+	})
 }
 
 // This test shows that the holder learns of others' changes long before its next renewal.
 func TestEphemeralKeyIsTakenAway(t *testing.T) {
-	for _, successor := range []string{"", "here", "there"} {
-		_, c := bank(t, 1)
-		e := ephemeral(t, c, time.Hour)
-		if successor != "" {
-			mustPut(t, c, "svc", successor)
-		} else if err := c.Delete(t.Context(), "svc"); err != nil {
-			t.Fatal(err)
+	testnet.Virtual(t, func(t *testing.T) {
+		for _, successor := range []string{"", "here", "there"} {
+			_, c := bank(t, 1)
+			e := ephemeral(t, c, time.Hour)
+			if successor != "" {
+				mustPut(t, c, "svc", successor)
+			} else if err := c.Delete(t.Context(), "svc"); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case <-e.Done():
+			case <-time.After(20 * time.Second):
+			}
+			err := e.Close(t.Context())
+			if item, _ := c.Get(t.Context(), "svc"); err != nil || !errors.Is(e.Err(), client.ErrKeyLost) || string(item.Value) != successor {
+				t.Errorf("successor %q: %v, %v; the key has %q", successor, err, e.Err(), item.Value)
+			}
 		}
-		select {
-		case <-e.Done():
-		case <-time.After(20 * time.Second):
-		}
-		err := e.Close(t.Context())
-		if item, _ := c.Get(t.Context(), "svc"); err != nil || !errors.Is(e.Err(), client.ErrKeyLost) || string(item.Value) != successor {
-			t.Errorf("successor %q: %v, %v; the key has %q", successor, err, e.Err(), item.Value)
-		}
-	}
+	})
 }
 
-// inMemory lets a node answer without a connection, so that synctest's clock runs. It has no watches: only renewals can show a loss.
+// inMemory lets a node answer without a connection, so that requests take no time. It has no watches: only renewals can show a loss.
 type inMemory struct {
 	node   http.Handler
 	writes atomic.Int32 // puts with a TTL that the node has done
@@ -102,8 +106,8 @@ func (m *inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func inBubble(t *testing.T, test func(t *testing.T, m *inMemory, c *client.Client)) {
-	m := &inMemory{node: newCluster(t, 1).Nodes[0]}
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := &inMemory{node: clienttest.NewHandler("n1:1")}
 		test(t, m, newClient(t, client.Config{Nodes: []string{"n1:1"}, Direct: true, HTTPClient: &http.Client{Transport: m}}))
 	})
 }

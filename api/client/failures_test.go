@@ -7,20 +7,17 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/netip"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/internal/batchwire"
-	"github.com/ringkv/ringkv/internal/network"
-	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // failureCase is a row of testdata/failures.json, which explains the fields.
@@ -45,23 +42,21 @@ func TestFailureTable(t *testing.T) {
 		t.Fatalf("%d cases, %v", len(table.Cases), err)
 	}
 	for _, row := range table.Cases {
-		t.Run(row.Name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := &scriptedNodes{answers: row.Answers}
-				c := s.start(t)
-				limit := 9 * time.Second // less than the longest retry_after
-				if row.Call == "lock" {
-					limit = time.Minute
-				}
-				ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(time.Duration(row.Timeout)*time.Second, limit))
-				defer cancel()
-				err := callOfTable(ctx, t, c, row.Call)
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				if got := kindOf(err); got != row.Want || s.requests != row.Requests || err != nil && !strings.Contains(err.Error(), row.Says) {
-					t.Errorf("%s after %d requests, want %s after %d: %v", got, s.requests, row.Want, row.Requests, err)
-				}
-			})
+		testnet.Run(t, row.Name, func(t *testing.T) {
+			s := &scriptedNodes{answers: row.Answers}
+			c := s.start(t)
+			limit := 9 * time.Second // less than the longest retry_after
+			if row.Call == "lock" {
+				limit = time.Minute
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(time.Duration(row.Timeout)*time.Second, limit))
+			defer cancel()
+			err := callOfTable(ctx, t, c, row.Call)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if got := kindOf(err); got != row.Want || s.requests != row.Requests || err != nil && !strings.Contains(err.Error(), row.Says) {
+				t.Errorf("%s after %d requests, want %s after %d: %v", got, s.requests, row.Want, row.Requests, err)
+			}
 		})
 	}
 }
@@ -118,18 +113,8 @@ type scriptedNodes struct {
 }
 
 func (s *scriptedNodes) start(t *testing.T) *client.Client {
-	links := memnet.New(1, 100*time.Microsecond)
-	addrs := []string{"10.0.0.1:80", "10.0.0.2:80"}
-	for _, addr := range addrs {
-		l, err := links.Host(netip.MustParseAddrPort(addr).Addr()).Listen(addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := &http.Server{Handler: s}
-		go func() { _ = server.Serve(l) }()
-		t.Cleanup(func() { _ = server.Close() })
-	}
-	return newClient(t, client.Config{Nodes: addrs, Direct: true, Network: network.Of(links.Host(netip.MustParseAddr("10.0.0.3")))})
+	addrs := []string{testnet.Serve(t, s).URL, testnet.Serve(t, s).URL}
+	return newClient(t, client.Config{Nodes: addrs, Direct: true})
 }
 
 // next returns the answer to r. Health checks and renewals take none of the script.
@@ -197,23 +182,19 @@ func (s *scriptedNodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestSalvageIsAdvisedOnlyForNodesThatHaveAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		s := &scriptedNodes{answers: []scriptedAnswer{{Does: "succeed"}}}
-		links := memnet.New(1, time.Millisecond)
-		host := links.Host(netip.MustParseAddr("10.0.0.1"))
-		c := newClient(t, client.Config{Nodes: []string{"10.0.0.1:80"}, Network: network.Of(links.Host(netip.MustParseAddr("10.0.0.3")))})
+		const addr = "127.0.0.1:80"
+		c := newClient(t, client.Config{Nodes: []string{addr}})
 		advice := func(want string) {
 			t.Helper()
 			if _, err := c.Get(t.Context(), "a"); !errors.Is(err, client.ErrNoNode) || !strings.HasSuffix(err.Error(), want) {
 				t.Errorf("%v, want at its end: %s", err, want)
 			}
 		}
-		advice("No node responds at 10.0.0.1:80. Check the address, and that the node runs")
+		advice("No node responds at " + addr + ". Check the address, and that the node runs")
 
-		l, err := host.Listen("10.0.0.1:80")
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := testnet.ListenAt(t, addr)
 		server := &http.Server{Handler: s}
 		server.SetKeepAlivesEnabled(false)
 		go func() { _ = server.Serve(l) }()

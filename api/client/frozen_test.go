@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // step calls one exported method of a client whose first node is frozen and whose second node works. The key k exists.
@@ -225,23 +226,21 @@ func patientEnough(nodes ...string) client.Config {
 
 // silentAddr returns an address that accepts connections and never responds.
 func silentAddr(t *testing.T) string {
-	return listen(t).Addr().String()
+	return testnet.Listen(t).Addr().String()
 }
 
 // TestNodeThatNeverAnswers shows that every method uses another node if the first one never responds, and that no outcome is
 // unknown.
 func TestNodeThatNeverAnswers(t *testing.T) {
 	for name, step := range steps {
-		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				for _, direct := range []bool{true, false} {
-					cfg := patientEnough(silentAddr(t), liveNode(t).Addr())
-					cfg.Direct = direct
-					if err := step.call(t.Context(), newClient(t, cfg)); err != nil {
-						t.Errorf("direct %v: %v", direct, err)
-					}
+		testnet.Run(t, name, func(t *testing.T) {
+			for _, direct := range []bool{true, false} {
+				cfg := patientEnough(silentAddr(t), liveNode(t).Addr())
+				cfg.Direct = direct
+				if err := step.call(t.Context(), newClient(t, cfg)); err != nil {
+					t.Errorf("direct %v: %v", direct, err)
 				}
-			})
+			}
 		})
 	}
 }
@@ -249,29 +248,27 @@ func TestNodeThatNeverAnswers(t *testing.T) {
 // TestNodeThatFreezesMidway shows the same for a node that freezes when it receives the first request.
 func TestNodeThatFreezesMidway(t *testing.T) {
 	for name, step := range steps {
-		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				first := liveNode(t)
-				first.Intercept(func(http.ResponseWriter, *http.Request) bool {
-					first.Freeze()
-					return false
-				})
-				c := newClient(t, patientEnough(first.Addr(), liveNode(t).Addr()))
-				err := step.call(t.Context(), c)
-				if step.unsafe && errors.Is(err, client.ErrUnknownOutcome) {
-					err = step.call(t.Context(), c) // the next call knows better
-				}
-				if err != nil {
-					t.Error(err)
-				}
+		testnet.Run(t, name, func(t *testing.T) {
+			first := liveNode(t)
+			first.Intercept(func(http.ResponseWriter, *http.Request) bool {
+				first.Freeze()
+				return false
 			})
+			c := newClient(t, patientEnough(first.Addr(), liveNode(t).Addr()))
+			err := step.call(t.Context(), c)
+			if step.unsafe && errors.Is(err, client.ErrUnknownOutcome) {
+				err = step.call(t.Context(), c) // the next call knows better
+			}
+			if err != nil {
+				t.Error(err)
+			}
 		})
 	}
 }
 
 // TestDialEndsWithItsStream shows that no goroutine keeps dialing for a caller who has left. Virtual time fails a test that leaves one.
 func TestDialEndsWithItsStream(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		c := newClient(t, client.Config{Nodes: []string{liveNode(t).Addr()}, Direct: true})
 		if _, err := c.Get(t.Context(), "k"); err != nil { // or a health check would come before the dial
 			t.Fatal(err)
@@ -296,7 +293,7 @@ func liveNode(t *testing.T) *clienttest.Node {
 // TestWaitForALockIsNotGivenUp shows that a client does not take a node for frozen while its request waits for a lock, even
 // with a short read timeout. Otherwise the request would lose its place in the queue.
 func TestWaitForALockIsNotGivenUp(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster := newCluster(t, 1)
 		holder := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
 		held, err := holder.Lock(t.Context(), "m")
@@ -335,7 +332,7 @@ func TestWaitForALockIsNotGivenUp(t *testing.T) {
 
 // TestLockWaitsAtAnotherNode shows that a client that waits for a lock continues at another node if its node freezes.
 func TestLockWaitsAtAnotherNode(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster := newCluster(t, 2)
 		held, err := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true}).Lock(t.Context(), "m")
 		if err != nil {
@@ -370,7 +367,7 @@ func TestLockWaitsAtAnotherNode(t *testing.T) {
 
 // TestWatchGoesOnWhenItsNodeFreezes shows that no event is missing or repeated.
 func TestWatchGoesOnWhenItsNodeFreezes(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster := newCluster(t, 2)
 		c := newClient(t, patientEnough(cluster.Addrs()...))
 		w, err := c.Watch(t.Context(), "a")
@@ -394,7 +391,7 @@ func TestWatchGoesOnWhenItsNodeFreezes(t *testing.T) {
 // TestFrozenNodeIsLeftAlone shows that only the first call waits for a frozen node, and that the node is used again when it
 // responds.
 func TestFrozenNodeIsLeftAlone(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster := newCluster(t, 2)
 		c := newClient(t, patientEnough(cluster.Addrs()...))
 		cluster.Nodes[0].Freeze()

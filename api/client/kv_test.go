@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -15,58 +14,18 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
-	"github.com/ringkv/ringkv/internal/network"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
-// newCluster starts n mock nodes until the end of the test.
-func newCluster(t *testing.T, n int) *clienttest.Cluster {
-	t.Helper()
-	c := clienttest.New(n)
-	if virtualNetworkOf(t) != nil {
-		moveToMemory(t, c)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
-// newClient returns a client with short retry pauses, and closes it at the end of the test.
-func newClient(t *testing.T, cfg client.Config) *client.Client {
-	t.Helper()
-	if cfg.Backoff == 0 {
-		cfg.Backoff = time.Millisecond
-	}
-	if v := virtualNetworkOf(t); v != nil {
-		cfg.Network = network.Of(v.clients)
-	} else if cfg.MaxAttempts == 1 { // a busy machine can pause the only attempt for longer than the default timeouts
-		cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Minute)
-		cfg.ReadTimeout = cmp.Or(cfg.ReadTimeout, time.Minute)
-	}
-	c, err := client.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-// transports are the client's two transports.
-func transports(t *testing.T, run func(t *testing.T, hc *http.Client)) {
-	t.Run("lean", func(t *testing.T) { run(t, nil) })
-	t.Run("net/http", func(t *testing.T) {
-		transport := &http.Transport{}
-		t.Cleanup(transport.CloseIdleConnections)
-		run(t, &http.Client{Transport: transport})
-	})
-}
-
 func TestKeysAndValuesAreBytes(t *testing.T) {
+	testnet.Real(t)
 	keys := []string{
 		"k", "a/b", "a//b", "/a/", "..", ".", "a/../b", "%2F", "%", "+", "a b", "?x=1&y", "#", "\x00", "\xff\xfe", "ä", "{tag}x",
 		strings.Repeat("k", api.MaxKeyBytes),
 	}
 	values := [][]byte{{}, []byte("v"), {0, 1, 0xff, '\r', '\n'}, bytes.Repeat([]byte("0123456789abcdef"), 1<<16)}
-	transports(t, func(t *testing.T, hc *http.Client) {
-		c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), HTTPClient: hc})
+	run := func(t *testing.T, hc *http.Client) {
+		c := newClient(t, outlastPauses(client.Config{Nodes: newCluster(t, 1).Addrs(), HTTPClient: hc}))
 		for i, key := range keys {
 			value := values[i%len(values)]
 			res, err := c.Put(t.Context(), key, value)
@@ -89,111 +48,119 @@ func TestKeysAndValuesAreBytes(t *testing.T) {
 		if !slices.Equal(listed, keys) {
 			t.Errorf("listed %q", listed)
 		}
-	})
+	}
+	t.Run("lean", func(t *testing.T) { run(t, nil) })
+	t.Run("net/http", func(t *testing.T) { run(t, newHTTPClient(t)) })
 }
 
 func TestOptions(t *testing.T) {
-	c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs()})
-	ctx := t.Context()
-	first, err := c.Put(ctx, "k", []byte("1"), client.IfAbsent(), client.TTL(90*time.Second), client.ContentType("text/plain"))
-	if err != nil || !first.Created {
-		t.Fatalf("put: %+v, %v", first, err)
-	}
-	second, err := c.Put(ctx, "k", []byte("2"), client.IfMatch(7, first.Version), client.KeepTTL())
-	if err != nil || second.Created || second.Version <= first.Version {
-		t.Fatalf("put: %+v, %v", second, err)
-	}
-	item, err := c.Get(ctx, "k", client.Stale())
-	if err != nil || item.TTL != 90*time.Second || string(item.Value) != "2" || item.ContentType != api.TypeOctetStream {
-		t.Fatalf("get: %+v, %v", item, err)
-	}
-	for name, attempt := range map[string]func() error{
-		"IfAbsent":        func() error { _, err := c.Put(ctx, "k", nil, client.IfAbsent()); return err },
-		"IfNoneMatch":     func() error { _, err := c.Put(ctx, "k", nil, client.IfNoneMatch(second.Version)); return err },
-		"IfMatch":         func() error { _, err := c.Put(ctx, "k", nil, client.IfMatch(first.Version)); return err },
-		"IfMatch nothing": func() error { _, err := c.Put(ctx, "k", nil, client.IfMatch()); return err },
-		"delete":          func() error { return c.Delete(ctx, "k", client.IfMatch(first.Version)) },
-	} {
-		var cond *api.ConditionError
-		if err := attempt(); !errors.Is(err, client.ErrConditionFailed) || !errors.As(err, &cond) {
-			t.Errorf("%s: %v", name, err)
-		} else if cond.Version != second.Version {
-			t.Errorf("%s: present version %d, want %d", name, cond.Version, second.Version)
+	testnet.Virtual(t, func(t *testing.T) {
+		c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs()})
+		ctx := t.Context()
+		first, err := c.Put(ctx, "k", []byte("1"), client.IfAbsent(), client.TTL(90*time.Second), client.ContentType("text/plain"))
+		if err != nil || !first.Created {
+			t.Fatalf("put: %+v, %v", first, err)
 		}
-	}
-	if err := c.Delete(ctx, "k", client.IfExists()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Get(ctx, "k"); !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("get after delete: %v", err)
-	}
-	if _, err := c.Put(ctx, "k", nil, client.IfNoneMatch()); err != nil {
-		t.Errorf("IfNoneMatch of no version: %v", err)
-	}
+		second, err := c.Put(ctx, "k", []byte("2"), client.IfMatch(7, first.Version), client.KeepTTL())
+		if err != nil || second.Created || second.Version <= first.Version {
+			t.Fatalf("put: %+v, %v", second, err)
+		}
+		item, err := c.Get(ctx, "k", client.Stale())
+		if err != nil || item.TTL != 90*time.Second || string(item.Value) != "2" || item.ContentType != api.TypeOctetStream {
+			t.Fatalf("get: %+v, %v", item, err)
+		}
+		for name, attempt := range map[string]func() error{
+			"IfAbsent":        func() error { _, err := c.Put(ctx, "k", nil, client.IfAbsent()); return err },
+			"IfNoneMatch":     func() error { _, err := c.Put(ctx, "k", nil, client.IfNoneMatch(second.Version)); return err },
+			"IfMatch":         func() error { _, err := c.Put(ctx, "k", nil, client.IfMatch(first.Version)); return err },
+			"IfMatch nothing": func() error { _, err := c.Put(ctx, "k", nil, client.IfMatch()); return err },
+			"delete":          func() error { return c.Delete(ctx, "k", client.IfMatch(first.Version)) },
+		} {
+			var cond *api.ConditionError
+			if err := attempt(); !errors.Is(err, client.ErrConditionFailed) || !errors.As(err, &cond) {
+				t.Errorf("%s: %v", name, err)
+			} else if cond.Version != second.Version {
+				t.Errorf("%s: present version %d, want %d", name, cond.Version, second.Version)
+			}
+		}
+		if err := c.Delete(ctx, "k", client.IfExists()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Get(ctx, "k"); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("get after delete: %v", err)
+		}
+		if _, err := c.Put(ctx, "k", nil, client.IfNoneMatch()); err != nil {
+			t.Errorf("IfNoneMatch of no version: %v", err)
+		}
+	})
 }
 
 func TestRefusedBeforeSending(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-	ctx := t.Context()
-	long := strings.Repeat("k", api.MaxKeyBytes+1)
-	put := func(key string, opts ...client.PutOption) error { _, err := c.Put(ctx, key, nil, opts...); return err }
-	get := func(key string) error { _, err := c.Get(ctx, key); return err }
-	for name, test := range map[string]struct{ got, want error }{
-		"empty put":      {put(""), api.ErrInvalid},
-		"empty get":      {get(""), api.ErrInvalid},
-		"empty delete":   {c.Delete(ctx, ""), api.ErrInvalid},
-		"long put":       {put(long), api.ErrTooLarge},
-		"long get":       {get(long), api.ErrTooLarge},
-		"header smuggle": {put("k", client.ContentType("a\r\nIf-Match: *")), api.ErrInvalid},
-	} {
-		if !errors.Is(test.got, test.want) || errors.Is(test.got, client.ErrUnknownOutcome) {
-			t.Errorf("%s: %v", name, test.got)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+		ctx := t.Context()
+		long := strings.Repeat("k", api.MaxKeyBytes+1)
+		put := func(key string, opts ...client.PutOption) error { _, err := c.Put(ctx, key, nil, opts...); return err }
+		get := func(key string) error { _, err := c.Get(ctx, key); return err }
+		for name, test := range map[string]struct{ got, want error }{
+			"empty put":      {put(""), api.ErrInvalid},
+			"empty get":      {get(""), api.ErrInvalid},
+			"empty delete":   {c.Delete(ctx, ""), api.ErrInvalid},
+			"long put":       {put(long), api.ErrTooLarge},
+			"long get":       {get(long), api.ErrTooLarge},
+			"header smuggle": {put("k", client.ContentType("a\r\nIf-Match: *")), api.ErrInvalid},
+		} {
+			if !errors.Is(test.got, test.want) || errors.Is(test.got, client.ErrUnknownOutcome) {
+				t.Errorf("%s: %v", name, test.got)
+			}
 		}
-	}
-	if seen := cluster.Nodes[0].Requests(); len(seen) > 0 {
-		t.Errorf("sent %q", seen)
-	}
+		if seen := cluster.Nodes[0].Requests(); len(seen) > 0 {
+			t.Errorf("sent %q", seen)
+		}
+	})
 }
 
 func TestListStopsAndFails(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 1})
-	for _, key := range []string{"a", "b", "c", "d"} {
-		if _, err := c.Put(t.Context(), key, []byte(key)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	collect := func(opts client.ListOptions, most int) (keys string, last error) {
-		for item, err := range c.List(t.Context(), opts) {
-			if last = err; err == nil {
-				keys += item.Key + string(item.Value)
-			}
-			if len(keys) >= most {
-				break
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 1})
+		for _, key := range []string{"a", "b", "c", "d"} {
+			if _, err := c.Put(t.Context(), key, []byte(key)); err != nil {
+				t.Fatal(err)
 			}
 		}
-		return keys, last
-	}
-	if got, err := collect(client.ListOptions{Limit: 3, PageSize: 2}, 99); got != "aabbcc" || err != nil {
-		t.Errorf("limit 3: %q, %v", got, err)
-	}
-	if got, err := collect(client.ListOptions{PageSize: 1, KeysOnly: true}, 2); got != "ab" || err != nil {
-		t.Errorf("broken off: %q, %v", got, err)
-	}
-	if got, err := collect(client.ListOptions{Start: "b", End: "d"}, 99); got != "bbcc" || err != nil {
-		t.Errorf("bounds: %q, %v", got, err)
-	}
-	pages := 0
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if pages++; pages > 1 {
-			clienttest.WriteProblem(w, r, api.ErrUnavailable)
+		collect := func(opts client.ListOptions, most int) (keys string, last error) {
+			for item, err := range c.List(t.Context(), opts) {
+				if last = err; err == nil {
+					keys += item.Key + string(item.Value)
+				}
+				if len(keys) >= most {
+					break
+				}
+			}
+			return keys, last
 		}
-		return pages > 1
+		if got, err := collect(client.ListOptions{Limit: 3, PageSize: 2}, 99); got != "aabbcc" || err != nil {
+			t.Errorf("limit 3: %q, %v", got, err)
+		}
+		if got, err := collect(client.ListOptions{PageSize: 1, KeysOnly: true}, 2); got != "ab" || err != nil {
+			t.Errorf("broken off: %q, %v", got, err)
+		}
+		if got, err := collect(client.ListOptions{Start: "b", End: "d"}, 99); got != "bbcc" || err != nil {
+			t.Errorf("bounds: %q, %v", got, err)
+		}
+		pages := 0
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if pages++; pages > 1 {
+				clienttest.WriteProblem(w, r, api.ErrUnavailable)
+			}
+			return pages > 1
+		})
+		if got, err := collect(client.ListOptions{PageSize: 3}, 99); got != "aabbcc" || !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("failing second page: %q, %v", got, err)
+		}
 	})
-	if got, err := collect(client.ListOptions{PageSize: 3}, 99); got != "aabbcc" || !errors.Is(err, client.ErrUnavailable) {
-		t.Errorf("failing second page: %q, %v", got, err)
-	}
 }
 
 func TestNewRefusesBadConfig(t *testing.T) {
@@ -215,21 +182,20 @@ func TestNewRefusesBadConfig(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c, err := client.New(client.Config{Nodes: cluster.Addrs()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(context.Background(), "k", nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(c.Close(), c.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(context.Background(), "k", nil); !errors.Is(err, client.ErrClosed) ||
-		errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("put after close: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs()})
+		if _, err := c.Put(context.Background(), "k", nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(c.Close(), c.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Put(context.Background(), "k", nil); !errors.Is(err, client.ErrClosed) ||
+			errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("put after close: %v", err)
+		}
+	})
 }
 
 // TestContentEncodingIsKept shows that values and their content encoding are returned unchanged, with each transport and after
@@ -252,107 +218,117 @@ func TestContentEncodingIsKept(t *testing.T) {
 }
 
 func TestDeleteTellsWhetherTheKeyWasAbsent(t *testing.T) {
-	c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), Direct: true})
-	if _, err := c.Put(t.Context(), "k", nil); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []bool{false, true} {
-		absent := !want
-		if err := c.Delete(t.Context(), "k", client.WasAbsent(&absent)); err != nil || absent != want {
-			t.Errorf("absent %v, %v; want %v", absent, err, want)
+	testnet.Virtual(t, func(t *testing.T) {
+		c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), Direct: true})
+		if _, err := c.Put(t.Context(), "k", nil); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for _, want := range []bool{false, true} {
+			absent := !want
+			if err := c.Delete(t.Context(), "k", client.WasAbsent(&absent)); err != nil || absent != want {
+				t.Errorf("absent %v, %v; want %v", absent, err, want)
+			}
+		}
+	})
 }
 
 // TestWriteOnce shows that a write with an idempotency key is repeated until its outcome is known, and takes effect once.
 func TestWriteOnce(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-	once := client.IdempotencyKey("first")
-	cut := true
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if r.Method != http.MethodPut || !cut {
-			return false
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+		once := client.IdempotencyKey("first")
+		cut := true
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.Method != http.MethodPut || !cut {
+				return false
+			}
+			cut = false
+			cluster.Nodes[0].Answer(httptest.NewRecorder(), r)
+			panic(http.ErrAbortHandler)
+		})
+		first, err := c.Put(t.Context(), "k", []byte("v"), once)
+		if err != nil || !first.Created || !first.Replayed {
+			t.Errorf("%+v, %v", first, err)
 		}
-		cut = false
-		cluster.Nodes[0].Answer(httptest.NewRecorder(), r)
-		panic(http.ErrAbortHandler)
+		if item, err := c.Get(t.Context(), "k"); err != nil || item.Version != first.Version {
+			t.Errorf("written again: %+v, %v", item, err)
+		}
+		if _, err := c.Put(t.Context(), "k", []byte("w"), once); !errors.Is(err, client.ErrKeyReused) {
+			t.Errorf("another write: %v", err)
+		}
 	})
-	first, err := c.Put(t.Context(), "k", []byte("v"), once)
-	if err != nil || !first.Created || !first.Replayed {
-		t.Errorf("%+v, %v", first, err)
-	}
-	if item, err := c.Get(t.Context(), "k"); err != nil || item.Version != first.Version {
-		t.Errorf("written again: %+v, %v", item, err)
-	}
-	if _, err := c.Put(t.Context(), "k", []byte("w"), once); !errors.Is(err, client.ErrKeyReused) {
-		t.Errorf("another write: %v", err)
-	}
 }
 
 // TestWriteOnceNeedsNewNodes shows that the client does not repeat writes on nodes that would ignore the idempotency key.
 func TestWriteOnceNeedsNewNodes(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path == api.PathCluster {
-			_, _ = w.Write([]byte(`{"nodes":[]}`)) // as the first release answers
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == api.PathCluster {
+				_, _ = w.Write([]byte(`{"nodes":[]}`)) // as the first release answers
+			}
+			return r.URL.Path == api.PathCluster
+		})
+		if err := c.Delete(t.Context(), "k", client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
+			t.Error(err)
 		}
-		return r.URL.Path == api.PathCluster
+		if _, err := c.PutMany(t.Context(), []client.KeyValue{{Key: "k"}}, client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
+			t.Error(err)
+		}
 	})
-	if err := c.Delete(t.Context(), "k", client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
-		t.Error(err)
-	}
-	if _, err := c.PutMany(t.Context(), []client.KeyValue{{Key: "k"}}, client.IdempotencyKey("x")); !errors.Is(err, client.ErrUpgradePending) {
-		t.Error(err)
-	}
 }
 
 func TestListInReverse(t *testing.T) {
-	_, c := bank(t, 1)
-	var keys []string
-	for item, err := range c.List(t.Context(), client.ListOptions{Prefix: "acct/", Reverse: true, PageSize: 1}) {
-		if err != nil {
-			t.Fatal(err)
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		var keys []string
+		for item, err := range c.List(t.Context(), client.ListOptions{Prefix: "acct/", Reverse: true, PageSize: 1}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			keys = append(keys, item.Key)
 		}
-		keys = append(keys, item.Key)
-	}
-	if !slices.Equal(keys, []string{"acct/2", "acct/1"}) {
-		t.Error(keys)
-	}
+		if !slices.Equal(keys, []string{"acct/2", "acct/1"}) {
+			t.Error(keys)
+		}
+	})
 }
 
 func TestJSONAndTouch(t *testing.T) {
-	cluster, c := bank(t, 1)
-	type place struct{ City string }
-	if _, err := c.PutJSON(t.Context(), "a", place{"Bremen"}, client.TTL(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	txn := client.NewTxn().PutJSON("b", place{"Hamburg"}).PutAs("c", "text/plain", []byte("Kiel")).Touch("b", time.Hour).
-		Add("n", 1, client.CounterTTL(time.Minute)).Add("forever", 1, client.CounterTTL(0))
-	if _, err := c.Transact(t.Context(), txn); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Touch(t.Context(), "a", 0); err != nil {
-		t.Fatal(err)
-	}
-	cluster.Advance(2 * time.Minute)
-	for key, want := range map[string]string{"a": "Bremen", "b": "Hamburg"} {
-		var got place
-		item, err := c.Get(t.Context(), key)
-		if err == nil {
-			err = item.JSON(&got)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		type place struct{ City string }
+		if _, err := c.PutJSON(t.Context(), "a", place{"Bremen"}, client.TTL(time.Minute)); err != nil {
+			t.Fatal(err)
 		}
-		if err != nil || got.City != want || item.ContentType != api.TypeJSON {
-			t.Errorf("%s: %+v, %v", key, item, err)
+		txn := client.NewTxn().PutJSON("b", place{"Hamburg"}).PutAs("c", "text/plain", []byte("Kiel")).Touch("b", time.Hour).
+			Add("n", 1, client.CounterTTL(time.Minute)).Add("forever", 1, client.CounterTTL(0))
+		if _, err := c.Transact(t.Context(), txn); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if _, err := c.Touch(t.Context(), "n", time.Hour); !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("an expired counter: %v", err)
-	}
-	if _, err := c.Transact(t.Context(), client.NewTxn().PutJSON("d", make(chan int))); err == nil || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("no JSON: %v", err)
-	}
+		if _, err := c.Touch(t.Context(), "a", 0); err != nil {
+			t.Fatal(err)
+		}
+		cluster.Advance(2 * time.Minute)
+		for key, want := range map[string]string{"a": "Bremen", "b": "Hamburg"} {
+			var got place
+			item, err := c.Get(t.Context(), key)
+			if err == nil {
+				err = item.JSON(&got)
+			}
+			if err != nil || got.City != want || item.ContentType != api.TypeJSON {
+				t.Errorf("%s: %+v, %v", key, item, err)
+			}
+		}
+		if _, err := c.Touch(t.Context(), "n", time.Hour); !errors.Is(err, client.ErrNotFound) {
+			t.Errorf("an expired counter: %v", err)
+		}
+		if _, err := c.Transact(t.Context(), client.NewTxn().PutJSON("d", make(chan int))); err == nil || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("no JSON: %v", err)
+		}
+	})
 }
 
 func TestExists(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // tunnel is an address that leads to a node, and later to another one.
@@ -26,8 +27,7 @@ type tunnel struct {
 func newTunnel(t *testing.T, to http.Handler) *tunnel {
 	tun := &tunnel{}
 	tun.to.Store(&to)
-	tun.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*tun.to.Load()).ServeHTTP(w, r) }))
-	t.Cleanup(tun.Close)
+	tun.Server = testnet.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*tun.to.Load()).ServeHTTP(w, r) }))
 	return tun
 }
 
@@ -99,15 +99,15 @@ func wantNoData(t *testing.T, other *clienttest.Node) {
 	}
 }
 
-// eachBuild runs test with nodes of this build and of a released one.
+// eachBuild runs test in virtual time with nodes of this build and of a released one.
 func eachBuild(t *testing.T, test func(t *testing.T, build func(*clienttest.Node) http.Handler)) {
-	t.Run("this build", func(t *testing.T) { test(t, func(n *clienttest.Node) http.Handler { return n }) })
-	t.Run("released build", func(t *testing.T) { test(t, released) })
+	testnet.Run(t, "this build", func(t *testing.T) { test(t, func(n *clienttest.Node) http.Handler { return n }) })
+	testnet.Run(t, "released build", func(t *testing.T) { test(t, released) })
 }
 
 func TestLearnedAddressOfAnotherClusterIsNotUsed(t *testing.T) {
 	eachBuild(t, func(t *testing.T, build func(*clienttest.Node) http.Handler) {
-		for _, httpClient := range []*http.Client{nil, {Transport: &http.Transport{}}} {
+		for _, httpClient := range []*http.Client{nil, newHTTPClient(t)} {
 			other := newCluster(t, 1).Nodes[0]
 			var reached atomic.Bool
 			learned := newTunnel(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -155,17 +155,21 @@ func TestLearnedAddressIsCheckedAfterAReconnect(t *testing.T) {
 
 // An http.Client reconnects by itself, so a released node may get one request. Its response must not count.
 func TestHTTPClientTakesNoResponseOfAnotherCluster(t *testing.T) {
-	learned := newTunnel(t, nil)
-	own, named := advertising(t, "own", learned.addr)
-	learned.reconnect(own)
-	httpClient := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	c := newClient(t, client.Config{Nodes: []string{own.Addr()}, HTTPClient: httpClient})
-	putUntil(t, c, "the learned address is used", func() bool { return named.Load() > 0 })
+	testnet.Virtual(t, func(t *testing.T) {
+		learned := newTunnel(t, nil)
+		own, named := advertising(t, "own", learned.addr)
+		learned.reconnect(own)
+		transport := testnet.Transport(t)
+		transport.DisableKeepAlives = true
+		httpClient := &http.Client{Transport: transport}
+		c := newClient(t, client.Config{Nodes: []string{own.Addr()}, HTTPClient: httpClient})
+		putUntil(t, c, "the learned address is used", func() bool { return named.Load() > 0 })
 
-	learned.reconnect(released(newCluster(t, 1).Nodes[0]))
-	if _, err := c.Get(t.Context(), "k0"); err != nil {
-		t.Errorf("a key of the own cluster: %v", err)
-	}
+		learned.reconnect(released(newCluster(t, 1).Nodes[0]))
+		if _, err := c.Get(t.Context(), "k0"); err != nil {
+			t.Errorf("a key of the own cluster: %v", err)
+		}
+	})
 }
 
 // A proxy at the learned address closes each connection after one response. Then it loses the answer to a write, and then it is gone.
@@ -198,28 +202,32 @@ func TestLearnedAddressBehindAFailingProxy(t *testing.T) {
 
 // Behind a proxy, the address leads to another cluster on the same connection. The rings of both clusters have the same tag.
 func TestClientFollowsARebuiltCluster(t *testing.T) {
-	for _, httpClient := range []*http.Client{nil, {Transport: &http.Transport{}}} {
-		learned := newTunnel(t, nil)
-		old, namedOld := advertising(t, "old", learned.addr)
-		learned.reconnect(old)
-		given := newTunnel(t, old)
-		c := newClient(t, client.Config{Nodes: []string{given.addr()}, HTTPClient: httpClient, RefreshInterval: time.Hour})
-		putUntil(t, c, "the learned address is used", func() bool { return namedOld.Load() > 0 })
+	testnet.Virtual(t, func(t *testing.T) {
+		for _, httpClient := range []*http.Client{nil, newHTTPClient(t)} {
+			learned := newTunnel(t, nil)
+			old, namedOld := advertising(t, "old", learned.addr)
+			learned.reconnect(old)
+			given := newTunnel(t, old)
+			c := newClient(t, client.Config{Nodes: []string{given.addr()}, HTTPClient: httpClient, RefreshInterval: time.Hour})
+			putUntil(t, c, "the learned address is used", func() bool { return namedOld.Load() > 0 })
 
-		rebuilt, named := advertising(t, "rebuilt", learned.addr)
-		inner, outer := http.Handler(rebuilt), released(rebuilt)
-		given.to.Store(&outer) // so that only the 421 tells the client
-		learned.to.Store(&inner)
-		putUntil(t, c, "the learned address is used again", func() bool { return named.Load() > 0 })
-	}
+			rebuilt, named := advertising(t, "rebuilt", learned.addr)
+			inner, outer := http.Handler(rebuilt), released(rebuilt)
+			given.to.Store(&outer) // so that only the 421 tells the client
+			learned.to.Store(&inner)
+			putUntil(t, c, "the learned address is used again", func() bool { return named.Load() > 0 })
+		}
+	})
 }
 
 func TestClientLeavesAClusterThatItsGivenAddressHasLeft(t *testing.T) {
-	old, next := newCluster(t, 2), newCluster(t, 2)
-	next.SetID("next")
-	given := newTunnel(t, old.Nodes[0])
-	c := newClient(t, client.Config{Nodes: []string{given.addr()}, RefreshInterval: 10 * time.Millisecond})
-	learned(t, c, old)
-	given.reconnect(next.Nodes[0])
-	learned(t, c, next)
+	testnet.Virtual(t, func(t *testing.T) {
+		old, next := newCluster(t, 2), newCluster(t, 2)
+		next.SetID("next")
+		given := newTunnel(t, old.Nodes[0])
+		c := newClient(t, client.Config{Nodes: []string{given.addr()}, RefreshInterval: 10 * time.Millisecond})
+		learned(t, c, old)
+		given.reconnect(next.Nodes[0])
+		learned(t, c, next)
+	})
 }

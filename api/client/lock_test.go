@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func lost(l *client.Lock) bool { return isClosed(l.Lost()) }
@@ -38,7 +39,7 @@ func awaitLost(t *testing.T, l *client.Lock) {
 }
 
 func TestLockIsHandedOn(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		_, c := bank(t, 2)
 		ctx := t.Context()
 		first, err := c.Lock(ctx, "m", client.LockOwner("one"))
@@ -86,7 +87,7 @@ func TestLockIsHandedOn(t *testing.T) {
 
 // This test shows that the next renewal notices that the lock was lost, and that the store rejects writes with its token.
 func TestLockTakenAway(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster, c := bank(t, 1)
 		ctx := t.Context()
 		l, err := c.Lock(ctx, "m", client.LockTTL(2*time.Second))
@@ -113,7 +114,7 @@ func TestLockTakenAway(t *testing.T) {
 
 // This test shows that failed renewals are retried, and that the client reports the lock as lost before its TTL ends.
 func TestLockThatCannotBeRenewed(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster, c := bank(t, 1)
 		const ttl = 3 * time.Second
 		var failing atomic.Int64
@@ -159,46 +160,50 @@ func TestLockThatCannotBeRenewed(t *testing.T) {
 
 // This test shows that Close stops the renewals and reports the locks as lost.
 func TestLockOfAClosedClient(t *testing.T) {
-	_, c := bank(t, 1)
-	l, err := c.Lock(t.Context(), "m")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	awaitLost(t, l)
-	if err := l.Unlock(t.Context()); !errors.Is(err, client.ErrClosed) {
-		t.Fatalf("unlock: %v", err)
-	}
-	if _, err := c.Lock(t.Context(), "m"); !errors.Is(err, client.ErrClosed) {
-		t.Fatalf("lock: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		l, err := c.Lock(t.Context(), "m")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
+		}
+		awaitLost(t, l)
+		if err := l.Unlock(t.Context()); !errors.Is(err, client.ErrClosed) {
+			t.Fatalf("unlock: %v", err)
+		}
+		if _, err := c.Lock(t.Context(), "m"); !errors.Is(err, client.ErrClosed) {
+			t.Fatalf("lock: %v", err)
+		}
+	})
 }
 
 // This test shows that the error names the holder if the lock is not acquired in time, even if the time ends between two
 // requests.
 func TestLockHeldIsTold(t *testing.T) {
-	cluster, c := bank(t, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	asked := 0
-	cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if asked++; asked == 1 {
-			clienttest.WriteProblem(w, r, &api.LockHeldError{Holder: api.LockHolder{Owner: "one", TTLMs: 5}})
-			return true
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		asked := 0
+		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if asked++; asked == 1 {
+				clienttest.WriteProblem(w, r, &api.LockHeldError{Holder: api.LockHolder{Owner: "one", TTLMs: 5}})
+				return true
+			}
+			cancel()
+			panic(http.ErrAbortHandler)
+		})
+		var held *api.LockHeldError
+		if _, err := c.Lock(ctx, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
+			t.Fatalf("%v", err)
 		}
-		cancel()
-		panic(http.ErrAbortHandler)
 	})
-	var held *api.LockHeldError
-	if _, err := c.Lock(ctx, "m"); !errors.As(err, &held) || held.Holder.Owner != "one" {
-		t.Fatalf("%v", err)
-	}
 }
 
 // This test shows that the node reports the end of LockWait, so that the outcome is never unknown, however short the wait is.
 func TestLockWaitEnds(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		_, c := bank(t, 1)
 		ctx := t.Context()
 		first, err := c.Lock(ctx, "m", client.LockOwner("one"))
@@ -231,7 +236,7 @@ func TestLockWaitEnds(t *testing.T) {
 
 // This test shows that a lock is released if it was granted after its caller had left.
 func TestLockOfOneWhoLeftIsGivenBack(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster, c := bank(t, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var posts atomic.Int64
@@ -263,7 +268,6 @@ func TestLockOfOneWhoLeftIsGivenBack(t *testing.T) {
 
 // This test shows that a lock is released if the node grants it while its caller leaves.
 func TestLockGrantedWhileTheCallerLeaves(t *testing.T) {
-	t.Parallel()
 	transports(t, func(t *testing.T, hc *http.Client) {
 		cluster := newCluster(t, 1)
 		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, HTTPClient: hc})
@@ -329,83 +333,91 @@ func TestGivingUpHidesNoOutage(t *testing.T) {
 }
 
 func TestBadLocks(t *testing.T) {
-	_, c := bank(t, 1)
-	for name, try := range map[string]func() (*client.Lock, error){
-		"no name":  func() (*client.Lock, error) { return c.Lock(t.Context(), "") },
-		"long":     func() (*client.Lock, error) { return c.TryLock(t.Context(), strings.Repeat("k", 1025)) },
-		"no TTL":   func() (*client.Lock, error) { return c.Lock(t.Context(), "m", client.LockTTL(time.Nanosecond)) },
-		"long TTL": func() (*client.Lock, error) { return c.Lock(t.Context(), "m", client.LockTTL(25*time.Hour)) },
-		"owner": func() (*client.Lock, error) {
-			return c.Lock(t.Context(), "m", client.LockOwner(strings.Repeat("o", 257)))
-		},
-	} {
-		if l, err := try(); err == nil || l != nil || !errors.Is(err, api.ErrInvalid) && !errors.Is(err, api.ErrTooLarge) {
-			t.Errorf("%s: %v, %v", name, l, err)
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		for name, try := range map[string]func() (*client.Lock, error){
+			"no name":  func() (*client.Lock, error) { return c.Lock(t.Context(), "") },
+			"long":     func() (*client.Lock, error) { return c.TryLock(t.Context(), strings.Repeat("k", 1025)) },
+			"no TTL":   func() (*client.Lock, error) { return c.Lock(t.Context(), "m", client.LockTTL(time.Nanosecond)) },
+			"long TTL": func() (*client.Lock, error) { return c.Lock(t.Context(), "m", client.LockTTL(25*time.Hour)) },
+			"owner": func() (*client.Lock, error) {
+				return c.Lock(t.Context(), "m", client.LockOwner(strings.Repeat("o", 257)))
+			},
+		} {
+			if l, err := try(); err == nil || l != nil || !errors.Is(err, api.ErrInvalid) && !errors.Is(err, api.ErrTooLarge) {
+				t.Errorf("%s: %v, %v", name, l, err)
+			}
 		}
-	}
+	})
 }
 
 func TestLockOwnerIsNotReplaced(t *testing.T) {
-	_, c := bank(t, 1)
-	for _, owner := range []string{"", "caf\xe9"} {
-		var invalid *client.InvalidError
-		if l, err := c.TryLock(t.Context(), "m", client.LockOwner(owner)); l != nil || !errors.As(err, &invalid) || invalid.Where != "owner" {
-			t.Errorf("%q: %v, %v", owner, l, err)
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		for _, owner := range []string{"", "caf\xe9"} {
+			var invalid *client.InvalidError
+			if l, err := c.TryLock(t.Context(), "m", client.LockOwner(owner)); l != nil || !errors.As(err, &invalid) || invalid.Where != "owner" {
+				t.Errorf("%q: %v, %v", owner, l, err)
+			}
 		}
-	}
+	})
 }
 
 // This test shows that Done tells of every end of a lock, and that Close leaves the lock to its TTL.
 func TestLockIsDone(t *testing.T) {
-	cluster, other := bank(t, 1)
-	for name, end := range map[string]func(*client.Client, *client.Lock) error{
-		"unlock": func(_ *client.Client, l *client.Lock) error { return l.Unlock(t.Context()) },
-		"close":  func(c *client.Client, _ *client.Lock) error { return c.Close() },
-	} {
-		c := newClient(t, client.Config{Nodes: cluster.Addrs()})
-		l, err := c.Lock(t.Context(), name)
-		if err != nil || isClosed(l.Done()) {
-			t.Fatalf("%s: done at once, or %v", name, err)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, other := bank(t, 1)
+		for name, end := range map[string]func(*client.Client, *client.Lock) error{
+			"unlock": func(_ *client.Client, l *client.Lock) error { return l.Unlock(t.Context()) },
+			"close":  func(c *client.Client, _ *client.Lock) error { return c.Close() },
+		} {
+			c := newClient(t, client.Config{Nodes: cluster.Addrs()})
+			l, err := c.Lock(t.Context(), name)
+			if err != nil || isClosed(l.Done()) {
+				t.Fatalf("%s: done at once, or %v", name, err)
+			}
+			if err := end(c, l); err != nil || !isClosed(l.Done()) || lost(l) != (name == "close") {
+				t.Errorf("%s: %v, done %v, lost %v", name, err, isClosed(l.Done()), lost(l))
+			}
+			if _, err := other.LockState(t.Context(), name); (err == nil) != (name == "close") {
+				t.Errorf("%s: the state of the lock: %v", name, err)
+			}
 		}
-		if err := end(c, l); err != nil || !isClosed(l.Done()) || lost(l) != (name == "close") {
-			t.Errorf("%s: %v, done %v, lost %v", name, err, isClosed(l.Done()), lost(l))
-		}
-		if _, err := other.LockState(t.Context(), name); (err == nil) != (name == "close") {
-			t.Errorf("%s: the state of the lock: %v", name, err)
-		}
-	}
+	})
 }
 
 // This test shows that a caller who gives up gets the error of its context, and nothing that suggests an outage.
 func TestGivingUpIsNoOutage(t *testing.T) {
-	for name, call := range map[string]func(context.Context, *client.Client) error{
-		"lock":   func(ctx context.Context, c *client.Client) error { _, err := c.Lock(ctx, "m"); return err },
-		"get":    func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err },
-		"watch":  func(ctx context.Context, c *client.Client) error { _, err := c.Watch(ctx, "k"); return err },
-		"backup": func(ctx context.Context, c *client.Client) error { _, err := c.Backup(ctx, ""); return err },
-		"export": func(ctx context.Context, c *client.Client) error {
-			_, err := c.Export(ctx, io.Discard, client.ExportOptions{})
-			return err
-		},
-	} {
-		cluster := newCluster(t, 1)
-		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 1})
-		if _, err := c.Lock(t.Context(), "m"); err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		returned := make(chan struct{})
-		cluster.Nodes[0].Intercept(func(http.ResponseWriter, *http.Request) bool {
-			cancel()
-			if name != "lock" {
-				<-returned
+	testnet.Virtual(t, func(t *testing.T) {
+		for name, call := range map[string]func(context.Context, *client.Client) error{
+			"lock":   func(ctx context.Context, c *client.Client) error { _, err := c.Lock(ctx, "m"); return err },
+			"get":    func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err },
+			"watch":  func(ctx context.Context, c *client.Client) error { _, err := c.Watch(ctx, "k"); return err },
+			"backup": func(ctx context.Context, c *client.Client) error { _, err := c.Backup(ctx, ""); return err },
+			"export": func(ctx context.Context, c *client.Client) error {
+				_, err := c.Export(ctx, io.Discard, client.ExportOptions{})
+				return err
+			},
+		} {
+			cluster := newCluster(t, 1)
+			c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 1})
+			if _, err := c.Lock(t.Context(), "m"); err != nil {
+				t.Fatal(err)
 			}
-			return name != "lock"
-		})
-		err := call(ctx, c)
-		close(returned)
-		if !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrUnavailable) || strings.Contains(err.Error(), "(503)") {
-			t.Errorf("%s: %v", name, err)
+			ctx, cancel := context.WithCancel(t.Context())
+			returned := make(chan struct{})
+			cluster.Nodes[0].Intercept(func(http.ResponseWriter, *http.Request) bool {
+				cancel()
+				if name != "lock" {
+					<-returned
+				}
+				return name != "lock"
+			})
+			err := call(ctx, c)
+			close(returned)
+			if !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrUnavailable) || strings.Contains(err.Error(), "(503)") {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
+	})
 }

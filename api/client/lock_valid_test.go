@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 func TestValidUntilFollowsRenewals(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		_, c := bank(t, 1)
 		const ttl = 3 * time.Second
 		l, err := c.Lock(t.Context(), "m", client.LockTTL(ttl))

@@ -9,6 +9,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/internal/idempotency"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -19,7 +20,7 @@ func TestImportUsesOnePartition(t *testing.T) {
 		{name: "access token", token: "rkv-shop", id: "t1", principal: "t1"},
 		{name: "operator", token: "rkv-operator-x", id: "operator"},
 	} {
-		t.Run(c.name, func(t *testing.T) { checkOnePartition(t, c.token, c.id, c.principal) })
+		testnet.Run(t, c.name, func(t *testing.T) { checkOnePartition(t, c.token, c.id, c.principal) })
 	}
 }
 

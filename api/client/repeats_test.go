@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // failWrites gives all requests of r that may write to fail. It returns their count.
@@ -142,25 +143,27 @@ func TestUpdateTakesNoFailedReadForAnAbsentKey(t *testing.T) {
 
 // Nodes keep the idempotency keys of each token apart, so under the new token a payment would happen again.
 func TestAllWritesInDoubtKeepTheirToken(t *testing.T) {
-	node := liveNode(t)
-	c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}})
-	for i, key := range []string{"pay-1", "pay-2", "pay-1", "pay-2"} {
-		var asked atomic.Int32
-		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			switch {
-			case r.URL.Path != api.PathTxn || hasToken(r, "new"):
-				return false
-			case i >= 2:
-				problem(api.ErrUnauthorized)(w, r)
-			case asked.Add(1) == 1:
-				hangUp(w, r)
-			default: // ends the call in doubt, and leaves the token as it is
-				problem(api.ErrForbidden)(w, r)
+	testnet.Virtual(t, func(t *testing.T) {
+		node := liveNode(t)
+		c := replacedToken(t, client.Config{Nodes: []string{node.Addr()}})
+		for i, key := range []string{"pay-1", "pay-2", "pay-1", "pay-2"} {
+			var asked atomic.Int32
+			node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				switch {
+				case r.URL.Path != api.PathTxn || hasToken(r, "new"):
+					return false
+				case i >= 2:
+					problem(api.ErrUnauthorized)(w, r)
+				case asked.Add(1) == 1:
+					hangUp(w, r)
+				default: // ends the call in doubt, and leaves the token as it is
+					problem(api.ErrForbidden)(w, r)
+				}
+				return true
+			})
+			if _, err := c.Transact(t.Context(), client.NewTxn().Add("acct", 1).IdempotencyKey(key)); !errors.Is(err, client.ErrUnknownOutcome) {
+				t.Errorf("call %d: %v", i, err)
 			}
-			return true
-		})
-		if _, err := c.Transact(t.Context(), client.NewTxn().Add("acct", 1).IdempotencyKey(key)); !errors.Is(err, client.ErrUnknownOutcome) {
-			t.Errorf("call %d: %v", i, err)
 		}
-	}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // failFirst makes a node call fail for its first n requests for keys. The returned function counts the requests.
@@ -122,31 +122,35 @@ func checkRepeat(t *testing.T, op string, err, want error, requests int) {
 }
 
 func TestAttemptsAreBounded(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 3})
-	seen := failFirst(cluster.Nodes[0], -1, problem(api.ErrUnavailable))
-	_, err := c.Put(t.Context(), "k", nil)
-	var failed *client.Error
-	if !errors.Is(err, client.ErrUnavailable) || !errors.As(err, &failed) || failed.Attempts != 3 ||
-		failed.Outcome != api.Aborted {
-		t.Errorf("put: %+v", err)
-	}
-	if n := seen(); n != 3 {
-		t.Errorf("%d requests", n)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, MaxAttempts: 3})
+		seen := failFirst(cluster.Nodes[0], -1, problem(api.ErrUnavailable))
+		_, err := c.Put(t.Context(), "k", nil)
+		var failed *client.Error
+		if !errors.Is(err, client.ErrUnavailable) || !errors.As(err, &failed) || failed.Attempts != 3 ||
+			failed.Outcome != api.Aborted {
+			t.Errorf("put: %+v", err)
+		}
+		if n := seen(); n != 3 {
+			t.Errorf("%d requests", n)
+		}
+	})
 }
 
 func TestDeadNodesAreSkippedEvenByWrites(t *testing.T) {
-	dead := httptest.NewServer(nil)
-	dead.Close()
 	transports(t, func(t *testing.T, hc *http.Client) {
 		alive := newCluster(t, 1)
-		nodes := []string{dead.URL, alive.Addrs()[0]}
+		nodes := []string{deadAddr(t), alive.Addrs()[0]}
 		c := newClient(t, client.Config{Nodes: nodes, Direct: true, HTTPClient: hc, Backoff: time.Hour})
+		began := time.Now()
 		for range 3 {
-			if _, err := c.Put(t.Context(), "k", nil); err != nil { // an hour's pause would never end
+			if _, err := c.Put(t.Context(), "k", nil); err != nil {
 				t.Fatal(err)
 			}
+		}
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the client paused before it tried the next node: 3 puts took %v", took)
 		}
 		c = newClient(t, client.Config{Nodes: nodes[:1], Direct: true, HTTPClient: hc, MaxAttempts: 2})
 		_, err := c.Put(t.Context(), "k", nil)
@@ -158,21 +162,23 @@ func TestDeadNodesAreSkippedEvenByWrites(t *testing.T) {
 
 // TestRetryAfterBeyondTheDeadline shows that a call fails immediately if Retry-After is later than its deadline.
 func TestRetryAfterBeyondTheDeadline(t *testing.T) {
-	cluster := newCluster(t, 1)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
-	seen := failFirst(cluster.Nodes[0], -1, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Retry-After", "9")
-		clienttest.WriteProblem(w, r, api.ErrOverloaded)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true})
+		seen := failFirst(cluster.Nodes[0], -1, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Retry-After", "9")
+			clienttest.WriteProblem(w, r, api.ErrOverloaded)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+		defer cancel()
+		_, err := c.Put(ctx, "k", nil)
+		if !errors.Is(err, api.ErrOverloaded) || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			t.Errorf("put: %v, context: %v", err, ctx.Err())
+		}
+		if n := seen(); n != 1 {
+			t.Errorf("%d requests", n)
+		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-	defer cancel()
-	_, err := c.Put(ctx, "k", nil)
-	if !errors.Is(err, api.ErrOverloaded) || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
-		t.Errorf("put: %v, context: %v", err, ctx.Err())
-	}
-	if n := seen(); n != 1 {
-		t.Errorf("%d requests", n)
-	}
 }
 
 func TestCancelled(t *testing.T) {
@@ -210,7 +216,7 @@ func TestCancelled(t *testing.T) {
 // TestFrozenNode shows that a read is repeated at another node if a node does not respond, and that the outcome of a write is
 // unknown.
 func TestFrozenNode(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster := newCluster(t, 2)
 		thaw := make(chan struct{})
 		defer close(thaw)

@@ -10,25 +10,29 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // TestHTTPS checks that the client sends its token over TLS, keeps its connection, and trusts no stranger.
 func TestHTTPS(t *testing.T) {
+	testnet.Real(t)
 	var conns sync.Map // by address
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if got := r.Header.Get("Authorization"); got != "Bearer t0ken" {
 			t.Errorf("Authorization %q", got)
 		}
 		conns.Store(r.RemoteAddr, true)
 		w.Header().Set("ETag", `"7"`)
 		_, _ = w.Write([]byte("value"))
-	}))
+	})
+	s := &httptest.Server{Listener: testnet.Listen(t), Config: &http.Server{Handler: node}}
+	s.StartTLS()
 	defer s.Close()
 	trusted := s.Client().Transport.(*http.Transport).TLSClientConfig
 	addr := strings.TrimPrefix(s.URL, "https://")
 	connect := func(cfg client.Config) *client.Client {
 		cfg.Nodes, cfg.Direct, cfg.Token, cfg.MaxAttempts = []string{addr}, true, "t0ken", 1
-		c, err := client.New(cfg)
+		c, err := client.New(outlastPauses(cfg)) // not newClient, so that the default dialer is tested too
 		if err != nil {
 			t.Fatal(err)
 		}

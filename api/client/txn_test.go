@@ -16,6 +16,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // bank returns a cluster of n nodes with two accounts, and a client for it.
@@ -86,34 +87,36 @@ func TestTransact(t *testing.T) {
 }
 
 func TestTransactRefused(t *testing.T) {
-	_, c := bank(t, 1)
-	check := func(name string, txn *client.Txn, want ...api.TxnFailure) {
-		t.Helper()
-		_, err := c.Transact(t.Context(), txn)
-		var (
-			refused *client.TxnFailedError
-			failed  *client.Error
-		)
-		if !errors.Is(err, client.ErrConditionFailed) || !errors.As(err, &refused) || !errors.As(err, &failed) {
-			t.Fatalf("%s: %v", name, err)
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		check := func(name string, txn *client.Txn, want ...api.TxnFailure) {
+			t.Helper()
+			_, err := c.Transact(t.Context(), txn)
+			var (
+				refused *client.TxnFailedError
+				failed  *client.Error
+			)
+			if !errors.Is(err, client.ErrConditionFailed) || !errors.As(err, &refused) || !errors.As(err, &failed) {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if !reflect.DeepEqual(refused.Failed, want) || failed.Outcome != api.Aborted || failed.Txn == "" {
+				t.Errorf("%s: %+v in %+v", name, refused.Failed, failed)
+			}
 		}
-		if !reflect.DeepEqual(refused.Failed, want) || failed.Outcome != api.Aborted || failed.Txn == "" {
-			t.Errorf("%s: %+v in %+v", name, refused.Failed, failed)
+		item, _ := c.Get(t.Context(), "acct/1")
+		check("conditions",
+			client.NewTxn().IfExists("acct/1").IfAbsent("acct/1").IfLock("ledger", 42).IfValue("x", nil).Delete("acct/1"),
+			api.TxnFailure{In: api.SectionIf, Index: 1, Key: []byte("acct/1"), Version: item.Version},
+			api.TxnFailure{In: api.SectionIf, Index: 2, Lock: []byte("ledger")},
+			api.TxnFailure{In: api.SectionIf, Index: 3, Key: []byte("x")})
+		check("bound", client.NewTxn().Add("acct/2", 100).Add("acct/1", -200, client.AtLeast(0)),
+			api.TxnFailure{In: api.SectionThen, Index: 1, Key: []byte("acct/1"), Version: item.Version, Code: api.FailedBound})
+		check("bound of else", client.NewTxn().IfExists("x").Else().ElseAdd("acct/1", 1, client.AtMost(150)),
+			api.TxnFailure{In: api.SectionElse, Index: 0, Key: []byte("acct/1"), Version: item.Version, Code: api.FailedBound})
+		if got := balances(t, c); got != "150 -7" {
+			t.Errorf("balances %s", got)
 		}
-	}
-	item, _ := c.Get(t.Context(), "acct/1")
-	check("conditions",
-		client.NewTxn().IfExists("acct/1").IfAbsent("acct/1").IfLock("ledger", 42).IfValue("x", nil).Delete("acct/1"),
-		api.TxnFailure{In: api.SectionIf, Index: 1, Key: []byte("acct/1"), Version: item.Version},
-		api.TxnFailure{In: api.SectionIf, Index: 2, Lock: []byte("ledger")},
-		api.TxnFailure{In: api.SectionIf, Index: 3, Key: []byte("x")})
-	check("bound", client.NewTxn().Add("acct/2", 100).Add("acct/1", -200, client.AtLeast(0)),
-		api.TxnFailure{In: api.SectionThen, Index: 1, Key: []byte("acct/1"), Version: item.Version, Code: api.FailedBound})
-	check("bound of else", client.NewTxn().IfExists("x").Else().ElseAdd("acct/1", 1, client.AtMost(150)),
-		api.TxnFailure{In: api.SectionElse, Index: 0, Key: []byte("acct/1"), Version: item.Version, Code: api.FailedBound})
-	if got := balances(t, c); got != "150 -7" {
-		t.Errorf("balances %s", got)
-	}
+	})
 }
 
 // onTxn makes node handle its n-th transaction request, counted from 1, with answers[n], if that exists.
@@ -210,21 +213,23 @@ func TestWhatIsRepeatedOfTransactions(t *testing.T) {
 
 // TestSettledByStatus shows that after a status 504 the client asks for the outcome until it is known.
 func TestSettledByStatus(t *testing.T) {
-	cluster, c := bank(t, 1)
-	node := cluster.Nodes[0]
-	states := []api.TxnState{api.TxnPending, api.TxnPending, api.TxnAborted, api.TxnCommitted}
-	asked := 0
-	node.Intercept(withStatus(func(id string) (api.TxnState, error) {
-		asked++
-		if want := "t/" + string(rune('0'+min(2, 1+(asked-1)/3))); id != want {
-			t.Errorf("asked for %q, want %q", id, want)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		node := cluster.Nodes[0]
+		states := []api.TxnState{api.TxnPending, api.TxnPending, api.TxnAborted, api.TxnCommitted}
+		asked := 0
+		node.Intercept(withStatus(func(id string) (api.TxnState, error) {
+			asked++
+			if want := "t/" + string(rune('0'+min(2, 1+(asked-1)/3))); id != want {
+				t.Errorf("asked for %q, want %q", id, want)
+			}
+			return states[min(asked, len(states))-1], nil
+		}, map[int]http.HandlerFunc{1: unknown("t/1"), 2: unknown("t/2")}))
+		r, err := c.Transact(t.Context(), transfer())
+		if err != nil || !r.Lost || r.ID != "t/2" || r.Branch != api.SectionThen || asked != 4 {
+			t.Errorf("%+v, %v after %d questions", r, err, asked)
 		}
-		return states[min(asked, len(states))-1], nil
-	}, map[int]http.HandlerFunc{1: unknown("t/1"), 2: unknown("t/2")}))
-	r, err := c.Transact(t.Context(), transfer())
-	if err != nil || !r.Lost || r.ID != "t/2" || r.Branch != api.SectionThen || asked != 4 {
-		t.Errorf("%+v, %v after %d questions", r, err, asked)
-	}
+	})
 }
 
 // withStatus handles the n-th transaction request, counted from 1, with answers[n], and requests for the status of transactions
@@ -253,84 +258,90 @@ func withStatus(
 }
 
 func TestDoubtStaysUntilAnAnswerSpeaksForAll(t *testing.T) {
-	cluster, c := bank(t, 1)
-	node := cluster.Nodes[0]
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var copies atomic.Int32
-	node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		switch copies.Add(1) {
-		case 1:
-			panic(http.ErrAbortHandler)
-		case 4:
-			cancel()
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		node := cluster.Nodes[0]
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var copies atomic.Int32
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			switch copies.Add(1) {
+			case 1:
+				panic(http.ErrAbortHandler)
+			case 4:
+				cancel()
+			}
+			clienttest.WriteProblem(w, r, api.ErrUnavailable) // of this copy it is known that nothing was done
+			return true
+		})
+		_, err := c.Transact(ctx, transfer(client.ExactlyOnce()))
+		var failed *client.Error
+		if !errors.Is(err, client.ErrUnknownOutcome) || !errors.As(err, &failed) || failed.Attempts < 3 {
+			t.Errorf("no answer ever spoke for the first copy: %v", err)
 		}
-		clienttest.WriteProblem(w, r, api.ErrUnavailable) // of this copy it is known that nothing was done
-		return true
-	})
-	_, err := c.Transact(ctx, transfer(client.ExactlyOnce()))
-	var failed *client.Error
-	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.As(err, &failed) || failed.Attempts < 3 {
-		t.Errorf("no answer ever spoke for the first copy: %v", err)
-	}
 
-	node.Intercept(nil)
-	onTxn(node, map[int]http.HandlerFunc{1: doneThen(node, hangUp)})
-	_, err = c.Transact(t.Context(), client.NewTxn(client.ExactlyOnce()).IfAbsent("acct/1").Delete("acct/2"))
-	if !errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("the stored refusal speaks for the first copy: %v", err)
-	}
+		node.Intercept(nil)
+		onTxn(node, map[int]http.HandlerFunc{1: doneThen(node, hangUp)})
+		_, err = c.Transact(t.Context(), client.NewTxn(client.ExactlyOnce()).IfAbsent("acct/1").Delete("acct/2"))
+		if !errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("the stored refusal speaks for the first copy: %v", err)
+		}
+	})
 }
 
 func TestIdempotencyKey(t *testing.T) {
-	cluster, c := bank(t, 2)
-	other := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true})
-	first, err := c.Transact(t.Context(), transfer().IdempotencyKey("rent of May"))
-	if err != nil || first.Replayed {
-		t.Fatalf("%+v, %v", first, err)
-	}
-	again, err := other.Transact(t.Context(), transfer().IdempotencyKey("rent of May"))
-	if err != nil || !again.Replayed || again.ID != first.ID || !reflect.DeepEqual(again.Results, first.Results) {
-		t.Errorf("%+v, %v; first %+v", again, err, first)
-	}
-	_, err = other.Transact(t.Context(), client.NewTxn().Delete("acct/1").IdempotencyKey("rent of May"))
-	if !errors.Is(err, api.ErrKeyReused) || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("reused: %v", err)
-	}
-	_, err = c.Transact(t.Context(), transfer().IdempotencyKey("a\r\nb"))
-	if !errors.Is(err, api.ErrInvalid) || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("header smuggle: %v", err)
-	}
-	if got := balances(t, c); got != "50 93" {
-		t.Errorf("balances %s", got)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 2)
+		other := newClient(t, client.Config{Nodes: cluster.Addrs()[1:], Direct: true})
+		first, err := c.Transact(t.Context(), transfer().IdempotencyKey("rent of May"))
+		if err != nil || first.Replayed {
+			t.Fatalf("%+v, %v", first, err)
+		}
+		again, err := other.Transact(t.Context(), transfer().IdempotencyKey("rent of May"))
+		if err != nil || !again.Replayed || again.ID != first.ID || !reflect.DeepEqual(again.Results, first.Results) {
+			t.Errorf("%+v, %v; first %+v", again, err, first)
+		}
+		_, err = other.Transact(t.Context(), client.NewTxn().Delete("acct/1").IdempotencyKey("rent of May"))
+		if !errors.Is(err, api.ErrKeyReused) || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("reused: %v", err)
+		}
+		_, err = c.Transact(t.Context(), transfer().IdempotencyKey("a\r\nb"))
+		if !errors.Is(err, api.ErrInvalid) || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("header smuggle: %v", err)
+		}
+		if got := balances(t, c); got != "50 93" {
+			t.Errorf("balances %s", got)
+		}
+	})
 }
 
 func TestAnswersThatAreNotWhole(t *testing.T) {
-	cluster, c := bank(t, 1)
-	answers := map[int]http.HandlerFunc{}
-	for i, text := range []string{
-		`{"txn":"t","committed":true,"branch":"then","results":[],"protocol":"auto","partitions":[1],"attempts":1,"results_truncated":true}`,
-		`{"txn":"t","comm`,
-	} {
-		answers[i+1] = func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(text)) }
-	}
-	onTxn(cluster.Nodes[0], answers)
-	r, err := c.Transact(t.Context(), transfer().IdempotencyKey("k"))
-	if err != nil || !r.Truncated || r.ID != "t" || len(r.Results) != 0 {
-		t.Errorf("%+v, %v", r, err)
-	}
-	_, err = c.Transact(t.Context(), transfer())
-	var failed *client.Error
-	if !errors.As(err, &failed) || failed.Outcome != api.Committed || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("it was done, that much is certain: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		answers := map[int]http.HandlerFunc{}
+		for i, text := range []string{
+			`{"txn":"t","committed":true,"branch":"then","results":[],"protocol":"auto","partitions":[1],"attempts":1,"results_truncated":true}`,
+			`{"txn":"t","comm`,
+		} {
+			answers[i+1] = func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(text)) }
+		}
+		onTxn(cluster.Nodes[0], answers)
+		r, err := c.Transact(t.Context(), transfer().IdempotencyKey("k"))
+		if err != nil || !r.Truncated || r.ID != "t" || len(r.Results) != 0 {
+			t.Errorf("%+v, %v", r, err)
+		}
+		_, err = c.Transact(t.Context(), transfer())
+		var failed *client.Error
+		if !errors.As(err, &failed) || failed.Outcome != api.Committed || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("it was done, that much is certain: %v", err)
+		}
+	})
 }
 
 // TestNodesAreToldToGiveUpInTime shows that the client sends its deadline to the node as the timeout, if it may change the
 // request.
 func TestNodesAreToldToGiveUpInTime(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
 		cluster, c := bank(t, 1)
 		soon, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 		defer cancel()
@@ -368,50 +379,58 @@ func TestNodesAreToldToGiveUpInTime(t *testing.T) {
 }
 
 func TestTxnFromJSON(t *testing.T) {
-	_, c := bank(t, 1)
-	r, err := c.Transact(t.Context(), client.TxnFromJSON([]byte(`{"then":[{"op":"get","key":"acct/1"}]}`)))
-	if err != nil || string(r.Results[0].Value) != "150" {
-		t.Errorf("%+v, %v", r, err)
-	}
-	_, err = c.Transact(t.Context(), client.TxnFromJSON([]byte(`{"then":7}`)))
-	if !errors.Is(err, api.ErrInvalid) {
-		t.Errorf("malformed: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		r, err := c.Transact(t.Context(), client.TxnFromJSON([]byte(`{"then":[{"op":"get","key":"acct/1"}]}`)))
+		if err != nil || string(r.Results[0].Value) != "150" {
+			t.Errorf("%+v, %v", r, err)
+		}
+		_, err = c.Transact(t.Context(), client.TxnFromJSON([]byte(`{"then":7}`)))
+		if !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("malformed: %v", err)
+		}
+	})
 }
 
 // TestReadOnlyTransactionsAreRepeated shows that transactions without writes are repeated like reads.
 func TestReadOnlyTransactionsAreRepeated(t *testing.T) {
-	cluster, c := bank(t, 1)
-	onTxn(cluster.Nodes[0], map[int]http.HandlerFunc{1: hangUp, 2: plain(500)})
-	r, err := c.Transact(t.Context(), client.NewTxn().IfExists("acct/1").Get("acct/2"))
-	if err != nil || string(r.Results[0].Value) != "-7" {
-		t.Errorf("%+v, %v", r, err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster, c := bank(t, 1)
+		onTxn(cluster.Nodes[0], map[int]http.HandlerFunc{1: hangUp, 2: plain(500)})
+		r, err := c.Transact(t.Context(), client.NewTxn().IfExists("acct/1").Get("acct/2"))
+		if err != nil || string(r.Results[0].Value) != "-7" {
+			t.Errorf("%+v, %v", r, err)
+		}
+	})
 }
 
 func TestTransactGoesToALeaderOfItsKeys(t *testing.T) {
-	cluster := newCluster(t, 3)
-	c := newClient(t, client.Config{Nodes: cluster.Addrs()[:1]})
-	learned(t, c, cluster)
-	for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
-		forget(cluster)
-		for _, txn := range []*client.Txn{client.NewTxn().Add(key, 1), client.NewTxn().IfVersion(key, 0).Else()} {
-			if _, err := c.Transact(t.Context(), txn); err != nil {
-				t.Fatal(err)
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 3)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs()[:1]})
+		learned(t, c, cluster)
+		for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
+			forget(cluster)
+			for _, txn := range []*client.Txn{client.NewTxn().Add(key, 1), client.NewTxn().IfVersion(key, 0).Else()} {
+				if _, err := c.Transact(t.Context(), txn); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if n := len(cluster.Leader(key).Requests()); n < 2 {
+				t.Errorf("the leader of %s saw %d requests", key, n)
 			}
 		}
-		if n := len(cluster.Leader(key).Requests()); n < 2 {
-			t.Errorf("the leader of %s saw %d requests", key, n)
-		}
-	}
+	})
 }
 
 func TestTxnStatus(t *testing.T) {
-	_, c := bank(t, 1)
-	if _, err := c.TxnStatus(t.Context(), "never-given"); !errors.Is(err, api.ErrTxnNotFound) {
-		t.Errorf("unknown id: %v", err)
-	}
-	if _, err := c.TxnStatus(t.Context(), ""); !errors.Is(err, api.ErrInvalid) {
-		t.Errorf("no id: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := bank(t, 1)
+		if _, err := c.TxnStatus(t.Context(), "never-given"); !errors.Is(err, api.ErrTxnNotFound) {
+			t.Errorf("unknown id: %v", err)
+		}
+		if _, err := c.TxnStatus(t.Context(), ""); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("no id: %v", err)
+		}
+	})
 }

@@ -2,11 +2,14 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // runWriters starts n writers one after another, each of which runs for 100 ms. It returns the order in which they ran, and the
@@ -140,26 +143,28 @@ func TestWaitIsNotPartOfTheRun(t *testing.T) {
 
 // TestReadsWaitForASlot shows that each method of a transaction that reads a key acquires a slot first.
 func TestReadsWaitForASlot(t *testing.T) {
-	c, err := New(Config{Nodes: []string{"127.0.0.1:1"}, MaxAttempts: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Close() }()
-	first := openQueue(t, &c.waitQueues)
-	first.slot.limit = 2 // so that the next writer need not wait
-	for name, read := range map[string]func(*Tx) error{
-		"Get":    func(tx *Tx) error { _, err := tx.Get(t.Context(), "a"); return err },
-		"GetAll": func(tx *Tx) error { _, err := tx.GetAll(t.Context(), "x", "a"); return err },
-	} {
-		r := c.waitQueues.newRetrier()
-		if err := read(&Tx{client: c, retrier: &r}); err == nil {
-			t.Errorf("%s succeeded without a node", name)
+	testnet.Virtual(t, func(t *testing.T) {
+		c, err := New(Config{Nodes: []string{"127.0.0.1:1"}, MaxAttempts: 1, HTTPClient: &http.Client{Transport: testnet.Transport(t)}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if r.slot != first.slot {
-			t.Errorf("%s has read without a slot", name)
+		defer func() { _ = c.Close() }()
+		first := openQueue(t, &c.waitQueues)
+		first.slot.limit = 2 // so that the next writer need not wait
+		for name, read := range map[string]func(*Tx) error{
+			"Get":    func(tx *Tx) error { _, err := tx.Get(t.Context(), "a"); return err },
+			"GetAll": func(tx *Tx) error { _, err := tx.GetAll(t.Context(), "x", "a"); return err },
+		} {
+			r := c.waitQueues.newRetrier()
+			if err := read(&Tx{client: c, retrier: &r}); err == nil {
+				t.Errorf("%s succeeded without a node", name)
+			}
+			if r.slot != first.slot {
+				t.Errorf("%s has read without a slot", name)
+			}
+			r.done()
 		}
-		r.done()
-	}
-	first.done()
-	checkClosed(t, &c.waitQueues)
+		first.done()
+		checkClosed(t, &c.waitQueues)
+	})
 }

@@ -13,13 +13,14 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
 // rawServer sends the exact bytes that answer returns for each request, and closes the connection if they are empty. The
 // arguments of answer are the number of the connection and of the request on it, counted from 0.
 func rawServer(t *testing.T, answer func(conn, req int) string) (addr string) {
 	t.Helper()
-	ln := listen(t)
+	ln := testnet.Listen(t)
 	ended := make(chan struct{})
 	conns := make(chan net.Conn, 64)
 	go func() {
@@ -84,30 +85,29 @@ func TestAnswersOfEveryKind(t *testing.T) {
 		{"redirect", "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\nContent-Length: 0\r\n\r\n", ""},
 		{"nothing", "", ""},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				addr := rawServer(t, func(int, int) string { return test.answer })
-				c := newClient(t, client.Config{Nodes: []string{addr}, Direct: true, MaxAttempts: 1, ReadTimeout: time.Second})
-				for range 2 { // the second time perhaps on the same connection
-					item, err := c.Get(t.Context(), "k")
-					if test.want == "" {
-						if err == nil {
-							t.Fatalf("accepted: %+v", item)
-						}
-					} else if err != nil || string(item.Value) != test.want || item.Version != 17 {
-						t.Fatalf("get: %+v, %v", item, err)
+		testnet.Run(t, test.name, func(t *testing.T) {
+			addr := rawServer(t, func(int, int) string { return test.answer })
+			c := newClient(t, client.Config{Nodes: []string{addr}, Direct: true, MaxAttempts: 1, ReadTimeout: time.Second})
+			for range 2 { // the second time perhaps on the same connection
+				item, err := c.Get(t.Context(), "k")
+				if test.want == "" {
+					if err == nil {
+						t.Fatalf("accepted: %+v", item)
 					}
+				} else if err != nil || string(item.Value) != test.want || item.Version != 17 {
+					t.Fatalf("get: %+v, %v", item, err)
 				}
-			})
+			}
 		})
 	}
 }
 
 // TestAbandonedIdleConnection shows that a write is repeated if the node has closed the idle connection.
 func TestAbandonedIdleConnection(t *testing.T) {
+	testnet.Real(t)
 	closed := make(chan struct{})
 	addr := rawServerClosing(t, closed)
-	c := newClient(t, client.Config{Nodes: []string{addr}, Direct: true})
+	c := newClient(t, outlastPauses(client.Config{Nodes: []string{addr}, Direct: true}))
 	for range 3 {
 		if _, err := c.Put(t.Context(), "k", []byte("v")); err != nil {
 			t.Fatal(err)
@@ -119,10 +119,7 @@ func TestAbandonedIdleConnection(t *testing.T) {
 // rawServerClosing responds to one request for a key on each connection, and then closes it without announcing that. It reports
 // each close.
 func rawServerClosing(t *testing.T, closed chan<- struct{}) (addr string) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testnet.Listen(t)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -158,7 +155,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		"plain":   okAnswer,
 		"chunked": "HTTP/1.1 200 OK\r\nETag: \"17\"\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
 	} {
-		t.Run(name, func(t *testing.T) {
+		testnet.Run(t, name, func(t *testing.T) {
 			used := make(chan int, 10) // the connection of each request
 			addr := rawServer(t, func(conn, req int) string {
 				used <- conn
@@ -183,11 +180,13 @@ func TestConnectionsAreReused(t *testing.T) {
 
 // TestEarlyAnswer shows that the client reads an error response although the node did not read the whole body.
 func TestEarlyAnswer(t *testing.T) {
-	c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), Direct: true})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	_, err := c.Put(ctx, "k", make([]byte, 3<<20))
-	if !errors.Is(err, api.ErrTooLarge) || errors.Is(err, client.ErrUnknownOutcome) {
-		t.Errorf("put of too large a value: %v", err)
-	}
+	testnet.Virtual(t, func(t *testing.T) {
+		c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs(), Direct: true})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := c.Put(ctx, "k", make([]byte, 3<<20))
+		if !errors.Is(err, api.ErrTooLarge) || errors.Is(err, client.ErrUnknownOutcome) {
+			t.Errorf("put of too large a value: %v", err)
+		}
+	})
 }
