@@ -12,7 +12,7 @@ import (
 )
 
 // nextRelease is the number of the release that this source will become. docs/upgrades.md lists the releases.
-const nextRelease = "0.5.0"
+const nextRelease = "0.6.0"
 
 // version is the number of a release. scripts/release.sh sets it with -ldflags.
 var version string

@@ -5,7 +5,7 @@ package feature
 // Level is a feature level. Level 0 is commit 8608a3a, the first release, which names no level.
 type Level uint32
 
-// Newest is the highest level that this build understands.
+// Newest is the highest level that this build understands. A release raises it by at most one.
 const Newest Level = 13
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
@@ -63,4 +63,7 @@ const (
 	ChangedNames    Level = 13 // a node keeps the names of changed keys for archives longer than their values
 	BusyClients     Level = 13 // hot spots have the busiest clients and keys
 	JobReports      Level = 13 // a node reports background jobs that keep failing, and the throttling of its CPU
+
+	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
+	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.
 )

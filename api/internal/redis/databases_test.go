@@ -64,7 +64,7 @@ func TestRightsInDatabases(t *testing.T) {
 }
 
 func TestDatabasesAndSortedSetsWaitForTheLevel(t *testing.T) {
-	inCluster(t, settings{nodes: 3, level: release.LatestLevel}, func(c *testCluster) {
+	inCluster(t, settings{nodes: 3, level: release.V040Level}, func(c *testCluster) {
 		r := c.dial(0)
 		r.run("SADD s a → :1")
 		for _, refused := range []string{"ZADD z 1 a", "ZINCRBY z 1 a", "ZUNIONSTORE z 1 s", "ZINTERSTORE z 1 s", "SELECT 1"} {
@@ -104,7 +104,7 @@ func TestUnsupportedCommandsAreLoggedOnce(t *testing.T) {
 
 // An application may start together with the cluster, and sends SELECT only once.
 func TestSelectBeforeTheClusterHasFormed(t *testing.T) {
-	for level, want := range map[feature.Level]string{feature.Newest: `*["a"]`, release.LatestLevel: "-ERR SELECT of a database other than 0…"} {
+	for level, want := range map[feature.Level]string{feature.Newest: `*["a"]`, release.V040Level: "-ERR SELECT of a database other than 0…"} {
 		s := settings{level: level}
 		inCluster(t, s, func(c *testCluster) {
 			join := []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946"}

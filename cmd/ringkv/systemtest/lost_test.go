@@ -38,16 +38,7 @@ func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	if err := f.Nodes[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	tables, _ := filepath.Glob(filepath.Join(f.Nodes[0].Dir, "data", "*.sst"))
-	for _, path := range tables {
-		b, err := os.ReadFile(path)
-		if at := bytes.Index(b, []byte(middle)); at >= 0 {
-			kind.Apply(b, at)
-		}
-		if err := errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	damageText(t, f.Nodes[0], kind, middle)
 	f.Start(0)
 	f.Ready(0)
 
@@ -72,4 +63,19 @@ func testLostKeyIsGivenUp(t *testing.T, kind rot.Kind) {
 	want(true, "created", "put", "{a}/long", "again")
 	want(true, "^kept", "get", "{a}/other")
 	want(true, "", "backup", backup)
+}
+
+// damageText damages the tables of a stopped node where they have a text.
+func damageText(t *testing.T, p *fleet.Node, kind rot.Kind, text string) {
+	t.Helper()
+	tables, _ := filepath.Glob(filepath.Join(p.Dir, "data", "*.sst"))
+	for _, path := range tables {
+		b, err := os.ReadFile(path)
+		if at := bytes.Index(b, []byte(text)); at >= 0 {
+			kind.Apply(b, at)
+		}
+		if err := errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 	"sync"
+	"testing"
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // mergedTxns returns how many transactions the nodes have got in batches since their starts.
@@ -24,15 +26,33 @@ func mergedTxns(nodes ...*fleet.Node) (sum int) {
 // refusedRequest matches the metrics of a node that has answered a request with 404.
 var refusedRequest = regexp.MustCompile(`ringkv_http_requests_total\{[^}]*status="404"`)
 
-// checkMergingBesideRelease checks transactions in a cluster without other clients, whose first node runs 0.4.0. For its idempotency key, a
-// transaction is the same request whether it is merged or not. The released node gets single requests.
+// TestMergingBesideNodeWithoutBatches shows that a node of 0.4.0 refuses a batch of transactions, and then gets single requests.
+func TestMergingBesideNodeWithoutBatches(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	f := fleet.New(t, 2)
+	f.Extra = []string{"--partitions", "8"}
+	f.Use(fleet.BuildOf(t, release.V040), 0)
+	f.StartAll()
+	checkMergingBesideRelease(f)
+
+	old, merging := f.Nodes[0], connect(f, client.Config{Nodes: f.Addrs()})
+	if refusedRequest.MatchString(old.Metrics()) {
+		t.Fatalf("%s has refused a request before its first batch", old.Name)
+	}
+	f.Eventually("the released node refuses a batch", func() bool {
+		addTogether(f, merging, keyLedBy(f, merging, old), false, false)
+		return refusedRequest.MatchString(old.Metrics())
+	})
+}
+
+// checkMergingBesideRelease checks transactions in a cluster without other clients, whose first node runs a release. For its idempotency
+// key, a transaction is the same request whether today's build gets it merged or the release gets it alone.
 func checkMergingBesideRelease(f *fleet.Fleet) {
 	f.T.Helper()
 	old, today := f.Nodes[0], f.Nodes[1]
-	merging, toOld := connect(f, client.Config{Nodes: f.Addrs()}), clientsOfEach(f, f.Nodes[:1])[0]
-	if refusedRequest.MatchString(old.Metrics()) {
-		f.T.Fatalf("%s has refused a request before its first batch", old.Name)
-	}
+	merging := connect(f, client.Config{Nodes: f.Addrs()})
+	toOld := connect(f, client.Config{Nodes: []string{old.HTTP}, Direct: true, NoMerge: true})
 
 	// Whether concurrent transactions are merged depends on timing, so each step is repeated until the metrics show a batch.
 	for _, way := range []struct {
@@ -47,14 +67,6 @@ func checkMergingBesideRelease(f *fleet.Fleet) {
 			return mergedTxns(today) > before
 		})
 	}
-
-	if strings.Contains(old.Metrics(), "ringkv_batch_transactions_total") {
-		return // a release after 0.4.0
-	}
-	f.Eventually("the released node refuses a batch", func() bool {
-		addTogether(f, merging, keyLedBy(f, merging, old), false, false)
-		return refusedRequest.MatchString(old.Metrics())
-	})
 }
 
 // keyLedBy returns a new key whose partition p leads.

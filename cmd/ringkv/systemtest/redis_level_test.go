@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -50,9 +51,9 @@ func TestImportAndRestoreWaitForRedisLevel(t *testing.T) {
 	archiver.Start()
 	archiver.AwaitMoment(sourceClient)
 
-	f, release := fleet.New(t, 1), fleet.BuildOf(t, "9239a88a")
+	f, old := fleet.New(t, 1), fleet.BuildOf(t, release.V040)
 	f.Extra = []string{"--partitions", "2"}
-	f.Use(release, 0)
+	f.Use(old, 0)
 	c := f.StartAll()
 	f.Ringkv("upgrade", "hold")
 	run(f, plain, "import -", "imported 1 keys")

@@ -38,12 +38,17 @@ func TestReleasedArchives(t *testing.T) {
 			a := releasedArchiver(f, name)
 			unpack(t, file, a.Dir)
 			a.Must(f, "archive", "verify", a.Target)
-			states := readRecord(t, filepath.Join(release, "stopped.json")).Archives[name]
+			r := readRecord(t, filepath.Join(release, "stopped.json"))
+			states := r.Archives[name]
 			if len(states) == 0 {
 				t.Fatal("the record has no state of this archive")
 			}
-			for _, s := range states {
-				wantRestored(a, s.At.Format(time.RFC3339Nano), s.Keys)
+			for i, s := range states {
+				var replies map[string]string
+				if i == len(states)-1 { // only the last state has the Redis values
+					replies = r.Redis
+				}
+				wantRestored(a, s.At.Format(time.RFC3339Nano), s.Keys, replies)
 			}
 
 			unpack(t, filepath.Join(release, "stopped.tar.gz"), f.Nodes[0].Dir) // it has transfers that the archive lacks
@@ -51,7 +56,7 @@ func TestReleasedArchives(t *testing.T) {
 			a.Start()
 			latest := awaitState(a)
 			a.End(syscall.SIGTERM)
-			wantRestored(a, "latest", latest.Keys)
+			wantRestored(a, "latest", latest.Keys, r.Redis)
 		})
 	}
 }
@@ -76,18 +81,20 @@ func awaitState(a *fleet.Archiver) archivedState {
 	return archivedState{At: a.AwaitMoment(c), Keys: describeKeys(a.Fleet)}
 }
 
-// wantRestored restores a point in time into a new cluster, and compares its keys.
-func wantRestored(a *fleet.Archiver, at string, want map[string]string) {
+// wantRestored restores a point in time into a new cluster, and compares its keys and the replies of its Redis port.
+func wantRestored(a *fleet.Archiver, at string, want, replies map[string]string) {
 	t := a.Fleet.T
 	t.Helper()
 	f := fleet.New(t, 1)
 	f.Extra = []string{"--partitions", "2"}
+	redis := openRedisPort(f)
 	f.StartReady(0)
 	defer f.Nodes[0].Kill()
 	a.Must(f, "restore", a.Target, "--at", at)
 	if got := describeKeys(f); !maps.Equal(got, want) {
 		t.Errorf("restored at %s:\n%q\nwant\n%q", at, got, want)
 	}
+	checkRedisValues(t, f, redis, &record{Redis: replies})
 }
 
 // describeKeys returns the content type, the TTL in hours and a hash of the value of each key, by the key's path.

@@ -3,6 +3,7 @@ package systemtest
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -31,6 +32,8 @@ type record struct {
 	Redis map[string]string `json:"redis,omitempty"`
 	// Archives has the states of each archive in the directory "archives", from release 0.4.0 on.
 	Archives map[string][]archivedState `json:"archives,omitempty"`
+	// ArchiveProblem is what an archiver has reported and health must name, from release 0.5.0 on.
+	ArchiveProblem string `json:"archive_problem,omitempty"`
 }
 
 // TestReleasedData shows that today's build can open the data directories that released builds wrote, and returns the
@@ -85,6 +88,12 @@ func checkRecord(t *testing.T, f *fleet.Fleet, r *record) {
 	}
 	c := f.Client()
 	defer c.Close()
+	if r.ArchiveProblem != "" {
+		f.Eventually("health names the problem of an archive", func() bool {
+			health, err := c.Health(t.Context())
+			return err == nil && strings.Contains(fmt.Sprint(health.Problems), r.ArchiveProblem)
+		})
+	}
 	checkTransfers(t, c, r.Transfers)
 	for key, before := range r.Versions {
 		now, err := c.Put(t.Context(), key, []byte("new"))

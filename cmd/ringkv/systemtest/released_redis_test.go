@@ -1,6 +1,7 @@
 package systemtest
 
 import (
+	"crypto/rand"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -10,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/release"
 )
 
 // openRedisPort gives the only node of f a Redis port from its next start on, and returns the address.
@@ -19,7 +22,8 @@ func openRedisPort(f *fleet.Fleet) string {
 	return f.Nodes[0].Redis
 }
 
-// redisReply sends a command, whose arguments are separated by single spaces, and returns the reply in RESP2.
+// redisReply sends a command, whose arguments are separated by single spaces, and returns the reply in RESP2. "SELECT 1; " before the
+// command runs it in that database.
 func redisReply(f *fleet.Fleet, addr, command string) string {
 	f.T.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -31,8 +35,13 @@ func redisReply(f *fleet.Fleet, addr, command string) string {
 	if f.Nodes[0].Secured {
 		conn = tls.Client(conn, tlsConfig)
 	}
+	setup := [][]string{{"AUTH", password}}
+	if first, rest, ok := strings.Cut(command, "; "); ok {
+		setup = append(setup, strings.Split(first, " "))
+		command = rest
+	}
 	var request []byte
-	for _, args := range [][]string{{"AUTH", password}, strings.Split(command, " "), {"QUIT"}} {
+	for _, args := range append(setup, strings.Split(command, " "), []string{"QUIT"}) {
 		request = fmt.Appendf(request, "*%d\r\n", len(args))
 		for _, arg := range args {
 			request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
@@ -49,15 +58,16 @@ func redisReply(f *fleet.Fleet, addr, command string) string {
 		f.T.Fatalf("%s: %v", command, err)
 	}
 	const ok = "+OK\r\n"
-	return strings.TrimSuffix(strings.TrimPrefix(string(replies), ok), ok)
+	return strings.TrimSuffix(strings.TrimPrefix(string(replies), strings.Repeat(ok, len(setup))), ok)
 }
 
-// redisValues writes a value of each type through the Redis port, and records how both ports return it.
+// redisValues writes a value of each type through the Redis port, and some in numbered databases. It records how both ports return them.
+// The TTLs are punctual ones, of a put and of a touch.
 func (w *writer) redisValues(addr string) {
 	w.t.Helper()
 	do := func(command string) string {
 		reply := redisReply(w.f, addr, command)
-		if strings.HasPrefix(reply, "-") {
+		if strings.HasPrefix(strings.TrimPrefix(reply, "+OK\r\n"), "-") { // the reply to AUTH stays if SELECT fails
 			w.t.Fatalf("%s: %s", command, reply)
 		}
 		return reply
@@ -70,6 +80,8 @@ func (w *writer) redisValues(addr string) {
 		{"redis:hash", "HSET %s name Zoë empty  3:a, \x00", "HGETALL %s"},
 		{"redis:{tag}:set", "SADD %s b a  10 9", "SMEMBERS %s"},
 		{"redis:scripted", "EVAL redis.call('HINCRBY',KEYS[1],'n',7)redis.call('EXPIRE',KEYS[1],360000) 1 %s", "HGET %s n"},
+		{"redis:ranking", "ZADD %s 2.5 b -inf low 2.5 a 1e300 \x00 0  +inf high -0.1 Zoë", "ZRANGE %s 0 -1 WITHSCORES"},
+		{"redis:{tag}:board", "EVAL redis.call('ZINCRBY',KEYS[1],7,'a')redis.call('EXPIRE',KEYS[1],360000) 1 %s", "ZSCORE %s a"},
 	} {
 		do(fmt.Sprintf(c.write, c.key))
 		for _, read := range []string{fmt.Sprintf(c.read, c.key), "TYPE " + c.key} {
@@ -77,6 +89,20 @@ func (w *writer) redisValues(addr string) {
 		}
 		w.keep(http.StatusOK, exchange{Method: http.MethodGet, Path: keyPath(c.key)})
 	}
+	for _, c := range []struct{ db, key, write, read string }{
+		{"1", "redis:string", "SET %s one EX 3600000", "GET %s"},
+		{"1", "redis:ranking", "ZADD %s 1 one", "ZRANGE %s 0 -1 WITHSCORES"},
+		{"15", "redis:{tag}:last", "HSET %s db 15", "HGETALL %s"},
+	} {
+		in := "SELECT " + c.db + "; "
+		do(in + fmt.Sprintf(c.write, c.key))
+		for _, read := range []string{in + fmt.Sprintf(c.read, c.key), in + "TYPE " + c.key, in + "DBSIZE", "SELECT 2; EXISTS " + c.key} {
+			w.record.Redis[read] = do(read)
+		}
+		w.keep(http.StatusOK, exchange{Method: http.MethodGet, Path: keyPath("ringkv-redis-db/" + c.db + "/" + c.key)})
+	}
+	const hidden = "KEYS ringkv-redis-db/*" // database 0 does not list the keys of the others
+	w.record.Redis[hidden] = do(hidden)
 }
 
 func checkRedisValues(t *testing.T, f *fleet.Fleet, addr string, r *record) {
@@ -95,6 +121,35 @@ func checkRedisValues(t *testing.T, f *fleet.Fleet, addr string, r *record) {
 
 const addScore = "ZADD redis:sorted 1 a"
 
+// checkMixedRedisPorts checks the Redis ports of a cluster with mixed builds, which is at a feature level.
+func checkMixedRedisPorts(f *fleet.Fleet, level feature.Level) {
+	f.T.Helper()
+	if level < release.V040Level {
+		return // older releases have no Redis port
+	}
+	wantRedisTTLs(f)
+	if level < feature.SortedSets {
+		wantNoSortedSet(f)
+	} else {
+		wantSharedSortedSet(f)
+	}
+}
+
+// wantSharedSortedSet adds a member through each node to a new sorted set in database 1, and reads the set through each node.
+func wantSharedSortedSet(f *fleet.Fleet) {
+	f.T.Helper()
+	key := "redis:shared:" + rand.Text()
+	want := fmt.Sprintf("*%d\r\n", len(f.Nodes))
+	for i, p := range f.Nodes {
+		add := fmt.Sprintf("SELECT 1; ZADD %s %d %s", key, i, p.Name)
+		f.Eventually(p.Name+" adds to a sorted set", func() bool { return strings.HasPrefix(redisReply(f, p.Redis, add), ":") })
+		want += fmt.Sprintf("$%d\r\n%s\r\n", len(p.Name), p.Name)
+	}
+	for _, p := range f.Nodes {
+		checkRedisValues(f.T, f, p.Redis, &record{Redis: map[string]string{"SELECT 1; ZRANGE " + key + " 0 -1": want}})
+	}
+}
+
 // wantNoSortedSet expects that no node stores a sorted set, since a node of 0.4.0 would serve it as a string.
 func wantNoSortedSet(f *fleet.Fleet) {
 	f.T.Helper()
@@ -108,7 +163,7 @@ func wantNoSortedSet(f *fleet.Fleet) {
 	}
 }
 
-// wantRedisTTLs sets a TTL through each node of a mixed cluster. An older replica could not apply a punctual one.
+// wantRedisTTLs sets a TTL through each node of a mixed cluster. A replica of 0.4.0 could not apply a punctual one.
 func wantRedisTTLs(f *fleet.Fleet) {
 	f.T.Helper()
 	for _, p := range f.Nodes {

@@ -14,8 +14,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/internal/test/fleet"
+	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
 const (
@@ -25,8 +28,8 @@ const (
 
 func transferCount(worker int) string { return fmt.Sprintf("transfers/%d", worker) }
 
-// TestWriteReleasedData writes the data of TestReleasedData and TestReleasedArchives with a release from 0.4.0 on. It is not a test;
-// scripts/snapshot-release.sh runs it.
+// TestWriteReleasedData writes the data of TestReleasedData, TestReleasedArchives and TestReleasedChangedNames with a release from 0.5.0 on.
+// It is not a test; scripts/snapshot-release.sh runs it.
 func TestWriteReleasedData(t *testing.T) {
 	if !*writeReleased || fleet.ReleasedFlag() == "" {
 		t.Skip("only with -write-released-data and -released")
@@ -40,18 +43,15 @@ func TestWriteReleasedData(t *testing.T) {
 		if killed {
 			name = filepath.Join(dir, "killed") // its raft log has entries that the engine lacks
 		}
-		f := fleet.New(t, 1)
-		f.Use(fleet.Released(t), 0)
-		f.Extra = []string{"--partitions", "4"}
-		redis := openRedisPort(f)
-		f.Start(0)
-		f.Ready(0)
-		w := writer{t: t, f: f, record: record{Versions: make(map[string]int64)}}
+		w := newWriter(t, "4")
+		redis := openRedisPort(w.f)
+		w.f.StartReady(0)
 		w.keys()
 		rest := func() {
 			w.locks()
 			w.transactions()
 			w.redisValues(redis)
+			w.archiveProblem()
 		}
 		if killed {
 			rest()
@@ -59,15 +59,10 @@ func TestWriteReleasedData(t *testing.T) {
 			w.archives(filepath.Join(dir, "archives"), rest)
 		}
 		w.transfers(killed)
-		b, err := json.MarshalIndent(&w.record, "", "\t")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name+".json", append(b, '\n'), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		pack(t, f.Nodes[0].Dir, name+".tar.gz")
+		w.save(w.f.Nodes[0].Dir, name)
 	}
+	writeDamaged(t, filepath.Join(dir, "damaged"))
+	writeChangedNames(t, filepath.Join(dir, "changes"))
 }
 
 // writer fills a data directory and records what is in it.
@@ -75,6 +70,34 @@ type writer struct {
 	t      *testing.T
 	f      *fleet.Fleet
 	record record
+}
+
+// newWriter returns a writer with one node of the released build, which is not started yet.
+func newWriter(t *testing.T, partitions string) *writer {
+	f := fleet.New(t, 1)
+	f.Use(fleet.Released(t), 0)
+	f.Extra = []string{"--partitions", partitions}
+	return &writer{t: t, f: f, record: record{Versions: make(map[string]int64)}}
+}
+
+func (w *writer) stop() {
+	w.t.Helper()
+	if err := w.f.Nodes[0].Stop(); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// save packs dir into name.tar.gz, and writes the record to name.json.
+func (w *writer) save(dir, name string) {
+	w.t.Helper()
+	b, err := json.MarshalIndent(&w.record, "", "\t")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	if err := os.WriteFile(name+".json", append(b, '\n'), 0o644); err != nil {
+		w.t.Fatal(err)
+	}
+	pack(w.t, dir, name+".tar.gz")
 }
 
 // do sends a request, and checks the status of the response.
@@ -219,8 +242,41 @@ func (w *writer) transfers(kill bool) {
 	stop()
 	wg.Wait()
 	if !kill {
-		if err := w.f.Nodes[0].Stop(); err != nil {
-			w.t.Fatal(err)
-		}
+		w.stop()
 	}
+}
+
+// archiveProblem reports a failing archive, which the metadata group stores.
+func (w *writer) archiveProblem() {
+	w.t.Helper()
+	c := w.f.Client()
+	defer c.Close()
+	w.record.ArchiveProblem = "its bucket is full"
+	if err := c.ReportArchiveProblem(w.t.Context(), "failing", 0, time.Hour, w.record.ArchiveProblem); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// writeDamaged writes a data directory whose only replica has lost a key. It has a lost range, and the table that was set aside.
+func writeDamaged(t *testing.T, name string) {
+	const middle = "the middle of the value"
+	w := newWriter(t, "1")
+	w.f.StartReady(0)
+	w.put("value/lost", "", "text/plain", strings.Repeat("a", 50_000)+middle+strings.Repeat("b", 50_000))
+	w.put("value/kept", "", "text/plain", "kept")
+	delete(w.record.Versions, "value/lost") // it cannot be written either
+	w.stop()
+	damageText(t, w.f.Nodes[0], rot.Sector, middle)
+	w.f.StartReady(0)
+	lost := exchange{Method: http.MethodGet, Path: keyPath("value/lost")}
+	w.do(http.StatusInternalServerError, lost)
+	w.f.Eventually("the table is set aside", func() bool {
+		tables, _ := os.ReadDir(datadir.Damaged(w.f.Nodes[0].Dir)) // the first table creates the directory
+		return len(tables) > 0
+	})
+	w.keep(http.StatusInternalServerError, lost)
+	w.keep(http.StatusOK, exchange{Method: http.MethodGet, Path: keyPath("value/kept")})
+	w.keep(http.StatusOK, exchange{Method: http.MethodGet, Path: api.PathLost})
+	w.stop()
+	w.save(w.f.Nodes[0].Dir, name)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,10 +28,16 @@ import (
 //
 // Only a stopping node of a released build may leave a request without a response: it closes an idle connection without a word, while a
 // request may be on its way.
+//
+// Each subtest has the name of its commit, but that of the latest release is "latest".
 func TestUpgrade(t *testing.T) {
 	tier.Long(t)
 	for _, commit := range releases(t) {
-		t.Run(commit, func(t *testing.T) {
+		name := commit
+		if commit == release.Latest {
+			name = "latest"
+		}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel() // with each other only
 			if strings.HasPrefix(commit, release.First) {
 				upgradeFrom(t, commit)
@@ -41,8 +48,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// upgradeSuccesses is how often each kind of request of the bank succeeds between two restarts, in the upgrade from the latest release.
-// That makes over a hundred transfers beside an older node, enough to find a bug in every tenth.
+// upgradeSuccesses is how often each kind of request of the bank succeeds between two restarts, in the upgrades from 0.4.0, from the
+// latest release and from -released. That makes over a hundred transfers beside an older node, enough to find a bug in every tenth.
 const upgradeSuccesses = 6
 
 func upgradeFrom(t *testing.T, commit string) {
@@ -56,7 +63,7 @@ func upgradeFrom(t *testing.T, commit string) {
 		t.Errorf("%s is at level %d: update package release", commit, level)
 	}
 	pause, successes := calmPause, 0
-	if commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
+	if commit == release.V040 || commit == cmp.Or(fleet.ReleasedFlag(), release.Latest) {
 		pause, successes = briskPause, upgradeSuccesses
 	}
 	l := startLoad(f, workload.Config{Strict: true, Pause: pause, LargestValue: 70 << 10, ArchiveDir: t.TempDir()})
@@ -69,10 +76,7 @@ func upgradeFrom(t *testing.T, commit string) {
 				if successes > 0 {
 					l.requireMerged()
 				}
-				if commit == release.Latest {
-					wantNoSortedSet(f)
-					wantRedisTTLs(f)
-				}
+				checkMixedRedisPorts(f, level)
 			}
 			l.Rush()
 			if p.Binary == old {
@@ -93,12 +97,12 @@ func upgradeFrom(t *testing.T, commit string) {
 	l.require(l.Progress(workload.All, 2))
 	l.requireMerged()
 	l.finish(f.Nodes...)
-	if level >= release.LatestLevel && l.trace.Counts()[workload.CountOrders] == 0 {
+	if level >= release.V040Level && l.trace.Counts()[workload.CountOrders] == 0 {
 		t.Error("no order of a crowd was acknowledged")
 	}
 	sameReplicas(f)
 	if level < feature.Newest {
-		cannotGoBack(t, f, old)
+		cannotGoBack(t, f, old, level)
 	}
 }
 
@@ -152,8 +156,12 @@ func raiseLevel(f *fleet.Fleet, c *client.Client) {
 	}
 }
 
-// cannotGoBack checks that a released build refuses a directory of a higher feature level, and leaves it as it is.
-func cannotGoBack(t *testing.T, f *fleet.Fleet, old string) {
+// engineLevel is the last feature level that has changed the format of the engine.
+const engineLevel = feature.NarrowLosses
+
+// cannotGoBack checks that a released build refuses a directory above its feature level, and that today's build starts on it afterwards.
+// A build that does not know the engine's format must leave the engine as it is. A later one opens the engine, and refuses the raft log.
+func cannotGoBack(t *testing.T, f *fleet.Fleet, old string, level feature.Level) {
 	t.Helper()
 	last := f.Nodes[2]
 	if err := last.Stop(); err != nil {
@@ -167,10 +175,15 @@ func cannotGoBack(t *testing.T, f *fleet.Fleet, old string) {
 	case <-time.After(fleet.Patience):
 		t.Fatal("the released build serves in a cluster of a higher feature level")
 	}
-	if log := last.Log.String(); !strings.Contains(log, "STATE") || !strings.Contains(log, "unknown phase") {
+	knowsEngine := level >= engineLevel
+	reason := `STATE.*unknown phase`
+	if knowsEngine {
+		reason = `this build reads versions up to \d+; start a newer build`
+	}
+	if log := last.Log.String(); !regexp.MustCompile(reason).MatchString(log) {
 		t.Errorf("the released build does not say why it refuses to start:\n%s", fleet.Tail(log, 5))
 	}
-	if after := engineFiles(t, last.Dir); !maps.Equal(before, after) {
+	if after := engineFiles(t, last.Dir); !knowsEngine && !maps.Equal(before, after) {
 		t.Errorf("the released build has changed the engine's files from %v to %v", slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
 	}
 	f.Use(fleet.Binary(t), 2)

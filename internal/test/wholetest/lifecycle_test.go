@@ -46,7 +46,7 @@ func TestLifecycle(t *testing.T) {
 	}
 	runScript(t, s, func(w *world) {
 		w.enlarge(d)
-		if w.foundingLevel = release.LatestLevel; !w.formInTime() {
+		if w.foundingLevel = olderLevel(); !w.formInTime() {
 			return
 		}
 		w.load = w.startWorkload(workload.All &^ workload.Archiver)
@@ -58,6 +58,14 @@ func TestLifecycle(t *testing.T) {
 		}
 		w.playFaults() // none are drawn
 	})
+}
+
+// olderLevel returns the feature level of a release from which today's build rises: the latest one if possible.
+func olderLevel() feature.Level {
+	if release.LatestLevel < feature.Newest {
+		return release.LatestLevel
+	}
+	return release.V040Level
 }
 
 // transfers requires that the bank commits a transfer and passes an audit. It reports whether it has.
@@ -90,11 +98,11 @@ func (w *world) upgrade() {
 			return nil
 		})
 	}
-	if w.failed() || release.LatestLevel == feature.Newest {
+	if w.failed() {
 		return
 	}
 	w.inTime("the feature level rises", actionLimit, func(within time.Duration) error {
-		if err := atLevel(release.LatestLevel); err != nil {
+		if err := atLevel(olderLevel()); err != nil {
 			return err
 		}
 		if err := w.nodes[0].admin.FinishUpgrade(w.within(within)); err != nil {
