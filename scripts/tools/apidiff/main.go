@@ -1,10 +1,11 @@
 // Command apidiff compares the exported Go API of packages with that of released commits, and fails if a program that uses a
-// released one would no longer compile. It needs the history of the repository.
+// released one would no longer compile. It also fails if a name outside api and the SDK is exported that the latest release lacks,
+// unless new-names.txt gives the reason. It needs the history of the repository.
 //
 //	apidiff -released DIR [-root DIR]
 //
-// DIR of -released has a directory for each released commit, and corrections.txt with the differences that are meant. packages.txt in
-// the directory of a commit has the patterns of the packages that it promises. Commands and internal packages are left out.
+// DIR of -released has a directory for each released commit, new-names.txt, and corrections.txt with the differences that are meant.
+// packages.txt in the directory of a commit has the patterns of the packages that it promises. Commands and internal packages are left out.
 package main
 
 import (
@@ -21,6 +22,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -30,57 +32,119 @@ func main() {
 	root := flag.String("root", ".", "directory of the repository")
 	released := flag.String("released", "", "directory with the snapshots of the released commits")
 	flag.Parse()
-	breaks, err := compareAll(*root, *released)
+	found, err := compareAll(*root, *released)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(1)
 	}
-	for _, b := range breaks {
-		fmt.Println(b)
-	}
-	if len(breaks) > 0 {
+	if len(found.breaks) > 0 {
+		fmt.Println(strings.Join(found.breaks, "\n"))
 		fmt.Printf("Programs that use the released API no longer compile. Keep what they use, beside the new if need be.\n"+
 			"If a difference is no break, add its line with the reason to %s.\n", filepath.Join(*released, "corrections.txt"))
+	}
+	if len(found.growth) > 0 {
+		fmt.Println(strings.Join(found.growth, "\n"))
+		fmt.Printf("Every later build must keep an exported name. %s explains its format.\n", filepath.Join(*released, listName))
+	}
+	if len(found.breaks)+len(found.growth) > 0 {
 		os.Exit(1)
 	}
 }
 
-// compareAll returns what the packages in root lack of any released commit.
-func compareAll(root, released string) (breaks []string, err error) {
+// findings are the reasons to fail, a line each.
+type findings struct {
+	breaks []string // what today's packages lack of a release
+	growth []string // see checkNewNames
+}
+
+// compareAll compares the packages in root with the released commits.
+func compareAll(root, released string) (found findings, err error) {
 	corrections, err := readCorrections(filepath.Join(released, "corrections.txt"))
 	if err != nil {
-		return nil, err
+		return found, err
+	}
+	list, err := os.ReadFile(filepath.Join(released, listName))
+	if err != nil {
+		return found, err
+	}
+	module, err := output(root, "go", "list", "-m")
+	if err != nil {
+		return found, err
+	}
+	commits, err := releases(root, released)
+	if err != nil {
+		return found, err
 	}
 	today, err := load(root, []string{"./..."})
 	if err != nil {
-		return nil, err
+		return found, err
 	}
-	commits, err := os.ReadDir(released)
+	for i, commit := range commits {
+		patterns, err := os.ReadFile(filepath.Join(released, commit, "packages.txt"))
+		if err != nil {
+			return found, err
+		}
+		before, err := loadCommit(root, commit, strings.Fields(string(patterns)))
+		if err != nil {
+			return found, err
+		}
+		if i == 0 {
+			found.growth = checkNewNames(newNames(module, before, today), string(list))
+		}
+		for _, line := range breaks(before, today, corrections) {
+			found.breaks = append(found.breaks, fmt.Sprintf("%s (since %s)", line, commit))
+		}
+	}
+	return found, nil
+}
+
+// releases returns the released commits, the latest first. Each descends from those before it, so the latest has the most ancestors.
+func releases(root, released string) ([]string, error) {
+	entries, err := os.ReadDir(released)
 	if err != nil {
 		return nil, err
 	}
-	for _, commit := range commits {
-		if !commit.IsDir() {
+	ancestors := make(map[string]int)
+	for _, e := range entries {
+		if !e.IsDir() {
 			continue
 		}
-		patterns, err := os.ReadFile(filepath.Join(released, commit.Name(), "packages.txt"))
+		count, err := output(root, "git", "rev-list", "--count", e.Name(), "--")
 		if err != nil {
+			return nil, fmt.Errorf("%w\ngit fetch --unshallow gets the history", err)
+		}
+		if ancestors[e.Name()], err = strconv.Atoi(count); err != nil {
 			return nil, err
 		}
-		before, err := loadCommit(root, commit.Name(), strings.Fields(string(patterns)))
-		if err != nil {
-			return nil, err
-		}
-		for _, path := range slices.Sorted(maps.Keys(before)) {
-			for _, change := range incompatible(before[path], today[path]) {
-				line := "go " + path + " " + change
-				if !slices.ContainsFunc(corrections, func(c string) bool { return strings.HasPrefix(line, c) }) {
-					breaks = append(breaks, fmt.Sprintf("%s (since %s)", line, commit.Name()))
-				}
+	}
+	if len(ancestors) == 0 {
+		return nil, fmt.Errorf("%s has no directory of a release", released)
+	}
+	return slices.SortedFunc(maps.Keys(ancestors), func(a, b string) int { return ancestors[b] - ancestors[a] }), nil
+}
+
+// output runs a program in dir, and returns the line that it prints.
+func output(dir, program string, args ...string) (string, error) {
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w", program, strings.Join(args, " "), err)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// breaks returns the incompatible changes of all packages that no correction covers.
+func breaks(old, today map[string]*types.Package, corrections []string) (lines []string) {
+	for _, path := range slices.Sorted(maps.Keys(old)) {
+		for _, change := range incompatible(old[path], today[path]) {
+			line := "go " + path + " " + change
+			if !slices.ContainsFunc(corrections, func(c string) bool { return strings.HasPrefix(line, c) }) {
+				lines = append(lines, line)
 			}
 		}
 	}
-	return breaks, nil
+	return lines
 }
 
 // incompatible returns the changes of a package that break programs. today is nil if the package is gone.
@@ -152,7 +216,7 @@ func load(root string, packages []string) (map[string]*types.Package, error) {
 			return nil, err
 		}
 		exports[p.ImportPath] = p.Export
-		if !p.DepOnly && p.Name != "main" && p.Export != "" && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
+		if !p.DepOnly && p.Name != "main" && p.Export != "" && !isInternal(p.ImportPath) {
 			paths = append(paths, p.ImportPath)
 		}
 	}
@@ -165,3 +229,5 @@ func load(root string, packages []string) (map[string]*types.Package, error) {
 	}
 	return loaded, nil
 }
+
+func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
