@@ -58,9 +58,7 @@ func TestLeftAlone(t *testing.T) {
 			hours = append(hours, d.measure(len(hours)+1))
 		}
 		d.stopArchiver()
-		if passes := w.nodes[0].process.node.Load().Stats(w.within(patience)).Scrub.Passes; int(passes) < len(hours)/hoursOfDay {
-			w.fail("n1 has ended %d scrubs in %d hours, want one a day", passes, len(hours))
-		}
+		d.checkScrubs(time.Duration(len(hours)) * time.Hour)
 		w.compareLastDays(hours)
 	})
 }
@@ -159,6 +157,16 @@ func (d *days) renewToken() {
 	d.must(err)
 	d.must(os.WriteFile(d.tokenFile, []byte(token.Token), 0o600))
 	d.tokens = append(d.tokens, token)
+}
+
+// checkScrubs wants the scrubs that n1 must have ended after running for some time. Package scrub varies each pause by a tenth, so pass
+// k begins at most 1.1 × k intervals after the start. With an interval of a day, the third may begin after 79.2 hours.
+func (d *days) checkScrubs(running time.Duration) {
+	const longestPass = 10 * time.Minute // a pass reads at least 8 MiB a second
+	want := int((running - longestPass) / (d.shape.scrubInterval * 11 / 10))
+	if passes := d.nodes[0].process.node.Load().Stats(d.within(patience)).Scrub.Passes; int(passes) < want {
+		d.fail("n1 has ended %d scrubs in %v, want at least %d", passes, running, want)
+	}
 }
 
 // checkTokensExpire wants that only the newest token works.
