@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -19,15 +18,12 @@ import (
 	"github.com/ringkv/ringkv/internal/machine"
 	"github.com/ringkv/ringkv/internal/network"
 	"github.com/ringkv/ringkv/internal/test/memnet"
+	"github.com/ringkv/ringkv/internal/test/tmpfs"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/datasync"
 )
 
 func TestMain(m *testing.M) {
-	// An fsync takes real time and proves nothing here, so the disks are in memory if there is space. Containers have only 64 MiB.
-	if free, err := datasync.FreeBytes("/dev/shm"); err == nil && free >= 2<<30 && os.Getenv("TMPDIR") == "" {
-		os.Setenv("TMPDIR", "/dev/shm")
-	}
+	tmpfs.Use()
 	// memberlist does not wait for the end of a probe, which takes up to a second.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probe"))
 }
