@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/internal/listing"
 	"github.com/ringkv/ringkv/cluster/router"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -64,6 +65,7 @@ func TestSnapshotSettlesTransactionsInDoubt(t *testing.T) {
 
 // Each reader gets its own copy of what the holders write, after all readers of its turn have opened their views.
 func TestSettledWritesStayWithinTheMemoryOfViews(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		const readers, valueBytes = 48, 512 << 10

@@ -69,6 +69,7 @@ func TestGiveUpLosesOnlyTheKeysOfTheDamagedBlocks(t *testing.T) {
 // Every replica loses a sector of a table that overwrites and deletes a few keys of all partitions, and restarts twice.
 func TestGiveUpOfASparseBlockRevivesNothing(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	t.Parallel()
 	for _, nodes := range []int{1, 2} {
 		inVirtualTime(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/test/seed"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes 2 ms more.
@@ -78,6 +79,7 @@ func (m *modelCluster) commit(ctx context.Context, keys, read [2]int) (changed [
 // TestCrowdOfWritersKeepsCommitting has 2,000 callers arrive within a second, and call again and again. One caller alone would commit 200
 // times a second. The measured time includes two dips: the arrival, and the end of the longest timeout, when most callers begin anew.
 func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
+	tier.NoRace(t)
 	const callers, measured = 2000, 40 * time.Second
 	for name, c := range map[string]struct {
 		keys, clients int

@@ -22,12 +22,12 @@ import (
 //
 // Without -count=1, Go may repeat the result of the last run, because it does not know the Python files.
 func TestPython(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Log("seed:", seed.Base(t)) // Python reads TEST_SEED itself; this read is for the cache of go test
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		if os.Getenv("CI") != "" {
-			t.Fatalf("%v: install python3 (.ci/run does)", err)
+			t.Fatalf("%v: install python3 (scripts/search.sh does)", err)
 		}
 		t.Skipf("%v: the Python client is not tested", err)
 	}

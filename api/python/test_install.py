@@ -15,7 +15,7 @@ class TestInstall(unittest.TestCase):
     def require(self, found: object, what: str) -> None:
         if not found and not os.environ.get("CI"):
             self.skipTest(f"install {what}")
-        self.assertTrue(found, f"install {what} (.ci/run does)")
+        self.assertTrue(found, f"install {what} (scripts/search.sh does)")
 
     def test_from_a_git_url(self) -> None:
         """pip makes a checkout, and installs from that."""

@@ -75,7 +75,7 @@ class TestFork(test_ringkv.NodesTest):
     def test_gunicorn_with_preload_and_recycled_workers(self) -> None:
         gunicorn = shutil.which("gunicorn")
         if not gunicorn:
-            self.assertFalse(os.environ.get("CI"), "install gunicorn (.ci/run does)")
+            self.assertFalse(os.environ.get("CI"), "install gunicorn (scripts/search.sh does)")
             self.skipTest("gunicorn is not installed")
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)

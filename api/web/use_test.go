@@ -17,7 +17,7 @@ import (
 
 // TestUse does what people do on the page.
 func TestUse(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	b := browser.New(t)
 	for _, c := range []struct {
 		name, scene, page string

@@ -64,7 +64,7 @@ var looks = []struct {
 
 // TestLooks opens every view in several states, sizes and colours, takes pictures, and checks that everything fits.
 func TestLooks(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	dir, b := pictures(t), browser.New(t)
 	for _, v := range visits {
 		t.Run(v.name, func(t *testing.T) {

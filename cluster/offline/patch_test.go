@@ -164,7 +164,7 @@ func testTokensThatMayBeRevokedAreLeftOut(t *testing.T, kind rot.Kind) {
 // has a value that it once had. It has its last one, unless the report doubts it.
 func TestPatchedReplicasKeepPromises(t *testing.T) {
 	doubted, exact := 0, 0
-	for s := range seed.Series(t, tier.Pick(t, 15, 30)) {
+	for s := range seed.Series(t, tier.Pick(15, 30)) {
 		w, _ := written(t)
 		w.rng = newWorld(t, s).rng
 		last, ever := w.overwrite(w.groups[1])
@@ -198,7 +198,7 @@ func TestPatchedReplicasKeepPromises(t *testing.T) {
 
 // The records of running transactions are lost. The keys that no transaction writes are salvaged, and the report has a warning.
 func TestLostTransactionRecordsCostNoOtherKeys(t *testing.T) {
-	for s := range seed.Series(t, tier.Pick(t, 5, 15)) {
+	for s := range seed.Series(t, tier.Pick(5, 15)) {
 		w := newWorld(t, s)
 		for range 300 {
 			w.step()

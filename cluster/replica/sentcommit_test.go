@@ -13,7 +13,7 @@ import (
 
 // peer.checkSentCommit checks every Ready of all tests. This test adds late, duplicate and lost messages and changes of leader.
 func TestSentCommitCoversAllMessages(t *testing.T) {
-	for s := range seed.Series(t, tier.Pick(t, 10, 50)) {
+	for s := range seed.Series(t, tier.Pick(10, 50)) {
 		rng := rand.New(rand.NewPCG(s, 1))
 		ps := members(t, 3)
 		elect(t, ps...)

@@ -44,7 +44,7 @@ func TestChecksFindTxnBugs(t *testing.T) {
 		{"3pc: answer after the first pre-commit", sim.Bugs{Send: onePreCommit}, 200, command.ThreePhase, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if c.rare && underRace {
+			if c.rare && tier.DetectsRaces() {
 				t.Skip("too slow under the race detector")
 			}
 			for seed := uint64(1); seed <= c.seeds; seed++ {

@@ -44,7 +44,7 @@ func TestFailpoints(t *testing.T) {
 		free := make(map[sim.Actor]time.Duration) // at the most, by who lost power
 		for i, f := range all {
 			for _, f.Restart = range []bool{false, true} {
-				if underRace && i%5 != 0 { // more than 60 points remain
+				if tier.DetectsRaces() && i%5 != 0 { // more than 60 points remain
 					continue
 				}
 				end := f.Run()

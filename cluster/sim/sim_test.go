@@ -86,6 +86,9 @@ func TestSim(t *testing.T) {
 				"-seed=%d -replicas=%d -txns=%d -locks=%d -direct=%t -ttls=%t -backups=%t -change-replicas=%t -ranges=%t\n%v",
 				runs+1, cfg.Seed, cfg.Replicas, cfg.TxnClients, cfg.LockClients, cfg.NoMemtables, cfg.TTLs, !cfg.NoBackups, cfg.ChangeReplicas,
 				cfg.Ranges, rep.Err)
+			if option[bool](t, "test.failfast") {
+				t.FailNow()
+			}
 		}
 		sum = sum.Add(rep.Stats)
 		runs++
@@ -93,7 +96,7 @@ func TestSim(t *testing.T) {
 	for _, cfg := range regressions() {
 		run(cfg)
 	}
-	if !tier.IsLong(t) && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
+	if !tier.IsLong() && option[int](t, "seeds") == 0 && option[time.Duration](t, "duration") == 0 {
 		return
 	}
 	first, more := firstSeed(t), budget(t)
@@ -227,7 +230,7 @@ func TestRestore(t *testing.T) {
 
 // TestSameSeedSameRun checks that runs are deterministic.
 func TestSameSeedSameRun(t *testing.T) {
-	for seed := uint64(1); seed <= tier.Pick[uint64](t, 1, 2); seed++ {
+	for seed := uint64(1); seed <= tier.Pick[uint64](1, 2); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := sim.Config{Seed: seed, LockClients: 6, Ranges: seed == 1}
 			a, b := sim.Run(cfg), sim.Run(cfg)

@@ -435,7 +435,7 @@ func TestClose(t *testing.T) {
 // Watchers are resumed again and again on three nodes that lag, fail, and lose and regain replicas, while keys change. Each
 // sequence of watchers sees every change under its prefix once, in order.
 func TestExactlyOnce(t *testing.T) {
-	for s := range seed.Series(t, tier.Pick(t, 15, 60)) {
+	for s := range seed.Series(t, tier.Pick(15, 60)) {
 		t.Run(fmt.Sprint(s), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { wander(t, rand.New(rand.NewPCG(s, 1))) })
 		})

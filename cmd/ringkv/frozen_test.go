@@ -92,7 +92,7 @@ func TestEveryCommandIsAsked(t *testing.T) {
 // TestFrozenFirstNode shows that every command uses the next node if the first one accepts connections but never responds, or
 // freezes when it receives the first request.
 func TestFrozenFirstNode(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	for _, c := range asked {
 		for _, midway := range []bool{false, true} {
 			name := c.args + " never answered"

@@ -183,7 +183,7 @@ func TestGroupEndsBeforeItsLockExpires(t *testing.T) {
 }
 
 func TestRenewalsKeepTheGroupRunning(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	s := startLockedScript(t, 3*time.Second)
 	poll(t, "renewals for longer than the TTL", func() bool { return s.renewals.Load() >= 4 || !s.running() })

@@ -35,7 +35,7 @@ var terminalScripts = map[string]string{
 
 // TestLockOnTerminal types into a pseudo-terminal. A session alternates what is typed and what must appear after it.
 func TestLockOnTerminal(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	const (
 		status = "echo status=$?\n"

@@ -133,7 +133,7 @@ func TestProgressOnTerminal(t *testing.T) {
 
 // TestProgressOnTerminalWithRealNode has the commands that need a real node, or show their first line late.
 func TestProgressOnTerminalWithRealNode(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	dir, file := filepath.Join(t.TempDir(), strings.Repeat("d", output.Width)), filepath.Join(t.TempDir(), "backup")
 	var cfg serveConfig

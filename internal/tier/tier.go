@@ -1,5 +1,6 @@
-// Package tier divides the tests into two tiers. The quick tier is what "go test ./..." runs: it needs only Go, and takes at most
-// three minutes on two cores. The long tier adds the tests that take longer, or need root, the git history or other programs.
+// Package tier divides the tests into three tiers. The quick tier is what "go test ./..." runs: it needs only Go, and takes at most three
+// minutes on two cores. The long tier adds the tests that take longer, or need root, the git history or other programs. The gate, .ci/run,
+// runs these two. Only the search, scripts/search.sh, runs the third.
 //
 // Only tests import this package.
 package tier
@@ -8,34 +9,67 @@ import (
 	"flag"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 )
 
-// variable is the environment variable that selects the long tier. It lacks the prefix RINGKV_, because nodes that a test starts
-// would take it for a setting.
-const variable = "LONG_TESTS"
+// variable is the environment variable that selects the tiers. The value gate adds the long tier, and any other value adds the search's
+// tier too. It lacks the prefix RINGKV_, because nodes that a test starts would take it for a setting.
+const (
+	variable = "LONG_TESTS"
+	gate     = "gate"
+)
 
-func long() bool { return os.Getenv(variable) != "" }
+// IsLong reports whether the long tier runs.
+func IsLong() bool { return os.Getenv(variable) != "" }
 
-// IsLong reports whether the long tier runs. It marks the test as one whose size depends on the tier: CI leaves other tests out of the
-// long tier, if they have passed in the quick one and need no race detector.
-func IsLong(t testing.TB) bool {
-	t.Attr("size-by-tier", "true") // for scripts/tools/testreport
-	return long()
-}
+// IsSearch reports whether the search's tier runs.
+func IsSearch() bool { return IsLong() && os.Getenv(variable) != gate }
 
 // Long skips the test unless the long tier runs, or the flag -run has selected the test.
 func Long(t testing.TB) {
 	t.Helper()
-	if run := flag.Lookup("test.run"); !long() && (run == nil || run.Value.String() == "") {
+	if !IsLong() && !selected() {
 		t.Skipf("a long test: %s=1 runs it, and so does -run with its name", variable)
 	}
 }
 
+// Search skips the test unless the search's tier runs, or the flag -run has selected the test. It is for tests that are too long for the
+// gate, or whose result depends on the timing of real processes.
+func Search(t testing.TB) {
+	t.Helper()
+	t.Attr("tier", "search") // tells scripts/tools/testreport that the gate may skip the test
+	if !IsSearch() && !selected() {
+		t.Skipf("a test of the search: %s=1 runs it, and so does -run with its name", variable)
+	}
+}
+
+// selected reports whether the flag -run selects tests of any tier. In the gate it only narrows the gate's tests.
+func selected() bool {
+	run := flag.Lookup("test.run")
+	return !IsLong() && run != nil && run.Value.String() != ""
+}
+
+// DetectsRaces reports whether the race detector is on.
+func DetectsRaces() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+// NoRace skips the test under the race detector, which makes it up to ten times as slow. It is for tests that repeat one scenario for
+// each bit or file operation, or for thousands of callers. The detector must see their goroutines in a smaller test.
+func NoRace(t testing.TB) {
+	t.Helper()
+	if DetectsRaces() {
+		t.Skip("too slow under the race detector")
+	}
+}
+
 // Pick returns the size of a test, such as a number of runs, for the tier that runs.
-func Pick[T any](t testing.TB, quick, long T) T {
-	if IsLong(t) {
+func Pick[T any](quick, long T) T {
+	if IsLong() {
 		return long
 	}
 	return quick
@@ -49,11 +83,11 @@ func Overlap(n int) {
 
 // AllowGarbage lets 64 MiB more of garbage accumulate, as a node does, until end is called. It suits packages whose tests open thousands
 // of engines: each takes megabytes of a tiny heap, so the collector would run all the time. TestMain defers end after it has set its flags.
-// Runs with -run or -bench stay as they are, because they may be measurements.
+// Runs that select tests or benchmarks outside the gate stay as they are, because they may be measurements.
 func AllowGarbage() (end func()) {
 	flag.Parse()       //nolint:revive // TestMain calls this, and m.Run would parse the flags next
 	var ballast []byte // never touched, so it is not resident
-	if flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.bench").Value.String() == "" {
+	if os.Getenv(variable) == gate || flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.bench").Value.String() == "" {
 		ballast = make([]byte, 64<<20)
 	}
 	return func() { runtime.KeepAlive(ballast) }

@@ -511,6 +511,7 @@ func openOperations() []operation {
 // TestPowerCutAtEveryCall cuts the power, and kills the process, before each call that changes the disk. Open must then show the keys and
 // the lost ranges as they were before the operation or after it. Once the operation has returned, it must show the latter.
 func TestPowerCutAtEveryCall(t *testing.T) {
+	tier.NoRace(t)
 	forEachOperation(t, func(base *trial, op *operation) {
 		tr, _, after := base.begin(op)
 		commit := tr.commitNumber()
@@ -527,6 +528,7 @@ func TestPowerCutAtEveryCall(t *testing.T) {
 // repeats or undoes the operation. That must succeed, in a new engine if the old one has failed.
 func TestFailureOfEveryCall(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	forEachOperation(t, func(base *trial, op *operation) {
 		for n := 0; failCall(base, op, n); {
 			n++

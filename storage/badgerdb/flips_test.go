@@ -17,6 +17,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/internal/test/rot"
+	"github.com/ringkv/ringkv/internal/tier"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -213,7 +214,10 @@ func (l *layered) restore(t *testing.T) {
 }
 
 // TestFlipCensus flips random bits of open tables, one at a time, and reads everything after each.
-func TestFlipCensus(t *testing.T) { rot.Each(t, testFlipCensus) }
+func TestFlipCensus(t *testing.T) {
+	tier.NoRace(t)
+	rot.Each(t, testFlipCensus)
+}
 
 func testFlipCensus(t *testing.T, kind rot.Kind) {
 	rounds := *flips / 4

@@ -195,7 +195,7 @@ func TestRecoveryReadsATableThatIsWholeAgain(t *testing.T) {
 // Tables and their replacements lose random sectors. The files that are set aside stay, vanish, or become whole.
 func TestRecoveryRevivesNothing(t *testing.T) {
 	kept := 0
-	for n := range seed.Series(t, tier.Pick(t, 4, 12)) {
+	for n := range seed.Series(t, tier.Pick(4, 12)) {
 		rng := rand.New(rand.NewPCG(n, 3))
 		s := newSparse(t, feature.Newest, rng)
 		for range 4 {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // A client that keeps to one request a second must never be the second one in its window.
@@ -47,6 +49,7 @@ const countInWindow = "EVAL 1 window | local n = redis.call('INCR', KEYS[1]) if 
 
 // The requests are sent 1.05 s apart, through all nodes in turn.
 func TestLimiterRefusesNoneOfHundred(t *testing.T) {
+	tier.NoRace(t)
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
 		c.delay(time.Millisecond)
 		clients, next := []*client{c.dial(0), c.dial(1), c.dial(2)}, time.Tick(1050*time.Millisecond)

@@ -14,7 +14,8 @@ import (
 )
 
 func TestManyKeys(t *testing.T) {
-	n := tier.Pick(t, 2000, 100_000)
+	tier.NoRace(t)
+	n := tier.Pick(2000, 100_000)
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
 		c.delay(50 * time.Millisecond)
 		r, keys := c.dial(0), manyKeys(n-1)+" k0"
@@ -98,6 +99,7 @@ func TestManyKeysAreReadBesideWriters(t *testing.T) {
 
 // The keys of these reads nearly fill the pool, and their replies need more.
 func TestManyKeysWaitForMemory(t *testing.T) {
+	tier.NoRace(t)
 	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
 		c.delay(50 * time.Millisecond)
 		var readers sync.WaitGroup

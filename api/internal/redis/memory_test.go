@@ -15,6 +15,7 @@ import (
 // TestTransactionStaysWithinThePool: a pool lets a claim that has it alone grow to any size. This transaction has few bytes.
 func TestTransactionStaysWithinThePool(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		r, emptyMembers := c.dial(0), "SADD s"+strings.Repeat(" ", 450_000)
 		r.run("MULTI → +OK", emptyMembers+" → +QUEUED", emptyMembers+" → +QUEUED", emptyMembers+" → -ERR the command needs more memory…",
@@ -42,6 +43,7 @@ func TestFullPool(t *testing.T) {
 // TestKeysWithLargeValues: commands that need no values work on keys of one partition whose values fit no read.
 func TestKeysWithLargeValues(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	inCluster(t, settings{nodes: 2}, func(c *testCluster) {
 		r, other, value := c.dial(0), c.dial(1), strings.Repeat("x", 1<<20)
 		keys := "absent"
@@ -81,6 +83,7 @@ func TestDeclaredKeysLeaveMemoryForTheScript(t *testing.T) {
 // TestScriptReadsManyLargeSets: the sets and the script take 68 of 80 MiB, so the indexes of the sets must be small.
 func TestScriptReadsManyLargeSets(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
 		var set strings.Builder
 		for i := range 116_000 {

@@ -34,6 +34,7 @@ func TestPipelineIsAnsweredBeforeItsClientRepeatsIt(t *testing.T) {
 // Each client counts a request in the same few counters. A pipeline asks for no atomicity, so it must not be much slower, or fail.
 func TestPipelinesOnHotCounters(t *testing.T) {
 	tier.Long(t)
+	tier.NoRace(t)
 	nearAndFar(t, func(c *testCluster) {
 		commands := []string{"INCR hits", "INCR hits:today", "INCR status:200", "INCRBY bytes 512"}
 		run := func(piped bool) (time.Duration, int64) {

@@ -45,7 +45,7 @@ func startThreeWithKeys(t *testing.T, n int) *fleet.Fleet {
 // TestNewAddresses shows that nodes can restart with other addresses: the cluster has all data, and learns the new
 // addresses.
 func TestNewAddresses(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testNewAddresses, fleet.Secured, fleet.Today)
 }
@@ -94,7 +94,7 @@ func restartElsewhere(f *fleet.Fleet, what string, changeAddresses func(), nodes
 // another node is dead. It shows that the copy's vote does not count, which would allow two majorities, and that the
 // copy ends when the original continues.
 func TestCopyOfAHangingNode(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testCopyOfAHangingNode, fleet.Today, fleet.Secured)
 }

@@ -32,7 +32,7 @@ import (
 // TestAlerts has Prometheus scrape three real nodes. It brings about every problem that the rules in deploy/prometheus know, and wants the
 // alert for it, with a summary that the dashboard has too where it has no figures. All panels of the Grafana dashboard have data.
 func TestAlerts(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	needProgram(t, "prometheus")
 	needProgram(t, "strace")

@@ -13,7 +13,7 @@ import (
 
 // TestArchiveOnAFullDisk shows that health warns while the target is full, and that the archive then has lost nothing.
 func TestArchiveOnAFullDisk(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=8m"); err != nil && os.Getenv("CI") == "" {

@@ -49,7 +49,7 @@ func archiverRefuses(a *fleet.Archiver, f *fleet.Fleet) {
 // TestArchiveDrill keeps two archives, one in a directory and an encrypted one in a bucket, while clients transfer money and nodes and
 // archivers are killed. Every moment must fit the histories. Then all nodes are lost, and a cluster of another shape is restored.
 func TestArchiveDrill(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testArchiveDrill, fleet.Secured, fleet.Today)
 }
@@ -196,7 +196,7 @@ func checkMoments(a *fleet.Archiver, l *load) (moments int) {
 
 // TestDisasterCommands runs the commands of the first two sections of docs/disaster.md.
 func TestDisasterCommands(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	page, _, _ := strings.Cut(readFile(t, "docs/disaster.md"), "\n## Some nodes")
 	steps := blocks(page, "sh")
@@ -281,7 +281,7 @@ func TestDisasterCommands(t *testing.T) {
 
 // TestArchiverRefusesOldDirectories puts the only data directory back to an old copy.
 func TestArchiverRefusesOldDirectories(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "2")
 	p, old := f.Nodes[0], filepath.Join(t.TempDir(), "old")
@@ -319,7 +319,7 @@ func TestArchiverRefusesOldDirectories(t *testing.T) {
 // TestArchiveBytes holds the bytes that docs/archive.md names under "Requests". Keys with a TTL and idempotency keys must be stored when
 // they are written, and not again in every file.
 func TestArchiveBytes(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	const valueSize, perWrite, perFile = 1000, 1000 + 150, 1 << 10
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")

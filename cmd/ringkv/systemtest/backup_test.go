@@ -30,7 +30,7 @@ var backupsFlag = flag.Int("backups", 4, "how many backups TestDisasterDrill tak
 // lost, and the last backup is restored into five new ones with other settings. Clients go on with their access tokens and idempotency
 // keys. docs/operations.md describes the drill.
 func TestDisasterDrill(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDisasterDrill, fleet.Secured, fleet.Today)
 }

@@ -15,7 +15,7 @@ import (
 
 // TestDocumentedClients reaches a secured node as docs/security.md says: with the command line, curl and the Go SDK.
 func TestDocumentedClients(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 1)
 	f.Start(0)

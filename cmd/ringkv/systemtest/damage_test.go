@@ -20,7 +20,7 @@ var flipFor = flag.Duration("flip-for", 12*time.Second, "how long TestBankWithFl
 // TestBankWithFlippedBits flips bits or zeroes sectors in the tables of one of three nodes while clients transfer money, and once while
 // that node is down. Every answer is right, no node stops, and the node becomes whole without an operator.
 func TestBankWithFlippedBits(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	rot.Each(t, testBankWithFlippedBits)
 }

@@ -23,7 +23,7 @@ var picturesFlag = flag.String("pictures", "", "existing directory in which Test
 
 // TestDashboardStates brings real nodes into trouble, and reads in a browser what the dashboard says and advises.
 func TestDashboardStates(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDashboardStates, fleet.Today, fleet.Secured)
 }

@@ -15,7 +15,7 @@ import (
 
 // TestDashboard uses the dashboard of real nodes in a real browser, while other clients write and a node restarts.
 func TestDashboard(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDashboard, fleet.Secured, fleet.Today)
 }
@@ -42,7 +42,7 @@ func testDashboard(t *testing.T) {
 
 // TestDashboardLogin opens the dashboard of a secured node with a token that may do little, and goes on with another one.
 func TestDashboardLogin(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDashboardLogin, fleet.Secured)
 }

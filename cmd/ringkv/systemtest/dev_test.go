@@ -19,7 +19,7 @@ import (
 // TestSecureDev runs "ringkv dev --secure" twice in a directory whose name needs quotes, and the commands that it prints. It shows
 // that they work, and that no argument of a process has the credential.
 func TestSecureDev(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), `it's "dev"`)
 	port := func(addr string) string { _, port, _ := net.SplitHostPort(addr); return port }

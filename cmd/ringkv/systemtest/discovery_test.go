@@ -12,7 +12,7 @@ import (
 
 // TestDiscovery registers a service in Python and finds it from Go, and the other way round.
 func TestDiscovery(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDiscovery, fleet.Oldest, fleet.Mixed, fleet.Today)
 }

@@ -106,7 +106,7 @@ func awaitFullness(f *fleet.Fleet, p *fleet.Node, want string) {
 // TestFullDisks fills the disk of one node, and then of all. It shows that no node ends, that reads and deletes still
 // work, and that all writes work again when there is space.
 func TestFullDisks(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testFullDisks, fleet.Secured, fleet.Today)
 }
@@ -163,7 +163,7 @@ func testFullDisks(t *testing.T) {
 // TestDeletesFreeSpace fills a node until it rejects writes. It shows that deleting the keys frees enough space for
 // new writes.
 func TestDeletesFreeSpace(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDeletesFreeSpace, fleet.Today, fleet.Secured)
 }
@@ -220,7 +220,7 @@ func testDeletesFreeSpace(t *testing.T) {
 // It shows that the node does not crash, that its log says what to do, that it does not start again before there is
 // space, and that no acknowledged write is lost.
 func TestNoSpaceLeft(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	fleet.InWay(t, testNoSpaceLeft, fleet.Today, fleet.Secured)
 }
 

@@ -19,7 +19,7 @@ import (
 
 // TestDoctor plants keys, values, tokens and secrets in a cluster, also in its logs, and looks for them in the file for a bug report.
 func TestDoctor(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
 	f.Start(0)

@@ -16,7 +16,7 @@ import (
 // TestPausedNodes pauses each node for longer than an election takes. It shows that a leader that was paused does not
 // serve data that a newer leader has overwritten. A mixed cluster first runs checkMergingBesideRelease, which needs no cluster of its own.
 func TestPausedNodes(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testPausedNodes, fleet.Mixed, fleet.Today, fleet.Secured)
 }
@@ -42,7 +42,7 @@ func testPausedNodes(t *testing.T) {
 // TestDeadNodeIsReplaced shows that the replicas of a node that is dead for longer than --dead-after are replaced, so
 // that another node can fail afterwards.
 func TestDeadNodeIsReplaced(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDeadNodeIsReplaced, fleet.Oldest, fleet.Mixed, fleet.Today, fleet.Secured)
 }

@@ -16,7 +16,7 @@ import (
 // TestAddNodesUnderLoad adds two nodes to a single one, and shows that no request fails meanwhile. Then one node
 // loses its disk, and its replacement gets the data from the others, so that another node can fail.
 func TestAddNodesUnderLoad(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	fleet.InWay(t, testAddNodesUnderLoad, fleet.Mixed, fleet.Today, fleet.Secured)
 }
 
@@ -70,7 +70,7 @@ func check(t *testing.T, c *client.Client, n int) {
 
 // TestDuplicateNodeName shows that a node does not start if another one with the same name is alive.
 func TestDuplicateNodeName(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testDuplicateNodeName, fleet.Mixed, fleet.Today, fleet.Secured)
 }

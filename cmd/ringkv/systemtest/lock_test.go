@@ -26,7 +26,7 @@ const lockTTL = time.Second
 // token was issued, and that a client which waits long enough gets the lock. Meanwhile nodes are killed or paused for longer than
 // an election takes, and holders are paused for longer than the TTL of their locks.
 func TestLocksUnderFaults(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testLocksUnderFaults, fleet.Mixed, fleet.Today, fleet.Secured)
 }

@@ -16,7 +16,7 @@ import (
 
 // A value of the only replica is damaged. An operator follows the error's advice.
 func TestLostKeyIsGivenUp(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, func(t *testing.T) { rot.Each(t, testLostKeyIsGivenUp) }, fleet.Secured, fleet.Today)
 }

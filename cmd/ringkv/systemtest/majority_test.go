@@ -28,7 +28,7 @@ except ringkv.Error as e:
 // TestLostMajority shows that every client names the nodes that are down, and says what helps, while one of three nodes is left, and
 // when none is. The last node still serves stale reads.
 func TestLostMajority(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	needProgram(t, "python3")
 	f := fleet.New(t, 3)

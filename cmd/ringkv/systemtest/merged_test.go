@@ -28,7 +28,7 @@ var refusedRequest = regexp.MustCompile(`ringkv_http_requests_total\{[^}]*status
 
 // TestMergingBesideNodeWithoutBatches shows that a node of 0.4.0 refuses a batch of transactions, and then gets single requests.
 func TestMergingBesideNodeWithoutBatches(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := fleet.New(t, 2)
 	f.Extra = []string{"--partitions", "8"}

@@ -18,7 +18,7 @@ import (
 // TestMirror kills one node after the other while clients write, delete and let keys expire. It shows that a Mirror ends up with
 // exactly the keys of the cluster.
 func TestMirror(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testMirror, fleet.Oldest, fleet.Mixed, fleet.Today, fleet.Secured)
 }

@@ -58,7 +58,7 @@ func (c company) serial(addr string) (string, error) {
 
 // TestOwnCertificate serves a certificate of another authority and replaces it, while clients that trust the secret go on working.
 func TestOwnCertificate(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	outside := company{[]secret.Secret{secret.New()}}
 	certPath, keyPath := filepath.Join(t.TempDir(), "tls.crt"), filepath.Join(t.TempDir(), "tls.key")

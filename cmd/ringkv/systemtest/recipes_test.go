@@ -31,7 +31,7 @@ type recipes struct {
 
 // TestRecipes runs the programs in the directory recipes as their readers would, and kills them and the nodes meanwhile.
 func TestRecipes(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	r := recipes{Fleet: fleet.New(t, 3), dir: t.TempDir() + "/"}
 	build := exec.Command("go", "build", "-o", r.dir, "./recipes/...")
 	build.Dir = "../../.."

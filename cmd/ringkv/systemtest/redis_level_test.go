@@ -17,7 +17,7 @@ import (
 // TestImportAndRestoreWaitForRedisLevel offers a sorted set and a key of database 1 to a cluster at the level of 0.4.0, through a node of
 // each build. What 0.4.0 has stored under such names must still restore.
 func TestImportAndRestoreWaitForRedisLevel(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	const (
 		plain    = `{"key":"a/1","value":"1"}` + "\n"

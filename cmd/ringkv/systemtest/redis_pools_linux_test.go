@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -20,11 +19,9 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-var allPools = flag.Bool("all-pools", false, "run go-redis too in the tests of Redis pools, and those tests that an overloaded machine can fail")
-
 // TestPoolsLeaveACutOffNode prints the time that it takes. TestUnreadyNodeClosesConnections bounds that in virtual time.
 func TestPoolsLeaveACutOffNode(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	p := newPools(fleet.New(t, 3))
 	relay := p.RelayPeers()
@@ -42,9 +39,7 @@ func TestPoolsLeaveACutOffNode(t *testing.T) {
 }
 
 func TestPoolsInARollingRestart(t *testing.T) {
-	if !*allPools {
-		t.Skip("needs -all-pools")
-	}
+	tier.Search(t)
 	p := newPools(fleet.New(t, 3))
 	p.StartAll()
 	p.start()
@@ -60,9 +55,7 @@ func TestPoolsInARollingRestart(t *testing.T) {
 }
 
 func TestPoolsTakeANewToken(t *testing.T) {
-	if !*allPools {
-		t.Skip("needs -all-pools")
-	}
+	tier.Search(t)
 	p := newPools(newSecuredFleet(t, 3))
 	c, file := p.StartAll(), filepath.Join(t.TempDir(), "token")
 	newToken := func() string {
@@ -111,14 +104,12 @@ func newPools(f *fleet.Fleet) *pools {
 func (p *pools) start(args ...string) {
 	const dir = "../../../scripts/redisclients/pool"
 	args = append([]string{p.startBalancer()}, args...)
-	if *allPools {
-		binary := filepath.Join(p.T.TempDir(), "pool")
-		if out, err := exec.CommandContext(p.T.Context(), "go", "-C", dir, "build", "-o", binary).CombinedOutput(); err != nil {
-			p.T.Fatalf("%v\n%s", err, out)
-		}
-		p.run(binary, args...)
-		p.callers += poolCallers
+	binary := filepath.Join(p.T.TempDir(), "pool")
+	if out, err := exec.CommandContext(p.T.Context(), "go", "-C", dir, "build", "-o", binary).CombinedOutput(); err != nil {
+		p.T.Fatalf("%v\n%s", err, out)
 	}
+	p.run(binary, args...)
+	p.callers += poolCallers
 	p.run("/usr/bin/python3", append([]string{dir + "/redis_py_pool.py"}, args...)...)
 	p.callers += poolCallers
 	p.awaitCalls(10)

@@ -19,7 +19,7 @@ var allRedisPrograms = flag.Bool("all-redis-programs", false,
 
 // TestRedisPrograms runs programs that were written for Redis, each against another node. Most are in scripts/redisclients.
 func TestRedisPrograms(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	if _, err := exec.LookPath("redis-cli"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs the packages redis-tools and python3-redis")

@@ -19,7 +19,7 @@ import (
 // TestChangeReplicas takes five nodes from 1 replica to 3, 5 and 3 beside the workload. It kills a node during each change, and afterwards
 // as many as the new number tolerates. It shows that every answer is right, and that no acknowledged write is lost.
 func TestChangeReplicas(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := fleet.New(t, 5)
 	f.Extra = []string{"--replicas", "1", "--partitions", "16"}

@@ -22,7 +22,7 @@ import (
 
 // TestRestoreUndoesFlush restores a moment of two hours ago into a live cluster, after FLUSHDB.
 func TestRestoreUndoesFlush(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	addr, dir := freeport.ForTest(t, 1)[0], t.TempDir()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
@@ -76,7 +76,7 @@ func TestRestoreUndoesFlush(t *testing.T) {
 
 // With --all-keys the command writes the keys itself, where --prefix leaves that to a node.
 func TestRestoreOfAllKeysKeepsAttributes(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f, c := fleet.StartCluster(t, 1, "--partitions", "4")
 	items := []client.Item{

@@ -17,7 +17,7 @@ import (
 // TestReplaceSecret replaces the secret of a running cluster under load as docs/security.md says: three changes of the file, on one node
 // after the other, without a restart. Clients that were given their files by name go on.
 func TestReplaceSecret(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	f := fleet.New(t, 3)
 	old, next := secret.New(), secret.New()
 	files := make([]string, len(f.Nodes))

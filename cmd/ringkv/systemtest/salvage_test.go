@@ -22,7 +22,7 @@ import (
 // TestSalvageDrill kills all nodes while clients transfer money, and loses all directories but one. That one is salvaged and restored
 // into a new cluster. docs/disaster.md describes the drill.
 func TestSalvageDrill(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testSalvageDrill, fleet.Today, fleet.Secured)
 }
@@ -104,7 +104,7 @@ func hashOf(t *testing.T, dir string) string {
 
 // TestStoppedDirectories shows what salvage and check say about the directories of released builds, and about wrong ones.
 func TestStoppedDirectories(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }

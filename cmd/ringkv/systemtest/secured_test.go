@@ -25,7 +25,7 @@ func newSecuredFleet(t *testing.T, n int) *fleet.Fleet {
 
 // TestOtherSecret shows that nodes with different secrets never form one cluster, and that clients need the right one.
 func TestOtherSecret(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 2)
 	f.Start(0)

@@ -13,7 +13,7 @@ import (
 // TestRemoveNodesUnderLoad removes two of four nodes: one that runs, after it was drained and refilled, and one that
 // is dead. It shows that no request fails when a running node leaves, and that no data is lost.
 func TestRemoveNodesUnderLoad(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	fleet.InWay(t, testRemoveNodesUnderLoad, fleet.Secured, fleet.Today, fleet.Mixed)
 }
 

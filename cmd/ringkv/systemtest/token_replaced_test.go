@@ -19,7 +19,7 @@ import (
 
 // TestTokenIsReplacedUnderCommands revokes the token of a watch, of the holder of a lock, and of a command that waits for that lock.
 func TestTokenIsReplacedUnderCommands(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 1)
 	c := f.StartAll()
@@ -79,7 +79,7 @@ func TestTokenIsReplacedUnderCommands(t *testing.T) {
 
 // TestGivingUpOnALock shows what the caller and the node make of a wait for a lock that is canceled.
 func TestGivingUpOnALock(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := fleet.New(t, 1)
 	c := f.StartAll()

@@ -14,7 +14,7 @@ import (
 
 // TestTokens uses an access token on every node of a cluster, also after a restart, and revokes it under an open watch.
 func TestTokens(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
 	f.Start(0)

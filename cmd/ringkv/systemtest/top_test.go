@@ -18,7 +18,7 @@ import (
 // TestTopNamesTheNoisyProgram runs five programs on real nodes. One of them begins to write many random keys, so no key is hot.
 // TestNoisyProgramIsNamedFirst of the Redis port bounds the time, for more kinds of noise.
 func TestTopNamesTheNoisyProgram(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := newSecuredFleet(t, 3)
 	operator := f.StartAll()

@@ -76,7 +76,7 @@ func restartEach(f *fleet.Fleet, c *client.Client, flags ...string) {
 
 // TestTransition turns security on in a running cluster with three rolling restarts, as docs/security.md says, and off again.
 func TestTransition(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	s, err := secret.Create(path)
 	if err != nil {

@@ -38,6 +38,9 @@ func TestUpgrade(t *testing.T) {
 			name = "latest"
 		}
 		t.Run(name, func(t *testing.T) {
+			if commit != release.Latest {
+				tier.Search(t)
+			}
 			t.Parallel() // with each other only
 			if strings.HasPrefix(commit, release.First) {
 				upgradeFrom(t, commit)
@@ -227,7 +230,7 @@ func atLevel(f *fleet.Fleet, level uint32) bool {
 // TestReleasedBuildCannotJoinANewCluster shows that a node of the released build cannot join a cluster with a higher
 // feature level.
 func TestReleasedBuildCannotJoinANewCluster(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	f := fleet.New(t, 2)
 	f.Use(fleet.Binary(t), 0)

@@ -49,7 +49,7 @@ type watchTest struct {
 // its transaction. Meanwhile nodes are killed, paused, emptied and added, and each watcher continues at another node
 // again and again with its cursor.
 func TestWatch(t *testing.T) {
-	tier.Long(t)
+	tier.Search(t)
 	t.Parallel()
 	fleet.InWay(t, testWatch, fleet.Secured, fleet.Today, fleet.Mixed)
 }

@@ -37,7 +37,6 @@ func New(t testing.TB) *Browser {
 	if err != nil {
 		t.Fatal(err)
 	}
-	awaitStableNetwork()
 	options := append(chromedp.DefaultExecAllocatorOptions[:len(chromedp.DefaultExecAllocatorOptions):len(chromedp.DefaultExecAllocatorOptions)],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.IgnoreCertErrors, chromedp.StartTimeout(Patience), // root has no sandbox
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-domain-reliability", true), chromedp.Flag("no-pings", true),
@@ -53,17 +52,6 @@ func New(t testing.TB) *Browser {
 		t.Fatalf("start %s: %v", path, err)
 	}
 	return &Browser{ctx}
-}
-
-// awaitStableNetwork waits while the file exists that the variable NETWORK_CHANGES names. Chromium aborts its requests whenever an address
-// of the machine changes, also those to loopback. So .ci/run keeps that file while it starts and stops containers.
-func awaitStableNetwork() {
-	for {
-		if _, err := os.Stat(os.Getenv("NETWORK_CHANGES")); err != nil {
-			return
-		}
-		time.Sleep(time.Second)
-	}
 }
 
 func find() (string, error) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/internal/test/release"
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 //nolint:gochecknoglobals // flags of go test
@@ -96,7 +97,7 @@ func buildCommit(commit, path string) error {
 // Packages cluster and internal/test/wholetest run whole nodes with it too.
 func withRaceDetector(t *testing.T, node int) bool {
 	test, _, _ := strings.Cut(t.Name(), "/")
-	return *raceNodes || raceEnabled && node == 1 && slices.Contains([]string{
+	return *raceNodes || tier.DetectsRaces() && node == 1 && slices.Contains([]string{
 		"TestKill", "TestWatch", "TestLocksUnderFaults", "TestDisasterDrill", "TestReplaceSecret",
 	}, test)
 }

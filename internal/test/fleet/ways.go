@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringkv/ringkv/internal/tier"
 )
 
 // Way is how the nodes of a test run. It is also the name of a subtest, so that a test's name says how it ran.
@@ -26,7 +28,7 @@ var (
 )
 
 // InWay runs a test in one of the given ways. The flags, or -run with the name of a subtest like TestKill/secured, select the way.
-// Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that CI covers all.
+// Without them it runs in the first one, its usual way. The usual ways are spread over the tests, so that the search covers all.
 func InWay(t *testing.T, test func(*testing.T), ways ...Way) {
 	t.Helper()
 	if run := flag.Lookup("test.run").Value.String(); *securedFlag || !strings.Contains(run, "/") {
@@ -35,7 +37,7 @@ func InWay(t *testing.T, test func(*testing.T), ways ...Way) {
 	for _, w := range ways {
 		t.Run(string(w), func(t *testing.T) {
 			race := ""
-			if raceEnabled {
+			if tier.DetectsRaces() {
 				race = " -race"
 			}
 			t.Logf("%s nodes. To repeat: go test ./cmd/ringkv/systemtest -count=1 -v%s -run '%s'",

@@ -12,7 +12,7 @@ import (
 const rapidFlag = "rapid.seed"
 
 // seedRapid sets rapid's flag once, before any check reads it. Setting it for each check would race with those of parallel tests.
-var seedRapid sync.Once
+var seedRapid sync.Once //nolint:gochecknoglobals // the flag is global too
 
 // Check is rapid.Check with the seed of the run. The flag -rapid.seed and the variable RAPID_SEED override that seed.
 //

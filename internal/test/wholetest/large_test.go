@@ -102,9 +102,7 @@ var largeSeeds = []uint64{20}
 
 func TestLargeShapes(t *testing.T) {
 	tier.Long(t)
-	if detectsRaces() {
-		t.Skip("the race detector multiplies the time of a run")
-	}
+	tier.NoRace(t)
 	for _, seed := range largeSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := drawLargeShape(seed, "")

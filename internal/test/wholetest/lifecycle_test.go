@@ -24,9 +24,7 @@ const lifecycleMemory = 8 << 30
 // TestLifecycle takes a cluster in three zones through all that its operator does, beside the clients of the random runs.
 func TestLifecycle(t *testing.T) {
 	tier.Long(t)
-	if detectsRaces() {
-		t.Skip("the race detector multiplies the time of a run")
-	}
+	tier.NoRace(t)
 	s := quick(shape{seed: 1, nodes: 6, replicas: 3, zones: 3, partitions: 16, largestValue: 1 << 10, pause: time.Second})
 	d := distances{equal, 10 * time.Millisecond}
 	if *lifecycleFlag != "" {

@@ -90,7 +90,7 @@ func TestWholeNodes(t *testing.T) {
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
 		runs := fixedRuns
-		if !tier.IsLong(t) || detectsRaces() {
+		if !tier.IsLong() || tier.DetectsRaces() {
 			runs = runs[:1]
 		}
 		if seed.Base(t) != 0 {
@@ -131,19 +131,11 @@ func runNewSeeds(t *testing.T, n int) {
 
 func TestRegressionSeeds(t *testing.T) {
 	tier.Long(t)
-	if detectsRaces() {
-		t.Skip("the race detector multiplies the time of a run")
-	}
+	tier.NoRace(t)
 	skipIfFlagsAskForSeeds(t)
 	for _, r := range regressions {
 		t.Run(fmt.Sprint(r.seed), func(t *testing.T) { runInChild(t, r.seed, r.only, counts{}) })
 	}
-}
-
-// detectsRaces reports whether the race detector is on, which multiplies the time of a run.
-func detectsRaces() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.

@@ -25,9 +25,7 @@ func (w *world) frames() (n float64) {
 // What a node sends grows neither with its groups, which have their leaders since different times, nor with the square of the nodes.
 func TestWhatNodesSend(t *testing.T) {
 	tier.Long(t)
-	if detectsRaces() {
-		t.Skip("the race detector multiplies the time of a run")
-	}
+	tier.NoRace(t)
 	const (
 		nodes, seconds = 14, 5
 		// To each other node go two heartbeats, two answers and 1.43 pongs. Eight probes and two questions are for all, and have answers.

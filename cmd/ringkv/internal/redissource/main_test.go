@@ -27,7 +27,7 @@ type realRedis struct {
 // startRedis returns when a new server listens, or has ended.
 func startRedis(t *testing.T, flags ...string) *realRedis {
 	t.Helper()
-	tier.Long(t)
+	tier.Search(t)
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs redis-server")
 	}
