@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 60m # in CI the linter runs at a low priority beside all tests, and its cache may be empty
+  timeout: 60m # its cache may be empty
   modules-download-mode: readonly
 
 linters:

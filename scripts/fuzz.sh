@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Fuzzes every fuzz target briefly, from a fixed seed: FUZZ_RUNS executions (10000), or FUZZ_SECONDS (5) if those end first. Prints an
-# input that fails, and leaves the tree as it is. Arguments replace the package list: scripts/fuzz.sh ./api/...
+# Fuzzes every fuzz target briefly, from the seed TEST_SEED (1): FUZZ_RUNS executions (10000), or FUZZ_SECONDS (5) if those end first.
+# Prints an input that fails, and leaves the tree as it is. Arguments replace the package list: scripts/fuzz.sh ./api/...
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,7 +15,7 @@ trap 'rm -rf "$work"' EXIT
 # fuzz TARGET, in the directory of its package. An interrupt ends fuzzing without a failure.
 fuzz() {
 	local start=$SECONDS input
-	if GODEBUG=fuzzseed=1 timeout --foreground --preserve-status -s INT -k 60 "${FUZZ_SECONDS:-5}" "$work/test" -test.run '^$' \
+	if GODEBUG=fuzzseed=${TEST_SEED:-1} timeout --foreground --preserve-status -s INT -k 60 "${FUZZ_SECONDS:-5}" "$work/test" -test.run '^$' \
 		-test.fuzz "^$1\$" -test.fuzztime "${FUZZ_RUNS:-10000}x" -test.fuzzminimizetime 0x -test.parallel 1 \
 		-test.fuzzcachedir "$work/corpus/$PWD" >"$work/log" 2>&1; then
 		printf '%5d s  %s %s: %s executions\n' $((SECONDS - start)) "${PWD#"$root"/}" "$1" \
@@ -34,7 +34,7 @@ fuzz() {
 	return 1
 }
 
-root=$PWD status=0
+root=$PWD failed=()
 while read -r dir <&3; do
 	cd "$dir"
 	grep -qs '^func Fuzz' ./*_test.go || continue
@@ -42,7 +42,10 @@ while read -r dir <&3; do
 	go test -c -vet=off -gcflags="$module/...=-d=libfuzzer" -o "$work/test" .
 	targets=$("$work/test" -test.list '^Fuzz')
 	for target in $targets; do
-		fuzz "$target" || status=1
+		fuzz "$target" || failed+=("${PWD#"$root"/} $target")
 	done
 done 3<<<"$dirs"
-exit $status
+if [ "${#failed[@]}" -gt 0 ]; then
+	printf 'FAILED: %s; its input and how to repeat it are above\n' "${failed[@]}"
+	exit 1
+fi

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs golangci-lint, of the version that scripts/tools/go.mod pins, over the whole tree with .golangci.yml; then the
 # shell scripts, Python and the Prometheus rules through shellcheck, mypy, pyflakes3 and promtool, where those are
-# installed, the served OpenAPI document and the Grafana dashboard through libraries that read such documents, and the
-# tests of the programs in scripts/tools. Arguments go to golangci-lint, for example:
+# installed; then compares the exported names with those of the releases. Arguments go to golangci-lint, for example:
 #   scripts/lint.sh --fix ./ring/...
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export GOGC=400 GOMEMLIMIT=4GiB # type checkers spend much of their time on garbage
 
 lint=$(go -C scripts/tools tool -n golangci-lint)
 if [ $# -eq 0 ]; then
@@ -21,7 +21,7 @@ platforms -for linux/arm ./...
 platforms -for windows/amd64 ./cmd/ringkv ./api/client/...
 
 if command -v shellcheck >/dev/null; then
-	shellcheck .ci/run scripts/*.sh
+	shellcheck -x .ci/run scripts/*.sh
 fi
 if command -v mypy >/dev/null; then
 	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python recipes
@@ -36,11 +36,5 @@ if command -v promtool >/dev/null; then
 	promtool test rules deploy/prometheus/ringkv.test.yml
 fi
 
-go -C scripts/openapi test .
-go -C scripts/grafana test .
-go -C scripts/tools/compare test .
-go -C scripts/tools test ./testreport
-
 # Programs that use the Go packages of released builds still compile.
-go -C scripts/tools/apidiff test .
 go -C scripts/tools/apidiff run . -root "$PWD" -released "$PWD/cmd/ringkv/testdata/released"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs every system test four times: with this checkout's build alone, with one node of the latest or of the first release, and on
-# secured nodes. CI runs each test in one of these ways, always the same. Arguments go to go test, for example:
+# secured nodes. The search runs each test in one of these ways, always the same. Arguments go to go test, for example:
 #   scripts/system-tests.sh -run 'TestKill$' -v
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -68,6 +68,16 @@ func sourceLine(pkg, file, number string) string {
 	return ""
 }
 
+// fail records the failure of a test or a package. "go -C" reaches the packages of all modules.
+func (r *report) fail(n name, messages []string) {
+	r.failures[n] = messages
+	command := fmt.Sprintf("%s go -C %s test -count=1 %s", r.command.Env, strings.TrimPrefix(n.pkg, module), r.command.Flags)
+	if top, _, _ := strings.Cut(n.test, "/"); top != "" {
+		command += fmt.Sprintf(" -run '^%s$'", top)
+	}
+	r.repeat[n] = strings.Join(strings.Fields(command), " ")
+}
+
 // printFailures prints the failed tests with their last messages. It leaves out one that has no message and a failed subtest.
 func (r *report) printFailures(out io.Writer) {
 	names := slices.DeleteFunc(slices.SortedFunc(maps.Keys(r.failures), byName), func(n name) bool {
@@ -76,6 +86,7 @@ func (r *report) printFailures(out io.Writer) {
 	for _, n := range names {
 		messages, count := r.failures[n], max(1, failureLines/len(names)-1)
 		fmt.Fprintf(out, "failed: %s\n%s", strings.TrimSpace(n.String()), strings.Join(messages[max(0, len(messages)-count):], ""))
+		fmt.Fprintf(out, "    repeat: %s\n", r.repeat[n])
 	}
 }
 

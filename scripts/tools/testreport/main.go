@@ -2,8 +2,7 @@
 //
 // By default it prints progress: a line for each package and each slow test, and the output of what failed. With -summary it prints
 // the result of several runs together: the slowest tests, those that no run executed with their reasons, the failed ones with their
-// errors, and the counts. With -complete and packages it prints a pattern for the flag -skip of go test: the tests of these packages
-// that have passed, and to which the long tier adds nothing.
+// errors and the commands that repeat them, and the counts. With -audit it checks that the gate or the search has run all its tests.
 package main
 
 import (
@@ -21,16 +20,22 @@ import (
 type event struct {
 	Time                          time.Time
 	Action, Package, Test, Output string
-	Key                           string // of the action "attr"
+	Key, Value                    string // of the action "attr"
+	Env, Flags                    string // of the action "command", which scripts/sections.sh writes before the events of each go test
+}
+
+// marksSearch reports whether the event comes from a call of tier.Search.
+func (e event) marksSearch() bool {
+	return e.Action == "attr" && e.Key == "tier" && e.Value == "search"
 }
 
 func main() {
 	summary := flag.Bool("summary", false, "print a summary at the end, and no progress")
-	complete := flag.Bool("complete", false, "print a pattern of the tests of the given packages to which the long tier adds nothing")
+	script := flag.String("audit", "", `check that the "gate" or the "search" has run all its tests below the working directory`)
 	flag.Parse()
 	var err error
-	if *complete {
-		err = printComplete(os.Stdin, os.Stdout, flag.Args())
+	if *script != "" {
+		err = audit(os.Stdin, os.Stdout, os.DirFS("."), *script)
 	} else {
 		err = run(os.Stdin, os.Stdout, *summary)
 	}
@@ -41,7 +46,7 @@ func main() {
 }
 
 func run(in io.Reader, out io.Writer, summary bool) error {
-	r := &report{progress: out, running: map[name]*running{}, results: map[name]result{}, failures: map[name][]string{}}
+	r := &report{progress: out, running: map[name]*running{}, results: map[name]result{}, failures: map[name][]string{}, repeat: map[name]string{}}
 	if summary {
 		r.progress = io.Discard
 		defer r.summarize(out)

@@ -34,6 +34,7 @@ type running struct {
 // result is what became of a test in all runs.
 type result struct {
 	passed, failed bool
+	ofSearch       bool   // the gate skips it on purpose
 	reason         string // of the last skip
 	took           time.Duration
 }
@@ -44,10 +45,16 @@ type report struct {
 	running  map[name]*running
 	results  map[name]result
 	failures map[name][]string // messages of the last failure; a package counts if none of its tests has failed
+	repeat   map[name]string   // the command that repeats the last failure
+	command  event             // of the go test whose events arrive
 	packages []string          // go test's line for each package
 }
 
 func (r *report) add(e event) {
+	if e.Action == "command" {
+		r.command = e
+		return
+	}
 	if e.Action == "build-output" {
 		fmt.Fprint(r.progress, e.Output)
 	}
@@ -58,6 +65,10 @@ func (r *report) add(e event) {
 	switch t := r.running[n]; e.Action {
 	case "run", "cont":
 		t.since = e.Time
+	case "attr":
+		res := r.results[n]
+		res.ofSearch = res.ofSearch || e.marksSearch()
+		r.results[n] = res
 	case "output":
 		if !strings.HasPrefix(e.Output, "=== ") {
 			t.output = append(t.output, e.Output)
@@ -83,7 +94,8 @@ func (r *report) endTest(n name, e event, t *running) {
 			fmt.Fprintf(r.progress, "%7.1f s  %v\n", took.Seconds(), n)
 		}
 	case "fail":
-		res.failed, r.failures[n] = true, errorsOf(n.pkg, t.output)
+		res.failed = true
+		r.fail(n, errorsOf(n.pkg, t.output))
 		fmt.Fprintf(r.progress, "%7.1f s  %v FAILED\n%s", took.Seconds(), n, strings.Join(t.output, ""))
 	case "skip":
 		res.reason = "no reason given"
@@ -113,7 +125,7 @@ func (r *report) endPackage(e event, p *running) {
 	if e.Action == "fail" {
 		last = strings.Join(p.output, "")
 		if !r.hasFailure(e.Package, "") {
-			r.failures[name{pkg: e.Package}] = []string{oneLine(p.output)}
+			r.fail(name{pkg: e.Package}, []string{oneLine(p.output)})
 		}
 	}
 	fmt.Fprint(r.progress, last)
@@ -137,7 +149,9 @@ func (r *report) summarize(out io.Writer) {
 			passed++
 		default:
 			skipped++
-			fmt.Fprintf(out, "skipped: %v: %s\n", n, res.reason)
+			if !res.ofSearch {
+				fmt.Fprintf(out, "skipped: %v: %s\n", n, res.reason)
+			}
 		}
 	}
 	r.printFailures(out)

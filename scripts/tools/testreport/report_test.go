@@ -19,7 +19,10 @@ const events = `{"Action":"run","Package":"a","Test":"TestSlow","Time":"2026-01-
 {"Action":"output","Package":"a","Output":"PASS\n"}
 {"Action":"output","Package":"a","Output":"ok a 13s\n"}
 {"Action":"pass","Package":"a"}
+{"Action":"command","Env":"TEST_SEED=7","Flags":"-race"}
 {"Action":"skip","Package":"a","Test":"TestSlow"}
+{"Action":"attr","Package":"a","Test":"TestDrill","Key":"tier","Value":"search"}
+{"Action":"skip","Package":"a","Test":"TestDrill"}
 {"Action":"output","Package":"b","Test":"TestCrash","Output":"    b_test.go:7: got 1, want 2\n"}
 {"Action":"output","Package":"b","Test":"TestCrash","Output":"        a second line\n"}
 {"Action":"output","Package":"b","Test":"TestCrash","Output":"panic: boom\n"}
@@ -52,9 +55,11 @@ skipped: a TestRoot: a_test.go:1: needs root
 failed: b TestCrash
     b_test.go:7: got 1, want 2 a second line
     panic: boom
+    repeat: TEST_SEED=7 go -C b test -count=1 -race -run '^TestCrash$'
 failed: c
     FAIL c [build failed]
-1 passed, 1 failed, 1 skipped
+    repeat: TEST_SEED=7 go -C c test -count=1 -race
+1 passed, 1 failed, 2 skipped
 `,
 	} {
 		var out strings.Builder
@@ -78,7 +83,8 @@ func TestLogsDoNotHideErrors(t *testing.T) {
 	}
 	fail("TestA/phase", "a_test.go:1: broken pipe", "a_test.go:1: again", "a_test.go:1: fatal", "a_test.go:2: peak")
 	fail("TestA", "fleet.go:9: log of n1:", "    level=WARN")
-	const want = "failed: . TestA/phase\n    a_test.go:1: broken pipe\n    a_test.go:1: fatal\n0 passed, 2 failed, 0 skipped\n"
+	const want = "failed: . TestA/phase\n    a_test.go:1: broken pipe\n    a_test.go:1: fatal\n" +
+		"    repeat: go -C . test -count=1 -run '^TestA$'\n0 passed, 2 failed, 0 skipped\n"
 	if err := run(strings.NewReader(in.String()), &out, true); err != nil || out.String() != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, &out, want)
 	}
