@@ -25,6 +25,7 @@ type options struct {
 	seed  uint64        // replaces the first seed of every bug, unless it is 0
 	cpu   time.Duration // replaces the limit of every search, unless it is 0
 	test  string        // replaces the test of every bug and its flags, unless it is ""
+	gate  bool          // run the tests as the gate does, in place of a search
 	only  string        // matches the files and functions of the guards to try
 	tests string        // matches the tests that may hold them; "" for all
 }
@@ -34,6 +35,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "begin every search with this seed, not with the one that its bug names")
 	flag.DurationVar(&o.cpu, "cpu", 0, "give up a search after so much CPU time, not after the limit of its bug")
 	flag.StringVar(&o.test, "with", "", "search with this test, such as systemtest.TestKill, not with the one that each bug names")
+	flag.BoolVar(&o.gate, "gate", false, "do not search: print which bugs the gate finds with its fixed seeds")
 	flag.StringVar(&o.keep, "keep", "", "keep the test binaries and the traces of failed runs in this directory")
 	flag.StringVar(&o.only, "only", "", `try only the guards whose "FILE FUNCTION" matches this regular expression`)
 	flag.StringVar(&o.tests, "tests", "", "try the guards only with the tests that match this regular expression")
@@ -86,6 +88,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	l, err := newLab(o.root, dir, all)
 	if err != nil {
 		return err
+	}
+	if o.gate {
+		return printGate(ctx, l, bugs, out)
 	}
 	var failures error
 	for _, list := range lists {

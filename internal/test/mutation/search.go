@@ -22,6 +22,7 @@ var errBuild = errors.New("the code with the bugs does not compile")
 // lab builds each test once with all bugs, and runs it with one of them switched on.
 type lab struct {
 	root, dir, overlay string
+	env                []string          // more variables for the tests
 	binaries           map[string]string // by package
 	passed             map[string]bool   // control runs, by package and arguments
 }
@@ -126,6 +127,7 @@ func (l *lab) run(ctx context.Context, t test, args []string, name string) (outc
 	cmd.Dir = filepath.Join(l.root, t.pkg)
 	cmd.Env = append(os.Environ(), switchVariable+"="+name, "TMPDIR="+l.dir)          // failed runs leave their traces there
 	cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+l.overlay) // system tests build the program themselves
+	cmd.Env = append(cmd.Env, l.env...)
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil || cmd.ProcessState == nil {
 		return outcome{}, cmp.Or(context.Cause(ctx), err)
