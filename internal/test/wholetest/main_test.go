@@ -90,7 +90,9 @@ func TestWholeNodes(t *testing.T) {
 		runHere(t, drawShape(*seedFlag, *onlyFlag), (*world).run)
 	default:
 		runs := fixedRuns
-		if !tier.IsLong() || tier.DetectsRaces() {
+		if tier.IsLong() && !tier.DetectsRaces() {
+			runRegressions(t)
+		} else {
 			runs = runs[:1]
 		}
 		if seed.Base(t) != 0 {
@@ -129,10 +131,7 @@ func runNewSeeds(t *testing.T, n int) {
 	}
 }
 
-func TestRegressionSeeds(t *testing.T) {
-	tier.Long(t)
-	tier.NoRace(t)
-	skipIfFlagsAskForSeeds(t)
+func runRegressions(t *testing.T) {
 	for _, r := range regressions {
 		t.Run(fmt.Sprint(r.seed), func(t *testing.T) { runInChild(t, r.seed, r.only, counts{}) })
 	}

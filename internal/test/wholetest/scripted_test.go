@@ -35,14 +35,10 @@ func TestNodeThatRestartsWithoutClusterStateRunsTransactions(t *testing.T) {
 
 // runScript is runHere for fixed faults. It skips the test if the flags ask for random runs.
 func runScript(t *testing.T, s shape, play func(*world)) {
-	skipIfFlagsAskForSeeds(t)
-	runHere(t, s, play)
-}
-
-func skipIfFlagsAskForSeeds(t *testing.T) {
 	if *seedFlag != 0 || *runsFlag > 0 || *durationFlag > 0 {
 		t.Skip("the flags ask for random runs")
 	}
+	runHere(t, s, play)
 }
 
 // playScript plays fixed faults, without a workload, on a whole cluster of a shape.
