@@ -139,12 +139,17 @@ func TestStoppedDirectories(t *testing.T) {
 		code int
 		want string
 	}
-	var intact []run
-	for i := range archives {
-		intact = append(intact, run{fmt.Sprintf("salvage released%d -o a", i), 0, "Nothing is missing."},
+	var released []run
+	for i, archive := range archives {
+		if filepath.Base(archive) == "damaged.tar.gz" {
+			released = append(released, run{fmt.Sprintf("salvage released%d -o a", i), 0, `may be missing or outdated: "value/lost"`},
+				run{fmt.Sprintf("check released%d", i), 1, "partition 0: a damaged table"})
+			continue
+		}
+		released = append(released, run{fmt.Sprintf("salvage released%d -o a", i), 0, "Nothing is missing."},
 			run{fmt.Sprintf("check released%d", i), 0, "no damage in 4 partitions"})
 	}
-	for _, c := range append(intact, []run{
+	for _, c := range append(released, []run{
 		{"salvage released0 released1 -o a", 1, "salvage each cluster by itself"},
 		{"salvage released0 released0 -o a", 1, "are both of node n1: leave out"},
 		{"salvage released0/data -o a", 1, "name the directory that serve got as --data-dir"},
