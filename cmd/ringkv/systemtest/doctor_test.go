@@ -49,6 +49,13 @@ func TestDoctor(t *testing.T) {
 	planted = append(planted, strings.TrimSpace(string(token)), secrets[0].Operator(), strings.TrimSpace(string(text)))
 
 	f.Nodes[2].Kill()
+	for i := range 2 {
+		asked := f.ClientOf(i)
+		f.Eventually("health names the dead node", func() bool {
+			health, err := asked.Health(t.Context())
+			return err == nil && strings.HasPrefix(health.Summary, "n3 ")
+		})
+	}
 	path := filepath.Join(t.TempDir(), "report.tar.gz")
 	out := f.Ringkv("doctor", path, "--profile", "1s")
 	t.Log(out)
