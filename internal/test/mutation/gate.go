@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -12,23 +13,27 @@ import (
 const gateVerdict = `^(?:--- FAIL: |panic: |fatal error: )(.*?)(?: \([\d.]+s\))?$`
 
 // printGate prints which bugs turn the gate red. The whole gate is too long to run for each bug, so the count is a lower bound.
-func printGate(ctx context.Context, l *lab, bugs []*bug, out io.Writer) error {
+func printGate(ctx context.Context, l *lab, bugs []*bug, out io.Writer) (failures error) {
 	l.env = []string{"LONG_TESTS=gate", "TEST_SEED=", "RAPID_NOFAILFILE=1", "RAPID_SHRINKTIME=0s"}
 	found := 0
 	for _, b := range bugs {
 		verdict, err := l.tryGate(ctx, b)
-		if err != nil {
-			return fmt.Errorf("%s: %w", b.name, err)
+		if errors.Is(err, errBuild) || ctx.Err() != nil {
+			return errors.Join(failures, err)
 		}
-		if verdict == "" {
+		switch {
+		case err != nil:
+			verdict = "ERROR"
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", b.name, err))
+		case verdict == "":
 			verdict = "not found"
-		} else {
+		default:
 			found++
 		}
 		fmt.Fprintf(out, "%s: %s\n", b.name, verdict)
 	}
 	fmt.Fprintf(out, "\nThe gate finds at least %d of %d.\n", found, len(bugs))
-	return nil
+	return failures
 }
 
 // tryGate runs the test of b, and then all tests of the package that b changes, with the seeds and sizes of the gate. It returns the
@@ -38,7 +43,8 @@ func (l *lab) tryGate(ctx context.Context, b *bug) (string, error) {
 		if err := l.build(ctx, t.pkg); err != nil {
 			return "", err
 		}
-		args := []string{"-test.run=^(" + t.name + ")$", "-test.failfast", "-test.timeout=5m"}
+		// The code of the bugs allocates even while they are off, which fails the tests that count allocations.
+		args := []string{"-test.run=^(" + t.name + ")$", "-test.skip=Allocat", "-test.failfast", "-test.timeout=5m"}
 		run, err := l.run(ctx, t, args, b.name)
 		if err != nil {
 			return "", err
