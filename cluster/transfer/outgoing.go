@@ -60,9 +60,13 @@ func (s *outgoingSnapshot) read(ctx context.Context, from int64) ([]byte, error)
 		}
 		next, err := io.ReadAll(io.LimitReader(s.body, pieceBytes))
 		if err != nil {
-			return nil, err
+			next = nil
 		}
 		s.piece, s.start = next, end
+		if len(next) == 0 { // nothing follows, but the snapshot may stay open for minutes: see handleOpen
+			s.memory.Release()
+			return nil, err
+		}
 	}
 	return s.piece[from-s.start:], nil
 }

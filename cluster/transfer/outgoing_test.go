@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/budget"
 	"github.com/ringkv/ringkv/storage/snapshot"
 )
 
@@ -48,5 +49,31 @@ func TestOutgoingSnapshotContinuesExactly(t *testing.T) {
 	tr.closeSnapshot(other)
 	if _, ok := tr.outgoing.Load(c.id); ok {
 		t.Error("a closed snapshot is still offered")
+	}
+}
+
+// The snapshot for a damaged replica stays open for minutes after its last piece. If it kept its memory, 64 repairs would fill the pool,
+// and the node would refuse the listings of all other nodes.
+func TestSentSnapshotHoldsNoMemory(t *testing.T) {
+	e := filledEngine(t)
+	tr := testTransfer(t)
+	tr.cfg.Memory = budget.NewPool(128 << 20)
+	s := tr.openSnapshot(testPartition, e.View())
+	defer tr.closeSnapshot(s)
+	for from := int64(0); ; {
+		piece, err := s.read(t.Context(), from)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(piece) == 0 {
+			break
+		}
+		if used := tr.cfg.Memory.Used(); used != 2*pieceBytes {
+			t.Fatalf("at offset %d the snapshot holds %d bytes, want %d", from, used, 2*pieceBytes)
+		}
+		from += int64(len(piece))
+	}
+	if used := tr.cfg.Memory.Used(); used != 0 {
+		t.Errorf("after its last piece the snapshot holds %d bytes", used)
 	}
 }
