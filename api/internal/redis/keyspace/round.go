@@ -220,15 +220,15 @@ func (r *round) compareReserved() {
 // answer hands out the results, or err in their place.
 func (r *round) answer(err error) {
 	rest := r.results
-	for i := 0; err != nil && i < len(rest); i++ {
-		rest[i] = Result{Err: err}
-	}
 	next := func(t *task) {
 		n := min(len(t.jobs), len(rest))
 		t.results, rest = rest[:n], rest[n:]
+		if err != nil {
+			failAll(t.results, err)
+		}
 	}
-	rest[0].Separated, rest[0].Large = r.first.separated, r.view.loaded >= maxSharedBytes/2
 	next(r.first)
+	r.results[0].Separated, r.results[0].Large = r.first.separated, r.view.loaded >= maxSharedBytes/2
 	for _, t := range r.followers {
 		if len(rest) == 0 {
 			t.limit = min(t.limit, Growth*len(r.results))
@@ -239,6 +239,19 @@ func (r *round) answer(err error) {
 		for i := range t.results {
 			claim.Set(claim.Bytes() + int64(t.results[i].Reply.MaxLen()))
 		}
+	}
+}
+
+var errOthersUnknown = Abort("the command has written nothing, and its reply depends on other writes whose outcome is unknown")
+
+// failAll replaces the results of one task by err. A task without writes gets no UNKNOWN: its client would ask for the status of the
+// transaction, and take "committed" for its own success. In a task with writes all jobs get it, since no write may follow an ABORTED.
+func failAll(results []Result, err error) {
+	if IsUnknown(err) && !slices.ContainsFunc(results, func(r Result) bool { return r.wrote }) {
+		err = errOthersUnknown
+	}
+	for i := range results {
+		results[i] = Result{Err: err}
 	}
 }
 

@@ -30,6 +30,7 @@ type Job struct {
 type Result struct {
 	Reply resp.Value
 	Err   error
+	wrote bool // the job has writes in the commit
 
 	// Only the first result of a call has these.
 	Separated bool // an error has ended the sharing, and any of the remaining jobs may cause it again
@@ -121,7 +122,7 @@ func (j *Job) run(v *View) Result {
 	if v.err != nil {
 		return Result{Err: v.err}
 	}
-	return Result{Reply: reply}
+	return Result{Reply: reply, wrote: v.writes()}
 }
 
 // distinct returns keys in order, each once. It does not change its argument.
