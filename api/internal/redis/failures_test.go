@@ -3,7 +3,9 @@
 package redis_test
 
 import (
+	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -181,5 +183,70 @@ func TestSlowReaderIsNotIdle(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		r.run("PING → +PONG")
+	})
+}
+
+// docs/redis.md: after UNKNOWN, ask for the status of the transaction that it names, and repeat the write after "aborted". So "committed"
+// must mean that the write has happened. Here two clients write nothing, and share a commit with two that do.
+func TestUnknownNamesNoTransactionOfOthers(t *testing.T) {
+	tier.Long(t)
+	const buy = "EVAL 2 %s %s %d | if tonumber(redis.call('HGET', KEYS[1], 'n')) < tonumber(ARGV[1]) then return 0 end " +
+		"redis.call('HINCRBY', KEYS[1], 'n', -ARGV[1]) return redis.call('SET', KEYS[2], 1)"
+	named := regexp.MustCompile(`^UNKNOWN transaction ([^: ]+)`)
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		shared := 0
+		for cutAfter := 50 * time.Millisecond; cutAfter <= 600*time.Millisecond && !t.Failed(); cutAfter += 50 * time.Millisecond {
+			key := func(name string) string { return fmt.Sprintf("{%v}%s", cutAfter, name) }
+			c.delay(50 * time.Millisecond)
+			first, writer, watcher, buyer := c.dial(0), c.dial(0), c.dial(0), c.dial(0)
+			first.run("HSET " + key("balance") + " n 100 → :1")
+			watcher.run("WATCH " + key("balance") + " → +OK")
+			buyer.run(fmt.Sprintf(buy, key("balance"), key("earlier"), 1) + " → +OK") // so the watch has failed
+			watcher.pipeline("MULTI → +OK", "HINCRBY "+key("balance")+" n -30 → +QUEUED", "SET "+key("paid")+" 1 → +QUEUED")
+
+			first.send("HINCRBY " + key("balance") + " n 1")
+			time.Sleep(5 * time.Millisecond)
+			writer.send("HINCRBY " + key("balance") + " n 1")
+			time.Sleep(5 * time.Millisecond)
+			watcher.send("EXEC")
+			buyer.send(fmt.Sprintf(buy, key("balance"), key("bought"), 5000))
+			time.Sleep(cutAfter)
+			for _, n := range c.nodes[1:] {
+				c.net.SetLink(n.ip, c.nodes[0].ip, memnet.Link{Cut: true})
+			}
+			first.read()
+			writer.read()
+			replies := map[string]reply{"paid": watcher.read(), "bought": buyer.read()}
+			c.net.Heal()
+			time.Sleep(20 * time.Second)
+
+			for name, r := range replies {
+				if r.kind == '-' {
+					shared++
+				}
+				id := named.FindStringSubmatch(r.text)
+				if id == nil {
+					continue
+				}
+				status := c.http("GET", "/v1/txn/"+id[1], "").Body.String()
+				if exists := c.dial(1).do("EXISTS " + key(name)); strings.Contains(status, "committed") && exists.text != "1" {
+					c.t.Errorf("%s: the reply was %v, its status is %s, and the key was never written", name, r, strings.TrimSpace(status))
+				}
+			}
+		}
+		if shared == 0 {
+			c.t.Error("no cut has met the shared commit")
+		}
+	})
+}
+
+// TestMergedTransactionsShareAFailure: no transaction stays open, and none behind them runs.
+func TestMergedTransactionsShareAFailure(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		r := c.dial(0)
+		c.isolate()
+		r.pipeline("MULTI → +OK", "SET {p}a 1 → +QUEUED", "EXEC → -UNKNOWN transaction …", "MULTI → +OK", "SET {p}b 1 → +QUEUED", "EXEC → -UNKNOWN transaction …",
+			"MULTI → +OK", "SET {p}a 2 → -ABORTED an earlier command…", "EXEC → -ABORTED…", "PING → +PONG")
+		c.net.Heal()
 	})
 }

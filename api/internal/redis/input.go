@@ -43,8 +43,7 @@ type input struct {
 	room    [4]resp.Command
 	memory  int64         // of arrived
 	starved time.Duration // spent in take since the last command was executed
-	hasRead bool
-	broken  error // a resp.ErrProtocol that follows arrived
+	broken  error         // a resp.ErrProtocol that follows arrived
 
 	awaiting   bool      // a read of the socket would begin a burst
 	burst      int       // bytes of the last burst, up to largeBurst
@@ -58,9 +57,6 @@ func (in *input) init(ctx *budget.Context, sock net.Conn, client Client) {
 
 // await waits for the first byte of a command.
 func (in *input) await() error {
-	if in.hasRead && !in.client.IsStranger() { // during a transition, only the first byte shows whether it is one
-		in.reader.Grow()
-	}
 	in.awaiting = true
 	err := in.reader.Await()
 	in.awaiting = false
@@ -98,7 +94,7 @@ func (in *input) burstWait() time.Duration {
 func (in *input) read() bool {
 	in.limits.Arg, in.limits.Command, in.limits.Args = api.DefaultMaxValueBytes, keyspace.MaxBytes, maxArgs
 	stranger := in.client.IsStranger()
-	if in.hasRead = true; stranger {
+	if stranger {
 		in.limits.Arg, in.limits.Command, in.limits.Args = strangerBytes, strangerBytes, strangerArgs
 	}
 	for in.arrived = in.room[:0]; ; {
@@ -121,6 +117,7 @@ func (in *input) read() bool {
 
 // hasNext reports whether another command has arrived whole, and can share a commit with those before it.
 func (in *input) hasNext() bool {
+	in.reader.Grow() // strangers do not get here
 	switch {
 	case len(in.arrived) >= keyspace.MaxShared:
 		return false

@@ -4,6 +4,7 @@ package redis_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -186,13 +187,29 @@ func TestWhatSharesAnEvent(t *testing.T) {
 			{"SET {p}k 1", "EXPIRE {p}k 100", true},
 			{"SADD {p}k a", "SADD {p}k b", true},
 			{"SET {p}k 1", "SET {p}k 2", false},
-			{"SET {p}k 1", "INCR {p}k", false},
+			{"SET {p}k 1", "INCR {p}k", true},
+			{"SET {p}k 1", "APPEND {p}k 1", true},
+			{"APPEND {p}k 1", "APPEND {p}k 1", true},
+			{"APPEND {p}k 1", "SET {p}k 2", false},
+			{"INCR {p}k", "SET {p}k 2", false},
+			{"SET {p}k 1", "DEL {p}k", false},
+			{"DEL {p}old", "INCR {p}old", false},
+			{"DEL {p}old", "SADD {p}old a", false},
+			{"MULTI;SET {p}k 1;DEL {p}k;EXEC", "MULTI;DEL {p}old;INCR {p}old;EXEC", true},
+			{"MULTI;DEL {p}old;INCR {p}old;EXEC", "INCR {p}old", true},
+			{"MULTI;INCR {p}old;DEL {p}old;EXEC", "INCR {p}old", false},
+			{"MULTI;SET {p}k 1;EXEC", "MULTI;INCR {p}k;SET {p}k 2;EXEC", false},
 			{"INCR {p}k", "DEL {p}k", false},
 			{"SADD {p}k a", "SREM {p}k a", false},
 		} {
 			for _, mark := range []string{"INCRBY", "SADD"} { // blind writes, and jobs
 				r.do("DEL {p}k {p}before {p}after")
-				r.pipeline(mark+" {p}before 1 → :1", tc.first+" → …", tc.second+" → …", mark+" {p}after 1 → :1")
+				r.do("SET {p}old 1")
+				lines := []string{mark + " {p}before 1 → :1"}
+				for command := range strings.SplitSeq(tc.first+";"+tc.second, ";") {
+					lines = append(lines, command+" → …")
+				}
+				r.pipeline(append(lines, mark+" {p}after 1 → :1")...)
 				if shared := c.version("{p}before") == c.version("{p}after"); shared != tc.shared {
 					c.t.Errorf("%s and %s between %s: one commit is %v", tc.first, tc.second, mark, shared)
 				}
@@ -210,5 +227,149 @@ func TestReplyDoesNotWaitForHalfACommand(t *testing.T) {
 		r.expect("the first", ":1")
 		r.write(incr[9:])
 		r.expect("the second", ":2")
+	})
+}
+
+// TestPipelineThatCreatesAndCounts: go-redis would send it again after 3 s. No key is hot, and each is used for one pair of commands.
+func TestPipelineThatCreatesAndCounts(t *testing.T) {
+	for name, commands := range map[string]string{
+		"INCR and EXPIRE": "INCR k#;EXPIRE k# 60",
+		"SET NX and INCR": "SET k# 0 NX EX 60;INCR k#",
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+				c.delay(time.Millisecond)
+				var pipeline []string
+				for i := range 400 {
+					pipeline = append(pipeline, strings.Split(strings.ReplaceAll(commands, "#", fmt.Sprint(i)), ";")...)
+				}
+				r, began := c.dial(0), time.Now()
+				r.send(pipeline...)
+				for range pipeline {
+					r.read()
+				}
+				if took := time.Since(began); took > 3*time.Second {
+					c.t.Errorf("the last reply came after %v", took)
+				} else {
+					c.t.Log(took)
+				}
+			})
+		})
+	}
+}
+
+// repeatLines sends n repetitions of some lines as one pipeline, and checks the replies. # stands for the number of the repetition.
+func (c *client) repeatLines(n int, lines ...string) time.Duration {
+	var commands, wants []string
+	for i := range n {
+		for _, line := range lines {
+			command, want, _ := strings.Cut(strings.ReplaceAll(line, "#", fmt.Sprint(i)), " → ")
+			commands, wants = append(commands, command), append(wants, want)
+		}
+	}
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	began := time.Now()
+	sending.Go(func() { c.send(commands...) })
+	for i := range commands {
+		c.expect(commands[i], wants[i])
+	}
+	return time.Since(began)
+}
+
+// TestUsualPipelinesShareCommits: with a commit for each key they would take 8 s or more, and clients would send them again.
+func TestUsualPipelinesShareCommits(t *testing.T) {
+	tier.Long(t)
+	tier.NoRace(t)
+	const getAndSet = "EVAL 1 %s | local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n) return n → :1"
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(time.Millisecond)
+		for _, lines := range [][]string{
+			{"SET a# 0 NX EX 60 → +OK", "INCR a# → :1"},
+			{"APPEND b# x → :1", "APPEND b# y → :2"},
+			{fmt.Sprintf(getAndSet, "c#")},
+			{"MULTI → +OK", "INCR d# → +QUEUED", "EXPIRE d# 60 → +QUEUED", "EXEC → *[:1 :1]"},
+			{"MULTI → +OK", "DEL d# → +QUEUED", "HSET d# n # → +QUEUED", "HGET d# n → +QUEUED", `EXEC → *[:1 :1 "#"]`},
+			{"MULTI → +OK", "SET e# 1 → +QUEUED", "DEL e# → +QUEUED", "EXEC → *[+OK :1]", "INCR total → :…"},
+			{"MULTI → +OK", "EXPIRE f# 60 → +QUEUED", "INCR f# → +QUEUED", "EXEC → *[:0 :1]"},
+			{"SET g# 5 → +OK", "INCRBY g# 2 → :7", "EXPIRE g# 60 → :1"},
+			{"SET h# 1 → +OK", "APPEND h# 0 → :2", `INCRBYFLOAT h# 0.5 → "10.5"`, `GET h# → "10.5"`},
+			{"HSET i# n 1 → :1", "HINCRBY i# n 1 → :2"},
+		} {
+			took := c.dial(0).repeatLines(2000, lines...)
+			if c.t.Logf("%v: %.80q", took, lines); took > 2*time.Second {
+				c.t.Errorf("%q: the last reply came after %v", lines, took)
+			}
+		}
+		c.dial(1).run(`MGET a1999 b1999 c1999 e1999 f1999 g1999 total → *["1" "xy" "1" nil "1" "7" "2000"]`)
+	})
+}
+
+// TestFirstPipelineWithLargeValues: a connection begins with a buffer that holds none of these commands.
+func TestFirstPipelineWithLargeValues(t *testing.T) {
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		c.dial(0).repeatLines(5, "SET {p}# "+strings.Repeat("x", 10<<10)+" → +OK")
+		if first, last := c.version("{p}0"), c.version("{p}4"); first != last {
+			c.t.Errorf("the versions are %s and %s, want one commit", first, last)
+		}
+	})
+}
+
+// TestBulkPipelinesOnHotCounters: six workers count their orders in the same totals, beside clients that send single commands.
+func TestBulkPipelinesOnHotCounters(t *testing.T) {
+	tier.Long(t)
+	tier.NoRace(t)
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(time.Millisecond)
+		defer c.deposit()()
+		for _, first := range []string{"INCR count:%d:# → :1", "HSET order:%d:# paid 1 → :1"} {
+			var workers sync.WaitGroup
+			for i := range 6 {
+				r := c.dial(i % 3)
+				workers.Go(func() {
+					took := r.repeatLines(700, fmt.Sprintf(first, i), "INCR balance → :…", "INCR orders → :…", "INCR items → :…")
+					if c.t.Logf("%v: %s", took, first); took > 3*time.Second {
+						c.t.Errorf("%s: the last reply came after %v", first, took)
+					}
+				})
+			}
+			workers.Wait()
+		}
+		c.dial(0).run(`MGET orders items → *["8400" "8400"]`)
+	})
+}
+
+// TestMergedTransactionsKeepTheirReplies: each is applied whole or not at all, whatever its neighbours do.
+func TestMergedTransactionsKeepTheirReplies(t *testing.T) {
+	multi := func(reply string, commands ...string) []string {
+		lines := []string{"MULTI → +OK"}
+		for _, command := range commands {
+			lines = append(lines, command+" → +QUEUED")
+		}
+		return append(lines, "EXEC → "+reply)
+	}
+	inCluster(t, settings{nodes: 1}, func(c *testCluster) {
+		r := c.dial(0)
+		r.pipeline(slices.Concat(
+			multi("*[:1 +OK]", "INCR n", "SET text x"),
+			multi("*[:2 -ERR value is not an integer or out of range]", "INCR n", "INCR text"),
+			multi("-EXECABORT…", "INCR n", "EVAL 0 | redis.call('LPUSH', 'l', 1)"),
+			multi("*[]"),
+			multi(`*[+PONG "2" nil]`, "PING", "GET n", "SET text y NX"),
+			multi("-EXECABORT…", "INCR n", "EVAL 0 | ("),
+			[]string{"MULTI → +OK", "INCR n → +QUEUED", "DISCARD → +OK", "INCR n → :3", "EXEC → -ERR EXEC without MULTI"},
+			[]string{"MULTI → +OK", "MULTI → -ERR…", "INCR n → +QUEUED", "EXEC → *[:4]"},
+			[]string{"MULTI → +OK", "INCR n → +QUEUED", "INCR → -ERR…", "EXEC → -EXECABORT…"},
+			multi("*[+OK :1]", "SELECT 1", "INCR n"),
+			multi("*[:2]", "INCR n"),
+			multi("*[:3]", "INCR n"),
+		)...)
+		r.run("WATCH n → +OK")
+		r.pipeline(slices.Concat([]string{"INCR n → :4"}, multi("nil", "INCR n"), multi("*[:5]", "INCR n"))...)
+		r.run("WATCH " + manyKeys(513) + " → -ERR…")
+		r.pipeline(slices.Concat(multi("-EXECABORT…", "INCR n"), multi("*[:6]", "INCR n"))...)
+		r.run("SELECT 16 → -ERR…")
+		r.pipeline(slices.Repeat([]string{"MULTI → +OK", "INCR n → -ERR the last SELECT…", "EXEC → -EXECABORT…"}, 2)...)
+		c.dial(0).run(`GET n → "4"`)
 	})
 }

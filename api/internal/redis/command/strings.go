@@ -124,7 +124,7 @@ func appendTo(v *keyspace.View, args Args) resp.Value {
 		return errWrongType
 	}
 	value := slices.Concat(it.Value, args[2])
-	v.Put(args[1], value, it.ContentType, keyspace.KeepTTL)
+	v.PutCounter(args[1], value)
 	return resp.Integer(int64(len(value)))
 }
 

@@ -49,19 +49,29 @@ func replyDeleted(results []command.OpResult) resp.Value {
 	return deleted
 }
 
+// Together returns the write that makes all of writes at one moment. Its reply is the array of their replies.
+func Together(writes []Blind) Blind {
+	all := Blind{Reply: func(results []command.OpResult) resp.Value { return resp.Array(repliesOf(writes, results)...) }}
+	for i := range writes {
+		all.If = append(all.If, writes[i].If...)
+		all.Ops = append(all.Ops, writes[i].Ops...)
+	}
+	return all
+}
+
 // Batch is blind writes that make one transaction. Only a write that is alone in it may have conditions.
 type Batch struct {
 	writes      []Blind
 	request     txn.Request
 	keys, bytes int
 
-	assigned map[string]bool // in a pipeline, for each key with a new value: it was set or deleted
-	full     bool
+	deleted map[string]bool // in a pipeline, for each key with a new value or none: the last write has deleted it
+	full    bool
 }
 
 // NewPipelineBatch returns a Batch for writes that are not atomic together. A transaction has one event for each key, so the batch
-// refuses a write that would hide from watchers a value that was set, or a deletion.
-func NewPipelineBatch() *Batch { return &Batch{assigned: make(map[string]bool)} }
+// refuses a write that would hide from watchers a deletion, or a value that it replaces or deletes.
+func NewPipelineBatch() *Batch { return &Batch{deleted: make(map[string]bool)} }
 
 // Full reports whether b has refused a write for the sake of watchers.
 func (b *Batch) Full() bool { return b.full }
@@ -70,15 +80,15 @@ func (b *Batch) Full() bool { return b.full }
 func (b *Batch) show(ops []command.TxnOp) bool {
 	assigns := func(op *command.TxnOp) bool { return op.Kind == command.OpPut || op.Kind == command.OpDelete }
 	for i := range ops {
-		assigned, changed := b.assigned[string(ops[i].Key)]
-		if changed && assigns(&ops[i]) || assigned && ops[i].Kind == command.OpAdd {
+		deleted, changed := b.deleted[string(ops[i].Key)]
+		if changed && assigns(&ops[i]) || deleted && ops[i].Kind == command.OpAdd {
 			b.full = true
 			return false
 		}
 	}
 	for i := range ops {
 		if op := &ops[i]; assigns(op) || op.Kind == command.OpAdd {
-			b.assigned[string(op.Key)] = assigns(op)
+			b.deleted[string(op.Key)] = op.Kind == command.OpDelete
 		}
 	}
 	return true
@@ -103,7 +113,7 @@ func (db *DB) Add(b *Batch, w Blind, keys int) bool {
 	if bytes > MaxBytes || b.keys+keys > MaxKeys || len(b.request.Then)+len(w.If)+len(w.Ops) > api.MaxTxnItems {
 		return false
 	}
-	if b.assigned != nil && !b.show(w.Ops) {
+	if b.deleted != nil && !b.show(w.Ops) {
 		return false
 	}
 	if len(b.writes) == 0 {
@@ -139,10 +149,15 @@ func (db *DB) Write(ctx context.Context, b *Batch) ([]resp.Value, error) {
 		}
 		return nil, nil
 	}
-	replies, results := make([]resp.Value, len(b.writes)), out.Results
-	for i := range b.writes {
-		n := len(b.writes[i].Ops)
-		replies[i], results = b.writes[i].Reply(results[:n]), results[n:]
+	return repliesOf(b.writes, out.Results), nil
+}
+
+// repliesOf returns the reply of each write, from the results of all their operations.
+func repliesOf(writes []Blind, results []command.OpResult) []resp.Value {
+	replies := make([]resp.Value, len(writes))
+	for i := range writes {
+		n := len(writes[i].Ops)
+		replies[i], results = writes[i].Reply(results[:n]), results[n:]
 	}
-	return replies, nil
+	return replies
 }

@@ -42,8 +42,8 @@ func (v *View) fits(top *View) bool {
 		if !below.used {
 			keys++
 		}
-		// A commit has one event for each key. Watchers must see each value that was set, and each deletion.
-		if top.err == nil && below.newValue && e.newValue && (below.assigned || e.assigned) {
+		// A commit has one event for each key. Watchers must see each deletion, and each value that is replaced or deleted.
+		if top.err == nil && below.newValue && e.newValue && (!below.Exists || e.assigned) {
 			return false
 		}
 	}
@@ -61,7 +61,6 @@ func (v *View) absorb(top *View) {
 		below.Item, below.draft, below.oldTTL = e.Item, e.draft, e.oldTTL
 		below.newValue = below.newValue || e.newValue
 		below.newTTL = below.newTTL || e.newTTL
-		below.assigned = below.assigned || e.assigned
 		v.sum(below)
 	}
 	v.replied += top.replied

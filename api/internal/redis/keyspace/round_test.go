@@ -125,9 +125,11 @@ func TestSharedCommit(t *testing.T) {
 		store                      counterStore
 	}{
 		{"counters share", "add add get add", "1 2 2 3", "3", 2, counterStore{}},
-		{"values that are set do not", "add set set add", "1 2 3 4", "4", 4, counterStore{}},
+		{"a value that is replaced does not", "add add set set", "1 2 3 4", "4", 4, counterStore{}},
+		{"a counter follows the value that was set", "add set add", "1 2 3", "3", 2, counterStore{}},
 		{"a refused job leaves nothing", "add add refused add", "1 2 ERR 3", "3", 2, counterStore{}},
-		{"all share UNKNOWN", "add add add", "1 UNKNOWN UNKNOWN", "3", 2, counterStore{second: api.ErrUnknownOutcome}},
+		{"writers share UNKNOWN", "add add add", "1 UNKNOWN UNKNOWN", "3", 2, counterStore{second: api.ErrUnknownOutcome}},
+		{"others get ABORTED", "add get add refused get", "1 ABORTED UNKNOWN ABORTED ABORTED", "2", 2, counterStore{second: api.ErrUnknownOutcome}},
 		{"after ABORTED each runs alone", "add add add", "1 2 3", "3", 4, counterStore{second: api.ErrDiskFull}},
 		{"a reserved read is validated", "add get get", "1 1 1", "1", 3, counterStore{outdated: true}},
 		{"so is that of a follower", "add idle get", "1 0 1", "1", 3, counterStore{outdated: true}},
@@ -151,6 +153,19 @@ func TestWatchSeesEarlierJob(t *testing.T) {
 		results := db.Run(ctx, counterJob(ctx, t, db, "watch"), counterJob(ctx, t, db, "watch"))
 		if len(results) != 2 || results[1].Reply.Kind != resp.NullArray().Kind || string(store.item.Value) != "2" {
 			t.Errorf("results %v, value %s", results, store.item.Value)
+		}
+	})
+}
+
+// TestPipelineWithAWriteSharesUnknown: the write would overtake a command that has got ABORTED.
+func TestPipelineWithAWriteSharesUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), keyspace.Timeout)
+		defer cancel()
+		db := keyspace.New(&counterStore{commits: 1, second: api.ErrUnknownOutcome})
+		results := db.Run(ctx, counterJob(ctx, t, db, "get"), counterJob(ctx, t, db, "add"))
+		if len(results) != 2 || !keyspace.IsUnknown(results[0].Err) || !keyspace.IsUnknown(results[1].Err) {
+			t.Errorf("results %v", results)
 		}
 	})
 }

@@ -84,7 +84,7 @@ type entry struct {
 	read    bool // the reply or the writes depend on version
 	// What the View has changed: the value or the existence, and the TTL.
 	newValue, newTTL bool
-	assigned         bool // the key was set or deleted, not only changed as a counter or a Draft
+	assigned         bool // the key was set or deleted, not only modified by PutCounter or PutDraft
 	outdated         bool // an earlier job of the round has changed it since version
 	oldTTL           bool // a reservation has read the TTL, perhaps before the job arrived
 
@@ -179,7 +179,7 @@ func (v *View) Put(key, value []byte, contentType string, ttl TTL) {
 	v.replace(e, Item{Exists: true, Value: value, ContentType: contentType, TTL: ttl}, nil)
 }
 
-// PutCounter stores the new value of a counter, which keeps its content type and TTL. Watchers need not see each such value.
+// PutCounter stores a modified string, such as a counter. It keeps its content type and TTL. Watchers need not see the value before it.
 func (v *View) PutCounter(key, value []byte) {
 	v.CheckValue(len(value))
 	it := v.Describe(key)

@@ -63,11 +63,14 @@ func NewReader(source io.Reader) *Reader {
 	return &Reader{source, bufio.NewReaderSize(source, smallBuffer)}
 }
 
-// Grow enlarges the buffer if it is empty, so that more commands of a pipeline are Ready at once.
+// Grow enlarges the buffer, so that more and larger commands of a pipeline can be Ready. It does not read from the source.
 func (r *Reader) Grow() {
-	if r.in.Size() < largeBuffer && r.in.Buffered() == 0 {
-		r.in = bufio.NewReaderSize(r.source, largeBuffer)
+	if r.in.Size() >= largeBuffer {
+		return
 	}
+	unread, _ := r.in.Peek(r.in.Buffered())
+	r.in = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(unread), r.source), largeBuffer)
+	_, _ = r.in.Peek(len(unread))
 }
 
 // Await waits for the first byte of a command. It may be called again after a timeout.

@@ -13,6 +13,9 @@ const (
 	longBatch = 64
 	// longPipeline is the number of commands that are worth locking a hot key together with calm ones.
 	longPipeline = 32
+	// bulkPipeline is the number of commands that a client would send again if each had a commit of its own. So writes of hot keys end no
+	// merge while that many wait, and for keyspace.Timeout afterwards, which covers the rest of the pipeline.
+	bulkPipeline = 128
 )
 
 // merge executes the first commands of a pipeline with one commit, and returns how many. With 0, nothing has happened.
@@ -20,22 +23,25 @@ func (s *Session) merge(ctx context.Context, arrived []resp.Command, began time.
 	if len(arrived) < 2 || s.multi != nil || s.halted != nil {
 		return 0
 	}
-	calls := s.mergeable(ctx, arrived[:min(len(arrived), s.window)])
-	if len(arrived) < longPipeline {
-		calls = s.equallyHot(calls)
+	if len(arrived) >= bulkPipeline {
+		s.bulkUntil = began.Add(keyspace.Timeout)
 	}
-	if len(calls) < 2 {
+	units := s.mergeable(ctx, arrived)
+	if len(arrived) < longPipeline {
+		units = s.equallyHot(units)
+	}
+	if len(units) < 2 {
 		return 0
 	}
-	results := s.runMerged(ctx, calls)
-	s.adaptWindow(len(calls), results)
+	results := s.runMerged(ctx, units, began.Before(s.bulkUntil))
+	s.adaptWindow(len(units), results)
 	for i, r := range results {
-		s.finish(&calls[i], r.Reply, r.Err, true, began)
+		s.finishUnit(units[i], r, began)
 	}
-	return len(results)
+	return countCommands(units[:len(results)])
 }
 
-// adaptWindow limits the next merge by the results of one that has tried so many commands.
+// adaptWindow limits the next merge by the results of one that has tried so many units.
 func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
 	next := min(keyspace.Growth*max(len(results), 1), keyspace.MaxShared)
 	if len(results) > 0 && results[0].Large {
@@ -46,40 +52,59 @@ func (s *Session) adaptWindow(tried int, results []keyspace.Result) {
 	}
 }
 
-// mergeable returns the first commands that are permitted, and that are scripts or use keys. It admits the client once for all:
-// scripts check their rights later, which is not valid after Admit has failed.
-func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (calls []call) {
-	for i := range arrived {
+// mergeable returns the first units that have arrived whole and are permitted. It admits the client once for all: scripts check their
+// rights later, which is not valid after Admit has failed.
+func (s *Session) mergeable(ctx context.Context, arrived []resp.Command) (units []unit) {
+	var calls []call
+	start := 0 // of the next unit
+	for i := 0; i < len(arrived) && len(units) < s.window; i++ {
 		c, err := s.find(&arrived[i], s.database, false)
-		if err != nil || !c.usesKeys || c.data == nil && !s.hasScript(&c) {
+		if err != nil || !s.canMerge(&c, i > start) {
 			break
 		}
 		if i == 0 && s.permit(ctx, &c) != nil || i > 0 && s.permitKeys(&c) != nil {
 			break
 		}
 		calls = append(calls, c)
-	}
-	return calls
-}
-
-// equallyHot returns the first calls that all have a hot key, or all have none.
-func (s *Session) equallyHot(calls []call) []call {
-	isHot := func(c *call) bool { return s.db.NoteHot(new(keyspace.HotPartition), c.keys) }
-	first := len(calls) > 0 && isHot(&calls[0])
-	for i := 1; i < len(calls); i++ {
-		if isHot(&calls[i]) != first {
-			return calls[:i]
+		if !calls[start].opens || c.executes {
+			units = append(units, calls[start:])
+			start = len(calls)
 		}
 	}
-	return calls
+	return units
 }
 
-// runMerged runs the first calls as blind writes or as jobs. Without results, the first must run alone.
-func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result {
-	batch := s.batchOf(calls)
-	if batch.Len() < min(len(calls), longBatch) && !batch.Full() {
-		if jobs := s.jobsOf(ctx, calls); len(jobs) > max(batch.Len(), 1) {
-			return s.runJobs(ctx, jobs)
+// canMerge reports whether a command can be part of a unit. inMulti says that it follows the unit's MULTI.
+func (s *Session) canMerge(c *call, inMulti bool) bool {
+	switch {
+	case c.opens: // a unit has no watches, and permit checks the database only for commands on keys
+		return !inMulti && !s.InTransaction() && s.watchErr == nil && !s.selectFailed && s.checkDatabase(s.database) == nil
+	case c.executes:
+		return inMulti
+	case c.data != nil:
+		return c.usesKeys || inMulti
+	}
+	return s.hasScript(c)
+}
+
+// equallyHot returns the first units that all have a hot key, or all have none.
+func (s *Session) equallyHot(units []unit) []unit {
+	isHot := func(u unit) bool { return s.noteHot(new(keyspace.HotPartition), u) }
+	first := len(units) > 0 && isHot(units[0])
+	for i := 1; i < len(units); i++ {
+		if isHot(units[i]) != first {
+			return units[:i]
+		}
+	}
+	return units
+}
+
+// runMerged runs the first units as blind writes or as jobs. Without results, the first command must run alone.
+func (s *Session) runMerged(ctx context.Context, units []unit, bulk bool) []keyspace.Result {
+	batch := s.batchOf(units, bulk)
+	if batch.Len() < min(len(units), longBatch) && !batch.Full() {
+		if jobs := s.jobsOf(ctx, units, bulk); len(jobs) > max(batch.Len(), 1) {
+			return s.runJobs(ctx, units, jobs)
 		}
 	}
 	if batch.Len() < 2 {
@@ -88,13 +113,13 @@ func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result
 	replies, err := s.db.Write(ctx, batch)
 	switch {
 	case err == nil && replies == nil: // an operation has failed
-		if jobs := s.jobsOf(ctx, calls); len(jobs) > 1 {
-			return s.runJobs(ctx, jobs)
+		if jobs := s.jobsOf(ctx, units, bulk); len(jobs) > 1 {
+			return s.runJobs(ctx, units, jobs)
 		}
-		s.singly = batch.Len() - 1
+		s.singly = countCommands(units[:batch.Len()]) - 1
 		return nil
 	case err != nil && !keyspace.IsUnknown(err) && (keyspace.HasTime(ctx) || !keyspace.IsFailure(err)):
-		s.singly = batch.Len() - 1 // one of them may have caused that, and the others must not suffer
+		s.singly = countCommands(units[:batch.Len()]) - 1 // one of them may have caused that, and the others must not suffer
 		return nil
 	}
 	results := make([]keyspace.Result, batch.Len())
@@ -106,49 +131,52 @@ func (s *Session) runMerged(ctx context.Context, calls []call) []keyspace.Result
 	return results
 }
 
-func (s *Session) runJobs(ctx context.Context, jobs []keyspace.Job) []keyspace.Result {
+// runJobs runs the jobs of the first units.
+func (s *Session) runJobs(ctx context.Context, units []unit, jobs []keyspace.Job) []keyspace.Result {
 	results := s.db.Run(ctx, jobs...)
 	if results[0].Separated {
-		s.singly = len(jobs) - len(results)
+		s.singly = countCommands(units[len(results):len(jobs)])
 	}
 	return results
 }
 
-// batchOf returns the first calls that can be one transaction of blind writes.
-func (s *Session) batchOf(calls []call) *keyspace.Batch {
+// batchOf returns the first units that can be one transaction of blind writes.
+func (s *Session) batchOf(units []unit, bulk bool) *keyspace.Batch {
 	batch := keyspace.NewPipelineBatch()
 	var hot keyspace.HotPartition
-	for i := range calls {
-		if s.db.NoteHot(&hot, calls[i].keys); hot.Several() || !s.addBlind(batch, &calls[i]) {
+	for _, u := range units {
+		if !bulk && s.noteHot(&hot, u) && hot.Several() || !s.addUnit(batch, u) {
 			break
 		}
 	}
 	return batch
 }
 
-// jobsOf returns a job for each of the first calls that lose nothing by sharing a commit. A blind write of a hot key would have to take
-// turns, and a read of one would spoil the commit.
-func (s *Session) jobsOf(ctx context.Context, calls []call) (jobs []keyspace.Job) {
+// jobsOf returns a job for each of the first units that lose nothing by sharing a commit. A blind write of a hot key would have to take
+// turns, which pays only in bulk. A read of one would spoil the commit.
+func (s *Session) jobsOf(ctx context.Context, units []unit, bulk bool) (jobs []keyspace.Job) {
 	var hot keyspace.HotPartition
 	writes, readsHot := false, false
-	for i := range calls {
-		c := &calls[i]
-		var job keyspace.Job
-		run, err := s.plan(ctx, c, &job)
+	for _, u := range units {
+		job, err := s.planUnit(ctx, u)
 		if err != nil {
 			break
 		}
-		keys := c.keys
-		if c.data == nil {
-			keys = job.Reads
+		hasHot := false
+		for i := range u {
+			keys := u[i].keys
+			if u[i].script != noScript {
+				keys = job.Reads
+			}
+			if s.db.NoteHot(&hot, keys) {
+				hasHot = true
+				readsHot = readsHot || !u[i].writes()
+			}
 		}
-		isHot := s.db.NoteHot(&hot, keys)
-		writes = writes || c.writes()
-		readsHot = readsHot || isHot && !c.writes()
-		if hot.Several() || writes && readsHot || isHot && s.addBlind(new(keyspace.Batch), c) {
+		writes = writes || job.MayWrite
+		if writes && readsHot || !bulk && (hot.Several() || hasHot && s.addUnit(new(keyspace.Batch), u)) {
 			break
 		}
-		job.Body = run.keep
 		jobs = append(jobs, job)
 	}
 	return jobs

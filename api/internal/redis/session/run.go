@@ -51,20 +51,35 @@ func (s *Session) runTogether(ctx context.Context, calls []call, watches *keyspa
 
 // addBlind adds a command to a batch if it is a blind write that fits.
 func (s *Session) addBlind(b *keyspace.Batch, c *call) bool {
-	if c.data == nil || c.data.Blind == nil {
-		return false
-	}
-	w, ok := c.data.Blind(c.Args)
+	w, ok := c.blind()
 	return ok && s.db.Add(b, w, len(c.keys))
+}
+
+// blind returns the command as a blind write, and false if it must read.
+func (c *call) blind() (keyspace.Blind, bool) {
+	if c.data == nil || c.data.Blind == nil {
+		return keyspace.Blind{}, false
+	}
+	return c.data.Blind(c.Args)
 }
 
 // runJob is runTogether for commands that read.
 func (s *Session) runJob(ctx context.Context, calls []call, watches *keyspace.Watches) (resp.Value, error) {
-	job, steps := keyspace.Job{Watches: watches}, make([]step, len(calls))
+	job, err := s.planTogether(ctx, calls)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	job.Watches = watches
+	result := s.db.Run(ctx, job)[0]
+	return result.Reply, result.Err
+}
+
+// planTogether returns the job that runs commands at one moment. Its reply is the array of their replies.
+func (s *Session) planTogether(ctx context.Context, calls []call) (job keyspace.Job, err error) {
+	steps := make([]step, len(calls))
 	for i := range calls {
-		var err error
 		if steps[i], err = s.plan(ctx, &calls[i], &job); err != nil {
-			return resp.Value{}, err
+			return keyspace.Job{}, err
 		}
 	}
 	job.Body = func(v *keyspace.View) resp.Value {
@@ -74,8 +89,7 @@ func (s *Session) runJob(ctx context.Context, calls []call, watches *keyspace.Wa
 		}
 		return resp.Array(replies...)
 	}
-	result := s.db.Run(ctx, job)[0]
-	return result.Reply, result.Err
+	return job, nil
 }
 
 // plan returns the step of a command, and adds its keys to a job. A command without keys runs at once.

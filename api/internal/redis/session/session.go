@@ -53,10 +53,12 @@ type Session struct {
 	quit     bool  // the connection is to end
 	halted   error // see Halt
 	singly   int   // so many of the next commands are not merged
-	window   int   // the most commands that the next merge looks at
+	window   int   // the most units that the next merge looks at
 	multi    *multi
 	watches  keyspace.Watches
 	watchErr error // a WATCH has failed, so the next EXEC does
+
+	bulkUntil time.Time // see bulkPipeline
 }
 
 // NewSession returns the session of a new connection. send gets each reply.
