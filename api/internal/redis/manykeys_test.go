@@ -110,3 +110,31 @@ func TestManyKeysWaitForMemory(t *testing.T) {
 		readers.Wait()
 	})
 }
+
+// Nobody touches the keys that are read. Other clients take and release locks, about 20 times a second.
+func TestManyAbsentKeysAreReadBesideRemovals(t *testing.T) {
+	inCluster(t, settings{nodes: 3}, func(c *testCluster) {
+		c.delay(50 * time.Millisecond)
+		var writers sync.WaitGroup
+		var done atomic.Bool
+		defer writers.Wait()
+		defer done.Store(true)
+		for i := range 8 {
+			w := c.dial(1)
+			writers.Go(func() {
+				for time.Sleep(time.Duration(i) * 43 * time.Millisecond); !done.Load(); {
+					w.run(fmt.Sprintf("SET lock%d 1 → +OK", i), fmt.Sprintf("DEL lock%d → :1", i))
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		r := c.dial(0)
+		for _, n := range []int{1000, 1100, 3000} {
+			for _, name := range []string{"MGET", "EXISTS"} {
+				if got := r.do(name + " " + manyKeys(n)).String(); strings.HasPrefix(got, "-") {
+					c.t.Errorf("%s of %d absent keys: %s", name, n, got)
+				}
+			}
+		}
+	})
+}

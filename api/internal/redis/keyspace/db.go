@@ -29,6 +29,9 @@ const (
 	MaxKeys = api.MaxTxnItems / 2
 	// MaxBytes limits their arguments, what they write, and the strings in their reply.
 	MaxBytes = api.MaxTxnBytes
+
+	// itemMemory is what a condition or an operation of a transaction takes, with its result.
+	itemMemory = 512
 )
 
 // Store is the cluster. Its methods take the memory for what they read from the claim of ctx. Their errors match the sentinels of package
@@ -91,7 +94,6 @@ func (db *DB) Level() feature.Level { return db.store.Level() }
 
 // transact runs r, whose keys and values have so many bytes, in the time that ctx has left.
 func (db *DB) transact(ctx context.Context, r *txn.Request, bytes int) (*txn.Outcome, error) {
-	const itemMemory = 512 // of a condition or an operation, with its result
 	if err := budget.Of(ctx).Wait(ctx, db.store.WriteMemory(int64(bytes))+int64(len(r.If)+len(r.Then))*itemMemory); err != nil {
 		return nil, ErrorOf(err, false)
 	}

@@ -123,7 +123,7 @@ func (db *DB) ReadMany(ctx context.Context, keys [][]byte, values bool, body fun
 	var again piece
 	read := db.store.ReadEach
 	for attempt := 0; attempt < manyAttempts && (attempt == 0 || HasTime(ctx)); attempt++ {
-		if attempt == 0 || len(again.keys) > api.MaxTxnItems {
+		if attempt == 0 || !db.fitOneTxn(again.keys) {
 			again = piece{}
 			claim.Set(before)
 			err = db.readPieces(ctx, pieces, values, read)
@@ -161,12 +161,32 @@ func (db *DB) replyOf(ctx context.Context, pieces []*piece, body func(*View) res
 	return reply, ErrorOf(err, false)
 }
 
-// readTogether reads keys as of one moment, with locks if necessary.
+// fitOneTxn reports whether one transaction can lock keys. Its limit applies to each partition.
+func (db *DB) fitOneTxn(keys [][]byte) bool {
+	counts := make(map[ring.PartitionID]int)
+	for _, key := range keys {
+		p := db.store.Partition(key)
+		counts[p]++
+		if counts[p] > api.MaxTxnItems {
+			return false
+		}
+	}
+	return true
+}
+
+// readTogether reads keys as of one moment, with locks if necessary. It asks for the versions alone only if the values are too large:
+// that takes exclusive locks, which reservations delay.
 func (db *DB) readTogether(ctx context.Context, keys [][]byte, values bool) ([]txn.Item, error) {
-	if values {
-		items, err := db.store.Read(ctx, keys)
+	claim := budget.Of(ctx)
+	before, memory := claim.Bytes(), int64(len(keys))*itemMemory
+	if err := AwaitMemory(ctx, memory, 0); err != nil {
+		return nil, ErrorOf(err, false)
+	}
+	if items, err := db.store.Read(ctx, keys); values || !isTooLarge(err) {
+		claim.Reuse(claim.Bytes() - memory)
 		return items, ErrorOf(err, false)
 	}
+	claim.Reuse(before)
 	versions, err := db.versions(ctx, keys)
 	items := make([]txn.Item, len(versions))
 	for i, version := range versions {
