@@ -9,9 +9,11 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// A reservation lets a node read keys and commit on their versions, although others keep writing them. The leader delays requests for
+// A reservation lets a node read keys and commit on their versions, although others keep writing them. The leader delays writes of
 // these keys before they reach the lock queue. It answers the read when the earlier ones are applied. Until the release it lets only those
-// transactions pass that the node coordinates and that compare the version of a reserved key.
+// transactions write that the node coordinates and that compare the version of a reserved key.
+//
+// It ignores shared locks, which change no version. A delayed reader would keep its locks in other partitions, where the holder may need them.
 //
 // It serves progress only. To the commit protocol a delayed request is a slow message, and the read is not confirmed.
 
@@ -52,10 +54,10 @@ type reservations struct {
 	canceled []Reservation
 }
 
-// of returns a reservation of a key that a command names, or nil. It skips those that passes accepts.
+// of returns a reservation of a key that a command locks exclusively, or nil. It skips those that passes accepts.
 func (s *reservations) of(data []byte, passes func(*reservation) bool) (found *reservation) {
-	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, _ bool) {
-		if r := s.byKey[string(key)]; found == nil && r != nil && space == command.ItemSpace && !passes(r) {
+	_, _ = command.Inspect(data, func(space command.LockSpace, key []byte, exclusive bool) {
+		if r := s.byKey[string(key)]; found == nil && r != nil && exclusive && space == command.ItemSpace && !passes(r) {
 			found = r
 		}
 	})
@@ -116,9 +118,23 @@ func (l *leader) delayReserved(op *Op, h *command.Header) bool {
 		l.propose(op)
 		return true
 	case h.Kind == command.KindPrepare, h.LastAgent:
-		return l.delayBehind(r, delayedOp{op, l.now + min(l.inDoubtTimeout(), r.Limit/2)})
+		return l.delayBehind(r, delayedOp{op, l.now + l.stuckAfter(op, h, r)})
 	}
 	return l.delayBehind(r, delayedOp{op: op})
+}
+
+// stuckAfter returns how long an ordered prepare or a last agent waits behind r.
+//
+// Readers pass reservations, so this cycle is common: the holder's commit waits for a reader in partition 1, the reader for a transaction's
+// lock in partition 2, and that transaction behind the holder's reservation in partition 3. So a prepare that has locks in a lower partition
+// waits only about as long as a reservation usually lasts. Each attempt waits twice as long, so that it finally outlasts a slow holder.
+func (l *leader) stuckAfter(op *Op, h *command.Header, r *reservation) time.Duration {
+	const maxDoublings = 16
+	limit := min(l.inDoubtTimeout(), r.Limit/2)
+	if h.LastAgent || h.Primary == l.g.id || l.comparesVersion(op, r) {
+		return limit
+	}
+	return min(limit, 2*max(l.shared.commitLatency, time.Millisecond)<<min(h.Attempt, maxDoublings))
 }
 
 func (l *leader) comparesVersion(op *Op, r *reservation) bool {
@@ -137,9 +153,9 @@ func (l *leader) grantReservations() {
 	}
 }
 
-// grantReservation passes the read on, unless an earlier request for its keys is queued or proposed.
+// grantReservation passes the read on, unless an earlier write of its keys is queued or proposed.
 func (l *leader) grantReservation(r *reservation) {
-	queued := func(key []byte) bool { return l.lockQueue.Contains(command.ItemSpace, key) }
+	queued := func(key []byte) bool { return l.lockQueue.ContainsWriter(key) }
 	proposed := func(tag replica.Tag) bool {
 		op, ok := tag.(*Op)
 		if !ok || l.reserved.of(op.Data, func(other *reservation) bool { return other != r }) == nil {

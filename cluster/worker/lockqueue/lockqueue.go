@@ -185,6 +185,13 @@ func (q *Queue) Contains(space command.LockSpace, key []byte) bool {
 	return len(q.queues) > 0 && q.queues[lockName{space, string(key)}] != nil || q.rangeCovers(space, key)
 }
 
+// ContainsWriter reports whether a request for an exclusive lock on an item is granted, or waits and has not stepped aside.
+func (q *Queue) ContainsWriter(key []byte) bool {
+	reader, shared := new(Request), &Lock{Space: command.ItemSpace, Key: key}
+	stop := func(*Request) bool { return false }
+	return !q.eachWaiterFor(reader, shared, stop) || !q.eachGranted(reader, shared, stop)
+}
+
 // PrepareOf returns the waiting or granted prepare of a transaction, or nil.
 func (q *Queue) PrepareOf(t command.TxnID) *Request { return q.prepares[t] }
 
