@@ -71,6 +71,9 @@ func Compile(source []byte) (s *Script, err error) {
 	if err != nil {
 		return nil, errors.New(strings.TrimSpace(err.Error()))
 	}
+	if err := checkEscapes(code); err != nil {
+		return nil, err
+	}
 	var c compiler
 	proto := c.function(&ast.ParList{}, chunk)
 	return &Script{proto: proto, noWrites: noWrites, sha: Digest(source), size: len(source) + nodeSize*c.nodes}, nil

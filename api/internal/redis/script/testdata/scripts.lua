@@ -84,3 +84,5 @@ return {type(rawget(_G, "unpack")), {set = 1}, redis.error_reply("\na b\n").err,
 local z = 0; return {tostring(1 / (z * -1)), #setmetatable({1}, {__len = error}), ({"a", [1] = "b"})[1]}
 local t, now = {}, 1790000000 table.insert(t, now, "a") t[now + 1] = "b" return {t[now], table.concat(t, ",", now, now + 1), unpack(t, now, now + 1)}
 return {rawget(_G, "KEYS") == KEYS, rawget(_G, "ARGV") == ARGV, rawget(_G, "server") == nil}
+return '\256'
+return '\255\0256' .. [[\256]] -- '\256'
