@@ -90,7 +90,7 @@ occurs more than once, the last row counts, or with --if-absent the first.`,
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "put this in front of every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "leave keys alone that exist")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out rows that cannot be imported, and name them")
-	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, or one node of a Redis Cluster")
+	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	return cmd

@@ -93,6 +93,8 @@ func (a *app) checkRedis(ctx context.Context, f *importFlags, server *redissourc
 		code = exitCode(err)
 	case found.bad > 0 && !f.skipBad:
 		err = fmt.Errorf("%d of %d keys cannot be imported: change them in Redis, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
+	case server.Written() && !f.partial:
+		err = errors.New("clients are writing to it: stop them and import again, or accept the loss of their changes with --allow-partial")
 	case found.bad+found.keys == 0:
 		err = errors.New("it has no keys: check the URL, and that the server has found its file")
 	default:

@@ -29,6 +29,9 @@ type Key struct {
 	kind   kind
 	bytes  int64 // about, of its value
 	fields []any // of a hash
+
+	earliest   time.Time // the deadline lies between this and Record.Deadline; zero for none
+	ttlChanged bool      // the last two replies to PTTL disagree
 }
 
 const tooLarge = "the value has more than 1 MiB"

@@ -20,11 +20,15 @@ const (
 	// it is empty, and Redis adds less than 200.
 	maxMembers = api.DefaultMaxValueBytes / 4
 	maxMemory  = 64 * api.DefaultMaxValueBytes
+	// valueAttempts is how often a value is read whose TTL keeps changing.
+	valueAttempts = 5
+	// ttlRounding is by how much two replies to PTTL can differ about the same deadline.
+	ttlRounding = 2 * time.Millisecond
 )
 
-// readPage learns the types and sizes of keys, and then fetches their values in batches.
+// readPage learns the types, sizes and TTLs of keys, and then fetches their values in batches.
 func (s *Server) readPage(ctx context.Context, page []*Key, each func(*Key) error) error {
-	if err := s.ask(ctx, page, typeQuery, lengthQuery, memoryQuery); err != nil {
+	if err := s.ask(ctx, page, typeQuery, lengthQuery, memoryQuery, ttlQuery); err != nil {
 		return err
 	}
 	for len(page) > 0 {
@@ -32,7 +36,7 @@ func (s *Server) readPage(ctx context.Context, page []*Key, each func(*Key) erro
 		for bytes := int64(0); n < len(page) && bytes < batchBytes; n++ {
 			bytes += page[n].bytes
 		}
-		if err := s.ask(ctx, page[:n], valueQuery, s.fieldTTLQuery, ttlQuery); err != nil {
+		if err := s.readValues(ctx, page[:n]); err != nil {
 			return err
 		}
 		for _, k := range page[:n] {
@@ -45,6 +49,22 @@ func (s *Server) readPage(ctx context.Context, page []*Key, each func(*Key) erro
 		}
 		clear(page[:n]) // releases the values
 		page = page[n:]
+	}
+	return nil
+}
+
+// readValues reads each value between two equal readings of its TTL. Otherwise a key that is replaced meanwhile would get the old value
+// with the new TTL. MULTI would need a permission that the users of an import lack.
+func (s *Server) readValues(ctx context.Context, keys []*Key) error {
+	keys = slices.Clone(keys)
+	for attempt := 0; attempt < valueAttempts && len(keys) > 0; attempt++ {
+		if err := s.ask(ctx, keys, valueQuery, s.fieldTTLQuery, ttlQuery); err != nil {
+			return err
+		}
+		keys = slices.DeleteFunc(keys, func(k *Key) bool { return k.gone || k.Refusal != "" || !k.ttlChanged })
+	}
+	for _, k := range keys {
+		k.Refusal = "its TTL kept changing while it was read"
 	}
 	return nil
 }
@@ -152,7 +172,7 @@ func (k *Key) valueOf(reply *redis.Cmd) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	k.gone = len(texts) == 0
+	k.gone, k.fields = len(texts) == 0, nil
 	if k.kind.contentType == redisformat.Hash {
 		for pair := range slices.Chunk(texts, 2) {
 			k.fields = append(k.fields, pair[0])
@@ -186,7 +206,9 @@ func (s *Server) fieldTTLQuery(k *Key) ([]any, func(*redis.Cmd) error) {
 
 // ttlQuery counts the TTL from the arrival of the reply, so the deadline is never early.
 func ttlQuery(k *Key) ([]any, func(*redis.Cmd) error) {
+	sent := time.Now()
 	return []any{"PTTL", k.Name}, func(reply *redis.Cmd) error {
+		var earliest, latest time.Time
 		switch ms, err := reply.Int64(); {
 		case err != nil:
 			return err
@@ -195,8 +217,11 @@ func ttlQuery(k *Key) ([]any, func(*redis.Cmd) error) {
 		case ms > api.MaxTTL.Milliseconds():
 			k.Refusal = "the TTL is longer than 87,600 h"
 		case ms >= 0:
-			k.Record.Deadline = time.Now().Add(time.Duration(ms) * time.Millisecond)
+			ttl := time.Duration(ms) * time.Millisecond
+			earliest, latest = sent.Add(ttl-ttlRounding), time.Now().Add(ttl)
 		}
+		k.ttlChanged = earliest.After(k.Record.Deadline) || k.earliest.After(latest)
+		k.earliest, k.Record.Deadline = earliest, latest
 		return nil
 	}
 }

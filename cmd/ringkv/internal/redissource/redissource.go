@@ -46,6 +46,7 @@ type Server struct {
 	oneDatabase bool              // the URL names one
 	info        map[string]string // from Connect
 	noFieldTTLs bool              // the server does not know HPTTL
+	written     bool
 	notes       []string
 }
 
@@ -157,14 +158,37 @@ func (s *Server) Read(ctx context.Context, prefix string, each func(*Key) error)
 		}
 	}
 	after, err := s.readInfo(ctx)
-	const changes = "rdb_changes_since_last_save"
-	if after[changes] != s.info[changes] && after[changes] != "0" { // a save resets it
-		s.notes = append(s.notes, "warning: clients wrote to Redis while it was read, and their changes may be missing")
+	if err != nil {
+		return err
 	}
+	s.noteWrites(after)
 	if n, _ := strconv.Atoi(after["number_of_functions"]); n > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("not imported: %d functions", n))
 	}
-	return err
+	return nil
+}
+
+// Written reports whether Read knows that clients have written to the server meanwhile, in any database.
+func (s *Server) Written() bool { return s.written }
+
+// noteWrites compares the server's count of changes with that at Connect. A save subtracts the changes that it contains.
+func (s *Server) noteWrites(after map[string]string) {
+	const changes = "rdb_changes_since_last_save"
+	was, _ := strconv.ParseInt(s.info[changes], 10, 64)
+	is, err := strconv.ParseInt(after[changes], 10, 64)
+	differs := func(name string) bool { return after[name] != s.info[name] }
+	saved := differs("rdb_last_save_time") // in seconds, so it can miss a save; Redis 7 also counts them
+	// A save that began after Connect contains all earlier changes.
+	s.written = is > was || is > 0 && saved && s.info["rdb_bgsave_in_progress"] == "0"
+	const unknown = "warning: cannot tell whether clients wrote to Redis while it was read, because "
+	switch {
+	case s.written:
+		s.notes = append(s.notes, "warning: clients wrote to Redis while it was read, and their changes may be missing")
+	case err != nil:
+		s.notes = append(s.notes, unknown+"its INFO has no count of changes")
+	case saved || is < was || differs("rdb_saves"):
+		s.notes = append(s.notes, unknown+"it saved meanwhile: unless its writers were stopped, import again")
+	}
 }
 
 func (s *Server) readDatabase(ctx context.Context, db int, prefix string, each func(*Key) error) error {
