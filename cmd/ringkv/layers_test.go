@@ -107,7 +107,7 @@ var vendors = []vendor{
 	{"filippo.io/age", []string{"internal/app/archive"}},
 	{"github.com/labstack/echo/v4", []string{"api/server"}},
 	{"github.com/yuin/gopher-lua", []string{"api/internal/redis/script"}},
-	{"github.com/redis/go-redis/v9", []string{"cmd/ringkv/internal/redissource"}},
+	{"github.com/redis/go-redis/v9", []string{"cmd/ringkv/internal/redissource", "cmd/ringkv/systemtest"}},
 	{"github.com/prometheus", []string{"api/server"}},
 	{"github.com/cespare/xxhash/v2", []string{"ring"}},
 	{"github.com/spf13", []string{"cmd/ringkv"}},
