@@ -84,6 +84,33 @@ func TestArchiveKeepsFailing(t *testing.T) {
 	})
 }
 
+// An archiver that cannot read its target counts the lag from its own start.
+func TestFailingArchiverDoesNotLowerTheLag(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(c *Config) { c.Tick = 100 * time.Millisecond })
+		c.beginArchive()
+		n := c.nodes[0]
+		for _, r := range []struct {
+			lag     time.Duration
+			problem string
+			want    time.Duration
+		}{
+			{72 * time.Hour, "", 72 * time.Hour},
+			{2 * time.Minute, "no changes are stored", 72 * time.Hour},
+			{time.Minute, "the archiver has ended", 72 * time.Hour},
+			{80 * time.Hour, "no changes are stored", 80 * time.Hour},
+			{time.Hour, "", time.Hour},
+			{0, "old files are not deleted", 0},
+		} {
+			c.must("report", n.ReportArchiveProblem(t.Context(), "a", r.lag, time.Minute, r.problem))
+			if got := n.archiveLags()[0].Lag.Round(time.Minute); got != r.want {
+				t.Errorf("%+v: the lag is %v", r, got)
+			}
+		}
+	})
+}
+
 // Nodes of an older build would not show a problem, so the archiver must learn that it was not taken.
 func TestArchiveProblemWaitsForItsFeatureLevel(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

@@ -1501,6 +1501,7 @@ paths:
       description: |
         The lag grows by the wall clock until the next report. Every node exports it as `ringkv_archive_lag_seconds`, and beyond
         `max_lag_ms` health warns `archive_behind`. A cluster knows up to 64 archives.
+        A report with a `problem` and a lag of at least `max_lag_ms` does not lower the lag: its archiver may not know the last moment.
       requestBody:
         required: true
         content:

@@ -49,6 +49,9 @@ type Archives struct{ cfg Config }
 func NewArchives(cfg Config) *Archives { return &Archives{cfg} }
 
 // Report stores a report. It may be repeated. Errors: ErrNotMember, ErrUpgradePending, ErrOverloaded, and those of a write.
+//
+// A report with a problem and at least its MaxLag does not lower the lag. An archiver that cannot read its target counts from its own
+// start, so each restart would hide how much a disaster costs.
 func (a *Archives) Report(ctx context.Context, r Archive) error {
 	switch {
 	case a.cfg.Router.State() == nil:
@@ -63,6 +66,9 @@ func (a *Archives) Report(ctx context.Context, r Archive) error {
 			others++
 		} else if r.Problem != "" {
 			s.ProblemFor = known.ProblemFor.Milliseconds()
+			if r.Lag >= r.MaxLag {
+				s.Lag = max(s.Lag, known.Lag.Milliseconds())
+			}
 		}
 	}
 	if others >= maxArchives {
