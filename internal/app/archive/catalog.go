@@ -63,10 +63,11 @@ type Catalog struct {
 	Ignored []string // names that end like those of the archive's files, but do not have their form
 	Ended   bool     // an archiver has seen the cluster's history go back
 
-	files      []File      // the oldest first
-	links      []link      // by file
-	lags       []lagRecord // the oldest first
-	lastNumber uint64      // at the archive's end; 0 without an end, or if its record is damaged
+	files      []File   // the oldest first
+	links      []link   // by file
+	lags       []record // of --max-lag, the oldest first
+	keeps      []record // of --keep, the oldest first
+	lastNumber uint64   // at the archive's end; 0 without an end, or if its record is damaged
 }
 
 // link says how a file is restored.

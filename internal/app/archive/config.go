@@ -25,6 +25,8 @@ type Settings struct {
 	FullEvery time.Duration // between two full backups, at most
 	Keep      time.Duration // for which moments stay restorable, at least; may be 0
 	MaxLag    time.Duration // beyond which the cluster warns; at least Interval
+
+	KeepIsDefault bool // --keep was not given, so the value that the target records replaces Keep
 }
 
 // DefaultSettings returns the defaults of the flags.

@@ -118,7 +118,7 @@ func TestRequestsOfTheManual(t *testing.T) {
 				ends = 0
 			}
 			defer w.startOn(t.Context(), m)()
-			costs("a start", map[string]int{"listings": 2 + 2, "puts": 1, "gets": 2 + ends + 1}, 200*ends+3000)
+			costs("a start", map[string]int{"listings": 2, "puts": 1, "gets": 2 + ends + 1}, 200*ends+3000)
 
 			w.pass(w.FullEvery - 2*time.Minute - 2*w.Interval)
 			files = len(w.target.names(".changes")) + 1

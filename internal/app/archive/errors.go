@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 )
 
 var (
@@ -46,6 +47,10 @@ func asTargetError(err error) error {
 }
 
 func isTargetError(err error) bool { return errors.As(err, new(targetError)) }
+
+func isNoSpace(err error) bool {
+	return isTargetError(err) && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
+}
 
 // sinkError is a failure of whoever takes the result of a merge.
 type sinkError struct{ error }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"syscall"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -99,6 +98,8 @@ func because(err error) string {
 		return ", because the target has a file of another archive"
 	case errors.Is(err, ErrNoArchive), errors.Is(err, ErrBadLabel):
 		return ", because " + labelName + " is missing or unusable"
+	case errors.Is(err, errKeepUnknown):
+		return ", because the archiver needs --keep"
 	case errors.As(err, new(brokenError)):
 		return ", because the stream from the node breaks"
 	case errors.Is(err, api.ErrUnavailable):
@@ -109,7 +110,7 @@ func because(err error) string {
 		return ", because the target refuses the archiver's credentials or rights"
 	case errors.Is(err, fs.ErrInvalid):
 		return ", because the bucket does not exist at that endpoint and region"
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case isNoSpace(err):
 		return ", because the target is full"
 	}
 	return ", because the target fails or is out of reach"

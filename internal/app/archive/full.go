@@ -111,6 +111,8 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 	w.provisional, w.broken = false, 0
 	w.noteOverdue()
 	w.reporter.restorable(last.arrived)
+	w.pruneIfFull = false
+	w.justStored.Store(new(w.base))
 	routine.Signal(w.prune)
 	return nil
 }
@@ -119,6 +121,7 @@ func (w *writer) endFull(ctx context.Context, r fullResult) error {
 // the cluster also rests as long as it has worked in vain.
 func (w *writer) fullFailed(ctx context.Context, err error, took time.Duration, backOff bool) {
 	w.outcome(ctx, backingUp, &w.fullErrors, err)
+	w.pruneForSpace(err)
 	w.fullRest = time.Now().Add(min(w.fullErrors.lasted()/4, longestRest))
 	if w.fullRetry = time.Now(); backOff {
 		w.fullRetry = w.fullRetry.Add(w.fullErrors.pause(w.Interval))

@@ -77,6 +77,8 @@ func readTop(ctx context.Context, t Target) (c *Catalog, folders []string, err e
 	if err == nil && c.Ended {
 		c.lastNumber, err = readLastNumber(ctx, t)
 	}
+	slices.SortFunc(c.lags, compareRecords)
+	slices.SortFunc(c.keeps, compareRecords)
 	slices.Sort(folders)
 	return c, slices.Compact(folders), asTargetError(err)
 }
@@ -101,7 +103,9 @@ func (c *Catalog) add(name string, size int64) {
 	if f, ok := parseName(name); ok {
 		f.Size = size
 		c.files = append(c.files, f)
-	} else if r, ok := parseLagRecord(name); ok {
+	} else if r, ok := parseRecord(name); ok && r.flag == keepFlag {
+		c.keeps = append(c.keeps, r)
+	} else if ok {
 		c.lags = append(c.lags, r)
 	} else if name == endedName {
 		c.Ended = true
@@ -118,7 +122,6 @@ func compareFiles(a, b File) int {
 // link sorts what was added, and finds the chains and spans.
 func (c *Catalog) link() {
 	slices.Sort(c.Ignored)
-	slices.SortFunc(c.lags, func(a, b lagRecord) int { return cmp.Or(compareCuts(a.from, b.from), cmp.Compare(a.maxLag, b.maxLag)) })
 	slices.SortFunc(c.files, compareFiles)
 	c.linkChains()
 	c.linkSpans()

@@ -1,12 +1,15 @@
 package archive_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +21,7 @@ type withPast struct {
 	*memory
 	first        time.Time
 	days, perDay int
+	base         []byte // the content of each past full backup
 
 	mu       sync.Mutex // guards the fields below
 	listed   int        // past folders
@@ -53,6 +57,13 @@ func (p *withPast) List(ctx context.Context, folder string, found func(string, i
 	return nil
 }
 
+func (p *withPast) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if strings.Contains(name, "/000000000000-0-") {
+		return io.NopCloser(bytes.NewReader(p.base)), nil
+	}
+	return p.memory.Get(ctx, name)
+}
+
 func (p *withPast) Delete(context.Context, string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +80,11 @@ func TestMemoryDoesNotGrowWithKeep(t *testing.T) {
 		w.work(3)
 		w.stop()
 		target := &withPast{memory: w.target, first: time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -days), days: days, perDay: perDay}
-		w.cluster.refusal = context.DeadlineExceeded
+		past := newCluster(w.cluster.id)
+		past.logs = [partitions][]logged{} // so that its number is 0
+		backup, _ := past.Backup(t.Context(), "")
+		target.base, _ = io.ReadAll(backup)
+		w.cluster.refusal, w.target.full = context.DeadlineExceeded, syscall.ENOSPC // a start prunes only a full target
 		defer w.startOn(t.Context(), target)()
 		if target.listed > 0 || !strings.Contains(w.log.String(), "archive resumes") {
 			t.Errorf("a start has listed %d past folders:\n%s", target.listed, &w.log)

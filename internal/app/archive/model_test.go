@@ -310,6 +310,9 @@ func (c *cluster) ReportArchiveProblem(_ context.Context, _ string, lag, maxLag 
 	if problem != "" && c.noProblems != nil {
 		return c.noProblems
 	}
+	if n := len(c.reports); n > 0 && problem != "" && lag >= maxLag { // as Archives.Report of the nodes
+		lag = max(lag, c.reports[n-1].lag+time.Since(c.reports[n-1].at))
+	}
 	r := report{time.Now(), lag, maxLag, problem}
 	c.reports = append(c.reports, r)
 	if c.onReport != nil {

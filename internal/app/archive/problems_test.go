@@ -1,7 +1,9 @@
 package archive_test
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 	"syscall"
@@ -136,4 +138,47 @@ func TestOlderClustersWarnOfProblemsToo(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The target has failed for three days, and the archiver is started again. The lag that the cluster shows must not fall.
+func TestRestartWithoutTheTargetKeepsTheLag(t *testing.T) {
+	for name, fault := range map[string]error{"unreachable": syscall.EHOSTUNREACH, "refused credentials": fs.ErrPermission} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.start()
+				w.work(3)
+				w.stop()
+				w.target.unreachable = fault
+				w.pass(72 * time.Hour)
+				before := w.cluster.lag()
+				w.start()
+				w.pass(2 * time.Minute)
+				if after := w.cluster.lag(); after < before {
+					t.Errorf("no file was stored, but the lag has fallen from %v to %v", before, after)
+				}
+			})
+		})
+	}
+}
+
+// A target that hangs makes no attempt fail.
+func TestRestartWithAHangingTargetKeepsTheLag(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start()
+		w.stop()
+		w.pass(72 * time.Hour)
+		defer w.startOn(t.Context(), hanging{w.target})()
+		w.pass(2 * time.Minute)
+		w.hasProblem("the archiver has not opened its target yet")
+		if lag := w.cluster.lag(); lag < 72*time.Hour {
+			t.Errorf("the lag has fallen to %v", lag)
+		}
+	})
+}
+
+type hanging struct{ *memory }
+
+func (hanging) Get(ctx context.Context, _ string) (io.ReadCloser, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
 }

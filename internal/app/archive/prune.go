@@ -2,6 +2,8 @@ package archive
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -25,11 +27,11 @@ func (w *writer) pruneOnRequest(ctx context.Context) {
 			return
 		case <-w.prune:
 		}
-		began := time.Now()
-		stretches, err := readStretches(ctx, w.Target, &w.Settings)
+		began, verified := time.Now(), w.justStored.Swap(nil)
+		top, stretches, err := readStretches(ctx, w.Target, &w.Settings)
 		rest := listingRest * time.Since(began)
 		if err == nil {
-			err = w.deleteExpired(ctx, stretches)
+			err = w.pruneListed(ctx, top, stretches, verified)
 		}
 		if w.outcome(ctx, pruning, &w.pruneErrors, err); err != nil {
 			rest = max(rest, pruneRetry)
@@ -37,6 +39,54 @@ func (w *writer) pruneOnRequest(ctx context.Context) {
 		}
 		routine.Sleep(ctx, rest)
 	}
+}
+
+// errKeepUnknown is returned when neither the flag nor the target says for how long a long archive is kept.
+var errKeepUnknown = errors.New("the target records no --keep, and reaches further back than the default: start the archiver with that flag once")
+
+// pruneListed deletes what has expired. top has the records. verified is a full backup that needs no check, or nil.
+func (w *writer) pruneListed(ctx context.Context, top *Catalog, all []stretch, verified *File) error {
+	keep, recorded := top.recorded()[keepFlag]
+	if !w.KeepIsDefault || !recorded {
+		keep = w.Keep
+	}
+	// Release 0.5.0 has recorded nothing. An archive that the default would never have left was kept with a longer --keep.
+	unknown := w.KeepIsDefault && !recorded
+	if unknown && w.firstKept(all, keep+2*w.FullEvery) > 0 {
+		return errKeepUnknown
+	}
+	kept, err := w.intactBase(ctx, all, w.firstKept(all, keep), verified)
+	if err == nil {
+		err = w.deleteBefore(ctx, all, kept)
+	}
+	if err != nil || !unknown {
+		return err
+	}
+	// With the number 0 it replaces no record that another archiver has stored meanwhile.
+	return w.archive.storeRecord(ctx, record{keepFlag, keep, File{Time: w.archive.label.Started}})
+}
+
+// intactBase returns the newest stretch up to kept that begins with an intact full backup, or 0. The moments after a damaged one are
+// restored from an older one. It reads the whole file, because its end shows no flipped bit, and in an encrypted one not even a cut.
+func (w *writer) intactBase(ctx context.Context, all []stretch, kept int, verified *File) (int, error) {
+	for ; kept > 0; kept-- {
+		f := all[kept].first
+		if !f.Full {
+			continue
+		}
+		if verified != nil && f.Name == verified.Name && f.Size == verified.Size {
+			break
+		}
+		err := w.archive.read(ctx, f, nil, (*reader).verify)
+		if err == nil {
+			break
+		}
+		if !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
+			return 0, err
+		}
+		w.Logger.Warn("a full backup is damaged, so the files before it stay for now", "error", err)
+	}
+	return kept, nil
 }
 
 // stretch sums up the files of a folder from a full backup, or the folder's first file, up to the next full backup. So pruning has the
@@ -60,16 +110,17 @@ func (s *Settings) step(from, to *File) time.Duration {
 	return min(max(to.Time.Sub(from.Time), -s.MaxLag), most)
 }
 
-// readStretches lists all folders. The result is in the order of the cluster's history, which after a jump of the clock is not theirs.
-func readStretches(ctx context.Context, t Target, s *Settings) (all []stretch, err error) {
-	_, folders, err := readTop(ctx, t)
+// readStretches lists the top and all folders. The stretches are in the order of the cluster's history, which after a jump of the clock
+// is not that of the folders.
+func readStretches(ctx context.Context, t Target, s *Settings) (top *Catalog, all []stretch, err error) {
+	top, folders, err := readTop(ctx, t)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, folder := range onlyDated(folders) {
 		files, err := readFolder(ctx, t, folder)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for i, f := range files {
 			if i == 0 || f.Full {
@@ -88,11 +139,11 @@ func readStretches(ctx context.Context, t Target, s *Settings) (all []stretch, e
 			newest = all[i].last
 		}
 	}
-	return all, nil
+	return top, all, nil
 }
 
-// firstKept returns the stretch that begins with the newest full backup older than --keep, or 0.
-func (s *Settings) firstKept(all []stretch) int {
+// firstKept returns the stretch that begins with the newest full backup older than keep, or 0.
+func (s *Settings) firstKept(all []stretch, keep time.Duration) int {
 	var age time.Duration
 	for i := len(all) - 1; i > 0; i-- {
 		this := &all[i]
@@ -100,7 +151,7 @@ func (s *Settings) firstKept(all []stretch) int {
 		if i+1 < len(all) {
 			length = s.lengthUpTo(this, &all[i+1].first)
 		}
-		if age += length; this.first.Full && age >= s.Keep {
+		if age += length; this.first.Full && age >= keep {
 			return i
 		}
 	}
@@ -117,9 +168,10 @@ func (s *Settings) lengthUpTo(this *stretch, next *File) time.Duration {
 	return max(min(length, next.Time.Sub(this.first.Time)), -s.MaxLag)
 }
 
-// deleteExpired begins with the newest file, so that an interruption leaves a shorter span and not files without a base.
-func (w *writer) deleteExpired(ctx context.Context, all []stretch) error {
-	kept, deleted, done := w.firstKept(all), 0, map[string]bool{}
+// deleteBefore deletes the files before a stretch. It begins with the newest, so that an interruption leaves a shorter span and not files
+// without a base.
+func (w *writer) deleteBefore(ctx context.Context, all []stretch, kept int) error {
+	deleted, done := 0, map[string]bool{}
 	for _, expired := range slices.Backward(all[:kept]) {
 		if done[expired.folder] {
 			continue

@@ -85,7 +85,7 @@ func (r *reporter) run(ctx context.Context) {
 }
 
 // reportEnd is called after run. Without it, a cluster that has never had a report would not know that it lacks its archive.
-// The lag is at least --max-lag: an archiver that could not read the target knows none, and each restart would reset it.
+// The lag is at least --max-lag: an archiver that could not read the target knows none, and the cluster then keeps the larger one.
 func (r *reporter) reportEnd(ctx context.Context, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, lastReportTime)
 	defer cancel()

@@ -38,6 +38,8 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 func (a *archiver) run(ctx context.Context) error {
+	// Until the target is open, the lag counts from this start. A report with a problem cannot lower the lag that the cluster knows.
+	a.reporter.setProblem(storing, "the archiver has not opened its target yet")
 	defer routine.Start(ctx, a.reporter.run)()
 	failures := failureLog{log: a.Logger, failed: "archive cannot be opened", recovered: "archive opened"}
 	for {
@@ -81,14 +83,14 @@ func (a *archiver) resume(ctx context.Context) (*writer, error) {
 	found, err := open(ctx, a.Target, a.Key, recentFiles(a.Now()))
 	switch {
 	case errors.Is(err, ErrNoArchive) && a.label == nil:
-		a.Logger.Info("archive begins", "target", a.Target.String())
+		a.Logger.Info("archive begins", "target", a.Target.String(), "encrypted", a.Key != nil)
 		return w, nil
 	case err != nil: // also an archive that has vanished: its disk may come back
 		return nil, err
 	case found.Ended:
 		return nil, endedError(a.Target)
 	}
-	w.recordedLag = found.lastMaxLag()
+	w.recorded, w.pruneIfFull = found.recorded(), true
 	w.archive, a.label = &Archive{target: found.target, label: found.label, cipher: found.cipher}, &found.label
 	last, newest := found.lastRestorable(), len(found.files)-1
 	if last < newest {

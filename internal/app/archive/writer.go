@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -28,10 +29,10 @@ type writer struct {
 	resumed []File             // from the last full backup to the file at which the writer began
 	workers sync.WaitGroup
 	prune   chan struct{}
-	checked bool // a header has shown that the cluster continues the archive
-	intact  bool // resumed has passed its check
 
-	recordedLag time.Duration // the --max-lag that the target states for new files
+	recorded    map[string]time.Duration // by flag, what the target states for new files
+	pruneIfFull bool                     // the writer continues an archive, and has not asked for pruning yet
+	justStored  atomic.Pointer[File]     // the full backup that pruning follows; it was verified on its way
 
 	// The changes:
 	since        *cut // where the next begin; nil if that is the next full backup
@@ -56,7 +57,7 @@ type writer struct {
 
 func newWriter(a *archiver) *writer {
 	return &writer{
-		archiver: a, prune: make(chan struct{}, 1), baseSeen: time.Now(),
+		archiver: a, prune: make(chan struct{}, 1), baseSeen: time.Now(), recorded: map[string]time.Duration{},
 		changeErrors: failureLog{log: a.Logger, failed: "changes were not archived", recovered: "changes are archived again"},
 		fullErrors:   failureLog{log: a.Logger, failed: "full backup failed", recovered: "full backup succeeded again"},
 		pruneErrors:  failureLog{log: a.Logger, failed: "old files were not deleted", recovered: "old files are deleted again"},
@@ -87,8 +88,6 @@ func (w *writer) run(ctx context.Context) error {
 			if bad != nil && ctx.Err() == nil && w.base.Name == resumedBase { // after a new full backup, no moment needs the file
 				w.replaceBase(bad)
 			}
-			w.intact = bad == nil
-			w.pruneAtStart()
 		case <-next.C:
 			began, pause := time.Now(), w.Interval
 			if err = w.turn(ctx); isTargetError(err) { // each attempt costs the cluster a cut, of ever more changes
@@ -112,6 +111,7 @@ func (w *writer) turn(ctx context.Context) error {
 			return failed
 		}
 		w.outcome(ctx, storing, &w.changeErrors, failed)
+		w.pruneForSpace(failed)
 	}
 	// While a leader is missing, a request for a full backup would hold the writers of all other partitions again and again.
 	if began := time.Now(); w.needsFull() && !errors.Is(failed, api.ErrUnavailable) {
@@ -157,17 +157,15 @@ func (w *writer) open(ctx context.Context, request func(context.Context) (io.Rea
 		s.close()
 		return nil, err
 	}
-	if w.history = s.position; !w.checked {
-		w.checked = true
-		w.pruneAtStart()
-	}
+	w.history = s.position
 	return s, nil
 }
 
-// pruneAtStart lets a shorter --keep free a full target, which stores no full backup. It waits for both checks of a start: if the last
-// full backup is damaged, an older one may be the only base.
-func (w *writer) pruneAtStart() {
-	if w.checked && w.intact {
+// pruneForSpace takes the result of storing a file. It lets a start with a shorter --keep free a full target, which takes no full backup.
+// No other start deletes anything.
+func (w *writer) pruneForSpace(err error) {
+	if w.pruneIfFull && isNoSpace(err) {
+		w.pruneIfFull = false
 		routine.Signal(w.prune)
 	}
 }
@@ -177,7 +175,7 @@ func (w *writer) prepareStore(ctx context.Context, f File) error {
 	if err := w.checkNotEnded(ctx); err != nil {
 		return err
 	}
-	return w.recordMaxLag(ctx, f)
+	return w.recordFlags(ctx, f)
 }
 
 func (w *writer) takeChanges(ctx context.Context) error {

@@ -16,7 +16,8 @@ import (
 var archiveDays = flag.Int("archive-days", 0, "days of files, 43,200 each, in the target of TestArchiverOfAMonth")
 
 // TestArchiverOfAMonth starts an archiver on a target with many days of files, and waits until it has deleted the oldest day. Those files
-// are empty, because only their names are read. TestMemoryDoesNotGrowWithKeep in internal/app/archive is the small size.
+// are copies of the first full backup, because pruning reads only names and the base that it keeps.
+// TestMemoryDoesNotGrowWithKeep in internal/app/archive is the small size.
 func TestArchiverOfAMonth(t *testing.T) {
 	if *archiveDays < 2 {
 		t.Skip("it creates many files: give -archive-days a number, such as 31")
@@ -28,9 +29,11 @@ func TestArchiverOfAMonth(t *testing.T) {
 	a.Start()
 	a.AwaitMoment(c)
 	a.End(syscall.SIGTERM)
+	first := a.Files()[0]
 	for i := range *archiveDays {
-		writeNamesOfADay(t, dir, today.AddDate(0, 0, i-*archiveDays))
+		writeNamesOfADay(t, dir, first, today.AddDate(0, 0, i-*archiveDays))
 	}
+	a.Flags = append(a.Flags, "--full-every", "2s") // pruning follows a full backup
 	began := time.Now()
 	a.Start()
 	f.Within(30*time.Minute, "old files are deleted", func() bool { return strings.Contains(a.Log.String(), "old files deleted") })
@@ -50,16 +53,20 @@ func TestArchiverOfAMonth(t *testing.T) {
 	}
 }
 
-// writeNamesOfADay creates a full backup and files of changes for the rest of the day, as links to one file.
-func writeNamesOfADay(t *testing.T, dir string, day time.Time) {
+// writeNamesOfADay creates a full backup and files of changes for the rest of the day, as links to one copy of a backup.
+func writeNamesOfADay(t *testing.T, dir, backup string, day time.Time) {
+	number, _, _ := strings.Cut(filepath.Base(backup), "-")
 	name := func(i int, kind string) string {
 		at := day.Add(time.Duration(i) * 2 * time.Second)
-		return filepath.Join(dir, day.Format(time.DateOnly), fmt.Sprintf("%012d-%012d-%s.%s", 0, 0, at.Format("20060102T150405.000Z"), kind))
+		return filepath.Join(dir, day.Format(time.DateOnly), fmt.Sprintf("%s-0-%s.%s", number, at.Format("20060102T150405.000Z"), kind))
 	}
 	full := name(0, "backup")
-	err := os.Mkdir(filepath.Dir(full), 0o700)
+	content, err := os.ReadFile(backup)
 	if err == nil {
-		err = os.WriteFile(full, nil, 0o600)
+		err = os.Mkdir(filepath.Dir(full), 0o700)
+	}
+	if err == nil {
+		err = os.WriteFile(full, content, 0o600)
 	}
 	for i := 1; i < 43_200 && err == nil; i++ {
 		err = os.Link(full, name(i, "changes"))

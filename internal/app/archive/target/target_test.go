@@ -261,6 +261,17 @@ func TestColonsInPaths(t *testing.T) {
 	}
 }
 
+// The sizes are those of "Limits" in docs/archive.md.
+func TestPartsOfTheManual(t *testing.T) {
+	const largestPart, podMemory = 5 << 30, 512 << 20
+	if fits, exceeds := partSize(32000<<30), partSize(32000<<30+1); fits > largestPart || exceeds <= largestPart {
+		t.Errorf("parts of %d and %d bytes around 31.25 TiB", fits, exceeds)
+	}
+	if size := partSize(3 << 40); size != podMemory-minPart {
+		t.Errorf("parts of %d bytes for 3 TiB", size)
+	}
+}
+
 func TestPartsHoldTheFile(t *testing.T) {
 	for _, estimate := range []int64{0, 100 << 30, 100<<30 + 1, 3 << 40} {
 		if size := partSize(estimate); int64(size)*10_000 < estimate*3/2 || estimate <= 100<<30 && size != minPart {
