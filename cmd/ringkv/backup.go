@@ -27,7 +27,7 @@ order of transactions. Clients go on meanwhile.
 
 FILE is replaced only when the backup is complete. Symbolic links are followed.
 If the command fails while it writes to standard output, a pipe or a device, do
-not use what was written.`,
+not use what was written. What a slow reader has not taken yet waits in TMPDIR.`,
 		Example: examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
@@ -69,7 +69,7 @@ func (a *app) verifyCommand() *cobra.Command {
 // backup writes a backup to a file, and verifies it on the way.
 func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string) error {
 	var m backupfile.Manifest
-	write := func(out io.Writer) error {
+	fetch := func(out io.Writer) error {
 		in, err := c.Backup(ctx, prefix)
 		if err != nil {
 			return err
@@ -78,6 +78,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 		_, m, err = a.checkBackup(io.TeeReader(in, out), "written")
 		return cutStream(err)
 	}
+	write := func(out io.Writer) error { return withBacklog(ctx, out, 0, fetch) }
 	if name == stream || a.isStdout(name) {
 		return write(a.stdout)
 	}

@@ -48,6 +48,26 @@ func timeoutOf(cmd *cobra.Command) (time.Duration, error) {
 	return timeout, nil
 }
 
+// listingTimeout is the usage of --timeout in a command that calls givenTimeout.
+const listingTimeout = "time limit; a listing of keys has none unless this flag is given"
+
+// givenTimeout is timeoutOf for work that grows with the number of keys: 0 unless the flag is given. Each request has its own limit.
+func givenTimeout(cmd *cobra.Command) (time.Duration, error) {
+	if !cmd.Flags().Changed("timeout") {
+		return 0, nil
+	}
+	return timeoutOf(cmd)
+}
+
+// withGivenTimeout is withClient with the time limit of givenTimeout.
+func (a *app) withGivenTimeout(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+	timeout, err := givenTimeout(cmd)
+	if err != nil {
+		return err
+	}
+	return a.withTimeout(cmd, timeout, fn)
+}
+
 // nodeList is the value of --node. It must not be empty: if a script passes an unset variable, the command would otherwise use
 // the cluster at the default addresses.
 type nodeList []string
@@ -164,7 +184,7 @@ func (a *app) explain(err error, addrs []string) error {
 	case errors.Is(err, api.ErrRestoring):
 		return fmt.Errorf("%w\nIf that was interrupted, run \"ringkv restore\" again with the same backup, or give it up with --undo", err)
 	case errors.Is(err, api.ErrNotEmpty):
-		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix or --all-keys", err)
+		return fmt.Errorf("%w\nRestore into a new cluster before clients write to it, or add keys to this one with --prefix, --database or --all-keys", err)
 	}
 	failed, ok := errors.AsType[*client.Error](err)
 	if !ok || errors.As(err, new(*api.Problem)) {

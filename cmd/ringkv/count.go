@@ -17,14 +17,17 @@ func (a *app) countCommand() *cobra.Command {
 meanwhile may be missing in it.`,
 		Example: examples("ringkv count", "ringkv count user/"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
-			n, err := c.Count(ctx, strings.Join(args, ""))
-			if err != nil {
-				return err
-			}
-			return a.printResult(map[string]int{"count": n}, "%d\n", n)
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.withGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
+				n, err := c.Count(ctx, strings.Join(args, ""))
+				if err != nil {
+					return err
+				}
+				return a.printResult(map[string]int{"count": n}, "%d\n", n)
+			})
+		},
 	})
+	cmd.Flags().Lookup("timeout").Usage = listingTimeout
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
 	a.acceptPrefix(cmd, true)
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -26,12 +27,16 @@ The last line has the number of keys. Without it the file is incomplete, and
 
 Keys that are written meanwhile may have their old or their new value. With
 --snapshot all keys are exported as of one moment. That may delay writes to them
-by 200 ms, and fails if a node fails or the output stalls for a minute.`,
+by 200 ms, and fails if a node fails. What a slow reader of a snapshot has not
+taken yet waits in TMPDIR.`,
 		Example: examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
 			opts.Prefix = strings.Join(args, "")
-			return a.export(ctx, c, opts)
+			if !opts.Snapshot { // the client continues a stream that the node has cut
+				return a.export(ctx, c, opts, a.stdout)
+			}
+			return withBacklog(ctx, a.stdout, 0, func(out io.Writer) error { return a.export(ctx, c, opts, out) })
 		}),
 	})
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "export all keys as of one moment")
@@ -39,14 +44,14 @@ by 200 ms, and fails if a node fails or the output stalls for a minute.`,
 	return cmd
 }
 
-func (a *app) export(ctx context.Context, c *client.Client, opts client.ExportOptions) error {
+func (a *app) export(ctx context.Context, c *client.Client, opts client.ExportOptions, out io.Writer) error {
 	p := a.newKeyProgress("exported")
 	if output.IsTerminal(a.stdout) {
 		p.show = nil // it would stand in front of the keys
 	}
 	defer p.end()
 	opts.Progress = func(keys int) { p.set(int64(keys), 0) }
-	n, err := c.Export(ctx, a.stdout, opts)
+	n, err := c.Export(ctx, out, opts)
 	if failed := (*client.Error)(nil); err != nil && !errors.As(err, &failed) {
 		return fmt.Errorf("standard output after %d keys: %w", n, err)
 	}

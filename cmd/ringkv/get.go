@@ -42,20 +42,21 @@ Exit code 3 if a key does not exist.`,
 			if stale && isPrefix {
 				return usageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
 			}
+			if isPrefix {
+				return a.list(cmd, client.ListOptions{Prefix: args[0]})
+			}
 			if stale {
 				opts = append(opts, client.Stale())
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				switch {
-				case isPrefix:
-					return a.list(ctx, c, client.ListOptions{Prefix: args[0]})
-				case len(args) > 1:
+				if len(args) > 1 {
 					return a.getMany(ctx, c, args, opts)
 				}
 				return a.get(ctx, c, args[0], opts)
 			})
 		},
 	})
+	cmd.Flags().Lookup("timeout").Usage = listingTimeout
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from any replica; the value may be outdated")
 	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print value and metadata as JSON")
 	a.acceptPrefix(cmd, false)

@@ -61,15 +61,21 @@ func spool(ctx context.Context, pipe io.ReadCloser, dryRun bool) (*importInput, 
 	return in, nil
 }
 
-// createSpool returns a temporary file. Where an open file can lose its name, a killed process leaves no data behind.
+// createSpool returns a temporary file.
 func createSpool() (file *os.File, remove func(), err error) {
 	if file, err = os.CreateTemp("", "ringkv-import-"); err != nil {
 		return nil, nil, &spoolError{err}
 	}
+	return file, unlinkEarly(file), nil
+}
+
+// unlinkEarly returns the function that closes and deletes a temporary file. Where an open file can lose its name, it does so now, so that
+// a killed process leaves no data behind.
+func unlinkEarly(file *os.File) (remove func()) {
 	if os.Remove(file.Name()) == nil {
-		return file, func() { _ = file.Close() }, nil
+		return func() { _ = file.Close() }
 	}
-	return file, func() { _, _ = file.Close(), os.Remove(file.Name()) }, nil
+	return func() { _, _ = file.Close(), os.Remove(file.Name()) }
 }
 
 // spoolError is a failure of the temporary file, and not of the input.

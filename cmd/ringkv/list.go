@@ -40,7 +40,7 @@ ends in / and has no value. In JSON it is {"prefix":"…"}.
 The list includes all writes that were acknowledged before the command started,
 and possibly some of the later ones. It may show half of a transaction. With
 --snapshot it shows all keys as of one moment, and may delay writes to them by
-200 ms.`,
+200 ms. What a slow reader of a snapshot has not taken yet waits in TMPDIR.`,
 		Example: examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json"),
 		Args: usageArgs(cobra.MaximumNArgs(1)),
@@ -50,11 +50,10 @@ and possibly some of the later ones. It may show half of a transaction. With
 				return usageError(cmd, err)
 			}
 			opts.KeysOnly = !values && !a.asJSON
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				return a.list(ctx, c, opts)
-			})
+			return a.list(cmd, opts)
 		},
 	})
+	cmd.Flags().Lookup("timeout").Usage = listingTimeout
 	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.Delimiter, "delimiter", "", "show keys that are equal up to this text as one folder")
@@ -94,9 +93,22 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 	a.note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
-func (a *app) list(ctx context.Context, c *client.Client, opts client.ListOptions) error {
-	out := bufio.NewWriter(a.stdout)
-	return cmp.Or(printItems(ctx, c, opts, a.asJSON, out), out.Flush())
+// list prints a listing. Pages can wait for the reader; a snapshot and a time limit cannot.
+func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
+	timeout, err := givenTimeout(cmd)
+	if err != nil {
+		return err
+	}
+	write := func(w io.Writer) error {
+		return a.withTimeout(cmd, timeout, func(ctx context.Context, c *client.Client) error {
+			out := bufio.NewWriter(w)
+			return cmp.Or(printItems(ctx, c, opts, a.asJSON, out), out.Flush())
+		})
+	}
+	if opts.Snapshot || timeout > 0 {
+		return withBacklog(cmd.Context(), a.stdout, timeout, write)
+	}
+	return write(a.stdout)
 }
 
 func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, asJSON bool, out io.Writer) error {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 
@@ -35,7 +36,8 @@ With --json, each line is a JSON object. Its cursor marks the position after
 that change: to continue there later, at any node, pass it to --cursor.
 
 If a node fails, the watch continues at another one. No change is missing or
-printed twice. While no node can serve it, the command waits and prints nothing.`,
+printed twice. While no node can serve it, the command waits and prints nothing.
+What a slow reader has not taken yet waits in TMPDIR.`,
 		Example: examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
 			"ringkv watch config --key --initial --values"),
 		Args: usageArgs(cobra.MaximumNArgs(1)),
@@ -49,9 +51,18 @@ printed twice. While no node can serve it, the command waits and prints nothing.
 			if o.key && len(args) == 0 {
 				return usageError(cmd, errors.New("--key needs the key as an argument"))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				return a.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
+			// Without a backlog, a pause of the reader would restart the state of --initial, and could outlast the nodes' changes.
+			err := withBacklog(cmd.Context(), a.stdout, 0, func(out io.Writer) error {
+				printing := *a
+				printing.stdout = out
+				return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+					return printing.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
+				})
 			})
+			if interrupted(cmd.Context(), err) {
+				return nil
+			}
+			return err
 		},
 	})
 	cmd.Flags().StringVar(&o.cursor, "cursor", "", "continue after this cursor, which an earlier watch of the same prefix printed")
