@@ -158,14 +158,20 @@ func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *imp
 type fileCheck struct {
 	format    string
 	unit      string // what bad counts: rows or keys
-	keys, bad int
-	expired   int // of the keys, before they could be written
+	keys, bad int    // keys includes repeated
+	repeated  int    // rows whose key an earlier row has
+	uncounted bool   // the file has too many rows to tell how many are repeated
+	expired   int    // of the keys, before they could be written
 	need      levelNeed
 }
 
 // interrupted returns the error of an import that has failed while it wrote.
 func (found *fileCheck) interrupted(done client.ImportResult, err error) error {
-	return fmt.Errorf("%d of %d keys were imported; run the import again, which is safe: %w", done.Written, found.keys, err)
+	unit := "keys"
+	if found.repeated > 0 || found.uncounted {
+		unit = "rows"
+	}
+	return fmt.Errorf("%d of %d %s were imported; run the import again, which is safe: %w", done.Written, found.keys, unit, err)
 }
 
 // maxBadRows is how many bad rows are printed if they stop the import.
@@ -174,6 +180,7 @@ const maxBadRows = 20
 // checkImport reads the whole file. It prints bad rows, which are an error without --skip-bad.
 func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (fileCheck, error) {
 	found := fileCheck{unit: "rows"}
+	var counter keyCounter
 	r := f.reader(file)
 	p := a.newKeyProgress("checked")
 	defer p.end()
@@ -192,6 +199,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 		}
 		if err := f.prepare(&row); err == nil {
 			found.keys++
+			counter.add(row.Item.Key)
 			found.need.add(&row.Item)
 			p.set(int64(found.keys), 0)
 			continue
@@ -204,7 +212,8 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 	for _, note := range r.Notes() {
 		_, _ = fmt.Fprintf(a.stderr, "ringkv: %s\n", note)
 	}
-	found.format = r.Format()
+	repeated, known := counter.repeated()
+	found.format, found.repeated, found.uncounted = r.Format(), repeated, !known
 	switch {
 	case found.bad > 0 && !f.skipBad:
 		return found, fmt.Errorf("%d of %d rows cannot be imported: mend them, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
@@ -252,8 +261,15 @@ func (f *importFlags) items(file io.ReadSeeker, keys int) iter.Seq2[client.Item,
 	}
 }
 
+// printImported prints the result in keys. r counts rows: a repeated key was written again, or with --if-absent has existed.
 func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, found fileCheck) error {
-	parts := []string{verb + " " + strconv.Itoa(r.Written) + " keys"}
+	unit := " keys"
+	if f.ifAbsent && !f.dryRun {
+		r.Existed = max(r.Existed-found.repeated, 0) // a key may have expired between two of its rows
+	} else if r.Written -= found.repeated; found.uncounted {
+		unit = " rows"
+	}
+	parts := []string{verb + " " + strconv.Itoa(r.Written) + unit}
 	if f.ifAbsent && !f.dryRun {
 		parts = append(parts, strconv.Itoa(r.Existed)+" existed")
 	}
