@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/app/archive"
 	"github.com/ringkv/ringkv/internal/app/archive/target"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 const restoreLong = `Restore a backup, or with --at a moment of an archive, into a cluster that has no
@@ -28,20 +30,24 @@ interrupted, run it again with the same backup or moment, or give it up with
 With --prefix or --into, the keys with a prefix are written beside what the
 cluster has, and clients go on. Keys that exist are left as they are, unless you
 add --overwrite. With --into, another prefix takes the place of --prefix. The
-keys do not all appear at once. --all-keys does the same for every key, which
-undoes a FLUSHDB.
+keys do not all appear at once.
 
-With --at and --prefix or --all-keys, TTLs are shortened by the moment's age,
-and keys that have expired since are skipped. With --keep-ttl or --into, keys
-get the TTLs of the moment.
+--database N does the same for the keys of one Redis database, which undoes a
+FLUSHDB. Database 0 has all keys that are in no other one. --prefix and --into
+are then prefixes within that database. --all-keys takes all databases.
+
+With --at and --prefix, --database or --all-keys, TTLs are shortened by the
+moment's age, and keys that have expired since are skipped. With --keep-ttl or
+--into, keys get the TTLs of the moment.
 
 ` + targetHelp
 
 func (a *app) restoreCommand() *cobra.Command {
 	var (
-		undo bool
-		move move
-		from archiveFlags
+		undo     bool
+		database int
+		move     move
+		from     archiveFlags
 	)
 	cmd := a.streamCommand(&cobra.Command{
 		Use:   "restore FILE|-|TARGET",
@@ -49,7 +55,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Long:  restoreLong,
 		Example: examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
 			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/",
-			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --all-keys", "ringkv restore --undo"),
+			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --database 0", "ringkv restore --undo"),
 		Args: usageArgs(func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return cobra.NoArgs(cmd, args)
@@ -61,8 +67,13 @@ func (a *app) restoreCommand() *cobra.Command {
 			if move.allKeys && cmd.Flags().Changed("prefix") {
 				return usageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
 			}
+			if cmd.Flags().Changed("database") {
+				if err := move.selectDatabase(database); err != nil {
+					return usageError(cmd, err)
+				}
+			}
 			if move.overwrite && !move.isPartial() {
-				return usageError(cmd, errors.New("--overwrite needs --prefix, --into or --all-keys: without them, a restore needs an empty cluster"))
+				return usageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
@@ -77,13 +88,14 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "only keys with this prefix, beside what is there")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that takes the place of --prefix (default: the same)")
-	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into or --all-keys, also replace keys that exist")
-	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "every key, beside what is there")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist")
+	cmd.Flags().IntVar(&database, "database", 0, "only the keys of this Redis database, 0 to 15, beside what is there")
+	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "every key of every Redis database, beside what is there")
 	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "take the TTLs of the moment, also for keys that have expired since")
 	cmd.Flags().BoolVar(&undo, "undo", false, "give up an interrupted restore, and delete what came")
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
-	for _, other := range []string{"prefix", "into", "at", "all-keys", "keep-ttl"} {
+	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}
 	return cmd
@@ -118,17 +130,37 @@ func (a *app) openBackup(name string) (in io.ReadCloser, length int64, err error
 type move struct {
 	prefix, into string
 	allKeys      bool
+	database0    bool // only keys of Redis database 0, which no prefix selects
 	overwrite    bool
 	keepTTL      bool
 }
 
-func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys }
+// selectDatabase limits m to a Redis database. Its prefixes become prefixes within that database.
+func (m *move) selectDatabase(n int) error {
+	switch {
+	case m.allKeys:
+		return errors.New("--all-keys and --database exclude each other: leave out --all-keys to restore one database")
+	case n < 0 || n >= redisformat.Databases:
+		return fmt.Errorf("--database %d: want 0 to %d", n, redisformat.Databases-1)
+	}
+	root := redisformat.Database(n).Prefix()
+	m.prefix, m.database0 = root+m.prefix, n == 0
+	if m.into != "" {
+		m.into = root + m.into
+	}
+	return nil
+}
+
+// selects reports whether a key with the prefix is restored.
+func (m move) selects(key []byte) bool { return !m.database0 || redisformat.DatabaseOf(key) == 0 }
+
+func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys || m.database0 }
 
 // shortensTTLs reports whether the keys of a moment return to where clients use them. An expired session or lock must not be valid there.
 func (m move) shortensTTLs() bool { return m.isPartial() && m.into == "" && !m.keepTTL }
 
-// writesItems reports whether the command writes the keys itself. A node's import replaces no key, and needs a prefix.
-func (m move) writesItems() bool { return m.overwrite || m.allKeys && m.into == "" }
+// writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
+func (m move) writesItems() bool { return m.overwrite || m.database0 || m.allKeys && m.into == "" }
 
 // restore verifies a file before it sends it.
 func (a *app) restore(ctx context.Context, c *client.Client, name string, m move) error {
@@ -145,7 +177,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 			return err
 		}
 	} else if m.writesItems() {
-		return &codedError{code: exitUsage, err: errors.New("with --overwrite or --all-keys the command verifies a backup before it writes, so it needs a file and no pipe")}
+		return &codedError{code: exitUsage, err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()
@@ -174,6 +206,7 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if err := a.checkMoment(ctx, moment, a.stdout); err != nil {
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
+	moment.Select(m.selects)
 	if m.shortensTTLs() {
 		moment.ShortenTTLs(time.Now)
 		if ahead := time.Until(moment.Time); ahead > time.Second {
@@ -238,7 +271,7 @@ func (m move) adviseMoment(err error, at string, moment *archive.Moment) error {
 func (m move) send(ctx context.Context, c *client.Client, backup io.Reader) (report string, err error) {
 	switch {
 	case m.writesItems():
-		done, err := c.Import(ctx, archive.Items(backup, m.prefix, cmp.Or(m.into, m.prefix)), client.ImportOptions{IfAbsent: !m.overwrite})
+		done, err := c.Import(ctx, m.items(backup), client.ImportOptions{IfAbsent: !m.overwrite})
 		if err != nil {
 			return "", fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Written, err)
 		}
@@ -252,6 +285,23 @@ func (m move) send(ctx context.Context, c *client.Client, backup io.Reader) (rep
 	}
 	done, err := c.Restore(ctx, backup)
 	return "restored " + contents(done.Keys, done.Bytes), err
+}
+
+// items yields the selected keys of a backup, under their new names.
+func (m move) items(backup io.Reader) iter.Seq2[client.Item, error] {
+	return func(yield func(client.Item, error) bool) {
+		for item, err := range archive.Items(backup, m.prefix, m.prefix) {
+			if err == nil && !m.selects([]byte(item.Key)) {
+				continue
+			}
+			if err == nil {
+				item.Key = cmp.Or(m.into, m.prefix) + item.Key[len(m.prefix):]
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}
 }
 
 // isRegular reports whether a file can be read twice.

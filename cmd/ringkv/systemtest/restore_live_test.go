@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,6 +72,53 @@ func TestRestoreUndoesFlush(t *testing.T) {
 	a.Must(f, "archive", "extract", dir, file, "--at", "latest")
 	if report := a.Must(f, "restore", file, "--all-keys"); !strings.Contains(report, "restored 1 keys; 5 existed") {
 		t.Errorf("from a backup file: %s", report)
+	}
+}
+
+// TestRestoreOfOneDatabase undoes a FLUSHDB. Since the moment, a session was ended and a balance has fallen in each database.
+func TestRestoreOfOneDatabase(t *testing.T) {
+	tier.Search(t)
+	t.Parallel()
+	addr, dir, file := freeport.ForTest(t, 1)[0], t.TempDir(), filepath.Join(t.TempDir(), "moment.backup")
+	f, _ := fleet.StartCluster(t, 1, "--partitions", "4", "--redis", addr, "--redis-flush")
+	send := redisSender(t, addr)
+	inEach := func(commands ...string) string {
+		var replies []string
+		for _, database := range []string{"0", "1", "12"} {
+			send("SELECT " + database)
+			replies = append(replies, send(commands...))
+		}
+		return strings.Join(replies, ", ")
+	}
+	inEach("SET session x", "SET balance 100", "SET code 4711 EX 3600")
+	a := f.NewArchiver(dir, dir, "--interval", "1h")
+	a.Start()
+	f.Eventually("a full backup", func() bool { return !a.Last().IsZero() })
+	a.End(syscall.SIGTERM)
+	backdate(a, 2*time.Hour)
+	a.Must(f, "archive", "extract", dir, file, "--at", "latest")
+
+	const untouched = ":0 :40 :0"
+	moment, backup := []string{"restore", dir, "--at", "latest"}, []string{"restore", file}
+	for _, want := range []struct {
+		source                 []string
+		flags, report, replies string
+	}{
+		{moment, "--database 0", "skipped 1 keys", ":1 :40 :0, " + untouched + ", " + untouched},
+		{moment, "--database 0 --overwrite", "restored 2 keys", ":1 :100 :0, " + untouched + ", " + untouched},
+		{backup, "--database 0 --overwrite", "restored 3 keys", ":1 :100 :0, " + untouched + ", " + untouched},
+		{moment, "--database 0 --into old:", "restored 3 keys", ":0 :40 :1, " + untouched + ", " + untouched},
+		{moment, "--database 1", "skipped 1 keys", untouched + ", :1 :40 :0, " + untouched},
+		{backup, "--database 12 --overwrite", "restored 3 keys", untouched + ", " + untouched + ", :1 :100 :0"},
+		{moment, "--database 1 --prefix bal --overwrite", "restored 1 keys", untouched + ", :0 :100 :0, " + untouched},
+		{moment, "--database 1 --into old:", "restored 3 keys", untouched + ", :0 :40 :1, " + untouched},
+		{moment, "--all-keys --overwrite", "restored 6 keys", ":1 :100 :0, :1 :100 :0, :1 :100 :0"},
+	} {
+		inEach("FLUSHDB", "SET balance 40")
+		report := a.Must(f, slices.Concat(want.source, strings.Fields(want.flags))...)
+		if replies := inEach("EXISTS session", "INCRBY balance 0", "EXISTS old:session"); !strings.Contains(report, want.report) || replies != want.replies {
+			t.Errorf("replies %s, report %q\nwant %+v", replies, report, want)
+		}
 	}
 }
 

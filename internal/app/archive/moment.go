@@ -27,6 +27,8 @@ type Moment struct {
 	chain    []File
 	checked  bool             // Write need not call Check
 	now      func() time.Time // see ShortenTTLs; nil if TTLs stay
+
+	selects func(key []byte) bool // nil selects all keys
 }
 
 // Moment selects a moment. It reads no file. Errors: ErrNoMoment.
@@ -58,6 +60,9 @@ func (m *Moment) SkipCheck() { m.checked = true }
 // ShortenTTLs makes Write subtract the moment's age from the TTL of each key, and leave out the keys that have expired. now is the wall
 // clock. Write reads it for each key, since a merge may take hours.
 func (m *Moment) ShortenTTLs(now func() time.Time) { m.now = now }
+
+// Select makes Write leave out the keys for which selects is false. They do not count as expired either.
+func (m *Moment) Select(selects func(key []byte) bool) { m.selects = selects }
 
 // age returns by how much TTLs are shortened. A clock that is behind the archiver's lengthens none.
 func (m *Moment) age() command.Millis {
@@ -99,6 +104,7 @@ func (m *Moment) Write(ctx context.Context, w io.Writer, prefix string, progress
 	if err != nil {
 		return Contents{}, err
 	}
+	out.selects = m.selects
 	manifest, _, err := m.archive.merge(ctx, m.chain, progress, sink{out.add, out.flushIfDue})
 	if err == nil {
 		err = out.flush()
@@ -134,6 +140,7 @@ func (m *Moment) highestLater(ctx context.Context) (highest uint64, err error) {
 type backupWriter struct {
 	*backupfile.Writer
 	prefix  []byte
+	selects func(key []byte) bool // may be nil
 	age     func() command.Millis
 	zstd    *backupfile.Compressor
 	records []byte
@@ -153,7 +160,7 @@ func newBackupWriter(w io.Writer, h backupfile.Header, age func() command.Millis
 
 func (w *backupWriter) add(r *command.RestoredRecord) error {
 	switch it := r.Item; {
-	case it != nil && bytes.HasPrefix(it.Key, w.prefix):
+	case it != nil && bytes.HasPrefix(it.Key, w.prefix) && (w.selects == nil || w.selects(it.Key)):
 		w.addItem(it)
 	case it == nil && len(w.prefix) == 0:
 		w.records = command.AppendRestoredResponse(w.records, r.Response)
