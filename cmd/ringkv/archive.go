@@ -58,9 +58,6 @@ func (a *app) archiveTarget(cmd *cobra.Command, name string, f *archiveFlags) (t
 	if !cmd.Flags().Changed("key-file") {
 		return t, nil, nil
 	}
-	if f.keyFile == "" { // an unset variable in a script must not turn the encryption off
-		return nil, nil, usageError(cmd, errors.New("--key-file is empty: name a file"))
-	}
 	if key, err = archive.ReadKey(f.keyFile); err != nil {
 		return nil, nil, fmt.Errorf("--key-file: %w", err)
 	}
@@ -81,20 +78,21 @@ It continues an archive that exists, and repeats whatever fails. Beyond
 another cluster, also after a restore: name a new target then. If it sees that
 the cluster was put back to older data, it ends the archive for good.
 
+It deletes old files after it has stored a full backup, and at its start only if
+the target is full. The target records --keep for starts without that flag.
+
 ` + targetHelp,
 		Example: examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",
 			"ringkv archive run 's3://backups/ringkv?region=eu-west-1' --key-file archive.key"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
+		Args:              cobra.MatchAll(usageArgs(cobra.ExactArgs(1)), refuseDataDir),
 		ValidArgsFunction: completeFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			s.KeepIsDefault = !cmd.Flags().Changed("keep")
 			if !cmd.Flags().Changed("max-lag") {
 				s.MaxLag = max(s.MaxLag, 2*s.Interval)
 			}
 			if err := s.Check(); err != nil {
 				return usageError(cmd, err)
-			}
-			if isOnlyDataDir(args[0]) {
-				return usageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", args[0]))
 			}
 			t, key, err := a.archiveTarget(cmd, args[0], &f)
 			if err != nil {
@@ -107,18 +105,22 @@ the cluster was put back to older data, it ends the archive for good.
 	})
 	cmd.Flags().DurationVar(&s.Interval, "interval", s.Interval, "time between two files of changes")
 	cmd.Flags().DurationVar(&s.FullEvery, "full-every", s.FullEvery, "longest time between two full backups")
-	cmd.Flags().DurationVar(&s.Keep, "keep", s.Keep, "how far back moments can be restored, at least")
+	cmd.Flags().DurationVar(&s.Keep, "keep", s.Keep, "how far back moments can be restored, at least; unless set, what the target records")
 	cmd.Flags().DurationVar(&s.MaxLag, "max-lag", s.MaxLag, "age of the last moment beyond which health warns; unless set, at least twice --interval")
 	cmd.Flags().StringVar(&s.Name, "name", s.Name, "name of the archive in health and metrics")
 	f.addKeyFile(cmd)
 	return cmd
 }
 
-// isOnlyDataDir reports whether a directory has the identity of a node, and no archive that could be continued.
-func isOnlyDataDir(dir string) bool {
+// refuseDataDir refuses a target that has the identity of a node, and no archive that could be continued.
+func refuseDataDir(cmd *cobra.Command, args []string) error {
+	dir := args[0]
 	_, noNode := os.Stat(filepath.Join(dir, "node.json"))
 	_, noArchive := os.Stat(filepath.Join(dir, "archive.json"))
-	return dir != "" && noNode == nil && noArchive != nil
+	if dir != "" && noNode == nil && noArchive != nil {
+		return usageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", dir))
+	}
+	return nil
 }
 
 // archiveLogger returns a logger whose errors have the advice that other commands print.

@@ -45,17 +45,11 @@ deleted.`,
 			switch all := cmd.Flags().Changed("prefix"); {
 			case all == (len(args) == 1):
 				return usageError(cmd, errors.New("want either KEY or --prefix PREFIX"))
-			case all && prefix == "":
-				return usageError(cmd, errors.New("--prefix must not be empty: it would delete every key"))
 			case all && condition != nil:
 				return usageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
 				a.notePattern(prefix)
-				deleteAll := func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) }
-				if !cmd.Flags().Changed("timeout") {
-					return a.withTimeout(cmd, 0, deleteAll)
-				}
-				return a.withClient(cmd, deleteAll)
+				return a.withGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) })
 			}
 			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.delete(ctx, c, args[0], condition)

@@ -66,7 +66,7 @@ func (v sizeValue) Set(text string) error {
 	return err
 }
 
-// showUnits makes the help show default sizes in MiB, and no default durations of 0.
+// showUnits makes the help show default sizes in MiB, and no defaults that are 0 or an empty list.
 func showUnits(root *cobra.Command) {
 	usage := root.UsageFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
@@ -76,6 +76,8 @@ func showUnits(root *cobra.Command) {
 				f.DefValue = fmt.Sprintf("%dMiB", n>>20)
 			} else if f.DefValue == "0s" {
 				f.DefValue = "0"
+			} else if _, checked := f.Value.(checkedValue); checked && f.DefValue == "[]" {
+				f.DefValue = ""
 			}
 		})
 		return usage(cmd)

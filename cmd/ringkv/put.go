@@ -35,7 +35,7 @@ In a script, quote variables. If $v is empty and has no quotes, there is no
 VALUE, and the command reads standard input: for example, the rest of the list
 that a loop reads. To help you notice this, it then prints a message on standard
 error. There is no message for - or for a whole file, as in "put photo <
-photo.jpg".
+photo.jpg". Without these, an empty input is refused.
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the value was
 stored.`,
@@ -124,7 +124,11 @@ func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 0 && output.IsTerminal(a.stdin) {
 		return nil, errors.New("no value: give one, or pipe it to standard input, or use - to type it")
 	}
-	return a.input(ctx, api.DefaultMaxValueBytes) // no node takes more
+	value, err := a.input(ctx, api.DefaultMaxValueBytes) // no node takes more
+	if err == nil && len(value) == 0 && len(args) == 0 && !isWholeFile(a.stdin) {
+		return nil, errors.New(`VALUE is missing, and standard input is empty: give a value. To store an empty one, give "" or - as VALUE`)
+	}
+	return value, err
 }
 
 func (a *app) put(ctx context.Context, c *client.Client, key string, value []byte, opts []client.PutOption) error {

@@ -26,6 +26,9 @@ serve) and 8081 to 8083 (the defaults of dev).
 Durations have a unit: 500ms, 30s, 1h30m, 7d. Sizes are bytes, or have a unit:
 512MiB, 2GB.
 
+A command that writes refuses an empty flag or argument, as an unset variable
+gives it, if it would then write, delete or overwrite more, or elsewhere.
+
 With --json, errors are printed as JSON too, on standard error. They have the
 format of the HTTP API's problem documents.
 
@@ -83,6 +86,7 @@ func (a *app) rootCommand() *cobra.Command {
 	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.txnCommand(), a.lockCommand())
 	add("look", a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
 	completeNoFiles(root)
+	refuseEmpty(root)
 	acceptUnits(root)
 	showUnits(root)
 	return root

@@ -172,12 +172,12 @@ func (s *shortTxn) sum(op func(*client.Txn, string, int64, ...client.Bound) *cli
 		if !ok {
 			return errors.New("want KEY=BY[,min=N][,max=N][,ttl=DURATION]")
 		}
-		first, rest, _ := strings.Cut(terms, ",")
-		by, err := strconv.ParseInt(first, 10, 64)
+		parts := strings.Split(terms, ",")
+		by, err := strconv.ParseInt(parts[0], 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is not a 64-bit integer", first)
+			return fmt.Errorf("%q is not a 64-bit integer", parts[0])
 		}
-		bounds, err := parseBounds(rest)
+		bounds, err := parseBounds(parts[1:])
 		if err != nil {
 			return err
 		}
@@ -186,14 +186,11 @@ func (s *shortTxn) sum(op func(*client.Txn, string, int64, ...client.Bound) *cli
 	}
 }
 
-// parseBounds parses min=N, max=N and ttl=DURATION, each optional and separated by a comma.
-func parseBounds(text string) ([]client.Bound, error) {
-	if text == "" {
-		return nil, nil
-	}
+// parseBounds parses min=N, max=N and ttl=DURATION, each optional. It refuses an empty part, which may be a bound from an unset variable.
+func parseBounds(parts []string) ([]client.Bound, error) {
 	var bounds []client.Bound
 	seen := make(map[string]bool)
-	for part := range strings.SplitSeq(text, ",") {
+	for _, part := range parts {
 		name, number, _ := strings.Cut(part, "=")
 		if name == "ttl" && !seen[name] {
 			ttl, err := parseTTL(number)

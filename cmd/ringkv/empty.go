@@ -1,0 +1,138 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// An unset variable in a script becomes an empty argument, or without quotes no argument at all. Neither may make a command write,
+// delete or overwrite more, or elsewhere. So commands refuse every empty flag and argument, except those in mayBeEmpty. A new command or
+// flag is safe without an entry.
+
+// anything is the entry of mayBeEmpty for a command that checks nothing.
+const anything = "*"
+
+// mayBeEmpty has, by command, the flags and arguments for which an empty value is harmless. An argument has its name in the usage line.
+var mayBeEmpty = map[string]string{
+	// These commands only read.
+	"get": anything, "list": anything, "count": anything, "du": anything, "export": anything, "watch": anything, "txn status": anything,
+	"status": anything, "top": anything, "plan": anything, "ring": anything, "healthcheck": anything, "upgrade": anything,
+	"token list": anything, "secret status": anything, "ca": anything, "check": anything, "backup verify": anything,
+
+	// These read the cluster, and write a file.
+	"backup": "--prefix --secret-file --token-file --ca",
+	"doctor": "--secret-file --token-file --ca",
+
+	// An empty setting turns off what a variable or the configuration file has set. serveConfig.validate has the exceptions.
+	"serve": anything,
+
+	"put":           "VALUE --content-type --content-encoding",
+	"txn":           "--protocol",
+	"import":        "--encoding --format",
+	"token create":  "NAME --read",
+	"lock":          "COMMAND ARG --owner", // lockFlags.check refuses the owner
+	"bench":         "--protocol",
+	"demo bank":     "--protocol",
+	"demo shop":     "--protocol",
+	"demo delivery": "--protocol",
+}
+
+// emptyAdvice says what an empty flag would do, and what to write instead. An entry for a command precedes one for the flag alone.
+var emptyAdvice = map[string]string{
+	"--if-match":        "the command would have no condition. Give the version that you have read, or leave the flag out",
+	"--idempotency-key": "a retry would be applied again. Give a key, or leave the flag out",
+	"--key-file":        "there would be no encryption. Name the file, or leave the flag out",
+	"--secret-file":     "the command would use other credentials, or no TLS. Name the file, or leave the flag out",
+	"--token-file":      "the command would use other credentials, or no TLS. Name the file, or leave the flag out",
+	"--ca":              "the command would trust other authorities, or use no TLS. Name the file, or leave the flag out",
+	"--dir":             "the data would be deleted at the end. Name a directory, or leave the flag out",
+	"--at":              `an archive has many moments. Give latest, or a time that "ringkv archive status" shows`,
+	"--into":            "the keys would be written under their own names. Give another prefix, or leave the flag out",
+	"--write":           "the token could write every key. Give a prefix, or use --write-all",
+	"--workload":        "the workload put would run. Name a workload, or leave the flag out",
+	"delete --prefix":   "it would delete every key. Give the prefix of the keys to delete",
+	"import --prefix":   "the keys would be written without a prefix. Give one, or leave the flag out",
+	"restore --prefix":  "it would restore every key. Give a prefix, or use --all-keys",
+}
+
+// refuseEmpty applies the rule to cmd and its subcommands.
+func refuseEmpty(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		refuseEmpty(sub)
+	}
+	name := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	if mayBeEmpty[name] == anything {
+		return
+	}
+	check := &emptyCheck{cmd: cmd, name: name, harmless: strings.Fields(mayBeEmpty[name])}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.NoOptDefVal == "" && !isInteger(f) && f.Value.Type() != "duration" { // switches and numbers cannot parse an empty value
+			f.Value = checkedValue{f.Value, "--" + f.Name, check}
+		}
+	})
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if err := cmp.Or(check.refusal, check.arguments(args)); err != nil {
+			return usageError(cmd, err)
+		}
+		return nil
+	}
+}
+
+// emptyCheck checks the command line of one command.
+type emptyCheck struct {
+	cmd      *cobra.Command
+	name     string   // without "ringkv"
+	harmless []string // from mayBeEmpty
+	refusal  error    // of the first flag that was refused
+}
+
+// flag checks one value of a flag. If an empty variable has no quotes, the next flag becomes the value, and has no effect itself:
+// "import FILE --prefix $p --dry-run" would write.
+func (c *emptyCheck) flag(flag, value string) error {
+	next, _, _ := strings.Cut(value, "=")
+	switch {
+	case strings.HasPrefix(next, "--") && c.cmd.Flags().Lookup(next[2:]) != nil:
+		return fmt.Errorf("%s has no value, but is followed by the flag %s: give it one, or leave it out", flag, next)
+	case value != "" || slices.Contains(c.harmless, flag):
+		return nil
+	}
+	advice := cmp.Or(emptyAdvice[c.name+" "+flag], emptyAdvice[flag], "give it a value, or leave the flag out")
+	return fmt.Errorf("%s is empty: %s", flag, advice)
+}
+
+// argumentName matches an argument in a usage line: KEY, [VALUE], and FILE in FILE|-.
+var argumentName = regexp.MustCompile(` \[?([A-Z]+)`)
+
+// arguments checks the positional arguments. The last one in the usage line may be repeated.
+func (c *emptyCheck) arguments(args []string) error {
+	names := argumentName.FindAllStringSubmatch(c.cmd.Use, -1)
+	for i, arg := range args {
+		name := "an argument"
+		if len(names) > 0 {
+			name = names[min(i, len(names)-1)][1]
+		}
+		if arg == "" && !slices.Contains(c.harmless, name) {
+			return fmt.Errorf("%s is empty: want %s", name, strings.TrimSuffix(c.cmd.UseLine(), " [flags]"))
+		}
+	}
+	return nil
+}
+
+// checkedValue passes each value of a flag to a check. After parsing, a list or a repeated flag would not show an empty one.
+type checkedValue struct {
+	pflag.Value
+	flag  string
+	check *emptyCheck
+}
+
+// Set implements pflag.Value.
+func (v checkedValue) Set(text string) error {
+	v.check.refusal = cmp.Or(v.check.refusal, v.check.flag(v.flag, text))
+	return v.Value.Set(text)
+}
