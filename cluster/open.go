@@ -167,7 +167,13 @@ func (n *Node) openGossip() error {
 	return nil
 }
 
-func (n *Node) checkGossip() error { return n.duplicates.CheckGossip(n.gossip) }
+// checkGossip looks for another process with this node's identity, and for another cluster behind Config.Join.
+func (n *Node) checkGossip() error {
+	if err := n.duplicates.CheckGossip(n.gossip); err != nil {
+		return err
+	}
+	return membership.CheckJoin(n.proc, n.router.State(), n.gossip)
+}
 
 func (n *Node) gossipMeta() gossip.Meta {
 	id := n.proc.Identity()

@@ -65,6 +65,7 @@ type Gossip struct {
 	members    map[string]Member
 	refused    map[[16]byte]bool // clusters whose refusal was logged
 	duplicates map[string]bool   // see DuplicateAddrs
+	foreignAt  map[string]string // see ForeignJoins
 }
 
 // Start listens and starts the search for other nodes. It does not wait until one is found.
@@ -81,6 +82,7 @@ func Start(cfg Config) (*Gossip, error) {
 		members:    make(map[string]Member),
 		refused:    make(map[[16]byte]bool),
 		duplicates: make(map[string]bool),
+		foreignAt:  make(map[string]string),
 	}
 	if err := g.loadMeta(); err != nil {
 		return nil, err
@@ -280,7 +282,7 @@ func resolveAdvertise(addr string, port int) (string, int, error) {
 	return ip, port, err
 }
 
-// resolve returns host if it is an IP address, else its first IPv4 address, else its first address.
+// resolve returns host if it is an IP address, else the one of its addresses that pickOwn selects.
 func resolve(host string) (string, error) {
 	if net.ParseIP(host) != nil {
 		return host, nil
@@ -289,5 +291,21 @@ func resolve(host string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return ips[max(0, slices.IndexFunc(ips, func(ip net.IP) bool { return ip.To4() != nil }))].String(), nil
+	local, _ := net.InterfaceAddrs() // without them the first address is used
+	return pickOwn(ips, local).String(), nil
+}
+
+// pickOwn returns the first of ips that belongs to this machine, else the first: containers can share a name. IPv6 addresses count only
+// if there is no IPv4 address.
+func pickOwn(ips []net.IP, local []net.Addr) net.IP {
+	if v4 := slices.DeleteFunc(slices.Clone(ips), func(ip net.IP) bool { return ip.To4() == nil }); len(v4) > 0 {
+		ips = v4
+	}
+	isOwn := func(ip net.IP) bool {
+		return ip.IsLoopback() || slices.ContainsFunc(local, func(a net.Addr) bool {
+			own, ok := a.(*net.IPNet)
+			return ok && own.IP.Equal(ip)
+		})
+	}
+	return ips[max(0, slices.IndexFunc(ips, isOwn))]
 }

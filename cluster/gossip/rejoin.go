@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -44,12 +45,32 @@ func (g *Gossip) search() int {
 	g.forgetDead()
 	var missing atomic.Int64
 	g.forEach(g.knownAddrs(), func(addr string) {
+		foreign := ""
 		if !g.isAlive(addr) {
 			missing.Add(1)
-			g.join(addr)
+			foreign = g.join(addr)
 		}
+		g.noteForeign(addr, foreign)
 	})
 	return int(missing.Load())
+}
+
+// ForeignJoins returns the addresses of Config.Join that led to another cluster when they were last tried, each with the ip:port that
+// answered. A cluster with other Keys is not recognized.
+func (g *Gossip) ForeignJoins() map[string]string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return maps.Clone(g.foreignAt)
+}
+
+// noteForeign records the result of join for ForeignJoins.
+func (g *Gossip) noteForeign(addr, foreign string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.foreignAt, addr)
+	if foreign != "" && slices.Contains(g.cfg.Join, addr) {
+		g.foreignAt[addr] = foreign
+	}
 }
 
 // maxConcurrent is how many addresses are tried at the same time. An unreachable one takes a StreamTimeout, and after a move of all
@@ -71,15 +92,24 @@ func (g *Gossip) forEach(addrs []string, try func(addr string)) {
 	_ = tries.Wait() // never an error
 }
 
-// join exchanges the full state with the node at addr.
-func (g *Gossip) join(addr string) {
+// join exchanges the full state with the other nodes at addr. It returns the ip:port of one that belongs to another cluster, or "".
+func (g *Gossip) join(addr string) (foreign string) {
 	found, err := g.lookup(addr)
-	if err == nil {
-		_, err = g.list.Join(found)
+	if err != nil {
+		g.logUnreachable(addr, err)
 	}
-	if err == nil {
-		return
+	for _, at := range found {
+		if _, err := g.list.Join([]string{at}); err != nil {
+			g.logUnreachable(addr, err)
+			if strings.Contains(err.Error(), errForeign.Error()) { // memberlist keeps only the text
+				foreign = at
+			}
+		}
 	}
+	return foreign
+}
+
+func (g *Gossip) logUnreachable(addr string, err error) {
 	if cause, due := g.refusals.explain(err.Error(), addr); due {
 		g.cfg.Logger.Warn(cause, "addr", addr)
 	} else {
@@ -87,8 +117,8 @@ func (g *Gossip) join(addr string) {
 	}
 }
 
-// lookup returns all ip:port addresses for addr. memberlist must not get host names: it would wait for a name server that does not
-// respond, even while the node stops.
+// lookup returns the ip:port addresses for addr, without this node's own: a name may stand for all nodes. memberlist must not get host
+// names: it would wait for a name server that does not respond, even while the node stops.
 func (g *Gossip) lookup(addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -100,7 +130,7 @@ func (g *Gossip) lookup(addr string) ([]string, error) {
 	for i, ip := range found {
 		found[i] = net.JoinHostPort(ip, port)
 	}
-	return found, err
+	return slices.DeleteFunc(found, func(at string) bool { return at == g.Addr() }), err
 }
 
 // knownAddrs returns the addresses of Config.Join, Config.KnownAddrs and dead members, without duplicates.
@@ -119,7 +149,7 @@ func (g *Gossip) knownAddrs() []string {
 	})
 }
 
-// isAlive reports whether addr belongs to this node or to a member that is alive.
+// isAlive reports whether addr leads only to this node, or to another member that is alive.
 func (g *Gossip) isAlive(addr string) bool {
 	alive := map[string]bool{g.Addr(): true}
 	for _, m := range g.Members() {
@@ -131,7 +161,7 @@ func (g *Gossip) isAlive(addr string) bool {
 		return true
 	}
 	found, err := g.lookup(addr)
-	return err == nil && slices.ContainsFunc(found, func(at string) bool { return alive[at] })
+	return err == nil && (len(found) == 0 || slices.ContainsFunc(found, func(at string) bool { return alive[at] }))
 }
 
 // forgetDead removes members that have been dead for keepDead.

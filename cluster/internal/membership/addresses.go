@@ -123,10 +123,16 @@ func GossipAddrs(s *meta.State, self ring.NodeID) []string {
 }
 
 // Watch follows members that join or move, until the node stops. If no member is found, it logs what helps, and the addresses in join.
+// It stops a node that fails CheckJoin, unless the node has had other members since its start: a removal must not stop the last node.
 func (a *Addresses) Watch(join []string) {
-	found := time.Now()
+	found, alone := time.Now(), true
 	for range routine.Ticks(a.proc.Context(), addressPoll) {
 		s := a.router.State()
+		alone = alone && (s == nil || len(s.Present()) == 1)
+		if err := CheckJoin(a.proc, s, a.gossip); err != nil && alone {
+			a.proc.Fail(err)
+			return
+		}
 		if !a.proc.IsMember() || s != nil && len(s.Present()) == 1 || findsMembers(a.proc.Identity(), a.gossip) {
 			found = time.Now()
 		}
