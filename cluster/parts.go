@@ -132,7 +132,7 @@ func (n *Node) buildMembership() {
 		Process: n.proc, Peers: n.peers, Gossip: n.gossip, Formation: n.formation, Request: n.joinRequest,
 		Join: n.cfg.Join, Expect: n.cfg.Expect, ForceReplace: n.cfg.ForceReplace,
 	})
-	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups)
+	admitter := membership.NewAdmitter(n.router, n.peers, n.clusterState, n.liveness, n.monitor, n.groups, n.duplicates)
 	n.controller = membership.NewController(membership.ControllerConfig{
 		Process: n.proc, Router: n.router, Executor: n.executor, Peers: n.peers, Gossip: n.gossip, State: n.clusterState,
 		Liveness: n.liveness, Groups: n.groups, Admitter: admitter, Addresses: n.addresses, Incarnation: n.incarnation, Upgrades: n.upgrades,

@@ -3,6 +3,7 @@ package formation
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -99,7 +100,7 @@ func (f *Formation) mayPropose(me *bootstrap.Node) bool {
 		if p.logs.due("wait") {
 			slices.Sort(names)
 			f.cfg.Logger.Info("waiting for more nodes to form a cluster with, or for a cluster to join",
-				"expect", f.cfg.Expect, "found", names, "join", me.Settings.Join)
+				"expect", f.cfg.Expect, "found", names, "join", me.Settings.Join, "advertised", me.JoinRequest.Peer)
 		}
 		return false
 	}
@@ -139,9 +140,25 @@ func (f *Formation) propose(ctx context.Context, me bootstrap.Node) error {
 		if q.Step == bootstrap.Formed {
 			return nil
 		}
+		if err := checkPeerAddresses(replies); err != nil {
+			return err
+		}
 		q, err = f.proposer.Next(q, replies, uuid.NewString())
 	}
 	return err
+}
+
+// checkPeerAddresses returns an error if two voters have the same peer address. As members they could not both be reached.
+func checkPeerAddresses(replies []bootstrap.Reply) error {
+	seen := make(map[string]meta.JoinRequest)
+	for _, r := range replies {
+		n := r.JoinRequest
+		if other, ok := seen[n.Peer]; ok && other.UUID != n.UUID {
+			return fmt.Errorf("nodes %q and %q both have the peer address %s; give each its own --advertise", other.Name, n.Name, n.Peer)
+		}
+		seen[n.Peer] = n
+	}
+	return nil
 }
 
 // askFormed asks whether the cluster that other nodes belong to was formed with this node as one of the first members.

@@ -15,16 +15,19 @@ import (
 
 // Admitter admits nodes to this node's cluster.
 type Admitter struct {
-	router   *router.Router
-	state    *ClusterState
-	liveness *Liveness
-	monitor  *monitor.Monitor
-	groups   *Groups
+	router     *router.Router
+	state      *ClusterState
+	liveness   *Liveness
+	monitor    *monitor.Monitor
+	groups     *Groups
+	duplicates *Duplicates
 }
 
 // NewAdmitter returns an Admitter, which answers on the peer port.
-func NewAdmitter(r *router.Router, t *transport.Transport, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups) *Admitter {
-	d := &Admitter{r, s, l, m, g}
+func NewAdmitter(
+	r *router.Router, t *transport.Transport, s *ClusterState, l *Liveness, m *monitor.Monitor, g *Groups, duplicates *Duplicates,
+) *Admitter {
+	d := &Admitter{r, s, l, m, g, duplicates}
 	t.Handle("POST "+joinPath, d)
 	return d
 }
@@ -44,7 +47,7 @@ func (d *Admitter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.As(err, new(*diskNeededError)), errors.As(err, new(*copyNeededError)), errors.As(err, new(*unconfirmedError)):
 		http.Error(w, err.Error(), http.StatusLocked)
-	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
+	case errors.Is(err, meta.ErrNameTaken), errors.Is(err, errAddressTaken), errors.Is(err, meta.ErrWrongCluster), errors.Is(err, meta.ErrLeft):
 		http.Error(w, err.Error(), http.StatusConflict)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -56,9 +59,19 @@ func (d *Admitter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit makes a node a member, or updates its addresses if it is one. force is the node's ForceReplace.
 func (d *Admitter) admit(ctx context.Context, a meta.JoinRequest, force string) (*Admission, error) {
+	if s := d.router.State(); s != nil {
+		if _, known := s.Member(a.UUID); !known {
+			if err := d.duplicates.checkWhoAnswers(ctx, s, a); err != nil {
+				return nil, err
+			}
+		}
+	}
 	var node meta.Node
 	s, err := d.state.Change(ctx, func(s *meta.State) (next *meta.State, err error) {
 		if next, node, err = s.Admit(a, d.liveness.runs); err != nil {
+			return nil, err
+		}
+		if err := d.liveness.checkAddressFree(s, a); err != nil {
 			return nil, err
 		}
 		return next, d.checkReplacement(ctx, s, a, force) // again if another node is admitted meanwhile

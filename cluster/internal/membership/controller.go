@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/executor"
@@ -91,6 +92,9 @@ func (c *Controller) round(round int, placement *control.Controller) {
 	if round%admitRounds == 0 {
 		c.admitted = false
 	}
+	if round%admitRounds == admitRounds-1 { // by then gossip has noticed the end of a former owner of the address
+		c.warnOfSharedAddress()
+	}
 	if !c.confirmMembership(s) {
 		return
 	}
@@ -178,11 +182,12 @@ func (c *Controller) WarnOfIgnoredSettings(partitions, replicas int) {
 			return
 		}
 	}
+	// The field "cluster" is a string in all lines, because stores of JSON logs allow one type for each field.
 	if partitions != 0 && partitions != s.Partitions {
-		c.Process.Logger.Warn("--partitions is ignored: the cluster has another number, which cannot be changed", "given", partitions, "cluster", s.Partitions)
+		c.Process.Logger.Warn("--partitions is ignored: the cluster has another number, which cannot be changed", "given", partitions, "cluster", strconv.Itoa(s.Partitions))
 	}
 	if replicas != 0 && replicas != s.Replicas {
-		c.Process.Logger.Warn("--replicas is ignored: the cluster has another number; change that with ringkv replicas", "given", replicas, "cluster", s.Replicas)
+		c.Process.Logger.Warn("--replicas is ignored: the cluster has another number; change that with ringkv replicas", "given", replicas, "cluster", strconv.Itoa(s.Replicas))
 	}
 }
 

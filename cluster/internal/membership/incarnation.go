@@ -98,13 +98,14 @@ func (i *Incarnation) Begin() {
 	}
 }
 
-// endsMembership reports whether this node can no longer be a member: another process runs as it, or it was replaced.
+// endsMembership reports whether this node can no longer be a member: another process runs as it or at its address, or it was
+// replaced.
 func endsMembership(err error) bool {
-	return errors.Is(err, ErrDuplicateNode) || errors.Is(err, meta.ErrLeft) || errors.Is(err, meta.ErrWrongCluster)
+	return errors.Is(err, ErrDuplicateNode) || errors.Is(err, errAddressTaken) || errors.Is(err, meta.ErrLeft) || errors.Is(err, meta.ErrWrongCluster)
 }
 
 // next takes the next number. In the same change it updates the node's addresses, after another search for a process at the former
-// one.
+// one, and one for a member at the new one.
 func (i *Incarnation) next() (number uint64, err error) {
 	ctx, cancel := context.WithTimeout(i.proc.Context(), changeTimeout)
 	defer cancel()
@@ -114,6 +115,11 @@ func (i *Incarnation) next() (number uint64, err error) {
 		if me, _ := s.Member(a.UUID); me.Peer != asked {
 			if err := i.duplicates.checkFormerAddress(ctx, s); err != nil {
 				return nil, err
+			}
+			if me.Peer != a.Peer {
+				if err := i.duplicates.checkWhoAnswers(ctx, s, a); err != nil {
+					return nil, err
+				}
 			}
 			asked = me.Peer
 		}

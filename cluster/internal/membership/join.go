@@ -56,7 +56,10 @@ func (r *Admission) isNewFounder() bool {
 	return me.Meta.Epoch() == 1 && me.Incarnation == 0
 }
 
-var errNoFirstState = errors.New("this node is one of the first members, and no other has told it how the cluster was formed")
+var (
+	errNoFirstState = errors.New("this node is one of the first members, and no other has told it how the cluster was formed")
+	errNoMember     = errors.New("no member of a cluster found by gossip")
+)
 
 // JoinerConfig is what a Joiner needs. Join, Expect and ForceReplace are those of cluster.Config; the others are required.
 type JoinerConfig struct {
@@ -82,6 +85,7 @@ func NewJoiner(c JoinerConfig) *Joiner { return &Joiner{c} }
 func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.State, err error) {
 	var refusedSince, founderSince time.Time
 	var warned joinWarning
+	shared := false // the last refusal was that the only member has this node's address
 	start := time.Now()
 	wake := j.cfg.Formation.Formed()
 	for {
@@ -100,12 +104,16 @@ func (j *Joiner) Join(ctx context.Context) (admitted *Admission, formed *meta.St
 			return resp, nil, nil
 		case ctx.Err() != nil:
 			return nil, nil, nil //nolint:nilerr // the node stops; that is no failure to join
+		case shared && errors.Is(err, errNoMember): // the refusal lasts: probes of that member reach this node, so gossip keeps losing it
 		case !errors.As(err, &denied) || denied.postponed:
 			refusedSince = time.Time{}
 		case refusedSince.IsZero():
 			refusedSince = time.Now()
 		case time.Since(refusedSince) > joinRefusedFor:
 			return nil, nil, fmt.Errorf("join cluster: %w", err)
+		}
+		if denied != nil {
+			shared = denied.shared
 		}
 		if time.Since(start) > joinWarnAfter {
 			j.warn(err, &warned)
@@ -132,9 +140,12 @@ func (j *Joiner) warn(err error, last *joinWarning) {
 	switch due := time.Since(last.at) > joinWarnInterval; {
 	case errors.As(err, &denied) && denied.postponed && (due || last.reason != denied.reason):
 		j.cfg.Process.Logger.Warn("this node has an empty data directory, and waits: the cluster may need its former disk", "data_dir", j.cfg.Process.DataDir, "reason", err)
+	case due && denied != nil:
+		j.cfg.Process.Logger.Warn("still not admitted", "reason", err)
 	case due && (j.cfg.Expect == 0 || j.cfg.Formation.KnownCluster() != ""): // otherwise the formation logs what it waits for
-		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member",
-			"join", j.cfg.Join, "reason", err)
+		j.cfg.Process.Logger.Warn("still not admitted: --join must name the gossip address (port 7946 by default) of any running member, "+
+			"and the --advertise of each node an address under which the others reach it",
+			"join", j.cfg.Join, "addr", j.cfg.Request().Peer, "reason", err)
 	default:
 		return
 	}
@@ -153,15 +164,20 @@ func (j *Joiner) NotMember() error {
 type denial struct {
 	reason    string
 	postponed bool
+	shared    bool // the member was not asked, because it has this node's peer address
 }
 
 func (e *denial) Error() string { return e.reason }
 
 // askAll asks one member after the other until one decides. Its refusal counts: the next member may know less.
 func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
-	err := errors.New("no member of a cluster found by gossip")
+	var err, shared error
 	for _, m := range j.cfg.Gossip.Members() {
-		if !m.Alive || m.Node == 0 || m.Peer == "" || m.Peer == j.cfg.Request().Peer { // a former process of this node had the same address
+		if !m.Alive || m.Node == 0 || m.Peer == "" {
+			continue
+		}
+		if m.Peer == j.cfg.Request().Peer { // it cannot be asked. If it is a former process of this node, gossip soon notices its end
+			shared = &denial{reason: addressTaken(m.Peer, m.Name).Error(), shared: true}
 			continue
 		}
 		var resp *Admission
@@ -170,7 +186,7 @@ func (j *Joiner) askAll(ctx context.Context) (*Admission, error) {
 			return resp, err
 		}
 	}
-	return nil, err
+	return nil, cmp.Or(err, shared, errNoMember)
 }
 
 func (j *Joiner) ask(ctx context.Context, peer string) (*Admission, error) {
