@@ -81,7 +81,7 @@ func (n *Node) join() error {
 		if err := n.proc.SaveMembership(admitted.ClusterID, admitted.Node); err != nil {
 			return err
 		}
-		n.logger.Info("joined cluster", "cluster", admitted.ClusterID, "node", admitted.Node, "feature_level", admitted.Level)
+		n.logger.Info("joined cluster", "cluster", admitted.ClusterID, "node_id", admitted.Node, "feature_level", admitted.Level)
 	default:
 		return nil // the node stops
 	}

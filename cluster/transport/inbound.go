@@ -69,7 +69,7 @@ func (t *Transport) serveInbound(from ring.NodeID, instanceID string, renewal bo
 	in.cancel(err)
 	in.out.close()
 	in.handlers.Wait()
-	t.cfg.Logger.Debug("stream from a peer ended", "node", from, "error", err)
+	t.cfg.Logger.Debug("stream from a peer ended", "node_id", from, "error", err)
 }
 
 func (t *Transport) newResponseOutbox() *outbox {

@@ -209,7 +209,7 @@ func (p *peer) setConnected(connected bool) {
 	}
 	p.mu.Unlock()
 	if connected {
-		p.t.cfg.Logger.Info("connected to a peer", "node", p.id, "addr", p.addr)
+		p.t.cfg.Logger.Info("connected to a peer", "node_id", p.id, "addr", p.addr)
 	}
 	p.t.cfg.OnPeer(p.id, connected)
 }
@@ -238,7 +238,7 @@ func (p *peer) recordFailure(err error) {
 	p.lastErr = err
 	p.mu.Unlock()
 	if isNew {
-		p.t.cfg.Logger.Log(p.t.ctx, level, "no stream to a peer", "node", p.id, "addr", p.addr, "error", err)
+		p.t.cfg.Logger.Log(p.t.ctx, level, "no stream to a peer", "node_id", p.id, "addr", p.addr, "error", err)
 	}
 }
 

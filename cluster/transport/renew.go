@@ -57,7 +57,7 @@ func (t *Transport) RenewTLS() {
 
 func (in *inbound) endIfUntrusted() {
 	if err := in.t.verify(in.conn.Conn); err != nil {
-		in.t.cfg.Logger.Warn("closed a peer's stream", "node", in.from, "error", err)
+		in.t.cfg.Logger.Warn("closed a peer's stream", "node_id", in.from, "error", err)
 		in.cancel(err)
 	}
 }
@@ -75,7 +75,7 @@ func (p *peer) renew() {
 			return
 		}
 		if attempt == renewAttempts {
-			p.t.cfg.Logger.Warn("the stream to a peer keeps its old certificate", "node", p.id, "addr", p.addr, "error", err)
+			p.t.cfg.Logger.Warn("the stream to a peer keeps its old certificate", "node_id", p.id, "addr", p.addr, "error", err)
 			return
 		}
 		if !routine.Sleep(p.ctx, renewPause) {

@@ -215,7 +215,7 @@ func (t *Transport) logRefusal(from ring.NodeID, status int, reason string) {
 	}
 	t.mu.Unlock()
 	if isNew {
-		t.cfg.Logger.Warn("refused a peer's stream", "node", from, "reason", reason)
+		t.cfg.Logger.Warn("refused a peer's stream", "node_id", from, "reason", reason)
 	}
 }
 

@@ -83,7 +83,7 @@ func (po *poller) handle(wants []Want, answers []Answer, err error) {
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
 	if err != nil && f.ctx.Err() == nil {
-		f.hub.cfg.Logger.Debug("reading change logs failed", "node", po.node, "err", err)
+		f.hub.cfg.Logger.Debug("reading change logs failed", "node_id", po.node, "err", err)
 		for p := range after {
 			f.sourceFailed(p, po.node)
 		}

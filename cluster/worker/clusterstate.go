@@ -161,7 +161,7 @@ func (w *Worker) Raise(level feature.Level) error {
 		w.err = err
 		return err
 	}
-	w.cfg.Logger.Info("adopted a higher feature level of the cluster", "level", level)
+	w.cfg.Logger.Info("adopted a higher feature level of the cluster", "feature_level", level)
 	for _, g := range w.replicas.groups {
 		g.recordTTLs()
 	}

@@ -140,7 +140,7 @@ func (e *elections) transferToReachable(g *group) bool {
 		return false
 	}
 	g.yieldNext = e.ticks + yieldEvery
-	e.logger.Debug("transferring the leadership to a node that reaches more members", "partition", g.id, "to", best.String())
+	e.logger.Debug("transferring the leadership to a node that reaches more members", "partition", g.id, "to", best)
 	return true
 }
 

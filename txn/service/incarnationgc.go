@@ -39,7 +39,7 @@ func (s *Service) startIncarnationGC(dead DeadIncarnations) int {
 		groups[i] = ring.PartitionID(i)
 	}
 	s.mu.Unlock()
-	s.cfg.Logger.Info("removing transaction state of a node's earlier incarnations", "node", uint32(dead.Node), "below", dead.First)
+	s.cfg.Logger.Info("removing transaction state of a node's earlier incarnations", "node_id", uint32(dead.Node), "below", dead.First)
 	var t *task
 	t = s.newTask(txn.NewIncarnationGC(dead.Node, dead.First, groups), func(e *txn.Effects) {
 		for i := range e.Recover {

@@ -36,7 +36,7 @@ func (m *Members) SetReplicas(ctx context.Context, replicas int) error {
 		return next, err
 	})
 	if err == nil && was != replicas {
-		m.proc.Logger.Info("changing the number of replicas", "from", was, "to", replicas)
+		m.proc.Logger.Info("changing the number of replicas", "former_replicas", was, "replicas", replicas)
 	}
 	return err
 }

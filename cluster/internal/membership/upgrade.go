@@ -164,7 +164,7 @@ func (u *Upgrades) advance(s *meta.State, wait time.Duration) error {
 		if _, err := u.state.store.WriteMeta(ctx, timer); err != nil {
 			return err
 		}
-		u.proc.Logger.Info("all members understand a higher feature level", "level", next.Next, "rises_in", wait)
+		u.proc.Logger.Info("all members understand a higher feature level", "feature_level", next.Next, "rises_in", wait)
 	}
 	_, err = u.state.writeUpgrade(ctx, next, version)
 	return err
