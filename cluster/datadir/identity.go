@@ -62,6 +62,20 @@ func Load(dir, name string) (Identity, error) {
 	return id, id.Save(dir)
 }
 
+// StoredName returns the name of the node that dir belongs to, and changes nothing. It returns "" if there is no readable identity; Load
+// then creates one, or reports the error.
+func StoredName(dir string) string {
+	b, err := os.ReadFile(filepath.Join(dir, identityFile))
+	if err != nil {
+		return ""
+	}
+	id, err := decodeIdentity(b)
+	if err != nil {
+		return ""
+	}
+	return id.Name
+}
+
 const keepDirectory = `Keep the directory: if no other node has its keys, "ringkv salvage" saves them`
 
 func parseIdentity(dir, name string, b []byte) (Identity, error) {
@@ -71,7 +85,8 @@ func parseIdentity(dir, name string, b []byte) (Identity, error) {
 			filepath.Join(dir, identityFile), err, dir)
 	}
 	if name != "" && id.Member() && id.Name != name {
-		return Identity{}, fmt.Errorf("data directory %s belongs to node %q, not %q: use --name %s, or another --data-dir", dir, id.Name, name, id.Name)
+		return Identity{}, fmt.Errorf("data directory %s belongs to node %q, not %q: use --name %s (RINGKV_NAME) or no name, or another --data-dir",
+			dir, id.Name, name, id.Name)
 	}
 	if !id.Member() {
 		id.Name = name

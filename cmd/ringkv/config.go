@@ -62,7 +62,7 @@ type serveConfig struct {
 
 // flags declares c's flags, with their defaults, on fs.
 func (c *serveConfig) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.Name, "name", hostname(), "name of the node, unique in the cluster")
+	fs.StringVar(&c.Name, "name", hostname(), "name of the node, unique in the cluster; if it is not given, a node keeps the name in its data directory")
 	fs.StringVar(&c.DataDir, "data-dir", "ringkv-data", "data directory")
 	fs.StringVar(&c.HTTP, "http", defaultHTTP, "host:port to listen on for clients")
 	fs.StringVar(&c.Peer, "peer", defaultPeer, "host:port to listen on for other nodes")
@@ -97,10 +97,12 @@ func hostname() string {
 	return name
 }
 
-// logger returns a logger that writes to w with the configured level and format. c must be valid.
+func (c *serveConfig) logsJSON() bool { return strings.EqualFold(c.LogFormat, "json") }
+
+// logger returns a logger that writes to w with the configured level and format. Invalid ones count as the defaults.
 func (c *serveConfig) logger(w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: logLevels[strings.ToLower(c.LogLevel)]}
-	if strings.EqualFold(c.LogFormat, "json") {
+	if c.logsJSON() {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +23,7 @@ import (
 const maxConfigBytes = 1 << 20
 
 // loadFile reads the YAML file at path, if path is not empty. Every key must be a flag of fs. The values are the texts that were typed,
-// because YAML's types would turn the zone 1.10 into 1.1.
+// because YAML's types would turn the zone 1.10 into 1.1. With an error it returns the settings that are valid.
 func loadFile(fs *pflag.FlagSet, path string) (map[string]setting, error) {
 	settings := make(map[string]setting)
 	if path == "" {
@@ -30,30 +31,32 @@ func loadFile(fs *pflag.FlagSet, path string) (map[string]setting, error) {
 	}
 	text, err := textfile.Read(path, maxConfigBytes)
 	if err != nil {
-		return nil, fmt.Errorf("config file: %w", err)
+		return settings, fmt.Errorf("config file: %w", err)
 	}
 	nodes, err := parseSettings(text)
 	if err != nil {
-		return nil, fmt.Errorf("config file %s: %w%s", path, err, yamlAdvice(text))
+		return settings, fmt.Errorf("config file %s: %w%s", path, err, yamlAdvice(text))
 	}
+	var first error
 	for _, key := range slices.Sorted(maps.Keys(nodes)) {
 		node, flag := nodes[key], fs.Lookup(key)
 		if flag == nil || key == configFlag || key == "help" {
 			if node.Kind == yaml.MappingNode && len(node.Content) > 0 {
 				key += "." + node.Content[0].Value
 			}
-			return nil, fmt.Errorf("config file %s: unknown key %q; the known keys are %s", path, key, knownKeys(fs))
+			first = cmp.Or(first, fmt.Errorf("config file %s: unknown key %q; the known keys are %s", path, key, knownKeys(fs)))
+			continue
 		}
 		origin := fmt.Sprintf("%s: line %d: %s", path, node.Line, key)
 		values, err := valuesOf(&node, flag)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", origin, err)
+			first = cmp.Or(first, fmt.Errorf("%s: %w", origin, err))
 		}
 		if len(values) > 0 {
 			settings[key] = setting{strings.Join(values, ","), origin}
 		}
 	}
-	return settings, nil
+	return settings, first
 }
 
 // parseSettings returns the keys and values of the one document in text that is not empty.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -26,27 +27,25 @@ type setting struct {
 
 // fillFlags sets every flag of fs that was not given on the command line from the environment, or else from the YAML file path.
 // If path is empty, the environment may name the file. The flags parse all values, so that all three sources accept the same
-// forms. Errors name the variable, or the file, line and key.
+// forms. Errors name the variable, or the file, line and key. It returns the first error, but sets the valid settings all the same, so
+// that the error can be logged in the configured format.
 func fillFlags(fs *pflag.FlagSet, path string, environ []string) error {
 	vars := loadEnv(fs, environ)
 	if path == "" {
 		path = vars[configFlag].text
 	}
 	delete(vars, configFlag)
-	all, err := loadFile(fs, path)
-	if err != nil {
-		return err
-	}
+	all, first := loadFile(fs, path)
 	maps.Copy(all, vars)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if fs.Changed(name) {
 			continue
 		}
 		if err := fs.Set(name, all[name].text); err != nil {
-			return fmt.Errorf("%s: %w", all[name].origin, err)
+			first = cmp.Or(first, fmt.Errorf("%s: %w", all[name].origin, err))
 		}
 	}
-	return nil
+	return first
 }
 
 // variable returns the name of the environment variable of a flag.

@@ -36,6 +36,8 @@ type app struct {
 	timeouts client.Config // of the client commands; zeros mean the defaults. Tests set it
 	logQueue *output.Queue // the queue in front of stderr; nil except in serve
 
+	serveSettings *serveConfig // nil until serve has read them
+
 	// The flags that many commands have. They can share these fields, because a process runs one command.
 	nodes                     nodeList
 	secretFile, tokenFile, ca string
@@ -57,5 +59,8 @@ func (a *app) main(args []string) int {
 	root := a.rootCommand()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil && cmd != nil && cmd.Name() == "serve" {
+		return a.reportServe(err, args)
+	}
 	return a.report(err, wantsJSON(cmd, args))
 }

@@ -3,8 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -45,7 +48,7 @@ A node with an empty data directory needs a cluster:
   - With --join, it joins the cluster of the given nodes.
   - With --expect 3 and the same --join on three nodes, they form a new cluster
     together, or join an existing one.
-When it starts again, it uses the cluster stored in its data directory.
+When it starts again, it uses the cluster and the name in its data directory.
 
 You can also set each flag as an environment variable, for example --data-dir as
 RINGKV_DATA_DIR, or in a YAML file, for example as "data-dir: …". Separate the
@@ -58,12 +61,19 @@ override variables, and variables override the file.`,
 			"ringkv serve --name db1 --insecure --http db1:8080 --peer db1:7947 --gossip db1:7946 "+
 				"--expect 3 --join db1:7946,db2:7946,db3:7946"),
 		Args: usageArgs(cobra.NoArgs),
+		// This replaces the root's warning of unknown variables, which comes before the format of the log is known.
+		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkPlatform(); err != nil {
 				return err
 			}
-			if err := fillFlags(cmd.Flags(), file, a.env); err != nil {
-				return usageError(cmd, err)
+			err := fillFlags(cmd.Flags(), file, a.env)
+			a.beginServeLog(&cfg)
+			if err != nil {
+				return usageError(cmd, nameUser(err))
+			}
+			if !cmd.Flags().Changed("name") { // a container has another host name each time it is created
+				cfg.Name = cmp.Or(storedName(cfg.DataDir), cfg.Name)
 			}
 			if !cmd.Flags().Changed("secret-file") {
 				cfg.SecretFile = a.secretFromUnit()
@@ -76,7 +86,7 @@ override variables, and variables override the file.`,
 			if !cmd.Flags().Changed("idle-timeout") {
 				cfg.IdleTimeout = 0 // each port has its own default
 			}
-			return a.serve(cmd.Context(), cfg)
+			return nameUser(a.serve(cmd.Context(), cfg))
 		},
 	}
 	cfg.flags(cmd.Flags())
@@ -84,6 +94,16 @@ override variables, and variables override the file.`,
 	cmd.Flags().StringVar(&file, configFlag, "", "YAML file with these settings (env RINGKV_CONFIG)")
 	fileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
 	return cmd
+}
+
+// nameUser adds the user of this process to an error about the permissions of a file. In a container that user is not obvious.
+func nameUser(err error) error {
+	if !errors.Is(err, fs.ErrPermission) || errors.As(err, new(*net.OpError)) {
+		return err
+	}
+	user, group := os.Geteuid(), os.Getegid()
+	return fmt.Errorf("%w; this node runs as user id %d: give that user access, for example with chown -R %d:%d on the file or the "+
+		"data directory (for a container, on the host)", err, user, user, group)
 }
 
 // serve runs a node until ctx ends or the node fails.

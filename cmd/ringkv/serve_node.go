@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
+	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/internal/app/wholenode"
 	"github.com/ringkv/ringkv/internal/routine"
@@ -36,6 +37,9 @@ func hasLeft(err error) bool { return errors.Is(err, cluster.ErrLeft) }
 
 // hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
 func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingLog) }
+
+// storedName returns the name of the node that a data directory belongs to, or "".
+func storedName(dir string) string { return datadir.StoredName(dir) }
 
 // clusterNode is a cluster node with its transaction service and its HTTP server.
 type clusterNode struct {

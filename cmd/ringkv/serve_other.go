@@ -20,6 +20,8 @@ func checkPlatform() error { return errPlatform }
 
 func checkExpect(int, []string, string) error { return nil }
 
+func storedName(string) string { return "" }
+
 // startNode always fails.
 func startNode(context.Context, serveConfig, *slog.Logger) (node, error) { return nil, errPlatform }
 

@@ -2,35 +2,56 @@ package main
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 )
 
-// warnUnknownVariables warns of environment variables that begin with envPrefix but are unknown, so that a misspelt setting does
-// not go unnoticed. It suggests the known variable with the most similar name.
+// warnUnknownVariables warns of unknownVariables, so that a misspelt setting does not go unnoticed.
 func (a *app) warnUnknownVariables() {
-	known := knownVariables()
-	for _, v := range a.env {
-		name, value, _ := strings.Cut(v, "=")
-		if !strings.HasPrefix(name, envPrefix) || value == "" || slices.Contains(known, name) || isFromKubernetes(name) {
-			continue
-		}
+	for name, meant := range a.unknownVariables() {
 		hint := ""
-		if near := nearest(name, known); distance(name, near) <= (len(name)-len(envPrefix))/2 {
-			hint = "; did you mean " + near + "?"
+		if meant != "" {
+			hint = "; did you mean " + meant + "?"
 		}
 		_, _ = fmt.Fprintf(a.stderr, "ringkv: warning: unknown variable %s%s\n", name, hint)
 	}
 }
 
-// knownVariables returns the variables of the flags of serve and of --node, and those that lock sets for its command.
+// unknownVariables yields the environment variables that begin with envPrefix but are unknown, each with a known one of a similar name,
+// or "".
+func (a *app) unknownVariables() iter.Seq2[string, string] {
+	return func(yield func(name, meant string) bool) {
+		known := knownVariables()
+		for _, v := range a.env {
+			name, value, _ := strings.Cut(v, "=")
+			if !strings.HasPrefix(name, envPrefix) || value == "" || slices.Contains(known, name) || isFromKubernetes(name) {
+				continue
+			}
+			meant := nearest(name, known)
+			if distance(name, meant) > (len(name)-len(envPrefix))/2 {
+				meant = ""
+			}
+			if !yield(name, meant) {
+				return
+			}
+		}
+	}
+}
+
+// knownVariables returns the variables of the flags of serve and of --node, those that lock sets for its command, and those of the
+// Compose files, to which users may add nodes.
 func knownVariables() []string {
 	names := []string{nodesVariable, tokenVariable, variable("token-file"), variable("ca"), variable(configFlag), lockNameVariable, lockTokenVariable}
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	(&serveConfig{}).flags(fs)
 	fs.VisitAll(func(f *pflag.Flag) { names = append(names, variable(f.Name)) })
+	names = append(names, variable("image"))
+	for node := 1; node <= 9; node++ {
+		names = append(names, variable(fmt.Sprint("port", node)), variable(fmt.Sprint("redis-port", node)))
+	}
 	return names
 }
 

@@ -1,6 +1,32 @@
 package main
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// Users export these variables in the shell in which they also run ringkv.
+func TestVariablesOfComposeAreKnown(t *testing.T) {
+	files, err := filepath.Glob("../../docker-compose*.yml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("files %v, %v", files, err)
+	}
+	var a app
+	for _, file := range append(files, "../../Dockerfile", "../../docs/install.md") {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range regexp.MustCompile(`RINGKV_\w+`).FindAllString(string(text), -1) {
+			a.env = append(a.env, name+"=x")
+		}
+	}
+	for name := range a.unknownVariables() {
+		t.Errorf("%s is unknown", name)
+	}
+}
 
 func TestNearestVariable(t *testing.T) {
 	known := knownVariables()

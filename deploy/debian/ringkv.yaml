@@ -8,7 +8,7 @@
 
 data-dir: /var/lib/ringkv
 
-# The name of the node, unique in the cluster. Default: the host name.
+# The name of the node, unique in the cluster. Default: the name in the data directory, else the host name.
 #name: n1
 
 # The addresses of this machine for clients, for other nodes, and for gossip (TCP and UDP).

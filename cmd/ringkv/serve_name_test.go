@@ -1,0 +1,46 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+// endedNode is a node that tells serve to stop it at once.
+type endedNode struct{ node }
+
+func (endedNode) Err() error { return nil }
+
+func (endedNode) Done() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
+// The default of --name is the host name, which is another one in each container. The first start here stands for an earlier container.
+func TestServeKeepsTheStoredName(t *testing.T) {
+	start := func(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, error) {
+		n, err := startNode(ctx, cfg, log)
+		return endedNode{n}, err
+	}
+	used, empty := t.TempDir(), t.TempDir()
+	for _, c := range []struct {
+		dir, name string
+		code      int
+		want      string
+	}{
+		{used, "39c3ada098cc", exitOK, `"node is up" name=39c3ada098cc `},
+		{used, "", exitOK, `"node is up" name=39c3ada098cc `},
+		{used, hostname(), exitError, `belongs to node "39c3ada098cc"`},
+		{empty, "", exitOK, `"node is up" name=` + hostname() + " "},
+	} {
+		code, said := serveWith(start, []string{"RINGKV_NAME=" + c.name},
+			"--partitions=1", "--data-dir", c.dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()))
+		if code != c.code || !strings.Contains(said, c.want) {
+			t.Errorf("with the name %q: exit code %d, want %d and %s:\n%s", c.name, code, c.code, c.want, said)
+		}
+	}
+}
