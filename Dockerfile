@@ -6,8 +6,12 @@
 #
 # Inside a container the node has to listen on all addresses to be reached at all. ringkv refuses that until it is told
 # how others reach it (RINGKV_ADVERTISE) and that the network is private (RINGKV_INSECURE): publish its ports on loopback
-# or on a private network only. The base image follows go.mod's Go version; scripts/container-test.sh supplies it itself
-# where no registry can be reached.
+# or on a private network only. In a cluster, each container needs a RINGKV_ADVERTISE of its own that the others reach.
+#
+# The node runs as user id 65532, which must own a folder of the host that is mounted on /data. It keeps its name there, so a new
+# container can use the same volume.
+#
+# The base image follows go.mod's Go version; scripts/container-test.sh supplies it itself where no registry can be reached.
 
 FROM golang:1.26.8-alpine AS build
 WORKDIR /src

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: scripts/container-test.sh [FILE]
 #
+# Runs the example at the top of the Dockerfile twice on one volume.
 # Brings docker-compose.yml up for real and does to it what happens to clusters: puts on one node, reads on another,
 # stops a node, kills another, takes a third off the network and back, adds a fourth and removes it, restarts all, and recreates all
 # on their volumes, at last with docker-compose.secure.yml. Copies the image's binary to FILE, for other tests.
@@ -14,6 +15,7 @@ cd "$(dirname "$0")/.."
 readonly deadline=${RINGKV_TEST_DEADLINE:-90} # seconds that the cluster may take to recover from anything
 readonly project=ringkv-test-$$
 readonly stage=$project-build
+readonly example=$project-example # the container and the volume of the Dockerfile's example
 export COMPOSE_PROJECT_NAME=$project RINGKV_IMAGE=$project
 export RINGKV_PORT1='' RINGKV_PORT2='' RINGKV_PORT3='' RINGKV_PORT4='' # docker chooses: the usual ones may be in use
 export RINGKV_REDIS_PORT1='' RINGKV_REDIS_PORT2='' RINGKV_REDIS_PORT3=''
@@ -61,7 +63,10 @@ clean_up() {
 	trap - EXIT
 	if [ "$status" -ne 0 ]; then
 		compose logs --tail 40 2>&1 || true
+		docker logs --tail 40 "$example" 2>&1 || true
 	fi
+	docker rm -f "$example" >/dev/null 2>&1 || true
+	docker volume rm "$example" >/dev/null 2>&1 || true
 	compose --profile n4 --profile archiver down --volumes --timeout 5 >/dev/null 2>&1 || true
 	docker rmi -f "$RINGKV_IMAGE" "$stage" >/dev/null 2>&1 || true
 	if [ -n "$made_base" ]; then
@@ -200,6 +205,36 @@ check_confinement() {
 	done
 }
 
+# start_example runs the "docker run" of the Dockerfile's comment, with the image and a volume of this test, on a port that docker chooses.
+start_example() {
+	local -a words
+	local i
+	read -ra words <<<"$(sed -n '/^# *docker run /,/[^\\]$/p' Dockerfile | tr -d '#\\\n')"
+	[[ ${words[*]} == 'docker run '*' ringkv' ]] || die "the Dockerfile's example is: ${words[*]}"
+	words[-1]=$RINGKV_IMAGE
+	for i in "${!words[@]}"; do
+		case ${words[i]} in
+		ringkv:/data) words[i]=$example:/data ;;
+		127.0.0.1:8080:8080) words[i]=127.0.0.1::8080 ;;
+		esac
+	done
+	docker run -d --name "$example" "${words[@]:2}" >/dev/null
+	at[example]=$(docker port "$example" 8080/tcp | head -1)
+	wait_for "$deadline" "the Dockerfile's example to be ready" curl -fs -m 10 "http://${at[example]}/readyz"
+}
+
+# test_example replaces the container of the Dockerfile's example, as an upgrade does. The second one has another host name.
+test_example() {
+	local written=$work/example # the cluster does not have these keys
+	start_example
+	put_some example example
+	docker stop "$example" >/dev/null
+	docker rm "$example" >/dev/null
+	start_example
+	read_all example
+	docker rm -f "$example" >/dev/null
+}
+
 # test_transaction sends the README's transaction to n2, and reads its keys at n3. The idempotency key makes repeating it safe.
 test_transaction() {
 	local -r payment=$(sed -n "/v1\/txn -d '/,/}'\$/p" README.md | tr -d '\n' | cut -d "'" -f 2)
@@ -305,6 +340,9 @@ if [ $# -gt 0 ]; then
 	docker cp "$id:/ringkv" "$1" >/dev/null
 	docker rm -v "$id" >/dev/null
 fi
+
+test_example
+step "the Dockerfile's example has started twice on one volume, in different containers: everything is there"
 
 compose up -d --no-build >"$work/up.log" 2>&1 || die "compose up: $(cat "$work/up.log")"
 wait_nodes n1 n2 n3
