@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -116,6 +117,24 @@ func parseCondition(header http.Header) (command.Condition, error) {
 		IfMatchAny: c.match.any, IfMatch: c.match.versions(false),
 		IfNoneMatchAny: c.noneMatch.any, IfNoneMatch: c.noneMatch.versions(true), // RFC 9110, 13.1.2
 	}, err
+}
+
+// explainAlteredTag returns the end of a 412's detail if If-Match has a tag that a compressing proxy has altered, and otherwise "". Such
+// a tag never matches, so a loop that reads the key and tries again would never end. Proxies either weaken the tag, or append the coding.
+func explainAlteredTag(header http.Header) string {
+	list, _ := parseTagList(header, api.HeaderIfMatch) // a malformed list has no tags
+	for _, tag := range list.tags {
+		original, coding, _ := strings.Cut(tag.opaque, "-")
+		switch {
+		case slices.Contains([]string{"gzip", "br", "zstd", "deflate"}, coding):
+			return fmt.Sprintf("; a tag that ends in -%s never matches: a proxy that compresses has probably changed the ETag, "+
+				"so send %q in If-Match", coding, original)
+		case tag.weak:
+			return fmt.Sprintf("; a weak tag never matches in If-Match: a proxy that compresses has probably weakened the ETag, "+
+				"so send %q, without W/", tag.opaque)
+		}
+	}
+	return ""
 }
 
 // readCondition has the conditional headers of a GET or HEAD.

@@ -805,8 +805,9 @@ paths:
         a stream several times.
 
         The `id` of every event is a cursor. To continue on any node, send the last one as `Last-Event-ID`; `EventSource` does
-        this by itself. At least every 10 s the stream has a comment and an `id` without an event, so that the cursor stays
-        recent while nothing changes. Nodes store the last 128 MiB of changes; older cursors return 410.
+        this by itself, but closes for good after an error response such as 503. At least every 10 s the stream has a comment
+        and an `id` without an event, so that the cursor stays recent while nothing changes. Nodes store the last 128 MiB of
+        changes; older cursors return 410.
 
         A client that reads too slowly gets `lagged` with a cursor from which it can continue, and the stream ends. The stream
         also ends when the node stops, or is cut off from the watched partitions for 5 s. Continue at another node then.
@@ -2144,8 +2145,8 @@ components:
       schema: {type: string}
       example: gzip
     ValueCacheControl:
-      description: Caches may store the value, but must revalidate it before each use. All other responses have `no-store`.
-      schema: {type: string, enum: [no-cache]}
+      description: Caches must not store the value, because versions count only within one cluster. Nodes up to 0.5.0 send `no-cache`.
+      schema: {type: string, enum: [no-store, no-cache]}
     TTL:
       description: Remaining TTL of the key in milliseconds; absent if the key does not expire.
       schema: {type: integer, minimum: 1}
@@ -2372,7 +2373,7 @@ components:
             code: not_found
             retryable: false
     RequestTimeout:
-      description: The body did not arrive in time. Nothing was changed.
+      description: The body did not arrive in time, or the node is stopping and has not read the request. Nothing was changed.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}

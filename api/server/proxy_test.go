@@ -10,7 +10,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 )
 
-// TestCacheControl shows that caches may store only values, and must revalidate them for each request.
+// TestCacheControl shows that caches may store nothing, not even values: the next cluster at the same address repeats the ETags.
 func TestCacheControl(t *testing.T) {
 	s := newServer(t, server.Config{}, newFakeStore(), server.WithTransactor(&fakeTxns{}))
 	put(t, s, "/v1/kv/a", "x")
@@ -18,9 +18,9 @@ func TestCacheControl(t *testing.T) {
 		call
 		want string
 	}{
-		{call{method: "GET", target: "/v1/kv/a"}, "no-cache"},
-		{call{method: "HEAD", target: "/v1/kv/a"}, "no-cache"},
-		{call{method: "GET", target: "/v1/kv/a", header: []string{`If-None-Match: "1"`}}, "no-cache"},
+		{call{method: "GET", target: "/v1/kv/a"}, "no-store"},
+		{call{method: "HEAD", target: "/v1/kv/a"}, "no-store"},
+		{call{method: "GET", target: "/v1/kv/a", header: []string{`If-None-Match: "1"`}}, "no-store"},
 		{call{method: "GET", target: "/v1/kv/a", header: []string{`If-Match: "2"`}}, "no-store"},
 		{call{method: "GET", target: "/v1/kv/none"}, "no-store"},
 		{call{method: "PUT", target: "/v1/kv/b"}, "no-store"},
@@ -40,6 +40,35 @@ func TestCacheControl(t *testing.T) {
 		if got := do(t, s, c.call).Header()["Cache-Control"]; len(got) != 1 || got[0] != c.want {
 			t.Errorf("%s %s %s: Cache-Control %q, want %q", c.method, c.target, c.header, got, c.want)
 		}
+	}
+}
+
+// A proxy that compresses alters the ETag. Its client must learn why its If-Match never holds.
+func TestAlteredTagIsExplained(t *testing.T) {
+	const (
+		failed = "condition failed: the key has version 1"
+		weak   = failed + `; a weak tag never matches in If-Match: a proxy that compresses has probably weakened the ETag, so send "1", without W/`
+		coded  = failed + `; a tag that ends in -gzip never matches: a proxy that compresses has probably changed the ETag, so send "1" in If-Match`
+	)
+	s := newServer(t, server.Config{}, newFakeStore())
+	put(t, s, "/v1/kv/a", "x")
+	for header, want := range map[string]string{
+		`If-Match: W/"1"`:      weak,
+		`If-Match: "7", W/"1"`: weak,
+		`If-Match: "1-gzip"`:   coded,
+		`If-Match: W/"1-gzip"`: coded,
+		`If-Match: "7"`:        failed,
+		`If-Match: "1-other"`:  failed,
+	} {
+		for _, method := range []string{"GET", "PUT", "DELETE"} {
+			p := problem(t, method, do(t, s, call{method: method, target: "/v1/kv/a", header: []string{header}}))
+			if p.Status != http.StatusPreconditionFailed || p.Detail != want {
+				t.Errorf("%s with %s: %d %q, want 412 %q", method, header, p.Status, p.Detail, want)
+			}
+		}
+	}
+	if p := problem(t, "PUT", do(t, s, call{method: "PUT", target: "/v1/kv/a", header: []string{`If-None-Match: W/"1"`}})); p.Detail != failed {
+		t.Errorf("a weak tag has matched in If-None-Match, but the detail is %q", p.Detail)
 	}
 }
 

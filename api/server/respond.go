@@ -81,7 +81,11 @@ func (s *Server) fail(c echo.Context, err error) {
 		panic(http.ErrAbortHandler)
 	}
 	write := isWrite(r.Method) && !errors.Is(err, api.ErrMethod)
-	writeProblem(c, s.problem(r, err, write))
+	p := s.problem(r, err, write)
+	if p.Code == api.CodeConditionFailed && p.Failed == nil { // a transaction ignores If-Match
+		p.Detail += explainAlteredTag(r.Header)
+	}
+	writeProblem(c, p)
 }
 
 // problem returns the problem document for an error of r, and logs errors of the node itself.
