@@ -29,6 +29,12 @@ if [ "${1-}" = search ]; then
 	has chromium || missing+=(chromium)
 	has haproxy || missing+=(haproxy)   # balances the Redis ports
 	has gunicorn || missing+=(gunicorn) # forks workers that use the Python client
+	# The standard HTTP clients of these languages read while a node stops.
+	has ruby || missing+=(ruby)
+	has javac || missing+=(default-jdk-headless)
+	has node || missing+=(nodejs)
+	php -r 'curl_init();' >/dev/null 2>&1 || missing+=(php-cli php-curl)
+	/usr/bin/python3 -c 'import requests' 2>/dev/null || missing+=(python3-requests)
 	/usr/bin/python3 -c 'import pip, setuptools, wheel' 2>/dev/null || missing+=(python3-pip python3-setuptools python3-wheel)
 fi
 

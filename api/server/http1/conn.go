@@ -37,6 +37,7 @@ type conn struct {
 	handedOver     bool                               // net/http serves the connection now
 	takenBackAfter int                                // number of simple requests with which it returned from net/http; 0 if it is new
 	template       *http.Request                      // the fields that all requests have in common
+	noFarewell     bool                               // skipsFarewell of the last request
 	headers        headerCache
 	response       responseWriter
 	buf            [bufferSize]byte
@@ -110,7 +111,7 @@ func (c *conn) serveRequests(least int) {
 		more, err := io.ReadAtLeast(c.sock, c.buf[n:], least-n)
 		if err != nil || !c.startRequest() {
 			if c.dismissed() {
-				c.server.sendFarewell(c.sock)
+				c.server.sendFarewell(c.sock, c.noFarewell)
 			}
 			return
 		}
@@ -128,13 +129,14 @@ func (c *conn) serveRequests(least int) {
 // respond answers a request that was read completely. It reports whether the connection can be used again.
 func (c *conn) respond(r *http.Request) bool {
 	c.complete.Store(true)
+	c.noFarewell = skipsFarewell(r.Header)
 	c.response.begin(r.Method)
 	c.server.http.Handler.ServeHTTP(&c.response, r)
 	if !c.response.finish() {
 		return false
 	}
 	if !c.endRequest() {
-		c.server.sendFarewell(c.sock) // the response began before the drain, so it has not said that the connection ends
+		c.server.sendFarewell(c.sock, c.noFarewell) // the response began before the drain, so it has not said that the connection ends
 		return false
 	}
 	return true

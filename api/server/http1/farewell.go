@@ -2,13 +2,15 @@ package http1
 
 import (
 	"net"
+	"net/http"
+	"strings"
 	"sync"
 	"time"
 )
 
 // A request may be on its way while a stopping server closes an idle connection. Its client would see only the end of the stream, and
 // could not know whether the request was handled. So the server first sends a response which says that it was not. A client without a
-// request drops the connection, as with any unsolicited response.
+// request drops the connection, as with any unsolicited response. Clients that fare better without it get none: see skipsFarewell.
 
 // farewellTimeout limits the write. It matters only if the client has not read its last response.
 const farewellTimeout = 100 * time.Millisecond
@@ -17,7 +19,28 @@ const farewellTimeout = 100 * time.Millisecond
 // (RFC 9110, 15.5.9). No handler gets a request of that connection afterwards. Call it before Shutdown.
 func (s *Server) SetFarewell(response []byte) { s.farewell.Store(&response) }
 
-func (s *Server) sendFarewell(conn net.Conn) {
+// skipsFarewell reports whether the sender of a request is a library that repeats a read by itself if its kept connection ends, but
+// returns a farewell to its program. With the farewell, a planned restart would fail more of its reads than a crash.
+// TestStandardClientsInARestart in cmd/ringkv/systemtest runs these libraries, and those that lose nothing by the farewell.
+func skipsFarewell(header http.Header) bool {
+	agent := header.Get("User-Agent")
+	if agent == "" {
+		return header.Get("Accept") == "*/*" // PHP's curl; ringkv's own clients have no User-Agent either, but never send this
+	}
+	for product := range strings.FieldsSeq(agent) { // Java puts the property http.agent before its own name
+		switch name, _, _ := strings.Cut(product, "/"); name {
+		case "Ruby", "Java", "Java-http-client", "python-urllib3":
+			return true
+		}
+	}
+	return false
+}
+
+// sendFarewell sends the farewell, unless the client has shown with its last request that it skips it.
+func (s *Server) sendFarewell(conn net.Conn, skip bool) {
+	if skip {
+		return
+	}
 	if response := s.farewell.Load(); response != nil && *response != nil && conn.SetWriteDeadline(time.Now().Add(farewellTimeout)) == nil {
 		_, _ = conn.Write(*response) // the connection is closed in any case
 	}
@@ -52,7 +75,7 @@ func (s *Server) dismissIdleOfNetHTTP() {
 func (r *bufferedConn) Close() error {
 	r.closing.Do(func() {
 		if s := r.listener.server; s.stopping.Load() && s.idle.dismiss(r) {
-			s.sendFarewell(r.socket)
+			s.sendFarewell(r.socket, r.noFarewell)
 		}
 	})
 	return r.socket.Close()

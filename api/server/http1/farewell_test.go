@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -63,6 +64,58 @@ func TestFarewell(t *testing.T) {
 					t.Errorf("request %d: status %d, handled: %t", i, status, was)
 				}
 			}
+		})
+	}
+}
+
+// TestFarewellByClient shows which clients get the farewell, wherever their connections are served.
+func TestFarewellByClient(t *testing.T) {
+	clients := []struct {
+		name, header string
+		farewell     bool
+	}{
+		{"Net::HTTP", "Accept: */*\r\nUser-Agent: Ruby", false},
+		{"HttpURLConnection", "User-Agent: Java/17.0.9", false},
+		{"HttpURLConnection with http.agent", "User-Agent: shop/2 Java/1.8.0_392", false},
+		{"HttpClient", "User-Agent: Java-http-client/17.0.9", false},
+		{"PHP's curl", "Accept: */*", false},
+		{"urllib3", "User-Agent: python-urllib3/1.26.12", false},
+		{"ringkv's Go client", "Ringkv-Cluster: c", true},
+		{"ringkv's Python client", "Accept-Encoding: identity", true},
+		{"Go", "User-Agent: Go-http-client/1.1", true},
+		{"curl", "User-Agent: curl/8.5.0\r\nAccept: */*", true},
+		{"a name that only begins like one", "User-Agent: JavaScriptCore/1 RubyMine", true},
+	}
+	routes := map[string][]string{
+		"own":         {"simple"},
+		"handed over": {"simple", "other"},
+		"taken back":  append([]string{"other"}, slices.Repeat([]string{"simple"}, 8)...),
+	}
+	for name, start := range map[string]start{"plain": startWithFarewell, "TLS": secured(startWithFarewell)} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t virtualTest) {
+				n := start(t, func(http.ResponseWriter, *http.Request) {}, nil)
+				var waiting sync.WaitGroup
+				for _, c := range clients {
+					for route, paths := range routes {
+						conn := n.dial(t)
+						in := bufio.NewReader(conn)
+						for _, path := range paths {
+							send(t, conn, in, "GET", fmt.Sprintf("GET /%s HTTP/1.1\r\nHost: x\r\n%s\r\n\r\n", path, c.header))
+						}
+						waiting.Go(func() {
+							rest, err := io.ReadAll(in)
+							if err != nil || (len(rest) > 0) != c.farewell {
+								t.Errorf("%s, %s: got %q, %v; want a farewell: %t", c.name, route, rest, err, c.farewell)
+							}
+						})
+					}
+				}
+				if err := n.shutdown(t.Context()); err != nil {
+					t.Error(err)
+				}
+				waiting.Wait()
+			})
 		})
 	}
 }

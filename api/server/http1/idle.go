@@ -79,6 +79,9 @@ func (i *idleConns) heard(r *http.Request) bool {
 	delete(i.unheard, conn)
 	delete(i.netHTTP, conn) // net/http does not report a request that was in its buffer already
 	buffered := asBuffered(conn)
+	if buffered != nil && !buffered.dismissed {
+		buffered.noFarewell = skipsFarewell(r.Header)
+	}
 	return buffered == nil || !buffered.dismissed
 }
 

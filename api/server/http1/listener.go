@@ -174,8 +174,9 @@ type bufferedConn struct {
 	outer    net.Conn // what net/http has: this, or the secureBufferedConn around it
 	opaque   bool     // this package cannot serve the socket, and never takes it back
 
-	closing   sync.Once
-	dismissed bool // idleConns.mu guards it
+	closing    sync.Once
+	dismissed  bool // idleConns.mu guards it
+	noFarewell bool // as in conn; idleConns.mu guards it, and it does not change once dismissed is set
 
 	// Used only by the goroutine in which net/http calls the handler.
 	simpleRequests int // in a row

@@ -20,7 +20,7 @@ func (c *secureBufferedConn) ConnectionState() tls.ConnectionState {
 // buffered returns the connection to hand over after the bytes read were read from the socket.
 func (c *conn) buffered(read []byte) net.Conn {
 	conn := &bufferedConn{socket: c.sock, listener: c.listener, takeBackAfter: c.nextTakeBackAfter(), read: append([]byte(nil), read...)}
-	conn.outer = conn
+	conn.outer, conn.noFarewell = conn, c.noFarewell
 	if s, ok := c.sock.(*tls.Conn); ok {
 		conn.outer = &secureBufferedConn{conn, s}
 	}
