@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,17 +15,21 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/redisformat"
 )
 
 // mockKeys are the keys of an invented cluster.
 type mockKeys struct {
-	mu       sync.Mutex
-	items    map[string]mockItem
-	version  int
-	older    bool          // watches refuse a key, as those of older builds do
-	events   []string      // of the watch, complete with their ids
-	changed  chan struct{} // closed at the next event
-	cutAfter int           // ends every stream after so many events; 0: never
+	mu        sync.Mutex
+	items     map[string]mockItem
+	version   int
+	older     bool          // watches refuse a key, as those of older builds do
+	events    []string      // of the watch, complete with their ids
+	changed   chan struct{} // closed at the next event
+	cutAfter  int           // ends every stream after so many events; 0: never
+	refusals  int           // number of the next watches that get 503
+	listings  int           // number of requests for listings
+	tagFormat string        // of the ETag of a read, as a proxy alters it; "": unaltered
 }
 
 type mockItem struct {
@@ -44,6 +49,9 @@ func newKeys() *mockKeys {
 	k.put("acct/fees", mockItem{value: "1310", kind: "text/plain"})
 	k.put(markup, mockItem{value: markup, kind: "text/html"})
 	k.put("photo", mockItem{value: "\xff\xd8\xff\xe0\x00\x10JFIF\x00 and more bytes than one line", kind: "image/jpeg"})
+	k.put("user:7", mockItem{value: "3:age,1:7,4:name,4:Zoë,4:note,8:a,1:b,\n\x00,5:photo,2:\xff\xd8,", kind: redisformat.Hash})
+	k.put("user:7:scores", mockItem{value: "3:ada,2:10,3:bob,3:9.5,3:eve,3:inf,3:joe,4:-inf,", kind: redisformat.SortedSet})
+	k.put("user:7:tags", mockItem{value: "3:new,3:vip,", kind: redisformat.Set})
 	k.events = nil
 	return k
 }
@@ -112,6 +120,7 @@ func (k *mockKeys) serve(w http.ResponseWriter, r *http.Request) bool {
 func (k *mockKeys) list(w http.ResponseWriter, q url.Values) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.listings++
 	prefix, delimiter, start := q.Get("prefix"), q.Get("delimiter"), max(q.Get("start"), q.Get("cursor"))
 	limit, err := strconv.Atoi(q.Get("limit"))
 	if err != nil {
@@ -174,7 +183,7 @@ func (k *mockKeys) one(w http.ResponseWriter, r *http.Request, key string) {
 			refuse(w, http.StatusNotFound, "not_found", "there is no such key")
 			return
 		}
-		w.Header().Set("ETag", tag)
+		w.Header().Set("ETag", fmt.Sprintf(cmp.Or(k.tagFormat, `"%d"`), it.version))
 		w.Header().Set("Content-Type", it.kind)
 		w.Header().Set(api.HeaderPartition, "34")
 		if it.ttl > 0 {
@@ -191,8 +200,13 @@ func (k *mockKeys) watch(w http.ResponseWriter, r *http.Request) {
 	if id, err := strconv.Atoi(r.Header.Get(api.HeaderLastEventID)); err == nil {
 		at = id
 	}
-	key, older := r.URL.Query().Get(api.QueryKey), k.older
+	key, older, refused := r.URL.Query().Get(api.QueryKey), k.older, k.refusals > 0
+	k.refusals--
 	k.mu.Unlock()
+	if refused {
+		refuse(w, http.StatusServiceUnavailable, "unavailable", "the partition has no majority")
+		return
+	}
 	if key != "" && older {
 		w.WriteHeader(http.StatusBadRequest)
 		_, _ = io.WriteString(w, `{"code":"invalid_request","where":"query parameter \"key\""}`)

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/redisformat"
 	"github.com/ringkv/ringkv/internal/test/browser"
 	"github.com/ringkv/ringkv/internal/tier"
 )
@@ -28,6 +29,11 @@ func TestUse(t *testing.T) {
 		{"create a key", "ok", "keys?prefix=stock/", createKey},
 		{"a change keeps line ends", "ok", "keys", keepsLineEnds},
 		{"set and remove a TTL", "ok", "keys?prefix=stock/", setTTL},
+		{"change a key behind a proxy that compresses", "ok", "keys", behindProxy},
+		{"collections of the Redis port", "ok", "keys", collections},
+		{"a text that has become a hash", "ok", "keys?key=stock/low", becomesHash},
+		{"keys fold at both delimiters", "ok", "now", folding},
+		{"advice for keys that only add changes", "ok", "now", hotAdvice},
 		{"totals", "ok", "now", totals},
 		{"long keys keep their ends", "ok", "now", longKeys},
 		{"markup stays text", "ok", "keys", markupStaysText},
@@ -156,6 +162,127 @@ func setTTL(t *testing.T, m *mock, tab *browser.Tab) {
 	}
 }
 
+func behindProxy(t *testing.T, m *mock, tab *browser.Tab) {
+	for i, format := range []string{`W/"%d"`, `"%d-gzip"`} {
+		key := fmt.Sprint("proxied", i)
+		m.keys.set(key, "old")
+		m.keys.mu.Lock()
+		m.keys.tagFormat = format
+		m.keys.mu.Unlock()
+		browser.Eval[string](tab, `location.hash = "#keys?key=`+key+`"`)
+		tab.UntilText(fmt.Sprintf("Version %d Size", m.keys.get(key).version))
+		tab.Click("Change…")
+		fill(tab, "dialog[open] textarea", "new")
+		if got := save(m, tab, key).value; got != "new" {
+			t.Errorf("with the ETag %s the key has %q", format, got)
+		}
+	}
+}
+
+const changeIsDisabled = `[...document.querySelectorAll("button")].find(b => b.innerText === "Change…").disabled`
+
+func collections(t *testing.T, m *mock, tab *browser.Tab) {
+	m.keys.mu.Lock()
+	m.keys.put("odd", mockItem{value: "1:a,", kind: redisformat.Hash})
+	m.keys.put("cut", mockItem{value: "1:a,5:b,", kind: redisformat.Set})
+	m.keys.mu.Unlock()
+	for _, c := range []struct {
+		key, says string
+		rows      []string
+	}{
+		{"user:7", "Hash with 4 fields.", []string{"Field=Value", "age=7", "name=Zoë", `note=a,1:b,\u{a}\u{0}`, `photo=\xff\xd8`}},
+		{"user:7:scores", "Sorted set with 4 members.", []string{"Member=Score", "joe=-inf", "bob=9.5", "ada=10", "eve=inf"}},
+		{"user:7:tags", "Set with 2 members.", []string{"Member", "new", "vip"}},
+		{"odd", "This is no valid hash", nil},
+		{"cut", "This is no valid set", nil},
+	} {
+		browser.Eval[string](tab, `location.hash = "#keys?key=`+c.key+`"`)
+		tab.UntilText(c.says)
+		rows := browser.Eval[[]string](tab, `[...document.querySelectorAll(".code tr")].map(tr => [...tr.cells].map(c => c.textContent).join("="))`)
+		if !slices.Equal(rows, c.rows) {
+			t.Errorf("%s: shown %q, want %q", c.key, rows, c.rows)
+		}
+		if !browser.Eval[bool](tab, changeIsDisabled) {
+			t.Errorf("%s can be changed as text", c.key)
+		}
+	}
+}
+
+// Saving from the comparison keeps the stored type, so it would store the text as a hash.
+func becomesHash(t *testing.T, m *mock, tab *browser.Tab) {
+	tab.Click("Change…")
+	fill(tab, "dialog[open] textarea", "4")
+	m.keys.mu.Lock()
+	m.keys.put("stock/low", mockItem{value: "1:a,1:b,", kind: redisformat.Hash})
+	m.keys.mu.Unlock()
+	tab.Click("Save")
+	tab.UntilText("Not saved: stock/low has changed.")
+	if strings.Contains(tab.Text(), "Compare") {
+		t.Error("the page offers to save the text into the hash")
+	}
+}
+
+func folding(t *testing.T, m *mock, tab *browser.Tab) {
+	for i := range 1000 {
+		for _, folder := range []string{"app/a:", "app/b:x/", "app/c/", "app/d/y:"} {
+			m.keys.set(fmt.Sprint(folder, i), "")
+		}
+	}
+	many := make([]string, 130)
+	for i := range many {
+		many[i] = fmt.Sprintf("k%03d", i)
+		m.keys.set("many:"+many[i], "")
+	}
+	for _, key := range []string{"app/a", "app/a;", "app/b:", "app/c0", "app/e", "base64:x"} {
+		m.keys.set(key, "")
+	}
+	shows := func(names ...string) {
+		tab.Until(fmt.Sprint("the rows ", names),
+			fmt.Sprintf(`[...document.querySelectorAll(".list a")].map(a => a.textContent).join(" ") === %q`, strings.Join(names, " ")))
+	}
+	enter := func(folder string) {
+		tab.Until(folder, fmt.Sprintf(`[...document.querySelectorAll(".list a")].some(a => a.textContent === %q && (a.click(), true))`, folder))
+	}
+	browser.Eval[string](tab, `location.hash = "#keys?prefix=app/"`)
+	shows("a", "a:", "a;", "b:", "c/", "c0", "d/", "e")
+	m.keys.mu.Lock()
+	if m.keys.listings > 10 {
+		t.Errorf("%d requests for four folders", m.keys.listings)
+	}
+	m.keys.mu.Unlock()
+	enter("b:")
+	shows("app/b:", "x/")
+	tab.Click("app/")
+	enter("d/")
+	shows("y:")
+	tab.Click("all keys")
+	enter("base64:")
+	shows("x")
+	tab.Click("all keys")
+	enter("many:")
+	shows(many[:112]...) // eight pages of the mock
+	tab.Click("Show more")
+	shows(many...)
+}
+
+// The page cannot know how a key is changed. For one that only add changes, the common tag is what helps.
+func hotAdvice(t *testing.T, m *mock, tab *browser.Tab) {
+	for _, perSecond := range []int{0, 5000} {
+		m.set(func(m *mock) {
+			m.scene.hot = object{
+				"partitions": []object{{"id": 0, "requests_per_second": 6000, "bytes": 1}},
+				"keys":       []object{{"key": "till", "conflicts_per_minute": 200, "requests_per_second": perSecond}},
+			}
+		})
+		browser.Eval[string](tab, `location.hash = "#hot"`)
+		tab.Do(chromedp.Reload())
+		tab.UntilText("till.")
+		if text := tab.Text(); !strings.Contains(text, "give both keys one {tag}") || !strings.Contains(text, "If they read it") {
+			t.Errorf("with %d requests a second the page says: %s", perSecond, text)
+		}
+	}
+}
+
 func totals(_ *testing.T, m *mock, tab *browser.Tab) {
 	tab.UntilText("Keys 12,698,368") // 64 partitions with 198,412 keys each
 	tab.Until("the least free space", `/^57.GB\s+at least$/.test(document.querySelector('.sum [data-title="Disk free"]').innerText)`)
@@ -218,7 +345,7 @@ func hotNamesStayText(t *testing.T, m *mock, tab *browser.Tab) {
 
 func noText(t *testing.T, _ *mock, tab *browser.Tab) {
 	tab.UntilText("ff d8 ff e0 00 10 4a 46")
-	if !browser.Eval[bool](tab, `[...document.querySelectorAll("button")].find(b => b.innerText === "Change…").disabled`) {
+	if !browser.Eval[bool](tab, changeIsDisabled) {
 		t.Error("bytes that are no text can be changed as text")
 	}
 }
@@ -318,6 +445,7 @@ func interruptedWatch(t *testing.T, m *mock, tab *browser.Tab) {
 	tab.UntilText("Connected.")
 	m.keys.mu.Lock()
 	m.keys.cutAfter = 2 // each stream ends after two events
+	m.keys.refusals = 1 // an EventSource would close for good
 	m.keys.mu.Unlock()
 	for i := range 5 {
 		m.keys.emit("put", object{"key": fmt.Sprintf("order/%d", i), "value": "x", "version": i + 1})

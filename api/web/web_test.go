@@ -47,6 +47,7 @@ var visits = []visit{
 	{"keys", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", nil, ""}, {"keys-none", "ok", "keys?prefix=stok/", "No key begins with", nil, ""},
 	{"keys-denied", "guest", "keys?prefix=acct/", "can’t read keys under acct/", nil, ""}, {"delete", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Delete…"}, ""},
 	{"change", "ok", "keys?prefix=stock/&key=stock/sku-8841", "Winter boots", []string{"Change…"}, ""},
+	{"hash", "ok", "keys?prefix=user:&key=user:7", "Hash with 4 fields", nil, ""},
 	{"watch", "ok", "watch?prefix=order/", "0c81r5k2", nil, ""}, {"watch-none", "ok", "watch?prefix=none/", "No change under none/ yet", nil, ""},
 	{"shortcuts", "ok", "now", "All is well.", nil, "?"},
 }

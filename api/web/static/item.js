@@ -1,6 +1,7 @@
 // The key that is shown: what the node has answered about it.
 import { keyPath, textOf } from './bytes.js';
 import { send } from './client.js';
+import { collectionOf } from './collection.js';
 import { indent } from './json.js';
 import { redraw } from './route.js';
 
@@ -29,9 +30,13 @@ export async function load(key) {
 // readItem returns a key's value and facts.
 export async function readItem(key) {
   const response = await send('GET', keyPath(key)), ttl = response.headers.get('Ringkv-Ttl-Ms');
-  const value = new Uint8Array(await response.arrayBuffer()), text = textOf(value);
+  const value = new Uint8Array(await response.arrayBuffer()), text = textOf(value), type = response.headers.get('Content-Type') || 'none';
+  const [version] = /\d+/.exec(response.headers.get('ETag')); // a proxy that compresses turns "7" into W/"7" or "7-gzip", which never match
   return {
-    key, value, text, lines: text != null && text.length <= MOST ? indent(text) : null, version: response.headers.get('ETag').replaceAll('"', ''), type: response.headers.get('Content-Type') || 'none',
+    key, value, text, lines: text != null && text.length <= MOST ? indent(text) : null, version, type, collection: collectionOf(type, value),
     expires: ttl ? Date.now() + Number(ttl) : 0, partition: response.headers.get('Ringkv-Partition'),
   };
 }
+
+// readOnly returns why the editor must not change an item, "" if it may. Edited as text, a collection would lose its lengths and its order.
+export const readOnly = item => item.collection ? 'Change it through the Redis port' : item.text == null ? 'Only text can be changed here' : '';

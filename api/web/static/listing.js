@@ -1,47 +1,84 @@
 // The list of keys that is shown: what the node has answered about one prefix.
-import { keyOf } from './bytes.js';
+//
+// A node folds keys at one delimiter, and the list has two. So the page folds at the other one itself. If an answer ends inside such a
+// folder, the next request skips the rest of it. That request has the folder's delimiter, because its neighbours probably have the same.
+import { escapeKey, keyBytes, keyOf } from './bytes.js';
 import { getJSON } from './client.js';
+import { delimiterOf, folderBelow, pastFolder } from './folders.js';
 import { mayRead } from './rights.js';
 import { redraw, route } from './route.js';
 
-// listing is what the list shows: the rows of one prefix, and the cursor of the next page.
-export const listing = { prefix: null, rows: [], cursor: '', error: null, next: '', folds: true };
+const ROWS = 100; // that one call of read adds at least
+
+// listing is what the list shows: the rows of one prefix, and in more the parameters of the request for further ones.
+export const listing = { prefix: null, rows: [], more: null, error: null, next: '', folds: true };
 
 // reload reads the list again.
 export function reload() { read(route.params.get('prefix') || ''); }
 
-// read reads the first page of a prefix, or adds the page at a cursor.
-export async function read(prefix, cursor = '') {
-  if (!cursor) Object.assign(listing, { prefix, error: null, next: '' });
+let latest = 0; // number of the last call of read; earlier ones stop
+
+// read reads the first rows of a prefix, or with listing.more adds further ones.
+export async function read(prefix, more = null) {
+  const call = ++latest;
+  Object.assign(listing, { prefix, more: null, error: null, next: '' });
   if (!mayRead(prefix)) return;
-  const query = new URLSearchParams({ prefix, keys_only: true, limit: 100, ...(listing.folds && { delimiter: '/' }), ...(cursor && { cursor }) });
+  let rows = more ? listing.rows : [], from = more || { delimiter: '/' };
   try {
-    const page = await getJSON(`/v1/kv?${query}`);
-    if (listing.prefix !== prefix) return;
-    const rows = rowsOf(page);
-    listing.rows = cursor ? [...listing.rows, ...rows] : rows;
-    listing.cursor = page.next_cursor || '';
-    if (!listing.rows.length && listing.cursor) return read(prefix, listing.cursor); // a page may be empty
-    if (!listing.rows.length && prefix) await findNext(prefix);
+    for (const enough = rows.length + ROWS; from && rows.length < enough;) {
+      const page = await list({ prefix, limit: ROWS, ...from, delimiter: listing.folds && from.delimiter });
+      if (call !== latest) return;
+      const entries = entriesOf(page);
+      rows = [...rows, ...folded(prefix, entries)];
+      from = page.next_cursor ? following(prefix, from, entries.at(-1), page.next_cursor) : null;
+      if (rows.length || !from) Object.assign(listing, { rows, more: from }); // a page may be empty
+      redraw();
+    }
+    if (!rows.length && prefix) await findNext(prefix);
   } catch (err) {
+    if (call !== latest) return;
     if (err.status === 400 && listing.folds && /delimiter/.test(err.message)) { // an older build
       listing.folds = false;
       return read(prefix);
     }
-    if (listing.prefix === prefix) Object.assign(listing, { error: err, rows: cursor ? listing.rows : [] });
+    Object.assign(listing, { error: err, rows });
   }
   redraw();
 }
 
+// list requests a page without values. Keys in a query are bytes, which URLSearchParams cannot encode.
+function list({ prefix = '', start = '', ...others }) {
+  const query = new URLSearchParams(Object.entries({ keys_only: true, ...others }).filter(([, value]) => value));
+  return getJSON(`/v1/kv?${query}${Object.entries({ prefix, start }).map(([name, key]) => key && `&${name}=${escapeKey(key)}`).join('')}`);
+}
+
 const fold = prefix => ({ key: prefix, folder: true });
 
-function rowsOf(page) {
+// entriesOf returns the folders and the keys of a page, in byte order.
+function entriesOf(page) {
   const folders = [...(page.prefixes || []).map(key => fold(keyOf({ key }))), ...(page.prefixes_b64 || []).map(key => fold(keyOf({ key_b64: key })))];
-  return [...folders, ...page.items.map(item => ({ key: keyOf(item), version: item.version, size: item.size, expires: item.ttl_ms ? Date.now() + item.ttl_ms : 0 }))];
+  const items = page.items.map(item => ({ key: keyOf(item), version: item.version, size: item.size, expires: item.ttl_ms ? Date.now() + item.ttl_ms : 0 }));
+  const order = entry => String.fromCharCode(...keyBytes(entry.key));
+  return [...folders, ...items].sort((a, b) => order(a) < order(b) ? -1 : 1);
+}
+
+// folded replaces the entries that lie in a folder by one row for it.
+function folded(prefix, entries) {
+  const rows = entries.map(entry => {
+    const folder = folderBelow(prefix, entry.key);
+    return folder ? fold(folder) : entry;
+  });
+  return rows.filter((row, i) => row.key !== rows[i - 1]?.key);
+}
+
+// following returns the parameters of the request after one whose answer has ended with the entry last, and with a cursor.
+function following(prefix, from, last, cursor) {
+  const folder = last && folderBelow(prefix, last.key);
+  return folder ? { delimiter: delimiterOf(folder), start: pastFolder(folder) } : { ...from, cursor };
 }
 
 // findNext looks for the first key after a prefix without keys.
 async function findNext(prefix) {
-  const page = await getJSON(`/v1/kv?${new URLSearchParams({ start: prefix, limit: 1, keys_only: true })}`).catch(() => null);
+  const page = await list({ start: prefix, limit: 1 }).catch(() => null);
   if (listing.prefix === prefix && page?.items.length) listing.next = keyOf(page.items[0]);
 }

@@ -1,29 +1,34 @@
 // One key: its facts, its value as JSON, text or hex, and what one may do with it.
 import { hex, showKey } from './bytes.js';
-import { copy, h } from './dom.js';
+import { copy, h, memo } from './dom.js';
 import { changeValue, deleteKey } from './edit.js';
 import { feeds } from './feeds.js';
-import { MOST, load, open } from './item.js';
+import { MOST, load, open, readOnly } from './item.js';
 import { bullet, nodesOf } from './nodes.js';
 import { mayWrite } from './rights.js';
 import { link, redraw, route } from './route.js';
 import { empty } from './states.js';
-import { bytes, num, span } from './text.js';
+import { bytes, num, plural, span } from './text.js';
+
+const ROWS = 1000, CELL = 1000; // rows of a collection, and characters of a cell, that are shown
 
 export function drawValue(key) {
   if (key !== open.key) load(key);
   const { item, error } = open, title = h('h1', { class: 'key' }, showKey(key));
   if (error) return h('section', { class: 'value' }, title, error.status === 404 ? empty('There is no such key.', 'It may have been deleted or have expired.') : empty('This key can’t be shown.', error.message));
   if (!item) return h('section', { class: 'value' }, title);
-  const modes = [item.lines && 'JSON', item.text != null && 'Text', 'Hex'].filter(Boolean), mode = modes.includes(open.mode) ? open.mode : modes[0];
+  const modes = [item.collection?.rows && 'Table', item.lines && 'JSON', item.text != null && 'Text', 'Hex'].filter(Boolean), mode = modes.includes(open.mode) ? open.mode : modes[0];
   const choose = m => () => { open.mode = m; redraw(); };
   return h('section', { key, class: 'value', 'aria-label': 'Value' }, h('div', { class: 'head' }, title, item.text != null && h('button', { class: 'btn', onclick: event => copy(item.text, event.currentTarget, event.currentTarget.closest('.value').querySelector('.code')) }, 'Copy'),
     h('a', { class: 'btn back', href: link('keys', { prefix: route.params.get('prefix') }) }, 'Close')), facts(item),
     h('div', { class: 'seg', role: 'group', 'aria-label': 'Shown as' }, modes.map(m => h('button', { class: 'btn', 'aria-pressed': String(m === mode), onclick: choose(m) }, m))),
-    h('p', { class: 'muted small hint' }, hint(item, mode)), h('pre', { class: 'code', tabindex: 0 }, body(item, mode)), actions(item));
+    h('p', { class: 'muted small hint' }, hint(item, mode)), mode === 'Table' ? table(item.collection) : h('pre', { class: 'code', tabindex: 0 }, body(item, mode)), actions(item));
 }
 
 function hint(item, mode) {
+  const { name, element, rows } = item.collection || {};
+  if (mode === 'Table') return `${name} with ${plural(rows.length, element)}${rows.length > ROWS ? `; the first ${num(ROWS)} are shown` : ''}. Change it through the Redis port.`;
+  if (name && !rows) return `This is no valid ${name.toLowerCase()}: the Redis port answers WRONGTYPE.`;
   if (item.value.length > MOST) return `The first ${bytes(MOST)} of ${bytes(item.value.length)}.`;
   return mode === 'JSON' ? 'Indented for reading. The stored bytes are not.' : mode === 'Hex' && item.text == null ? 'These bytes are no text.' : '';
 }
@@ -42,6 +47,11 @@ function body(item, mode) {
   return dump(item.value.subarray(0, MOST / 4));
 }
 
+const cell = text => h('td', {}, text.length > CELL ? `${text.slice(0, CELL)}…` : text);
+
+const table = memo(({ columns, rows }) => h('div', { class: 'code', tabindex: 0 },
+  h('table', {}, h('thead', {}, h('tr', {}, columns.map(c => h('th', { scope: 'col' }, c)))), h('tbody', {}, rows.slice(0, ROWS).map(row => h('tr', {}, row.map(cell)))))));
+
 // dump shows 16 bytes a line, with their offset and as characters.
 function dump(value) {
   const lines = [];
@@ -54,6 +64,6 @@ function dump(value) {
 
 function actions(item) {
   if (!mayWrite(item.key)) return h('p', { class: 'muted quiet' }, `This token lacks the right to write ${showKey(item.key)}.`);
-  return h('div', { class: 'row' }, h('button', { class: 'btn main', disabled: item.text == null, title: item.text == null ? 'Only text can be changed here' : null, onclick: () => changeValue(item) }, 'Change…'),
+  return h('div', { class: 'row' }, h('button', { class: 'btn main', disabled: !!readOnly(item), title: readOnly(item) || null, onclick: () => changeValue(item) }, 'Change…'),
     h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…'));
 }

@@ -38,9 +38,9 @@ function sentence({ partitions, keys, transactions, clients }, mean) {
   const busiest = list => list.reduce((a, b) => (b.requests_per_second || 0) > (a?.requests_per_second || 0) ? b : a, null);
   const old = transactions?.find(t => t.age_ms > 10_000), key = busiest(keys || []), partition = busiest(partitions), contended = keys?.[0];
   if (old) return [`A transaction has been running for ${span(old.age_ms / 1000)}.`, waitText(old) && `It waits for ${waitText(old)}${old.blocked_by ? `, which transaction ${old.blocked_by} holds` : ''}.`];
-  if (stands(key)) return [`One key gets ${share(key)} of all requests: ${keyText(key)}.`, 'Reads that tolerate slightly old values can use all replicas, with consistency=stale.'];
+  if (stands(key)) return [`One key gets ${share(key)} of all requests: ${keyText(key)}.`, isContended(key) ? `Transactions wait for it. ${CONTENTION}` : STALE];
   if (stands(partition) && partitions.length > 10) return [`Partition ${num(partition.id)} gets ${share(partition)} of all requests.`, 'Spread its keys, or let reads that tolerate slightly old values use all replicas, with consistency=stale.'];
-  if (contended?.conflicts_per_minute >= 10) return [`Transactions wait for each other at ${keyText(contended)}.`, COUNTERS];
+  if (isContended(contended)) return [`Transactions wait for each other at ${keyText(contended)}.`, CONTENTION];
   if (isNoisy(clients)) return [`One client causes ${percent(clients[0].share)} of the work: ${clientText(clients[0])}.`, 'If other programs are slow, look at this one first.'];
   return ['No hot spots.', 'The load is spread evenly, and nothing is stuck.'];
 }
@@ -50,7 +50,11 @@ const isNoisy = list => list?.length > 1 && list[0].share > 2 / 3 && Math.max(li
 const percent = share => `${num(100 * share)}\u00a0%`;
 const clientText = c => keyText({ key: c.name });
 
-const COUNTERS = 'If it is a counter, change it with the operation “add”, without reading it first.';
+const isContended = key => key?.conflicts_per_minute >= 10;
+
+// The figures do not tell how a key is read or changed, so each advice names the case in which it helps.
+const CONTENTION = 'If they also change another hot key, give both keys one {tag}. If they read it only to compute a new number, use the operation “add”.';
+const STALE = 'If these are reads that tolerate slightly old values, consistency=stale lets them use all replicas.';
 
 const keyText = k => showKey(keyOf(k.name == null && k.name_b64 == null ? k : { key: k.name, key_b64: k.name_b64 }));
 const waitText = t => t.waits_for || t.waits_for_b64 ? keyText({ key: t.waits_for, key_b64: t.waits_for_b64 }) : '';

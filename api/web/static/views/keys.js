@@ -2,6 +2,7 @@
 import { showKey } from '../bytes.js';
 import { h } from '../dom.js';
 import { newKey } from '../edit.js';
+import { foldersOf, nameIn, parentOf } from '../folders.js';
 import { listing, read, reload } from '../listing.js';
 import { isAdmin, mayRead, mayWrite, rights } from '../rights.js';
 import { change, link, route } from '../route.js';
@@ -30,9 +31,9 @@ const search = prefix => h('div', { class: 'bar1' },
   mayWrite(prefix) && h('button', { class: 'btn', onclick: () => newKey(prefix) }, 'New key'));
 
 function crumbs(prefix) {
-  const parts = prefix.split(/(?<=\/)/).filter(Boolean);
+  const parts = [...new Set([...foldersOf(prefix), prefix])].filter(Boolean), name = i => showKey(nameIn(parts[i - 1] || '', parts[i]));
   return h('nav', { class: 'crumbs mono', 'aria-label': 'Prefix' }, prefix ? h('a', { href: link('keys') }, 'all keys') : h('b', {}, 'all keys'),
-    parts.map((part, i) => [h('span', { 'aria-hidden': 'true' }, '›'), i === parts.length - 1 ? h('b', {}, showKey(part)) : h('a', { href: link('keys', { prefix: parts.slice(0, i + 1).join('') }) }, showKey(part))]));
+    parts.map((part, i) => [h('span', { 'aria-hidden': 'true' }, '›'), i === parts.length - 1 ? h('b', {}, name(i)) : h('a', { href: link('keys', { prefix: part }) }, name(i))]));
 }
 
 // denied names what the token may read.
@@ -43,16 +44,16 @@ function denied(prefix) {
 }
 
 function results(prefix, open) {
-  const { rows, error, cursor, next } = listing;
+  const { rows, error, more, next } = listing;
   if (error) return empty('The keys can’t be listed.', error.message, h('div', { class: 'row' }, h('button', { class: 'btn', onclick: reload }, 'Try again')));
-  if (!rows.length) return listing.prefix === prefix && empty(prefix ? `No key begins with “${showKey(prefix)}”.` : 'There are no keys yet.', next ? ['The next key in order is ', h('a', { class: 'mono', href: link('keys', { prefix: next.replace(/[^/]*$/, ''), key: next }) }, showKey(next)), '.'] : prefix ? 'Nor does any follow in order.' : isAdmin() && 'Programs write them, and so does “New key”.');
+  if (!rows.length) return listing.prefix === prefix && empty(prefix ? `No key begins with “${showKey(prefix)}”.` : 'There are no keys yet.', next ? ['The next key in order is ', h('a', { class: 'mono', href: link('keys', { prefix: parentOf(next), key: next }) }, showKey(next)), '.'] : prefix ? 'Nor does any follow in order.' : isAdmin() && 'Programs write them, and so does “New key”.');
   return [h('table', { class: 'list', onkeydown: walk }, h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'Key'), ['Size', 'Version', 'Expires'].map(t => h('th', { scope: 'col', class: 'num' }, t)))),
     h('tbody', {}, rows.map(r => row(r, prefix, open)))),
-  h('div', { class: 'foot' }, h('span', { class: 'muted' }, `${plural(rows.length, 'entry', 'entries')}, in byte order`), cursor && h('button', { class: 'btn', onclick: () => read(prefix, cursor) }, 'Show more'))];
+  h('div', { class: 'foot' }, h('span', { class: 'muted' }, `${plural(rows.length, 'entry', 'entries')}, in byte order`), more && h('button', { class: 'btn', onclick: () => read(prefix, more) }, 'Show more'))];
 }
 
 function row(r, prefix, open) {
-  const base = prefix.slice(0, prefix.lastIndexOf('/') + 1), name = showKey(r.key.startsWith(base) && r.key !== base ? r.key.slice(base.length) : r.key);
+  const base = parentOf(prefix), name = showKey(r.key !== base && foldersOf(r.key).includes(base) ? nameIn(base, r.key) : r.key);
   const to = r.folder ? link('keys', { prefix: r.key }) : link('keys', { prefix, key: r.key });
   return h('tr', { key: `${r.folder ? 'd' : 'k'}${r.key}`, class: r.key === open ? 'sel' : null }, h('td', { class: 'mono' }, h('a', { href: to, title: showKey(r.key), 'aria-current': r.key === open ? 'true' : null }, r.folder ? h('b', {}, name) : name)),
     r.folder ? [h('td'), h('td'), h('td')] : [h('td', { class: 'num' }, r.size != null ? bytes(r.size) : '–'), h('td', { class: 'num' }, String(r.version)),

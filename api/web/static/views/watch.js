@@ -1,6 +1,7 @@
 // Watch: every change under a prefix or of one key, the newest first. Changes of one transaction stay together.
 import { keyOf, showKey, textOf, valueBytes } from '../bytes.js';
 import { h } from '../dom.js';
+import { parentOf } from '../folders.js';
 import { icon } from '../marks.js';
 import { mayRead, rights } from '../rights.js';
 import { change, link, redraw, route } from '../route.js';
@@ -111,7 +112,7 @@ function contents(prefix, list) {
 function row(e, above, below) {
   const first = !e.txn || above?.txn !== e.txn, last = !e.txn || below?.txn !== e.txn, group = e.txn && !(first && last);
   return h('tr', { key: e.id, class: group ? `tx${first ? ' first' : ''}${last ? ' last' : ''}` : null }, h('td', { class: 'muted when' }, first && stamp(e.at)), h('td', { class: 'brace' }),
-    h('td', { class: 'what' }, h('span', { class: `kind ${e.kind}` }, icon[e.kind]?.(), e.kind)), h('td', { class: 'mono key' }, h('a', { href: link('keys', { prefix: e.key.replace(/[^/]*$/, ''), key: e.key }), title: showKey(e.key) }, showKey(e.key))),
+    h('td', { class: 'what' }, h('span', { class: `kind ${e.kind}` }, icon[e.kind]?.(), e.kind)), h('td', { class: 'mono key' }, h('a', { href: link('keys', { prefix: parentOf(e.key), key: e.key }), title: showKey(e.key) }, showKey(e.key))),
     h('td', { class: 'mono val', title: e.value.slice(0, 1000) }, e.was != null && e.kind === 'put' && h('span', { class: 'muted' }, `${e.was} → `), e.value.slice(0, 300)),
     h('td', { class: 'num version' }, String(e.version)), h('td', { class: 'mono muted txn', title: e.txn }, first && e.txn));
 }
