@@ -161,6 +161,26 @@ func TestHealthTellsOfAChangeLogThatKeepsFailing(t *testing.T) {
 	})
 }
 
+func TestHealthTellsOfCopiesThatKeepFailing(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, slowTicks)
+		cfg := c.config("n2")
+		slowTicks(&cfg)
+		cfg.Join = []string{c.nodes[0].gossip.Addr()}
+		n2, dir := start(t, cfg), datadir.Snapshots(cfg.DataDir)
+		for !n2.proc.IsMember() { // until then it would stop without the directory
+			time.Sleep(time.Millisecond)
+		}
+		c.must("remove the directory for copies", os.RemoveAll(dir))
+		time.Sleep(90 * time.Second)
+		c.wantFailingJobs("while no copy arrives", "The sending of replicas keeps failing on n1: other nodes do not take part.")
+		c.must("make the directory", os.Mkdir(dir, 0o700))
+		time.Sleep(20 * time.Second)
+		c.wantFailingJobs("after a success")
+	})
+}
+
 // Expiry, purges and the removal of locks and records are entries of the raft log. They fail only with the partition, and health has a
 // problem for that.
 func TestHealthTellsWhyNothingExpiresOrIsPurged(t *testing.T) {

@@ -154,7 +154,7 @@ func (n *Node) newSnapshots() *transfer.Service {
 	return transfer.New(transfer.Config{
 		Context: n.ctx, Go: n.tasks.Go, Files: n.files, Disk: n.space, Memory: n.memory.Peers,
 		StallTimeout: n.cfg.stallTimeout, BytesPerSecond: n.cfg.CopyBytesPerSecond, Client: n.peers.Client(), ClientWithin: n.peers.ClientWithin, Addr: n.addrOf,
-		Member: n.proc.IsMember, ClusterID: n.ClusterID,
+		Member: n.proc.IsMember, ClusterID: n.ClusterID, Jobs: n.proc.Jobs,
 		LedElsewhere: func(p ring.PartitionID) ring.NodeID {
 			if leader := n.router.Leader(p); leader != n.ID() {
 				return leader

@@ -20,6 +20,21 @@ var jobWords = map[jobs.Name]struct{ name, effect string }{
 	jobs.ChangeLog:     {"The writing of the change log", "Watchers and archives depend on the change logs of other nodes, and may get gaps."},
 	jobs.Trimming:      {"The trimming of the change log", "Clients are not affected at first, but the files in changes/ fill the disk."},
 	jobs.Cleanup:       {"The removal of damaged tables", "Clients are not affected, but the files in damaged/ take disk space."},
+	jobs.TableRemoval:  {"The removal of replaced tables", "Clients are not affected at first, but the disk fills up until the node restarts."},
+	jobs.Manifest:      {"The rewriting of the engine's MANIFEST", "Clients are not affected, but damage in that file would keep the node from starting."},
+	jobs.Copy:          {"The sending of replicas", "Joins, drains and moves do not end, and replicas that are far behind do not catch up."},
+	jobs.SecretFile:    {"The reading of the secret file", "The node keeps the secrets that it has, but its next start would fail."},
+	jobs.Certificate:   {"The reading of the HTTPS certificate", "The node serves the old certificate until it expires, but its next start would fail."},
+	jobs.AuditLog:      {"The writing of the audit log", "Clients are not affected, but lines of the audit log are missing."},
+	jobs.Log:           {"The writing of the log", "Clients are not affected, but log lines are lost, and those of an audit log on standard error."},
+}
+
+// jobRemedies replace the remedy of the cause for the jobs whose files lie outside the data directory.
+var jobRemedies = map[jobs.Name]string{
+	jobs.SecretFile:  "Don't restart the node. Copy the file of --secret-file from another node, and let only the node's user read it.",
+	jobs.Certificate: "Don't restart the node. Put a valid certificate and its key into the files of --tls-cert and --tls-key.",
+	jobs.AuditLog:    "Free space on the disk of --audit-log, and check that the node's user can create and write that file.",
+	jobs.Log:         "Look at the program that reads the node's standard error, or at the disk to which that goes.",
 }
 
 // causeWords end the sentence about a failing job, and say what to do.
@@ -66,8 +81,11 @@ func jobFails(failure jobs.Failure) *alike {
 		effect:  cmp.Or(job.effect, "Its work is not done."),
 		steps:   []Step{{Text: `Look for "a background job keeps failing" in the node's log: that line has the error. The node tries again by itself.`}},
 	}
-	if cause.remedy != "" {
-		a.steps = slices.Insert(a.steps, 0, Step{Text: cause.remedy})
+	if failure.Job == jobs.Log { // the line with the error is lost too
+		a.steps = nil
+	}
+	if remedy := cmp.Or(jobRemedies[failure.Job], cause.remedy); remedy != "" {
+		a.steps = slices.Insert(a.steps, 0, Step{Text: remedy})
 	}
 	return a
 }

@@ -39,3 +39,15 @@ func TestFailingJobsOfManyNodesAndOfNewerBuilds(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestRemedyNamesTheFileOutsideTheDataDirectory(t *testing.T) {
+	for job, want := range map[jobs.Name]string{
+		jobs.SecretFile: "--secret-file", jobs.Certificate: "--tls-key", jobs.AuditLog: "--audit-log", jobs.Log: "standard error",
+	} {
+		f := cluster(3)
+		f.Nodes[1].Figures.FailingJobs = []jobs.Failure{{Job: job, Cause: jobs.Permission}}
+		if r := health.Judge(f); len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Steps[0].Text, want) {
+			t.Errorf("%s: %+v, want a first step with %q", job, r.Problems, want)
+		}
+	}
+}

@@ -20,9 +20,11 @@ import (
 func (t *Service) Send(s worker.OutgoingSnapshot, sent func(to replica.ID, ok bool)) {
 	to := replica.ID(s.Message.GetTo())
 	t.cfg.Go(func() {
+		t.sendJob.begin()
 		snap := t.openSnapshot(s.Group, s.View)
 		err := t.offer(s, to.Node(), snap)
 		t.closeSnapshot(snap)
+		t.sendJob.end(t.cfg.Context, to.Node(), err)
 		if err != nil && t.cfg.Context.Err() == nil {
 			t.logFailure(s.Group, to.Node(), err)
 		}

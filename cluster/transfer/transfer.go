@@ -31,6 +31,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/diskspace"
 	"github.com/ringkv/ringkv/cluster/worker"
 	"github.com/ringkv/ringkv/internal/budget"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -48,7 +49,7 @@ const (
 	viewTimeout = 5 * time.Second
 )
 
-// Config is what a Service needs of its node. All fields but Disk are required.
+// Config is what a Service needs of its node. All fields but Disk and Jobs are required.
 type Config struct {
 	Context context.Context // ends when the node stops
 	Go      func(func())    // starts a goroutine that the node waits for before it closes its storage
@@ -82,6 +83,7 @@ type Config struct {
 	ReportCorrupt func(p ring.PartitionID, err error)
 
 	Logger *slog.Logger
+	Jobs   *jobs.Board // gets the outcomes of the snapshots that this node sends
 }
 
 // Service sends and receives the snapshots of one node.
@@ -90,6 +92,7 @@ type Service struct {
 	outgoing sync.Map // ID to *outgoingSnapshot: the views that other nodes may fetch from this one
 	incoming *incomingSnapshots
 	progress progress
+	sendJob  sendJob
 }
 
 // New returns a Service. Handle must register its requests.
@@ -97,7 +100,7 @@ func New(cfg Config) *Service {
 	if cfg.Disk != nil {
 		cfg.Files.space = newSpace(cfg.Disk)
 	}
-	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}}
+	return &Service{cfg: cfg, incoming: newIncomingSnapshots(), progress: progress{rate: cfg.BytesPerSecond}, sendJob: sendJob{board: cfg.Jobs}}
 }
 
 // Handle registers the requests of other nodes.

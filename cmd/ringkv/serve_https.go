@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 	"github.com/ringkv/ringkv/internal/certfile"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/secret"
 )
 
@@ -25,6 +27,7 @@ func (c *clusterNode) useCertificate(cfg serveConfig, s *server.Config, log *slo
 	}
 	s.TLS, s.CertificateExpiry = withOwnCertificate(s.TLS, pair), pair.Expires
 	c.start(pair.Watch)
+	c.jobs[jobs.Certificate] = pair.Err
 	return nil
 }
 
@@ -44,6 +47,7 @@ func (c *clusterNode) openAuditLog(cfg serveConfig, s *server.Config) error {
 		return fmt.Appendf(nil, "{\"time\":%q,\"msg\":\"audit\",\"action\":\"lines lost\",\"lines\":%d}\n", time.Now().UTC().Format(time.RFC3339Nano), lines)
 	})
 	s.AuditLog, s.AuditDropped = queue, queue.Dropped
+	c.jobs[jobs.AuditLog] = func() error { return cmp.Or(queue.Err(), file.Err()) }
 	c.stops = append(c.stops, func() {
 		queue.Close(flushTimeout)
 		_ = file.Close()

@@ -17,6 +17,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/datadir"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/syslimit"
 	"github.com/ringkv/ringkv/internal/app/wholenode"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -48,6 +49,7 @@ type clusterNode struct {
 	log    *slog.Logger
 	served []<-chan error // receive the results of Serve and ServeRedis
 	stops  []func()       // of what runs beside the node and the server
+	jobs   outsideJobs
 }
 
 func checkExpect(expect int, join []string, own string) error {
@@ -68,7 +70,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 	if err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	c := &clusterNode{log: log}
+	c := &clusterNode{log: log, jobs: newOutsideJobs(&cfg)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, ln.Close(), c.close())
@@ -116,7 +118,9 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 	}
 	if keys != nil {
 		c.start(func(ctx context.Context) { followSecrets(ctx, keys, cfg.SecretFile, c.Node.Node, log) })
+		c.jobs[jobs.SecretFile] = keys.Err
 	}
+	c.start(func(ctx context.Context) { c.jobs.report(ctx, c.Jobs()) })
 	c.serve(c.server.Serve, ln)
 	if redis != nil {
 		c.serve(c.server.ServeRedis, redis)

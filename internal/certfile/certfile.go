@@ -20,11 +20,12 @@ const (
 	warnInterval = 24 * time.Hour
 )
 
-// Pair is a certificate with its key. Certificate and Expires may be called from any goroutine.
+// Pair is a certificate with its key. Certificate, Expires and Err may be called from any goroutine.
 type Pair struct {
 	certPath, keyPath string
 	log               *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
+	fileErr           atomic.Pointer[error] // see Err
 
 	// Only Watch uses the fields below.
 	serving [sha256.Size]byte // hash of the contents that current was made of
@@ -45,6 +46,7 @@ func Load(certPath, keyPath string, log *slog.Logger) (*Pair, error) {
 	}
 	p.serving = c.hash()
 	p.current.Store(cert)
+	p.fileErr.Store(new(error))
 	return p, nil
 }
 
@@ -54,25 +56,28 @@ func (p *Pair) Certificate() *tls.Certificate { return p.current.Load() }
 // Expires returns when the served certificate expires.
 func (p *Pair) Expires() time.Time { return p.Certificate().Leaf.NotAfter }
 
+// Err returns why Watch could not use the files at its last reading, or nil.
+func (p *Pair) Err() error { return *p.fileErr.Load() }
+
 // Watch takes over new contents of the files, and warns before the certificate expires, until ctx ends. It compares contents, because
 // dates and inodes tell nothing about files behind symbolic links, as Kubernetes and certbot make them.
 func (p *Pair) Watch(ctx context.Context) {
 	p.warnOfExpiry()
 	for range routine.Ticks(ctx, pollInterval) {
-		p.reload()
+		p.fileErr.Store(new(p.reload()))
 		p.warnOfExpiry()
 	}
 }
 
 // reload replaces the certificate if the files have new contents that can be used. Others are logged if they are still there at the
-// next poll: until then, the files may be in the middle of a change.
-func (p *Pair) reload() {
+// next poll: until then, the files may be in the middle of a change. It returns why the files cannot be used.
+func (p *Pair) reload() error {
 	c, err := p.read()
 	var cert *tls.Certificate
 	if err == nil {
 		if c.hash() == p.serving {
 			p.fault.Clear()
-			return
+			return nil
 		}
 		cert, err = c.parse(time.Now())
 	}
@@ -84,6 +89,7 @@ func (p *Pair) reload() {
 	case p.fault.Due(err):
 		p.log.Error("new HTTPS certificate refused, the old one stays in use", "error", err, "expires", p.Expires())
 	}
+	return err
 }
 
 func (p *Pair) warnOfExpiry() {

@@ -185,8 +185,12 @@ func TestWatch(t *testing.T) {
 
 		write(t, f.cert, second.cert[:100])
 		after(time.Hour, "second", "new HTTPS certificate refused", 1)
+		refused := p.Err()
 		write(t, f.cert, second.cert)
 		after(30*time.Minute, "second", "", 0)
+		if refused == nil || p.Err() != nil {
+			t.Errorf("Err returns %v for a file that is cut off, and %v for the mended one", refused, p.Err())
+		}
 		after(25*time.Hour, "second", "expires soon", 2)
 
 		brief := issue(t, "brief", time.Now().Add(-day), time.Now().Add(time.Minute), nil)

@@ -28,6 +28,13 @@ const (
 	ChangedNames  Name = "changed_names" // copies the names of changed keys for archives
 	ChangeLog     Name = "change_log"    // writes changes for watchers
 	Trimming      Name = "trimming"      // removes old files of the change log
+	TableRemoval  Name = "table_removal" // removes the tables that merges have replaced
+	Manifest      Name = "manifest"      // writes the engine's MANIFEST, LOST and STATE again, with each scrub
+	Copy          Name = "copy"          // sends raft snapshots
+	SecretFile    Name = "secret_file"   // reads it again
+	Certificate   Name = "certificate"   // reads the files of --tls-cert and --tls-key again
+	AuditLog      Name = "audit_log"     // writes the file of --audit-log
+	Log           Name = "log"           // writes to standard error
 )
 
 // lasting is the least time from the first to the latest failure of a job that keeps failing. So one failure never counts.

@@ -22,6 +22,7 @@ type Keys struct {
 	hashes  [][sha256.Size]byte // of the operator's credentials
 	peers   *tls.Config         // nil: to be made
 	https   *tls.Certificate    // nil: to be made
+	fileErr error               // see Err
 }
 
 // NewKeys returns the keys of a node. names are the host names and IP addresses that its HTTPS certificate also has. now tells the

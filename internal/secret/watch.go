@@ -23,6 +23,7 @@ func (k *Keys) Watch(ctx context.Context, path string, log *slog.Logger, changed
 	)
 	for range routine.Ticks(ctx, pollInterval) {
 		secrets, err := Read(path)
+		k.setErr(err)
 		if err != nil && fault.Due(err) {
 			log.Error("the changed secret file cannot be used, the secrets that were read before stay in use until it is mended",
 				"error", err, "secrets", IDs(k.Secrets()))
@@ -40,4 +41,17 @@ func (k *Keys) Watch(ctx context.Context, path string, log *slog.Logger, changed
 			changed(secrets)
 		}
 	}
+}
+
+// Err returns why Watch could not use the file at its last reading, or nil.
+func (k *Keys) Err() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.fileErr
+}
+
+func (k *Keys) setErr(err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.fileErr = err
 }

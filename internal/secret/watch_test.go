@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,6 +65,10 @@ func TestWatch(t *testing.T) {
 			synctest.Wait()
 			if keys.Secrets()[0] != step.first {
 				t.Errorf("%s: the node uses the wrong secret", step.name)
+			}
+			unusable := slices.Contains([]string{"cut off", "readable by others", "missing"}, step.name)
+			if err := keys.Err(); (err != nil) != unusable {
+				t.Errorf("%s: Err returns %v", step.name, err)
 			}
 			if text := log.Take(); !strings.Contains(text, step.says) || strings.Count(text, "\n") > 1 || (step.says == "") != (text == "") {
 				t.Errorf("%s: the log says %q, want one line with %q", step.name, text, step.says)

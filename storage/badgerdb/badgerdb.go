@@ -51,7 +51,7 @@ type Config struct {
 	CheckBytes int64
 	// IndexBytes limits the memory for parts of the tables' indexes. Default: 16 MiB.
 	IndexBytes int64
-	// Jobs gets the outcomes of merges and sweeps in a node. Other modules cannot set it.
+	// Jobs gets the outcomes of the engine's background work in a node. Other modules cannot set it.
 	Jobs *jobs.Board
 	// Machine is for tests of this module. Other modules cannot set it.
 	Machine *machine.Machine

@@ -12,6 +12,20 @@ type pageCache interface {
 	evict(s span)
 }
 
+// probePageCache warns once if the system does not tell which pages are cached. A filter of system calls can cause that.
+func (s *store) probePageCache(f reader) {
+	s.pageCacheProbed.Do(func() {
+		cache, ok := f.(pageCache)
+		if !ok {
+			return
+		}
+		if _, err := cache.cachedPages(span{size: 1}); err != nil {
+			s.logger.Warn("the system call mincore fails, so scrubs and backups fill the page cache; allow it, in systemd by SystemCallFilter",
+				"err", err)
+		}
+	})
+}
+
 // splitCached returns the pages of a span that are in the page cache, and the others. If that is unknown, all count as cached.
 func splitCached(f reader, s span) (cached, absent []span) {
 	cache, ok := f.(pageCache)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/ringkv/ringkv/internal/capability"
+	"github.com/ringkv/ringkv/internal/jobs"
 	"github.com/ringkv/ringkv/storage/engine"
 )
 
@@ -21,9 +22,11 @@ var (
 // nil, with the table's size, and returns its error. Scrub writes the engine's other files again. It may be called from any goroutine.
 func (e *Engine) Scrub(ctx context.Context, pace func(bytes int) error) (first error) {
 	if e.usable() == nil {
-		if err := errors.Join(e.tree.refresh(), e.state.refresh()); err != nil {
+		err := errors.Join(e.tree.refresh(), e.state.refresh())
+		if err != nil {
 			e.tree.logger.Warn("the scrub could not write MANIFEST, LOST or STATE again; the old file stays", "err", err)
 		}
+		e.tree.board.Report(jobs.Manifest, err)
 	}
 	for _, t := range e.tables() {
 		if err := ctx.Err(); err != nil {
@@ -61,7 +64,11 @@ func (e *Engine) scrubTable(t *tableFile) error {
 	if err != nil {
 		return err
 	}
-	if err := t.store.files.use(t, func(f reader) error { return compareCached(f, t.path, onDisk.data) }); err != nil {
+	err = t.store.files.use(t, func(f reader) error {
+		t.store.probePageCache(f)
+		return compareCached(f, t.path, onDisk.data)
+	})
+	if err != nil {
 		return err
 	}
 	return t.usable() // a read may have met damage that is gone; merges refuse the table until Salvage has replaced it

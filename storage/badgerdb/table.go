@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/ringkv/ringkv/internal/jobs"
 )
 
 // summary is what the engine knows of a table without reading it.
@@ -55,6 +57,7 @@ type store struct {
 	fs          fileSystem
 	dir         string
 	logger      *slog.Logger
+	board       *jobs.Board
 	files       *openFiles
 	pages       *indexCache
 	streak      streak
@@ -62,11 +65,12 @@ type store struct {
 	damageFound chan struct{} // holds a token after a read or a merge has met a damaged table
 
 	backgroundBytes atomic.Int64 // see Engine.BackgroundBytes
+	pageCacheProbed sync.Once
 }
 
 func newStore(fs fileSystem, c Config) *store {
 	return &store{
-		fs: fs, dir: c.Dir, logger: c.logger(), files: newOpenFiles(fs, c.parts()), pages: newIndexCache(c.IndexBytes),
+		fs: fs, dir: c.Dir, logger: c.logger(), board: c.Jobs, files: newOpenFiles(fs, c.parts()), pages: newIndexCache(c.IndexBytes),
 		damageFound: make(chan struct{}, 1),
 	}
 }
@@ -128,6 +132,7 @@ func (t *tableFile) read(dst []byte, at int, background bool) error {
 	return t.store.files.use(t, func(f reader) error {
 		if background {
 			t.store.backgroundBytes.Add(int64((at%alignment + len(dst) + alignment - 1) / alignment * alignment))
+			t.store.probePageCache(f)
 			return readInBackground(f, t.path, dst, at)
 		}
 		return readAt(f, t.path, dst, at)
@@ -189,9 +194,11 @@ func (t *tableFile) release() {
 	if !t.retired.Load() {
 		return
 	}
-	if err := removeIfThere(t.store.fs, t.path); err != nil {
+	err := removeIfThere(t.store.fs, t.path)
+	if err != nil {
 		t.store.logger.Warn("a replaced table could not be removed; the next start removes it", "err", err)
 	}
+	t.store.board.Report(jobs.TableRemoval, err)
 }
 
 func (t *tableFile) size() int64      { return t.fileBytes }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"sync/atomic"
 )
 
 // Appender appends lines to a file. If the file was renamed or deleted, as logrotate does, it goes on with a new one. One goroutine at a
@@ -13,6 +14,8 @@ type Appender struct {
 	path string
 	file *os.File
 	torn bool // the last line was not written completely
+
+	reopenErr atomic.Pointer[error] // see Err
 }
 
 // Append opens a file, which only its owner can read if it is new.
@@ -35,7 +38,7 @@ func open(path string) (*os.File, error) {
 
 // Write implements io.Writer. p must consist of whole lines.
 func (a *Appender) Write(p []byte) (int, error) {
-	a.reopen()
+	a.reopenErr.Store(new(a.reopen()))
 	if a.torn {
 		if _, err := a.file.WriteString("\n"); err != nil {
 			return 0, err
@@ -48,15 +51,26 @@ func (a *Appender) Write(p []byte) (int, error) {
 }
 
 // reopen opens the file again if its path leads elsewhere now. If that fails, the old file stays in use.
-func (a *Appender) reopen() {
+func (a *Appender) reopen() error {
 	now, err := os.Stat(a.path)
 	if old, statErr := a.file.Stat(); err == nil && statErr == nil && os.SameFile(now, old) {
-		return
+		return nil
 	}
-	if file, err := open(a.path); err == nil {
-		_ = a.file.Close()
-		a.file, a.torn = file, false
+	file, err := open(a.path)
+	if err != nil {
+		return err
 	}
+	_ = a.file.Close()
+	a.file, a.torn = file, false
+	return nil
+}
+
+// Err returns why the last Write had to use a file that was renamed or deleted, or nil. It may be called from any goroutine.
+func (a *Appender) Err() error {
+	if err := a.reopenErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Close closes the file.

@@ -41,3 +41,28 @@ func TestAppend(t *testing.T) {
 		t.Errorf("a directory: %v", err)
 	}
 }
+
+// Lines go to a deleted file if no new one can be created. The writes succeed, so only Err tells.
+func TestAppendWithoutANewFile(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "logs")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	a, err := output.Append(filepath.Join(dir, "audit.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.Write([]byte("1\n")); err != nil || a.Err() == nil {
+		t.Errorf("without the directory: Write returns %v, and Err %v", err, a.Err())
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.Write([]byte("2\n")); err != nil || a.Err() != nil {
+		t.Errorf("with the directory: Write returns %v, and Err %v", err, a.Err())
+	}
+}

@@ -1,6 +1,7 @@
 package output
 
 import (
+	"errors"
 	"io"
 	"sync"
 	"time"
@@ -11,6 +12,14 @@ import (
 // maxQueued is the size limit for the lines that wait in a Queue, in bytes.
 const maxQueued = 1 << 20
 
+const (
+	blockedAfter = 5 * time.Second // a write that takes longer makes Err fail
+	retryPause   = 5 * time.Second // between two attempts to report lines that the stream has refused
+)
+
+// errNotRead is returned when the stream is blocked, or far slower than the writers.
+var errNotRead = errors.New("the lines are not accepted in time")
+
 // Queue passes lines to a stream without ever blocking its writers. One goroutine writes to the stream. If the stream does
 // not accept data, lines above the size limit are dropped and counted. Processes that run nodes write to their standard
 // streams through a Queue, because the program that reads these streams may hang.
@@ -18,6 +27,8 @@ type Queue struct {
 	out  io.Writer
 	wake chan struct{} // has a token when run has something to do
 	done chan struct{} // closed when run has returned
+
+	unreported uint64 // missing lines that the stream has not been told of; only run uses it
 
 	mu      sync.Mutex // guards the fields below; not held while writing to out
 	report  func(lines uint64) []byte
@@ -27,6 +38,8 @@ type Queue struct {
 	total   uint64 // dropped lines since the start
 	closed  bool
 	idle    chan struct{} // if not nil, closed when nothing is left to write
+	began   time.Time     // of the running write; zero if there is none
+	err     error         // of the last write
 }
 
 // queuedLine is a line and the number of lines that were dropped before it.
@@ -76,6 +89,16 @@ func (q *Queue) Dropped() uint64 {
 	return q.total
 }
 
+// Err returns why lines do not reach the stream now, or nil if they do.
+func (q *Queue) Err() error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.size > maxQueued/4 || !q.began.IsZero() && time.Since(q.began) > blockedAfter {
+		return errNotRead
+	}
+	return q.err
+}
+
 // SetReport replaces the function that was passed to NewQueue.
 func (q *Queue) SetReport(report func(lines uint64) []byte) {
 	q.mu.Lock()
@@ -92,27 +115,41 @@ func (q *Queue) run() {
 			if closed {
 				return
 			}
-			<-q.wake
+			q.await()
 			continue
 		}
 		for _, line := range lines {
 			q.writeReport(line.dropped)
-			q.write(line.text)
-			q.release(len(line.text))
+			q.writeLine(line.text)
 		}
 		q.writeReport(dropped)
 	}
 }
 
-// writeReport writes a line in place of dropped lines, if there are any.
+// await waits until run has something to do. After a failure it also repeats the report, so that Err recovers without a new line.
+func (q *Queue) await() {
+	var retry <-chan time.Time
+	if q.unreported > 0 {
+		retry = time.After(retryPause)
+	}
+	select {
+	case <-q.wake:
+	case <-retry:
+		q.writeReport(0)
+	}
+}
+
+// writeReport writes a line in place of the dropped lines and of those that the stream has refused, if there are any.
 func (q *Queue) writeReport(dropped uint64) {
-	if dropped == 0 {
+	if q.unreported += dropped; q.unreported == 0 {
 		return
 	}
 	q.mu.Lock()
 	report := q.report
 	q.mu.Unlock()
-	q.write(report(dropped))
+	if q.write(report(q.unreported)) {
+		q.unreported = 0
+	}
 }
 
 // take removes and returns all lines, and the number of lines that were dropped after the last one.
@@ -128,20 +165,28 @@ func (q *Queue) take() (lines []queuedLine, dropped uint64, closed bool) {
 	return lines, dropped, q.closed
 }
 
-// write writes one line. If the stream fails, for example because a pipe has no reader, the line counts as dropped.
-func (q *Queue) write(line []byte) {
-	if _, err := q.out.Write(line); err != nil {
-		q.mu.Lock()
-		defer q.mu.Unlock()
+// writeLine writes one line of the queue. If the stream fails, for example because a pipe has no reader, the line counts as dropped.
+func (q *Queue) writeLine(line []byte) {
+	written := q.write(line)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.size -= len(line)
+	if !written {
 		q.total++
+		q.unreported++
 	}
 }
 
-// release subtracts written bytes from the size of the queue.
-func (q *Queue) release(size int) {
+// write writes to the stream, and reports whether that has succeeded.
+func (q *Queue) write(line []byte) bool {
+	q.mu.Lock()
+	q.began = time.Now()
+	q.mu.Unlock()
+	_, err := q.out.Write(line)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.size -= size
+	q.began, q.err = time.Time{}, err
+	return err == nil
 }
 
 // Flush waits for at most d until all lines are written. It reports whether they are.

@@ -132,8 +132,8 @@ func TestQueueCloseWhileBlocked(t *testing.T) {
 	})
 }
 
-// TestQueueWithoutReader shows that lines are counted as dropped after the pipe is closed, without endless attempts to report
-// them.
+// TestQueueWithoutReader shows that lines are counted as dropped after the pipe is closed. The attempts to report them do not
+// count.
 func TestQueueWithoutReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &gatedWriter{gate: make(chan struct{}), err: errors.New("broken pipe")}
@@ -144,6 +144,35 @@ func TestQueueWithoutReader(t *testing.T) {
 		q.Close(time.Second)
 		if got := q.Dropped(); got != 2 {
 			t.Errorf("%d lines lost, want 2", got)
+		}
+	})
+}
+
+// TestQueueErr shows that Err fails as long as the stream is blocked or refuses lines, and recovers without a further line.
+func TestQueueErr(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		full := errors.New("the disk is full")
+		w := &gatedWriter{gate: make(chan struct{}), err: full}
+		q := NewQueue(w, testReport)
+		want := func(when string, want error) {
+			t.Helper()
+			time.Sleep(time.Minute + time.Second)
+			if err := q.Err(); err != want {
+				t.Errorf("%s: %v, want %v", when, err, want)
+			}
+		}
+		want("without lines", nil)
+		fmt.Fprintln(q, "one")
+		fmt.Fprintln(q, "two")
+		want("blocked", errNotRead)
+		close(w.gate)
+		want("refused", full)
+		w.err = nil
+		q.Dropped() // orders that change before the next write
+		want("mended", nil)
+		q.Close(time.Second)
+		if got := w.got.String(); got != "dropped 2\n" || q.Dropped() != 2 {
+			t.Errorf("the stream has %q, and %d lines count as dropped", got, q.Dropped())
 		}
 	})
 }
