@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
-#                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N] [--clients N]
+#                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N]
+#                                [--clients LIST] [--deadline DURATION]
 #
-# Compares ringkv to etcd on this machine (Linux) and prints tables in Markdown. One load generator, scripts/tools/compare,
-# measures both: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
+# Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
+# measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
 #
 #   goals        the loads for which ringkv has a goal, each with the wanted ratio
 #   operations   put, get and transaction; put with a million keys (default)
@@ -16,6 +17,17 @@
 #   orders       up to 2,000 buyers of one article and of 100,000
 #   scale        3, 6 and 9 nodes that have the same share of a core each, with messages, system calls and fsyncs for each
 #                operation; needs root or a delegated CPU controller, and takes about three minutes for each round
+#
+# etcd takes no part in these tables, which docs/benchmarks.md explains:
+#
+#   shop         transfers, orders and carts beside PostgreSQL; --rows spread,order,hot,few,cart; --nodes 3; --clients 64
+#   neighbors    the carts of two shops, each alone and both together; --clients 32, for each shop
+#   outage       carts while each node in turn fails for --seconds; --rows kill,freeze
+#   crowds       callers that share a client; --rows sdk-few,sdk-cart,python-few,python-cart; --clients 2000
+#   callers      callers of Txn with a client each; --rows txn-hot,txn-few; --clients 4,16,128,2000
+#   uncontended  the CPU time of a transfer over plain HTTP, beside --commit
+#
+# The flags behind each table show its defaults. --deadline, such as 5s, limits each call of crowds and callers.
 #
 # --rounds is how often each system is measured (default 2), --seconds how long a measurement lasts (default 5; those of
 # sizes and the put with a million keys take four times as long, those of listings two fifths). --keys replaces the numbers of
@@ -31,8 +43,9 @@
 # many is the put with the highest number of --keys; it has one round. --profiles keeps a CPU profile
 # of each ringkv node for each measurement in DIR, named by the second in which the measurement began.
 #
-# The first time it builds etcd, through the Go module proxy, and keeps the binary in DIR (default: ringkv-compare in
-# $XDG_CACHE_HOME or ~/.cache). Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.
+# The first time it builds etcd, through the Go module proxy. It keeps all binaries in DIR (default: ringkv-compare in
+# $XDG_CACHE_HOME or ~/.cache). As root it installs the Debian packages postgresql and python3 if a table needs them.
+# Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.
 set -euo pipefail
 called_in=$PWD
 cd "$(dirname "$0")/.."
@@ -40,7 +53,8 @@ export LC_ALL=C
 unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
-readonly all_tables='goals operations sizes nodes values connections watchers listings orders scale'
+readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
+readonly all_tables="$etcd_tables shop neighbors outage crowds callers uncontended"
 
 rounds=2
 seconds=5
@@ -66,7 +80,7 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -83,7 +97,7 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;
@@ -96,11 +110,21 @@ parse_flags() {
 	[[ $seconds =~ ^[1-9][0-9]?$ ]] || die "--seconds $seconds: want 1 to 99"
 	[[ $keys =~ ^[1-9][0-9]{0,7}(,[1-9][0-9]{0,7})*$ ]] || die "--keys $keys: want numbers up to 99999999, separated by commas"
 	[[ $only =~ ^(|etcd|ringkv)$ ]] || die "--only $only: want etcd or ringkv"
+	[ "$only" != etcd ] || ! wants "${all_tables#"$etcd_tables"}" || die "--only etcd wants tables among $etcd_tables"
 }
 
 require() {
 	[ "$(uname)" = Linux ] || die "processes can be accounted on Linux only"
 	command -v go >/dev/null || die "go is not installed"
+}
+
+# wants TABLES: succeeds if one of the chosen tables is in this list.
+wants() {
+	local table
+	for table in "${tables[@]}"; do
+		[[ " $1 " != *" $table "* ]] || return 0
+	done
+	return 1
 }
 
 clean_up() {
@@ -137,11 +161,50 @@ build_etcd() {
 	say "build etcd $server_version: this takes a while"
 	mkdir -p "$work/module" "$dir"
 	printf 'module compare\n' >"$work/module/go.mod"
-	local build=(env GOWORK=off GOFLAGS=-mod=mod GOTOOLCHAIN="$(go env GOVERSION)" go -C "$work/module")
+	local build=(env GOWORK=off GOFLAGS='-mod=mod -trimpath' GOTOOLCHAIN="$(go env GOVERSION)" go -C "$work/module")
 	await "${build[@]}" get "$package@$server_version"
 	await "${build[@]}" build -o "$work/etcd" "$package"
 	mv "$work/etcd" "$etcd.new" # perhaps onto another disk, so not at once
 	mv "$etcd.new" "$etcd"
+}
+
+# build_here NAME MODULE PACKAGE builds a program of this checkout as $work/NAME. Go links it again only if the cached one is out of date.
+build_here() {
+	local cached
+	cached=$cache/checkout-$(cksum <<<"$PWD" | cut -d' ' -f1)/$1
+	await go -C "$2" build -trimpath -o "$cached" "$3"
+	cp "$cached" "$work/$1"
+}
+
+# build_commit sets $other to the binary of $commit.
+build_commit() {
+	local id
+	id=$(git rev-parse --verify --quiet "$commit^{commit}") || die "--commit $commit: this repository has no such commit"
+	other=$cache/ringkv-$id-$(go env GOVERSION)
+	if [ -x "$other" ]; then
+		return 0
+	fi
+	say "build $commit"
+	mkdir -p "$work/source" "$cache"
+	git archive "$id" | tar -x -C "$work/source"
+	await go -C "$work/source" build -trimpath -o "$other.$$" ./cmd/ringkv
+	mv "$other.$$" "$other"
+}
+
+install_package() {
+	if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+		die "install the Debian package $1, or run this script as root on Debian"
+	fi
+	say "install $1"
+	await apt-get update -q >&2
+	await env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$1" >&2
+}
+
+# find_postgres sets $postgres to the directory of the newest server's programs.
+find_postgres() {
+	local servers='/usr/lib/postgresql/*/bin/postgres'
+	compgen -G "$servers" >/dev/null || install_package postgresql
+	postgres=$(dirname "$(compgen -G "$servers" | sort -V | tail -n 1)")
 }
 
 parse_flags "$@"
@@ -152,27 +215,36 @@ trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
 systems=()
-if [ "$only" != ringkv ]; then
+versions=ringkv
+if [ "$only" != ringkv ] && wants "$etcd_tables"; then
 	build_etcd
 	systems+=(-etcd "$etcd")
+	versions+=", etcd $server_version"
+fi
+if [ "$only" != ringkv ] && wants shop; then
+	find_postgres
+	systems+=(-postgres "$postgres")
+	versions+=", $("$postgres/postgres" --version)"
+	chmod go+x "$work" # its servers run as nobody if this script runs as root
+fi
+if wants crowds && ! command -v python3 >/dev/null; then
+	install_package python3
 fi
 if [ "$only" != etcd ]; then
-	await go build -o "$work/ringkv" ./cmd/ringkv
+	build_here ringkv . ./cmd/ringkv
 	systems+=(-ringkv "$work/ringkv")
 fi
 if [ -n "$commit" ]; then
-	mkdir "$work/source"
-	git archive "$commit" | tar -x -C "$work/source"
-	await go -C "$work/source" build -o "$work/other" ./cmd/ringkv
-	systems+=(-other "$work/other")
+	build_commit
+	systems+=(-other "$other")
 fi
-await go -C scripts/tools/compare build -o "$work/compare" .
+build_here compare scripts/tools/compare .
 if [ -n "$plot" ]; then
 	await go -C scripts/tools/plot build -o "$work/plot" .
 	options+=(-points "$work/points.csv")
 fi
-say "etcd $server_version and ringkv, $(go env GOVERSION), $(nproc) processors, data on $(df -PT "$work" | awk 'NR == 2 { print $2 }')"
-mkdir "$work/data"
+say "$versions, $(go env GOVERSION), $(nproc) processors, data on $(df -PT "$work" | awk 'NR == 2 { print $2 }')"
+mkdir -m 711 "$work/data"
 await "$work/compare" -dir "$work/data" -rounds "$rounds" -seconds "$seconds" -keys "$keys" "${options[@]}" "${systems[@]}" "${tables[@]}"
 if [ -n "$plot" ]; then
 	"$work/plot" "${tables[0]}" <"$work/points.csv" >"$plot"

@@ -24,11 +24,11 @@ if command -v shellcheck >/dev/null; then
 	shellcheck -x .ci/run scripts/*.sh
 fi
 if command -v mypy >/dev/null; then
-	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python recipes
+	mypy --strict --python-version 3.9 --cache-dir=/dev/null api/python recipes scripts/tools/compare
 	mypy --strict --ignore-missing-imports --no-site-packages --cache-dir=/dev/null scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients
 fi
 if command -v pyflakes3 >/dev/null; then
-	pyflakes3 api/python recipes scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients # names that nobody uses
+	pyflakes3 api/python recipes scripts/tools/compare scripts/redisclients cmd/ringkv/systemtest/testdata/httpclients # names that nobody uses
 fi
 if command -v promtool >/dev/null; then
 	promtool check config --syntax-only deploy/prometheus/prometheus.yml

@@ -33,6 +33,7 @@ var wallClocks = map[string]string{
 	"api/server/http1/secure.go":           "a deadline that is over",
 	"api/client/transport_lean.go":         "a deadline that is over",
 	"cmd/ringkv/bench/lock.go":             "a measurement within one process",
+	"scripts/tools/compare/program.go":     "a measurement within one machine",
 	"scripts/tools/compare/watchers.go":    "a measurement within one process",
 	"recipes/queue/main.go":                "the approximate order of jobs",
 	"recipes/outbox/main.go":               "the approximate order of messages",

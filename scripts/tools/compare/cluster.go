@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,7 +40,9 @@ type node struct {
 	process *exec.Cmd
 	log     string // file with its output
 	ended   chan error
-	cgroup  *sizetest.Cgroup // that limits its CPU time; nil for none
+	cgroup  *sizetest.Cgroup    // that limits its CPU time; nil for none
+	owner   *syscall.Credential // of its process; nil: this user
+	forks   bool                // its children do its work
 }
 
 // cluster is a running cluster of one system.
@@ -110,9 +114,38 @@ func (c *cluster) cpu() (total time.Duration, err error) {
 			return 0, err
 		}
 	}
+	if c.nodes[0].forks {
+		return familyCPU(c.pids())
+	}
 	usages, err := process.ReadUsages(c.pids())
 	for _, u := range usages {
 		total += u.CPU
+	}
+	return total, err
+}
+
+// familyCPU returns the CPU time of processes and of their children, those that have ended included.
+func familyCPU(pids []int) (time.Duration, error) {
+	const (
+		parent, firstTime, lastTime = 4 - 3, 14 - 3, 17 - 3 // fields of /proc/PID/stat; the third follows the name
+		tick                        = 10 * time.Millisecond
+	)
+	inFamily := func(pid string) bool {
+		number, _ := strconv.Atoi(pid)
+		return slices.Contains(pids, number)
+	}
+	dirs, err := filepath.Glob("/proc/[0-9]*")
+	var total time.Duration
+	for _, dir := range dirs {
+		stat, _ := os.ReadFile(dir + "/stat") // empty if the process has ended
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		if len(fields) <= lastTime || !inFamily(filepath.Base(dir)) && !inFamily(fields[parent]) {
+			continue
+		}
+		for _, field := range fields[firstTime : lastTime+1] {
+			ticks, _ := strconv.Atoi(field)
+			total += time.Duration(ticks) * tick
+		}
 	}
 	return total, err
 }
@@ -180,6 +213,10 @@ func (n *node) start() error {
 	n.process = exec.Command(n.command[0], n.command[1:]...)
 	n.process.Stdout, n.process.Stderr = log, log
 	n.process.SysProcAttr = process.Attributes()
+	if n.owner != nil { // who may have no access to the current directory
+		n.process.SysProcAttr.Credential = n.owner
+		n.process.Dir = n.dir
+	}
 	if err := n.process.Start(); err != nil {
 		return err
 	}

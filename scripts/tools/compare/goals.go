@@ -113,8 +113,8 @@ func (cfg *config) wants(loads ...string) bool {
 func (cfg *config) setRows(list string) error {
 	cfg.rows = strings.Split(list, ",")
 	for _, row := range cfg.rows {
-		if !slices.Contains(strings.Split(goalRows, ","), row) {
-			return fmt.Errorf("unknown row %q: want some of %s", row, goalRows)
+		if !slices.Contains(strings.Split(allRows, ","), row) {
+			return fmt.Errorf("unknown row %q: want some of %s", row, allRows)
 		}
 	}
 	return nil

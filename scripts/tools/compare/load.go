@@ -16,15 +16,17 @@ import (
 
 // load is a closed loop: each client sends its next request when it has the response to the last one.
 type load struct {
-	clients    int
-	keys       int
-	name       func(i int) string // of the keys that fill writes; default keyName
-	valueBytes int
-	warmup     time.Duration
-	duration   time.Duration // measured after the warm-up
-	step       step
-	noMemory   bool // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
-	counted    bool // the result has counts
+	clients     int
+	keys        int
+	name        func(i int) string // of the keys that fill writes; default keyName
+	filler      []byte             // the value that fill writes; default: random ones
+	valueBytes  int
+	warmup      time.Duration
+	duration    time.Duration // measured after the warm-up
+	step        step
+	noMemory    bool // is not sampled: the metrics of 1,024 partitions cost as much as hundreds of requests
+	counted     bool // the result has counts
+	cancelAtEnd bool // requests that outlast the measured time are canceled, not awaited
 }
 
 // step is the operation that all clients repeat.
@@ -56,9 +58,10 @@ type worker struct {
 	rand  *rand.Rand
 	text  []byte // values are parts of it
 
-	done   []operation
-	failed int
-	err    error // the first failure
+	done     []operation
+	failed   int
+	err      error // the first failure
+	outcomes outcomes
 }
 
 // operation is a successful operation that ended within the measured time.
@@ -103,11 +106,14 @@ func (l *load) fill(ctx context.Context, s store, first int) error {
 	for range writers {
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(rand.Uint64(), 0))
+			value := func() []byte {
+				if l.filler != nil {
+					return l.filler
+				}
+				return valueFrom(text, l.valueBytes, r)
+			}
 			for keys := range batches {
-				err := persist(ctx, func() error {
-					return s.putAll(ctx, keys, func() []byte { return valueFrom(text, l.valueBytes, r) })
-				})
-				if err != nil {
+				if err := persist(ctx, func() error { return s.putAll(ctx, keys, value) }); err != nil {
 					cancel(err)
 				}
 			}
@@ -169,7 +175,7 @@ func (l *load) run(ctx context.Context, c *cluster, stores []store) (*result, er
 	}
 	r, err := l.measure(ctx, c, &began)
 	ended.Store(true)
-	if err != nil {
+	if err != nil || l.cancelAtEnd {
 		cancel()
 	}
 	wg.Wait()
@@ -184,6 +190,7 @@ func (w *worker) loop(ctx context.Context, began *atomic.Pointer[time.Time], end
 		start := time.Now()
 		err := w.load.step(ctx, w)
 		now := time.Now()
+		w.outcomes.count(err)
 		from := began.Load()
 		switch {
 		case from == nil || ended.Load():
@@ -245,6 +252,8 @@ type result struct {
 	valueBytes           int
 	counts               counts  // only if the load is counted
 	baseline             *result // with which it is compared; only if the table has one
+	outage               outage  // only if the table has it
+	outcomes             outcomes
 
 	ops, failed        int
 	err                error // the first failure
@@ -272,6 +281,7 @@ func (r *result) gather(workers []*worker) error {
 			}
 		}
 		r.failed += w.failed
+		r.outcomes.add(w.outcomes)
 		r.err = cmp.Or(r.err, w.err)
 	}
 	if len(all) == 0 {

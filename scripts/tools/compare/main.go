@@ -1,8 +1,9 @@
-// Command compare measures ringkv and etcd with the same load, on clusters that it starts on this machine (Linux), and prints
-// tables in Markdown. scripts/compare-etcd.sh builds what it needs and calls it.
+// Command compare measures ringkv, etcd and PostgreSQL with the same load, on clusters that it starts on this machine (Linux), and
+// prints tables in Markdown. scripts/compare-etcd.sh builds what it needs and calls it.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -22,13 +23,19 @@ type config struct {
 	rounds   int
 	duration time.Duration // of a measurement; some take a multiple
 	sizes    []int         // numbers of keys for the table of sizes
-	rows     []string      // of the table of goals
+	rows     []string      // of the tables that let one choose
 	profiles string        // directory for CPU profiles; "": none
 	points   string        // file for the points of the table orders or scale; "": none
 	share    float64       // of a core, for each node of the table scale
-	clients  int           // for each node of the table scale
-	shapes   []shape       // of the table scale
+	clients  []int         // numbers of clients; nil: those of each table
+	shapes   []shape       // nil: those of each table
+	deadline time.Duration // of a call through the Go SDK or Python, in the tables crowds and callers; 0: the client's default
+	postgres string        // directory of PostgreSQL's programs; "": do not measure it
+	python   string        // directory of the Python client
 }
+
+// allRows are the names for -rows.
+const allRows = goalRows + "," + shopRows
 
 // warmup is the load's time before each measurement.
 const warmup = time.Second
@@ -52,15 +59,17 @@ func run(ctx context.Context) error {
 	flag.StringVar(&cfg.dir, "dir", "", "empty directory for the data")
 	flag.IntVar(&cfg.rounds, "rounds", 2, "rounds in which each system is measured; the tables have the medians")
 	cfg.sizes = []int{100_000, 1_000_000, 10_000_000}
-	flag.Func("keys", "numbers of keys for the table of sizes, separated by commas", cfg.setSizes)
-	cfg.rows = strings.Split(goalRows, ",")
-	flag.Func("rows", "rows of the table of goals, separated by commas", cfg.setRows)
+	flag.Func("keys", "numbers of keys for the table of sizes, separated by commas", setNumbers(&cfg.sizes))
+	cfg.rows = strings.Split(allRows, ",")
+	flag.Func("rows", "rows of the tables, separated by commas", cfg.setRows)
 	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
 	flag.StringVar(&cfg.points, "points", "", "file for the table orders or scale as CSV, which scripts/tools/plot draws")
 	flag.Float64Var(&cfg.share, "share", 0.15, "share of a core for each node of the table scale")
-	flag.IntVar(&cfg.clients, "clients", 32, "clients for each node of the table scale")
-	cfg.shapes = []shape{{1, 3}, {1, 6}, {1, 9}, {3, 3}}
-	flag.Func("nodes", "clusters of the table scale, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)
+	flag.Func("clients", "numbers of clients, separated by commas; in the table scale for each node", setNumbers(&cfg.clients))
+	flag.DurationVar(&cfg.deadline, "deadline", 0, "of a call in the tables crowds and callers; 0: the client's default")
+	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
+	flag.StringVar(&cfg.python, "python", "api/python", "directory of the Python client")
+	flag.Func("nodes", "clusters of the tables scale and shop, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)
 	flag.Parse()
 	cfg.duration = time.Duration(*seconds) * time.Second
 	if *etcdPath != "" {
@@ -75,8 +84,8 @@ func run(ctx context.Context) error {
 	if len(cfg.systems) == 0 || cfg.dir == "" {
 		return errors.New("want -dir, and -etcd or -ringkv")
 	}
-	if cfg.share < 0.05 || cfg.clients < 1 { // Linux has no quota below 1 ms
-		return errors.New("want a -share of at least 0.05, and at least 1 of -clients")
+	if cfg.share < 0.05 || cfg.deadline < 0 { // Linux has no quota below 1 ms
+		return errors.New("want a -share of at least 0.05, and no negative -deadline")
 	}
 	for _, name := range flag.Args() {
 		if err := cfg.measure(ctx, name); err != nil {
@@ -86,16 +95,19 @@ func run(ctx context.Context) error {
 	return nil
 }
 
-func (cfg *config) setSizes(list string) error {
-	cfg.sizes = nil
-	for text := range strings.SplitSeq(list, ",") {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 {
-			return fmt.Errorf("%q is not a number of keys", text)
+// setNumbers returns the parser of a flag that lists numbers.
+func setNumbers(numbers *[]int) func(string) error {
+	return func(list string) error {
+		*numbers = nil
+		for text := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(text)
+			if err != nil || n < 1 {
+				return fmt.Errorf("%q is not a positive number", text)
+			}
+			*numbers = append(*numbers, n)
 		}
-		cfg.sizes = append(cfg.sizes, n)
+		return nil
 	}
-	return nil
 }
 
 // measure makes the table called name.
@@ -104,13 +116,15 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
 		"listings": listings, "orders": orders, "scale": scale,
+		"shop": shopTable, "neighbors": neighborsTable, "outage": outageTable, "crowds": crowdsTable, "callers": callersTable,
+		"uncontended": uncontendedTable,
 	}[name]
 	if !found {
 		return errors.New("no such table")
 	}
 	t, err := make(ctx, cfg)
 	if len(t.rows) == 0 {
-		return err
+		return cmp.Or(err, errors.New("-rows selects no row of this table"))
 	}
 	return errors.Join(err, t.print(os.Stdout)) // if it was interrupted, what was measured until then
 }

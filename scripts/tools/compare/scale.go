@@ -45,11 +45,25 @@ func (cfg *config) setShapes(list string) error {
 	return nil
 }
 
+// shapesOr returns the shapes of -nodes, or else the defaults.
+func (cfg *config) shapesOr(defaults ...shape) []shape {
+	if cfg.shapes == nil {
+		return defaults
+	}
+	return cfg.shapes
+}
+
 // scale shows what more machines bring. Each node has the same share of a core, and the same number of clients. Only this build runs in
 // all shapes: each further node of etcd would hold all its data too.
-func scale(ctx context.Context, cfg *config) (*table, error) {
+func scale(ctx context.Context, flags *config) (*table, error) {
+	cfg := *flags
+	cfg.shapes = cfg.shapesOr(shape{1, 3}, shape{1, 6}, shape{1, 9}, shape{3, 3})
+	cfg.clients = cfg.clientCounts(32)
+	if len(cfg.clients) > 1 {
+		return &table{}, errors.New("want one number of -clients")
+	}
 	t := &table{
-		about:   fmt.Sprintf("%.0f %% of a core and %d clients for each node", 100*cfg.share, cfg.clients),
+		about:   fmt.Sprintf("%.0f %% of a core and %d clients for each node", 100*cfg.share, cfg.clients[0]),
 		columns: []column{perSecond, gain, nodesCPU, clientCPU, shareOfCore, p99, messages, syscalls, fsyncs},
 	}
 	for range cfg.rounds {
@@ -72,7 +86,7 @@ var gain = column{"gain", func(r *result) float64 { return r.perSecond() / cmp.O
 
 func (cfg *config) measureShape(ctx context.Context, t *table, s system, sh shape) (err error) {
 	l := load{
-		clients: cfg.clients * sh.clusters * sh.nodes, keys: scaleKeys, valueBytes: valueBytes,
+		clients: cfg.clients[0] * sh.clusters * sh.nodes, keys: scaleKeys, valueBytes: valueBytes,
 		warmup: 2 * warmup, duration: cfg.duration, noMemory: true, counted: true,
 	}
 	all := &cluster{system: s}

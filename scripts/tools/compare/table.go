@@ -29,7 +29,7 @@ type column struct {
 	format string
 }
 
-func (t *table) add(what string, s system, r *result) {
+func (t *table) add(what string, s interface{ name() string }, r *result) {
 	at := slices.IndexFunc(t.rows, func(r *row) bool { return r.what == what && r.system == s.name() })
 	if at < 0 {
 		at = len(t.rows)
