@@ -21,13 +21,15 @@ type buyers func(ctx context.Context, c *cluster, tr *trade, l load) (*result, e
 
 // byHTTP sends each transaction as one plain request, to every node in turn.
 func byHTTP(ctx context.Context, c *cluster, tr *trade, l load) (*result, error) {
-	s, err := c.system.open(c.addrs())
-	if err != nil {
-		return nil, err
+	stores := make([]store, l.clients)
+	for i := range stores {
+		s := &httpStore{addrs: c.addrs(), transport: directTransport{}}
+		s.next.Store(uint32(i))
+		stores[i] = s
 	}
-	defer s.close()
+	defer closeAll(stores)
 	l.step = func(ctx context.Context, w *worker) error { return post(ctx, w.store, tr.draw(w)) }
-	return l.run(ctx, c, []store{s})
+	return l.run(ctx, c, stores)
 }
 
 // post sends a transaction once. Its error is api.ErrUnknownOutcome unless a node has answered that nothing has happened.

@@ -134,8 +134,13 @@ func (s sdkStore) transfer(ctx context.Context, from, to string) error {
 type httpStore struct {
 	addrs     []string
 	next      atomic.Uint32 // counts requests; selects the node
-	transport *http.Transport
+	transport transport
 	ring      *ring.Ring
+}
+
+type transport interface {
+	http.RoundTripper
+	CloseIdleConnections()
 }
 
 func (s *httpStore) close() { s.transport.CloseIdleConnections() }
