@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 )
 
 // Sentinel errors shared by nodes and clients. Each has one Code. Match them with errors.Is.
@@ -31,7 +32,8 @@ var (
 	// ErrInFlight is returned while an earlier request with the same idempotency key is running. The outcome of that
 	// request, and so of the transaction, is unknown. It is safe to retry.
 	ErrInFlight = errors.New("a request with the same idempotency key is still running")
-	// ErrKeyReused is returned if the idempotency key was used with a different request before.
+	// ErrKeyReused is returned if the idempotency key was used with a different request before. That request has finished, and may have
+	// taken effect: see KeyReusedError.
 	ErrKeyReused = errors.New("the idempotency key was used with another request")
 	// ErrLockHeld is returned if another holder kept the lock for the whole waiting time.
 	ErrLockHeld = errors.New("the lock is held")
@@ -125,6 +127,27 @@ func (e *TxnFailedError) Error() string {
 
 // Is makes errors.Is(err, ErrConditionFailed) hold.
 func (e *TxnFailedError) Is(target error) bool { return target == ErrConditionFailed }
+
+// KeyReusedError is an ErrKeyReused with the status of the earlier request.
+type KeyReusedError struct {
+	// EarlierStatus is the HTTP status of the earlier request: 200, 201 or 204 if it took effect, 412 if it was refused and changed
+	// nothing. It is 0 if the node cannot tell.
+	EarlierStatus int
+}
+
+func (e *KeyReusedError) Error() string {
+	how := "and may have taken effect"
+	switch {
+	case e.EarlierStatus >= http.StatusBadRequest:
+		how = fmt.Sprintf("with status %d and changed nothing", e.EarlierStatus)
+	case e.EarlierStatus != 0:
+		how = fmt.Sprintf("with status %d and took effect", e.EarlierStatus)
+	}
+	return fmt.Sprintf("%v: that earlier request has finished %s; this one was not executed", ErrKeyReused, how)
+}
+
+// Is makes errors.Is(err, ErrKeyReused) hold.
+func (e *KeyReusedError) Is(target error) bool { return target == ErrKeyReused }
 
 // TxnError adds the id of a transaction to an error about it.
 type TxnError struct {

@@ -13,7 +13,7 @@ const problemTypeBase = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS
 
 // Problem is the body of every error response: RFC 9457 problem details with additional members. As an error, it
 // matches the sentinel of its code. Where it has the data, it also matches *ConditionError, *TxnFailedError,
-// *TxnError, *LockHeldError, *LimitError, *QuotaError or *InvalidError.
+// *TxnError, *LockHeldError, *KeyReusedError, *LimitError, *QuotaError or *InvalidError.
 type Problem struct {
 	Type      string  `json:"type"`
 	Title     string  `json:"title"`
@@ -34,6 +34,8 @@ type Problem struct {
 	Failed    []TxnFailure `json:"failed,omitempty"`     // of a transaction: all false conditions in order, or the operation that failed
 
 	Holder *LockHolder `json:"holder,omitempty"` // of the lock
+
+	EarlierStatus int `json:"earlier_status,omitempty"` // of the request that has used the idempotency key, if it is known
 }
 
 // NewProblem converts err to a problem. With write it includes the outcome. Problems with an unknown outcome are not
@@ -74,6 +76,8 @@ func (p *Problem) fill(err error) {
 		p.Version = new(e.Version)
 	} else if e, ok := errors.AsType[*LockHeldError](err); ok {
 		p.Holder = new(e.Holder)
+	} else if e, ok := errors.AsType[*KeyReusedError](err); ok {
+		p.EarlierStatus = e.EarlierStatus
 	} else if e, ok := errors.AsType[*TxnFailedError](err); ok {
 		p.Failed = e.Failed
 	} else if e, ok := errors.AsType[*LimitError](err); ok {
@@ -123,6 +127,8 @@ func (p *Problem) cause() error {
 		return &TxnFailedError{Failed: p.Failed}
 	case p.Code == CodeLockHeld && p.Holder != nil:
 		return &LockHeldError{Holder: *p.Holder}
+	case p.Code == CodeIdempotencyKeyReused:
+		return &KeyReusedError{EarlierStatus: p.EarlierStatus}
 	case p.Code == CodeTooLarge && p.Limit > 0:
 		return &LimitError{What: p.Where, Limit: p.Limit, Actual: p.Actual, Unit: p.Unit}
 	case p.Code == CodeTooManyRequests && p.Limit > 0:

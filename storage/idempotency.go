@@ -79,13 +79,14 @@ func readResponse(from engine.Reader, id ring.PartitionID, r *idempotencyRecord,
 	return layout.ReadChunks(from, func(chunk uint32) []byte { return layout.ResponseChunkKey(id, r.hash, chunk) }, r.response)
 }
 
-// ReadKeyRecord returns what is stored for an idempotency key.
+// ReadKeyRecord returns what is stored for an idempotency key. A BodyHash of zeros, which no request has, matches every record. Builds up
+// to 0.5.0 answer KeyReused to it.
 func ReadKeyRecord(from engine.Reader, id ring.PartitionID, t *command.IdempotencyKey) (command.KeyRecord, error) {
 	r, inline, found, err := readIdempotency(from, id, t.Hash)
 	switch {
 	case err != nil || !found:
 		return command.KeyRecord{}, err
-	case r.bodyHash != t.BodyHash:
+	case r.bodyHash != t.BodyHash && t.BodyHash != [32]byte{}:
 		return command.KeyRecord{Use: command.KeyReused}, nil
 	case r.response == 0:
 		return command.KeyRecord{Use: command.KeyBusy}, nil

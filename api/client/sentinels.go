@@ -39,7 +39,8 @@ var (
 	// ErrTxnNotFound is returned by TxnStatus when the id does not exist, belongs to a read-only transaction, or is too
 	// old.
 	ErrTxnNotFound = api.ErrTxnNotFound
-	// ErrKeyReused is returned when the idempotency key was used with another request.
+	// ErrKeyReused is returned when the idempotency key was used with another request. That one has finished, and may have taken effect: the
+	// error also matches a *KeyReusedError with its status.
 	ErrKeyReused = api.ErrKeyReused
 	// ErrInFlight is returned when an earlier request with the same idempotency key was still running at the end of
 	// the call. The outcome of that request is unknown.
@@ -57,8 +58,8 @@ var (
 	ErrUnauthorized = api.ErrUnauthorized
 	// ErrForbidden is returned when the access token does not permit the call.
 	ErrForbidden = api.ErrForbidden
-	// ErrWrongCluster is returned, together with ErrUnavailable, when a discovered address leads to another cluster, and no other node
-	// responds.
+	// ErrWrongCluster is returned, together with ErrUnavailable, when an address leads to another cluster than the client's, and no
+	// other node responds.
 	ErrWrongCluster = api.ErrWrongCluster
 
 	// ErrDiskFull is returned when a write is refused because disks are nearly full. Reads still work.
@@ -102,6 +103,8 @@ type (
 	TxnFailedError = api.TxnFailedError
 	// LockHeldError is an ErrLockHeld with the current holder.
 	LockHeldError = api.LockHeldError
+	// KeyReusedError is an ErrKeyReused with the status of the earlier request.
+	KeyReusedError = api.KeyReusedError
 	// InvalidError is an ErrInvalid with the place and the reason.
 	InvalidError = api.InvalidError
 	// LimitError is an ErrTooLarge with the limit.

@@ -69,7 +69,7 @@ func (h *keyHandler) writeOnce(c echo.Context, same *command.Command, op command
 		return nil, 0, err
 	}
 	if err != nil {
-		return nil, 0, repeatable(txnError(err, false))
+		return nil, 0, repeatable(withEarlierStatus(ctx, h.txns, req.IdempotencyKey, req, txnError(err, false)))
 	}
 	markReplayed(c, out.Replayed)
 	if out.Decision == command.DecideNothing {

@@ -29,7 +29,7 @@ func (h *lockHandler) acquireOnce(ctx context.Context, c echo.Context, name []by
 	case ignoresKey(err):
 		return api.Lock{}, err
 	case err != nil:
-		return api.Lock{}, txnError(err, false)
+		return api.Lock{}, withEarlierStatus(ctx, h.txns, key, nil, txnError(err, false))
 	case stored != nil:
 		return h.acquiredBefore(ctx, c, name, stored)
 	}
@@ -91,7 +91,7 @@ func (h *lockHandler) storeToken(c echo.Context, lock *api.Lock, key *command.Id
 	case released != nil && !errors.Is(released, api.ErrLockLost):
 		return api.Lock{}, errNoAnswerToWrite
 	case err != nil:
-		return api.Lock{}, txnError(err, false)
+		return api.Lock{}, withEarlierStatus(ctx, h.txns, key, nil, txnError(err, false))
 	}
 	return h.acquiredBefore(ctx, c, lock.Name, out)
 }

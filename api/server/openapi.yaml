@@ -2290,7 +2290,7 @@ components:
             retryable: true
             outcome: unknown
     KeyReused:
-      description: The idempotency key was used with a different request. Nothing was changed.
+      description: The idempotency key was used with a different request, which has finished with `earlier_status`. This request was not executed.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -2298,10 +2298,11 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#idempotency_key_reused
             title: Idempotency key reused
             status: 422
-            detail: the idempotency key was used with another request
+            detail: "the idempotency key was used with another request: that earlier request has finished with status 200 and took effect; this one was not executed"
             code: idempotency_key_reused
             retryable: false
             outcome: aborted
+            earlier_status: 200
     NodeNow:
       description: The operation has started or is complete. The body is the current state of the node.
       content:
@@ -3224,6 +3225,10 @@ components:
           type: array
           description: "Of a transaction: all false conditions in order, or the operation that failed."
           items: {$ref: "#/components/schemas/TxnFailure"}
+        earlier_status:
+          type: integer
+          description: "Of `idempotency_key_reused`: the status of the earlier request, 412 if it changed nothing. Absent if the node cannot tell."
+          enum: [200, 201, 204, 412]
         holder:
           description: The holder of the lock.
           type: object

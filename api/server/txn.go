@@ -26,7 +26,8 @@ type Transactor interface {
 	// the client disconnects. If ctx ends first, the error is a *txn.Error with txn.ErrUnknownOutcome, and the
 	// transaction continues until it is decided.
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
-	// Recall returns the stored outcome of an idempotency key, nil if there is none. Errors: as Transact.
+	// Recall returns the stored outcome of an idempotency key, nil if there is none. Without a BodyHash it may return the outcome of
+	// any request with that key. Errors: as Transact.
 	Recall(ctx context.Context, key *command.IdempotencyKey) (*txn.Outcome, error)
 	// TxnStatus returns the status of a transaction. Errors: txn.ErrNotFound, also for an invalid id;
 	// txn.ErrUnavailable if no node could tell in time.
@@ -104,7 +105,7 @@ func (h *txnHandler) run(ctx *budget.Context, traced *traffic.Request, req *txn.
 		}
 		err = txnError(err, changesNothing(req))
 		if req.IdempotencyKey != nil {
-			err = repeatable(err)
+			err = repeatable(withEarlierStatus(limited, h.txns, req.IdempotencyKey, req, err))
 		}
 	}
 	h.metrics.observe(req, out, err, time.Since(started))
