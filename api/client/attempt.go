@@ -103,7 +103,7 @@ func (a *attempts) note(e *endpoint, v *attemptResult) {
 	switch {
 	case a.lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(a.lastErr.Err)):
 		a.lastErr = cl.failed(e, *v)
-	case !a.reached && isTLSMismatch(v.err): // a node runs, which says more than that another is down
+	case !a.reached && isMismatch(v.err): // something runs there, which says more than that another node is down
 		a.lastErr = cl.failed(e, *v)
 	case v.ended != nil: // a node has said before why the read fails
 		a.lastErr.Err = withCause(a.lastErr.Err, v.ended)
@@ -121,7 +121,7 @@ func (a *attempts) exhausted(n int) bool {
 func (a *attempts) giveUp(ctx context.Context, stopped bool) *Error {
 	failed := a.lastErr
 	failed.Attempts = a.count
-	if !a.reached && a.count >= len(a.route.nodes) && !isTLSMismatch(failed.Err) {
+	if !a.reached && a.count >= len(a.route.nodes) && !isMismatch(failed.Err) {
 		met := slices.ContainsFunc(a.route.nodes, (*endpoint).hasResponded)
 		failed.Err = &noNodeError{nodes: a.c.topo.Load().describe(a.route.nodes), met: met, last: failed.Err}
 	}
@@ -179,10 +179,11 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 // judge returns the result of an attempt from that of its exchange.
 func (c *Client) judge(ctx context.Context, cl *call, e *endpoint, resp *response, sent bool, err error) attemptResult {
 	if err == nil {
+		err = c.checkResponse(ctx, e, resp)
+		sent = cl.write && !isRejection(resp) // otherwise the next node is asked as if this one were down
+	}
+	if err == nil {
 		e.markAlive()
-		if e.clusterID() == "" {
-			c.followGiven(resp.cluster)
-		}
 		switch resp.status {
 		case http.StatusOK, http.StatusCreated, http.StatusNoContent, http.StatusNotModified:
 			return attemptResult{resp: resp}
@@ -227,7 +228,7 @@ func withOutage(err, answer error) error {
 // are sent only to a node that has just responded, and a long response is awaited only while the node keeps
 // responding to pings. sent is as for transport.roundTrip.
 func (c *Client) exchange(ctx context.Context, cl *call, e *endpoint, otherNodes bool) (resp *response, sent bool, err error) {
-	if cl.write || cl.minTimeout > 0 {
+	if cl.write || cl.minTimeout > 0 || cl.req.method != http.MethodGet && !e.hasResponded() { // the last: locks are renewed and released like reads
 		if err := c.ensureAlive(ctx, e); err != nil {
 			return nil, false, err
 		}

@@ -39,7 +39,7 @@ func serveTLS(t *testing.T, keys *secret.Keys, serve http.HandlerFunc) (addr str
 	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // virtual time begins before the authorities are valid
 	node := &httptest.Server{
 		Listener: tls.NewListener(testnet.Listen(t), keys.HTTPS()),
-		Config:   &http.Server{Handler: serve, ErrorLog: log.New(io.Discard, "", 0)},
+		Config:   &http.Server{Handler: asNode(serve), ErrorLog: log.New(io.Discard, "", 0)},
 	}
 	node.Start()
 	t.Cleanup(node.Close)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -78,17 +79,13 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		return nil, &Error{Op: op, Err: err}
 	}
 	route := c.route(&call{op: op})
-	var answered *Error // the last refusal by a node, or of its certificate: it says more than that another node is down
+	var answered *Error // the last refusal by a node, or a mismatch: it says more than that another node is down
 	for n := 1; ; n++ {
 		e, last := route.next(), n >= c.cfg.MaxAttempts
-		if err := c.ping(ctx, e); err != nil && !last && !canceled(ctx) {
-			if answered == nil && isTLSMismatch(err) && !readOnce(body) {
-				answered = &Error{Op: op, Node: e.addr, Err: &unreachableError{err}}
-			}
-			e.markFailed()
-			continue
+		resp, err := c.pingAndStream(ctx, e, method, target, body)
+		if answered == nil && isMismatch(err) {
+			answered = &Error{Op: op, Node: e.addr, Err: err}
 		}
-		resp, err := c.streamWith(ctx, e, method, target, body)
 		_, isUnsent := errors.AsType[*unreachableError](err)
 		tryAnother := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotReady)
 		if tryAnother && (!readOnce(body) || isUnsent) && !last && ctx.Err() == nil {
@@ -103,7 +100,7 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 			if readOnce(body) && !isUnsent {
 				err = fmt.Errorf("%w: %s", ErrUnknownOutcome, err.Error()) // the node may have taken some of it
 			}
-			if answered != nil && !isAnswer(err) {
+			if answered != nil && !isAnswer(err) && !errors.Is(err, ErrUnknownOutcome) {
 				answered.Attempts = n
 				if ctx.Err() != nil {
 					answered.Err = withCause(answered.Err, endOf(ctx))
@@ -116,6 +113,18 @@ func (c *Client) stream(ctx context.Context, op, method, target string, body io.
 		}
 		return resp, nil
 	}
+}
+
+// pingAndStream is streamWith if e responds as a node of the client's cluster.
+func (c *Client) pingAndStream(ctx context.Context, e *endpoint, method, target string, body io.Reader) (*http.Response, error) {
+	err := c.ping(ctx, e)
+	if err == nil || canceled(ctx) {
+		return c.streamWith(ctx, e, method, target, body)
+	}
+	if ended := contextError(ctx, time.Now()); ended != nil {
+		err = withCause(err, ended)
+	}
+	return nil, &unreachableError{err}
 }
 
 // streamWith sends a request to one node. The request and the body of its response end if the node becomes unresponsive.
@@ -134,6 +143,11 @@ func (c *Client) streamWith(ctx context.Context, e *endpoint, method, target str
 	}
 	authorize(req, token)
 	resp, sent, err := c.streaming.doOwn(e, req, true)
+	if err == nil {
+		if err = c.checkResponse(life, e, responseFrom(resp)); err != nil {
+			_ = resp.Body.Close()
+		}
+	}
 	if err != nil {
 		end()
 		unsent := source.withdraw() && !sent

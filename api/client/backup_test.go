@@ -15,7 +15,7 @@ import (
 // TestRefusedRestore wants the answer of a node that refuses a restore, not the error of a connection that ends while the body is sent.
 func TestRefusedRestore(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		node := testnet.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		node := testnet.Serve(t, asNode(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != http.MethodPost {
 				return
 			}

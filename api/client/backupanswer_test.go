@@ -45,7 +45,7 @@ func TestStreamsPassANodeThatIsNotReady(t *testing.T) {
 				_ = json.NewEncoder(w).Encode(p)
 			}
 		}))
-		member := testnet.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		member := testnet.Serve(t, asNode(func(http.ResponseWriter, *http.Request) {}))
 		c := newClient(t, client.Config{Nodes: []string{joining.Listener.Addr().String(), member.Listener.Addr().String()}, Direct: true})
 		stream, err := c.Changes(t.Context(), []byte("position"))
 		if err != nil {

@@ -68,6 +68,9 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 		header: http.Header{api.HeaderContentType: {format.sends}, api.HeaderAccept: {format.accepts}},
 	}
 	req.consume = func(resp *response, body io.Reader) error {
+		if err := c.checkResponse(ctx, e, resp); err != nil {
+			return err
+		}
 		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != format.accepts {
 			e.pauseBatches(b.kind)
 			return fmt.Errorf("%w: the results of a batch have the media type %.64q", errMalformed, resp.contentType)
@@ -87,6 +90,9 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 	}
 	rest := answer{sent: sent, err: err}
 	if err == nil {
+		rest = answer{sent: !isRejection(resp), err: c.checkResponse(ctx, e, resp)}
+	}
+	if rest.err == nil {
 		rest = e.withoutResult(resp, b.kind)
 	}
 	for i, done := range answered {

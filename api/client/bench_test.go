@@ -14,7 +14,7 @@ import (
 func BenchmarkTransport(b *testing.B) {
 	testnet.Real(b)
 	value := make([]byte, 256)
-	server := testnet.Serve(b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := testnet.Serve(b, asNode(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header()["Etag"] = []string{`"17"`}
 		_, _ = w.Write(value)
 	}))
@@ -52,7 +52,7 @@ func BenchmarkTransact(b *testing.B) {
 	answer := []byte(`{"txn":"0123456789abcdef0123456789abcdef","committed":true,"branch":"then","results":[` +
 		`{"key":"benchn/k-00000017","value":"999999999999","version":17},{"key":"benchn/k-00000018","value":"1000000000001","version":18}],` +
 		`"protocol":"auto","partitions":[12,48],"attempts":1}`)
-	server := testnet.Serve(b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(answer) }))
+	server := testnet.Serve(b, asNode(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(answer) }))
 	c, err := client.New(client.Config{Nodes: []string{server.URL}, Direct: true})
 	if err != nil {
 		b.Fatal(err)

@@ -26,6 +26,7 @@ type shared struct {
 	batches    transport                // for batches
 	streaming  *httpTransport           // for watches and other streams
 	topo       atomic.Pointer[topology] // never nil
+	cluster    atomic.Pointer[string]   // id of the client's cluster; nil until a node has named one
 	rotation   atomic.Uint32            // spreads calls over nodes that are equally good
 	waitQueues waitQueues               // for contended keys
 	upgraded   atomic.Bool              // the cluster has reached levelOfKeysForWrites

@@ -45,12 +45,14 @@
 // sent only to a node that has answered within the last second, or answers GET /healthz now. During a transaction, a watch or a wait
 // for a lock the client checks the node, and gives it up after two unanswered checks.
 //
-// # Learned addresses
+// # Addresses
 //
-// Config.Nodes define the cluster: the client follows a cluster that is rebuilt behind them. It verifies each connection to an
-// address that it has learned. A Config.HTTPClient reconnects unseen, so with it an address is verified after a failure or a second
-// of silence. If the address passes to another cluster of an older build within that second, requests can arrive there. Set
-// Config.Direct to exclude that.
+// The client's cluster is that of the first of Config.Nodes that responds. The client skips an address that leads to another program or
+// cluster. It follows another cluster only if none of Config.Nodes responds for its own, as after a rebuild.
+//
+// The client verifies each connection to an address that it has learned. A Config.HTTPClient reconnects unseen, so with it an address
+// is verified after a failure or a second of silence. If the address passes to another cluster of an older build within that second,
+// requests can arrive there. Set Config.Direct to exclude that.
 //
 // # Transactions, locks and watches
 //

@@ -26,6 +26,8 @@ type endpoint struct {
 	cluster atomic.Pointer[string] // id of the cluster that has named this address; nil for an address of Config.Nodes
 	foreign atomic.Bool            // the address has led to another cluster, and not to its own since
 
+	headerless atomic.Bool // as in identity; false after a failure
+
 	respondedAt atomic.Int64 // time of the last response; 0 if none came since the last failure
 	responded   atomic.Bool  // a response came before the last failure
 	failures    atomic.Int32 // failed attempts in a row
@@ -71,6 +73,7 @@ func (e *endpoint) markFailed() {
 	if e.respondedAt.Swap(0) != 0 {
 		e.responded.Store(true)
 	}
+	e.headerless.Store(false)
 	n := min(e.failures.Add(1), 10)
 	e.probeAt.Store(e.now() + int64(min(probeDelay<<(n-1), maxProbeDelay)))
 }

@@ -110,9 +110,10 @@ func (e *noNodeError) Error() string {
 
 func (e *noNodeError) Unwrap() []error { return []error{ErrNoNode, e.last} }
 
-// isTLSMismatch reports whether a node runs, but has another certificate than the client accepts, or no TLS.
-func isTLSMismatch(err error) bool {
-	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
+// isMismatch reports whether something responds that the client cannot use: another program, or a node with another certificate than the
+// client accepts, or without TLS.
+func isMismatch(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, errNotRingkv)
 }
 
 // shorten quotes key for an error text, cut to 64 bytes.

@@ -124,7 +124,7 @@ func (s *scriptedNodes) next(r *http.Request) scriptedAnswer {
 	switch {
 	case r.Host == s.frozen:
 		return scriptedAnswer{Does: "freeze"}
-	case r.URL.Path == api.PathHealth, r.URL.Query().Has(api.QueryToken):
+	case r.URL.Path == api.PathHealth, r.URL.Path == api.PathCluster, r.URL.Query().Has(api.QueryToken):
 		return scriptedAnswer{Does: "succeed"}
 	}
 	a := s.answers[min(s.requests, len(s.answers)-1)]
@@ -137,6 +137,9 @@ func (s *scriptedNodes) next(r *http.Request) scriptedAnswer {
 func (s *scriptedNodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	a, status := s.next(r), w.WriteHeader
+	if a.Text == "" { // a text comes from a proxy
+		w.Header().Set(api.HeaderCluster, "c0ffee")
+	}
 	if a.Heartbeats {
 		if r.Header.Get(api.HeaderHeartbeat) != "true" {
 			http.Error(w, "no heartbeats were asked for", http.StatusBadRequest)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/network"
@@ -25,6 +26,14 @@ func newCluster(t *testing.T, n int) *clienttest.Cluster {
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// asNode makes the responses of h those of a member of a cluster.
+func asNode(h http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderCluster, "c0ffee")
+		h(w, r)
+	})
 }
 
 // newClient returns a client with short retry pauses, and closes it at the end of the test. It dials on the test's network, unless cfg

@@ -117,15 +117,3 @@ func (t *httpTransport) verify(ctx context.Context, e *endpoint, id string) erro
 		return readResponse(resp)
 	}))
 }
-
-// followGiven drops all learned addresses if a given one has responded for another cluster than theirs, as after a restore into new nodes.
-func (c *Client) followGiven(found string) {
-	t := c.topo.Load()
-	if found == "" || t.cluster == "" || found == t.cluster {
-		return
-	}
-	if c.topo.CompareAndSwap(t, &topology{seeds: t.seeds, nodes: t.seeds}) {
-		c.upgraded.Store(false)
-		c.refreshSoon()
-	}
-}

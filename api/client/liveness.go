@@ -23,10 +23,13 @@ const maxMisses = 2
 var errUnresponsive = errors.New("the node accepts connections but does not answer")
 
 // ping asks e whether it is alive, and waits for at most DialTimeout. Any status counts, because a proxy in between
-// may not know the path.
+// may not know the path. It fails if e leads to another program or cluster.
 func (c *Client) ping(ctx context.Context, e *endpoint) error {
 	deadline := time.Now().Add(shareOfDeadline(ctx, c.cfg.DialTimeout, 4))
-	_, _, err := c.trans.roundTrip(ctx, e, &request{method: http.MethodGet, target: api.PathHealth, token: c.auth.token()}, deadline)
+	resp, _, err := c.trans.roundTrip(ctx, e, &request{method: http.MethodGet, target: api.PathHealth, token: c.auth.token()}, deadline)
+	if err == nil {
+		err = c.checkAddress(ctx, e, resp)
+	}
 	if err == nil {
 		e.markAlive()
 	}

@@ -320,7 +320,7 @@ func TestGivingUpHidesNoOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T, m *inMemory, c *client.Client) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		m.node = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.node = asNode(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				<-ctx.Done()
 				clienttest.WriteProblem(w, r, fmt.Errorf("%w: the request was withdrawn. n2 and n3 are down", api.ErrUnavailable))

@@ -79,6 +79,7 @@ func runRig(t *testing.T, latency time.Duration, cfg client.Config, test func(t 
 
 // ServeHTTP notes each request. Those for the key "stuck" get no answer.
 func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	w.Header().Set(api.HeaderCluster, "c0ffee")
 	body, _ := io.ReadAll(req.Body)
 	req.Body = io.NopCloser(bytes.NewReader(body))
 	key, single := strings.CutPrefix(req.URL.Path, api.PathKV+"/")

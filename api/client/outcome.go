@@ -94,6 +94,9 @@ func writeOutcome(status int, p *api.Problem) api.Outcome {
 	}
 }
 
+// isRejection reports whether resp shows that a write had no effect, whoever has sent it.
+func isRejection(resp *response) bool { return writeOutcome(resp.status, nil) == api.Aborted }
+
 // problem decodes an error response. The error is an *api.Problem if the body is a problem document.
 func (cl *call) problem(resp *response) error {
 	p := new(api.Problem)
@@ -101,6 +104,11 @@ func (cl *call) problem(resp *response) error {
 	if err == nil && p.Code != "" {
 		return p
 	}
+	return plainError(resp)
+}
+
+// plainError describes a response that has no problem document.
+func plainError(resp *response) error {
 	cause := statusError(resp.status)
 	if resp.status == http.StatusUpgradeRequired && bytes.Contains(resp.body, []byte("ringkv")) { // its text is meant for an older node
 		return fmt.Errorf("status %d: %w: this is the peer port of a node: use its --http address", resp.status, cause)

@@ -52,7 +52,7 @@ func (c *Client) refresh() {
 	ctx, cancel := context.WithTimeout(c.lifetime, refreshTimeout)
 	defer cancel()
 	old := c.topo.Load()
-	r := route{nodes: old.nodes, start: int(c.rotation.Add(1))}
+	r := route{nodes: old.nodes, start: c.nextStart()}
 	etag := old.etag
 	if old.hasForeign() { // the cluster may have been rebuilt, with an equal ring
 		r.first, etag = old.seeds, ""
@@ -63,7 +63,7 @@ func (c *Client) refresh() {
 			if old.cluster != "" && next.cluster != old.cluster {
 				c.upgraded.Store(false)
 			}
-			c.topo.CompareAndSwap(old, next) // fails after followGiven
+			c.topo.CompareAndSwap(old, next) // fails if the client has followed another cluster
 			return
 		}
 		if ctx.Err() != nil {

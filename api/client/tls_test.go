@@ -17,7 +17,7 @@ import (
 func TestHTTPS(t *testing.T) {
 	testnet.Real(t)
 	var conns sync.Map // by address
-	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	node := asNode(func(w http.ResponseWriter, r *http.Request) {
 		if got := r.Header.Get("Authorization"); got != "Bearer t0ken" {
 			t.Errorf("Authorization %q", got)
 		}

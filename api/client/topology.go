@@ -108,7 +108,7 @@ func (c *Client) route(cl *call) route {
 	if time.Since(t.confirmedAt) > c.cfg.RefreshInterval {
 		c.refreshSoon()
 	}
-	start := int(c.rotation.Add(1))
+	start := c.nextStart()
 	r := route{nodes: t.nodes, start: start}
 	if t.ring == nil || cl.routingKey == "" {
 		return r
@@ -121,6 +121,15 @@ func (c *Client) route(cl *call) route {
 		r.first = t.leaders[p : p+1]
 	}
 	return r
+}
+
+// nextStart returns the index of the node at which a call begins. Until the client knows its cluster that is the first one, so that all
+// clients with the same Config.Nodes choose the same cluster.
+func (c *Client) nextStart() int {
+	if c.cluster.Load() == nil && c.topo.Load().ring == nil {
+		return 0
+	}
+	return int(c.rotation.Add(1))
 }
 
 // next returns the next node to try: the preferred one, then other healthy nodes, then failed nodes. After the last

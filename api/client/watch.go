@@ -278,6 +278,10 @@ func (w *Watcher) request(ctx context.Context, e *endpoint, token string, initia
 		return nil, err
 	}
 	s.resp, s.r = resp, bufio.NewReader(resp.Body)
+	if err := w.c.checkResponse(life, e, responseFrom(resp)); err != nil {
+		s.close()
+		return nil, err
+	}
 	return s, nil
 }
 

@@ -232,7 +232,7 @@ func FuzzEventStream(f *testing.F) {
 	f.Add("event: ready\nid: x\n\n: \nid: y\n\nevent: delete\ndata: {\"key_b64\":\"/w==\",\ndata: \"version\":1}\n\n")
 	f.Fuzz(func(t *testing.T, stream string) {
 		testnet.Virtual(t, func(t *testing.T) {
-			served := make(chan struct{}, 1)
+			served := make(chan struct{}, 2) // the health check, and the stream
 			tr := roundTripper(func(r *http.Request) (*http.Response, error) {
 				select {
 				case served <- struct{}{}:
@@ -240,7 +240,8 @@ func FuzzEventStream(f *testing.F) {
 					return nil, errors.New("no more")
 				}
 				return &http.Response{
-					StatusCode: 200, Header: http.Header{"Content-Type": {api.TypeEventStream}}, Request: r, ContentLength: -1,
+					StatusCode: 200, Request: r, ContentLength: -1,
+					Header: http.Header{"Content-Type": {api.TypeEventStream}, api.HeaderCluster: {"c0ffee"}},
 					Body: struct {
 						*strings.Reader
 						noClose

@@ -16,7 +16,7 @@ import (
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
-// rawServer sends the exact bytes that answer returns for each request, and closes the connection if they are empty. The
+// rawServer sends the bytes that answer returns for each request, a 200 with clusterLine. It closes the connection if they are empty. The
 // arguments of answer are the number of the connection and of the request on it, counted from 0.
 func rawServer(t *testing.T, answer func(conn, req int) string) (addr string) {
 	t.Helper()
@@ -54,12 +54,14 @@ func serveRaw(conn net.Conn, answer func(req int) string) {
 			return
 		}
 		_, _ = io.Copy(io.Discard, req.Body)
-		text := answer(i)
+		text := strings.Replace(answer(i), "200 OK\r\n", "200 OK\r\n"+clusterLine, 1)
 		if _, err := io.WriteString(conn, text); err != nil || text == "" {
 			return
 		}
 	}
 }
+
+const clusterLine = api.HeaderCluster + ": c0ffee\r\n"
 
 const okAnswer = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nETag: \"17\"\r\n\r\nhello"
 
@@ -131,7 +133,7 @@ func rawServerClosing(t *testing.T, closed chan<- struct{}) (addr string) {
 			br := bufio.NewReader(conn)
 			for req, err := http.ReadRequest(br); err == nil; req, err = http.ReadRequest(br) {
 				_, _ = io.Copy(io.Discard, req.Body)
-				_, _ = io.WriteString(conn, okAnswer)
+				_, _ = io.WriteString(conn, strings.Replace(okAnswer, "\r\n", "\r\n"+clusterLine, 1))
 				if req.URL.Path != api.PathHealth {
 					break
 				}

@@ -87,7 +87,8 @@ func (l *nodeList) String() string { return strings.Join(*l, ",") }
 // Type implements pflag.Value, for the help.
 func (l *nodeList) Type() string { return "strings" }
 
-// addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev.
+// addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev. The client
+// skips an address at which another program listens.
 func (a *app) addrs() []string {
 	if len(a.nodes) > 0 {
 		return a.nodes

@@ -130,7 +130,7 @@ func (r *report) members(ctx context.Context, addrs []string) ([]reportNode, err
 		if errors.Is(err, api.ErrUnauthorized) {
 			return nil, err
 		}
-		if err != nil {
+		if err != nil || c.ClusterID == "" { // another program may answer with any JSON
 			continue
 		}
 		r.add("cluster.json", body)

@@ -36,6 +36,7 @@ func newBackupJob(t *testing.T) *backupJob {
 		t.Fatal(err)
 	}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderCluster, "c0ffee")
 		if r.URL.Path == api.PathBackup {
 			w.Header().Set(api.HeaderContentType, api.TypeBackup)
 			_, _ = w.Write(file.Bytes())

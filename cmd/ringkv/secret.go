@@ -82,7 +82,7 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command) (api.Cluster, error) {
 		return cluster, first
 	}
 	cfg := a.timeouts
-	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, 1
+	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, len(a.addrs())
 	for i := range len(secrets) + 1 {
 		cfg.TLS, cfg.Token = nil, ""
 		if i < len(secrets) {

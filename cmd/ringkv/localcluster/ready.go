@@ -37,7 +37,20 @@ func Probe(ctx context.Context, tlsConfig *tls.Config, addr, path string) error 
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s at %s: %s%s", path, addr, resp.Status, reason(resp.Body))
 	}
+	if !isNode(resp) {
+		return fmt.Errorf("%s is not a ringkv HTTP address: another program responds there. Use the --http address of a node", addr)
+	}
 	return nil
+}
+
+// isNode reports whether a node has sent resp, a 200 to a probe. A node that is no member yet names no cluster, so its body must tell.
+func isNode(resp *http.Response) bool {
+	if resp.Header.Get(api.HeaderCluster) != "" {
+		return true
+	}
+	var body struct{ Status string }
+	err := json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&body)
+	return err == nil && (body.Status == "alive" || body.Status == "ready")
 }
 
 // reason returns ": " and why a node refused a request: the detail of a problem document, or a text of net/http. It is "" without one.

@@ -11,7 +11,7 @@ import (
 
 // TestProbeTLS shows that Probe can check a node that only serves HTTPS.
 func TestProbeTLS(t *testing.T) {
-	node := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"status":"alive"}`)) }))
 	defer node.Close()
 	addr := strings.TrimPrefix(node.URL, "https://")
 	if err := Probe(t.Context(), node.Client().Transport.(*http.Transport).TLSClientConfig, addr, "/healthz"); err != nil {
