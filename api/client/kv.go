@@ -244,9 +244,9 @@ func checkHeader(h http.Header) error {
 	return nil
 }
 
-// versionFrom parses the ETag of a response.
+// versionFrom parses the ETag of a response. A proxy that compresses weakens it, but the version in it is still the key's.
 func versionFrom(resp *response) (api.Version, error) {
-	version, ok := api.ParseETag(resp.etag)
+	version, ok := api.ParseETag(strings.TrimPrefix(resp.etag, "W/"))
 	if !ok {
 		return 0, fmt.Errorf("%w: status %d with ETag %q", errMalformed, resp.status, resp.etag)
 	}
