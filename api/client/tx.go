@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -16,10 +17,10 @@ import (
 // absent, and keys that appear in a listed range. If something has changed, the request has no effect, and fn runs
 // again after a random pause, until ctx has nearly ended. So fn must be safe to repeat, with all its side effects.
 //
-// A committed transaction is strictly serializable. Before the commit, reads of one run may come from different
-// moments, so fn may see a combination of values that never existed. fn can call tx.Check to exclude this. If fn
-// returns an error, nothing is committed, and Txn returns that error unchanged. A transaction without writes ends
-// with Check.
+// A committed transaction is strictly serializable, and so is an error of fn. The reads of one run may come from different
+// points in time, so fn may see a combination of values that never existed. Such a run has no result: if fn returns an error
+// or panics, or has no writes, Txn calls tx.Check, and runs fn again unless the reads were consistent. Then nothing is
+// committed, and Txn returns the error of fn unchanged. If the check itself fails, the error wraps both.
 //
 // For a counter that many clients change, use tx.Add. It reads nothing, so it causes no retries.
 //
@@ -30,11 +31,7 @@ func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOpti
 	defer r.done()
 	for {
 		tx := &Tx{client: c, retrier: &r, opts: opts}
-		err := fn(tx)
-		if err == nil && !tx.stale {
-			err = tx.commit(ctx)
-			tx.checkConflict(err)
-		}
+		err := tx.run(ctx, fn)
 		if !tx.stale {
 			return err
 		}
@@ -45,6 +42,35 @@ func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOpti
 }
 
 const opTxn = "txn"
+
+// run is one run of fn, with its commit. The result does not count if tx is stale afterwards.
+func (tx *Tx) run(ctx context.Context, fn func(tx *Tx) error) error {
+	err := tx.call(ctx, fn)
+	switch {
+	case tx.stale:
+	case err == nil:
+		err = tx.commit(ctx)
+		tx.checkConflict(err)
+	default:
+		if checkErr := tx.Check(ctx); checkErr != nil {
+			err = fmt.Errorf("%w (the reads before this error could not be checked: %w)", err, checkErr)
+		}
+	}
+	return err
+}
+
+// call calls fn. It recovers from a panic only if the run is stale, so every other panic keeps its stack.
+func (tx *Tx) call(ctx context.Context, fn func(tx *Tx) error) error {
+	returned := false
+	defer func() {
+		if !returned && (tx.stale || tx.Check(ctx) != nil && tx.stale) {
+			_ = recover()
+		}
+	}()
+	err := fn(tx)
+	returned = true
+	return err
+}
 
 // checkConflict takes the result of a request with conditions on everything read. If one of them failed, or the
 // request was aborted by conflicts, the run is stale.
@@ -97,8 +123,9 @@ func (w writeEntry) deleted() bool { return w.value == nil && !w.added }
 // errAdded is returned when a key is read after an Add to it.
 var errAdded = errors.New("cannot read a key after Add in the same transaction: its value is known only after the commit")
 
-// Get returns the value of key, nil if it is absent. It prefers what this transaction has written, then what it has
-// read before, then what the cluster has. The caller owns the slice. Errors: *Error; also after an Add to the key.
+// Get returns the value of key. For an absent key it returns nil and no error, unlike Client.Get; an empty value is not nil. It
+// prefers what this transaction has written, then what it has read before, then what the cluster has.
+// The caller owns the slice. Errors: *Error; also after an Add to the key.
 func (tx *Tx) Get(ctx context.Context, key string) ([]byte, error) {
 	if o, ok := tx.writeSet[key]; ok {
 		if o.added {
@@ -205,7 +232,8 @@ func (tx *Tx) write(op api.TxnOp, o writeEntry) {
 }
 
 // Check verifies that everything read so far existed at one moment. If not, it returns an error, and the
-// transaction's function runs again, whatever it returns. Errors: *Error.
+// transaction's function runs again, whatever it returns. Txn checks before it returns, so call Check only before
+// work that must not see inconsistent values. Errors: *Error.
 func (tx *Tx) Check(ctx context.Context) error {
 	if tx.readRequests <= 1 && len(tx.lists) == 0 { // a single request reads a snapshot, unless it is a listing
 		return nil
