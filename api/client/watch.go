@@ -73,9 +73,12 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 func (w *Watcher) Close() { w.cancel(ErrClosed) }
 
 // Cursor returns the current position: after the last event that Next returned, or later if only other keys have
-// changed since. It is "" from EventReset until EventReady.
+// changed since. It is CursorInitial from EventReset until EventReady.
 func (w *Watcher) Cursor() string {
-	if w.byPrefix && w.cursor != "" {
+	switch {
+	case w.cursor == "":
+		return CursorInitial
+	case w.byPrefix:
 		return prefixCursorMark + w.cursor
 	}
 	return w.cursor
@@ -126,17 +129,22 @@ func (w *Watcher) receive(ctx context.Context) (Event, error) {
 		if err != nil {
 			return Event{}, err
 		}
+		before := w.cursor
 		if m.id != "" {
 			w.cursor = m.id
 		}
 		switch EventKind(m.event) {
 		case EventPut, EventDelete, EventExpire:
-			if e, err := w.event(&m); err != nil || e.Key != "" {
+			e, err := w.event(&m)
+			if err != nil {
+				w.cursor = before // the next stream must repeat the event
+			}
+			if err != nil || e.Key != "" {
 				return e, err
 			}
 		case EventReset:
 			w.cursor, w.ready = "", false
-			return Event{Kind: EventReset}, nil
+			return Event{Kind: EventReset, Cursor: CursorInitial}, nil
 		case EventReady:
 			if w.initial && !w.ready {
 				w.ready = true

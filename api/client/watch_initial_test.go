@@ -62,7 +62,7 @@ func TestWatchInitial(t *testing.T) {
 			return true
 		})
 		w := watchWith(t, c.WithPrefix("acct/"), "", client.WatchInitial())
-		if wantNext(t, w, reset, "put 0= v1 ", reset, "put 1=150 v1 ", "put 2=-7 v2 "); w.Cursor() != "" {
+		if wantNext(t, w, reset, "put 0= v1 ", reset, "put 1=150 v1 ", "put 2=-7 v2 "); w.Cursor() != client.CursorInitial {
 			t.Errorf("cursor %q before the state is complete", w.Cursor())
 		}
 		wantNext(t, w, ready)

@@ -33,7 +33,8 @@ the exact state. It comes again, from "reset" on, if changes were missed.
 
 With --values, the value of a put follows after a tab, quoted in the same way.
 With --json, each line is a JSON object. Its cursor marks the position after
-that change: to continue there later, at any node, pass it to --cursor.
+that change: to continue there later, at any node, pass it to --cursor. Before
+"ready" the cursor is "initial": it prints the current keys again.
 
 If a node fails, the watch continues at another one. No change is missing or
 printed twice. While no node can serve it, the command waits and prints nothing.
@@ -112,7 +113,7 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 		if err := a.printEvent(&e, o.values); err != nil {
 			return err
 		}
-		if e.Key != "" && e.Cursor != "" {
+		if e.Key != "" && e.Cursor != client.CursorInitial {
 			n++
 		}
 	}
@@ -139,8 +140,7 @@ func (a *app) printEvent(e *client.Event, values bool) error {
 	return err
 }
 
-// appendWatchJSON appends an event as a JSON object: its kind, the fields of an api.WatchChange if it is a change, and its cursor if it
-// has one.
+// appendWatchJSON appends an event as a JSON object: its kind, the fields of an api.WatchChange if it is a change, and its cursor.
 func appendWatchJSON(dst []byte, e *client.Event) []byte {
 	dst = append(append(append(dst, `{"event":"`...), e.Kind...), '"')
 	if e.Key != "" {
@@ -148,9 +148,7 @@ func appendWatchJSON(dst []byte, e *client.Event) []byte {
 		fields := change.AppendJSON(nil)
 		dst = append(append(dst, ','), fields[1:len(fields)-1]...)
 	}
-	if e.Cursor != "" {
-		cursor, _ := json.Marshal(e.Cursor) // cannot fail for a string
-		dst = append(append(dst, `,"cursor":`...), cursor...)
-	}
+	cursor, _ := json.Marshal(e.Cursor) // cannot fail for a string
+	dst = append(append(dst, `,"cursor":`...), cursor...)
 	return append(dst, '}')
 }

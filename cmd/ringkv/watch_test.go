@@ -25,8 +25,8 @@ func (w *untilReady) Write(line []byte) (int, error) {
 func TestWatchPrintsState(t *testing.T) {
 	for asJSON, want := range map[bool]string{
 		false: "reset\nput\t1\tk\nready\nput\t2\tk\n",
-		true: `{"event":"reset"}
-{"event":"put","key":"k","value":"v","version":1}
+		true: `{"event":"reset","cursor":"initial"}
+{"event":"put","key":"k","value":"v","version":1,"cursor":"initial"}
 {"event":"ready","cursor":"w1"}
 {"event":"put","key":"k","value":"v","version":2,"cursor":"w2"}
 `,

@@ -182,7 +182,7 @@ func (p *copies) saw(k *keyCopy, e *client.Event, asked time.Duration) {
 	}
 	old, intact := idOf(e.Value)
 	switch put := e.Kind == client.EventPut; {
-	case !k.has(e.Key) || (e.Cursor == "") != (s.ready == 0):
+	case !k.has(e.Key) || e.Cursor == "" || (e.Cursor == client.CursorInitial) != (s.ready == 0):
 		p.Fail("the copy of %s gets %s with the cursor %q", k.name, e.Key, e.Cursor)
 	case put && !intact && (e.Value != nil || s.ready == 0):
 		p.Fail("the copy of %s gets version %d of %s with a value that nobody wrote", k.name, e.Version, e.Key)
