@@ -40,12 +40,12 @@ import urllib.parse
 import uuid
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Type, TypeVar, Union
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Type, TypeVar, Union
 
 __all__ = [
     "AccessDeniedError", "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "Ephemeral", "Error", "Event",
-    "Failure", "InvalidRequestError", "Item", "KeyLostError", "Lock", "LockHeldError", "LockLostError", "OutcomeUnknownError", "Tx",
-    "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Failure", "InvalidRequestError", "Item", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError",
+    "OutcomeUnknownError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 Data = Union[str, bytes]
@@ -67,6 +67,7 @@ _LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
+_INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 
@@ -129,7 +130,13 @@ class CursorTooOldError(Error):
 
 
 class InvalidRequestError(Error, ValueError):
-    """The request is malformed or exceeds a limit, or its idempotency key was used for another one."""
+    """The request is malformed or exceeds a limit, or the address is not that of a node."""
+
+
+class KeyReusedError(InvalidRequestError):
+    """The idempotency key was used for another request. That one has finished, and may have taken effect; this one was not executed."""
+
+    earlier_status = 0  # of the earlier request: 200, 201 or 204 if it took effect, 412 if it changed nothing, 0 if the node cannot tell
 
 
 class AccessDeniedError(Error):
@@ -139,6 +146,7 @@ class AccessDeniedError(Error):
 _ERRORS: Dict[str, Type[Error]] = {
     "condition_failed": ConditionFailedError,
     "conflict": ConflictError,
+    "idempotency_key_reused": KeyReusedError,
     "lock_held": LockHeldError,
     "lock_lost": LockLostError,
     "cursor_too_old": CursorTooOldError,
@@ -244,7 +252,7 @@ class Event:
     value: Optional[bytes]  # of a put; None if it is large and was replaced since
     version: int
     txn: str  # the same for all changes of one transaction; "" if there was none
-    cursor: str  # continues a watch after this event; "" from "reset" until "ready"
+    cursor: str  # continues a watch after this event; "initial" from "reset" until "ready", which sends the state again
     ttl: Optional[float] = None  # seconds, of a put whose key expires
 
 
@@ -361,8 +369,11 @@ class Client:
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
     nodes are any nodes of the cluster, as "host:port"; the client asks the next one when one does not answer, and learns
-    the others by itself. It uses a learned address only while that leads to the cluster of nodes. Without nodes it uses
-    RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on this machine.
+    the others by itself. Without nodes it uses RINGKV_NODES, a list with commas, or else the ones that "ringkv dev" starts on
+    this machine.
+
+    The client's cluster is that of the first of nodes that answers. The client skips an address that leads to another program or
+    cluster. It follows another cluster only if none of nodes answers for its own, as after a rebuild.
 
     With direct, the client learns no nodes, and asks those that are named in their order. Set it behind a load balancer, or
     wherever the nodes' own addresses cannot be reached.
@@ -395,13 +406,14 @@ class Client:
         self._tls = _TLS(ca) if ca or self._token else None
         names = nodes or tuple(n.strip() for n in env("RINGKV_NODES", "").split(",") if n.strip()) or _DEFAULT_NODES
         self._known = {node.address: node for node in (_Node(name, self._tls) for name in names)}
-        self._named = list(self._known.values())
+        self._in_order = list(self._known.values())  # until the cluster is known, so that all clients choose the same one
+        self._named = self._in_order[:]
         if not direct:
             random.shuffle(self._named)  # clients spread over the nodes
         self._nodes, self._direct = self._named, direct
-        self._cluster = ""  # the id of the cluster that has named the learned nodes
+        self._cluster = ""  # the id of the client's cluster; "" until a node has named one
         self._learn_at = 0.0
-        self._relearn = False  # a learned address has led to another cluster: ask the next named node that answers
+        self._relearn = False  # an address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
         self._ephemerals: Set[Ephemeral] = set()  # that are not closed
         self._waits: Set[Lock] = set()  # that a thread waits for
@@ -724,24 +736,19 @@ class Client:
         """Runs a function that reads, decides and writes, as one transaction, and returns what it returns.
 
         Its writes are committed when it returns, if nothing that it has read has changed meanwhile. Otherwise nothing is
-        written, and it runs again; so it must have no other effects. If it raises, nothing is written. A ConflictError is
-        raised if others were faster until the time was over.
+        written, and it runs again; so it must have no other effects. A ConflictError is raised if others were faster until
+        the time was over.
+
+        If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
+        If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
         """
         runs = _Runs(self._limit(timeout))
         while True:
             tx = Tx(self, runs.deadline)
             try:
-                result = fn(tx)
-                tx._commit()
-                return result
+                return tx._attempt(fn)
             except _Stale as e:
                 stale = str(e)
-            except Error:
-                raise
-            except Exception:  # perhaps only because it has read keys at different moments
-                stale = tx._changed()
-                if not stale:
-                    raise
             pause = runs.next_pause()
             if pause is None:
                 raise ConflictError(f"transaction: {stale}, again and again until the time was over") from None
@@ -794,10 +801,12 @@ class Client:
         It has every change that is committed after this call has returned, or after the event with this cursor. timeout
         is only for the start.
 
-        With initial it begins with the current state: an event "reset", the keys as changes without cursors, and "ready".
+        With initial it begins with the current state: an event "reset", the keys as changes, and "ready".
         Apply them in their order; a key may repeat, also with an older version. The state comes again if its stream breaks,
         and in place of a CursorTooOldError. With a cursor that is recent enough, the first event is "ready". Nodes of older
         builds cannot send the state: they count as unavailable.
+
+        Events before "ready" have the cursor "initial", which implies initial. An empty cursor is like none.
         """
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor of an event or of a watch, a str")
@@ -877,14 +886,14 @@ class Client:
             own = self._headers(node, token)
             headers = {**request.headers, **own}
             try:
-                connection = node.connect(call.deadline, own)
+                connection = node.connect(call.deadline, own, self._follow)
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
                     connection.ping(_share(call.deadline, 4, _CONNECT))  # a frozen node would leave us in doubt
             except OSError as e:
                 if isinstance(e, _Unnamed) and self._replaced(token, e.status) and not call.keeps_token():
                     continue
                 node.failed(e)
-                if isinstance(e, _WrongCluster):
+                if isinstance(e, _WrongCluster) and node.cluster:
                     self._drop(node)
                 call.not_reached(node, e)
                 if node.cluster and isinstance(e, socket.timeout):  # a firewall may hide all learned addresses
@@ -894,6 +903,10 @@ class Client:
             else:
                 try:
                     answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
+                    self._check(node, answer, connection.headerless, call.deadline)
+                except (_NotRingkv, _WrongCluster) as e:  # the connection is idle again, or in use by another thread
+                    node.failed()
+                    call.no_answer(node, e)
                 except (OSError, http.client.HTTPException) as e:
                     connection.close()
                     node.failed(e)
@@ -914,18 +927,68 @@ class Client:
                             raise _NewToken()
                         continue
                     if call.finished(node, answer):
-                        self._learn(node, answer.headers.get("Ringkv-Cluster", self._cluster))
+                        self._learn(node)
                         return answer
             call.pause(self._met, [n.address for n in self._nodes])
 
     def _choose(self, tried: Set[_Node]) -> _Node:
         """The next node for a request: one that has answered last time, if possible."""
-        nodes = [n for n in self._nodes if n not in tried]
+        known = self._nodes if self._cluster else self._in_order
+        nodes = [n for n in known if n not in tried]
         if not nodes:
             tried.clear()
-            nodes = self._nodes
+            nodes = known
         now = time.monotonic()
         return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
+
+    def _check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
+        """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
+        found = answer.headers.get("Ringkv-Cluster", "")
+        if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
+            raise _NotRingkv(answer)
+        self._follow(node, found, deadline)
+
+    def _follow(self, node: _Node, found: str, deadline: float) -> None:
+        """Takes the cluster that a node has named. The first one becomes the client's.
+
+        Another one replaces it only if the client's own no longer answers, as after a restore into new nodes. Otherwise a
+        _WrongCluster is raised.
+        """
+        if not found or node.cluster:  # learned addresses are verified, and refuse requests for another cluster
+            return
+        own = self._cluster
+        if own and found != own and self._still_answers(own, node, deadline):
+            raise _WrongCluster()
+        if own != self._cluster:  # another thread has chosen meanwhile
+            return self._follow(node, found, deadline)
+        if found != own:
+            self._nodes, self._cluster, self._relearn = self._named, found, True
+        if own and found != own:
+            for other in self._named:
+                other.close()  # its connections lead to the old cluster
+        node.accepted = True
+
+    def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
+        """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
+
+        If stray has never led there, nothing was rebuilt behind it, so learned nodes count too: a restart of the named nodes must
+        not move the client to another cluster.
+        """
+        for node in sorted(self._nodes, key=lambda n: n.failures):
+            if node is stray or node.cluster and (stray.accepted or node.failures):
+                continue
+            timeout = min(_CONNECT, deadline - time.monotonic())
+            if timeout <= 0:
+                return True
+            connection = node.new()
+            try:
+                if connection.identify(self._headers(node, self._token), timeout)[0] == own:
+                    return True
+            except OSError as e:
+                node.failed(e)
+            finally:
+                connection.close()
+        return time.monotonic() >= deadline
 
     def _drop(self, node: _Node) -> None:
         """Gives up a learned address that leads to another cluster."""
@@ -939,17 +1002,12 @@ class Client:
             root._learn_at = time.monotonic() + _LEARN
             threading.Thread(target=root._ask_for_members, args=(node,), name="ringkv members", daemon=True).start()
 
-    def _learn(self, node: _Node, cluster: str) -> None:
-        """Asks for the other nodes from time to time. They are used when none of the named ones answers.
-
-        node has just answered for cluster. The named nodes decide which cluster is the client's: it may have been rebuilt.
-        """
+    def _learn(self, node: _Node) -> None:
+        """Asks node, which has just answered, for the others from time to time. They are used when none of the named ones answers."""
         if self._direct:
             return
         now = time.monotonic()
-        if not node.cluster and (self._relearn or cluster != self._cluster):
-            if cluster != self._cluster:
-                self._nodes, self._cluster = self._named, cluster
+        if not node.cluster and self._relearn:
             self._relearn = False
         elif now < self._learn_at:
             return
@@ -962,11 +1020,12 @@ class Client:
         now = time.monotonic()
         request, headers = _Request("cluster", "GET", "/v1/cluster"), self._headers(node, self._token)
         try:
-            answer = _exchange(node.connect(now + _CONNECT, headers), node, request, headers, now + _CONNECT)
+            answer = _exchange(node.connect(now + _CONNECT, headers, self._follow), node, request, headers, now + _CONNECT)
             if answer.status != 200:
                 return
             described = answer.json()
             cluster = described["cluster_id"]
+            self._follow(node, cluster, now + 2 * _CONNECT)
             found = [_Node(m["http"], self._tls) for m in described["nodes"] if m["state"] != "left"]
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
             return  # the next call works without, and a later one asks again
@@ -974,7 +1033,8 @@ class Client:
         others = [n for n in others if n not in self._named]
         for other in others:
             other.belongs_to(cluster)
-        self._nodes, self._cluster = self._named + others, cluster
+        if cluster == self._cluster:
+            self._nodes = self._named + others
 
 
 # ---------------------------------------------------------------------------------------------------------- transactions
@@ -1221,16 +1281,20 @@ class Tx(_Operations):
     def _left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.0)
 
-    def _changed(self) -> str:
-        """Says which key has changed since it was read; "" if none has, or if that cannot be learned."""
-        self._if, self._then = [], []
+    def _attempt(self, fn: Callable[[Tx], T]) -> T:
+        """Runs fn once, and commits. Raises _Stale if something has changed that it has read, whatever fn has made of it."""
         try:
-            self._commit()
-        except _Stale as e:
-            return str(e)
-        except Error:
-            pass
-        return ""
+            result = fn(self)
+        except Exception as raised:  # perhaps only because it has read keys at different points in time
+            self._if, self._then = [], []
+            try:
+                self._commit()
+            except Error as failed:
+                failed.args = (f"the reads that led to {raised!r} could not be checked: {failed}",)
+                raise failed from raised
+            raise
+        self._commit()
+        return result
 
     def _commit(self) -> None:
         """Commits the writes if nothing has changed that was read; otherwise it raises _Stale."""
@@ -1715,7 +1779,7 @@ class Watch:
     In a forked process it connects anew, and continues from the cursor that it had at the fork. The parent's watch is not affected.
     """
 
-    cursor: str  # the position after the last event; it also advances while only other keys change
+    cursor: str  # the position after the last event; it also advances while only other keys change; "initial" before "ready"
 
     def __init__(
         self,
@@ -1727,11 +1791,11 @@ class Watch:
         exact: bool = False,
         initial: bool = False,
     ) -> None:
-        self.cursor = cursor or ""
+        self.cursor = cursor or (_INITIAL if initial else "")
         self._client = client
         self._op = _quoted("watch", prefix)
         self._name = _bytes(prefix, "key" if exact else "prefix")
-        self._exact, self._initial = exact, initial
+        self._exact, self._initial = exact, initial or cursor == _INITIAL
         self._mark = _BY_PREFIX if exact and self.cursor.startswith(_BY_PREFIX) else ""
         self._ready = False  # poll has returned "ready", and no "reset" since
         self._closed = False
@@ -1791,12 +1855,16 @@ class Watch:
                 return None
             event = self._event(block)
             if event:
-                self._failures = 0 if self.cursor else self._failures  # a part of the state is no progress
+                self._failures = 0 if self._position() else self._failures  # a part of the state is no progress
                 return event
         return None
 
+    def _position(self) -> str:
+        """The cursor as nodes know it; "" if there is none yet."""
+        return "" if self.cursor == _INITIAL else self.cursor[len(self._mark) :]
+
     def _connect(self, timeout: Optional[Seconds]) -> None:
-        last = self.cursor[len(self._mark) :]
+        last = self._position()
         headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
         request = _Request(self._op, "GET", self._target(self._initial), None, headers, exchange=self._open)
         try:
@@ -1804,7 +1872,7 @@ class Watch:
         except CursorTooOldError:
             if not self._initial or not last:
                 raise
-            self.cursor = ""  # it was asked for without the state, because of an older build
+            self.cursor = _INITIAL  # it was asked for without the state, because of an older build
             return self._connect(timeout)
         self._stream = answer.stream
         if self._closed:  # meanwhile
@@ -1818,7 +1886,7 @@ class Watch:
         """Opens a stream. Builds up to feature level 6 refuse key and initial. Then the request is sent again: with a prefix in
         place of the key if it has no cursor yet, and without initial if it has one."""
         answer = _open_stream(connection, node, request, headers, deadline)
-        if answer.stream and not self.cursor:  # a process that is forked before the first poll needs it
+        if answer.stream and not self._position():  # a process that is forked before the first poll needs it
             first = answer.stream.block(time.monotonic() + _share(deadline, 2, _SILENCE), peek=True)
             if first is None:
                 raise socket.timeout("no first event in time")
@@ -1828,7 +1896,7 @@ class Watch:
             return answer
         if self._exact and not self._initial and not self.cursor:
             self._mark = _BY_PREFIX
-        request.target = self._target(self._initial and not self.cursor)
+        request.target = self._target(self._initial and not self._position())
         detail = "this node's build can neither watch a single key nor send the state"
         return _Answer(503, answer.headers, json.dumps({"code": "upgrade_pending", "detail": detail}).encode())
 
@@ -1839,9 +1907,11 @@ class Watch:
 
     def _event(self, block: Dict[str, str]) -> Optional[Event]:
         """Takes one block of the stream. Returns None if it is nothing for the caller."""
-        if "id" in block:
-            self.cursor = block["id"] and self._mark + block["id"]
         kind = block.get("event", "")
+        if kind == "reset":
+            self.cursor = _INITIAL
+        elif block.get("id"):
+            self.cursor = self._mark + block["id"]
         if kind == "reset" or kind == "ready" and self._initial and not self._ready:
             self._ready = kind == "ready"
             return Event(kind, "", None, 0, "", self.cursor)
@@ -1898,18 +1968,23 @@ class _Answer:
             raise _not_ours(self) from None
 
     def version(self) -> int:
-        version = self.headers.get("ETag", "").strip('"')
+        version = self.headers.get("ETag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
         if not version.isdigit():
             raise _not_ours(self)
         return int(version)
 
-    def problem(self) -> Dict[str, Any]:
-        """The problem document; {} if there is none, for example because a proxy has answered."""
+    def fields(self) -> Dict[str, Any]:
+        """The body if it is a JSON object, else {}."""
         try:
-            problem = json.loads(self.body)
+            fields = json.loads(self.body)
         except (ValueError, RecursionError):
             return {}
-        return problem if isinstance(problem, dict) and "code" in problem else {}
+        return fields if isinstance(fields, dict) else {}
+
+    def problem(self) -> Dict[str, Any]:
+        """The problem document; {} if there is none, for example because a proxy has answered."""
+        fields = self.fields()
+        return fields if "code" in fields else {}
 
 
 def _not_ours(answer: _Answer) -> Error:
@@ -1929,6 +2004,7 @@ class _Call:
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
         self._untrusted = ""  # about the last node that runs, but whose certificate was refused
+        self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
 
@@ -1940,6 +2016,8 @@ class _Call:
         """Notes that a node did not get the request. What another one has answered says more."""
         if isinstance(cause, ssl.SSLCertVerificationError):
             self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
+        if isinstance(cause, _NotRingkv) and cause.answer.status < 500:  # otherwise it may be a proxy whose nodes are down
+            self._foreign[node.address] = cause.answer
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
 
@@ -1980,7 +2058,7 @@ class _Call:
         """Waits before the next attempt. Raises the last error if there is no time for one."""
         now = time.monotonic()
         pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
-        nobody = not met and now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes)
+        nobody = not met and (len(self._foreign) >= len(nodes) or now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes))
         if now + pause >= self.deadline or nobody:
             raise self._given_up(nodes, met)
         if not self.request.stop:
@@ -2001,6 +2079,10 @@ class _Call:
             return self.failure
         if self._untrusted:
             return UnavailableError(f'{op}: {self._untrusted}. Write the output of "ringkv ca" into the file of ca or RINGKV_CA')
+        if self._foreign and not met:
+            address, answer = next(iter(self._foreign.items()))
+            kind = InvalidRequestError if len(self._foreign) >= len(nodes) else UnavailableError
+            return kind(f"{self.error(answer, {})}. {address} is not a ringkv HTTP address, and no node answers at {', '.join(nodes)}")
         advice = 'Start a node again. If they never return, "ringkv salvage" saves what is on their disks'
         if not met:
             advice = 'Check the addresses in Client(…) or RINGKV_NODES, and that the nodes run; "ringkv dev" starts a first cluster'
@@ -2025,6 +2107,8 @@ class _Call:
             detail = self._without_prefix(detail, code, failed)
         error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
+        if isinstance(error, KeyReusedError):
+            error.earlier_status = problem.get("earlier_status", 0)
         if isinstance(error, ConditionFailedError):
             error.failed = [
                 Failure(
@@ -2090,10 +2174,18 @@ class _TLS:
 
 
 class _WrongCluster(OSError):
-    """A learned address leads to another cluster: loopback behind a tunnel, or an IP address that was reused."""
+    """An address leads to another cluster: loopback behind a tunnel, an IP address that was reused, or a node that has not joined."""
 
     def __init__(self) -> None:
         super().__init__("the node there belongs to another cluster")
+
+
+class _NotRingkv(OSError):
+    """Another program has answered: a web server on the same port, or a proxy that reaches no node."""
+
+    def __init__(self, answer: _Answer) -> None:
+        super().__init__(f"this is no answer of ringkv: status {answer.status}: {answer.body[:80]!r}")
+        self.answer = answer
 
 
 class _Unnamed(OSError):
@@ -2113,6 +2205,7 @@ class _Connection(http.client.HTTPConnection):
         self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
+        self.headerless = False  # the node omits Ringkv-Cluster: it is of 0.2.0 or older, is no member yet, or a proxy removes it
 
     def connect(self) -> None:
         super().connect()
@@ -2148,15 +2241,24 @@ class _Connection(http.client.HTTPConnection):
         """Raises an OSError if the node does not answer in time. A frozen one still accepts connections."""
         self._get("/healthz", {}, timeout)
 
+    def identify(self, headers: Dict[str, str], timeout: float) -> Tuple[str, int]:
+        """Returns the cluster of the node at the other end, "" if it does not tell, and the status of that answer.
+
+        Raises an OSError unless a node answers. The last path is for a proxy that forwards only requests for keys.
+        """
+        for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
+            answer = self._get(target, headers, timeout)
+            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            self.headerless, self.used = found is None, time.monotonic()
+            if found or "cluster_id" in fields or str(fields.get("type")).startswith("https://github.com/ringkv/ringkv/"):
+                return str(found or fields.get("cluster_id", "")), answer.status
+        raise _NotRingkv(answer)
+
     def verify(self, cluster: str, headers: Dict[str, str], timeout: float) -> None:
         """Raises an OSError unless a node of this cluster answers. Older builds would ignore that a request names one."""
-        found = self._get("/healthz", headers, timeout).headers.get("Ringkv-Cluster")
-        if found is None:
-            answer = self._get("/v1/cluster", headers, timeout)
-            try:
-                found = json.loads(answer.body)["cluster_id"]
-            except (ValueError, KeyError, TypeError):
-                raise _Unnamed(answer.status) from None
+        found, status = self.identify(headers, timeout)
+        if not found:
+            raise _Unnamed(status)
         if found != cluster:
             raise _WrongCluster()
         self.cluster = cluster
@@ -2196,6 +2298,7 @@ class _Node:
         self.address = url.netloc
         self.cluster = ""  # the id of the cluster that the address must lead to; "" if the program has named the address
         self.idle: List[_Connection] = []
+        self.accepted = False  # it has led to the client's cluster at some time
         self.failures = 0  # in a row
         self.retry_at = 0.0  # until then, others are asked first
 
@@ -2215,10 +2318,10 @@ class _Node:
     def new(self) -> _Connection:
         return _Connection(self.host, self.port, self._tls)
 
-    def connect(self, deadline: float, headers: Dict[str, str]) -> _Connection:
-        """Returns a connection for requests with these headers.
+    def connect(self, deadline: float, headers: Dict[str, str], follow: Callable[[_Node, str, float], None]) -> _Connection:
+        """Returns a connection for requests with these headers. A node of the client's cluster has answered on it.
 
-        The node has answered on it if it did not do so last time, or if the headers name a cluster.
+        If the headers name no cluster, follow gets the one at the other end of a new connection, and raises if that is a wrong one.
         """
         cluster = headers.get("Ringkv-Cluster", "")
         while self.idle:
@@ -2231,12 +2334,14 @@ class _Node:
             connection.close()
         connection = self.new()
         connection.timeout = timeout = _share(deadline, 4, _CONNECT)
-        if cluster:
-            connection.verify(cluster, headers, timeout)
-        elif self.failures:
-            connection.ping(timeout)
-        else:
-            connection.connect()
+        try:
+            if cluster:
+                connection.verify(cluster, headers, timeout)
+            else:
+                follow(self, connection.identify(headers, timeout)[0], deadline)
+        except OSError:
+            connection.close()
+            raise
         return connection
 
     def keep(self, connection: _Connection) -> None:

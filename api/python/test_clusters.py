@@ -39,7 +39,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path in ("/healthz", "/v1/cluster"):
             return say(200, {"cluster_id": node.cluster, "nodes": [{"http": node.advertised, "state": "active"}]}, **own)(self)
         if self.path.startswith("/v1/watch"):
-            return events(*READY, then=heartbeats)(cast(Any, self))
+            return events(*READY, then=heartbeats, **own)(cast(Any, self))
         node.served.append(named)
         return say(200, node.cluster, ETag='"1"', **own)(self)
 

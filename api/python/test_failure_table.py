@@ -51,7 +51,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.close_connection = bool(does in ("close", "cut") or answer.get("heartbeats"))
         if answer.get("heartbeats") and self.headers["Ringkv-Heartbeat"] == "true":
             end = {"succeed": json.dumps(SUCCESS), None: json.dumps(problem)}.get(does, "")
-            self.wfile.write(b"HTTP/1.1 202 Accepted\r\nConnection: close\r\n\r\n\n\n" + end.encode())
+            self.wfile.write(b"HTTP/1.1 202 Accepted\r\nRingkv-Cluster: c\r\nConnection: close\r\n\r\n\n\n" + end.encode())
         elif answer.get("heartbeats"):
             say(400, "no heartbeats were asked for")(self)
         elif does == "cut":
@@ -67,6 +67,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self._freeze()
 
     do_GET = do_PUT = do_POST = do_DELETE = _serve
+
+    def end_headers(self) -> None:
+        self.send_header("Ringkv-Cluster", "c")
+        super().end_headers()
 
     def _freeze(self) -> None:
         self.server.frozen, self.close_connection = True, True

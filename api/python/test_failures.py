@@ -34,6 +34,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     do_GET = do_PUT = do_POST = do_DELETE = _serve
 
+    def end_headers(self) -> None:
+        self.send_header("Ringkv-Cluster", "c")
+        super().end_headers()
+
     def log_message(self, *args: Any) -> None:
         pass
 
@@ -93,12 +97,14 @@ def freeze(handler: Handler) -> None:
     handler.close_connection = True
 
 
-def events(*lines: str, then: Optional[Answer] = None) -> Answer:
+def events(*lines: str, then: Optional[Answer] = None, **headers: Any) -> Answer:
     """Sends server-sent events, and ends the stream, or goes on with another answer."""
 
     def answer(handler: Handler) -> None:
         handler.send_response(200)
         handler.send_header("Content-Type", "text/event-stream")
+        for name, value in headers.items():
+            handler.send_header(name.replace("_", "-"), value)
         handler.end_headers()
         handler.wfile.write("".join(line + "\n" for line in lines).encode())
         handler.close_connection = True
@@ -450,7 +456,7 @@ class TestFailures(unittest.TestCase):
 
     def test_long_answer_may_take_its_time(self) -> None:
         def drip(handler: Handler) -> None:
-            handler.wfile.write(b'HTTP/1.1 200 OK\r\nETag: "1"\r\nContent-Length: 15\r\n\r\n')
+            handler.wfile.write(b'HTTP/1.1 200 OK\r\nRingkv-Cluster: c\r\nETag: "1"\r\nContent-Length: 15\r\n\r\n')
             for _ in range(15):
                 time.sleep(0.1)
                 handler.wfile.write(b"x")

@@ -111,8 +111,8 @@ class TestKeys(NodesTest):
             self.kv.put(key + "2", "other")
             self.kv.put(key, "2")
             self.assertEqual(next(watch).value, b"2")
-        got = [(e.kind, e.value, bool(e.cursor)) for e in state]
-        self.assertEqual(got, [("reset", None, False), ("put", b"1", False), ("ready", None, True)])
+        got = [(e.kind, e.value, e.cursor == "initial") for e in state]
+        self.assertEqual(got, [("reset", None, True), ("put", b"1", True), ("ready", None, False)])
         self.assertRaises(ringkv.InvalidRequestError, self.kv.watch, key, cursor=state[2].cursor)
         self.assertRaises(ringkv.InvalidRequestError, self.kv.watch, key="")
 
