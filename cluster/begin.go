@@ -138,6 +138,7 @@ func (n *Node) serve(admitted *membership.Admission) error {
 		Now: n.executor.Now, LogBytes: n.cfg.RaftLogBytes, InflightBytes: n.memory.InflightBytes,
 		Logger: n.logger, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: n.cfg.HeartbeatTicks,
 		BatchDelay: batchDelay, WatchedUntil: n.watches.WatchedUntil, GroupCommitDelay: groupCommitDelay,
+		LongestRoundTrip: n.router.LongestRoundTrip,
 	}, n.executor.Now())
 	if err != nil {
 		return err

@@ -106,6 +106,8 @@ type Config struct {
 	// GroupCommitDelay is how long an fsync of the log may wait for further prepares of the same transaction. 0 disables the
 	// delay.
 	GroupCommitDelay time.Duration
+	// LongestRoundTrip returns the longest round trip to another node. It is called at each tick while a transaction is in doubt. Optional.
+	LongestRoundTrip func() time.Duration
 	// Now reads a monotonic clock. It only serves to measure OnApply. Optional.
 	Now func() time.Duration
 }

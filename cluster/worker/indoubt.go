@@ -12,11 +12,12 @@ import (
 // The leader of a group reports transactions that are in doubt there for too long. Config.OnInDoubt asks the coordinator and
 // starts a recovery if that is gone. Nothing here decides about a transaction.
 const (
-	maxInDoubt     = 2 * time.Second        // until a transaction is reported that no request waits for
-	minInDoubt     = 200 * time.Millisecond // the same if requests wait for it, at least
-	inDoubtFactor  = 20                     // the same as a multiple of the commit latency
-	reportInterval = 500 * time.Millisecond // between two reports of one transaction
-	latencyWeight  = 64                     // of the average against one new sample
+	maxInDoubt        = 2 * time.Second        // until a transaction is reported that no request waits for
+	minInDoubt        = 200 * time.Millisecond // the same if requests wait for it, at least
+	inDoubtFactor     = 20                     // the same as a multiple of the commit latency
+	inDoubtRoundTrips = 16                     // the same in the longest round trips, at least: a healthy holder may need eight
+	reportInterval    = 500 * time.Millisecond // between two reports of one transaction
+	latencyWeight     = 64                     // of the average against one new sample
 )
 
 // inDoubtTxns are the transactions in doubt in a group.
@@ -62,6 +63,7 @@ func (l *leader) checkInDoubt() {
 		return
 	}
 	l.inDoubt.update(open, l.now, l.ticks)
+	l.readRoundTrip()
 	report := func(o *command.InDoubtTxn, timeout time.Duration) {
 		if l.g.host.cfg.OnInDoubt != nil && l.inDoubt.due(o.ID, timeout, l.now) {
 			l.g.host.cfg.OnInDoubt(l.g.id, *o)
@@ -87,7 +89,15 @@ func (l *leader) stuck(o *command.InDoubtTxn) bool {
 
 // inDoubtTimeout is how long a transaction that requests wait for may be in doubt.
 func (l *leader) inDoubtTimeout() time.Duration {
-	return min(max(minInDoubt, inDoubtFactor*l.shared.commitLatency), maxInDoubt)
+	byCommits := min(max(minInDoubt, inDoubtFactor*l.shared.commitLatency), maxInDoubt)
+	return max(byCommits, inDoubtRoundTrips*l.shared.roundTrip)
+}
+
+// readRoundTrip updates the longest round trip, once in each tick. This leader's own commits say nothing of it if its majority is near.
+func (l *leader) readRoundTrip() {
+	if read := l.g.host.cfg.LongestRoundTrip; read != nil && l.shared.roundTripTick != l.ticks {
+		l.shared.roundTrip, l.shared.roundTripTick = read(), l.ticks
+	}
 }
 
 // recordLatency adds the time from proposing to applying an op to the moving average.

@@ -35,6 +35,8 @@ type leaderShared struct {
 	hold          hold
 	expiryDelay   expiryDelay
 	commitLatency time.Duration        // moving average, from proposing to applying
+	roundTrip     time.Duration        // the longest one to another node
+	roundTripTick int                  // at which roundTrip was read
 	conflicts     hotkeys.Log          // of writes and transactions that waited for a key
 	decisions     []lockqueue.Decision // reused memory
 }
