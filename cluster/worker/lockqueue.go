@@ -14,7 +14,7 @@ import (
 //
 //   - A put or delete waits. If it was proposed and still met a lock, it had no effect and waits again.
 //   - A transaction in one partition waits. At its deadline it is proposed as refused.
-//   - The entry of a last agent does the same. It is also refused when a holder that blocks it is stuck (checkInDoubt).
+//   - The entry of a last agent does the same. It is also refused if it may deadlock, or when a holder that blocks it is stuck (checkInDoubt).
 //   - A prepare waits, or is proposed as refused if waiting could deadlock.
 //   - A read waits until no transaction holds its keys exclusively.
 //   - An expiry that locks have deferred waits like a delete (queueExpiries).
@@ -48,7 +48,42 @@ func (l *leader) admitTxn(op *Op, h *command.Header) {
 		r.Kind = lockqueue.Plain
 	}
 	op.queueEntry = r
+	if r.LastAgent && l.mayDeadlock(r) {
+		l.noteConflict(op)
+		l.applyDecision(lockqueue.Decision{Request: r, Verdict: lockqueue.Deny})
+		return
+	}
 	l.submit(op, h)
+}
+
+// mayDeadlock reports whether a last agent would wait for a transaction that shares a participant of a higher partition with it. The last
+// agent's transaction has its locks there, and the other one may still need them. That happens when two nodes find different keys hot.
+// Transactions in 2pc and 3pc do not count: they always lock a hot key, and mostly have nothing else in common with its last agents.
+func (l *leader) mayDeadlock(r *lockqueue.Request) bool {
+	var own []ring.PartitionID
+	crosses := func(protocol command.Protocol, participants []ring.PartitionID) bool {
+		if own == nil {
+			_, own = participantsOf(r)
+		}
+		shared := func(p ring.PartitionID) bool { return p > l.g.id && slices.Contains(own, p) }
+		return protocol == command.Auto && slices.ContainsFunc(participants, shared)
+	}
+	return l.lockQueue.WaitsFor(r, l.g.part.Locks(), func(holder *command.InDoubtTxn, prepare *lockqueue.Request) bool {
+		if holder != nil {
+			return crosses(holder.Protocol, holder.Participants)
+		}
+		return crosses(participantsOf(prepare))
+	})
+}
+
+// participantsOf returns the protocol and the participants of a transaction's request.
+func participantsOf(r *lockqueue.Request) (command.Protocol, []ring.PartitionID) {
+	if op, ok := r.Owner.(*Op); ok {
+		if c, err := command.Decode(op.Data); err == nil && c.Txn != nil && c.Txn.Prepare != nil {
+			return c.Txn.Prepare.Protocol, c.Txn.Prepare.Participants
+		}
+	}
+	return 0, nil
 }
 
 // newQueueEntry returns the request for the lock queue.

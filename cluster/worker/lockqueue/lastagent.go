@@ -1,6 +1,27 @@
 package lockqueue
 
-import "github.com/ringkv/ringkv/storage/command"
+import (
+	"cmp"
+
+	"github.com/ringkv/ringkv/storage/command"
+)
+
+// WaitsFor reports whether a new request would wait for a holder, or for a granted or waiting prepare, that accept accepts. One of the
+// arguments of accept is nil.
+func (q *Queue) WaitsFor(r *Request, h Holders, accept func(holder *command.InDoubtTxn, prepare *Request) bool) (found bool) {
+	q.eachBlocker(r, h, func(b blocker) bool {
+		other := cmp.Or(b.waiter, q.prepares[b.txn])
+		found = other != nil && other.Kind == Prepare && accept(nil, other)
+		return !found
+	})
+	if !found {
+		q.eachHolder(r, h, func(o *command.InDoubtTxn) bool {
+			found = accept(o, nil)
+			return !found
+		})
+	}
+	return found
+}
 
 // DenyLastAgents denies each last agent that waits for a holder that stuck accepts, directly or behind other requests. Its transaction has
 // locks in other groups, for which that holder may wait. The caller must call Recheck.
