@@ -196,6 +196,18 @@ func (n *Node) AskTxn(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	return n.txns.Ask(ctx, to, body)
 }
 
+// maxArbiterRoundTrip is the longest round trip between nodes at which turns pay. Each turn costs one.
+const maxArbiterRoundTrip = 10 * time.Millisecond
+
+// Arbiter returns the node at which contended transactions take turns: the leader of the metadata group, as far as this node knows. It
+// returns 0 if that is unknown, or if any node is far away. So the nodes agree on whether they take turns.
+func (n *Node) Arbiter() ring.NodeID {
+	if n.router.LongestRoundTrip() > maxArbiterRoundTrip {
+		return 0
+	}
+	return n.router.Leader(ring.MetaPartition)
+}
+
 // answerTxn has the coordinator of this node answer an AskTxn.
 func (n *Node) answerTxn(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	if n.cfg.OnTxn == nil || !n.proc.IsMember() {

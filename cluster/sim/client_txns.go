@@ -274,13 +274,23 @@ func (d *clientTxn) sendTo(gateway *node) {
 	gateway.txns.transact(&r, d.answered)
 }
 
+// lostInLine reports whether a request that writes was answered by a read of its conditions.
+func (d *clientTxn) lostInLine(o *txn.Outcome) bool {
+	id, _, err := txn.ParseID(o.ID, clusterID)
+	return err == nil && id.Incarnation == 0 && !d.req.ReadOnly()
+}
+
 // answered handles the answer of one node.
 func (d *clientTxn) answered(o *txn.Outcome, err error) {
 	w := d.c.w
 	d.pendingAnswers--
+	if o != nil && d.lostInLine(o) {
+		w.stats.LostInLine++
+	}
 	switch {
 	case o != nil && d.answer == nil:
 		d.answer = o
+	case o != nil && o.Decision == d.answer.Decision && (d.lostInLine(o) || d.lostInLine(d.answer)): // such an answer is not stored
 	case o != nil && !sameOutcome(o, d.answer):
 		w.violate("two answers for one idempotency key: %+v and %+v", d.answer, o)
 	case o == nil:

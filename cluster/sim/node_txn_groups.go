@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
@@ -143,6 +144,9 @@ func (g txnGroups) KeyRecord(ctx context.Context, p ring.PartitionID, key *comma
 func (g txnGroups) AskTxn(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	from, w := g.s.n, g.s.n.w
 	to := w.nodeByID(id)
+	if to != nil && binary.BigEndian.Uint32(body) == 0 { // a question begins with the number of a node
+		return g.askArbiter(ctx, to, body)
+	}
 	if to == nil || !w.faultsEnded && w.chance(skipAskRate) {
 		return nil, errNoEffect
 	}
@@ -163,6 +167,45 @@ func (g txnGroups) AskTxn(ctx context.Context, id ring.NodeID, body []byte) ([]b
 		w.stats.RecoveriesAvoided++
 	}
 	return answer, err
+}
+
+// Arbiter names the first node that believes that it leads the metadata group. Every fifth process names its own node, so that turns are
+// handed out twice.
+func (g txnGroups) Arbiter() ring.NodeID {
+	if g.s.pid%5 == 0 {
+		return g.s.n.id
+	}
+	for _, n := range g.s.n.w.runningNodes() {
+		if st, known := n.status(ring.MetaPartition); known && st.Role == "leader" {
+			return n.id
+		}
+	}
+	return 0
+}
+
+// askArbiter carries an update, and the answer for which the arbiter may wait. Both may be lost or late.
+func (g txnGroups) askArbiter(ctx context.Context, to *node, update []byte) ([]byte, error) {
+	type result struct {
+		answer []byte
+		err    error
+	}
+	from, w := g.s.n, g.s.n.w
+	got, err := await(ctx, g.s.scheduler, func(done func(result)) {
+		w.carryUnlessLocal(from, to, func() {
+			peer := to.txns
+			if peer == nil {
+				return
+			}
+			peer.Go(func() {
+				answer, err := peer.service.HandlePeer(context.Background(), from.id, update)
+				w.carryUnlessLocal(to, from, func() { done(result{answer, err}) })
+			})
+		})
+	})
+	if err == nil && got.err == nil {
+		w.stats.ArbiterAnswers++
+	}
+	return got.answer, errors.Join(err, got.err)
 }
 
 // DeadIncarnations implements service.Groups.

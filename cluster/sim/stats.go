@@ -160,6 +160,8 @@ type TxnStats struct {
 	LockFreeReads      int           // read-only transactions over several groups that took no locks
 	Conflicts          int           // votes "no" because of a conflict
 	LastAgents         int           // commands to last agents
+	ArbiterAnswers     int           // to the updates of coordinators
+	LostInLine         int           // requests that were refused by a read of their conditions
 	MultiAttempts      int           // transactions answered after more than one attempt
 	Restarts           int           // requests executed again as a new transaction
 	Replays            int           // stored answers returned for an idempotency key
@@ -183,6 +185,8 @@ func (s *TxnStats) add(o *TxnStats) {
 	s.LockFreeReads += o.LockFreeReads
 	s.Conflicts += o.Conflicts
 	s.LastAgents += o.LastAgents
+	s.ArbiterAnswers += o.ArbiterAnswers
+	s.LostInLine += o.LostInLine
 	s.MultiAttempts += o.MultiAttempts
 	s.Restarts += o.Restarts
 	s.Replays += o.Replays

@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands. A release raises it by at most one.
-const Newest Level = 13
+const Newest Level = 14
 
 // The levels from which on nodes understand a feature. docs/upgrades.md lists the levels for users.
 const (
@@ -63,6 +63,8 @@ const (
 	ChangedNames    Level = 13 // a node keeps the names of changed keys for archives longer than their values
 	BusyClients     Level = 13 // hot spots have the busiest clients and keys
 	JobReports      Level = 13 // a node reports background jobs that keep failing, and the throttling of its CPU
+
+	Turns Level = 14 // contended transactions take turns at one node; the ID of one that has lost in line has a status
 
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.

@@ -29,6 +29,7 @@ const (
 // ticket stands for a request from its arrival until it is decided.
 type ticket struct {
 	mayHaveLastAgent bool
+	mayFailByRead    bool // see canFailByRead
 
 	number uint64   // in order of arrival
 	uses   []keyUse // by ascending group
@@ -36,12 +37,16 @@ type ticket struct {
 	turn   chan struct{} // closed when it starts; nil if it did not have to wait
 	listed bool          // it is among the candidates
 
+	forArbiter bool // during a session only the arbiter starts it
+	asked      bool // an update has told the arbiter of it
+
 	queuedAt []byte // if it had to wait: the key with the longest line at its arrival
 
 	// These are set when it starts, and are constant from then on.
 	started   time.Time
 	contended []ring.PartitionID
-	lastAgent bool // the first of contended is the last agent
+	lastAgent bool  // the first of contended is the last agent
+	wave      *wave // nil unless the arbiter has started it
 }
 
 type ticketState uint8
@@ -50,6 +55,7 @@ const (
 	ticketEnded ticketState = iota
 	ticketWaits
 	ticketRuns
+	ticketOutdated // it has stopped waiting, and must leave
 )
 
 // line has the tickets that wait to write a key, and the running ones that lock it.
@@ -80,6 +86,7 @@ func (l *line) release(t *ticket, now time.Time, next *candidates) {
 	if i := slices.Index(l.running, t); i >= 0 {
 		l.running = slices.Delete(l.running, i, i+1)
 		l.took += (min(now.Sub(t.started), l.patience()) - l.took) / 8
+		l.outdateWaiting()
 		if len(l.running) == 0 {
 			next.add(l.tickets...)
 		}
@@ -87,6 +94,21 @@ func (l *line) release(t *ticket, now time.Time, next *candidates) {
 	if len(l.tickets) > 0 { // the oldest may run beside another
 		next.add(l.tickets[0])
 	}
+}
+
+// outdateWaiting ends the wait of the tickets that compare the key of l.
+func (l *line) outdateWaiting() {
+	compares := func(u keyUse) bool { return u.compared && &u.line == l }
+	for _, t := range l.tickets {
+		if t.state == ticketWaits && t.mayFailByRead && slices.ContainsFunc(t.uses, compares) {
+			t.outdate()
+		}
+	}
+}
+
+func (t *ticket) outdate() {
+	t.state = ticketOutdated
+	close(t.turn)
 }
 
 // candidates are waiting tickets whose lines have changed, each once.
@@ -100,20 +122,52 @@ func (c *candidates) add(tickets ...*ticket) {
 	}
 }
 
-// start starts those that may run, the oldest first.
-func (c *candidates) start(now time.Time) {
-	slices.SortFunc(*c, byArrival)
-	for _, t := range *c {
-		if t.listed = false; t.mayRun(now) {
-			t.start(now)
-			close(t.turn)
+// startCandidates starts those that may run, the oldest first.
+func (c *contention) startCandidates(next candidates, now time.Time) {
+	next = slices.DeleteFunc(next, func(t *ticket) bool {
+		t.listed = false
+		return t.state != ticketWaits || c.awaitsArbiter(t)
+	})
+	slices.SortFunc(next, byArrival)
+	for _, t := range next {
+		if t.mayRun(now) {
+			c.start(t, now)
 		}
 	}
 }
 
-// admit waits until the request may prepare. The caller must pass the ticket to contention.leave. It is nil if the request must be refused.
-func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time) *ticket {
-	t := &ticket{mayHaveLastAgent: plan.Protocol == command.Auto && !s.cfg.NoLastAgents && s.cfg.Level() >= feature.LastAgents}
+func (c *contention) awaitsArbiter(t *ticket) bool { return t.forArbiter && c.turns.active }
+
+// admit waits until the request may prepare. The caller must pass the ticket to contention.leave. Without a ticket, the other results are
+// the request's answer.
+func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time) (*ticket, *txn.Outcome, error) {
+	for {
+		t := s.waitInLine(ctx, plan, deadline)
+		if t == nil {
+			o, err := s.refuse(ctx, plan.Request, deadline)
+			return nil, o, err
+		}
+		if t.state != ticketOutdated {
+			return t, nil, nil
+		}
+		s.contention.leave(t, s.sched.Now())
+		if o, err := s.answerByRead(ctx, plan, deadline); o != nil || err != nil {
+			return nil, o, err
+		}
+		if ctx.Err() != nil || !s.sched.Now().Before(deadline) {
+			o, err := s.refuse(ctx, plan.Request, deadline)
+			return nil, o, err
+		}
+	}
+}
+
+// waitInLine returns a ticket that has started or is outdated, or nil if the request must be refused.
+func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.Time) *ticket {
+	level := s.cfg.Level()
+	t := &ticket{
+		mayHaveLastAgent: plan.Protocol == command.Auto && !s.cfg.NoLastAgents && level >= feature.LastAgents,
+		mayFailByRead:    level >= feature.Turns && canFailByRead(plan.Request),
+	}
 	if len(plan.Parts) == 1 {
 		return t // it holds no locks
 	}
@@ -125,9 +179,9 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 	if t.turn == nil {
 		return t
 	}
-	started := s.awaitTurn(ctx, t, deadline)
+	inTime := s.awaitTurn(ctx, t, deadline)
 	traffic.Of(ctx).Queued(t.queuedAt, s.sched.Now().Sub(arrived))
-	if !started {
+	if !inTime {
 		s.contention.leave(t, s.sched.Now())
 		return nil
 	}
@@ -151,19 +205,20 @@ func (s *Service) refuse(ctx context.Context, r *txn.Request, deadline time.Time
 	return nil, &txn.Error{Err: txn.ErrCrowded}
 }
 
-// awaitTurn waits until t has started. It returns false if t has waited for a third of its time and is unlikely to finish by the deadline,
-// if too many wait, or if ctx or the service ends.
+// awaitTurn waits until t has started or is outdated. It returns false if t has waited for a third of its time and is unlikely to
+// finish by the deadline, if too many wait, or if ctx or the service ends.
 func (s *Service) awaitTurn(ctx context.Context, t *ticket, deadline time.Time) bool {
 	defer s.inLine.Add(-1)
 	if s.inLine.Add(1) > int64(s.cfg.MaxRunning) {
 		return false
 	}
 	// A refused client soon returns. Refusing at once would let a crowd spend the node's CPU time on refusals.
-	mostNeeded := deadline.Sub(s.sched.Now()) * 2 / 3
+	total := deadline.Sub(s.sched.Now())
+	leastNeeded, mostNeeded := total/10, total*2/3
 	for ctx.Err() == nil && s.ctx.Err() == nil {
 		now := s.sched.Now()
 		s.contention.releaseOverdue(t, now)
-		spare := deadline.Sub(now) - min(s.contention.needs(t, now), mostNeeded)
+		spare := deadline.Sub(now) - min(max(s.contention.needs(t, now), leastNeeded), mostNeeded)
 		if spare <= 0 {
 			return false
 		}
@@ -191,11 +246,15 @@ func (c *contention) arrive(t *ticket, p *txn.Plan, now time.Time) {
 			t.queuedAt, longest = u.key, len(u.line.tickets)
 		}
 	}
-	if t.mayRun(now) {
-		t.start(now)
+	t.forArbiter = t.needsArbiter(now)
+	if !c.awaitsArbiter(t) && t.mayRun(now) {
+		c.start(t, now)
 		return
 	}
 	t.state, t.turn = ticketWaits, make(chan struct{})
+	if t.forArbiter {
+		c.turns.add(t)
+	}
 }
 
 // lines visits the lines of the keys that t would lock exclusively if it started now.
@@ -235,8 +294,13 @@ func (c *contention) needs(t *ticket, now time.Time) (most time.Duration) {
 	return most
 }
 
-func (t *ticket) start(now time.Time) {
+// start lets a new or waiting ticket run.
+func (c *contention) start(t *ticket, now time.Time) {
+	if t.state == ticketRuns || t.state == ticketOutdated {
+		panic("txn: a ticket starts after its wait has ended")
+	}
 	t.state, t.started = ticketRuns, now
+	delete(c.turns.waiting, t.number)
 	t.chooseGroups(now)
 	for _, u := range t.uses {
 		switch {
@@ -247,21 +311,32 @@ func (t *ticket) start(now time.Time) {
 			u.line.running = append(u.line.running, t)
 		}
 	}
+	if t.turn != nil {
+		close(t.turn)
+	}
 }
 
 // leave ends a ticket, and starts the waiting ones that may run then, the oldest first. A second call does nothing.
 func (c *contention) leave(t *ticket, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if t.state == ticketEnded {
+		return
+	}
+	t.state = ticketEnded
+	if t.forArbiter {
+		c.turns.remove(t)
+	}
 	var next candidates
 	for _, u := range t.uses {
 		if u.writes {
 			u.writers--
 			u.line.release(t, now, &next)
+			u.checkLine()
 		}
 	}
-	t.state, t.uses = ticketEnded, nil
-	next.start(now)
+	t.uses = nil
+	c.startCandidates(next, now)
 }
 
 // releaseOverdue frees each line of t of the tickets that have run for longer than its patience.
@@ -274,5 +349,5 @@ func (c *contention) releaseOverdue(t *ticket, now time.Time) {
 			l.release(l.running[0], now, &next)
 		}
 	}
-	next.start(now)
+	c.startCandidates(next, now)
 }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"cmp"
 	"hash/maphash"
 	"maps"
@@ -23,6 +24,15 @@ type contention struct {
 	keys    map[uint64]*keyState // by the key's hash
 	sweepAt int                  // the number of keys at which the calm ones are dropped
 	issued  uint64               // number of the last ticket
+	turns   turns
+}
+
+func newContention() *contention {
+	return &contention{
+		seed:  maphash.MakeSeed(),
+		keys:  make(map[uint64]*keyState),
+		turns: turns{waiting: make(map[uint64]*ticket), changed: make(chan struct{}, 1)},
+	}
 }
 
 const (
@@ -49,15 +59,23 @@ func (k *keyState) contended(now time.Time) bool {
 	return k.writers >= crowdSize || now.Before(k.calmAt)
 }
 
+// checkLine panics unless each running ticket is in the line, and each ticket in the line is a writer. It compares only their numbers.
+func (k *keyState) checkLine() {
+	if len(k.line.running) > len(k.line.tickets) || len(k.line.tickets) > k.writers {
+		panic("txn: the line of a key has a ticket that has left")
+	}
+}
+
 func (k *keyState) hot(now time.Time) bool { return k.score >= hotScore && k.contended(now) }
 
 // keyUse is a key of a request.
 type keyUse struct {
 	*keyState
-	key    []byte
-	group  ring.PartitionID
-	writes bool
-	age    float64 // tickets since its previous writer; infinite if none is known
+	key      []byte
+	group    ring.PartitionID
+	writes   bool
+	compared bool    // it is written, and another writer would make a condition false; only if the ticket may fail by a read
+	age      float64 // tickets since its previous writer; infinite if none is known
 }
 
 // issue notes the arrival of a request. The caller holds mu.
@@ -76,10 +94,24 @@ func (c *contention) issue(t *ticket, p *txn.Plan, now time.Time) {
 			}
 		}
 		for j := range part.Prepare.If {
-			c.use(t, part.Partition, part.Prepare.If[j].Key, false, now)
+			condition := &part.Prepare.If[j]
+			c.use(t, part.Partition, condition.Key, false, now)
+			if t.mayFailByRead && comparesKey(condition) {
+				t.markCompared(part.Partition, condition.Key)
+			}
 		}
 	}
 	t.score(now)
+}
+
+// markCompared marks a key of t's last group as compared, if t writes it.
+func (t *ticket) markCompared(group ring.PartitionID, key []byte) {
+	for i := len(t.uses) - 1; i >= 0 && t.uses[i].group == group; i-- {
+		if u := &t.uses[i]; u.writes && bytes.Equal(u.key, key) {
+			u.compared = true
+			return
+		}
+	}
 }
 
 // use adds a key to t. Reading makes no key contended, since readers share their locks.
@@ -149,13 +181,14 @@ func (t *ticket) hotGroup(now time.Time) (ring.PartitionID, bool) {
 	return 0, false
 }
 
-// chooseGroups sets t.contended and t.lastAgent.
+// chooseGroups sets t.contended and t.lastAgent. No rival writes the keys of a ticket during its turn, so those do not count as contended.
 func (t *ticket) chooseGroups(now time.Time) {
 	if group, ok := t.hotGroup(now); ok {
 		t.contended, t.lastAgent = []ring.PartitionID{group}, true
 	}
 	for _, u := range t.uses {
-		if u.contended(now) && !slices.Contains(t.contended, u.group) {
+		hasTurn := u.writes && t.wave != nil
+		if u.contended(now) && !hasTurn && !slices.Contains(t.contended, u.group) {
 			t.contended = append(t.contended, u.group)
 		}
 	}

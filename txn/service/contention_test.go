@@ -2,7 +2,6 @@ package service
 
 import (
 	"fmt"
-	"hash/maphash"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 
 type contentionTest struct {
 	*testing.T
-	contention
+	*contention
 	ring   *ring.Ring
 	now    time.Time
 	serial int
@@ -27,7 +26,7 @@ func newContentionTest(t *testing.T) *contentionTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &contentionTest{T: t, ring: r, now: time.Now(), contention: contention{seed: maphash.MakeSeed(), keys: map[uint64]*keyState{}}}
+	return &contentionTest{T: t, ring: r, now: time.Now(), contention: newContention()}
 }
 
 // request arrives with keys that it writes. It only reads one that begins with "?", and "*" is a new key.

@@ -79,9 +79,12 @@ func (s *Service) run(ctx context.Context, plan *txn.Plan, gets int64, deadline,
 	if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {
 		return o, err
 	}
-	t := s.admit(ctx, plan, deadline)
+	t, o, err := s.admit(ctx, plan, deadline)
 	if t == nil {
-		return s.refuse(ctx, plan.Request, deadline)
+		return o, err
+	}
+	if t.wave != nil {
+		arrived = t.wave.at // for its rank: it must be able to wait for those that had their turns before it
 	}
 	for ; ; restarts++ {
 		if o, err := s.awaitParticipants(ctx, plan, deadline); o != nil || err != nil {

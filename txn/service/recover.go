@@ -10,6 +10,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/internal/arbiter"
 )
 
 // recovery is a transaction that this node finishes because its coordinator does not.
@@ -155,8 +156,12 @@ func appendQuestion(dst []byte, t command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(dst, t.Seq)
 }
 
-// HandlePeer answers another node's question whether a transaction of this node is still running: one byte, a progress.
-func (s *Service) HandlePeer(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+// HandlePeer answers another node's question whether a transaction of this node is still running: one byte, a progress. It also
+// answers a node that asks for turns, which may take 50 ms.
+func (s *Service) HandlePeer(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if arbiter.IsUpdate(body) {
+		return s.arbitrate(from, body)
+	}
 	if len(body) != 16 {
 		return nil, errMalformedQuestion
 	}

@@ -3,7 +3,6 @@ package service
 import (
 	"cmp"
 	"context"
-	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/internal/arbiter"
 )
 
 // Service coordinates and recovers transactions for one node. It is safe for concurrent use.
@@ -27,7 +27,8 @@ type Service struct {
 	nonce      atomic.Uint64
 	unmeasured atomic.Int64 // gets of running transactions, see trust
 	inLine     atomic.Int64 // requests in awaitTurn
-	contention contention
+	contention *contention
+	arbiter    *arbiter.Arbiter
 	replies    replyQueue
 
 	recoveriesStarted atomic.Uint64
@@ -66,7 +67,8 @@ func New(cfg Config) *Service {
 	s := &Service{
 		cfg:          cfg,
 		sched:        cfg.Scheduler,
-		contention:   contention{seed: maphash.MakeSeed(), keys: make(map[uint64]*keyState)},
+		contention:   newContention(),
+		arbiter:      arbiter.New(cfg.Scheduler),
 		replies:      replyQueue{notEmpty: make(chan struct{}, 1)},
 		sent:         make(map[ring.PartitionID]*sentWatermark),
 		coordinating: make(map[command.TxnID]*coordination),
@@ -79,6 +81,7 @@ func New(cfg Config) *Service {
 	s.spawn(s.identify)
 	s.spawn(s.sendWatermarks)
 	s.spawn(s.removeDeadIncarnations)
+	s.spawn(s.takeTurns)
 	return s
 }
 

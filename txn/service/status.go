@@ -26,6 +26,9 @@ func (s *Service) TxnStatus(ctx context.Context, publicID string) (txn.Status, e
 	if err != nil {
 		return 0, &txn.Error{ID: publicID, Err: err}
 	}
+	if t.Incarnation == 0 && t.Seq&lostSeq != 0 {
+		return txn.StatusAborted, nil
+	}
 	if t.Incarnation == 0 || t.Seq == 0 || int(primary) >= id.Ring.Partitions() { // incarnation 0: a read-only transaction
 		return 0, &txn.Error{ID: publicID, Err: txn.ErrNotFound}
 	}
