@@ -62,15 +62,15 @@ func Load(dir, name string) (Identity, error) {
 	return id, id.Save(dir)
 }
 
-// StoredName returns the name of the node that dir belongs to, and changes nothing. It returns "" if there is no readable identity; Load
-// then creates one, or reports the error.
+// StoredName returns the name of the member that dir belongs to, and changes nothing. It returns "" for a node that was never admitted,
+// because the cluster may have refused its name. It also does without a readable identity; Load then creates one, or reports the error.
 func StoredName(dir string) string {
 	b, err := os.ReadFile(filepath.Join(dir, identityFile))
 	if err != nil {
 		return ""
 	}
 	id, err := decodeIdentity(b)
-	if err != nil {
+	if err != nil || !id.Member() {
 		return ""
 	}
 	return id.Name

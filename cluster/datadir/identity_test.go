@@ -63,3 +63,22 @@ func TestIdentityWithoutChecksumIsRefused(t *testing.T) {
 		t.Errorf("loaded %+v", id)
 	}
 }
+
+// A node whose name the cluster has refused must be able to take its corrected host name.
+func TestOnlyAMemberHasAStoredName(t *testing.T) {
+	dir := t.TempDir()
+	id, err := Load(dir, "ubuntu")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := StoredName(dir); got != "" {
+		t.Errorf("a node that was never admitted keeps the name %q", got)
+	}
+	id.ClusterID, id.Node = "9a8b7c6d-5e4f-4031-a213-041526374859", 2
+	if err := id.Save(dir); err != nil {
+		t.Fatal(err)
+	}
+	if got := StoredName(dir); got != "ubuntu" {
+		t.Errorf("a member has the name %q, want ubuntu", got)
+	}
+}

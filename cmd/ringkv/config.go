@@ -62,7 +62,7 @@ type serveConfig struct {
 
 // flags declares c's flags, with their defaults, on fs.
 func (c *serveConfig) flags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.Name, "name", hostname(), "name of the node, unique in the cluster; if it is not given, a node keeps the name in its data directory")
+	fs.StringVar(&c.Name, "name", hostname(), "name of the node, unique in the cluster; if it is not given, a member keeps the name in its data directory")
 	fs.StringVar(&c.DataDir, "data-dir", "ringkv-data", "data directory")
 	fs.StringVar(&c.HTTP, "http", defaultHTTP, "host:port to listen on for clients")
 	fs.StringVar(&c.Peer, "peer", defaultPeer, "host:port to listen on for other nodes")

@@ -39,7 +39,7 @@ func hasLeft(err error) bool { return errors.Is(err, cluster.ErrLeft) }
 // hasDiverged reports whether err means that the node's data conflicts with that of the other nodes.
 func hasDiverged(err error) bool { return errors.Is(err, cluster.ErrConflictingLog) }
 
-// storedName returns the name of the node that a data directory belongs to, or "".
+// storedName returns the name of the member that a data directory belongs to, or "".
 func storedName(dir string) string { return datadir.StoredName(dir) }
 
 // clusterNode is a cluster node with its transaction service and its HTTP server.
