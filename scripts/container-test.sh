@@ -302,7 +302,7 @@ test_secured() {
 	wait_nodes n1 n2 n3
 	check_confinement
 	[ "$(request n1 v1/kv/first/n1/1)" = 401 ] || die "n1 answers without a token: $(cat "$work/body")"
-	printf 'header = "Authorization: Bearer %s"\n' "$(inside n1 token create test --read '' --write-all)" >"$work/token.conf"
+	printf 'header = "Authorization: Bearer %s"\n' "$(inside n1 token create test --read '' --write '')" >"$work/token.conf"
 	access+=(-K "$work/token.conf")
 	read_all n1 n2 n3
 	put_some secured n1 n2 n3

@@ -35,7 +35,7 @@ var mayBeEmpty = map[string]string{
 	"put":           "VALUE --content-type --content-encoding",
 	"txn":           "--protocol",
 	"import":        "--encoding --format",
-	"token create":  "NAME --read",
+	"token create":  "NAME --read --write",
 	"lock":          "COMMAND ARG --owner", // lockFlags.check refuses the owner
 	"bench":         "--protocol",
 	"demo bank":     "--protocol",
@@ -54,7 +54,6 @@ var emptyAdvice = map[string]string{
 	"--dir":             "the data would be deleted at the end. Name a directory, or leave the flag out",
 	"--at":              `an archive has many moments. Give latest, or a time that "ringkv archive status" shows`,
 	"--into":            "the keys would be written under their own names. Give another prefix, or leave the flag out",
-	"--write":           "the token could write every key. Give a prefix, or use --write-all",
 	"--workload":        "the workload put would run. Name a workload, or leave the flag out",
 	"delete --prefix":   "it would delete every key. Give the prefix of the keys to delete",
 	"import --prefix":   "the keys would be written without a prefix. Give one, or leave the flag out",

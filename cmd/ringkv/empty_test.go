@@ -66,7 +66,7 @@ var emptyFlags = map[string]struct {
 	"token":           {},
 	"token create": {
 		args: "shop --monitor", emptyArgs: []int{0},
-		refused: "write write-all monitor admin ttl json" + clientFlags + credentialFlags, all: "read",
+		refused: "monitor admin ttl json" + clientFlags + credentialFlags, all: "read write",
 	},
 	"token revoke":   {args: "0000000000000001", refused: clientFlags + credentialFlags},
 	"drain":          {args: "n1", refused: "undo no-wait" + clientFlags + credentialFlags},
@@ -281,7 +281,6 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"txn --delete-range {a}/,":                        "want one of",
 		"lost 0-0 _ --yes":                                "ID is empty",
 		"salvage missing _":                               "DIR is empty",
-		"token create x --write a --write _":              "use --write-all",
 		"restore ARCHIVE --at latest --prefix _ --into a": "use --all-keys",
 
 		// Without quotes, an empty variable leaves no argument.
@@ -290,6 +289,7 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 		"put k v --content-type --if-match=3":                       "the flag --if-match",
 		"txn --put k=v --idempotency-key --json":                    "the flag --json",
 		"restore ARCHIVE --at latest --prefix a --into --overwrite": "the flag --overwrite",
+		"token create x --write --monitor":                          "the flag --monitor",
 		"delete k --if-match":                                       "--if-match",
 	} {
 		if got := n.runLine(line); got.code != exitUsage || got.requests != "" || !strings.Contains(got.stderr, want) {
@@ -301,9 +301,9 @@ func TestEmptyPartsAndForgottenValues(t *testing.T) {
 func TestEmptyMeansAll(t *testing.T) {
 	n := newRefusingNode(t)
 	for line, want := range map[string]string{
-		"token create x --write-all": `"write":[""]`,
-		"list _":                     "GET /v1/kv?limit=500 ",
-		"get --prefix _":             "GET /v1/kv?limit=500 ",
+		"token create x --read _ --write _": `"read":[""],"write":[""]`,
+		"list _":                            "GET /v1/kv?limit=500 ",
+		"get --prefix _":                    "GET /v1/kv?limit=500 ",
 	} {
 		if got := n.runLine(line); !strings.Contains(strings.ReplaceAll(got.requests, "keys_only=true&", ""), want) {
 			t.Errorf("%s: %+v, want %q", line, got, want)

@@ -31,26 +31,25 @@ it needs. Use --secret-file, or a token with the right admin.`,
 
 func (a *app) tokenCreateCommand() *cobra.Command {
 	var (
-		r        api.TokenRequest
-		ttl      time.Duration
-		writeAll bool
+		r   api.TokenRequest
+		ttl time.Duration
 	)
 	cmd := a.clientCommand(&cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. It is shown only now: the cluster stores just
-its hash. --read "" permits reading all keys, and --write-all writing them.`,
+its hash. A prefix of "" permits all keys.`,
 		Example: examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if writeAll {
-				r.Write = []string{""}
-			}
 			if len(r.Read)+len(r.Write) == 0 && !r.Monitor && !r.Admin {
 				return usageError(cmd, errors.New("the token would have no right: add --read, --write, --monitor or --admin"))
 			}
 			if slices.Contains(r.Read, "") {
 				a.note("--read is empty, so the token may read every key")
+			}
+			if slices.Contains(r.Write, "") {
+				a.note("--write is empty, so the token may write every key")
 			}
 			r.Name = args[0]
 			if ttl != 0 {
@@ -67,7 +66,6 @@ its hash. --read "" permits reading all keys, and --write-all writing them.`,
 	})
 	cmd.Flags().StringArrayVar(&r.Read, "read", nil, "prefix of keys and locks that it may read; repeatable")
 	cmd.Flags().StringArrayVar(&r.Write, "write", nil, "prefix of keys and locks that it may write; repeatable")
-	cmd.Flags().BoolVar(&writeAll, "write-all", false, "it may write all keys and locks")
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "it may read metrics")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "it has all rights")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "how long it is valid (default: until it is revoked)")
