@@ -220,7 +220,7 @@ func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, p
 	p := a.newArchiveProgress(done, stored)
 	written, err := m.Write(ctx, w, prefix, p.read)
 	if p.end(); err == nil && prefix != "" && written.Keys+written.Expired == 0 {
-		_, _ = fmt.Fprintf(a.stderr, "the moment has no key that begins with %q: check --prefix, or give --at an earlier time\n", prefix)
+		_, _ = fmt.Fprintf(a.stderr, "the moment has no key that begins with %q: check --prefix and --database, or give --at an earlier time\n", prefix)
 	}
 	return written, err
 }

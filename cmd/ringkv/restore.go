@@ -95,6 +95,8 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&undo, "undo", false, "give up an interrupted restore, and delete what came")
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
+	number := cmd.Flags().Lookup("database")
+	number.Value = integerValue{number.Value} // 010 is database 10, not 8
 	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}

@@ -109,7 +109,7 @@ func TestRestoreOfOneDatabase(t *testing.T) {
 		{backup, "--database 0 --overwrite", "restored 3 keys", ":1 :100 :0, " + untouched + ", " + untouched},
 		{moment, "--database 0 --into old:", "restored 3 keys", ":0 :40 :1, " + untouched + ", " + untouched},
 		{moment, "--database 1", "skipped 1 keys", untouched + ", :1 :40 :0, " + untouched},
-		{backup, "--database 12 --overwrite", "restored 3 keys", untouched + ", " + untouched + ", :1 :100 :0"},
+		{backup, "--database 012 --overwrite", "restored 3 keys", untouched + ", " + untouched + ", :1 :100 :0"},
 		{moment, "--database 1 --prefix bal --overwrite", "restored 1 keys", untouched + ", :0 :100 :0, " + untouched},
 		{moment, "--database 1 --into old:", "restored 3 keys", untouched + ", :0 :40 :1, " + untouched},
 		{moment, "--all-keys --overwrite", "restored 6 keys", ":1 :100 :0, :1 :100 :0, :1 :100 :0"},
