@@ -180,7 +180,7 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 func (c *Client) judge(ctx context.Context, cl *call, e *endpoint, resp *response, sent bool, err error) attemptResult {
 	if err == nil {
 		err = c.checkResponse(ctx, e, resp)
-		sent = cl.write && !isRejection(resp) // otherwise the next node is asked as if this one were down
+		sent = err != nil && cl.write && !isRejection(resp) // otherwise the next node is asked as if this one were down
 	}
 	if err == nil {
 		e.markAlive()

@@ -27,6 +27,7 @@ type shared struct {
 	streaming  *httpTransport           // for watches and other streams
 	topo       atomic.Pointer[topology] // never nil
 	cluster    atomic.Pointer[string]   // id of the client's cluster; nil until a node has named one
+	following  atomic.Bool              // followInBackground is running
 	rotation   atomic.Uint32            // spreads calls over nodes that are equally good
 	waitQueues waitQueues               // for contended keys
 	upgraded   atomic.Bool              // the cluster has reached levelOfKeysForWrites

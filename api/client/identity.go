@@ -31,6 +31,9 @@ func (c *Client) checkResponse(ctx context.Context, e *endpoint, resp *response)
 	if resp.cluster == "" && e.headerless.Load() {
 		return nil
 	}
+	if resp.cluster == "" && resp.status == http.StatusTooManyRequests && e.hasResponded() { // a proxy would refuse the questions too
+		return nil
+	}
 	if err := c.checkAddress(ctx, e, resp); err != nil {
 		return err
 	}
@@ -44,7 +47,7 @@ func (c *Client) checkResponse(ctx context.Context, e *endpoint, resp *response)
 func (c *Client) checkAddress(ctx context.Context, e *endpoint, resp *response) (err error) {
 	found := identity{cluster: resp.cluster}
 	if found.cluster == "" {
-		found, err = c.identify(ctx, e)
+		found, err = c.identify(ctx, e, identifyingPaths[1:])
 	}
 	switch {
 	case errors.Is(err, errNotRingkv):
@@ -61,11 +64,14 @@ func (c *Client) checkAddress(ctx context.Context, e *endpoint, resp *response) 
 	return nil
 }
 
-// identify asks who is at e. The second path is for a proxy that forwards only requests for keys. Errors: errNotRingkv, and those of the
-// transport.
-func (c *Client) identify(ctx context.Context, e *endpoint) (identity, error) {
+// identifyingPaths are where a node shows itself. Even a busy one answers the first at once, but only with the header. The last is for a
+// proxy that forwards only requests for keys.
+var identifyingPaths = []string{api.PathHealth, api.PathCluster, api.PathKV + "/"}
+
+// identify asks at one of paths after the other who is at e. Errors: errNotRingkv, and those of the transport.
+func (c *Client) identify(ctx context.Context, e *endpoint, paths []string) (identity, error) {
 	deadline := time.Now().Add(c.cfg.DialTimeout)
-	for _, target := range [...]string{api.PathCluster, api.PathKV + "/"} {
+	for _, target := range paths {
 		resp, _, err := c.trans.roundTrip(ctx, e, &request{method: http.MethodGet, target: target, token: c.auth.token()}, deadline)
 		if err != nil {
 			return identity{}, err
@@ -116,7 +122,11 @@ func (c *Client) follow(ctx context.Context, e *endpoint, found string) error {
 	if found == "" || own != nil && *own == found || e.clusterID() != "" { // the transport verifies learned addresses
 		return nil
 	}
-	if own != nil && (c.stillResponds(ctx, *own, e) || contextError(ctx, time.Now()) != nil) {
+	if own != nil && c.stillResponds(ctx, *own, e) {
+		return wrongCluster(*own, found)
+	}
+	if own != nil && contextError(ctx, time.Now()) != nil {
+		c.followInBackground(e)
 		return wrongCluster(*own, found)
 	}
 	if !c.cluster.CompareAndSwap(own, new(found)) {
@@ -131,6 +141,17 @@ func (c *Client) follow(ctx context.Context, e *endpoint, found string) error {
 	return nil
 }
 
+// followInBackground checks e without the deadline of a call. Otherwise one silent address would keep a client whose calls are all
+// shorter than DialTimeout from ever following a rebuilt cluster.
+func (c *Client) followInBackground(e *endpoint) {
+	if c.following.CompareAndSwap(false, true) {
+		c.background(func() {
+			defer c.following.Store(false)
+			_ = c.ping(c.lifetime, e) // after a failure, the next call that runs out of time starts another check
+		})
+	}
+}
+
 // stillResponds reports whether a given address other than stray leads to the cluster own. If stray has never led there, nothing was
 // rebuilt behind it, so learned addresses count too: a restart of the given nodes must not move the client to another cluster.
 func (c *Client) stillResponds(ctx context.Context, own string, stray *endpoint) bool {
@@ -142,7 +163,7 @@ func (c *Client) stillResponds(ctx context.Context, own string, stray *endpoint)
 		if e == stray || learned && (stray.hasResponded() || !e.healthy()) {
 			continue
 		}
-		found, err := c.identify(ctx, e)
+		found, err := c.identify(ctx, e, identifyingPaths)
 		if err == nil && found.cluster == own {
 			return true
 		}

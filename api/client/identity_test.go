@@ -239,3 +239,84 @@ func TestClientStaysWhileItsGivenNodeRestarts(t *testing.T) {
 		wantNoWrites(t, stray)
 	})
 }
+
+// The second address stays silent for longer than any call may last.
+func TestCallsWithShortDeadlinesFollowARebuiltCluster(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		cluster := newCluster(t, 1)
+		silent := newTunnel(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+		c := newClient(t, client.Config{Nodes: []string{cluster.Addrs()[0], silent.addr()}, Direct: true})
+		mustPut(t, c, "k", "v")
+		cluster.SetID("rebuilt")
+		var err error
+		for range 10 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err = c.Get(ctx, "k")
+			cancel()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A node whose places for clients are all taken lets every request wait, except health checks.
+func TestClientStaysWithABusyNode(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		own, stray := newCluster(t, 1).Nodes[0], newStray(t)
+		c := newClient(t, client.Config{Nodes: []string{own.Addr(), stray.Addr()}, Direct: true})
+		mustPut(t, c, "k", "v")
+		own.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			<-r.Context().Done()
+			return true
+		})
+		if _, err := c.Get(t.Context(), "k"); !errors.Is(err, client.ErrUnavailable) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestClientWaitsForAProxyThatLimitsItsRate(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := newCluster(t, 1).Nodes[0]
+		var limitedUntil atomic.Int64
+		proxy := newTunnel(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if time.Now().UnixNano() >= limitedUntil.Load() {
+				node.ServeHTTP(w, r)
+				return
+			}
+			w.Header().Set(api.HeaderRetryAfter, "3")
+			w.WriteHeader(http.StatusTooManyRequests)
+		}))
+		c := newClient(t, client.Config{Nodes: []string{proxy.addr()}, Direct: true, MaxAttempts: 2})
+		mustPut(t, c, "k", "v")
+		limitedUntil.Store(time.Now().Add(3 * time.Second).UnixNano())
+		if _, err := c.Get(t.Context(), "k"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// The response lacks the name of the cluster, and the node is gone before the client can ask for it.
+func TestRunningRequestWithTheSameKeyIsNoRejection(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := newCluster(t, 1).Nodes[0]
+		var gone atomic.Bool
+		proxy := newTunnel(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case gone.Load():
+				w.WriteHeader(http.StatusBadGateway)
+			case r.Method == http.MethodPost:
+				gone.Store(true)
+				clienttest.WriteProblem(w, r, api.ErrInFlight)
+			default:
+				node.ServeHTTP(w, r)
+			}
+		}))
+		c := newClient(t, client.Config{Nodes: []string{proxy.addr()}, Direct: true})
+		_, err := c.Transact(t.Context(), client.NewTxn().Put("k", nil).IdempotencyKey("once"))
+		if !errors.Is(err, client.ErrUnknownOutcome) {
+			t.Error(err)
+		}
+	})
+}

@@ -95,7 +95,13 @@ func writeOutcome(status int, p *api.Problem) api.Outcome {
 }
 
 // isRejection reports whether resp shows that a write had no effect, whoever has sent it.
-func isRejection(resp *response) bool { return writeOutcome(resp.status, nil) == api.Aborted }
+func isRejection(resp *response) bool {
+	if writeOutcome(resp.status, nil) != api.Aborted {
+		return false
+	}
+	var p struct{ Outcome api.Outcome } // of api.ErrInFlight it is unknown, in spite of the status
+	return json.Unmarshal(resp.body, &p) != nil || p.Outcome != api.Unknown
+}
 
 // problem decodes an error response. The error is an *api.Problem if the body is a problem document.
 func (cl *call) problem(resp *response) error {
