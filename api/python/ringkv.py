@@ -412,6 +412,7 @@ class Client:
             random.shuffle(self._named)  # clients spread over the nodes
         self._nodes, self._direct = self._named, direct
         self._cluster = ""  # the id of the client's cluster; "" until a node has named one
+        self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
         self._learn_at = 0.0
         self._relearn = False  # an address has led to another cluster: ask the next named node that answers
         self._met = False  # a node has answered
@@ -958,6 +959,10 @@ class Client:
             return
         own = self._cluster
         if own and found != own and self._still_answers(own, node, deadline):
+            if time.monotonic() >= deadline and not (self._follower and self._follower.is_alive()):
+                follower = threading.Thread(target=self._follow_aside, args=(node, found), name="ringkv cluster", daemon=True)
+                follower.start()
+                self._follower = follower
             raise _WrongCluster()
         if own != self._cluster:  # another thread has chosen meanwhile
             return self._follow(node, found, deadline)
@@ -967,6 +972,14 @@ class Client:
             for other in self._named:
                 other.close()  # its connections lead to the old cluster
         node.accepted = True
+
+    def _follow_aside(self, node: _Node, found: str) -> None:
+        """Is _follow without a deadline. One silent address may outlast every call of a program."""
+        try:
+            self._follow(node, found, float("inf"))
+        except _WrongCluster:
+            return
+        node.answered()
 
     def _still_answers(self, own: str, stray: _Node, deadline: float) -> bool:
         """Whether a named node other than stray answers for the cluster own; also True if there is no time to find out.
@@ -2016,8 +2029,8 @@ class _Call:
         """Notes that a node did not get the request. What another one has answered says more."""
         if isinstance(cause, ssl.SSLCertVerificationError):
             self._untrusted = f"the certificate of {node.address} is not trusted: {cause}"
-        if isinstance(cause, _NotRingkv) and cause.answer.status < 500:  # otherwise it may be a proxy whose nodes are down
-            self._foreign[node.address] = cause.answer
+        if isinstance(cause, _NotRingkv) and cause.answer.status < 500 and cause.answer.status not in (408, 429):
+            self._foreign[node.address] = cause.answer  # the other statuses may be of a proxy that is busy, or whose nodes are down
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
 

@@ -1,6 +1,8 @@
 """Tests that the client takes no answer of another program, or of a node of another cluster, against small servers."""
 
+import contextlib
 import http.server
+import socket
 import threading
 import unittest
 from typing import Any, Callable, Dict, List
@@ -9,7 +11,7 @@ from unittest import mock
 import ringkv
 from test_clusters import Member
 from test_failures import COMMITTED, Fake, Handler, say
-from testcluster import PATIENCE
+from testcluster import PATIENCE, eventually
 
 
 class SameAnswer(http.server.BaseHTTPRequestHandler):
@@ -82,6 +84,20 @@ class TestOtherPrograms(unittest.TestCase):
             self.assertEqual(getattr(kv.get("a"), "value"), b"7")
             self.assertRaisesRegex(ringkv.OutcomeUnknownError, "no answer of ringkv", kv.delete, "a")
 
+    def test_first_call_outlasts_the_rate_limit_of_a_proxy(self) -> None:
+        refusals, serve = iter(range(3)), Handler.do_GET
+
+        def limited(handler: Handler) -> None:
+            if next(refusals, None) is None:
+                serve(handler)
+            else:
+                handler.wfile.write(b"HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n")
+
+        node = Fake(self, say(200, 7, ETag='"3"'))
+        with mock.patch.object(Handler, "do_GET", limited), mock.patch.object(ringkv, "_FIRST_CONTACT", PATIENCE):
+            with ringkv.Client(node.address, timeout=PATIENCE) as kv:
+                self.assertEqual(getattr(kv.get("a"), "value"), b"7")
+
     def test_weakened_etag_is_sent_in_its_strong_form(self) -> None:
         node = Fake(self, say(200, "", ETag='W/"3"'))
         with ringkv.Client(node.address, timeout=PATIENCE) as kv:
@@ -118,6 +134,19 @@ class TestStrayNode(unittest.TestCase):
             self.assertEqual(self.answering(kv), "own")
             named.down = True
             self.assertEqual(self.answering(kv), "own")
+
+    def test_calls_with_short_timeouts_follow_a_rebuilt_cluster(self) -> None:
+        def followed() -> bool:
+            with contextlib.suppress(ringkv.UnavailableError):
+                return getattr(kv.get("k", timeout=0.3), "value") == b'"rebuilt"'
+            return False
+
+        named = Member(self, "own", False)
+        with socket.create_server(("127.0.0.1", 0)) as silent, mock.patch.object(ringkv, "_CONNECT", 1.0):
+            with ringkv.Client(named.address, f"127.0.0.1:{silent.getsockname()[1]}", direct=True, timeout=PATIENCE) as kv:
+                self.assertEqual(self.answering(kv), "own")
+                named.cluster = "rebuilt"
+                eventually("it follows", followed)
 
 
 if __name__ == "__main__":
