@@ -11,6 +11,7 @@ import (
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
+	"github.com/ringkv/ringkv/txn/internal/arbiter"
 )
 
 type contentionTest struct {
@@ -157,5 +158,21 @@ func TestCalmKeysAreForgotten(t *testing.T) {
 	}
 	if c.wantLastAgent("stock", c.request("stock", "*")); len(c.keys) > 2*calmKeys {
 		t.Errorf("%d keys are remembered", len(c.keys))
+	}
+}
+
+// The arbiter answers at once if it has no waiting request of a node. So the node would call it in a loop until the ticket has left.
+func TestOutdatedTicketIsNoReasonToCallTheArbiter(t *testing.T) {
+	c := newContentionTest(t)
+	c.beginSession()
+	c.request("a", "b")
+	c.request("a", "b")
+	third := c.request("a", "b")
+	if u, due := c.nextUpdate(); !due || len(u.Arrived) != 1 {
+		t.Fatalf("the first update is %+v, due: %t", u, due)
+	}
+	c.startWave(arbiter.Answer{Turns: []arbiter.Turn{{Number: third.number, Verdict: arbiter.Outdated}}}, c.now)
+	if u, due := c.nextUpdate(); due {
+		t.Errorf("the update %+v is due", u)
 	}
 }

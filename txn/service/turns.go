@@ -203,7 +203,12 @@ func (c *contention) nextUpdate() (u arbiter.Update, due bool) {
 	}
 	u.Ended = q.ended
 	q.arrived, q.ended = nil, nil
-	return u, len(q.waiting) > 0 || len(u.Ended) > 0
+	for _, t := range q.waiting {
+		if t.state == ticketWaits { // an outdated one gets no turn, so the arbiter would answer at once
+			return u, true
+		}
+	}
+	return u, len(u.Ended) > 0
 }
 
 // request describes t for the arbiter.
