@@ -141,8 +141,8 @@ func (c *contention) awaitsArbiter(t *ticket) bool { return t.forArbiter && c.tu
 // admit waits until the request may prepare. The caller must pass the ticket to contention.leave. Without a ticket, the other results are
 // the request's answer.
 func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time) (*ticket, *txn.Outcome, error) {
-	for {
-		t := s.waitInLine(ctx, plan, deadline)
+	for reads := 0; ; reads++ {
+		t := s.waitInLine(ctx, plan, deadline, reads < maxLoserReads)
 		if t == nil {
 			o, err := s.refuse(ctx, plan.Request, deadline)
 			return nil, o, err
@@ -162,11 +162,11 @@ func (s *Service) admit(ctx context.Context, plan *txn.Plan, deadline time.Time)
 }
 
 // waitInLine returns a ticket that has started or is outdated, or nil if the request must be refused.
-func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.Time) *ticket {
+func (s *Service) waitInLine(ctx context.Context, plan *txn.Plan, deadline time.Time, mayRead bool) *ticket {
 	level := s.cfg.Level()
 	t := &ticket{
 		mayHaveLastAgent: plan.Protocol == command.Auto && !s.cfg.NoLastAgents && level >= feature.LastAgents,
-		mayFailByRead:    level >= feature.Turns && canFailByRead(plan.Request),
+		mayFailByRead:    mayRead && level >= feature.Turns && canFailByRead(plan.Request),
 	}
 	if len(plan.Parts) == 1 {
 		return t // it holds no locks

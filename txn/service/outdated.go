@@ -18,6 +18,10 @@ import (
 // lostSeq is set in the seq of the ID that such a request gets. No group has a record of it, so the ID itself says that it is aborted.
 const lostSeq = 1 << 63
 
+// maxLoserReads is how often a request leaves the line. Then it keeps its place. Otherwise rivals that leave its conditions true would
+// starve it, and a crowd whose 412s must be stored would read again after each of them.
+const maxLoserReads = 3
+
 // canFailByRead reports whether a read of the conditions of r can give its answer.
 func canFailByRead(r *txn.Request) bool {
 	return len(r.If) > 0 && !r.HasElse && !slices.ContainsFunc(r.If, func(c command.TxnCondition) bool { return c.Range != nil })

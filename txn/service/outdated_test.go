@@ -2,10 +2,13 @@ package service_test
 
 import (
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/txn"
 )
@@ -64,4 +67,50 @@ func TestRequestThatHasLostInLine(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Buyers of a sold-out article have its key one after another, and change nothing. So the condition of the restocking stays true.
+func TestRequestWhoseConditionsHoldGetsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroups(t)
+		s := g.start(1, 1)
+		defer s.Close()
+		k := g.apart(2)
+		written, err := s.Transact(t.Context(), &txn.Request{Then: []command.TxnOp{put(k[0], "0")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var seen sync.Map // when each transaction began
+		g.mu.Lock()
+		g.refuse = func(_ ring.PartitionID, c *command.Command) error { // so each takes at least 10 ms
+			if c.Kind != command.KindPrepare {
+				return nil
+			}
+			first, _ := seen.LoadOrStore(c.Txn.ID, time.Now())
+			if began, _ := first.(time.Time); time.Since(began) < 10*time.Millisecond {
+				return errNoLeader
+			}
+			return nil
+		}
+		g.mu.Unlock()
+		var stop atomic.Bool
+		var buyers sync.WaitGroup
+		defer buyers.Wait()
+		defer stop.Store(true)
+		for range 8 {
+			buyers.Go(func() {
+				for !stop.Load() {
+					_, _ = s.Transact(t.Context(), &txn.Request{Then: []command.TxnOp{add(k[0], -1), add(k[1], 1)}})
+				}
+			})
+		}
+		synctest.Wait()
+		o, err := s.Transact(t.Context(), &txn.Request{
+			If:   []command.TxnCondition{{Test: command.TestVersion, Key: []byte(k[0]), Want: written.Results[0].Version}},
+			Then: []command.TxnOp{put(k[0], "100"), add(k[1], 1)},
+		})
+		if err != nil || o.Decision != command.DecideThen {
+			t.Errorf("%+v, %v", o, err)
+		}
+	})
 }
