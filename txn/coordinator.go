@@ -234,7 +234,7 @@ func (c *Coordinator) nextAttempt() {
 		return
 	}
 	c.attempt++
-	c.attemptStart = c.now.Add(max(c.attemptDelay(), c.lastAgentDelay()))
+	c.attemptStart = c.now.Add(c.attemptDelay())
 	c.chooseOrder()
 	for i := range c.progress {
 		p := &c.progress[i]

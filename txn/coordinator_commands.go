@@ -110,6 +110,7 @@ func (c *Coordinator) newCommand(i int, id CommandID) Command {
 		prepare.StartTS, prepare.Ordered = c.cfg.StartTS, c.progress[i].ordered
 		if i == c.lastAgent {
 			prepare.Others = sumUp(c.participants.votes())
+			prepare.Ordered = !c.lastAgentYields()
 		}
 		s.Txn.Prepare = &prepare
 		if c.phase == Preparing {

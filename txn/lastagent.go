@@ -1,7 +1,7 @@
 package txn
 
 import (
-	"time"
+	"slices"
 
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -9,6 +9,9 @@ import (
 // maxLastAgentAttempt is the last attempt that has a last agent without Config.LastAgentsWait. Leaders of older builds refuse it after at
 // most 160 ms, so only a prepare gets through a long queue there.
 const maxLastAgentAttempt = 3
+
+// maxYieldingAttempt is the last attempt whose last agent may yield. The pauses before it add up to at most 1.7 s.
+const maxYieldingAttempt = 16
 
 // An attempt up to maxMixedAttempt is mixed if it has at least minParallelGroups groups without contention. With fewer, the rounds that
 // it saves do not pay for locking a contended key first. A last agent locks nothing, so two are enough beside it.
@@ -58,14 +61,11 @@ func (c *Coordinator) othersVoted() bool {
 	return true
 }
 
-// lastAgentDelay is the pause after the last agent has refused an attempt: a random time of up to half of what the attempt took, or of
-// what is left. Two transactions that have deadlocked are refused together, and must not return together.
-func (c *Coordinator) lastAgentDelay() time.Duration {
-	if c.lastAgent < 0 || !c.othersVoted() {
-		return 0
-	}
-	d := min(c.now.Sub(c.attemptStart), c.cfg.Deadline.Sub(c.now))
-	return c.random.jitter(d) - d/2
+// lastAgentYields reports whether the leader may refuse the last agent in place of a wait that may deadlock. That needs a lock of this attempt
+// on a contended key in a higher partition. Later attempts wait, so that steady rivals cannot starve the transaction.
+func (c *Coordinator) lastAgentYields() bool {
+	contended := func(p progress) bool { return p.contended }
+	return c.attempt <= maxYieldingAttempt && slices.ContainsFunc(c.progress[c.lastAgent+1:], contended)
 }
 
 // sumUp returns what a last agent must know about the votes of the others. It skips missing ones.

@@ -17,10 +17,10 @@ func TestLastAgentWaitsWhileItsQueueMoves(t *testing.T) {
 			both := []ring.PartitionID{0, 1}
 			var holders []txnPart
 			for seq := range uint64(10) {
-				holders = append(holders, txnPart{p: 1, seq: 1 + seq, puts: []string{"x"}, groups: both, value: "holder", ordered: true})
+				holders = append(holders, txnPart{p: 0, seq: 1 + seq, puts: []string{"x"}, groups: both, value: "holder", ordered: true})
 				m.ask(holders[seq].op())
 			}
-			last := txnPart{p: 1, seq: 20, puts: []string{"x"}, groups: both, value: "last", last: true}
+			last := txnPart{p: 0, seq: 20, puts: []string{"x"}, groups: both, value: "last", last: true, ordered: true}
 			one := m.askAndWait(last.op())
 			for i, holder := range holders {
 				m.passTicks(100 * time.Millisecond)
@@ -35,14 +35,14 @@ func TestLastAgentWaitsWhileItsQueueMoves(t *testing.T) {
 			if stuck {
 				want, value = command.ReplyNo, "holder"
 			}
-			if x, again := m.get(1, keyIn(1, "x")), m.vote(last); x != value || again != want {
+			if x, again := m.get(0, keyIn(0, "x")), m.vote(last); x != value || again != want {
 				t.Errorf("x is %q, and the entry gets %v when it is repeated; want %q and %v", x, again, value, want)
 			}
 		})
 	}
 }
 
-// The last agent's transaction has its locks in partition 1. A rival that is a participant there too may be waiting for them.
+// The last agent yields. Its transaction has its locks in partition 1. A rival that is a participant there too may be waiting for them.
 func TestLastAgentThatMayDeadlockIsRefusedAtOnce(t *testing.T) {
 	both := []ring.PartitionID{0, 1}
 	rival := txnPart{p: 0, seq: 1, puts: []string{"x"}, groups: both, ordered: true}

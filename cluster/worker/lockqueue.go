@@ -48,7 +48,7 @@ func (l *leader) admitTxn(op *Op, h *command.Header) {
 		r.Kind = lockqueue.Plain
 	}
 	op.queueEntry = r
-	if r.LastAgent && l.mayDeadlock(r) {
+	if r.LastAgent && !r.Ordered && l.mayDeadlock(r) {
 		l.noteConflict(op)
 		l.applyDecision(lockqueue.Decision{Request: r, Verdict: lockqueue.Deny})
 		return

@@ -187,7 +187,7 @@ type Prepare struct {
 
 	// The rank of the transaction in lock queues (txn/PROTOCOL.md, section 6). It is only compared with other ranks.
 	StartTS      Millis
-	Ordered      bool   // the attempt holds locks in lower partitions only, and asks no other meanwhile
+	Ordered      bool   // the attempt holds locks in lower partitions only, and asks no other meanwhile; a last agent: it does not yield
 	RejectReason Reason // set by the leader: vote NO for this reason
 }
 

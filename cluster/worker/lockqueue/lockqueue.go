@@ -72,7 +72,7 @@ type Request struct {
 	Txn       command.TxnID // zero for reads, and for writes outside of transactions
 	Attempt   command.Attempt
 	Age       command.Millis // Prepare: the rank of the transaction, command.Prepare.StartTS
-	Ordered   bool           // Prepare: it is ordered, not parallel
+	Ordered   bool           // Prepare: it is ordered, not parallel; a last agent: it does not yield
 	LastAgent bool           // Plain: its transaction holds locks in other groups
 	Deadline  time.Duration  // on the clock of Expire; 0 means none
 	Bytes     int            // memory that it holds, counted against Limits
