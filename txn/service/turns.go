@@ -239,9 +239,6 @@ func (c *contention) startWave(answer arbiter.Answer, now time.Time) *wave {
 		case turn.Verdict == arbiter.Outdated:
 			t.outdate()
 		default:
-			if turn.Verdict == arbiter.StartAfterWait {
-				t.keepContended(now)
-			}
 			t.wave = w
 			w.running++
 			c.start(t, now)
@@ -251,14 +248,4 @@ func (c *contention) startWave(answer arbiter.Answer, now time.Time) *wave {
 		return nil
 	}
 	return w
-}
-
-// keepContended prolongs the contention of t's keys. Turns prevent the refusals that would do so, and a node may have too few writers of a key
-// to see that it is contended.
-func (t *ticket) keepContended(now time.Time) {
-	for _, u := range t.uses {
-		if u.contended(now) {
-			u.calmAt = now.Add(contentionTime)
-		}
-	}
 }

@@ -65,7 +65,6 @@ type session struct {
 type request struct {
 	Request
 	session *session
-	waited  bool  // for a key of another request
 	wave    *wave // nil while it waits
 	ended   bool
 }
@@ -240,9 +239,7 @@ func (a *Arbiter) startWave(now time.Time) {
 		case slices.ContainsFunc(r.Keys[:r.Compared], func(k Key) bool { return a.released[k] }):
 			a.end(r)
 			r.tell(Outdated)
-		case slices.ContainsFunc(r.Keys, taken):
-			r.waited = true
-		case r.session.call != nil:
+		case r.session.call != nil && !slices.ContainsFunc(r.Keys, taken):
 			a.start(r, next)
 		}
 		waits := !r.ended && r.wave == nil
@@ -272,11 +269,7 @@ func (a *Arbiter) start(r *request, w *wave) {
 	for _, k := range r.Keys {
 		a.holders[k] = r
 	}
-	if r.waited {
-		r.tell(StartAfterWait)
-	} else {
-		r.tell(Start)
-	}
+	r.tell(Start)
 }
 
 func (r *request) tell(v Verdict) {

@@ -71,7 +71,7 @@ func TestWaveStartsWhenThePreviousOneHasEnded(t *testing.T) {
 	b.want(b.send(1, nil, writes(1, "ab"), writes(2, "bc"), writes(3, "d")), Turn{1, Start}, Turn{3, Start})
 	other := b.send(2, nil, writes(1, "c"), writes(2, "e"))
 	b.wantOpen(other)
-	b.want(b.send(1, []uint64{1, 3}), Turn{2, StartAfterWait})
+	b.want(b.send(1, []uint64{1, 3}), Turn{2, Start})
 	b.want(other, Turn{2, Start})
 }
 
@@ -82,7 +82,7 @@ func TestSlowRequestDelaysOneWaveAndKeepsItsKeysBriefly(t *testing.T) {
 	b.want(b.send(2, []uint64{2}, writes(3, "b")), Turn{3, Start})
 	b.want(b.timeOut(b.send(2, []uint64{3})))
 	b.now = b.now.Add(maxTurn)
-	b.want(b.send(2, nil), Turn{1, StartAfterWait})
+	b.want(b.send(2, nil), Turn{1, Start})
 }
 
 func TestWaveWaitsBrieflyForItsSlowRequests(t *testing.T) {
@@ -125,7 +125,7 @@ func TestRequestIsOutdatedOnlyByAKeyThatItCompares(t *testing.T) {
 	loser, bystander := writes(2, "ab"), writes(3, "ca")
 	loser.Compared, bystander.Compared = 1, 1
 	b.want(b.send(1, nil, writes(1, "a"), loser, bystander), Turn{1, Start})
-	b.want(b.send(1, []uint64{1}), Turn{2, Outdated}, Turn{3, StartAfterWait})
+	b.want(b.send(1, []uint64{1}), Turn{2, Outdated}, Turn{3, Start})
 }
 
 // Nodes call in any order. Running requests never share a key, each request gets one turn, and nothing is left.

@@ -35,9 +35,8 @@ type Verdict uint8
 
 // The verdicts. The numbers travel between nodes.
 const (
-	Start          Verdict = iota // its keys were free
-	StartAfterWait                // it has waited for another request, so its keys are still contended
-	Outdated                      // another request has had a key that it compares; it is out of the line
+	Start    Verdict = iota // no other request with a turn writes its keys
+	Outdated                // another request has had a key that it compares; it is out of the line
 )
 
 // Turn is the verdict on one request.
