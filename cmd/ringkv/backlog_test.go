@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -52,7 +53,9 @@ func serveSlowKeys(t *testing.T, pageTime *time.Duration) (addr string, httpClie
 	server := testnet.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch query := r.URL.Query(); r.URL.Path {
 		case api.PathBackup:
-			writeSlowBackup(w)
+			health := httptest.NewRecorder()
+			node.ServeHTTP(health, httptest.NewRequest(http.MethodGet, api.PathHealth, nil))
+			writeSlowBackup(w, health.Header().Get(api.HeaderCluster))
 			return
 		case api.PathKV:
 			time.Sleep(*pageTime)
@@ -81,7 +84,8 @@ func serveSlowKeys(t *testing.T, pageTime *time.Duration) (addr string, httpClie
 	return addr, httpClient
 }
 
-func writeSlowBackup(w http.ResponseWriter) {
+func writeSlowBackup(w http.ResponseWriter, cluster string) {
+	w.Header().Set(api.HeaderCluster, cluster)
 	zstd, _ := backupfile.NewCompressor()
 	file, _ := backupfile.NewWriter(w, backupfile.Header{ID: 1, Cluster: "c0ffee"})
 	random, value := rand.NewChaCha8([32]byte{}), make([]byte, 64<<10)

@@ -26,6 +26,7 @@ var wallClocks = map[string]string{
 	"cluster/transfer/file.go":             "a file's name",
 	"cluster/internal/tokens/tokens.go":    "the expiry of an access token on a node without a majority",
 	"txn/service/coordinate.go":            "the age of a transaction: who waits for whom",
+	"txn/internal/arbiter/message.go":      "the same for one that has waited for its turn",
 	"api/internal/redis/command/clock.go":  "TIME, and absolute times of expiry from Redis clients, which become TTLs",
 	"api/server/collector.go":              "a metric",
 	"cluster/stats.go":                     "a metric",
