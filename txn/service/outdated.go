@@ -44,7 +44,7 @@ func (s *Service) answerByRead(ctx context.Context, plan *txn.Plan, deadline tim
 	defer claim.Set(claim.Bytes())
 	o, err := s.read(ctx, conditions, deadline)
 	if err != nil || o.Decision != command.DecideNothing {
-		return nil, nil //nolint:nilnil,nilerr // the commit protocol finds the answer, or the error
+		return nil, nil //nolint:nilnil // the commit protocol finds the answer, or the error
 	}
 	if r.IdempotencyKey != nil {
 		if stored, mayFail, err := s.recallLoser(ctx, r, o, deadline); !mayFail {
