@@ -43,7 +43,6 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	a := c.begin(cl)
 	for {
 		e := a.route.next()
-		cl.merges = cl.merges && (cl.batchKind() == keyBatch || slices.Contains(a.route.first, e)) // another address may be a proxy that buffers
 		v := a.send(ctx, e)
 		if a.note(e, &v); v.err == nil {
 			return v.resp, nil

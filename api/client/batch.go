@@ -53,7 +53,6 @@ func (a *answer) exchanged() (resp *response, sent bool, err error) {
 
 // batchRequest is an encoded batch.
 type batchRequest struct {
-	kind     batchKind
 	body     []byte
 	count    int // of operations
 	token    string
@@ -62,25 +61,25 @@ type batchRequest struct {
 
 // sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
 func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, deliver func(index int, a answer)) {
-	answered, format := make([]bool, b.count), b.kind.format()
+	answered := make([]bool, b.count)
 	req := request{
-		method: http.MethodPost, target: format.path, token: b.token, body: b.body,
-		header: http.Header{api.HeaderContentType: {format.sends}, api.HeaderAccept: {format.accepts}},
+		method: http.MethodPost, target: api.PathBatch, token: b.token, body: b.body,
+		header: http.Header{api.HeaderContentType: {api.TypeBatch}, api.HeaderAccept: {api.TypeBatch}},
 	}
 	req.consume = func(resp *response, body io.Reader) error {
 		if err := c.checkResponse(ctx, e, resp); err != nil {
 			return err
 		}
-		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != format.accepts {
-			e.pauseBatches(b.kind)
+		if mediaType, _, _ := strings.Cut(resp.contentType, ";"); mediaType != api.TypeBatch {
+			e.pauseBatches()
 			return fmt.Errorf("%w: the results of a batch have the media type %.64q", errMalformed, resp.contentType)
 		}
-		return format.read(body, resp.cluster, func(index int, a answer) error {
-			if index >= b.count || answered[index] {
+		return batchwire.ReadResults(body, func(r batchwire.Result) error {
+			if r.Index >= b.count || answered[r.Index] {
 				return fmt.Errorf("%w: a batch has a surplus result", errMalformed)
 			}
-			answered[index] = true
-			deliver(index, a)
+			answered[r.Index] = true
+			deliver(r.Index, answer{alone: r.Status == batchwire.Deferred, result: r, cluster: resp.cluster})
 			return nil
 		})
 	}
@@ -93,7 +92,7 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 		rest = answer{sent: !isRejection(resp), err: c.checkResponse(ctx, e, resp)}
 	}
 	if rest.err == nil {
-		rest = e.withoutResult(resp, b.kind)
+		rest = e.withoutResult(resp)
 	}
 	for i, done := range answered {
 		if !done {
@@ -104,10 +103,10 @@ func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, de
 
 // withoutResult returns the answer for an operation that has no result in a complete response. If the batch was refused as a whole,
 // the operation goes alone, and gets an error of its own or none. Released nodes refuse with 404 or 405, and proxies with any status.
-func (e *endpoint) withoutResult(resp *response, kind batchKind) answer {
+func (e *endpoint) withoutResult(resp *response) answer {
 	if resp.status < http.StatusBadRequest { // a call must not take it for its success
 		if resp.status != http.StatusOK {
-			e.pauseBatches(kind)
+			e.pauseBatches()
 		}
 		return answer{sent: true, err: fmt.Errorf("%w: status %d without a result of the operation", errMalformed, resp.status)}
 	}
@@ -117,12 +116,12 @@ func (e *endpoint) withoutResult(resp *response, kind batchKind) answer {
 	}
 	switch resp.status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		e.pauseBatches(kind)
+		e.pauseBatches()
 		return answer{alone: true}
 	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooManyRequests:
 	default:
 		if p == nil && resp.status < http.StatusInternalServerError {
-			e.pauseBatches(kind)
+			e.pauseBatches()
 		}
 	}
 	return answer{alone: writeOutcome(resp.status, p) == api.Aborted, resp: resp, sent: true}

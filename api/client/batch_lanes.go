@@ -8,18 +8,18 @@ import (
 // batchPause is how long no batch is sent to a node that has not understood one. The node may be upgraded meanwhile.
 const batchPause = time.Minute
 
-// lanes are the queues to a node for one kind of batch. Reads and writes are apart, because reads would wait for the disk with writes.
+// lanes are the queues to a node. Reads and writes are apart, because reads would wait for the disk with writes.
 type lanes struct {
 	reads, writes callQueue
 	resumeAt      atomic.Int64 // time of the endpoint from which batches are sent again, after one was not understood
 }
 
-// takesBatches reports whether batches of that kind are sent to e.
-func (e *endpoint) takesBatches(kind batchKind) bool {
-	at := e.lanes[kind].resumeAt.Load()
+// takesBatches reports whether batches are sent to e.
+func (e *endpoint) takesBatches() bool {
+	at := e.lanes.resumeAt.Load()
 	return at == 0 || at <= e.now()
 }
 
-func (e *endpoint) pauseBatches(kind batchKind) {
-	e.lanes[kind].resumeAt.Store(e.now() + int64(batchPause))
+func (e *endpoint) pauseBatches() {
+	e.lanes.resumeAt.Store(e.now() + int64(batchPause))
 }

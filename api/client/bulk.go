@@ -198,7 +198,6 @@ func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []
 	for n, until := 1, time.Now().Add(maxPending); ; n++ {
 		cl := t.call(ctx, b.op)
 		cl.req.header[api.HeaderPriority] = []string{api.PriorityBackground}
-		cl.merges = false // a batch has one priority for all its transactions
 		if newKey != nil {
 			cl.setIdempotencyKey(newKey(t.req.Then[0].Key))
 		}

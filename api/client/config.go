@@ -26,8 +26,8 @@ type Config struct {
 	// other nodes. This suits short-lived programs, and networks in which the nodes' own addresses cannot be reached.
 	Direct bool
 
-	// NoMerge sends every call as a request of its own. By default, concurrent calls of Get, Put and Delete to one node share requests,
-	// and so do small transactions unless Direct is set. That takes far less CPU time on both sides.
+	// NoMerge sends every call as a request of its own. By default, concurrent calls of Get, Put and Delete to one node share requests.
+	// That takes far less CPU time on both sides.
 	// Set it if a proxy or an HTTPClient must see each key, or each caller's context.
 	NoMerge bool
 

@@ -27,9 +27,6 @@
 // Concurrent calls of Get, Put and Delete to one node share requests, unless Config.NoMerge is set. Each keeps its own context, error and
 // retries. A shared request ends right after its last call. GetMany and PutMany send the keys of one caller together.
 //
-// Concurrent transactions of up to 16 KiB share requests too, unless Config.NoMerge or Config.Direct is set. Each keeps its own outcome,
-// timeout and idempotency key.
-//
 // # Retries
 //
 //	result of an attempt                     read                     write

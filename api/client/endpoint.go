@@ -33,7 +33,7 @@ type endpoint struct {
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
 
-	lanes [batchKinds]lanes
+	lanes lanes
 }
 
 func newEndpoint(scheme, addr string) *endpoint {

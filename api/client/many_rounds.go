@@ -144,7 +144,7 @@ func (m *many) sendSingles(ctx context.Context) {
 }
 
 func (m *many) sendBatches(ctx context.Context, e *endpoint, calls []*manyCall) {
-	for inARow := 0; len(calls) > 1 && ctx.Err() == nil && e.takesBatches(keyBatch); {
+	for inARow := 0; len(calls) > 1 && ctx.Err() == nil && e.takesBatches(); {
 		b := m.nextBatch(calls)
 		if inARow += b.count; m.sendBatch(ctx, e, &b, calls[:b.count]) < b.count {
 			inARow = 0
@@ -159,7 +159,7 @@ func (m *many) sendBatches(ctx context.Context, e *endpoint, calls []*manyCall) 
 
 // nextBatch encodes as many of the first calls as fit.
 func (m *many) nextBatch(calls []*manyCall) batchRequest {
-	b := batchRequest{kind: keyBatch, body: batchwire.AppendHeader(nil, false, 0), token: m.c.auth.token()}
+	b := batchRequest{body: batchwire.AppendHeader(nil, false, 0), token: m.c.auth.token()}
 	for ; b.count < min(len(calls), api.MaxBatchOps); b.count++ {
 		longer := batchwire.AppendOp(b.body, &calls[b.count].op)
 		if len(longer) > manyBytes && b.count > 0 {

@@ -9,28 +9,25 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringkv/ringkv/api/internal/batchwire"
+	"github.com/ringkv/ringkv/api"
 )
 
 // Concurrent calls to one node share requests. The calls that have left recently are a round. While a round has fewer than mergeFrom
 // calls without an answer, a new call leaves at once, as a request of its own. Otherwise it queues. The queue leaves as one batch, and
 // is the next round, when the round is answered or too old. So a call waits for at most maxHold, whatever happens to others.
 //
-// Batches of single keys are prompt: a node defers an operation that would have to wait, and its call then sends it alone. So a locked key
+// These batches are prompt: a node defers an operation that would have to wait, and its call then sends it alone. So a locked key
 // delays no other, even behind a proxy that holds back a response until its end.
-//
-// A node cannot defer a transaction that has begun. Behind such a proxy, one that waits would delay its whole batch. So transactions are
-// merged only on their way to the leader's own address.
 
 const (
 	mergeFrom = 2
 	// The limits of callQueue.hold.
 	minReadHold, minWriteHold, maxHold = time.Millisecond, 2 * time.Millisecond, 20 * time.Millisecond
 
-	// maxMergedValue is the size in bytes of the largest value or transaction in a shared request. Nodes defer gets of twice as much.
+	// maxMergedValue is the size in bytes of the largest value in a shared request. Nodes defer gets of twice as much.
 	maxMergedValue = 16 << 10
 	// A queue with so many calls or bytes leaves at once.
-	maxMergedCalls = batchwire.MaxTxns
+	maxMergedCalls = 256
 	maxMergedBytes = 256 << 10
 	// afterLargeValue is how many calls go alone after a large response. If more large responses follow, a batch would defer them
 	// or wait for them.
@@ -48,21 +45,23 @@ type callQueue struct {
 	least time.Duration // the shortest such time; it rises slowly, in case the way to the node gets longer
 
 	queue   []*waiter
-	bytes   int         // of the queue's keys, values and transactions
+	bytes   int         // of the queue's keys and values
 	timer   *time.Timer // sends the queue; nil if it is empty
 	leaving bool        // a goroutine is about to take the queue
 }
 
 // waiter is an attempt in a queue or in a shared request.
 type waiter struct {
-	batchItem // has memory of the caller, so it is read only while the waiter is in the queue
-	token     string
-	deadline  time.Time
-	answered  chan struct{} // closed after answer and round are set
-	answer    answer
-	round     uint64  // in which it goes alone, 0 for none
-	flight    *flight // nil while it is in the queue
+	op       api.BatchOp // has memory of the caller, so it is read only while the waiter is in the queue
+	token    string
+	deadline time.Time
+	answered chan struct{} // closed after answer and round are set
+	answer   answer
+	round    uint64  // in which it goes alone, 0 for none
+	flight   *flight // nil while it is in the queue
 }
+
+func (w *waiter) size() int { return len(w.op.Key) + len(w.op.Value) + len(w.op.ContentType) }
 
 // flight is a shared request.
 type flight struct {
@@ -80,15 +79,13 @@ type flight struct {
 
 // roundTrip is transport.roundTrip for an attempt of cl, which may share a request.
 func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline time.Time) (resp *response, sent bool, err error) {
-	kind := cl.batchKind()
-	if !cl.merges || c.cfg.NoMerge || !e.takesBatches(kind) {
+	if !cl.merges || c.cfg.NoMerge || !e.takesBatches() {
 		return c.trans.roundTrip(ctx, e, &cl.req, deadline)
 	}
 	cl.merges = false // whatever has failed an attempt may fail only batches
-	lanes := &e.lanes[kind]
-	m := merger{c, e, &lanes.reads, minReadHold, kind}
+	m := merger{c, e, &e.lanes.reads, minReadHold}
 	if cl.write {
-		m.callQueue, m.minHold = &lanes.writes, minWriteHold
+		m.callQueue, m.minHold = &e.lanes.writes, minWriteHold
 	}
 	began := time.Now()
 	round, w := m.enter(cl, began, deadline)
@@ -121,7 +118,6 @@ type merger struct {
 	e *endpoint
 	*callQueue
 	minHold time.Duration
-	kind    batchKind
 }
 
 // heldUntil returns when the round is too old. The caller must hold mu.
@@ -146,11 +142,11 @@ func (m merger) enter(cl *call, now, deadline time.Time) (round uint64, _ *waite
 		m.open++
 		return m.round, nil
 	}
-	item, ok := cl.batchItem()
+	op, ok := cl.batchOp()
 	if !ok || len(m.queue) > 0 && m.queue[0].token != cl.req.token {
 		return 0, nil
 	}
-	w := &waiter{batchItem: item, token: cl.req.token, deadline: deadline, answered: make(chan struct{})}
+	w := &waiter{op: op, token: cl.req.token, deadline: deadline, answered: make(chan struct{})}
 	m.queue, m.bytes = append(m.queue, w), m.bytes+w.size()
 	switch {
 	case m.leaving:
@@ -248,7 +244,7 @@ func (m merger) take() *flight {
 	}
 	f := &flight{waiters: waiters, round: m.round, waiting: make([]bool, n), callers: n}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.kind, f.token = m.kind, waiters[0].token
+	f.token = waiters[0].token
 	f.encode(waiters, size)
 	for i, w := range waiters {
 		f.waiting[i], w.flight = true, f

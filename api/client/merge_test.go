@@ -36,8 +36,7 @@ type rig struct {
 
 	mu       sync.Mutex // guards what follows
 	onBatch  func(w http.ResponseWriter, r *http.Request, ops []api.BatchOp)
-	onTxns   http.HandlerFunc
-	requests []string // "PUT key", "batch key key …", "TXN key" or "txns key key …"
+	requests []string // "PUT key" or "batch key key …"
 }
 
 // withRig runs a test with each transport.
@@ -48,10 +47,6 @@ func withRig(t *testing.T, cfg client.Config, test func(t *testing.T, r *rig)) {
 // withRigAt is withRig with this latency between client and node.
 func withRigAt(t *testing.T, latency time.Duration, cfg client.Config, test func(t *testing.T, r *rig)) {
 	cfg.Direct = true
-	runRig(t, latency, cfg, test)
-}
-
-func runRig(t *testing.T, latency time.Duration, cfg client.Config, test func(t *testing.T, r *rig)) {
 	for _, name := range []string{"lean", "net/http"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -84,7 +79,7 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	req.Body = io.NopCloser(bytes.NewReader(body))
 	key, single := strings.CutPrefix(req.URL.Path, api.PathKV+"/")
 	r.mu.Lock()
-	onBatch, onTxns := r.onBatch, r.onTxns
+	onBatch := r.onBatch
 	var ops []api.BatchOp
 	switch {
 	case req.URL.Path == api.PathBatch:
@@ -94,12 +89,6 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			key += " " + string(op.Key)
 		}
 		r.requests = append(r.requests, key)
-	case req.URL.Path == api.PathTxnBatch:
-		r.requests = append(r.requests, describeTxns(body))
-	case req.URL.Path == api.PathTxn:
-		if key = firstKey(body); key != "stuck" {
-			r.requests = append(r.requests, strings.TrimSpace("TXN "+key+" "+req.Header.Get(api.HeaderPriority)))
-		}
 	case single && key != "stuck":
 		r.requests = append(r.requests, req.Method+" "+key)
 	}
@@ -109,8 +98,6 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		<-req.Context().Done()
 	case ops != nil && onBatch != nil:
 		onBatch(w, req, ops)
-	case req.URL.Path == api.PathTxnBatch && onTxns != nil:
-		onTxns(w, req)
 	default:
 		r.node.ServeHTTP(w, req)
 	}
@@ -144,8 +131,6 @@ func (r *rig) together(calls ...func() error) []error {
 	for range client.MergeFrom {
 		stuck.Go(func() { _, _ = r.Get(ctx, "stuck") })
 		stuck.Go(func() { _ = r.Delete(ctx, "stuck") })
-		stuck.Go(func() { _, _ = r.Transact(ctx, client.NewTxn().Get("stuck")) })
-		stuck.Go(func() { _, _ = r.Transact(ctx, client.NewTxn().Delete("stuck")) })
 	}
 	errs := make([]error, len(calls))
 	for i, call := range calls {

@@ -90,7 +90,6 @@ func (t *Txn) call(ctx context.Context, op string) *call {
 		req := t.req
 		req.Timeout = t.timeout(ctx)
 		cl.req.body = req.AppendJSON(nil)
-		cl.merges = len(cl.req.body) <= maxMergedValue
 		cl.minTimeout = cmp.Or(req.Timeout, api.DefaultTxnTimeout) + slack
 	} else {
 		cl.minTimeout = api.MaxTxnTimeout + slack

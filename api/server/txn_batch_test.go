@@ -3,6 +3,7 @@ package server_test
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -36,11 +37,25 @@ func txnResultsOf(t *testing.T, s http.Handler, c call) map[int]batchwire.TxnRes
 	if length := w.Header().Get("Content-Length"); length != "" && length != fmt.Sprint(w.Body.Len()) {
 		t.Errorf("%d bytes with Content-Length %s", w.Body.Len(), length)
 	}
-	err := batchwire.ReadTxnResults(w.Body, 8*mib, func(r batchwire.TxnResult) error { results[r.Index] = r; return nil })
+	err := readTxnResults(w.Body, func(r batchwire.TxnResult) { results[r.Index] = r })
 	if err != nil || len(results) != strings.Count(c.body, `{"txn":`) {
 		t.Fatalf("status %d, %d results: %v", w.Code, len(results), err)
 	}
 	return results
+}
+
+// readTxnResults calls take with each result as it arrives, until the line that ends them.
+func readTxnResults(body io.Reader, take func(batchwire.TxnResult)) error {
+	for lines := json.NewDecoder(body); ; {
+		var line struct {
+			batchwire.TxnResult
+			End bool `json:"end"`
+		}
+		if err := lines.Decode(&line); err != nil || line.End {
+			return err
+		}
+		take(line.TxnResult)
+	}
 }
 
 func getOf(key string) string { return `{"then":[{"op":"get","key":"` + key + `"}]}` }
@@ -174,9 +189,8 @@ func TestBatchedTxnsHaveTheirOwnTimeouts(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		got := ""
-		err = batchwire.ReadTxnResults(resp.Body, mib, func(r batchwire.TxnResult) error {
+		err = readTxnResults(resp.Body, func(r batchwire.TxnResult) {
 			got += fmt.Sprint(r.Index, r.Status, time.Since(began), "; ")
-			return nil
 		})
 		if want := "2 200 0s; 1 504 3s; 0 504 1m2s; "; got != want || err != nil {
 			t.Errorf("%s%v, want %s", got, err, want)
@@ -209,4 +223,19 @@ func TestUnsentTxnResultsHoldMemory(t *testing.T) {
 			}, server.WithTransactor(byKey()))
 		}
 	}
+}
+
+// For its idempotency key, a transaction is the same request in a batch and alone.
+func TestBatchedTxnKeepsItsIdempotencyKey(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		txns := &fakeTxns{}
+		s := newServer(t, server.Config{}, newFakeStore(), server.WithTransactor(txns))
+		const body = `{ "then":[{"op":"delete","key":"<é>"}]}`
+		do(t, s, post(body, `Idempotency-Key: a "b`))
+		alone := txns.last().IdempotencyKey
+		txnResultsOf(t, s, txnBatchOf([]string{body + `,"idempotency_key":"a \"b"`}))
+		if batched := txns.last().IdempotencyKey; txns.count() != 2 || batched == nil || *batched != *alone {
+			t.Errorf("%d requests; the key is %v in a batch, and %v alone", txns.count(), batched, alone)
+		}
+	})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // TestPausedNodes pauses each node for longer than an election takes. It shows that a leader that was paused does not
-// serve data that a newer leader has overwritten. A mixed cluster first runs checkMergingBesideRelease, which needs no cluster of its own.
+// serve data that a newer leader has overwritten.
 func TestPausedNodes(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
@@ -25,9 +25,6 @@ func testPausedNodes(t *testing.T) {
 	f := fleet.New(t, 3)
 	f.OpenRedisPorts()
 	f.StartAll()
-	if fleet.WayOf(t) == fleet.Mixed {
-		checkMergingBesideRelease(f)
-	}
 	l := startLoad(f, workload.Config{Clients: 12, Pause: calmPause})
 	for i := range 3 {
 		l.goOn()

@@ -40,7 +40,6 @@ func testKill(t *testing.T) {
 		}
 	}
 	l.goOn()
-	l.requireMerged()
 	l.finish(f.Nodes...)
 }
 

@@ -3,7 +3,6 @@ package systemtest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -170,19 +169,6 @@ func (l *load) goOn() {
 	others := l.Progress(prompt&^workload.Bank, 2)
 	l.require(func() error { return l.UseBank(l.teller) })
 	l.require(others)
-}
-
-// requireMerged waits until a node gets another merged transaction. All nodes must run.
-func (l *load) requireMerged() {
-	l.f.T.Helper()
-	before := mergedTxns(l.f.Nodes...)
-	l.require(func() error {
-		if mergedTxns(l.f.Nodes...) <= before {
-			return errors.New("no transaction is merged")
-		}
-		return nil
-	})
-	l.f.T.Logf("the nodes have got %d merged transactions since their starts", mergedTxns(l.f.Nodes...))
 }
 
 // stop ends the writes, once enough has succeeded to show anything.

@@ -76,9 +76,6 @@ func upgradeFrom(t *testing.T, commit string) {
 			l.goOn()
 			if i > 0 { // the builds are mixed
 				l.require(transfers)
-				if successes > 0 {
-					l.requireMerged()
-				}
 				checkMixedRedisPorts(f, level)
 			}
 			l.Rush()
@@ -87,7 +84,6 @@ func upgradeFrom(t *testing.T, commit string) {
 			} else {
 				replaceBuild(f, i, path)
 			}
-			l.RenewVolleys()
 		}
 	}
 	if level < feature.Newest {
@@ -98,7 +94,6 @@ func upgradeFrom(t *testing.T, commit string) {
 	}
 	l.Rush()
 	l.require(l.Progress(workload.All, 2))
-	l.requireMerged()
 	l.finish(f.Nodes...)
 	if level >= release.V040Level && l.trace.Counts()[workload.CountOrders] == 0 {
 		t.Error("no order of a crowd was acknowledged")

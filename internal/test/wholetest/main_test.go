@@ -65,12 +65,6 @@ const (
 	leastMerged  = 20
 )
 
-// A fixed run must have a merged transaction, and so must any run with manyVolleys.
-const (
-	countMergedTxns = "transactions that nodes got in batches"
-	manyVolleys     = 50
-)
-
 // countsPrefix begins the line in which a run reports its counts.
 const countsPrefix = "counts: "
 
@@ -106,9 +100,6 @@ func TestWholeNodes(t *testing.T) {
 				merged := total[countBatched] - total[workload.CountMany]
 				if t.Logf("at least %d calls were merged", merged); passed && merged < leastMerged {
 					t.Errorf("at least %d calls were merged, want %d", merged, leastMerged)
-				}
-				if t.Logf("%d transactions were merged", total[countMergedTxns]); passed && total[countMergedTxns] == 0 {
-					t.Error("no transaction was merged")
 				}
 				if passed && total[workload.CountRedisWrites] == 0 {
 					t.Error("the Redis port has acknowledged no write")

@@ -121,19 +121,18 @@ func (w *world) checkMemory(name string, p *process) {
 // scraper is the credential with which a process reads its own metrics.
 const scraper = "scraper"
 
-// countBatches adds the operations and transactions that s has got in batches to the counts of the run.
+// countBatches adds the operations that s has got in batches to the counts of the run.
 func (p *process) countBatches(s *server.Server) {
 	r, w := httptest.NewRequest(http.MethodGet, "https://localhost/metrics", nil), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+scraper)
 	s.ServeHTTP(w, r)
-	for metric, count := range map[string]string{"ringkv_batch_operations_total": countBatched, "ringkv_batch_transactions_total": countMergedTxns} {
-		var n int
-		_, rest, _ := strings.Cut(w.Body.String(), "\n"+metric+" ")
-		if _, err := fmt.Sscan(rest, &n); err != nil {
-			p.trace.fail("the metrics have no %s: status %d: %v", metric, w.Code, err)
-		}
-		p.trace.add(count, n)
+	const metric = "ringkv_batch_operations_total"
+	var n int
+	_, rest, _ := strings.Cut(w.Body.String(), "\n"+metric+" ")
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		p.trace.fail("the metrics have no %s: status %d: %v", metric, w.Code, err)
 	}
+	p.trace.add(countBatched, n)
 }
 
 func (p *process) serveClients(ctx context.Context, ln, redis net.Listener, n *wholenode.Node, cfg server.Config) error {

@@ -119,7 +119,7 @@ func (w *world) run() {
 		return
 	}
 	w.load = w.startWorkload(workload.All)
-	w.load.RenewVolleys() // the other clients draw only a few in a short run
+	w.load.StartVolleys() // the other clients draw only a few in a short run
 	w.playFaults()
 }
 
@@ -156,9 +156,6 @@ func (w *world) end() {
 	}
 	w.processes.Wait()
 	time.Sleep(time.Minute) // memberlist does not wait for its goroutines
-	if c := w.Counts(); c[workload.CountVolleys] >= manyVolleys && c[countMergedTxns] == 0 {
-		w.fail("no transaction of %d volleys was merged", c[workload.CountVolleys])
-	}
 	if w.failed() {
 		w.t.Fail()
 	}

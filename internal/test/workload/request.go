@@ -66,11 +66,10 @@ func (c *worker) fork() *worker {
 	return &other
 }
 
-// drawVolley reports whether a step is a volley of transactions. The SDK merges none of a direct client.
+// drawVolley reports whether a step is a volley of transactions.
 func (c *worker) drawVolley() bool { return c.onlyVolleys || !c.direct && c.rng.IntN(5) == 0 }
 
-// together sends a volley of n transactions, which must have their first keys in one partition. The SDK sends two of them alone, and merges
-// the others.
+// together sends a volley of n transactions at one time.
 func (r *run) together(c *worker, n int, send func(c *worker, i int)) {
 	r.Add(CountVolleys, 1)
 	var calls sync.WaitGroup

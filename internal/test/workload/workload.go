@@ -60,8 +60,6 @@ type Workload struct {
 	stopSteps context.CancelFunc
 	lanes     sync.WaitGroup
 
-	stopVolleys context.CancelFunc // of the client of RenewVolleys; nil before the first call
-
 	watcher  *watcher // these three are nil unless they have started
 	copies   *copies
 	archiver *archiver
@@ -176,18 +174,12 @@ func (l *Workload) Rush() {
 	}
 }
 
-// RenewVolleys starts a new client that sends volleys whenever it can of transactions, in place of that of the last call. Call it after the upgrade of a
-// node: the other clients merge no transactions for a minute after a released node at its address has refused a batch.
-func (l *Workload) RenewVolleys() {
-	if l.stopVolleys != nil {
-		l.stopVolleys()
-	}
-	var stepping context.Context
-	stepping, l.stopVolleys = context.WithCancel(l.stepping)
+// StartVolleys starts a client that sends a volley of transactions whenever it can.
+func (l *Workload) StartVolleys() {
 	c := l.run.connect(1)
 	c.onlyVolleys, c.rng = true, l.reader.fork().rng
 	mix := slices.DeleteFunc([]Parts{Bank, Bank, Lists, Receipts}, func(p Parts) bool { return l.started&p == 0 })
-	l.lanes.Go(func() { l.work(stepping, c, 2*l.run.Pause, mix) })
+	l.lanes.Go(func() { l.work(l.stepping, c, 2*l.run.Pause, mix) })
 }
 
 // Reconnect replaces the clients by new ones of Config.Connect, after their current steps. Watches and the archiver keep theirs.
