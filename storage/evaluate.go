@@ -295,8 +295,10 @@ func (e *evaluation) get(w *pendingWrite, res *command.OpResult) error {
 		return nil
 	}
 	var err error
-	res.Value, err = e.read.value(w.key, &w.old)
-	res.Version = w.old.Version
+	if w.got == nil {
+		w.got, err = e.read.value(w.key, &w.old)
+	}
+	res.Value, res.Version = w.got, w.old.Version
 	return err
 }
 

@@ -25,6 +25,7 @@ type pendingWrite struct {
 	exists  bool
 	written bool   // by the branch; otherwise the key is unchanged
 	value   []byte // if written
+	got     []byte // the value of old, once a get has read it; the results of further gets share it
 
 	// The new expiry time: that of old if keepTTL is set; otherwise ttl after the commit, none if ttl is 0.
 	keepTTL  bool

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -65,7 +66,8 @@ func (s *Service) reserveResults(ctx context.Context, plan *txn.Plan, deadline t
 	return nil, refusal // the protocol reports other errors better
 }
 
-// measure reads the values of all gets, and drops them. It takes twice their memory, and twice the limit of the lists: a vote is
+// measure reads the value of each key with a get once, and drops it. It takes twice the memory of the results,
+// and twice the limit of the lists: a vote is
 // copied on its way.
 func (s *Service) measure(ctx context.Context, plan *txn.Plan) error {
 	return s.eachPart(ctx, len(plan.Parts), func(ctx context.Context, i int) error {
@@ -82,14 +84,21 @@ func (s *Service) measure(ctx context.Context, plan *txn.Plan) error {
 		if keys == nil {
 			return nil
 		}
-		set, err := s.cfg.Groups.ReadKeys(ctx, part.Partition, keys, nil)
+		slices.SortFunc(keys, bytes.Compare)
+		distinct := slices.CompactFunc(slices.Clone(keys), bytes.Equal)
+		set, err := s.cfg.Groups.ReadKeys(ctx, part.Partition, distinct, nil)
 		if errors.Is(err, engine.ErrTooLarge) { // the group's vote has no more than its limit
 			return budget.Of(ctx).Take(engine.MaxApplyBytes)
 		}
 		if err != nil {
 			return err
 		}
-		return budget.Of(ctx).Take(valueBytes(set))
+		var results int64
+		for _, key := range keys {
+			at, _ := slices.BinarySearchFunc(distinct, key, bytes.Compare)
+			results += int64(len(set.Items[at].Value))
+		}
+		return budget.Of(ctx).Take(2*min(results, engine.MaxApplyBytes) - valueBytes(set)) // the read has taken its own
 	})
 }
 
