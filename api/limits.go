@@ -52,6 +52,14 @@ const (
 	// CodeWrongCluster.
 	HeaderCluster = "Ringkv-Cluster"
 
+	// HeaderTimeoutMs shortens the timeout of a write, transaction or batch: milliseconds, decimal. It is no part of the request that an
+	// idempotency key names, so each attempt may have another value. Nodes up to 0.5.0 ignore it.
+	HeaderTimeoutMs = "Ringkv-Timeout-Ms"
+
+	// HeaderUnconfirmed, with the value "true", lets a node answer the gets of a batch without confirming that it still leads their
+	// partitions. The values may be out of date. Nodes up to 0.5.0 ignore it.
+	HeaderUnconfirmed = "Ringkv-Unconfirmed"
+
 	HeaderLastEventID = "Last-Event-Id" // cursor after which a watch continues
 
 	HeaderIdempotencyKey      = "Idempotency-Key"      // 1 to 256 bytes; repeated transactions with the same key run once

@@ -73,6 +73,7 @@ func (h *batchHandler) batch(c echo.Context) error {
 	if prompt {
 		b.ValueBytes, b.TotalBytes = promptValueBytes, promptTotalBytes
 	}
+	b.Unconfirmed = r.Header.Get(api.HeaderUnconfirmed) == "true"
 	sender := senderOf(r)
 	for i := range req.Ops {
 		convertBatchOp(&b.Ops[i], &req.Ops[i], sender)
@@ -80,7 +81,10 @@ func (h *batchHandler) batch(c echo.Context) error {
 			b.Ops[i].Err = cluster.ErrDeferred
 		}
 	}
-	timeout := cmp.Or(req.Timeout, h.s.cfg.RequestTimeout)
+	timeout, err := shortenTimeout(r.Header, cmp.Or(req.Timeout, h.s.cfg.RequestTimeout))
+	if err != nil {
+		return err
+	}
 	h.s.cfg.allowTimeout(c, timeout)
 	limited, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()

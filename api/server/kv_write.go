@@ -20,11 +20,12 @@ import (
 func (h *keyHandler) put(c echo.Context) error {
 	r := c.Request()
 	p, timeout, queryErr := parsePut(r.URL.RawQuery, h.cfg.RequestTimeout)
+	timeout, timeoutErr := shortenTimeout(r.Header, timeout)
 	cond, condErr := parseCondition(r.Header)
 	mediaType, typeErr := contentType(r.Header)
 	coding, codingErr := contentCoding(r.Header)
 	key, keyErr := permittedKey(r, keyPrefix, bodyHint(r, putMemory), mayChange) // a small value shares an allocation with the key
-	err := cmp.Or(queryErr, condErr, typeErr, codingErr, keyErr)
+	err := cmp.Or(queryErr, timeoutErr, condErr, typeErr, codingErr, keyErr)
 	if err != nil {
 		return err
 	}
@@ -77,9 +78,9 @@ func (h *keyHandler) remove(c echo.Context) error {
 	r := c.Request()
 	key, keyErr := permittedKey(r, keyPrefix, 0, mayChange)
 	q := parseQuery(r.URL.RawQuery, deleteParams)
-	timeout := q.timeout(h.cfg.RequestTimeout)
+	timeout, timeoutErr := shortenTimeout(r.Header, q.timeout(h.cfg.RequestTimeout))
 	cond, condErr := parseCondition(r.Header)
-	if err := cmp.Or(keyErr, q.err, condErr); err != nil {
+	if err := cmp.Or(keyErr, q.err, timeoutErr, condErr); err != nil {
 		return err
 	}
 	h.cfg.allowTimeout(c, timeout)

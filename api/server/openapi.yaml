@@ -123,6 +123,7 @@ paths:
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/WriteIfMatch"
         - $ref: "#/components/parameters/WriteIfNoneMatch"
+        - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         description: The value, up to 1 MiB. `ringkv serve --max-value-bytes` can lower that.
@@ -165,6 +166,7 @@ paths:
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/WriteIfMatch"
         - $ref: "#/components/parameters/WriteIfNoneMatch"
+        - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "204":
@@ -309,6 +311,14 @@ paths:
 
         The body is decoded as strictly as that of a transaction. After any status but 200 and 500 nothing has happened. An
         `Idempotency-Key` is refused with 400: use a transaction.
+      parameters:
+        - name: Ringkv-Unconfirmed
+          in: header
+          description: >-
+            With `true`, the node answers gets without confirming that it still leads their partitions. The values may be out of date,
+            so compare their versions in a transaction. Any other value has no effect. Nodes up to 0.5.0 ignore it.
+          schema: {type: string, example: "true"}
+        - $ref: "#/components/parameters/TimeoutMs"
       requestBody:
         required: true
         content:
@@ -366,6 +376,7 @@ paths:
         the whole batch. After any status but 200 and 500 nothing has happened. A node that lacks the memory for the batch answers 503
         at once. The header `Idempotency-Key` is refused with 400.
       parameters:
+        - $ref: "#/components/parameters/TimeoutMs"
         - name: Priority
           in: header
           description: As for `POST /v1/txn`. It applies to each transaction.
@@ -421,6 +432,7 @@ paths:
         A transaction continues if its client disconnects. To learn the outcome, send an `Idempotency-Key`, and then the same
         request again; or request `status_url`, if the error contains one.
       parameters:
+        - $ref: "#/components/parameters/TimeoutMs"
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: Priority
           in: header
@@ -2088,6 +2100,13 @@ components:
       description: >-
         How long the request may take, a Go duration of 1ms to 60s. Then a read gets 503, and a write 504. The default is 10s.
       schema: {type: string, example: 2s}
+    TimeoutMs:
+      name: Ringkv-Timeout-Ms
+      in: header
+      description: >-
+        The time that this attempt has left, in milliseconds. The node uses the smaller of this and `timeout`, and at least 1 ms.
+        Requests with one `Idempotency-Key` may differ in it. Nodes up to 0.5.0 ignore it.
+      schema: {type: integer, minimum: 0, example: 1500}
     IdempotencyKey:
       name: Idempotency-Key
       in: header

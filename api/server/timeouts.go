@@ -2,15 +2,36 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/labstack/echo/v4"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // withTimeout returns a context for the Store's part of r.
 func (c *Config) withTimeout(r *http.Request) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(r.Context(), c.RequestTimeout)
+}
+
+// shortenTimeout returns timeout, or the value of api.HeaderTimeoutMs if that is shorter. Errors: *api.InvalidError.
+func shortenTimeout(header http.Header, timeout time.Duration) (time.Duration, error) {
+	const where = "header " + api.HeaderTimeoutMs
+	lines := header[api.HeaderTimeoutMs]
+	switch {
+	case len(lines) == 0:
+		return timeout, nil
+	case len(lines) > 1:
+		return 0, &api.InvalidError{Where: where, Detail: "appears more than once"}
+	}
+	ms, err := strconv.ParseUint(lines[0], 10, 32) // a number that is too large gives the largest one
+	if err != nil && !errors.Is(err, strconv.ErrRange) {
+		return 0, &api.InvalidError{Where: where, Detail: "must be a whole number of milliseconds, such as 1500"}
+	}
+	return min(timeout, max(time.Duration(ms)*time.Millisecond, api.MinTimeout)), nil
 }
 
 // timedFunc answers a request within the time limit of ctx.

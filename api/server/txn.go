@@ -178,6 +178,9 @@ func (h *txnHandler) decode(r *http.Request, body []byte, key string) (*txn.Requ
 		return nil, err
 	}
 	req := txnRequest(wire)
+	if req.Timeout, err = shortenTimeout(r.Header, req.Timeout); err != nil {
+		return nil, err
+	}
 	if err := checkRanges(req); err != nil {
 		return nil, err
 	}

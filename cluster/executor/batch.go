@@ -54,6 +54,25 @@ func (e *Executor) ConfirmReads(reads []GroupRead, done func(*GroupRead)) {
 	}
 }
 
+// SkipConfirmation makes g ready for reading, if this node believes that it leads the group. The view may then lack what a newer leader
+// has acknowledged. Locks are still checked, so it has all that this leader has acknowledged.
+func (e *Executor) SkipConfirmation(g *GroupRead) bool {
+	if g.Follower || !e.started.Load() {
+		return false
+	}
+	e.reads.mu.Lock()
+	defer e.reads.mu.Unlock()
+	s := e.reads.replicas[g.Partition]
+	if e.reads.closed || !s.leading || s.refusal != nil {
+		return false
+	}
+	g.e, g.replica = e, s
+	for range g.Tags {
+		e.load.count(g.Partition)
+	}
+	return true
+}
+
 // addRead begins the confirmation of g. The caller must hold reads.mu.
 func (e *Executor) addRead(g *GroupRead, done func(*GroupRead)) error {
 	g.e, g.done = e, done

@@ -36,6 +36,8 @@ type Batch struct {
 	ValueBytes, TotalBytes int64
 	// Prompt ends operations with ErrDeferred that would leave the batch, wait for a lock for longer than a tick, or exceed a limit.
 	Prompt bool
+	// Unconfirmed reads the partitions that this node believes to lead without ReadIndex. A deposed leader then returns old values.
+	Unconfirmed bool
 }
 
 // BatchOp is a get, put or delete with its result.
@@ -188,7 +190,7 @@ func (b *batch) dispatch(ctx context.Context) {
 		}
 	}
 	b.messages = nil
-	b.confirmGets()
+	b.confirmGets(ctx)
 }
 
 // await waits for events and handles them. When ctx has ended, it takes the results that have arrived, and then gives up the other

@@ -40,7 +40,7 @@ func (b *batch) applyCommands() {
 }
 
 // confirmGets begins one confirmation for each partition with gets.
-func (b *batch) confirmGets() {
+func (b *batch) confirmGets(ctx context.Context) {
 	if len(b.gets) == 0 {
 		return
 	}
@@ -58,8 +58,27 @@ func (b *batch) confirmGets() {
 		rest = rest[n:]
 	}
 	b.gets = nil
-	b.inbox.expect(fromReadIndex, len(groups))
-	b.store.cfg.Executor.ConfirmReads(groups, b.inbox.confirmed)
+	if b.Unconfirmed {
+		groups = b.readUnconfirmed(ctx, groups)
+	}
+	if len(groups) > 0 {
+		b.inbox.expect(fromReadIndex, len(groups))
+		b.store.cfg.Executor.ConfirmReads(groups, b.inbox.confirmed)
+	}
+}
+
+// readUnconfirmed reads the groups that this node believes to lead, and returns the others.
+func (b *batch) readUnconfirmed(ctx context.Context, groups []executor.GroupRead) (others []executor.GroupRead) {
+	led := make([]*executor.GroupRead, 0, len(groups))
+	for i := range groups {
+		if g := &groups[i]; b.store.cfg.Executor.SkipConfirmation(g) {
+			led = append(led, g)
+		} else {
+			others = append(others, *g)
+		}
+	}
+	b.read(ctx, led)
+	return others
 }
 
 // read reads the keys of groups whose confirmation has ended. Each key is a read of its own, with its own verdict.

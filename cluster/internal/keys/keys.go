@@ -55,6 +55,7 @@ type Executor interface {
 	ReadLock(ctx context.Context, p ring.PartitionID, name []byte) (lease.Lease, error)
 	Damaged(p ring.PartitionID) bool
 	ConfirmReads(reads []executor.GroupRead, done func(*executor.GroupRead))
+	SkipConfirmation(g *executor.GroupRead) bool
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	HurryPurges()
 	Do(fn func(*worker.Worker)) bool
