@@ -65,6 +65,7 @@ _MAX_WAIT = 600.0  # the longest wait for a lock that a node accepts
 _GLANCE = 0.2  # how often a wait for a lock checks whether it has been given up
 _LEARN = 30.0  # how often to ask for the members of the cluster
 _PARTING = 2.0  # how long Client.close tries to delete each ephemeral key
+_WRITERS = 128  # writes of one client under way at a time: more threads starve each other of the interpreter, and miss their answers
 _DOUBTS = 10_000  # how many writes of unknown outcome a client with a token file remembers
 _BY_PREFIX = "p."  # begins the cursors of a watch that asks for a prefix in place of a key; the Go SDK does the same
 _INITIAL = "initial"  # the cursor from "reset" until "ready", as in the Go SDK; those of nodes are longer
@@ -312,6 +313,11 @@ def _share(deadline: float, parts: int, most: float) -> float:
     return max(0.001, min(most, left, max(0.5, left / parts)))
 
 
+def _reserve(limit: float) -> float:
+    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
+    return min(limit / 5, 3.0)
+
+
 def _go_duration(duration: Seconds) -> str:
     return f"{round(_seconds(duration) * 1000)}ms"
 
@@ -420,6 +426,8 @@ class Client:
         self._waits: Set[Lock] = set()  # that a thread waits for
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._doubts: Dict[str, str] = {}  # the token of each idempotency key whose call has ended with an unknown outcome
+        self._writers: Dict[int, threading.Semaphore] = {}  # by process id, since a child has none of its parent's threads
+        self._commits = _Commits()  # shared with the clients of with_prefix
         self._prefix = b""
         self._root: Optional[Client] = None  # sends the requests of a client from with_prefix
 
@@ -743,9 +751,9 @@ class Client:
         If it raises, nothing is written. Its exception is passed on only if its reads were consistent; otherwise it runs again.
         If they cannot be checked, the Error of the check is raised, with the function's exception as its __cause__.
         """
-        runs = _Runs(self._limit(timeout))
+        runs = _Runs(self._limit(timeout), self._commits)
         while True:
-            tx = Tx(self, runs.deadline)
+            tx = Tx(self, runs.deadline, runs)
             try:
                 return tx._attempt(fn)
             except _Stale as e:
@@ -879,6 +887,30 @@ class Client:
         return answer
 
     def _complete(self, call: _Call) -> _Answer:
+        while True:
+            writers = self._await_turn(call)
+            try:
+                answer = self._ask(call)
+            finally:
+                if writers:
+                    writers.release()
+            if answer:
+                return answer
+            call.pause(self._met, [n.address for n in self._nodes])
+
+    def _await_turn(self, call: _Call) -> Optional[threading.Semaphore]:
+        """Waits until an attempt of a write may begin. The caller must release the result. Other requests do not wait."""
+        spare = call.spare_time()
+        if spare is None:
+            return None
+        pid = os.getpid()
+        writers = self._writers.get(pid) or self._writers.setdefault(pid, threading.Semaphore(_WRITERS))
+        if not writers.acquire(timeout=min(max(spare, 0.0), threading.TIMEOUT_MAX)):
+            raise call.late_error()
+        return writers
+
+    def _ask(self, call: _Call) -> Optional[_Answer]:
+        """Makes attempts until one has the result, or returns None if the next one needs a pause."""
         request = call.request
         while True:
             node = self._choose(call.tried)
@@ -902,6 +934,11 @@ class Client:
                 if not call.tried.issuperset(self._nodes) and time.monotonic() < call.deadline:
                     continue
             else:
+                if request.timed:
+                    if call.too_late():
+                        node.keep(connection)
+                        raise call.late_error()
+                    headers["Ringkv-Timeout-Ms"] = str(call.node_millis())
                 try:
                     answer = (request.exchange or _exchange)(connection, node, request, headers, call.deadline)
                     self._check(node, answer, connection.headerless, call.deadline)
@@ -930,7 +967,7 @@ class Client:
                     if call.finished(node, answer):
                         self._learn(node)
                         return answer
-            call.pause(self._met, [n.address for n in self._nodes])
+            return None
 
     def _choose(self, tried: Set[_Node]) -> _Node:
         """The next node for a request: one that has answered last time, if possible."""
@@ -1170,7 +1207,7 @@ class _Operations:
         (self._then if self._else is None else self._else).append(op)
         return self
 
-    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds]) -> TxnResult:
+    def _run(self, op: str, idempotency_key: Optional[str], timeout: Optional[Seconds], reserve: float = 0.0) -> TxnResult:
         prefix = self._client._prefix
         body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
@@ -1186,6 +1223,7 @@ class _Operations:
         raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
         request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
         request.idempotency_key = idempotency_key or ""
+        request.timed, request.reserve = write, reserve
         answer = self._client._send(request, timeout)
         result = answer.json()
         succeeded = result["branch"] == "then"
@@ -1242,9 +1280,10 @@ class Txn(_Operations):
 class Tx(_Operations):
     """One run of a function that Client.run_transaction calls. Its writes happen when the function has returned."""
 
-    def __init__(self, client: Client, deadline: float) -> None:
+    def __init__(self, client: Client, deadline: float, runs: Optional[_Runs] = None) -> None:
         super().__init__(client)
         self._deadline = deadline
+        self._runs = runs or _Runs(self._left(), client._commits)
         self._read: Dict[bytes, Optional[Item]] = {}
         self._listed = Txn(client)  # has the conditions that list adds
 
@@ -1318,37 +1357,60 @@ class Tx(_Operations):
             self.if_version(key, item.version if item else 0)
         reads = len(self._if)
         self._if += own
+        if not self._runs.before_commit() and self._then:
+            raise _Stale("others were faster")
         try:
-            self._run("transaction", None, self._left())
+            self._run("transaction", None, self._left(), self._runs.reserve)
         except ConflictError as e:
             raise _Stale(str(e)) from None
         except ConditionFailedError as e:
             if e.failed and e.failed[0].section == "if" and e.failed[0].index < reads:
                 raise _Stale(str(e)) from None
             raise
+        if self._then:
+            self._runs.committed()
+
+
+@dataclass
+class _Commits:
+    """What a client knows of the commits of run_transaction."""
+
+    fastest: float = 0.0  # the shortest time of one that has succeeded; 0 before the first
 
 
 class _Runs:
     """Paces the runs of a transaction that loses against other writers, as the Go SDK does.
 
-    A key takes about one commit in the time of one run. Runs that lose load the nodes, and so make each run longer. With a fixed
-    limit of the pause, enough writers bring the commits to a halt. So pauses are measured in runs.
+    A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
+    load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
+    fastest one. So the pause has a window too, which is at least 16 times the delay, and grows fourfold with each loss.
     """
 
-    def __init__(self, limit: float) -> None:
-        self._started = time.monotonic()  # of the current run
-        self.deadline = self._started + limit
-        self._late = self._started + 0.9 * limit  # a later run may be cut short, which leaves its outcome unknown
-        self._window = 0.0
+    def __init__(self, limit: float, commits: Optional[_Commits] = None) -> None:
+        self._started = self._committing = time.monotonic()  # of the current run, and of the last commit
+        self.deadline, self.reserve = self._started + limit, _reserve(limit)
+        self._late = self.deadline - self.reserve  # a later commit may be cut short, which leaves its outcome unknown
+        self._commits = commits or _Commits()
+        self._window = 0.0  # 0 until a run has lost
+
+    def before_commit(self) -> bool:
+        """Notes that a run sends its commit or check. Returns False if other writers have made the call too late for writes."""
+        self._committing = time.monotonic()
+        return not self._window or self._committing <= self._late
+
+    def committed(self) -> None:
+        took = time.monotonic() - self._committing
+        self._commits.fastest = min(self._commits.fastest or took, took)
 
     def next_pause(self) -> Optional[float]:
         """Draws the pause before the next run; None if there is no time for one."""
         now = time.monotonic()
         run = max(now - self._started, 0.001)
-        if now > self._late or now + run > self.deadline:
+        if now + run > self._late:
             return None
-        self._window = min(4 * max(self._window, run), 1000 * run, 30.0)
-        pause = min(random.random() * self._window, 0.75 * (self.deadline - (now + run)))
+        delay = min(now - self._committing, run) - self._commits.fastest
+        self._window = min(4 * max(self._window, 4 * delay, 0.002), 1000 * run, 30.0)
+        pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
         self._started = now + pause
         return pause
 
@@ -1957,6 +2019,8 @@ class _Request:
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
     idempotency_key: str = ""  # as the caller names it
     batch: bool = False
+    timed: bool = False  # each attempt tells the node how much time is left
+    reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
     slow: bool = False  # a read that may take as long as a write
     stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
     meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
@@ -2020,6 +2084,27 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+        self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
+
+    def spare_time(self) -> Optional[float]:
+        """How long the next attempt may wait and still leave time for its answer. None for no limit: a call in doubt has nothing to lose."""
+        if self._doubt or not self._reserve:
+            return None
+        needed = 1.5 * (max(self._reserve, self.request.reserve) if self.failure.node else self._reserve)
+        return self.deadline - time.monotonic() - needed
+
+    def too_late(self, pause: float = 0.0) -> bool:
+        spare = self.spare_time()
+        return spare is not None and spare < pause
+
+    def late_error(self) -> Error:
+        """The error of a call whose next attempt is too late."""
+        return self.failure if self.failure.node else UnavailableError(f"{self.request.op}: it was not sent: too little time was left")
+
+    def node_millis(self) -> int:
+        """How long the node may take for an attempt that begins now."""
+        left = min(self.deadline - time.monotonic(), _WRITE)
+        return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
 
     def keeps_token(self) -> bool:
         """Whether an attempt with an idempotency key is in doubt. Under another access token the key would be a new one."""
@@ -2072,7 +2157,7 @@ class _Call:
         now = time.monotonic()
         pause = max(self._after, random.uniform(0.5, 1) * self._backoff)
         nobody = not met and (len(self._foreign) >= len(nodes) or now - self.started > _FIRST_CONTACT and len(self.tried) >= len(nodes))
-        if now + pause >= self.deadline or nobody:
+        if now + pause >= self.deadline or nobody or self.failure.node and self.too_late(pause):
             raise self._given_up(nodes, met)
         if not self.request.stop:
             time.sleep(pause)
@@ -2313,6 +2398,7 @@ class _Node:
         self.idle: List[_Connection] = []
         self.accepted = False  # it has led to the client's cluster at some time
         self.failures = 0  # in a row
+        self.heard = 0.0  # when it last answered
         self.retry_at = 0.0  # until then, others are asked first
 
     def unspecified(self) -> bool:
@@ -2362,7 +2448,17 @@ class _Node:
         self.idle.append(connection)
 
     def answered(self) -> None:
-        self.failures, self.retry_at = 0, 0.0
+        self.failures, self.retry_at, self.heard = 0, 0.0, time.monotonic()
+
+    def check(self, silence: float) -> None:
+        """Raises an OSError if the node is frozen. An answer to another thread is proof enough: in a crowd, health checks time out."""
+        began = time.monotonic()
+        try:
+            if began - self.heard >= silence:
+                self.new().ping(min(_CONNECT, silence))
+        except OSError:
+            if self.heard < began:
+                raise
 
     def failed(self, cause: Optional[Exception] = None) -> None:
         """Notes that the node did not answer: others are asked first, for a time that grows. It grows faster if asking costs a timeout."""
@@ -2423,7 +2519,7 @@ class _Guarded(io.RawIOBase):
                 _shut_down(self._sock)  # a forked process may have a copy of the socket
                 raise _GivenUp()
             if time.monotonic() >= check:
-                self._node.new().ping(min(_CONNECT, self._silence))
+                self._node.check(self._silence)
                 check = time.monotonic() + self._silence
                 if request.meanwhile:
                     request.meanwhile(self._node)

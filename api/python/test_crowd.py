@@ -4,7 +4,7 @@ import heapq
 import os
 import random
 import unittest
-from typing import Iterator
+from typing import Iterator, List
 from unittest import mock
 
 import ringkv
@@ -13,7 +13,10 @@ import ringkv
 class Model:
     """Serves 2,000 requests a second in order of arrival. An answer takes 2 ms more. One caller alone commits 200 times a second."""
 
-    def __init__(self, keys: int) -> None:
+    def __init__(self, keys: int, function: float = 0.0, rest: float = 0.0) -> None:
+        """function is the time that a run computes, and rest the longest time between two calls of a caller."""
+        self.function, self.rest = function, rest
+        self.took: List[float] = []
         self.now = self.busy_until = 0.0
         self.versions = [0] * keys
         self.commits = 0
@@ -26,12 +29,19 @@ class Model:
         self.busy_until = max(self.busy_until, self.now) + 1 / 2000
         return self.busy_until - self.now + 0.002
 
-    def transaction(self) -> Iterator[float]:
+    def transaction(self, commits: ringkv._Commits) -> Iterator[float]:
         """Reads and writes two random keys, which may be the same. It yields the times that it waits."""
-        keys, runs = random.choices(range(len(self.versions)), k=2), ringkv._Runs(30.0)
+        if self.rest:
+            yield random.random() * self.rest
+        began = self.now
+        keys, runs = random.choices(range(len(self.versions)), k=2), ringkv._Runs(30.0, commits)
         while True:
             yield self.request()
             read = [self.versions[key] for key in keys]
+            if self.function:
+                yield self.function
+            if not runs.before_commit():
+                return
             yield self.request()
             if read == [self.versions[key] for key in keys]:
                 break
@@ -41,16 +51,19 @@ class Model:
             yield pause
         for key in keys:
             self.versions[key] += 1
+        runs.committed()
         self.commits += 1
+        self.took.append(self.now - began)
 
     def rate(self, callers: int, seconds: float) -> float:
         """Returns the commits a second of callers that arrive at once, and call again and again."""
-        waiting = [(0.0, i, self.transaction()) for i in range(callers)]
+        clients = [ringkv._Commits() for _ in range(callers)]
+        waiting = [(0.0, i, self.transaction(clients[i])) for i in range(callers)]
         with mock.patch("ringkv.time", self):
             while self.now < seconds:
                 self.now, i, call = waiting[0]
                 wait = next(call, None)
-                heapq.heapreplace(waiting, (self.now, i, self.transaction()) if wait is None else (self.now + wait, i, call))
+                heapq.heapreplace(waiting, (self.now, i, self.transaction(clients[i])) if wait is None else (self.now + wait, i, call))
         return self.commits / seconds
 
 
@@ -68,3 +81,8 @@ class TestCrowd(unittest.TestCase):
 
     def test_20_keys(self) -> None:
         self.assertGreater(Model(20).rate(2000, 40), 160)
+
+    def test_few_writers_wait_briefly(self) -> None:
+        model = Model(1, function=0.2, rest=6.0)
+        model.rate(8, 3000)
+        self.assertLess(sorted(model.took)[len(model.took) * 99 // 100], 4.0)
