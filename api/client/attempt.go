@@ -40,6 +40,9 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 	if err := c.check(cl); err != nil {
 		return nil, cl.notSent(err)
 	}
+	if deadline, ok := ctx.Deadline(); ok {
+		cl.reserve = max(cl.reserve, reserveOf(time.Until(deadline)))
+	}
 	a := c.begin(cl)
 	for {
 		e := a.route.next()
@@ -48,7 +51,7 @@ func (c *Client) do(ctx context.Context, cl *call) (*response, error) {
 			return v.resp, nil
 		}
 		again := v.retry && !a.exhausted(a.count)
-		if !again || !c.pause(ctx, a.count, v, a.route.hasUntried()) {
+		if !again || !a.pause(ctx, v) {
 			return nil, a.giveUp(ctx, again)
 		}
 	}
@@ -100,6 +103,8 @@ func (a *attempts) note(e *endpoint, v *attemptResult) {
 		cl.keepsToken = a.pending.open() && a.key != "" && a.c.auth.secretFile == "" // all secrets share their idempotency keys
 	}
 	switch {
+	case a.lastErr != nil && v.ended != nil && v.outcome == api.Aborted && isAnswer(a.lastErr.Err): // the refusal says more
+		a.lastErr.Err = withCause(a.lastErr.Err, v.ended)
 	case a.lastErr == nil || !v.unsent && (cl.write || isAnswer(v.err) || !isAnswer(a.lastErr.Err)):
 		a.lastErr = cl.failed(e, *v)
 	case !a.reached && isMismatch(v.err): // something runs there, which says more than that another node is down
@@ -109,6 +114,16 @@ func (a *attempts) note(e *endpoint, v *attemptResult) {
 	}
 	a.reached = a.reached || !v.unsent
 	v.retry = v.retry && (!v.newToken || !cl.waits)
+}
+
+// pause waits before the next attempt. It reports false if that would begin too late. A call in doubt has nothing to lose by a late one.
+func (a *attempts) pause(ctx context.Context, v attemptResult) bool {
+	if a.reached && !a.pending.open() {
+		var cancel context.CancelFunc
+		ctx, cancel = a.cl.retryContext(ctx)
+		defer cancel()
+	}
+	return a.c.pause(ctx, a.count, v, a.route.hasUntried())
 }
 
 // exhausted reports whether the call must end after so many attempts.
@@ -166,7 +181,7 @@ func (cl *call) failed(e *endpoint, v attemptResult) *Error {
 // attempt sends cl to e once. otherNodes says that there are nodes that this call has not tried yet.
 func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes bool) attemptResult {
 	if ctx.Err() != nil {
-		return attemptResult{err: endOf(ctx), outcome: cl.notSentOutcome()}
+		return attemptResult{err: endOf(ctx), outcome: cl.notSentOutcome(), ended: endOf(ctx)}
 	}
 	if !cl.keepsToken {
 		cl.req.token = c.auth.token()
@@ -233,6 +248,7 @@ func (c *Client) exchange(ctx context.Context, cl *call, e *endpoint, otherNodes
 		}
 	}
 	timeout, silence := c.attemptTimeouts(ctx, cl, otherNodes)
+	cl.req.finishBy = cl.finishBy(timeout)
 	deadline := time.Now().Add(timeout + cl.req.partingWait)
 	if timeout > silence {
 		var cancel context.CancelCauseFunc

@@ -57,14 +57,20 @@ type batchRequest struct {
 	count    int // of operations
 	token    string
 	deadline time.Time
+	finishBy time.Time // as in request
+
+	unconfirmed bool // see api.HeaderUnconfirmed
 }
 
 // sendBatch sends b to e once. It calls deliver once for each operation, as soon as its answer is known.
 func (c *Client) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, deliver func(index int, a answer)) {
 	answered := make([]bool, b.count)
 	req := request{
-		method: http.MethodPost, target: api.PathBatch, token: b.token, body: b.body,
+		method: http.MethodPost, target: api.PathBatch, token: b.token, body: b.body, finishBy: b.finishBy,
 		header: http.Header{api.HeaderContentType: {api.TypeBatch}, api.HeaderAccept: {api.TypeBatch}},
+	}
+	if b.unconfirmed {
+		req.header[api.HeaderUnconfirmed] = []string{"true"}
 	}
 	req.consume = func(resp *response, body io.Reader) error {
 		if err := c.checkResponse(ctx, e, resp); err != nil {

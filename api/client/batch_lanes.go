@@ -11,6 +11,7 @@ const batchPause = time.Minute
 // lanes are the queues to a node. Reads and writes are apart, because reads would wait for the disk with writes.
 type lanes struct {
 	reads, writes callQueue
+	unconfirmed   callQueue    // reads that need no confirmation
 	resumeAt      atomic.Int64 // time of the endpoint from which batches are sent again, after one was not understood
 }
 

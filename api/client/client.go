@@ -147,6 +147,10 @@ type call struct {
 	conditional bool          // a second copy fails on its condition; the caller sends it if the node becomes unresponsive
 	parting     bool          // it is sent although the client is being closed
 	merges      bool          // its next attempt may share a request with other calls
+	checked     bool          // a get whose version the caller checks later, so a batch need not confirm it
+	unconfirmed bool          // an attempt went in such a batch
+	timed       bool          // its attempts tell the node how much time is left
+	reserve     time.Duration // the end of its time, kept for the answer; 0 without a deadline
 	minTimeout  time.Duration // an attempt may last at least this long
 	req         request
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
-// modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes 2 ms more.
+// modelCluster serves 2,000 requests a second in order of arrival, also those whose callers have gone. An answer takes latency more.
 type modelCluster struct {
-	rng *rand.Rand // safe for concurrent use
+	latency time.Duration
+	rng     *rand.Rand // safe for concurrent use
 
 	mu               sync.Mutex // guards what follows
 	busyUntil        time.Time
@@ -32,7 +33,7 @@ func (m *modelCluster) request(ctx context.Context, serve func()) bool {
 	queue := max(0, time.Until(m.busyUntil)) + time.Second/2000
 	m.busyUntil = time.Now().Add(queue)
 	m.mu.Unlock()
-	time.Sleep(queue + 2*time.Millisecond)
+	time.Sleep(queue + m.latency)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	serve()
@@ -51,9 +52,13 @@ func (m *modelCluster) readThenWrite(ctx context.Context, q *waitQueues) (commit
 			r.beforeRead(ctx, strconv.Itoa(key))
 		}
 		answered := m.request(ctx, func() { read = [2]int{m.versions[keys[0]], m.versions[keys[1]]} }) &&
-			m.request(ctx, func() { changed = m.commit(ctx, keys, read) })
-		if !answered || changed == nil || !r.retry(ctx, changed...) {
-			return answered && changed == nil
+			r.beforeCommit(ctx) && m.request(ctx, func() { changed = m.commit(ctx, keys, read) })
+		if answered && changed == nil {
+			r.committed()
+			return true
+		}
+		if !answered || !r.retry(ctx, changed...) {
+			return false
 		}
 	}
 }
@@ -77,24 +82,28 @@ func (m *modelCluster) commit(ctx context.Context, keys, read [2]int) (changed [
 }
 
 // TestCrowdOfWritersKeepsCommitting has 2,000 callers arrive within a second, and call again and again. One caller alone would commit 200
-// times a second. The measured time includes two dips: the arrival, and the end of the longest timeout, when most callers begin anew.
+// times a second, or 10 times from far. The measured time includes two dips: the arrival, and the end of the longest timeout,
+// when most callers begin anew.
 func TestCrowdOfWritersKeepsCommitting(t *testing.T) {
 	tier.NoRace(t)
 	const callers, measured = 2000, 40 * time.Second
+	const near, far = 2 * time.Millisecond, 50 * time.Millisecond
 	for name, c := range map[string]struct {
 		keys, clients int
 		timeout       time.Duration
 		leastRate     float64
+		latency       time.Duration
 	}{
-		"one key, one client":    {1, 1, 6 * time.Second, 120},
-		"one key, 20 clients":    {1, 20, 6 * time.Second, 120},
-		"one key, a client each": {1, callers, 30 * time.Second, 80},
-		"20 keys, one client":    {20, 1, 6 * time.Second, 200},
-		"20 keys, a client each": {20, callers, 30 * time.Second, 160},
+		"one key, one client":     {1, 1, 6 * time.Second, 120, near},
+		"one key, 20 clients":     {1, 20, 6 * time.Second, 120, near},
+		"one key, a client each":  {1, callers, 30 * time.Second, 80, near},
+		"20 keys, one client":     {20, 1, 6 * time.Second, 200, near},
+		"20 keys, a client each":  {20, callers, 30 * time.Second, 160, near},
+		"one key, one far client": {1, 1, 6 * time.Second, 6, far},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, queues := &modelCluster{rng: seed.Rand(t), versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
+				m, queues := &modelCluster{latency: c.latency, rng: seed.Rand(t), versions: make([]int, c.keys)}, make([]waitQueues, c.clients)
 				crowd, leave := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
 				defer wg.Wait()

@@ -38,6 +38,9 @@
 //	5xx without a problem document           retry                    ErrUnknownOutcome
 //	context ended                            error                    ErrUnknownOutcome if the request was sent
 //
+// A write keeps a fifth of the time until its deadline for the answer, at most 3s. It asks the node to finish before that, and reports a
+// refusal instead of beginning an attempt that is too late.
+//
 // A node whose process is stopped or hangs still accepts connections. So a read asks another node after Config.ReadTimeout. A write is
 // sent only to a node that has answered within the last second, or answers GET /healthz now. During a transaction, a watch or a wait
 // for a lock the client checks the node, and gives it up after two unanswered checks.

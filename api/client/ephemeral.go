@@ -128,6 +128,7 @@ func (e *Ephemeral) write(ctx context.Context, doubt bool) (time.Time, error) {
 		}
 		cl := e.c.putCall(e.key, e.value, condition, TTL(e.ttl), ContentType(api.TypeOctetStream+e.holder))
 		cl.op, cl.conditional = opEphemeral, true
+		cl.timed = false // it resolves unknown outcomes itself, and needs all its time
 		sent := time.Now()
 		res, err := e.c.put(ctx, cl)
 		if err == nil {
@@ -250,7 +251,7 @@ func (e *Ephemeral) remove(ctx context.Context) error {
 		var w writeOptions
 		IfMatch(version).forDelete(&w)
 		cl := e.c.writeCall(opEphemeral, http.MethodDelete, e.key, nil, &w)
-		cl.conditional, cl.parting = true, true
+		cl.conditional, cl.parting, cl.timed = true, true, false
 		_, err := e.c.write(ctx, cl)
 		if !errors.Is(err, ErrConditionFailed) && !errors.Is(err, ErrUnknownOutcome) || n > e.c.cfg.MaxAttempts {
 			return err

@@ -222,7 +222,7 @@ func (c *Client) writeCall(op, method, key string, body []byte, w *writeOptions)
 	if len(w.query) > 0 {
 		req.target += "?" + w.query.Encode()
 	}
-	return &call{op: op, onKey: true, key: key, routingKey: full, write: true, req: req}
+	return &call{op: op, onKey: true, key: key, routingKey: full, write: true, timed: true, req: req}
 }
 
 // keyTarget returns the path for key.

@@ -86,6 +86,8 @@ func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline 
 	m := merger{c, e, &e.lanes.reads, minReadHold}
 	if cl.write {
 		m.callQueue, m.minHold = &e.lanes.writes, minWriteHold
+	} else if cl.checked {
+		m.callQueue = &e.lanes.unconfirmed
 	}
 	began := time.Now()
 	round, w := m.enter(cl, began, deadline)
@@ -94,6 +96,7 @@ func (c *Client) roundTrip(ctx context.Context, cl *call, e *endpoint, deadline 
 			return nil, w.flight != nil, err
 		}
 		if !w.answer.alone {
+			cl.unconfirmed = cl.checked
 			resp, sent, err = w.answer.exchanged()
 			if isLarge(resp) {
 				m.finish(0, 1, time.Since(began), true)
@@ -244,7 +247,7 @@ func (m merger) take() *flight {
 	}
 	f := &flight{waiters: waiters, round: m.round, waiting: make([]bool, n), callers: n}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.token = waiters[0].token
+	f.token, f.unconfirmed = waiters[0].token, m.callQueue == &m.e.lanes.unconfirmed
 	f.encode(waiters, size)
 	for i, w := range waiters {
 		f.waiting[i], w.flight = true, f

@@ -40,8 +40,8 @@ type TxnResult struct {
 // the transaction's id, the client asks for its status; see TxnResult.Lost. Both continue for up to a minute, or
 // until ctx ends.
 //
-// If ctx has a deadline, and t has neither a TxnTimeout nor an IdempotencyKey, the node gets a shorter timeout than
-// ctx, so that its response arrives in time.
+// If ctx has a deadline, each attempt asks the node to finish before it, so that the response arrives in time. Nodes up to 0.5.0 learn
+// the deadline only if t has neither a TxnTimeout nor an IdempotencyKey.
 //
 // Errors: *Error; a *TxnFailedError if a condition was false and t has no else branch, or if an operation failed;
 // ErrConflict; ErrUnknownOutcome, with the id in Error.Txn if a node has reported it.
@@ -55,6 +55,11 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 	cl := t.call(ctx, op)
 	if t.err != nil {
 		return nil, &Error{Op: op, Outcome: api.Aborted, Err: t.err}
+	}
+	pause := func(n int) bool {
+		ctx, cancel := cl.retryContext(ctx)
+		defer cancel()
+		return pauseAfterConflict(ctx, n)
 	}
 	for n := 1; ; n++ {
 		resp, err := c.do(ctx, cl)
@@ -72,7 +77,7 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 			return nil, failed
 		case state == api.TxnCommitted:
 			return t.committedResult(failed.Txn), nil
-		case n >= c.cfg.MaxAttempts || !pauseAfterConflict(ctx, n):
+		case n >= c.cfg.MaxAttempts || !pause(n):
 			failed.Outcome, failed.Replayed, failed.Err = api.Aborted, false, ErrConflict
 			return nil, failed
 		}
@@ -86,6 +91,7 @@ func (t *Txn) call(ctx context.Context, op string) *call {
 		method: http.MethodPost, target: api.PathTxn, body: t.raw,
 		header: http.Header{api.HeaderContentType: {api.TypeJSON}},
 	}}
+	cl.timed, cl.reserve = cl.write, t.reserve
 	if t.raw == nil {
 		req := t.req
 		req.Timeout = t.timeout(ctx)

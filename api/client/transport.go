@@ -35,6 +35,9 @@ type request struct {
 	token  string      // the access token; "" for none
 	body   []byte      // not used after the exchange; a PUT sends a Content-Length even if it is empty
 
+	// finishBy is when the node should have finished, zero for no limit. It becomes api.HeaderTimeoutMs.
+	finishBy time.Time
+
 	// partingWait is how long the response is awaited after the end of the context, 0 for not at all. The node sees at
 	// once that the client is leaving, if the transport can show that.
 	partingWait time.Duration

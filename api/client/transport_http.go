@@ -7,6 +7,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringkv/ringkv/api"
 )
 
 // httpTransport sends requests with an http.Client.
@@ -101,6 +103,9 @@ func newHTTPRequest(ctx context.Context, e *endpoint, req *request) (*http.Reque
 	hreq.GetBody = nil // so that net/http does not repeat the request by itself
 	if req.header != nil {
 		hreq.Header = req.header.Clone()
+	}
+	if !req.finishBy.IsZero() {
+		hreq.Header.Set(api.HeaderTimeoutMs, string(req.appendTimeout(nil)))
 	}
 	authorize(hreq, req.token)
 	hreq.Header.Set("Accept-Encoding", "identity") // otherwise net/http asks for gzip, and decodes values that were stored as gzip

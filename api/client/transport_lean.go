@@ -260,6 +260,10 @@ func appendRequestHead(dst []byte, e *endpoint, lines string, req *request) []by
 		dst = append(dst, req.token...)
 		dst = append(dst, "\r\n"...)
 	}
+	if !req.finishBy.IsZero() {
+		dst = append(dst, api.HeaderTimeoutMs+": "...)
+		dst = append(req.appendTimeout(dst), "\r\n"...)
+	}
 	for name, values := range req.header {
 		for _, value := range values {
 			dst = append(dst, name...)

@@ -17,8 +17,8 @@ import (
 // absent, and keys that appear in a listed range. If something has changed, the request has no effect, and fn runs
 // again after a random pause, until ctx has nearly ended. So fn must be safe to repeat, with all its side effects.
 //
-// A committed transaction is strictly serializable, and so is an error of fn. The reads of one run may come from different
-// points in time, so fn may see a combination of values that never existed. Such a run has no result: if fn returns an error
+// A committed transaction is strictly serializable, and so is an error of fn. The reads of one run may be out of date, or
+// of different times, so fn may see a combination of values that never existed. Such a run has no result: if fn returns an error
 // or panics, or has no writes, Txn calls tx.Check, and runs fn again unless the reads were consistent. Then nothing is
 // committed, and Txn returns the error of fn unchanged. If the check itself fails, the error wraps both.
 //
@@ -30,7 +30,7 @@ func (c *Client) Txn(ctx context.Context, fn func(tx *Tx) error, opts ...TxnOpti
 	r := c.waitQueues.newRetrier()
 	defer r.done()
 	for {
-		tx := &Tx{client: c, retrier: &r, opts: opts}
+		tx := &Tx{client: c, retrier: &r, opts: opts, firstRun: r.conflicts == 0}
 		err := tx.run(ctx, fn)
 		if !tx.stale {
 			return err
@@ -52,9 +52,15 @@ func (tx *Tx) run(ctx context.Context, fn func(tx *Tx) error) error {
 		err = tx.commit(ctx)
 		tx.checkConflict(err)
 	default:
-		if checkErr := tx.Check(ctx); checkErr != nil {
-			err = fmt.Errorf("%w (the reads before this error could not be checked: %w)", err, checkErr)
-		}
+		err = tx.confirm(ctx, err)
+	}
+	return err
+}
+
+// confirm checks the reads that have led to err. It returns err, together with the error of the check.
+func (tx *Tx) confirm(ctx context.Context, err error) error {
+	if checkErr := tx.Check(ctx); checkErr != nil {
+		return fmt.Errorf("%w (the reads before this error could not be checked: %w)", err, checkErr)
 	}
 	return err
 }
@@ -90,14 +96,16 @@ func (tx *Tx) checkConflict(err error) {
 // Tx is one run of a transaction. It is valid until its function returns. One goroutine at a time may use it, except
 // for Get, which is safe for concurrent use.
 type Tx struct {
-	client  *Client
-	retrier *retrier
-	opts    []TxnOption
+	client   *Client
+	retrier  *retrier
+	opts     []TxnOption
+	firstRun bool
 
-	mu           sync.Mutex // guards readSet, readOrder and readRequests during concurrent Gets
+	mu           sync.Mutex // guards readSet, readOrder, readRequests and unconfirmed during concurrent Gets
 	readSet      map[string]readEntry
 	readOrder    []string // keys of readSet in the order of their reads, without those that List has added
 	readRequests int      // number of requests that have read keys
+	unconfirmed  bool     // a key may have been read at a deposed leader, and no check has followed
 	lists        []listRead
 
 	stale        bool                  // something in readSet has changed: run again
@@ -142,13 +150,17 @@ func (tx *Tx) Get(ctx context.Context, key string) ([]byte, error) {
 	if ok {
 		return bytes.Clone(s.value), nil
 	}
-	item, err := tx.client.Get(ctx, key)
+	cl := tx.client.readCall("get", key, nil)
+	cl.merges = true
+	cl.checked = tx.firstRun // a later run must not meet the same deposed leader again
+	item, err := tx.client.get(ctx, cl)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, err
 	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	tx.readRequests++
+	tx.unconfirmed = tx.unconfirmed || cl.unconfirmed
 	return bytes.Clone(tx.recordRead(key, readEntry{item.Value, item.Version}).value), nil
 }
 
@@ -231,15 +243,17 @@ func (tx *Tx) write(op api.TxnOp, o writeEntry) {
 	tx.ops = append(tx.ops, op)
 }
 
-// Check verifies that everything read so far existed at one moment. If not, it returns an error, and the
+// Check verifies that everything read so far existed at one moment during the call. If not, it returns an error, and the
 // transaction's function runs again, whatever it returns. Txn checks before it returns, so call Check only before
 // work that must not see inconsistent values. Errors: *Error.
 func (tx *Tx) Check(ctx context.Context) error {
-	if tx.readRequests <= 1 && len(tx.lists) == 0 { // a single request reads a snapshot, unless it is a listing
+	if tx.readRequests <= 1 && len(tx.lists) == 0 && !tx.unconfirmed { // one confirmed request reads a snapshot, unless it is a listing
 		return nil
 	}
+	tx.retrier.committing = time.Now()
 	_, err := tx.client.transact(ctx, opTxn, tx.addReadConditions(NewTxn()))
 	tx.checkConflict(err)
+	tx.unconfirmed = tx.unconfirmed && err != nil
 	return err
 }
 
@@ -259,8 +273,21 @@ func (tx *Tx) commit(ctx context.Context) error {
 	if len(tx.ops) == 0 {
 		return tx.Check(ctx)
 	}
+	if !tx.retrier.beforeCommit(ctx) {
+		tx.stale = true
+		return nil
+	}
 	t := tx.addReadConditions(NewTxn(tx.opts...))
+	if deadline, ok := ctx.Deadline(); ok {
+		t.reserve = deadline.Sub(tx.retrier.late(ctx))
+	}
 	t.req.Then = tx.ops
 	_, err := tx.client.transact(ctx, opTxn, t)
+	switch {
+	case err == nil:
+		tx.retrier.committed()
+	case tx.unconfirmed && (errors.Is(err, ErrInvalid) || errors.Is(err, ErrTooLarge) || errors.Is(err, ErrForbidden)):
+		return tx.confirm(ctx, err) // the node has refused the writes without looking at the conditions
+	}
 	return err
 }

@@ -18,10 +18,11 @@ import (
 // and operations, and 8 MiB of keys and values. Transact reports invalid transactions.
 type Txn struct {
 	req         api.Txn
-	raw         []byte // request body from TxnFromJSON; replaces req
-	key         string // idempotency key; "" for none
-	exactlyOnce bool   // generate an idempotency key for each Transact
-	err         error  // of PutJSON, or of the limit of a range
+	raw         []byte        // request body from TxnFromJSON; replaces req
+	key         string        // idempotency key; "" for none
+	exactlyOnce bool          // generate an idempotency key for each Transact
+	reserve     time.Duration // see call.reserve; set for the commit of a Tx
+	err         error         // of PutJSON, or of the limit of a range
 }
 
 // NewTxn returns an empty transaction.

@@ -24,7 +24,7 @@ func (c *Client) Update(ctx context.Context, key string, fn func(old []byte) ([]
 	defer r.done()
 	for {
 		r.beforeRead(ctx, c.space.full(key))
-		err := c.updateOnce(ctx, key, fn)
+		err := c.updateOnce(ctx, &r, key, fn)
 		if !errors.Is(err, errConflicted) {
 			return err
 		}
@@ -38,7 +38,7 @@ func (c *Client) Update(ctx context.Context, key string, fn func(old []byte) ([]
 var errConflicted = errors.New("another writer was faster")
 
 // updateOnce is one attempt of Update. Errors: errConflicted, those of fn, *Error.
-func (c *Client) updateOnce(ctx context.Context, key string, fn func(old []byte) ([]byte, error)) error {
+func (c *Client) updateOnce(ctx context.Context, r *retrier, key string, fn func(old []byte) ([]byte, error)) error {
 	item, err := c.Get(ctx, key)
 	absent := errors.Is(err, ErrNotFound)
 	if err != nil && !absent {
@@ -50,6 +50,8 @@ func (c *Client) updateOnce(ctx context.Context, key string, fn func(old []byte)
 		return err
 	case value == nil && absent:
 		return nil
+	case !r.beforeCommit(ctx):
+		return errConflicted
 	case value == nil:
 		err = c.Delete(ctx, key, IfMatch(item.Version))
 	case absent:
@@ -57,6 +59,9 @@ func (c *Client) updateOnce(ctx context.Context, key string, fn func(old []byte)
 	default:
 		_, err = c.Put(ctx, key, value, IfMatch(item.Version), KeepTTL(), ContentType(item.ContentType),
 			ContentEncoding(item.ContentEncoding))
+	}
+	if err == nil {
+		r.committed()
 	}
 	if errors.Is(err, ErrConditionFailed) {
 		return errConflicted

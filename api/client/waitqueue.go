@@ -10,24 +10,22 @@ import (
 )
 
 const (
-	// freeRetries is how many conflicts in a row a writer retries after a random pause only. The next conflict opens a wait
-	// queue. Writers that met by chance rarely conflict more often than this.
-	freeRetries = 2
 	// slotRuns is the longest pause, in runs, during which a writer keeps its slot. The other writers of its keys wait meanwhile.
 	slotRuns = 32
 	// limitGrowth is added to a queue's limit for each writer that finished without a conflict.
 	limitGrowth = 1. / 8
 )
 
-// waitQueues order the writers of one Client that want contended keys: keys on which writers conflicted repeatedly. The
+// waitQueues order the writers of one Client that want contended keys: keys on which writers have conflicted. The
 // writers of a queue run in order of arrival, one at a time, or several while they do not conflict.
 //
 // With random pauses alone, the writer that has just succeeded retries first and succeeds again, while those that have
 // waited longest pause longest. Writers of other Clients are not in the queues; pauses alone separate them.
 type waitQueues struct {
-	count atomic.Int32 // keys that have a queue
-	mu    sync.Mutex   // guards byKey and all queues in it
-	byKey map[string]*waitQueue
+	count   atomic.Int32 // keys that have a queue
+	fastest atomic.Int64 // the shortest time of a commit that has succeeded; 0 before the first
+	mu      sync.Mutex   // guards byKey and all queues in it
+	byKey   map[string]*waitQueue
 }
 
 // waitQueue serves one or more keys that are written together. It exists while a writer waits or runs in it.
@@ -109,13 +107,6 @@ func (q *waitQueues) sinceSlot(w *waitQueue) time.Duration {
 	return time.Since(w.lastSlot)
 }
 
-// isShared reports whether w has more than one writer.
-func (q *waitQueues) isShared(w *waitQueue) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return w.running+len(w.waiting) > 1
-}
-
 // cancel removes a waiting writer from w. It reports false if the writer has got its slot meanwhile.
 func (q *waitQueues) cancel(w *waitQueue, slot chan struct{}) bool {
 	q.mu.Lock()
@@ -169,13 +160,13 @@ func (q *waitQueues) release(w *waitQueue, clean bool) {
 type retrier struct {
 	queues          *waitQueues
 	called          time.Time     // the start of the first run
-	window          time.Duration // the last pause was a random part of it
+	window          time.Duration // the part of the last pause's limit that grows
 	started         time.Time     // of the current run, moved forward by its wait for a slot
+	committing      time.Time     // when the last commit or check was sent
 	waited          bool          // the current run has waited for a slot, successfully or not
 	conflicts       int           // of all runs
 	slot            *waitQueue    // the queue in which it holds a slot, nil if none
 	conflictsBefore int           // conflicts when it got the slot
-	sharedQueue     bool          // it has had a conflict while others were in its queue
 }
 
 func (q *waitQueues) newRetrier() retrier {
@@ -183,14 +174,14 @@ func (q *waitQueues) newRetrier() retrier {
 	return retrier{queues: q, called: now, started: now}
 }
 
-// late returns when the last tenth of the call's time begins; zero without a deadline. A run that begins then may be cut short, which
-// leaves its outcome unknown.
+// late returns when the call's reserve begins; zero without a deadline. A commit that begins then may be cut short, which leaves its
+// outcome unknown.
 func (r *retrier) late(ctx context.Context) time.Time {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return time.Time{}
 	}
-	return deadline.Add(-deadline.Sub(r.called) / 10)
+	return deadline.Add(-reserveOf(deadline.Sub(r.called)))
 }
 
 func passed(t, now time.Time) bool { return !t.IsZero() && now.After(t) }
@@ -214,30 +205,39 @@ func (r *retrier) acquire(ctx context.Context, w *waitQueue) {
 	r.started = r.started.Add(time.Since(begun))
 }
 
+// beforeCommit must be called before a run's writes are sent. It reports false if other writers have made the call late.
+func (r *retrier) beforeCommit(ctx context.Context) bool {
+	r.committing = time.Now()
+	return r.conflicts == 0 && !r.waited || !passed(r.late(ctx), r.committing)
+}
+
+// committed must be called after a commit has succeeded.
+func (r *retrier) committed() {
+	took := max(int64(time.Since(r.committing)), 1)
+	if fastest := r.queues.fastest.Load(); fastest == 0 || took < fastest {
+		r.queues.fastest.CompareAndSwap(fastest, took) // a lost update only makes it a little too long
+	}
+}
+
 // retry waits before the next run, after a conflict on keys; keys is empty if they are not known. It reports false at once
-// if the call is late, or if ctx would end during another run as long as the last one.
+// if the call would be late after another run as long as the last one.
 func (r *retrier) retry(ctx context.Context, keys ...string) bool {
 	r.conflicts++
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Since(r.started) || passed(r.late(ctx), time.Now()) {
+	if passed(r.late(ctx), time.Now().Add(r.lastRun())) {
 		return false
 	}
-	if r.slot != nil && !r.sharedQueue && r.queues.isShared(r.slot) {
-		r.sharedQueue, r.window = true, 0 // its earlier conflicts may have been with those that now wait for it
-	}
 	pause := r.nextPause(ctx)
+	resume, long := time.Now().Add(pause), pause > slotRuns*r.lastRun()
+	r.waited = false
 	if r.slot != nil {
 		r.queues.shrink(r.slot)
 	}
-	ok := true
-	r.waited = false
-	if r.slot != nil || len(keys) == 0 || r.conflicts <= freeRetries {
-		if pause > slotRuns*r.lastRun() {
-			r.done()
-		}
-		ok = wait(ctx, pause)
-	} else {
-		r.acquire(ctx, r.queues.open(keys))
+	if long {
+		r.done()
+	} else if r.slot == nil && len(keys) > 0 {
+		r.acquire(ctx, r.queues.open(keys)) // the wait counts as a part of the pause
 	}
+	ok := wait(ctx, time.Until(resume))
 	r.started = time.Now()
 	return ok && ctx.Err() == nil
 }
@@ -247,16 +247,18 @@ func (r *retrier) lastRun() time.Duration { return max(time.Since(r.started), ti
 
 // nextPause draws the pause after a run that has lost.
 //
-// A key takes about one commit in the time of one run. Runs that lose load the nodes, and so make each run longer. With a fixed limit of
-// the pause, enough writers bring the commits to a halt. So pauses are measured in runs: the first is up to four, and each further one
-// up to four times as long, until a thousand. A pause leaves time for another run.
+// A key takes about one commit in the time of one run, so writers that met by chance need a pause of a run or two. But runs that lose
+// load the nodes, and enough of them bring the commits to a halt. That shows as a delay: the lost commit took longer than the client's
+// fastest one, which a slow function or distant nodes do not cause. So the pause has a window too, which is at least 16 times the
+// delay, and grows fourfold with each loss. A pause leaves time for another run.
 func (r *retrier) nextPause(ctx context.Context) time.Duration {
 	const growth, mostRuns, longest = 4, 1000, 30 * time.Second
 	run := r.lastRun()
-	r.window = min(growth*max(r.window, run), mostRuns*min(run, longest/mostRuns))
-	pause := rand.N(r.window)
-	if deadline, ok := ctx.Deadline(); ok {
-		pause = min(pause, (time.Until(deadline)-run)/4*3)
+	delay := min(time.Since(r.committing), run) - time.Duration(r.queues.fastest.Load())
+	r.window = min(growth*max(r.window, 4*delay, 2*time.Millisecond), mostRuns*min(run, longest/mostRuns))
+	pause := rand.N(min(2*run+r.window, longest))
+	if late := r.late(ctx); !late.IsZero() {
+		pause = min(pause, (time.Until(late)-run)/4*3)
 	}
 	return pause
 }

@@ -42,13 +42,11 @@ func runWriters(t *testing.T, q *waitQueues, n int, conflicts func(i int) bool) 
 	return order, concurrent
 }
 
-// openQueue returns a writer that had so many conflicts that there is a queue for its two keys, in which it holds a slot.
+// openQueue returns a writer that had a conflict, so that there is a queue for its two keys, in which it holds a slot.
 func openQueue(t *testing.T, q *waitQueues) *retrier {
 	r := q.newRetrier()
-	for range freeRetries + 1 {
-		if !r.retry(t.Context(), "a", "b") {
-			t.Fatal("gave up")
-		}
+	if !r.retry(t.Context(), "a", "b") {
+		t.Fatal("gave up")
 	}
 	if r.slot == nil || q.find("a") != r.slot || q.find("b") != r.slot {
 		t.Fatal("no queue for both keys")
@@ -132,7 +130,7 @@ func TestWaitIsNotPartOfTheRun(t *testing.T) {
 		if took := time.Since(begun); took != maxConflictPause {
 			t.Errorf("it waited for %v", took)
 		}
-		if !r.retry(ctx, "a") {
+		if !r.retry(ctx) {
 			t.Error("gave up a second before the deadline")
 		}
 		r.done()

@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+	"strconv"
+	"time"
+)
+
+// A write whose answer comes after the caller's deadline has an unknown outcome. So a call reserves the end of its time for the answer:
+// each attempt asks the node to finish before that, and none begins too close to it.
+
+// reserveOf returns the reserve of a call that has this much time. It covers the network, and the rounds in which a node aborts.
+func reserveOf(total time.Duration) time.Duration { return min(total/5, 3*time.Second) }
+
+// finishBy returns when the node should have finished an attempt of cl that may last for timeout. It is zero for no such limit.
+func (cl *call) finishBy(timeout time.Duration) time.Time {
+	if !cl.timed {
+		return time.Time{}
+	}
+	reserve := max(cl.reserve, reserveOf(timeout))
+	return time.Now().Add(timeout - min(reserve, timeout/2))
+}
+
+// retryContext returns a context that ends when it is too late to repeat cl after a refusal.
+func (cl *call) retryContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok || !cl.timed {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, deadline.Add(-cl.reserve*3/2))
+}
+
+// appendTimeout appends the value of api.HeaderTimeoutMs. Transports call it last, since a new connection takes time.
+func (r *request) appendTimeout(dst []byte) []byte {
+	return strconv.AppendInt(dst, max(time.Until(r.finishBy).Milliseconds(), 0), 10)
+}
