@@ -255,7 +255,7 @@ func (r *retrier) nextPause(ctx context.Context) time.Duration {
 	const growth, mostRuns, longest = 4, 1000, 30 * time.Second
 	run := r.lastRun()
 	delay := min(time.Since(r.committing), run) - time.Duration(r.queues.fastest.Load())
-	r.window = min(growth*max(r.window, 4*delay, 2*time.Millisecond), mostRuns*min(run, longest/mostRuns))
+	r.window = min(growth*max(r.window, 4*delay, time.Millisecond/2), mostRuns*min(run, longest/mostRuns))
 	pause := rand.N(min(2*run+r.window, longest))
 	if late := r.late(ctx); !late.IsZero() {
 		pause = min(pause, (time.Until(late)-run)/4*3)

@@ -1409,7 +1409,7 @@ class _Runs:
         if now + run > self._late:
             return None
         delay = min(now - self._committing, run) - self._commits.fastest
-        self._window = min(4 * max(self._window, 4 * delay, 0.002), 1000 * run, 30.0)
+        self._window = min(4 * max(self._window, 4 * delay, 0.0005), 1000 * run, 30.0)
         pause = min(random.random() * min(2 * run + self._window, 30.0), 0.75 * (self._late - (now + run)))
         self._started = now + pause
         return pause
