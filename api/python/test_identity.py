@@ -138,7 +138,7 @@ class TestStrayNode(unittest.TestCase):
     def test_calls_with_short_timeouts_follow_a_rebuilt_cluster(self) -> None:
         def followed() -> bool:
             with contextlib.suppress(ringkv.UnavailableError):
-                return getattr(kv.get("k", timeout=0.3), "value") == b'"rebuilt"'
+                return bool(getattr(kv.get("k", timeout=0.3), "value") == b'"rebuilt"')
             return False
 
         named = Member(self, "own", False)

@@ -76,7 +76,7 @@ var exactImports = map[string][]string{
 	"api/internal/mediatype":   {},
 	"api/internal/strictjson":  {},
 	"api":                      {"ring", "api/internal/jsontext", "api/internal/mediatype", "api/internal/strictjson"},
-	"api/internal/batchwire":   {"internal/codec", "api/internal/jsontext", "api/internal/strictjson", "api/internal/mediatype", "api"},
+	"api/internal/batchwire":   {"internal/codec", "api/internal/strictjson", "api/internal/mediatype", "api"},
 	"api/client": {
 		"internal/routine", "api/internal/batchwire", "internal/network", "internal/secret", "ring", "api/internal/idempotency",
 		"api/internal/mediatype", "api",

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 // the caller knows that nothing has happened.
 func TestCrowdWithDeadlinesLearnsItsOutcomes(t *testing.T) {
 	tier.Long(t)
+	draws := newSharedDraws(t)
 	playScript(t, distantShape(3, 16, 150*time.Microsecond), func(w *world) {
 		w.enlarge(distances{equal, 100 * time.Millisecond})
 		w.pass(8 * time.Second)
@@ -27,13 +27,13 @@ func TestCrowdWithDeadlinesLearnsItsOutcomes(t *testing.T) {
 		defer repeatRequests(w, 200, func(ctx context.Context, _ int) {
 			limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
-			pair := rand.Perm(20)
+			pair := draws.perm(20)
 			_, err := app.Transact(limited, client.NewTxn().Add(fmt.Sprint("account/", pair[0]), -1).Add(fmt.Sprint("account/", pair[1]), 1))
 			if calls.Add(1); errors.Is(err, client.ErrUnknownOutcome) {
 				unknown.Add(1)
 			}
 			if err != nil {
-				time.Sleep(rand.N(time.Second))
+				time.Sleep(draws.pause(time.Second))
 			}
 		})()
 		w.pass(20 * time.Second)
@@ -46,17 +46,18 @@ func TestCrowdWithDeadlinesLearnsItsOutcomes(t *testing.T) {
 // The same holds for 2,000 callers that share a client and read before they write.
 func TestCrowdOfTxnCallersLearnsItsOutcomes(t *testing.T) {
 	tier.Long(t)
+	draws := newSharedDraws(t)
 	playScript(t, distantShape(3, 16, 150*time.Microsecond), func(w *world) {
 		w.enlarge(distances{equal, 100 * time.Millisecond})
 		w.pass(8 * time.Second)
 		app := w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[0].http()}})
 		var calls, commits, unknown atomic.Int64
 		defer repeatRequests(w, 2000, func(ctx context.Context, _ int) {
-			time.Sleep(rand.N(time.Second))
+			time.Sleep(draws.pause(time.Second))
 			limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
 			err := app.Txn(limited, func(tx *client.Tx) error {
-				for _, i := range rand.Perm(20)[:2] {
+				for _, i := range draws.perm(20)[:2] {
 					if _, err := tx.Get(limited, fmt.Sprint("account/", i)); err != nil {
 						return err
 					}

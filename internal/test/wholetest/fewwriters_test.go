@@ -4,7 +4,6 @@ package wholetest
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -18,6 +17,7 @@ import (
 // that loses a few times by chance must not sleep for many seconds.
 func TestFewWritersWaitBriefly(t *testing.T) {
 	tier.Long(t)
+	draws := newSharedDraws(t)
 	playScript(t, distantShape(3, 4, 150*time.Microsecond), func(w *world) {
 		apps := make([]*client.Client, 8)
 		for i := range apps {
@@ -28,7 +28,7 @@ func TestFewWritersWaitBriefly(t *testing.T) {
 			took []time.Duration
 		)
 		stop := repeatRequests(w, len(apps), func(ctx context.Context, i int) {
-			time.Sleep(rand.N(6 * time.Second))
+			time.Sleep(draws.pause(6 * time.Second))
 			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 			defer cancel()
 			began := time.Now()

@@ -5,14 +5,12 @@ package wholetest
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/tier"
 )
 
@@ -23,18 +21,16 @@ func TestCrowdThatReadsAndThenWritesGetsAsMuchDone(t *testing.T) {
 		w.enlarge(distances{equal, 20 * time.Millisecond})
 		w.pass(8 * time.Second)
 		var commits atomic.Int64
-		draws := seed.Rand(t)
+		draws := newSharedDraws(t)
 		start := func(callers int) (stop func()) {
 			apps := make([]*client.Client, callers)
-			rngs := make([]*rand.Rand, callers)
 			for i := range apps {
-				rngs[i] = rand.New(rand.NewPCG(draws.Uint64(), 0))
 				apps[i] = w.newClient(w.net.Host(clientIP(1)), client.Config{Nodes: []string{w.nodes[i%3].http()}})
 			}
 			return repeatRequests(w, callers, func(ctx context.Context, i int) {
 				ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 				defer cancel()
-				accounts := rngs[i].Perm(20)[:2]
+				accounts := draws.perm(20)[:2]
 				if apps[i].Txn(ctx, func(tx *client.Tx) error {
 					for _, account := range accounts {
 						key := fmt.Sprint("account/", account)
@@ -50,7 +46,7 @@ func TestCrowdThatReadsAndThenWritesGetsAsMuchDone(t *testing.T) {
 					commits.Add(1)
 					return
 				}
-				time.Sleep(time.Second/2 + time.Duration(rngs[i].Int64N(int64(time.Second))))
+				time.Sleep(time.Second/2 + draws.pause(time.Second))
 			})
 		}
 		defer start(16)()
