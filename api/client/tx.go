@@ -286,7 +286,8 @@ func (tx *Tx) commit(ctx context.Context) error {
 	switch {
 	case err == nil:
 		tx.retrier.committed()
-	case tx.unconfirmed && (errors.Is(err, ErrInvalid) || errors.Is(err, ErrTooLarge) || errors.Is(err, ErrForbidden)):
+	case errors.Is(err, ErrUnknownOutcome): // a check could meet the writes of this commit, and fn would then commit twice
+	case tx.unconfirmed && isRefusal(err):
 		return tx.confirm(ctx, err) // the node has refused the writes without looking at the conditions
 	}
 	return err

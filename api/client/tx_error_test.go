@@ -3,6 +3,8 @@ package client_test
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
+	"sync"
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
@@ -82,6 +84,44 @@ func TestTxnErrorWrapsThatOfItsCheck(t *testing.T) {
 		})
 		if !errors.Is(err, errRefusal) || !errors.Is(err, client.ErrForbidden) {
 			t.Error(err)
+		}
+	})
+}
+
+// A proxy loses the answer of each commit, and refuses its repetition. A check of the unconfirmed reads would meet the commit's own writes.
+func TestTxnDoesNotRunAgainAfterUnknownOutcome(t *testing.T) {
+	withRig(t, client.Config{}, func(t *testing.T, r *rig) {
+		var seen sync.Map
+		node := r.node
+		r.node = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			key := req.Header.Get(api.HeaderIdempotencyKey)
+			if key == "" {
+				node.ServeHTTP(w, req)
+				return
+			}
+			if _, again := seen.LoadOrStore(key, true); again {
+				plain(http.StatusTooManyRequests)(w, req)
+				return
+			}
+			node.ServeHTTP(httptest.NewRecorder(), req)
+			plain(http.StatusBadGateway)(w, req)
+		})
+		extend := func(key string) func() error {
+			return func() error {
+				return r.Txn(t.Context(), func(tx *client.Tx) error {
+					value, err := tx.Get(t.Context(), key)
+					tx.Put(key, append(value, 'x'))
+					return err
+				}, client.ExactlyOnce())
+			}
+		}
+		errs := r.together(extend("a"), extend("b"), extend("c"), extend("d"))
+		r.want(errs, client.ErrUnknownOutcome, client.ErrUnknownOutcome, client.ErrUnknownOutcome, client.ErrUnknownOutcome)
+		r.saw("GET a", "GET b", "batch c d")
+		for _, key := range []string{"a", "b", "c", "d"} {
+			if item, err := r.Get(t.Context(), key); err != nil || string(item.Value) != "x" {
+				t.Errorf("%s is %q after one call: %v", key, item.Value, err)
+			}
 		}
 	})
 }
