@@ -248,7 +248,7 @@ func (c *Client) exchange(ctx context.Context, cl *call, e *endpoint, otherNodes
 		}
 	}
 	timeout, silence := c.attemptTimeouts(ctx, cl, otherNodes)
-	cl.req.finishBy = cl.finishBy(timeout)
+	cl.req.finishBy = cl.finishBy(ctx, timeout)
 	deadline := time.Now().Add(timeout + cl.req.partingWait)
 	if timeout > silence {
 		var cancel context.CancelCauseFunc

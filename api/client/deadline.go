@@ -13,11 +13,15 @@ import (
 func reserveOf(total time.Duration) time.Duration { return min(total/5, 3*time.Second) }
 
 // finishBy returns when the node should have finished an attempt of cl that may last for timeout. It is zero for no such limit.
-func (cl *call) finishBy(timeout time.Duration) time.Time {
+func (cl *call) finishBy(ctx context.Context, timeout time.Duration) time.Time {
 	if !cl.timed {
 		return time.Time{}
 	}
-	reserve := max(cl.reserve, reserveOf(timeout))
+	reserve := reserveOf(timeout)
+	if deadline, ok := ctx.Deadline(); ok {
+		after := time.Until(deadline) - timeout // the part of the call that follows the attempt
+		reserve = max(reserve, cl.reserve-after)
+	}
 	return time.Now().Add(timeout - min(reserve, timeout/2))
 }
 

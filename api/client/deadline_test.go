@@ -56,3 +56,23 @@ func TestRefusedWriteLearnsItsOutcome(t *testing.T) {
 		})
 	}
 }
+
+// The reserve of a call is at its end. An attempt that ends long before it keeps only a fifth of its own time.
+func TestDistantDeadlineShortensNoAttempt(t *testing.T) {
+	transports(t, func(t *testing.T, hc *http.Client) {
+		cluster := newCluster(t, 1)
+		c := newClient(t, client.Config{Nodes: cluster.Addrs(), Direct: true, HTTPClient: hc, WriteTimeout: 5 * time.Second})
+		var allowed atomic.Int64
+		cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			if ms, err := strconv.ParseInt(r.Header.Get(api.HeaderTimeoutMs), 10, 64); err == nil {
+				allowed.Store(ms)
+			}
+			return false
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := c.Put(ctx, "k", nil); err != nil || allowed.Load() < 3900 || allowed.Load() > 4000 {
+			t.Errorf("the node gets %d ms of 5 s: %v", allowed.Load(), err)
+		}
+	})
+}

@@ -205,7 +205,7 @@ func (m *many) sendBatch(ctx context.Context, e *endpoint, b *batchRequest, call
 		}
 	}
 	timeout, _ := m.c.attemptTimeouts(ctx, calls[0].cl, true)
-	b.deadline, b.finishBy = time.Now().Add(timeout), calls[0].cl.finishBy(timeout)
+	b.deadline, b.finishBy = time.Now().Add(timeout), calls[0].cl.finishBy(ctx, timeout)
 	m.c.sendBatch(ctx, e, b, deliver)
 	return failed
 }
