@@ -15,6 +15,9 @@ import (
 // recheckInterval is how long a status query waits for a recovery before it asks the primary again.
 const recheckInterval = 500 * time.Millisecond
 
+// conclusionPause is how long a status query lets the primary apply the conclusion of a recovery. Without it the query would spin meanwhile.
+const conclusionPause = 5 * time.Millisecond
+
 // TxnStatus returns the status of a transaction by its ID in the format for clients. If its coordinator is gone, the
 // transaction is settled first. Errors: txn.ErrNotFound; txn.ErrUnavailable if the primary does not answer.
 func (s *Service) TxnStatus(ctx context.Context, publicID string) (txn.Status, error) {
@@ -136,7 +139,7 @@ func (s *Service) awaitRecovery(ctx context.Context, o command.InDoubtTxn) error
 	}
 	recheck, cancel := sched.WithTimeout(s.ctx, s.sched, recheckInterval)
 	defer cancel()
-	if s.sched.Wait(done, recheck.Done(), ctx.Done()) == 2 {
+	if s.sched.Wait(done, recheck.Done(), ctx.Done()) == 2 || !sched.Sleep(ctx, s.sched, conclusionPause) {
 		return context.Cause(ctx)
 	}
 	return context.Cause(s.ctx) // nil unless the service has stopped
