@@ -290,7 +290,6 @@ func (d *clientTxn) answered(o *txn.Outcome, err error) {
 	switch {
 	case o != nil && d.answer == nil:
 		d.answer = o
-	case o != nil && o.Decision == d.answer.Decision && (d.lostInLine(o) || d.lostInLine(d.answer)): // such an answer is not stored
 	case o != nil && !sameOutcome(o, d.answer):
 		w.violate("two answers for one idempotency key: %+v and %+v", d.answer, o)
 	case o == nil:

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -22,9 +21,11 @@ const lostSeq = 1 << 63
 // starve it, and a crowd whose 412s must be stored would read again after each of them.
 const maxLoserReads = 3
 
-// canFailByRead reports whether a read of the conditions of r can give its answer.
+// canFailByRead reports whether a read of the conditions of r can give its answer. A request with an idempotency key may have lost to
+// its own copy, and a read does not see that copy's lock on the idempotency key. Its answer must be stored too.
 func canFailByRead(r *txn.Request) bool {
-	return len(r.If) > 0 && !r.HasElse && !slices.ContainsFunc(r.If, func(c command.TxnCondition) bool { return c.Range != nil })
+	onRange := func(c command.TxnCondition) bool { return c.Range != nil }
+	return len(r.If) > 0 && !r.HasElse && r.IdempotencyKey == nil && !slices.ContainsFunc(r.If, onRange)
 }
 
 // comparesKey reports whether a write of the condition's key usually makes the condition false.
@@ -46,40 +47,8 @@ func (s *Service) answerByRead(ctx context.Context, plan *txn.Plan, deadline tim
 	if err != nil || o.Decision != command.DecideNothing {
 		return nil, nil //nolint:nilnil // the commit protocol finds the answer, or the error
 	}
-	if r.IdempotencyKey != nil {
-		if stored, mayFail, err := s.recallLoser(ctx, r, o, deadline); !mayFail {
-			return stored, err
-		}
-	}
 	lost := command.TxnID{Node: id.Node, Seq: lostSeq | s.newNonce(id.Incarnation)}
 	o.ID = txn.FormatID(lost, plan.Primary(), id.ClusterID)
 	o.Protocol, o.Participants = plan.Protocol, plan.Participants()
 	return o, nil
-}
-
-// recallLoser reports whether a request with an idempotency key may fail with o, which is not stored. Otherwise it returns what answerByRead does.
-//
-// Another request with the key may still wait at some node, so the conditions must stay false for ever. Or one may have committed, and so have
-// changed the version itself. That one has locked the idempotency key before, so a read of the record after o finds it.
-func (s *Service) recallLoser(
-	ctx context.Context, r *txn.Request, o *txn.Outcome, deadline time.Time,
-) (stored *txn.Outcome, mayFail bool, err error) {
-	forEver := func(f txn.Failure) bool {
-		c := &r.If[f.Index]
-		return c.Test == command.TestVersion && c.Want != 0 && f.Version > c.Want
-	}
-	if !slices.ContainsFunc(o.Failed, forEver) {
-		return nil, false, nil
-	}
-	ctx, cancel := s.sched.WithDeadline(ctx, deadline)
-	defer cancel()
-	switch stored, err := s.Recall(ctx, r.IdempotencyKey); {
-	case stored != nil:
-		stored.SetKeys(r)
-		return stored, false, nil
-	case errors.Is(err, txn.ErrInFlight), errors.Is(err, txn.ErrIdempotencyKeyReused):
-		return nil, false, err
-	default:
-		return nil, err == nil, nil
-	}
 }

@@ -25,7 +25,7 @@ func TestRequestThatHasLostInLine(t *testing.T) {
 	}{
 		"a version":                   {test: command.TestVersion, want: command.DecideNothing},
 		"a value":                     {test: command.TestValue, want: command.DecideNothing},
-		"a version, idempotent":       {test: command.TestVersion, second: keyOf(2), want: command.DecideNothing},
+		"a version, idempotent":       {test: command.TestVersion, second: keyOf(2), want: command.DecideNothing, logged: true},
 		"a value may return":          {test: command.TestValue, second: keyOf(2), want: command.DecideNothing, logged: true},
 		"it has lost to its own copy": {test: command.TestVersion, first: keyOf(1), second: keyOf(1), want: command.DecideThen},
 		"an else branch":              {test: command.TestVersion, hasElse: true, want: command.DecideElse, logged: true},
