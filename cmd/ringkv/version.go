@@ -12,7 +12,7 @@ import (
 )
 
 // nextRelease is the number of the release that this source will become. CHANGELOG.md lists the releases.
-const nextRelease = "0.6.0"
+const nextRelease = "0.7.0"
 
 // version is the number of a release. scripts/release.sh sets it with -ldflags.
 var version string

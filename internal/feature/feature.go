@@ -6,7 +6,7 @@ package feature
 type Level uint32
 
 // Newest is the highest level that this build understands. A release raises it by at most one.
-const Newest Level = 14
+const Newest Level = 15
 
 // The levels from which on nodes understand a feature. CHANGELOG.md lists the levels for users.
 const (

@@ -7,7 +7,7 @@ import "github.com/ringkv/ringkv/internal/feature"
 const (
 	First  = "8608a3a"  // has no TLS, and is at feature level 0
 	V040   = "9239a88a" // 0.4.0, the last one without sorted sets, numbered databases and batches of transactions
-	Latest = "c3241fe3"
+	Latest = "ad9cd391"
 )
 
 // Feature levels of releases.
@@ -16,5 +16,5 @@ const (
 
 	// LatestLevel is that of Latest, from which most users upgrade. TestUpgrade checks that no release has a higher one. It equals
 	// feature.Newest until the next release changes a format, so a test that needs a lower level must not rely on it.
-	LatestLevel feature.Level = 13
+	LatestLevel feature.Level = 14
 )
