@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ringkv/ringkv/storage/command"
@@ -9,18 +10,28 @@ import (
 
 // evalCondition evaluates one condition.
 func (e *evaluation) evalCondition(c *command.TxnCondition) (command.ConditionResult, error) {
-	if c.Range != nil {
+	switch {
+	case c.LockSpace() == command.ItemSpace:
+		return e.evalOnKey(c)
+	case c.Test == command.TestCount:
 		return e.evalCount(c)
+	case c.Test == command.TestFencingToken:
+		held, err := e.read.fencingToken(c.Key)
+		return command.ConditionResult{Index: c.Index, Version: held, Holds: held != 0 && held == c.Want}, err
+	default:
+		return command.ConditionResult{}, unknownTest(c)
 	}
+}
+
+func unknownTest(c *command.TxnCondition) error {
+	return fmt.Errorf("storage: condition %d is of kind %d, which this build cannot evaluate", c.Index, c.Test)
+}
+
+func (e *evaluation) evalOnKey(c *command.TxnCondition) (command.ConditionResult, error) {
 	read, seen := e.read, command.ConditionResult{Index: c.Index}
-	if c.Test == command.TestFencingToken {
-		held, err := read.fencingToken(c.Key)
-		seen.Version, seen.Holds = held, held != 0 && held == c.Want
-		return seen, err
-	}
-	get := read.head
-	if c.Test == command.TestValue || c.Test == command.TestBounds || len(c.Field) > 0 {
-		get = read.item
+	get := read.item
+	if c.Test.Traits().HeadOnly {
+		get = read.head
 	}
 	rec, err := get(c.Key)
 	if err != nil {
@@ -41,8 +52,10 @@ func (e *evaluation) evalCondition(c *command.TxnCondition) (command.ConditionRe
 		seen.Holds = !rec.Exists() || !slices.Contains(c.OneOf, rec.Version)
 	case command.TestValue:
 		seen.Holds, err = hasValue(read, c, &rec)
-	default:
+	case command.TestBounds, command.TestFieldEquals, command.TestFieldExists, command.TestFieldAbsent:
 		seen.Holds, err = e.holdsForContents(c, &rec)
+	default:
+		err = unknownTest(c)
 	}
 	return seen, err
 }

@@ -104,30 +104,36 @@ func fieldNumber(doc, field []byte) (int64, command.OpFailure) {
 // holdsForContents evaluates a condition on a number or on a field.
 func (e *evaluation) holdsForContents(c *command.TxnCondition, rec *layout.Item) (bool, error) {
 	w := &pendingWrite{key: c.Key, old: *rec, exists: rec.Exists(), contentType: rec.ContentType}
-	if len(c.Field) == 0 {
+	if c.Test == command.TestBounds && len(c.Field) == 0 {
 		n, failure := w.number()
 		return failure == 0 && within(n, c.Min, c.Max), nil
 	}
 	if !w.exists {
-		return holdsForField(c, []byte("{}")), nil // it has no members
+		return holdsForField(c, []byte("{}")) // it has no members
 	}
 	doc, err := e.document(w)
-	return holdsForField(c, doc), err
+	if err != nil {
+		return false, err
+	}
+	return holdsForField(c, doc)
 }
 
-func holdsForField(c *command.TxnCondition, doc []byte) bool {
+func holdsForField(c *command.TxnCondition, doc []byte) (bool, error) {
 	if c.Test == command.TestBounds {
 		n, failure := fieldNumber(doc, c.Field)
-		return failure == 0 && within(n, c.Min, c.Max)
+		return failure == 0 && within(n, c.Min, c.Max), nil
 	}
 	member, err := jsondoc.Lookup(doc, c.Field)
 	switch c.Test {
+	case command.TestFieldExists:
+		return err == nil, nil
 	case command.TestFieldAbsent:
-		return errors.Is(err, jsondoc.ErrAbsent)
+		return errors.Is(err, jsondoc.ErrAbsent), nil
 	case command.TestFieldEquals:
-		return err == nil && jsondoc.Equal(member, c.Value)
+		return err == nil && jsondoc.Equal(member, c.Value), nil
+	default:
+		return false, unknownTest(c)
 	}
-	return err == nil
 }
 
 // within reports whether n is within inclusive bounds, which may be nil.

@@ -270,10 +270,12 @@ func (b *rebuilder) readCondition(c *command.TxnCondition) (err error) {
 				err = engine.Corruptf("a condition counts keys, and some are lost")
 			}
 		}
-	default:
+	case command.ItemSpace:
 		if _, err = Get(b.r, b.p.id, c.Key); errors.Is(err, engine.ErrNotFound) {
 			err = nil
 		}
+	default:
+		err = unknownTest(c)
 	}
 	return err
 }

@@ -190,7 +190,7 @@ func (f *Failure) name(r *Request) {
 	case InIf:
 		if int(f.Index) < len(r.If) {
 			c := &r.If[f.Index]
-			f.Key, f.Lock, f.Range = c.Key, c.Test == command.TestFencingToken, c.Range != nil
+			f.Key, f.Lock, f.Range = c.Key, c.LockSpace() == command.LeaseSpace, c.Range != nil
 		}
 		return
 	case InElse:

@@ -25,8 +25,8 @@ type Request struct {
 // ReadOnly reports whether r has only conditions on keys and gets, and no idempotency key. Such a transaction needs no log
 // entry. One with a range or a field always uses the log (T6).
 func (r *Request) ReadOnly() bool {
-	onField := func(c command.TxnCondition) bool { return len(c.Field) > 0 }
-	return r.IdempotencyKey == nil && onlyGets(r.Then) && onlyGets(r.Else) && !r.HasRanges() && !slices.ContainsFunc(r.If, onField)
+	needsLog := func(c command.TxnCondition) bool { return !c.Test.Traits().Unlogged || len(c.Field) > 0 }
+	return r.IdempotencyKey == nil && onlyGets(r.Then) && onlyGets(r.Else) && !r.HasRanges() && !slices.ContainsFunc(r.If, needsLog)
 }
 
 func onlyGets(ops []command.TxnOp) bool {
@@ -59,7 +59,7 @@ const partOverhead = 48
 
 // NewPlan splits r by group. The participants are all groups with a condition, an operation of either branch, or the
 // idempotency key. Without any it returns ErrEmpty. For an invalid range it returns a *command.RangeError, and for too many
-// ErrTooLarge.
+// ErrTooLarge. It refuses a condition of an unknown kind.
 func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
 	if err := r.checkRanges(); err != nil {
 		return nil, err
@@ -71,6 +71,9 @@ func NewPlan(rg *ring.Ring, r *Request) (*Plan, error) {
 	}
 	plan := emptyPlan(rg, r, where)
 	for i := range r.If {
+		if !r.If[i].Test.Traits().Known() {
+			return nil, fmt.Errorf("condition %d is of the unknown kind %d", i, r.If[i].Test)
+		}
 		part := plan.item(where[i], r.If[i].Key, r.If[i].Value)
 		part.addArguments(r.If[i].Range, len(r.If[i].Field)+8*len(r.If[i].OneOf))
 		c := r.If[i]

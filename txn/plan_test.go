@@ -257,3 +257,16 @@ func TestPlanFitsExactlyIfItsCommandIsValid(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanRefusesAnUnknownCondition(t *testing.T) {
+	rg, err := ring.New(4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, unknown := range []command.Test{0, 255} {
+		r := &txn.Request{If: []command.TxnCondition{{Test: unknown, Key: []byte("k")}}}
+		if _, err := txn.NewPlan(rg, r); err == nil || r.ReadOnly() {
+			t.Errorf("kind %d: error %v, read-only: %t", unknown, err, r.ReadOnly())
+		}
+	}
+}

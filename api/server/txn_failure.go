@@ -62,7 +62,7 @@ func opText(f *api.TxnFailure, op *command.TxnOp) string {
 	return ""
 }
 
-// contentText describes a false condition on a number or a field, or returns "" for another one.
+// contentText describes a false condition on a number or a field, or returns "" if the failure's own text says enough.
 func contentText(f *api.TxnFailure, c *command.TxnCondition) string {
 	var fault string
 	switch c.Test {
@@ -74,8 +74,11 @@ func contentText(f *api.TxnFailure, c *command.TxnCondition) string {
 		fault = "does not exist, or the value is not JSON"
 	case command.TestFieldAbsent:
 		fault = "exists, or the value is not JSON"
-	default:
+	case command.TestVersion, command.TestVersionIn, command.TestVersionNotIn, command.TestExists, command.TestAbsent, command.TestValue,
+		command.TestFencingToken:
 		return ""
+	default:
+		panic(fmt.Sprintf("server: a false condition of kind %d has no text", c.Test))
 	}
 	if f.Version == 0 {
 		return fmt.Sprintf("the condition on %s does not hold: the key does not exist", subjectText(f.Key, c.Field))

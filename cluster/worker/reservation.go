@@ -141,7 +141,7 @@ func (l *leader) stuckAfter(op *Op, h *command.Header, r *reservation) time.Dura
 func (l *leader) comparesVersion(op *Op, r *reservation) bool {
 	c, err := command.Decode(op.Data)
 	return err == nil && c.Txn != nil && c.Txn.Prepare != nil && slices.ContainsFunc(c.Txn.Prepare.If, func(c command.TxnCondition) bool {
-		return (c.Test == command.TestVersion || c.Test == command.TestAbsent) && l.reserved.byKey[string(c.Key)] == r
+		return c.Test.Traits().Pins && l.reserved.byKey[string(c.Key)] == r
 	})
 }
 

@@ -180,15 +180,7 @@ func (d *Decoder) visit(visit func(LockSpace, []byte, bool), space LockSpace, ke
 }
 
 // LockSpace returns the space of the lock that the condition needs.
-func (c *TxnCondition) LockSpace() LockSpace {
-	switch c.Test {
-	case TestFencingToken:
-		return LeaseSpace
-	case TestCount:
-		return RangeSpace
-	}
-	return ItemSpace
-}
+func (c *TxnCondition) LockSpace() LockSpace { return c.Test.Traits().Space }
 
 // SetRejectReason changes an encoded prepare or single in place, so that it votes NO for reason r when it is applied. A leader
 // does that instead of dropping the command, because a refusal must be a vote (R3). It ignores other commands.

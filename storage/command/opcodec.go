@@ -18,25 +18,28 @@ const (
 	opFlags       = 7
 )
 
+// appendTxnCondition appends the arguments that the kind has in testTraits. Every decoder refuses the result for an unknown kind.
 func appendTxnCondition(dst []byte, c *TxnCondition) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.Index))
 	dst = codec.AppendBytes(append(dst, byte(c.Test)), c.Key)
-	switch c.Test {
-	case TestVersion, TestFencingToken:
-		dst = binary.AppendUvarint(dst, uint64(c.Want))
-	case TestValue:
-		dst = codec.AppendBytes(dst, c.Value)
-	case TestVersionIn, TestVersionNotIn:
-		dst = appendNumbers(dst, c.OneOf)
-	case TestCount:
-		dst = appendCount(dst, c.Range)
-	case TestBounds:
-		dst = append(codec.AppendBytes(dst, c.Field), boundFlags(c.Min, c.Max))
-		dst = appendMinMax(dst, c.Min, c.Max)
-	case TestFieldEquals:
-		dst = codec.AppendBytes(codec.AppendBytes(dst, c.Field), c.Value)
-	case TestFieldExists, TestFieldAbsent:
+	args := c.Test.Traits().args
+	if args&(argField|argOptionalField) != 0 {
 		dst = codec.AppendBytes(dst, c.Field)
+	}
+	if args&argWant != 0 {
+		dst = binary.AppendUvarint(dst, uint64(c.Want))
+	}
+	if args&argValue != 0 {
+		dst = codec.AppendBytes(dst, c.Value)
+	}
+	if args&argOneOf != 0 {
+		dst = appendNumbers(dst, c.OneOf)
+	}
+	if args&argRange != 0 {
+		dst = appendCount(dst, c.Range)
+	}
+	if args&argMinMax != 0 {
+		dst = appendMinMax(append(dst, boundFlags(c.Min, c.Max)), c.Min, c.Max)
 	}
 	return dst
 }
@@ -45,25 +48,30 @@ func (d *Decoder) txnCondition(c *TxnCondition) {
 	c.Index = d.Uint32()
 	c.Test = Test(d.Byte())
 	c.Key = d.Bytes()
-	switch c.Test {
-	case TestVersion, TestFencingToken:
-		c.Want = Version(d.Uvarint())
-	case TestValue:
-		c.Value = d.Bytes()
-	case TestVersionIn, TestVersionNotIn:
-		c.OneOf = d.versions()
-	case TestCount:
-		c.Range = d.count()
-	case TestBounds:
-		c.Field = d.optionalBytes()
-		c.Min, c.Max = d.minMax(d.Flags(opMin | opMax))
-	case TestFieldEquals:
-		c.Field, c.Value = d.NonEmpty(), d.Bytes()
-	case TestFieldExists, TestFieldAbsent:
-		c.Field = d.NonEmpty()
-	case TestExists, TestAbsent:
-	default:
+	args := c.Test.Traits().args
+	if args == 0 {
 		d.Fail(codec.ErrEnum)
+	}
+	if args&argField != 0 {
+		c.Field = d.NonEmpty()
+	}
+	if args&argOptionalField != 0 {
+		c.Field = d.optionalBytes()
+	}
+	if args&argWant != 0 {
+		c.Want = Version(d.Uvarint())
+	}
+	if args&argValue != 0 {
+		c.Value = d.Bytes()
+	}
+	if args&argOneOf != 0 {
+		c.OneOf = d.versions()
+	}
+	if args&argRange != 0 {
+		c.Range = d.count()
+	}
+	if args&argMinMax != 0 {
+		c.Min, c.Max = d.minMax(d.Flags(opMin | opMax))
 	}
 }
 

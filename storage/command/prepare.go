@@ -12,7 +12,7 @@ import (
 // lists are sorted, have no duplicates and alias p.
 func (p *Prepare) Keys() (keys, locks [][]byte) {
 	for i := range p.If {
-		if p.If[i].Test == TestFencingToken {
+		if p.If[i].LockSpace() == LeaseSpace {
 			locks = append(locks, p.If[i].Key)
 		} else {
 			keys = append(keys, p.If[i].Key)
@@ -56,7 +56,7 @@ func (p *Prepare) Level() feature.Level {
 		level = max(level, feature.FullDiskWrites)
 	}
 	for i := range p.If {
-		level = max(level, p.If[i].Test.level())
+		level = max(level, p.If[i].Test.Traits().Level)
 	}
 	return level
 }
@@ -75,21 +75,6 @@ func OpsLevel(ops []TxnOp) feature.Level {
 		}
 	}
 	return level
-}
-
-// level returns the lowest feature level that understands t. A test without a case here counts as the newest.
-func (t Test) level() feature.Level {
-	switch t {
-	case TestVersion, TestExists, TestAbsent, TestValue, TestFencingToken:
-		return 0
-	case TestVersionIn, TestVersionNotIn:
-		return feature.RicherTxns
-	case TestCount:
-		return feature.Ranges
-	case TestBounds, TestFieldEquals, TestFieldExists, TestFieldAbsent:
-		return feature.Ledgers
-	}
-	return feature.Newest
 }
 
 // BelongsTo reports whether all keys and the idempotency key of p are in the partition, according to the ring that the

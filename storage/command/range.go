@@ -92,7 +92,7 @@ func (r *Range) bytes() int {
 // HasRanges reports whether a condition or an operation of p has a Range.
 func (p *Prepare) HasRanges() bool {
 	for i := range p.If {
-		if p.If[i].Range != nil || p.If[i].Test == TestCount {
+		if p.If[i].Range != nil || p.If[i].LockSpace() == RangeSpace {
 			return true
 		}
 	}
@@ -182,7 +182,7 @@ func (p *Prepare) CheckRanges() error {
 func (c *TxnCondition) rangeProblem() (field, reason string) {
 	r := c.Range
 	switch {
-	case (r != nil) != (c.Test == TestCount):
+	case (r != nil) != (c.LockSpace() == RangeSpace):
 		return "prefix", "a count needs a range, and other conditions need a key"
 	case r == nil:
 		return "", ""

@@ -113,7 +113,7 @@ type TxnCondition struct {
 	Min, Max *int64 // TestBounds: inclusive; nil means no bound
 }
 
-// Test is what a condition checks. The numbers are on disk: append only.
+// Test is what a condition checks. Each has a row in testTraits. The numbers are on disk: append only.
 type Test uint8
 
 // The tests.

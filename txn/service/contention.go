@@ -96,7 +96,7 @@ func (c *contention) issue(t *ticket, p *txn.Plan, now time.Time) {
 		for j := range part.Prepare.If {
 			condition := &part.Prepare.If[j]
 			c.use(t, part.Partition, condition.Key, false, now)
-			if t.mayFailByRead && comparesKey(condition) {
+			if t.mayFailByRead && condition.Test.Traits().Compares {
 				t.markCompared(part.Partition, condition.Key)
 			}
 		}

@@ -26,11 +26,6 @@ func canFailByRead(r *txn.Request) bool {
 	return len(r.If) > 0 && !r.HasElse && r.IdempotencyKey == nil && (&txn.Request{If: r.If}).ReadOnly()
 }
 
-// comparesKey reports whether a write of the condition's key usually makes the condition false.
-func comparesKey(c *command.TxnCondition) bool {
-	return c.Test == command.TestVersion || c.Test == command.TestValue || c.Test == command.TestAbsent
-}
-
 // answerByRead returns the answer of an outdated request if one of its conditions is false. Without an outcome and an error the request
 // must wait again.
 func (s *Service) answerByRead(ctx context.Context, plan *txn.Plan, deadline time.Time) (*txn.Outcome, error) {
