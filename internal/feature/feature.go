@@ -67,6 +67,8 @@ const (
 	Turns   Level = 14 // contended transactions take turns at one node; the ID of one that has lost in line has a status
 	Ledgers Level = 14 // journals; conditions on numbers and on fields of JSON values; patches, and additions to fields
 
+	NumberedSessions Level = 15 // each update for the arbiter has the number of its session
+
 	// A release has at most one new level, which all its format changes share. That level may grow until it is released, and never
 	// afterwards. So a new feature gets release.LatestLevel + 1, even if another one already has it.
 )
