@@ -13,9 +13,6 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 )
 
-// stream is the argument that names standard input or output.
-const stream = "-"
-
 func (a *app) backupCommand() *cobra.Command {
 	var prefix string
 	cmd := a.streamCommand(&cobra.Command{
@@ -104,15 +101,3 @@ func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfi
 }
 
 func contents(keys, bytes uint64) string { return fmt.Sprintf("%d keys, %s", keys, size(int64(bytes))) }
-
-func size(bytes int64) string {
-	switch {
-	case bytes >= 10<<30:
-		return fmt.Sprintf("%d GiB", bytes>>30)
-	case bytes >= 10<<20:
-		return fmt.Sprintf("%d MiB", bytes>>20)
-	case bytes >= 10<<10:
-		return fmt.Sprintf("%d KiB", bytes>>10)
-	}
-	return fmt.Sprintf("%d bytes", bytes)
-}

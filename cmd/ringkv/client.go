@@ -207,3 +207,15 @@ func (a *app) explain(err error, addrs []string) error {
 	}
 	return err
 }
+
+// protocolOption returns the client option for the named commit protocol, and none if name is empty.
+func protocolOption(name string) ([]client.TxnOption, error) {
+	switch p := api.TxnProtocol(strings.ToLower(name)); p {
+	case "":
+		return nil, nil
+	case api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC:
+		return []client.TxnOption{client.Protocol(p)}, nil
+	default:
+		return nil, fmt.Errorf("--protocol %q: want auto, 2pc or 3pc", name)
+	}
+}

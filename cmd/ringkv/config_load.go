@@ -6,18 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 )
 
-const (
-	// envPrefix is the prefix of the environment variables: --data-dir is RINGKV_DATA_DIR.
-	envPrefix = "RINGKV_"
-	// configFlag is the flag that names the configuration file. It cannot be set in that file.
-	configFlag = "config"
-)
+// configFlag is the flag that names the configuration file. It cannot be set in that file.
+const configFlag = "config"
 
 // setting is the value of a flag in the environment or in the configuration file.
 type setting struct {
@@ -48,11 +43,6 @@ func fillFlags(fs *pflag.FlagSet, path string, environ []string) error {
 	return first
 }
 
-// variable returns the name of the environment variable of a flag.
-func variable(name string) string {
-	return envPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-}
-
 // loadEnv reads the variables of fs's flags. It ignores empty ones, and unknown ones, which warnUnknownVariables reports.
 func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
 	vars := make(map[string]setting)
@@ -77,22 +67,6 @@ func parseAsTyped(fs *pflag.FlagSet) {
 			f.Value = switchValue{f.Value}
 		}
 	})
-}
-
-func isInteger(f *pflag.Flag) bool { return f.Value.Type() == "int" || f.Value.Type() == "int64" }
-
-type integerValue struct{ pflag.Value }
-
-// Set implements pflag.Value.
-func (v integerValue) Set(text string) error {
-	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64); err == nil {
-		text = strconv.FormatInt(n, 10)
-	}
-	err := v.Value.Set(text)
-	if errors.Is(err, strconv.ErrSyntax) {
-		return errors.New("want a whole number without a unit")
-	}
-	return err
 }
 
 type switchValue struct{ pflag.Value }

@@ -26,6 +26,8 @@ const (
 	exitLock      = 7
 	exitLeft      = 8
 	exitDiverged  = 9
+	// exitSignal is the shell's exit code for a command ended by a signal, whose number is added.
+	exitSignal = 128
 	// exitInterrupted is the shell's code for Ctrl-C.
 	exitInterrupted = exitSignal + int(syscall.SIGINT)
 )
@@ -130,3 +132,8 @@ func problemOf(err error) *api.Problem {
 	problem.Retryable = problem.Retryable && problem.Outcome != api.Unknown
 	return problem
 }
+
+// commandExit is an exit code for which no error message is printed, such as that of COMMAND.
+type commandExit int
+
+func (e commandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }

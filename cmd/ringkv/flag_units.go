@@ -83,3 +83,19 @@ func showUnits(root *cobra.Command) {
 		return usage(cmd)
 	})
 }
+
+func isInteger(f *pflag.Flag) bool { return f.Value.Type() == "int" || f.Value.Type() == "int64" }
+
+type integerValue struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (v integerValue) Set(text string) error {
+	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64); err == nil {
+		text = strconv.FormatInt(n, 10)
+	}
+	err := v.Value.Set(text)
+	if errors.Is(err, strconv.ErrSyntax) {
+		return errors.New("want a whole number without a unit")
+	}
+	return err
+}

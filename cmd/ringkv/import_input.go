@@ -69,15 +69,6 @@ func createSpool() (file *os.File, remove func(), err error) {
 	return file, unlinkEarly(file), nil
 }
 
-// unlinkEarly returns the function that closes and deletes a temporary file. Where an open file can lose its name, it does so now, so that
-// a killed process leaves no data behind.
-func unlinkEarly(file *os.File) (remove func()) {
-	if os.Remove(file.Name()) == nil {
-		return func() { _ = file.Close() }
-	}
-	return func() { _, _ = file.Close(), os.Remove(file.Name()) }
-}
-
 // spoolError is a failure of the temporary file, and not of the input.
 type spoolError struct{ err error }
 

@@ -41,3 +41,12 @@ func asLimitError(what string, err error) error {
 	}
 	return err
 }
+
+// stream is the argument that names standard input or output.
+const stream = "-"
+
+// isRegular reports whether a file can be read twice.
+func isRegular(f *os.File) bool {
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
+}

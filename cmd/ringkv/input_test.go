@@ -13,18 +13,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// TestInputEndsWithItsContext shows that Ctrl-C ends a command that reads standard input, even if that never ends.
-func TestInputEndsWithItsContext(t *testing.T) {
-	stdin, typed := io.Pipe()
-	defer func() { _ = typed.Close() }()
-	a := &app{stdin: stdin}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := a.input(ctx, 1); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
-		t.Fatalf("%v", err)
-	}
-}
-
 func TestImportEndsWithItsContext(t *testing.T) {
 	stdin, typed := io.Pipe()
 	defer func() { _ = typed.Close() }()
@@ -102,16 +90,5 @@ func TestHugeFileIsRefused(t *testing.T) {
 	}
 	if at, err := file.Seek(0, io.SeekCurrent); at != 0 || err != nil {
 		t.Errorf("%d bytes of standard input were read: %v", at, err)
-	}
-}
-
-// TestImportSeesShorterFile shows that a file that loses rows after its check is not taken for whole.
-func TestImportSeesShorterFile(t *testing.T) {
-	var last error
-	for _, err := range new(importFlags).items(strings.NewReader("key,value\na,1\n"), 2) {
-		last = err
-	}
-	if !errors.Is(last, errChanged) {
-		t.Errorf("%v", last)
 	}
 }

@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -144,14 +142,4 @@ func foldedJSON(prefix string) []byte {
 	}
 	line, _ := json.Marshal(value) // cannot fail for text and bytes
 	return line
-}
-
-// appendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.
-func appendPlain(dst []byte, s string) []byte {
-	plain := utf8.ValidString(s) && s != "" && s[0] != '"' &&
-		!strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
-	if plain {
-		return append(dst, s...)
-	}
-	return strconv.AppendQuote(dst, s)
 }

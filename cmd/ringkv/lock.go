@@ -19,20 +19,13 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
-// Environment variables that lock sets for COMMAND.
-const (
-	lockNameVariable  = "RINGKV_LOCK_NAME"
-	lockTokenVariable = "RINGKV_LOCK_TOKEN"
-)
-
 const (
 	// lockAnswerTimeout is how much longer than --wait the response may take.
 	lockAnswerTimeout = 10 * time.Second
 	// unlockTimeout is the time limit for releasing the lock after COMMAND has ended.
 	unlockTimeout = 5 * time.Second
-	// The shell's exit codes for a command that could not be started, and for one ended by a signal, whose number is added.
+	// exitNotStarted is the shell's exit code for a command that could not be started.
 	exitNotStarted = 127
-	exitSignal     = 128
 )
 
 // lockFlags are the flags of lock.
@@ -209,8 +202,3 @@ func exitOf(name string, r watchdog.Result, err error) error {
 	}
 	return nil
 }
-
-// commandExit is an exit code for which no error message is printed, such as that of COMMAND.
-type commandExit int
-
-func (e commandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }

@@ -17,6 +17,12 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
+// version is the number of a release. scripts/release.sh sets it with -ldflags.
+var version string
+
+// revision is the commit of a build without version control. The Dockerfile sets it with -ldflags.
+var revision string //nolint:gochecknoglobals // only the linker writes it
+
 func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
 		relaxTimers()

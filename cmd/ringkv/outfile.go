@@ -119,3 +119,12 @@ func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func
 	}
 	return errors.Join(err, f.Close())
 }
+
+// unlinkEarly returns the function that closes and deletes a temporary file. Where an open file can lose its name, it does so now, so that
+// a killed process leaves no data behind.
+func unlinkEarly(file *os.File) (remove func()) {
+	if os.Remove(file.Name()) == nil {
+		return func() { _ = file.Close() }
+	}
+	return func() { _, _ = file.Close(), os.Remove(file.Name()) }
+}

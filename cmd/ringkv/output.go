@@ -7,9 +7,11 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
@@ -105,4 +107,33 @@ func (w flushingWriter) Write(p []byte) (int, error) {
 	n, err := w.queue.Write(p)
 	w.queue.Flush(flushTimeout)
 	return n, err
+}
+
+func size(bytes int64) string {
+	switch {
+	case bytes >= 10<<30:
+		return fmt.Sprintf("%d GiB", bytes>>30)
+	case bytes >= 10<<20:
+		return fmt.Sprintf("%d MiB", bytes>>20)
+	case bytes >= 10<<10:
+		return fmt.Sprintf("%d KiB", bytes>>10)
+	}
+	return fmt.Sprintf("%d bytes", bytes)
+}
+
+func counted(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+// appendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.
+func appendPlain(dst []byte, s string) []byte {
+	plain := utf8.ValidString(s) && s != "" && s[0] != '"' &&
+		!strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
+	if plain {
+		return append(dst, s...)
+	}
+	return strconv.AppendQuote(dst, s)
 }

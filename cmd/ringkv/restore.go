@@ -308,9 +308,3 @@ func (m move) items(backup io.Reader) iter.Seq2[client.Item, error] {
 		}
 	}
 }
-
-// isRegular reports whether a file can be read twice.
-func isRegular(f *os.File) bool {
-	info, err := f.Stat()
-	return err == nil && info.Mode().IsRegular()
-}

@@ -4,13 +4,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 )
-
-// errPlatform is the error of the commands that run nodes.
-var errPlatform = errors.New("nodes run only on Linux and macOS; on Windows, use WSL. " +
-	"The client commands work here; name a node with --node")
 
 // These limits are not used: checkPlatform fails before.
 const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout = 0, 0, 0, 0

@@ -185,18 +185,6 @@ func (f *txnFlags) options(cmd *cobra.Command) ([]client.TxnOption, error) {
 	return opts, nil
 }
 
-// protocolOption returns the client option for the named commit protocol, and none if name is empty.
-func protocolOption(name string) ([]client.TxnOption, error) {
-	switch p := api.TxnProtocol(strings.ToLower(name)); p {
-	case "":
-		return nil, nil
-	case api.ProtocolAuto, api.Protocol2PC, api.Protocol3PC:
-		return []client.TxnOption{client.Protocol(p)}, nil
-	default:
-		return nil, fmt.Errorf("--protocol %q: want auto, 2pc or 3pc", name)
-	}
-}
-
 // maxTxnInput is the size of the longest JSON that a node takes for a transaction: all keys and values with every byte escaped.
 const maxTxnInput = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
 

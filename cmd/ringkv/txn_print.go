@@ -27,13 +27,6 @@ func (a *app) printTxn(r *client.TxnResult) error {
 		counted(len(r.Partitions), "partition"), counted(r.Attempts, "attempt"), again, table("", r.Results, resultLine))
 }
 
-func counted(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
 // resultLine returns the key, the value if there is one, and the version, separated by tabs. A list has a line for each key too.
 func resultLine(r *client.OpResult) string {
 	line := appendPlain([]byte("  "), r.Key)

@@ -9,6 +9,20 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// envPrefix is the prefix of the environment variables: --data-dir is RINGKV_DATA_DIR.
+const envPrefix = "RINGKV_"
+
+// Environment variables that lock sets for COMMAND.
+const (
+	lockNameVariable  = "RINGKV_LOCK_NAME"
+	lockTokenVariable = "RINGKV_LOCK_TOKEN"
+)
+
+// variable returns the name of the environment variable of a flag.
+func variable(name string) string {
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
 // warnUnknownVariables warns of unknownVariables, so that a misspelt setting does not go unnoticed.
 func (a *app) warnUnknownVariables() {
 	for name, meant := range a.unknownVariables() {

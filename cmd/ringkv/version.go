@@ -7,18 +7,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
-
-	"github.com/spf13/cobra"
 )
 
 // nextRelease is the number of the release that this source will become. CHANGELOG.md lists the releases.
 const nextRelease = "0.7.0"
-
-// version is the number of a release. scripts/release.sh sets it with -ldflags.
-var version string
-
-// revision is the commit of a build without version control. The Dockerfile sets it with -ldflags.
-var revision string //nolint:gochecknoglobals // only the linker writes it
 
 // buildVersion describes how this program was built.
 type buildVersion struct {
@@ -31,20 +23,6 @@ type buildVersion struct {
 
 func (v buildVersion) String() string {
 	return fmt.Sprintf("ringkv %s (%s, %s)", v.Version, v.Go, v.Platform)
-}
-
-func (a *app) versionCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this program",
-		Args:  usageArgs(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
-			v := readVersion()
-			return a.printResult(v, "%v\n", v)
-		},
-	}
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
-	return cmd
 }
 
 // readVersion describes this program.

@@ -1,0 +1,9 @@
+//go:build !unix
+
+package main
+
+import "errors"
+
+// errPlatform is the error of the commands that run nodes.
+var errPlatform = errors.New("nodes run only on Linux and macOS; on Windows, use WSL. " +
+	"The client commands work here; name a node with --node")
