@@ -16,7 +16,7 @@ import (
 const tokenVariable = envPrefix + "TOKEN"
 
 // accessFlags adds the flags that prove who a client command is, and which nodes it trusts.
-func (a *app) accessFlags(cmd *cobra.Command) {
+func (a *App) accessFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&a.secretFile, "secret-file", "", "file with the cluster's secret, which grants all permissions (env RINGKV_SECRET_FILE)")
 	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", "file with an access token (env RINGKV_TOKEN_FILE; RINGKV_TOKEN contains the token itself)")
 	cmd.Flags().StringVar(&a.ca, "ca", "", "file with the CA certificates of the cluster, from \"ringkv ca\" (env RINGKV_CA)")
@@ -24,10 +24,10 @@ func (a *app) accessFlags(cmd *cobra.Command) {
 }
 
 // orEnv returns the flag's value, or else that of its environment variable.
-func (a *app) orEnv(value, flag string) string { return cmp.Or(value, a.getenv(variable(flag))) }
+func (a *App) orEnv(value, flag string) string { return cmp.Or(value, a.getenv(variable(flag))) }
 
 // secretPath returns the path of the secret file, "" if there is none.
-func (a *app) secretPath() string {
+func (a *App) secretPath() string {
 	if a.secretFile == "" && a.tokenFile == "" { // a token that was asked for has precedence over a variable
 		return a.getenv(variable("secret-file"))
 	}
@@ -35,7 +35,7 @@ func (a *app) secretPath() string {
 }
 
 // tokenPath returns the path of the file from which credentials reads the token, "" if there is none.
-func (a *app) tokenPath() string {
+func (a *App) tokenPath() string {
 	if a.secretPath() != "" {
 		return ""
 	}
@@ -43,7 +43,7 @@ func (a *app) tokenPath() string {
 }
 
 // credentials returns the TLS configuration and the token of a client; nil and "" for plain HTTP without a token.
-func (a *app) credentials() (*tls.Config, string, error) {
+func (a *App) credentials() (*tls.Config, string, error) {
 	tokenFile, ca := a.tokenPath(), a.orEnv(a.ca, "ca")
 	if secretFile := a.secretPath(); secretFile != "" {
 		secrets, err := secret.Read(secretFile)
@@ -77,7 +77,7 @@ func (a *app) credentials() (*tls.Config, string, error) {
 }
 
 // newClient returns a client with the credentials of the flags. cfg has the nodes.
-func (a *app) newClient(cfg client.Config) (*client.Client, error) {
+func (a *App) newClient(cfg client.Config) (*client.Client, error) {
 	var err error
 	if cfg.TLS, cfg.Token, err = a.credentials(); err != nil {
 		return nil, err

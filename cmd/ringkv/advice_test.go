@@ -26,7 +26,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &app{stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), stdout: output.Guard(out), stderr: output.Guard(out)}
+		a := &app{App: &App{stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), stdout: output.Guard(out), stderr: output.Guard(out)}}
 		code = a.main(args)
 		b, err := os.ReadFile(path)
 		if err := errors.Join(err, out.Close()); err != nil {

@@ -69,7 +69,7 @@ type feedRun struct {
 func (a *testArchive) start(command string, args ...string) *feedRun {
 	ctx, cancel := context.WithCancel(a.t.Context())
 	r := &feedRun{t: a.t, interrupt: cancel, ended: make(chan struct{})}
-	program := &app{stdout: &r.stdout, stderr: &r.stderr, env: s3test.Env()}
+	program := &app{App: &App{stdout: &r.stdout, stderr: &r.stderr, env: s3test.Env()}}
 	if a.KeyFile != "" {
 		args = append([]string{"--key-file", a.KeyFile}, args...)
 	}

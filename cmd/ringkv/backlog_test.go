@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,25 @@ import (
 	"testing/synctest"
 	"time"
 )
+
+// pausingReader is standard output with a slow program behind it, in virtual time.
+type pausingReader struct {
+	got     bytes.Buffer
+	pause   time.Duration // before the first write
+	perByte time.Duration
+	fail    func() error // called at each write; may be nil
+}
+
+func (r *pausingReader) Write(p []byte) (int, error) {
+	time.Sleep(r.pause + time.Duration(len(p))*r.perByte)
+	r.pause = 0
+	if r.fail != nil {
+		if err := r.fail(); err != nil {
+			return 0, err
+		}
+	}
+	return r.got.Write(p)
+}
 
 // writePieces writes 64 numbered lines of 64 KiB, and returns them and the longest time that a write took.
 func writePieces(w io.Writer) (all string, longest time.Duration, err error) {
@@ -27,14 +47,14 @@ func writePieces(w io.Writer) (all string, longest time.Duration, err error) {
 
 func TestBacklog(t *testing.T) {
 	for name, c := range map[string]struct {
-		reader         slowReader
+		reader         pausingReader
 		noDir, hasFile bool
 		longest        time.Duration // of a write
 	}{
-		"a reader that keeps up needs no file": {reader: slowReader{pause: 4 * time.Second, perByte: 500 * time.Nanosecond}, longest: 5 * time.Second},
-		"a reader that pauses":                 {reader: slowReader{pause: time.Hour}, hasFile: true, longest: backlogPatience},
-		"a reader that catches up midway":      {reader: slowReader{pause: 6 * time.Second}, hasFile: true, longest: backlogPatience},
-		"without TMPDIR writes wait":           {reader: slowReader{pause: time.Hour}, noDir: true, longest: time.Hour},
+		"a reader that keeps up needs no file": {reader: pausingReader{pause: 4 * time.Second, perByte: 500 * time.Nanosecond}, longest: 5 * time.Second},
+		"a reader that pauses":                 {reader: pausingReader{pause: time.Hour}, hasFile: true, longest: backlogPatience},
+		"a reader that catches up midway":      {reader: pausingReader{pause: 6 * time.Second}, hasFile: true, longest: backlogPatience},
+		"without TMPDIR writes wait":           {reader: pausingReader{pause: time.Hour}, noDir: true, longest: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.noDir {
@@ -64,7 +84,7 @@ func TestBacklogThatIsNotDelivered(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
-			reader := &slowReader{pause: time.Hour, onWrite: func([]byte) error {
+			reader := &pausingReader{pause: time.Hour, fail: func() error {
 				if interrupt(); want == context.Canceled {
 					return nil
 				}

@@ -27,13 +27,13 @@ const (
 const defaultTimeout = 15 * time.Second
 
 // clientCommand adds the flags of a command that sends requests: the nodes, the credentials and a time limit.
-func (a *app) clientCommand(cmd *cobra.Command) *cobra.Command {
+func (a *App) clientCommand(cmd *cobra.Command) *cobra.Command {
 	a.streamCommand(cmd).Flags().Duration("timeout", defaultTimeout, "time limit")
 	return cmd
 }
 
 // streamCommand is clientCommand without a time limit.
-func (a *app) streamCommand(cmd *cobra.Command) *cobra.Command {
+func (a *App) streamCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().VarP(&a.nodes, "node", "n", "HTTP host:port of any node; repeatable, tried in this order (env "+nodesVariable+")")
 	a.accessFlags(cmd)
 	return cmd
@@ -60,7 +60,7 @@ func givenTimeout(cmd *cobra.Command) (time.Duration, error) {
 }
 
 // withGivenTimeout is withClient with the time limit of givenTimeout.
-func (a *app) withGivenTimeout(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+func (a *App) withGivenTimeout(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
 	timeout, err := givenTimeout(cmd)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (l *nodeList) Type() string { return "strings" }
 
 // addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev. The client
 // skips an address at which another program listens.
-func (a *app) addrs() []string {
+func (a *App) addrs() []string {
 	if len(a.nodes) > 0 {
 		return a.nodes
 	}
@@ -100,7 +100,7 @@ func (a *app) addrs() []string {
 }
 
 // getenv returns the value of an environment variable, "" if it is not set.
-func (a *app) getenv(name string) string {
+func (a *App) getenv(name string) string {
 	for _, v := range a.env {
 		if value, ok := strings.CutPrefix(v, name+"="); ok {
 			return value
@@ -121,21 +121,21 @@ func splitList(s string) []string {
 }
 
 // directClient returns a client that uses only the nodes of a.addrs, in this order.
-func (a *app) directClient() (*client.Client, error) {
+func (a *App) directClient() (*client.Client, error) {
 	cfg := a.timeouts
 	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, cliAttempts
 	return a.newClient(cfg)
 }
 
 // run returns the RunE of a client command that has nothing to check before it calls fn.
-func (a *app) run(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+func (a *App) run(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
 }
 
 // withClient calls fn with a direct client, and with the time limit of cmd's --timeout if it has that flag.
-func (a *app) withClient(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+func (a *App) withClient(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
 	timeout, err := timeoutOf(cmd)
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (a *app) withClient(cmd *cobra.Command, fn func(context.Context, *client.Cl
 }
 
 // withTimeout is withClient with another time limit; 0 means none.
-func (a *app) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
+func (a *App) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
 	c, err := a.directClient()
 	if err != nil {
 		return usageError(cmd, err)
@@ -161,7 +161,7 @@ func (a *app) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(con
 
 // explainTLS adds advice to an error of a node that uses TLS when the client does not, or the other way round, or that has another
 // secret. It returns nil for other errors.
-func (a *app) explainTLS(err error) error {
+func (a *App) explainTLS(err error) error {
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)) && a.secretPath() == "" && a.orEnv(a.ca, "ca") == "":
 		return fmt.Errorf("%w\nAdd --ca with the cluster's certificates. \"ringkv ca --secret-file FILE\" prints them", err)
@@ -176,7 +176,7 @@ func (a *app) explainTLS(err error) error {
 }
 
 // explain adds advice to an error if no node responded, or not in time, or if the response is not from ringkv.
-func (a *app) explain(err error, addrs []string) error {
+func (a *App) explain(err error, addrs []string) error {
 	switch {
 	case errors.Is(err, api.ErrUnauthorized):
 		return fmt.Errorf("%w\nName a file with a valid token with --token-file, or one with the cluster's secret with --secret-file", err)

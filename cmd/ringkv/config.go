@@ -53,6 +53,7 @@ type serveConfig struct {
 	httpsConfig
 	redisConfig
 
+	Build    buildVersion      // of this program
 	Settings map[string]string // all flags with their values, for bug reports
 	Tail     *logTail          // the end of the log, for bug reports
 
@@ -87,6 +88,15 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	c.secretConfig.flags(fs)
 	c.httpsConfig.flags(fs)
 	c.redisConfig.flags(fs)
+}
+
+// flagNames returns the names of the flags of serve. Each has an environment variable.
+func flagNames() []string {
+	names := []string{configFlag}
+	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
+	(&serveConfig{}).flags(fs)
+	fs.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	return names
 }
 
 func hostname() string {

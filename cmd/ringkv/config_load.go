@@ -62,7 +62,7 @@ func parseAsTyped(fs *pflag.FlagSet) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		switch {
 		case isInteger(f):
-			f.Value = integerValue{f.Value}
+			f.Value = integerValue{Value: f.Value}
 		case f.Value.Type() == "bool":
 			f.Value = switchValue{f.Value}
 		}

@@ -24,7 +24,7 @@ func (c *serveConfig) diagnostics() func() api.Diagnostics {
 	started := time.Now()
 	return func() api.Diagnostics {
 		return api.Diagnostics{
-			Name: c.Name, Version: readVersion().String(), UptimeMs: time.Since(started).Milliseconds(), Settings: c.Settings, Log: c.Tail.Lines(),
+			Name: c.Name, Version: c.Build.String(), UptimeMs: time.Since(started).Milliseconds(), Settings: c.Settings, Log: c.Tail.Lines(),
 		}
 	}
 }

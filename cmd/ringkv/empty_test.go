@@ -174,7 +174,7 @@ func (n *refusingNode) run(args ...string) commandEffect {
 		args[i] = n.files.Replace(args[i])
 	}
 	var stderr strings.Builder
-	a := &app{stdin: strings.NewReader(""), stdout: io.Discard, stderr: &stderr, env: []string{"RINGKV_NODES=" + n.addr, "RINGKV_HTTP=" + n.addr}}
+	a := &app{App: &App{stdin: strings.NewReader(""), stdout: io.Discard, stderr: &stderr, env: []string{"RINGKV_NODES=" + n.addr, "RINGKV_HTTP=" + n.addr}}}
 	a.start = func(_ context.Context, cfg serveConfig, _ *slog.Logger) (node, error) {
 		cfg.Settings, cfg.Tail, cfg.Stderr, cfg.LogDropped = nil, nil, nil, nil
 		n.record(fmt.Sprintf("%+v", cfg))
@@ -205,7 +205,7 @@ func TestEveryFlagIsTriedEmpty(t *testing.T) {
 			look(sub)
 		}
 	}
-	look((&app{}).rootCommand())
+	look((&app{App: &App{}}).rootCommand())
 	for name := range missing {
 		t.Errorf("there is no command %q", name)
 	}

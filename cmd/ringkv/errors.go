@@ -42,7 +42,7 @@ func (e *codedError) Error() string { return e.err.Error() }
 func (e *codedError) Unwrap() error { return e.err }
 
 // report prints err, unless it is nil, as text or JSON, and returns its exit code.
-func (a *app) report(err error, asJSON bool) int {
+func (a *App) report(err error, asJSON bool) int {
 	var command commandExit
 	switch {
 	case err == nil:
@@ -73,10 +73,6 @@ func exitCode(err error) int {
 		return exitConflict
 	case errors.Is(err, api.ErrLockHeld), errors.Is(err, api.ErrLockLost):
 		return exitLock
-	case hasLeft(err):
-		return exitLeft
-	case hasDiverged(err):
-		return exitDiverged
 	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge), isUsage(err):
 		return exitUsage
 	case errors.Is(err, context.Canceled):

@@ -29,7 +29,7 @@ func (p *prefixFlag) String() string { return "false" }
 func (p *prefixFlag) Type() string { return "bool" }
 
 // acceptPrefix adds --prefix to cmd, which has its Args and RunE. isDefault says that the argument is a prefix without the flag too.
-func (a *app) acceptPrefix(cmd *cobra.Command, isDefault bool) {
+func (a *App) acceptPrefix(cmd *cobra.Command, isDefault bool) {
 	usage := "the argument is a prefix"
 	if isDefault {
 		usage += ", as it is without this flag"
@@ -53,14 +53,14 @@ func (a *app) acceptPrefix(cmd *cobra.Command, isDefault bool) {
 }
 
 // notePattern tells users of Redis and of shells that a prefix has no wildcards.
-func (a *app) notePattern(prefix string) {
+func (a *App) notePattern(prefix string) {
 	if before, _, found := strings.Cut(prefix, "*"); found {
 		a.note("* is no wildcard: for all keys that begin with %[1]q, give the prefix %[1]q", before)
 	}
 }
 
 // note prints a remark on standard error, unless that is for errors in JSON.
-func (a *app) note(format string, args ...any) {
+func (a *App) note(format string, args ...any) {
 	if !a.asJSON {
 		_, _ = fmt.Fprintf(a.stderr, "ringkv: %s\n", fmt.Sprintf(format, args...))
 	}

@@ -87,7 +87,7 @@ func TestEveryCommandIsAsked(t *testing.T) {
 			look(sub)
 		}
 	}
-	look((&app{}).rootCommand())
+	look((&app{App: &App{}}).rootCommand())
 }
 
 // TestFrozenFirstNode shows that every command uses the next node if the first one accepts connections but never responds, or
@@ -114,11 +114,11 @@ func TestFrozenFirstNode(t *testing.T) {
 					forbidArchives(cluster.Nodes[1])
 				}
 				var out bytes.Buffer
-				a := &app{
+				a := &app{App: &App{
 					stdin: strings.NewReader(""), stdout: &out, stderr: &out,
 					env:      []string{nodesVariable + "=" + first + "," + cluster.Nodes[1].Addr()},
 					timeouts: client.Config{DialTimeout: 200 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, WriteTimeout: 2 * time.Second},
-				}
+				}}
 				writeUntil(t, cluster.Nodes[1].Addr())
 				want := c.code
 				if c.unsafe && midway {

@@ -24,7 +24,7 @@ func isWholeFile(stream any) bool {
 
 // input reads standard input to its end. If ctx ends first, it returns the cause and leaves the read running, because a read
 // cannot be cancelled. If there are more than limit bytes, the error is an *api.LimitError.
-func (a *app) input(ctx context.Context, limit int64) ([]byte, error) {
+func (a *App) input(ctx context.Context, limit int64) ([]byte, error) {
 	return routine.Await(ctx, func() ([]byte, error) {
 		b, err := textfile.ReadAll(a.stdin, limit)
 		if err != nil {

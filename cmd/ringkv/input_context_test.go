@@ -11,7 +11,7 @@ import (
 func TestInputEndsWithItsContext(t *testing.T) {
 	stdin, typed := io.Pipe()
 	defer func() { _ = typed.Close() }()
-	a := &app{stdin: stdin}
+	a := &App{stdin: stdin}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := a.input(ctx, 1); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {

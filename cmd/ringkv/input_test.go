@@ -21,7 +21,7 @@ func TestImportEndsWithItsContext(t *testing.T) {
 		_, _ = io.WriteString(typed, "key,value\na,")
 		cancel()
 	}()
-	root := (&app{stdin: stdin, stdout: io.Discard, stderr: io.Discard}).rootCommand()
+	root := (&app{App: &App{stdin: stdin, stdout: io.Discard, stderr: io.Discard}}).rootCommand()
 	root.SetArgs([]string{"import", "-"})
 	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
 		t.Fatalf("%v", err)
@@ -41,7 +41,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func failureOf(t *testing.T, stdin io.Reader, args string) string {
 	t.Helper()
 	var stderr strings.Builder
-	if code := (&app{stdin: stdin, stdout: io.Discard, stderr: &stderr}).main(strings.Fields(args)); code == exitOK {
+	if code := (&app{App: &App{stdin: stdin, stdout: io.Discard, stderr: &stderr}}).main(strings.Fields(args)); code == exitOK {
 		t.Errorf("%s succeeded", args)
 	}
 	return stderr.String()
@@ -53,7 +53,7 @@ func TestEndlessInputIsRefused(t *testing.T) {
 		says  string
 	}{
 		"put k -":         {api.DefaultMaxValueBytes + 1, "standard input"},
-		"txn -":           {maxTxnInput + 1, "standard input"},
+		"txn -":           {6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10) + 1, "standard input"},
 		"import -":        {256 << 10, "lacks a first line"},
 		"backup verify -": {64, "backup"},
 	} {

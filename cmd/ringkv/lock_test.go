@@ -21,7 +21,7 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			defer cluster.Close()
 			out, in := io.Pipe()
 			var said strings.Builder
-			a := &app{stdin: strings.NewReader(""), stdout: in, stderr: &said, env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}
+			a := &app{App: &App{stdin: strings.NewReader(""), stdout: in, stderr: &said, env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}}
 			code := make(chan int, 1)
 			go func() {
 				code <- a.main([]string{"lock", "m", "--ttl", "6s", "--", "sh", "-c", script})

@@ -7,12 +7,10 @@ package main
 
 import (
 	"context"
-	"io"
 	"os"
 	"os/signal"
 	"syscall"
 
-	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/internal/watchdog"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
@@ -27,27 +25,17 @@ func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
 		relaxTimers()
 	}
-	a := &app{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ(), start: startNode}
+	a := &app{App: &App{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ()}, start: startNode}
 	os.Exit(a.main(os.Args[1:]))
 }
 
-// app holds what all commands use of the process. Tests replace it.
+// app is the whole command line.
 type app struct {
-	stdin  io.Reader
-	stdout io.Writer
-	stderr io.Writer
-	env    []string  // the environment variables, as NAME=value
-	start  startFunc // starts a node
+	*App
+	start startFunc // starts a node
 
-	timeouts client.Config // of the client commands; zeros mean the defaults. Tests set it
-	logQueue *output.Queue // the queue in front of stderr; nil except in serve
-
+	build         buildVersion
 	serveSettings *serveConfig // nil until serve has read them
-
-	// The flags that many commands have. They can share these fields, because a process runs one command.
-	nodes                     nodeList
-	secretFile, tokenFile, ca string
-	asJSON                    bool
 }
 
 // main runs the command line args, and returns the exit code. The first SIGINT or SIGTERM cancels the command; the second one

@@ -48,7 +48,7 @@ func (m leakChecked) Run() int {
 
 // testApp is the real app with a node that keeps its keys in memory.
 func testApp() *app {
-	return &app{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ(), start: startFake}
+	return &app{App: &App{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ()}, start: startFake}
 }
 
 // fakeNode is a node without a cluster. It ends immediately if the path of its data directory contains "dies", and does not
@@ -184,7 +184,7 @@ func scriptExits(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) > 0 && strings.HasPrefix(args[0], "<") {
 		stdin, args = ts.ReadFile(args[0][1:]), args[1:]
 	}
-	a := &app{stdin: strings.NewReader(stdin), stdout: ts.Stdout(), stderr: ts.Stderr(), start: startFake}
+	a := &app{App: &App{stdin: strings.NewReader(stdin), stdout: ts.Stdout(), stderr: ts.Stderr()}, start: startFake}
 	for _, name := range []string{
 		"RINGKV_NODES", "RINGKV_HTTP", "RINGKV_WEIGHT", "RINGKV_CONFIG", "RINGKV_WIEGHT", "RINGKV_SERVICE_HOST",
 		"RINGKV_CLUSTER",

@@ -33,7 +33,7 @@ func submatches(pattern, text string) []string {
 
 func TestManualNamesCommandsAndExitCodes(t *testing.T) {
 	page := readPage(t, "docs/cli.md")
-	root := (&app{}).rootCommand()
+	root := (&app{App: &App{}}).rootCommand()
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

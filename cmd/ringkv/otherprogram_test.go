@@ -35,7 +35,7 @@ func TestAnotherProgramAtTheFirstAddress(t *testing.T) {
 		{"get k --node " + both, exitNotFound, ""},
 	} {
 		var out strings.Builder
-		a := &app{stdout: &out, stderr: &out}
+		a := &app{App: &App{stdout: &out, stderr: &out}}
 		if code := a.main(strings.Fields(step.command)); code != step.code || !strings.Contains(out.String(), step.says) {
 			t.Errorf("%s: exit code %d, want %d: %.500q", step.command, code, step.code, &out)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // isStdout reports whether a file name leads to standard output, as /dev/stdout does.
-func (a *app) isStdout(name string) bool {
+func (a *App) isStdout(name string) bool {
 	stdout, ok := output.Unguarded(a.stdout).(*os.File)
 	if !ok {
 		return false

@@ -49,7 +49,7 @@ func newBackupJob(t *testing.T) *backupJob {
 func (j *backupJob) run(target string) {
 	j.t.Helper()
 	var stderr strings.Builder
-	a := &app{stdout: j.stdout, stderr: &stderr}
+	a := &app{App: &App{stdout: j.stdout, stderr: &stderr}}
 	if code := a.main([]string{"backup", "--node", j.node, target}); code != exitOK {
 		j.t.Fatalf("exit code %d: %s", code, &stderr)
 	}

@@ -24,16 +24,16 @@ func writeJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-func (a *app) printJSON(v any) error { return writeJSON(a.stdout, v) }
+func (a *App) printJSON(v any) error { return writeJSON(a.stdout, v) }
 
 // printf prints text on standard output.
-func (a *app) printf(format string, args ...any) error {
+func (a *App) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(a.stdout, format, args...)
 	return err
 }
 
 // printResult prints v with --json, and otherwise the text.
-func (a *app) printResult(v any, format string, args ...any) error {
+func (a *App) printResult(v any, format string, args ...any) error {
 	if a.asJSON {
 		return a.printJSON(v)
 	}
@@ -53,7 +53,7 @@ func table[T any](header string, rows []T, line func(*T) string) string {
 }
 
 // useColour reports whether output to w should have colours: w is a terminal, and NO_COLOR is not set.
-func (a *app) useColour(w io.Writer) bool { return output.IsTerminal(w) && a.getenv("NO_COLOR") == "" }
+func (a *App) useColour(w io.Writer) bool { return output.IsTerminal(w) && a.getenv("NO_COLOR") == "" }
 
 // keyField is a key in JSON output: as text, or in base64 if it is not UTF-8.
 type keyField struct {
@@ -73,7 +73,7 @@ const flushTimeout = time.Second
 
 // queueOutput puts a queue in front of the standard streams of a command that runs nodes, so that a reader that hangs or has
 // ended does not stop the nodes. The caller must call flush at the end.
-func (a *app) queueOutput(command string) (flush func()) {
+func (a *App) queueOutput(command string) (flush func()) {
 	report := func(lines uint64) []byte {
 		return fmt.Appendf(nil, "ringkv: %d lines were dropped here, because they were not read in time\n", lines)
 	}

@@ -19,7 +19,7 @@ type progress struct {
 }
 
 // newProgress returns a progress that counts bytes.
-func (a *app) newProgress(what string) *progress {
+func (a *App) newProgress(what string) *progress {
 	p := &progress{what: what, text: size, started: time.Now()}
 	if output.IsTerminal(a.stderr) {
 		p.show = output.Progress(a.stderr)
@@ -28,7 +28,7 @@ func (a *app) newProgress(what string) *progress {
 }
 
 // newKeyProgress returns a progress that counts keys.
-func (a *app) newKeyProgress(what string) *progress {
+func (a *App) newKeyProgress(what string) *progress {
 	p := a.newProgress(what)
 	p.text = func(keys int64) string { return fmt.Sprintf("%d keys", keys) }
 	return p

@@ -69,7 +69,7 @@ func (r *terminalRun) record(t *testing.T, nodes string) string {
 			}
 		}
 	}()
-	a := &app{stdin: strings.NewReader(r.stdin), stdout: output.Guard(tty), stderr: output.Guard(tty), env: []string{"RINGKV_NODES=" + nodes}}
+	a := &app{App: &App{stdin: strings.NewReader(r.stdin), stdout: output.Guard(tty), stderr: output.Guard(tty), env: []string{"RINGKV_NODES=" + nodes}}}
 	if r.redirect {
 		a.stdout = io.Discard
 	}

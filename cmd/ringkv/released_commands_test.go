@@ -42,10 +42,10 @@ func commandFacts() map[string]string {
 	for _, code := range api.Codes() {
 		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), exitCode(code.Sentinel()))
 	}
-	for _, name := range knownVariables() {
+	for _, name := range knownVariables(flagNames()) {
 		facts["variable "+name] = ""
 	}
-	addCommand(facts, (&app{}).rootCommand())
+	addCommand(facts, (&app{App: &App{}}).rootCommand())
 	return facts
 }
 

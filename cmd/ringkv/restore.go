@@ -97,7 +97,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
 	number := cmd.Flags().Lookup("database")
-	number.Value = integerValue{number.Value} // 010 is database 10, not 8
+	number.Value = integerValue{Value: number.Value} // 010 is database 10, not 8
 	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}

@@ -1,13 +1,6 @@
 package main
 
-import (
-	"fmt"
-	"strings"
-
-	"github.com/spf13/cobra"
-
-	"github.com/ringkv/ringkv/cmd/ringkv/output"
-)
+import "github.com/spf13/cobra"
 
 const rootLong = `ringkv is a sharded, replicated key-value store.
 
@@ -49,6 +42,7 @@ Exit codes:
        tail --follow and archive changes --follow then return 0`
 
 func (a *app) rootCommand() *cobra.Command {
+	a.build = readVersion(version, revision)
 	root := &cobra.Command{
 		Use:           "ringkv",
 		Short:         "A sharded, replicated key-value store",
@@ -56,39 +50,19 @@ func (a *app) rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          usageArgs(cobra.NoArgs),
-		Version:       readVersion().String(),
+		Version:       a.build.String(),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, args []string) {
 			if !wantsJSON(cmd, args) {
-				a.warnUnknownVariables()
+				a.warnUnknownVariables(flagNames())
 			}
 		},
 	}
-	root.SuggestionsMinimumDistance = 2 // changed letters
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", output.Width)))
-	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetIn(a.stdin)
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(cmd, err)) })
-	root.AddGroup(
-		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
-		&cobra.Group{ID: "keys", Title: "Read and write keys:"},
-		&cobra.Group{ID: "look", Title: "Inspect a cluster:"},
-	)
-	add := func(group string, commands ...*cobra.Command) {
-		for _, c := range commands {
-			c.GroupID = group
-			root.AddCommand(c)
-		}
-	}
-	add("cluster", a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
-	add("keys", a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
-	add("look", a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
-	completeNoFiles(root)
-	refuseEmpty(root)
-	acceptUnits(root)
-	showUnits(root)
+	a.prepareRoot(root)
+	addTo(root, groupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	addTo(root, groupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
+	addTo(root, groupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
+	finishRoot(root)
 	return root
 }
 
@@ -98,7 +72,7 @@ func (a *app) versionCommand() *cobra.Command {
 		Short: "Print the version of this program",
 		Args:  usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			v := readVersion()
+			v := readVersion(version, revision)
 			return a.printResult(v, "%v\n", v)
 		},
 	}

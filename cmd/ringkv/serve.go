@@ -86,7 +86,7 @@ override variables, and variables override the file.`,
 			if !cmd.Flags().Changed("idle-timeout") {
 				cfg.IdleTimeout = 0 // each port has its own default
 			}
-			return nameUser(a.serve(cmd.Context(), cfg))
+			return withExitCode(nameUser(a.serve(cmd.Context(), cfg)))
 		},
 	}
 	cfg.flags(cmd.Flags())
@@ -106,9 +106,21 @@ func nameUser(err error) error {
 		"data directory (for a container, on the host)", err, user, user, group)
 }
 
+// withExitCode adds its own exit code to an error after which the node must not be started again.
+func withExitCode(err error) error {
+	switch {
+	case hasLeft(err):
+		return &codedError{code: exitLeft, err: err}
+	case hasDiverged(err):
+		return &codedError{code: exitDiverged, err: err}
+	}
+	return err
+}
+
 // serve runs a node until ctx ends or the node fails.
 func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 	tail, log := newLogTail(cfg.logger(a.stderr), logLevels[strings.ToLower(cfg.LogLevel)])
+	cfg.Build = a.build
 	cfg.Tail = tail
 	cfg.Stderr = a.stderr
 	if a.logQueue != nil {

@@ -17,7 +17,7 @@ func TestConflictingDataEndsServeForGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	a := &app{stdin: strings.NewReader(""), stdout: &said, stderr: &said, start: startNode}
+	a := &app{App: &App{stdin: strings.NewReader(""), stdout: &said, stderr: &said}, start: startNode}
 	code := a.main([]string{"serve", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair())})
 	if code != exitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
 		t.Errorf("exit code %d: %s", code, &said)

@@ -15,14 +15,14 @@ import (
 func (a *app) beginServeLog(cfg *serveConfig) {
 	a.serveSettings = cfg
 	if !cfg.logsJSON() {
-		a.warnUnknownVariables()
+		a.warnUnknownVariables(flagNames())
 		return
 	}
 	if a.logQueue != nil { // as in queueOutput, which undoes it
-		log.SetOutput(slog.NewLogLogger(cfg.logger(flushingWriter{a.logQueue}).Handler(), slog.LevelError).Writer())
+		log.SetOutput(slog.NewLogLogger(cfg.logger(flushingWriter{queue: a.logQueue}).Handler(), slog.LevelError).Writer())
 	}
 	logger := cfg.logger(a.stderr)
-	for name, meant := range a.unknownVariables() {
+	for name, meant := range a.unknownVariables(flagNames()) {
 		if meant == "" {
 			logger.Warn("unknown variable", "variable", name)
 		} else {

@@ -21,7 +21,7 @@ import (
 // serveWith runs serve until it ends by itself, and returns its exit code and its output.
 func serveWith(start startFunc, env []string, args ...string) (int, string) {
 	var said strings.Builder
-	a := &app{stdin: strings.NewReader(""), stdout: &said, stderr: &said, env: env, start: start}
+	a := &app{App: &App{stdin: strings.NewReader(""), stdout: &said, stderr: &said, env: env}, start: start}
 	code := a.main(append([]string{"serve"}, args...))
 	return code, said.String()
 }

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 )
@@ -26,6 +27,10 @@ func TestServeKeepsTheStoredName(t *testing.T) {
 		n, err := startNode(ctx, cfg, log)
 		return endedNode{n}, err
 	}
+	host, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
 	used, empty := t.TempDir(), t.TempDir()
 	for _, c := range []struct {
 		dir, name string
@@ -34,8 +39,8 @@ func TestServeKeepsTheStoredName(t *testing.T) {
 	}{
 		{used, "39c3ada098cc", exitOK, `"node is up" name=39c3ada098cc `},
 		{used, "", exitOK, `"node is up" name=39c3ada098cc `},
-		{used, hostname(), exitError, `belongs to node "39c3ada098cc"`},
-		{empty, "", exitOK, `"node is up" name=` + hostname() + " "},
+		{used, host, exitError, `belongs to node "39c3ada098cc"`},
+		{empty, "", exitOK, `"node is up" name=` + host + " "},
 	} {
 		code, said := serveWith(start, []string{"RINGKV_NAME=" + c.name},
 			"--partitions=1", "--data-dir", c.dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()))

@@ -84,7 +84,7 @@ func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, 
 		HTTP: ln.Addr().String(), Peer: cfg.Peer, Gossip: cfg.Gossip, Advertise: cfg.Advertise, Join: cfg.Join, Expect: cfg.Expect,
 		Partitions: cfg.Partitions, Replicas: cfg.Replicas, Zone: cfg.Zone, Weight: uint32(cfg.Weight), ForceReplace: cfg.ForceReplace,
 		DeadAfter: cfg.DeadAfter, MinFreeBytes: cfg.MinFreeBytes, RaftLogBytes: cfg.RaftLogBytes, CopyBytesPerSecond: cfg.CopyBytesPerSecond, ScrubInterval: cmp.Or(cfg.ScrubInterval, -1),
-		MemoryBytes: cfg.MemoryBytes, Version: readVersion().Version,
+		MemoryBytes: cfg.MemoryBytes, Version: cfg.Build.Version,
 		Logger: log,
 	}
 	if cfg.DefaultPartitions { // the node has the same defaults, and warns of given values that its cluster does not have

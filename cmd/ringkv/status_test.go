@@ -39,7 +39,7 @@ func TestStatusTellsTheHealth(t *testing.T) {
 			return true
 		})
 		var out bytes.Buffer
-		a := &app{stdout: &out, stderr: &out}
+		a := &app{App: &App{stdout: &out, stderr: &out}}
 		code := a.main(append([]string{"status", "-n", cluster.Addrs()[0]}, strings.Fields(tt.flags)...))
 		if code != tt.code || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("status %s in state %q: exit code %d\n%s", tt.flags, tt.state, code, &out)

@@ -7,7 +7,48 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
+
+// The groups of commands in the help of the root command.
+const (
+	groupCluster = "cluster"
+	groupKeys    = "keys"
+	groupLook    = "look"
+)
+
+// prepareRoot gives the root command its streams, its groups, and the form of its help and errors.
+func (a *App) prepareRoot(root *cobra.Command) {
+	root.SuggestionsMinimumDistance = 2 // changed letters
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", output.Width)))
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.SetIn(a.stdin)
+	root.SetOut(a.stdout)
+	root.SetErr(a.stderr)
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(cmd, err)) })
+	root.AddGroup(
+		&cobra.Group{ID: groupCluster, Title: "Run a cluster:"},
+		&cobra.Group{ID: groupKeys, Title: "Read and write keys:"},
+		&cobra.Group{ID: groupLook, Title: "Inspect a cluster:"},
+	)
+}
+
+// addTo adds commands to a group of the root command.
+func addTo(root *cobra.Command, group string, commands ...*cobra.Command) {
+	for _, c := range commands {
+		c.GroupID = group
+		root.AddCommand(c)
+	}
+}
+
+// finishRoot applies the rules for all flags and arguments. Call it when root has all its commands.
+func finishRoot(root *cobra.Command) {
+	completeNoFiles(root)
+	refuseEmpty(root)
+	acceptUnits(root)
+	showUnits(root)
+}
 
 // completeNoFiles turns off the shells' completion of file names for all arguments and flags that completeFiles is not set for.
 func completeNoFiles(cmd *cobra.Command) {

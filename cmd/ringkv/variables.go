@@ -5,8 +5,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/spf13/pflag"
 )
 
 // envPrefix is the prefix of the environment variables: --data-dir is RINGKV_DATA_DIR.
@@ -24,8 +22,8 @@ func variable(name string) string {
 }
 
 // warnUnknownVariables warns of unknownVariables, so that a misspelt setting does not go unnoticed.
-func (a *app) warnUnknownVariables() {
-	for name, meant := range a.unknownVariables() {
+func (a *App) warnUnknownVariables(serveFlags []string) {
+	for name, meant := range a.unknownVariables(serveFlags) {
 		hint := ""
 		if meant != "" {
 			hint = "; did you mean " + meant + "?"
@@ -36,9 +34,9 @@ func (a *app) warnUnknownVariables() {
 
 // unknownVariables yields the environment variables that begin with envPrefix but are unknown, each with a known one of a similar name,
 // or "".
-func (a *app) unknownVariables() iter.Seq2[string, string] {
+func (a *App) unknownVariables(serveFlags []string) iter.Seq2[string, string] {
 	return func(yield func(name, meant string) bool) {
-		known := knownVariables()
+		known := knownVariables(serveFlags)
 		for _, v := range a.env {
 			name, value, _ := strings.Cut(v, "=")
 			if !strings.HasPrefix(name, envPrefix) || value == "" || slices.Contains(known, name) || isFromKubernetes(name) {
@@ -57,11 +55,11 @@ func (a *app) unknownVariables() iter.Seq2[string, string] {
 
 // knownVariables returns the variables of the flags of serve and of --node, those that lock sets for its command, and those of the
 // Compose files, to which users may add nodes.
-func knownVariables() []string {
-	names := []string{nodesVariable, tokenVariable, variable("token-file"), variable("ca"), variable(configFlag), lockNameVariable, lockTokenVariable}
-	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	(&serveConfig{}).flags(fs)
-	fs.VisitAll(func(f *pflag.Flag) { names = append(names, variable(f.Name)) })
+func knownVariables(serveFlags []string) []string {
+	names := []string{nodesVariable, tokenVariable, variable("token-file"), variable("ca"), lockNameVariable, lockTokenVariable}
+	for _, flag := range serveFlags {
+		names = append(names, variable(flag))
+	}
 	names = append(names, variable("image"))
 	for node := 1; node <= 9; node++ {
 		names = append(names, variable(fmt.Sprint("port", node)), variable(fmt.Sprint("redis-port", node)))

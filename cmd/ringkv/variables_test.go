@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,7 +14,7 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("files %v, %v", files, err)
 	}
-	var a app
+	var a App
 	for _, file := range append(files, "../../Dockerfile", "../../docs/install.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -23,13 +24,12 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 			a.env = append(a.env, name+"=x")
 		}
 	}
-	for name := range a.unknownVariables() {
+	for name := range a.unknownVariables(flagNames()) {
 		t.Errorf("%s is unknown", name)
 	}
 }
 
 func TestNearestVariable(t *testing.T) {
-	known := knownVariables()
 	for name, want := range map[string]string{
 		"RINGKV_DATADIR":         "RINGKV_DATA_DIR",
 		"RINGKV_NODE":            "RINGKV_NODES",
@@ -37,7 +37,8 @@ func TestNearestVariable(t *testing.T) {
 		"RINGKV_MAX_VALUE_BYTE":  "RINGKV_MAX_VALUE_BYTES",
 		"RINGKV_PARTITION_COUNT": "RINGKV_PARTITIONS",
 	} {
-		if got := nearest(name, known); got != want {
+		a := App{env: []string{name + "=x"}}
+		if got := maps.Collect(a.unknownVariables(flagNames()))[name]; got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}

@@ -25,13 +25,13 @@ func (v buildVersion) String() string {
 	return fmt.Sprintf("ringkv %s (%s, %s)", v.Version, v.Go, v.Platform)
 }
 
-// readVersion describes this program.
-func readVersion() buildVersion {
+// readVersion describes this program. The linker sets release and commit; either may be empty.
+func readVersion(release, commit string) buildVersion {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		info = &debug.BuildInfo{}
 	}
-	return versionOf(info, version, revision)
+	return versionOf(info, release, commit)
 }
 
 // versionOf describes a build by what the toolchain and the linker have stored in it. A build that is no release is named after the next

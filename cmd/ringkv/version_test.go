@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -37,8 +38,9 @@ func TestNextReleaseHasOneNumber(t *testing.T) {
 		"CHANGELOG.md":              "## " + nextRelease,
 		"docs/install.md":           "scripts/release.sh " + nextRelease,
 	} {
-		if !strings.Contains(readPage(t, page), want) {
-			t.Errorf("%s lacks %q", page, want)
+		text, err := os.ReadFile("../../" + page)
+		if !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %q: %v", page, want, err)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func userPages(t *testing.T) []string {
 
 // TestVocabulary keeps the project's jargon out of what users read.
 func TestVocabulary(t *testing.T) {
-	t.Run("help", func(t *testing.T) { refuseJargonInHelp(t, (&app{}).rootCommand()) })
+	t.Run("help", func(t *testing.T) { refuseJargonInHelp(t, (&app{App: &App{}}).rootCommand()) })
 	t.Run("api", func(t *testing.T) {
 		for _, name := range []string{"api/PROBLEMS.md", "api/server/openapi.yaml"} {
 			refuseJargon(t, name, readPage(t, name))
