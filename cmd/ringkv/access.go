@@ -12,47 +12,47 @@ import (
 	"github.com/ringkv/ringkv/internal/secret"
 )
 
-// tokenVariable is the environment variable of an access token: an argument would show it to all users of the machine.
-const tokenVariable = envPrefix + "TOKEN"
+// TokenVariable is the environment variable of an access token: an argument would show it to all users of the machine.
+const TokenVariable = envPrefix + "TOKEN"
 
-// accessFlags adds the flags that prove who a client command is, and which nodes it trusts.
-func (a *App) accessFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&a.secretFile, "secret-file", "", "file with the cluster's secret, which grants all permissions (env RINGKV_SECRET_FILE)")
+// AccessFlags adds the flags that prove who a client command is, and which nodes it trusts.
+func (a *App) AccessFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&a.SecretFile, "secret-file", "", "file with the cluster's secret, which grants all permissions (env RINGKV_SECRET_FILE)")
 	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", "file with an access token (env RINGKV_TOKEN_FILE; RINGKV_TOKEN contains the token itself)")
-	cmd.Flags().StringVar(&a.ca, "ca", "", "file with the CA certificates of the cluster, from \"ringkv ca\" (env RINGKV_CA)")
-	fileFlags(cmd, "secret-file", "token-file", "ca")
+	cmd.Flags().StringVar(&a.CA, "ca", "", "file with the CA certificates of the cluster, from \"ringkv ca\" (env RINGKV_CA)")
+	FileFlags(cmd, "secret-file", "token-file", "ca")
 }
 
-// orEnv returns the flag's value, or else that of its environment variable.
-func (a *App) orEnv(value, flag string) string { return cmp.Or(value, a.getenv(variable(flag))) }
+// OrEnv returns the flag's value, or else that of its environment variable.
+func (a *App) OrEnv(value, flag string) string { return cmp.Or(value, a.Getenv(Variable(flag))) }
 
-// secretPath returns the path of the secret file, "" if there is none.
-func (a *App) secretPath() string {
-	if a.secretFile == "" && a.tokenFile == "" { // a token that was asked for has precedence over a variable
-		return a.getenv(variable("secret-file"))
+// SecretPath returns the path of the secret file, "" if there is none.
+func (a *App) SecretPath() string {
+	if a.SecretFile == "" && a.tokenFile == "" { // a token that was asked for has precedence over a variable
+		return a.Getenv(Variable("secret-file"))
 	}
-	return a.secretFile
+	return a.SecretFile
 }
 
-// tokenPath returns the path of the file from which credentials reads the token, "" if there is none.
-func (a *App) tokenPath() string {
-	if a.secretPath() != "" {
+// TokenPath returns the path of the file from which credentials reads the token, "" if there is none.
+func (a *App) TokenPath() string {
+	if a.SecretPath() != "" {
 		return ""
 	}
-	return a.orEnv(a.tokenFile, "token-file")
+	return a.OrEnv(a.tokenFile, "token-file")
 }
 
-// credentials returns the TLS configuration and the token of a client; nil and "" for plain HTTP without a token.
-func (a *App) credentials() (*tls.Config, string, error) {
-	tokenFile, ca := a.tokenPath(), a.orEnv(a.ca, "ca")
-	if secretFile := a.secretPath(); secretFile != "" {
+// Credentials returns the TLS configuration and the token of a client; nil and "" for plain HTTP without a token.
+func (a *App) Credentials() (*tls.Config, string, error) {
+	tokenFile, ca := a.TokenPath(), a.OrEnv(a.CA, "ca")
+	if secretFile := a.SecretPath(); secretFile != "" {
 		secrets, err := secret.Read(secretFile)
 		if err != nil {
 			return nil, "", err
 		}
 		return secret.ClientTLS(secrets), secrets[0].Operator(), nil
 	}
-	token := a.getenv(tokenVariable)
+	token := a.Getenv(TokenVariable)
 	if tokenFile != "" {
 		var err error
 		if token, err = secret.ReadToken(tokenFile); err != nil {
@@ -76,10 +76,10 @@ func (a *App) credentials() (*tls.Config, string, error) {
 	return nil, "", nil
 }
 
-// newClient returns a client with the credentials of the flags. cfg has the nodes.
-func (a *App) newClient(cfg client.Config) (*client.Client, error) {
+// NewClient returns a client with the credentials of the flags. cfg has the nodes.
+func (a *App) NewClient(cfg client.Config) (*client.Client, error) {
 	var err error
-	if cfg.TLS, cfg.Token, err = a.credentials(); err != nil {
+	if cfg.TLS, cfg.Token, err = a.Credentials(); err != nil {
 		return nil, err
 	}
 	for _, node := range cfg.Nodes { // the SDK would name its fields
@@ -90,6 +90,6 @@ func (a *App) newClient(cfg client.Config) (*client.Client, error) {
 			return nil, fmt.Errorf("node %q: write https, or leave out --secret-file, --ca and --token-file, and their variables", node)
 		}
 	}
-	cfg.TokenFile, cfg.CAFile, cfg.SecretFile = a.tokenPath(), a.orEnv(a.ca, "ca"), a.secretPath()
+	cfg.TokenFile, cfg.CAFile, cfg.SecretFile = a.TokenPath(), a.OrEnv(a.CA, "ca"), a.SecretPath()
 	return client.New(cfg)
 }

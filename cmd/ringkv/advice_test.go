@@ -26,7 +26,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &app{App: &App{stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), stdout: output.Guard(out), stderr: output.Guard(out)}}
+		a := &app{App: &App{Stdin: strings.NewReader(strings.Repeat("backup", 1<<20)), Stdout: output.Guard(out), Stderr: output.Guard(out)}}
 		code = a.main(args)
 		b, err := os.ReadFile(path)
 		if err := errors.Join(err, out.Close()); err != nil {
@@ -35,7 +35,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		return code, string(b)
 	}
 	secret := filepath.Join(dir, "cluster.secret")
-	if code, text := run("secret", secret); code != exitOK {
+	if code, text := run("secret", secret); code != ExitOK {
 		t.Fatal(text)
 	}
 	token := filepath.Join(dir, "token")
@@ -47,7 +47,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		"write https, or leave out --secret-file":  {"status", "--node", plain.URL, "--secret-file", secret},
 		"Add --ca with the cluster's certificates": {"status", "--node", secured.URL, "--token-file", token},
 	} {
-		if code, got := run(args...); code == exitOK || !strings.Contains(got, want) || strings.Contains(got, "Config.") {
+		if code, got := run(args...); code == ExitOK || !strings.Contains(got, want) || strings.Contains(got, "Config.") {
 			t.Errorf("%q: exit code %d, %s", args, code, got)
 		}
 	}
@@ -62,7 +62,7 @@ func TestAdviceOnSecurity(t *testing.T) {
 		} {
 			_, addr, _ := strings.Cut(tt.url, "://")
 			args := slices.Concat(command, []string{addr}, tt.flags)
-			if code, got := run(args...); code == exitOK || !strings.Contains(got, tt.want) {
+			if code, got := run(args...); code == ExitOK || !strings.Contains(got, tt.want) {
 				t.Errorf("%s with %s: exit code %d, %s", command[0], tt.name, code, got)
 			}
 		}

@@ -29,8 +29,8 @@ that changed. Each file is a restore point: a consistent snapshot of the whole
 cluster. "ringkv restore TARGET --at TIME" restores one of them.
 
 ` + targetHelp,
-		Example: examples("ringkv archive run /mnt/safe/ringkv", "ringkv archive status /mnt/safe/ringkv", "ringkv restore /mnt/safe/ringkv --at latest"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv archive run /mnt/safe/ringkv", "ringkv archive status /mnt/safe/ringkv", "ringkv restore /mnt/safe/ringkv --at latest"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SuggestionsMinimumDistance = 2 // changed letters
@@ -44,7 +44,7 @@ type archiveFlags struct{ keyFile, at string }
 
 func (f *archiveFlags) addKeyFile(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "file with the age identity that encrypts the archive, from age-keygen")
-	fileFlags(cmd, "key-file")
+	FileFlags(cmd, "key-file")
 }
 
 func (f *archiveFlags) addAt(cmd *cobra.Command) {
@@ -53,8 +53,8 @@ func (f *archiveFlags) addAt(cmd *cobra.Command) {
 
 // archiveTarget returns the target that an argument names, and the key of --key-file, which may be nil.
 func (a *app) archiveTarget(cmd *cobra.Command, name string, f *archiveFlags) (t archive.Target, key *archive.Key, err error) {
-	if t, err = target.Parse(name, a.getenv); err != nil {
-		return nil, nil, usageError(cmd, err)
+	if t, err = target.Parse(name, a.Getenv); err != nil {
+		return nil, nil, UsageError(cmd, err)
 	}
 	if !cmd.Flags().Changed("key-file") {
 		return t, nil, nil
@@ -68,7 +68,7 @@ func (a *app) archiveTarget(cmd *cobra.Command, name string, f *archiveFlags) (t
 func (a *app) archiveRunCommand() *cobra.Command {
 	var f archiveFlags
 	s := archive.DefaultSettings()
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "run TARGET",
 		Short: "Keep an archive up to date",
 		Long: `Keep an archive up to date, until Ctrl-C or SIGTERM. Run this command at a
@@ -88,23 +88,23 @@ it deletes them only if the target is full. The target records --keep, and later
 starts without that flag use the recorded value.
 
 ` + targetHelp,
-		Example: examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",
+		Example: Examples("ringkv archive run /mnt/safe/ringkv --node db1:8080,db2:8080,db3:8080",
 			"ringkv archive run 's3://backups/ringkv?region=eu-west-1' --key-file archive.key"),
-		Args:              cobra.MatchAll(usageArgs(cobra.ExactArgs(1)), refuseDataDir),
-		ValidArgsFunction: completeFiles,
+		Args:              cobra.MatchAll(UsageArgs(cobra.ExactArgs(1)), refuseDataDir),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.KeepIsDefault = !cmd.Flags().Changed("keep")
 			if !cmd.Flags().Changed("max-lag") {
 				s.MaxLag = max(s.MaxLag, 2*s.Interval)
 			}
 			if err := s.Check(); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			t, key, err := a.archiveTarget(cmd, args[0], &f)
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return archive.Run(ctx, archive.Config{Settings: s, Cluster: c, Target: t, Key: key, Logger: a.archiveLogger(), Now: time.Now})
 			})
 		},
@@ -124,7 +124,7 @@ func refuseDataDir(cmd *cobra.Command, args []string) error {
 	_, noNode := os.Stat(filepath.Join(dir, "node.json"))
 	_, noArchive := os.Stat(filepath.Join(dir, "archive.json"))
 	if dir != "" && noNode == nil && noArchive != nil {
-		return usageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", dir))
+		return UsageError(cmd, fmt.Errorf("%s is the data directory of a node: give the archive a directory of its own", dir))
 	}
 	return nil
 }
@@ -133,23 +133,23 @@ func refuseDataDir(cmd *cobra.Command, args []string) error {
 func (a *app) archiveLogger() *slog.Logger {
 	explain := func(_ []string, attr slog.Attr) slog.Attr {
 		if err, ok := attr.Value.Any().(error); ok && errors.As(err, new(*client.Error)) {
-			attr.Value = slog.StringValue(a.explain(err, a.addrs()).Error())
+			attr.Value = slog.StringValue(a.Explain(err, a.Addrs()).Error())
 		}
 		return attr
 	}
-	return slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{ReplaceAttr: explain}))
+	return slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{ReplaceAttr: explain}))
 }
 
 func (a *app) archiveForgetCommand() *cobra.Command {
-	return a.clientCommand(&cobra.Command{
+	return a.ClientCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Clear the warning about an archive that is no longer kept",
 		Long: `Make the cluster forget an archive. This clears its warning and its metric. NAME
 is the --name of its archiver. Stop the archiver first, or it reports the
 archive again. The files of the archive are not changed.`,
-		Example: examples("ringkv archive forget default"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv archive forget default"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return c.ForgetArchive(ctx, args[0])
 		}),
 	})

@@ -40,20 +40,20 @@ Exit code 4 at a gap in the archive, unless --initial is given. With --follow,
 Ctrl-C and SIGTERM end the command with 0.
 
 ` + targetHelp,
-		Example: examples("ringkv archive changes /mnt/safe/ringkv --prefix acct/ --initial --follow",
+		Example: Examples("ringkv archive changes /mnt/safe/ringkv --prefix acct/ --initial --follow",
 			"ringkv archive changes /mnt/safe/ringkv --since 2030-01-31T12:00:00Z"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case f.since != "" && f.After != "":
-				return usageError(cmd, errors.New("--since excludes --after: give one of them"))
+				return UsageError(cmd, errors.New("--since excludes --after: give one of them"))
 			case f.until != "" && f.Follow:
-				return usageError(cmd, errors.New("--until excludes --follow: give one of them"))
+				return UsageError(cmd, errors.New("--until excludes --follow: give one of them"))
 			}
-			a.notePattern(f.Prefix)
+			a.NotePattern(f.Prefix)
 			err := a.readFeed(cmd, args[0], &f, archive.Changes, appendChange)
-			if f.Follow && interrupted(cmd.Context(), err) {
+			if f.Follow && Interrupted(cmd.Context(), err) {
 				return nil
 			}
 			return err
@@ -105,30 +105,30 @@ type feedFunc func(context.Context, archive.Target, *archive.Key, archive.Query,
 func (a *app) readFeed(cmd *cobra.Command, name string, f *feedFlags, read feedFunc, format func([]byte, *archive.Event) []byte) error {
 	q, err := f.query()
 	if err != nil {
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	}
 	t, key, err := a.archiveTarget(cmd, name, &f.archiveFlags)
 	if err != nil {
 		return err
 	}
-	p := &feedPrinter{out: a.stdout, onTerminal: output.IsTerminal(a.stdout), eachLine: f.eachLine, format: format}
-	p.progress = a.newProgress("read")
-	defer p.progress.end()
+	p := &feedPrinter{out: a.Stdout, onTerminal: output.IsTerminal(a.Stdout), eachLine: f.eachLine, format: format}
+	p.progress = a.NewProgress("read")
+	defer p.progress.End()
 	q.Progress = p.showProgress
 	q.Warn = func(err error) {
-		p.progress.end()
-		a.note("warning: %v", err)
+		p.progress.End()
+		a.Note("warning: %v", err)
 	}
 	err = read(cmd.Context(), t, key, q, p.print)
 	switch {
 	case errors.Is(err, archive.ErrBadCursor), errors.Is(err, archive.ErrBadRange):
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	case !errors.As(err, new(*archive.GapError)):
 		return err
 	case !q.Initial:
 		err = fmt.Errorf("%w\nAdd --initial to continue with a reset and all keys", err)
 	}
-	return &codedError{code: exitCondition, err: err}
+	return &CodedError{Code: ExitCondition, Err: err}
 }
 
 // feedPrinter writes whole lines, so that progress and warnings never stand inside one.
@@ -137,7 +137,7 @@ type feedPrinter struct {
 	onTerminal bool
 	eachLine   bool
 	format     func([]byte, *archive.Event) []byte
-	progress   *progress
+	progress   *Progress
 	lines      []byte // not written yet
 }
 
@@ -149,7 +149,7 @@ func (p *feedPrinter) print(e *archive.Event) error {
 		return nil
 	}
 	if p.onTerminal {
-		p.progress.end()
+		p.progress.End()
 	}
 	_, err := p.out.Write(p.lines)
 	p.lines = p.lines[:0]
@@ -161,9 +161,9 @@ func (p *feedPrinter) print(e *archive.Event) error {
 
 func (p *feedPrinter) showProgress(done, total int64) {
 	if done == total {
-		p.progress.end()
+		p.progress.End()
 	} else {
-		p.progress.set(done, total)
+		p.progress.Set(done, total)
 	}
 }
 

@@ -33,27 +33,27 @@ By default that is an hour before --until, or the start of its span if later.
 Exit code 3 if there is no row.
 
 ` + targetHelp,
-		Example: examples("ringkv archive history /mnt/safe/ringkv config --initial",
+		Example: Examples("ringkv archive history /mnt/safe/ringkv config --initial",
 			"ringkv archive history /mnt/safe/ringkv config --since 2030-01-31T12:00:00Z"),
-		Args:              usageArgs(cobra.ExactArgs(2)),
-		ValidArgsFunction: completeFiles,
+		Args:              UsageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.history(cmd, args[0], args[1], &f) },
 	}
 	f.add(cmd, "an hour before --until")
 	cmd.Flags().BoolVar(&f.Initial, "initial", false, "first show the value at --since; this reads a full backup")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	return cmd
 }
 
 func (a *app) history(cmd *cobra.Command, name, key string, f *feedFlags) error {
 	if len(key) > api.MaxKeyBytes {
-		return usageError(cmd, fmt.Errorf("KEY is %d bytes long: the limit is %d", len(key), api.MaxKeyBytes))
+		return UsageError(cmd, fmt.Errorf("KEY is %d bytes long: the limit is %d", len(key), api.MaxKeyBytes))
 	}
 	f.Prefix, f.eachLine = key, true
 	rows := 0
 	err := a.readFeed(cmd, name, f, archive.History, func(dst []byte, e *archive.Event) []byte {
 		rows++
-		if a.asJSON {
+		if a.AsJSON {
 			return appendHistoryJSON(dst, e)
 		}
 		if rows == 1 {
@@ -87,7 +87,7 @@ func appendHistoryRow(dst []byte, e *archive.Event) []byte {
 	if e.Kind == archive.Delete {
 		return bytes.TrimRight(dst, " ")
 	}
-	return appendPlain(dst, string(e.Item.Value))
+	return AppendPlain(dst, string(e.Item.Value))
 }
 
 func appendHistoryJSON(dst []byte, e *archive.Event) []byte {

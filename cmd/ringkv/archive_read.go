@@ -32,9 +32,9 @@ func (a *app) archiveStatusCommand() *cobra.Command {
 		Short: "Show the times that an archive can restore",
 		Long: `Show the time windows that an archive can restore. The command reads only the
 names of the files, so it needs neither a cluster nor the key.`,
-		Example:           examples("ringkv archive status /mnt/safe/ringkv"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv archive status /mnt/safe/ringkv"),
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.listArchive(cmd, args[0], &f)
 			if err != nil {
@@ -45,10 +45,10 @@ names of the files, so it needs neither a cluster nor the key.`,
 			for _, s := range c.Spans() {
 				status.Spans = append(status.Spans, archiveSpan{archive.FormatTime(s.From), archive.FormatTime(s.To)})
 			}
-			return a.printResult(status, "%s", describeArchive(c))
+			return a.PrintResult(status, "%s", describeArchive(c))
 		},
 	}
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the time windows as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the time windows as JSON")
 	f.addKeyFile(cmd)
 	return cmd
 }
@@ -73,19 +73,19 @@ const endedNote = "the archive has ended, because its cluster was restored or ro
 
 func (a *app) warnOfDamagedEnd(c *archive.Catalog) {
 	if err := c.CheckEndRecord(); err != nil {
-		_, _ = fmt.Fprintf(a.stderr, "warning: %v\n", err)
+		_, _ = fmt.Fprintf(a.Stderr, "warning: %v\n", err)
 	}
 }
 
 func describeArchive(c *archive.Catalog) string {
 	text := "nothing can be restored: no full backup is complete\n"
 	if spans := c.Spans(); len(spans) > 0 {
-		text = table("FROM\tTO\tLENGTH\n", spans, func(s *archive.Span) string {
+		text = Table("FROM\tTO\tLENGTH\n", spans, func(s *archive.Span) string {
 			return fmt.Sprintf("%s\t%s\t%v", archive.FormatTime(s.From), archive.FormatTime(s.To), s.To.Sub(s.From).Round(time.Second))
 		})
 	}
 	t := c.Totals()
-	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, size(t.Bytes))
+	text += fmt.Sprintf("full backups: %d, files of changes: %d, size: %s\n", t.Full, t.Changes, Size(t.Bytes))
 	if t.Unrestorable > 0 {
 		text += fmt.Sprintf("files that cannot be restored, because one before them is missing or not complete: %d\n", t.Unrestorable)
 	}
@@ -118,9 +118,9 @@ func (a *app) archiveVerifyCommand() *cobra.Command {
 on each full backup. The command fails if a file is damaged, or if the latest
 restore point cannot be restored. It needs no cluster. The archiver may keep
 running.`,
-		Example:           examples("ringkv archive verify /mnt/safe/ringkv"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv archive verify /mnt/safe/ringkv"),
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opened, err := a.openArchive(cmd, args[0], &f)
 			if err != nil {
@@ -128,13 +128,13 @@ running.`,
 			}
 			p := a.newArchiveProgress("verified", opened.VerifyBytes())
 			problems, err := opened.Verify(cmd.Context(), p.read)
-			if p.end(); err != nil {
+			if p.End(); err != nil {
 				return err
 			}
 			if len(problems) > 0 {
 				return fmt.Errorf("the archive has failed the check:\n%w\n%s", firstErrors(problems), verifyAdvice)
 			}
-			return a.printf("%sall files are intact\n", describeArchive(opened.Catalog))
+			return a.Printf("%sall files are intact\n", describeArchive(opened.Catalog))
 		},
 	}
 	f.addKeyFile(cmd)
@@ -151,31 +151,31 @@ func firstErrors(all []error) error {
 }
 
 // archiveProgress counts the bytes that are read from an archive.
-type archiveProgress struct{ *progress }
+type archiveProgress struct{ *Progress }
 
 func (a *app) newArchiveProgress(what string, total int64) archiveProgress {
-	p := a.newProgress(what)
-	p.total = total
+	p := a.NewProgress(what)
+	p.Total = total
 	return archiveProgress{p}
 }
 
-func (p archiveProgress) read(bytes int) { p.add(bytes, p.total) }
+func (p archiveProgress) read(bytes int) { p.Add(bytes, p.Total) }
 
 // openMoment selects the moment of --at, and names it on out.
 func (a *app) openMoment(cmd *cobra.Command, name string, f *archiveFlags, out io.Writer) (*archive.Moment, error) {
 	if strings.TrimSpace(f.at) == "" {
-		return nil, usageError(cmd, errors.New(`--at is missing: an archive has many restore points. Add --at latest, or a time that "ringkv archive status" shows`))
+		return nil, UsageError(cmd, errors.New(`--at is missing: an archive has many restore points. Add --at latest, or a time that "ringkv archive status" shows`))
 	}
 	when, err := archive.ParseWhen(f.at)
 	if err != nil {
-		return nil, usageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
+		return nil, UsageError(cmd, fmt.Errorf("--at %q: %w", f.at, err))
 	}
 	opened, err := a.openArchive(cmd, name, f)
 	if err != nil {
 		return nil, err
 	}
 	if opened.Ended {
-		_, _ = io.WriteString(a.stderr, endedNote)
+		_, _ = io.WriteString(a.Stderr, endedNote)
 	}
 	a.warnOfDamagedEnd(opened.Catalog)
 	m, err := opened.Moment(when)
@@ -196,7 +196,7 @@ func (a *app) checkMoment(ctx context.Context, m *archive.Moment, out io.Writer)
 	_, stored := m.Stored()
 	p := a.newArchiveProgress("verified", stored)
 	_, err := m.Check(ctx, p.read)
-	p.end()
+	p.End()
 	var damaged []error
 	for _, d := range m.Damaged {
 		if !errors.Is(err, d) {
@@ -207,7 +207,7 @@ func (a *app) checkMoment(ctx context.Context, m *archive.Moment, out io.Writer)
 		return errors.Join(firstErrors(damaged), err)
 	}
 	if len(damaged) > 0 {
-		_, _ = fmt.Fprintf(a.stderr, "damaged files are left out, because others lead to the same restore point:\n%v\n", firstErrors(damaged))
+		_, _ = fmt.Fprintf(a.Stderr, "damaged files are left out, because others lead to the same restore point:\n%v\n", firstErrors(damaged))
 	}
 	if m.Time.Equal(selected) {
 		return nil
@@ -220,8 +220,8 @@ func (a *app) writeMoment(ctx context.Context, m *archive.Moment, w io.Writer, p
 	_, stored := m.Stored()
 	p := a.newArchiveProgress(done, stored)
 	written, err := m.Write(ctx, w, prefix, p.read)
-	if p.end(); err == nil && prefix != "" && written.Keys+written.Expired == 0 {
-		_, _ = fmt.Fprintf(a.stderr, "the restore point contains no key that begins with %q: check --prefix and --database, or give --at an earlier time\n", prefix)
+	if p.End(); err == nil && prefix != "" && written.Keys+written.Expired == 0 {
+		_, _ = fmt.Fprintf(a.Stderr, "the restore point contains no key that begins with %q: check --prefix and --database, or give --at an earlier time\n", prefix)
 	}
 	return written, err
 }
@@ -235,9 +235,9 @@ func (a *app) archiveExtractCommand() *cobra.Command {
 result is an ordinary backup, and is not encrypted. This needs no cluster.
 
 FILE is replaced only when the backup is complete.`,
-		Example:           examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
-		Args:              usageArgs(cobra.ExactArgs(2)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv archive extract /mnt/safe/ringkv noon.backup --at 2030-01-31T12:00:00Z"),
+		Args:              UsageArgs(cobra.ExactArgs(2)),
+		ValidArgsFunction: CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.extract(cmd, args[0], args[1], &f) },
 	}
 	f.addAt(cmd)
@@ -246,11 +246,11 @@ FILE is replaced only when the backup is complete.`,
 }
 
 func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) error {
-	piped, notes := name == stream || a.isStdout(name), a.stdout
+	piped, notes := name == Stream || a.IsStdout(name), a.Stdout
 	if piped {
-		notes = a.stderr
-	} else if isInside(name, from) {
-		return usageError(cmd, fmt.Errorf("%s is inside the archive: name a file outside %s", name, from))
+		notes = a.Stderr
+	} else if IsInside(name, from) {
+		return UsageError(cmd, fmt.Errorf("%s is inside the archive: name a file outside %s", name, from))
 	}
 	m, err := a.openMoment(cmd, from, f, notes)
 	if err != nil {
@@ -268,21 +268,21 @@ func (a *app) extract(cmd *cobra.Command, from, name string, f *archiveFlags) er
 		return write(out)
 	}
 	if piped {
-		return checkAndWrite(a.stdout)
+		return checkAndWrite(a.Stdout)
 	}
 	// A regular file can be begun again, so an intact archive is read only once for it.
 	info, err := os.Stat(name)
 	needsCheck := err == nil && !info.Mode().IsRegular()
 	if !needsCheck {
 		m.SkipCheck()
-		err = toFile(cmd.Context(), name, write)
+		err = ToFile(cmd.Context(), name, write)
 		needsCheck = errors.As(err, new(*archive.FileError))
 	}
 	if needsCheck {
-		err = toFile(cmd.Context(), name, checkAndWrite)
+		err = ToFile(cmd.Context(), name, checkAndWrite)
 	}
 	if err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
-	return a.printf("%s: %s\n", name, contents(written.Keys, written.Bytes))
+	return a.Printf("%s: %s\n", name, contents(written.Keys, written.Bytes))
 }

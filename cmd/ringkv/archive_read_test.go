@@ -10,7 +10,7 @@ import (
 func TestPrefixThatAMomentLacksIsNamed(t *testing.T) {
 	for prefix, lacks := range map[string]bool{"": false, "shop/": false, "shpo/": true} {
 		var stderr strings.Builder
-		a := &app{App: &App{stderr: &stderr}}
+		a := &app{App: &App{Stderr: &stderr}}
 		cmd := a.archiveExtractCommand()
 		cmd.SetContext(t.Context())
 		m, err := a.openMoment(cmd, "testdata/archive", &archiveFlags{at: "latest"}, io.Discard)

@@ -19,7 +19,7 @@ func TestExtractLeavesOutADamagedFile(t *testing.T) {
 	run := func(code int, args ...string) (stdout, stderr string) {
 		t.Helper()
 		var out, notes strings.Builder
-		a := &app{App: &App{stdout: &out, stderr: &notes}}
+		a := &app{App: &App{Stdout: &out, Stderr: &notes}}
 		if got := a.main(append([]string{"archive"}, args...)); got != code {
 			t.Fatalf("%v: exit code %d\n%s", args, got, &notes)
 		}
@@ -51,7 +51,7 @@ func TestFailedLiveRestoreOfLatestNamesItsMoment(t *testing.T) {
 	defer node.Close()
 	for _, keys := range []string{"--all-keys", "--prefix=shop/"} {
 		var stderr strings.Builder
-		a := &app{App: &App{stdout: io.Discard, stderr: &stderr}}
+		a := &app{App: &App{Stdout: io.Discard, Stderr: &stderr}}
 		code := a.main([]string{"restore", "testdata/archive", "--at", "latest", keys, "--node", node.URL})
 		if code == 0 || !strings.Contains(stderr.String(), "--at 2026-12-27T05:05:13.348Z") {
 			t.Errorf("%s: exit code %d\n%s", keys, code, &stderr)

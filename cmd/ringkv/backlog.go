@@ -40,9 +40,9 @@ type backlog struct {
 	err        error // of out
 }
 
-// withBacklog calls write with a backlog in front of out, and waits until out has everything. timeout is the time limit of write, or 0.
+// WithBacklog calls write with a backlog in front of out, and waits until out has everything. timeout is the time limit of write, or 0.
 // The reader gets at most a quarter of it.
-func withBacklog(ctx context.Context, out io.Writer, timeout time.Duration, write func(io.Writer) error) error {
+func WithBacklog(ctx context.Context, out io.Writer, timeout time.Duration, write func(io.Writer) error) error {
 	b := &backlog{ctx: ctx, out: out, idle: make(chan struct{}, 1), patience: backlogPatience, limited: timeout > 0}
 	if b.limited {
 		b.patience = min(b.patience, timeout/4)
@@ -106,14 +106,14 @@ func (b *backlog) store(p []byte) bool {
 
 func (b *backlog) appendPiece(p []byte) error {
 	if b.end > maxBacklog {
-		return fmt.Errorf("%s are waiting", size(b.end))
+		return fmt.Errorf("%s are waiting", Size(b.end))
 	}
 	if b.file == nil {
 		file, err := os.CreateTemp("", "ringkv-output-")
 		if err != nil {
 			return err
 		}
-		b.file, b.remove = file, unlinkEarly(file)
+		b.file, b.remove = file, UnlinkEarly(file)
 	}
 	piece := append(binary.LittleEndian.AppendUint32(nil, uint32(len(p))), p...)
 	if _, err := b.file.WriteAt(piece, b.end); err != nil {

@@ -62,7 +62,7 @@ func TestBacklog(t *testing.T) {
 			}
 			synctest.Test(t, func(t *testing.T) {
 				var want string
-				err := withBacklog(t.Context(), &c.reader, 0, func(w io.Writer) (err error) {
+				err := WithBacklog(t.Context(), &c.reader, 0, func(w io.Writer) (err error) {
 					var longest time.Duration
 					want, longest, err = writePieces(w)
 					if hasFile := w.(*backlog).file != nil; longest > c.longest || hasFile != c.hasFile {
@@ -90,7 +90,7 @@ func TestBacklogThatIsNotDelivered(t *testing.T) {
 				}
 				return want
 			}}
-			err := withBacklog(ctx, reader, 0, func(w io.Writer) error {
+			err := WithBacklog(ctx, reader, 0, func(w io.Writer) error {
 				_, _, err := writePieces(w)
 				return err
 			})

@@ -15,7 +15,7 @@ import (
 
 func (a *app) backupCommand() *cobra.Command {
 	var prefix string
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "backup FILE|-",
 		Short: "Back up the whole cluster to a file",
 		Long: `Write everything that the cluster stores to a file, or with - to standard
@@ -25,12 +25,12 @@ snapshot of the whole cluster. Clients can read and write while it is taken.
 FILE is replaced only when the backup is complete. Symbolic links are followed.
 If the command fails while it writes to standard output, a pipe or a device, do
 not use what was written. Output for a slow reader is buffered in TMPDIR.`,
-		Example: examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv backup ringkv.backup", "ringkv backup - | ssh safe 'cat > ringkv.backup'", "ringkv backup verify ringkv.backup"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.backup(ctx, c, prefix, args[0])
 		}),
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: CompleteFiles,
 	})
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this prefix, without idempotency keys and access tokens")
 	cmd.AddCommand(a.verifyCommand())
@@ -42,9 +42,9 @@ func (a *app) verifyCommand() *cobra.Command {
 		Use:               "verify FILE|-",
 		Short:             "Check that a backup is complete and undamaged",
 		Long:              "Read a whole backup, and check that it is complete and undamaged. This needs no cluster.",
-		Example:           examples("ringkv backup verify ringkv.backup"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv backup verify ringkv.backup"),
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if isArchive(args[0]) {
 				return errors.New(`a directory or a bucket is no backup file: check an archive with "ringkv archive verify TARGET"`)
@@ -58,7 +58,7 @@ func (a *app) verifyCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			return a.printf("complete: %s, taken %s from cluster %s\n", contents(m.Keys, m.Bytes), h.Created.Format(time.RFC3339), h.Cluster)
+			return a.Printf("complete: %s, taken %s from cluster %s\n", contents(m.Keys, m.Bytes), h.Created.Format(time.RFC3339), h.Cluster)
 		},
 	}
 }
@@ -75,14 +75,14 @@ func (a *app) backup(ctx context.Context, c *client.Client, prefix, name string)
 		_, m, err = a.checkBackup(io.TeeReader(in, out), "written")
 		return cutStream(err)
 	}
-	write := func(out io.Writer) error { return withBacklog(ctx, out, 0, fetch) }
-	if name == stream || a.isStdout(name) {
-		return write(a.stdout)
+	write := func(out io.Writer) error { return WithBacklog(ctx, out, 0, fetch) }
+	if name == Stream || a.IsStdout(name) {
+		return write(a.Stdout)
 	}
-	if err := toFile(ctx, name, write); err != nil {
+	if err := ToFile(ctx, name, write); err != nil {
 		return fmt.Errorf("no backup was written: %w", err)
 	}
-	return a.printf("%s: %s\n", name, contents(m.Keys, m.Bytes))
+	return a.Printf("%s: %s\n", name, contents(m.Keys, m.Bytes))
 }
 
 // cutStream explains the end of a backup that comes from a node and not from a file.
@@ -95,9 +95,9 @@ func cutStream(err error) error {
 
 // checkBackup reads a backup to its end.
 func (a *app) checkBackup(r io.Reader, done string) (backupfile.Header, backupfile.Manifest, error) {
-	p := a.newProgress(done)
-	defer p.end()
-	return backupfile.Verify(r, func(h *backupfile.Header, bytes int) { p.add(bytes, int64(h.Bytes)) })
+	p := a.NewProgress(done)
+	defer p.End()
+	return backupfile.Verify(r, func(h *backupfile.Header, bytes int) { p.Add(bytes, int64(h.Bytes)) })
 }
 
-func contents(keys, bytes uint64) string { return fmt.Sprintf("%d keys, %s", keys, size(int64(bytes))) }
+func contents(keys, bytes uint64) string { return fmt.Sprintf("%d keys, %s", keys, Size(int64(bytes))) }

@@ -72,27 +72,27 @@ both in turn. This shows what TLS costs.`
 
 func (a *app) benchCommand() *cobra.Command {
 	var f benchFlags
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "bench [WORKLOAD…]",
 		Short: "Measure throughput and latency",
 		Long:  benchLong,
-		Example: examples("ringkv bench --local", "ringkv bench put --clients 64 --value-size 256 --duration 30s", "ringkv bench get --json",
+		Example: Examples("ringkv bench --local", "ringkv bench put --clients 64 --value-size 256 --duration 30s", "ringkv bench get --json",
 			"ringkv bench put txn1 txn2 txn-add --clients 1", "ringkv bench txn-add --hot 2",
 			"ringkv bench txn-add --local --count 1000000 --idle 16m --every 1m",
 			"ringkv bench get put --local --secured --rounds 5 --duration 5s"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.finish(args, a.nodes); err != nil {
-				return usageError(cmd, err)
+			if err := f.finish(args, a.Nodes); err != nil {
+				return UsageError(cmd, err)
 			}
 			if f.local {
 				return a.benchLocal(cmd.Context(), &f)
 			}
-			f.cfg.Nodes = a.addrs()
+			f.cfg.Nodes = a.Addrs()
 			var err error
-			if f.cfg.TLS, f.cfg.Token, err = a.credentials(); err != nil {
+			if f.cfg.TLS, f.cfg.Token, err = a.Credentials(); err != nil {
 				return err
 			}
-			f.cfg.TokenFile, f.cfg.CAFile, f.cfg.SecretFile = a.tokenPath(), a.orEnv(a.ca, "ca"), a.secretPath()
+			f.cfg.TokenFile, f.cfg.CAFile, f.cfg.SecretFile = a.TokenPath(), a.OrEnv(a.CA, "ca"), a.SecretPath()
 			return a.bench(cmd.Context(), &f)
 		},
 	})
@@ -114,13 +114,13 @@ func (a *app) benchCommand() *cobra.Command {
 	fs.BoolVar(&f.cfg.Merge, "merge", false, "let concurrent operations share requests, as the Go SDK does by default")
 	fs.BoolVar(&f.cfg.AnyNode, "any-node", false, "spread requests over the given nodes instead of sending them to the leaders")
 	fs.BoolVar(&f.cfg.NetHTTP, "net-http", false, "use Go's net/http instead of the client's own transport")
-	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	fs.BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	fs.BoolVar(&f.local, "local", false, "start three nodes on this machine and measure them")
 	fs.BoolVar(&f.secured, "secured", false, "with --local: secure the nodes with a secret, so that all connections use TLS")
 	fs.IntVar(&f.rounds, "rounds", 0, "with --secured: number of rounds to compare with a cluster without TLS (default: do not compare)")
 	fs.Int64Var(&f.copying, "copy-bytes-per-second", 0, "with --local: rate limit for receiving raft snapshots (default: that of serve)")
 	fs.StringVar(&f.dir, "dir", "", "with --local: empty data directory, which is kept (default: a temporary directory)")
-	fileFlags(cmd, "dir")
+	FileFlags(cmd, "dir")
 	fs.DurationVar(&f.idle, "idle", 5*time.Second, "with --local: how long to measure the idle nodes")
 	return cmd
 }
@@ -158,7 +158,7 @@ func (f *benchFlags) finish(args, nodes []string) (err error) {
 	case f.rounds > 0 && slices.Contains(f.cfg.Workloads, "expire"):
 		return errors.New("--rounds excludes the workload expire, whose keys expire only once")
 	}
-	if f.cfg.TxnOptions, err = protocolOption(f.protocol); err != nil {
+	if f.cfg.TxnOptions, err = ProtocolOption(f.protocol); err != nil {
 		return err
 	}
 	if f.once {
@@ -172,24 +172,24 @@ func (a *app) bench(ctx context.Context, f *benchFlags) (err error) {
 	if f.cfg.Partitions, err = a.benchPartitions(ctx, &f.cfg); err != nil {
 		return err
 	}
-	f.cfg.Progress = output.Progress(a.stderr)
-	if !a.asJSON {
-		f.cfg.Out = a.stdout
+	f.cfg.Progress = output.Progress(a.Stderr)
+	if !a.AsJSON {
+		f.cfg.Out = a.Stdout
 	}
 	report, err := bench.Run(ctx, f.cfg)
 	switch {
-	case err != nil || !a.asJSON:
+	case err != nil || !a.AsJSON:
 		return err
 	case len(report.Workloads) == 1 && len(report.Samples) == 0 && !f.local:
-		return a.printJSON(report.Workloads[0])
+		return a.PrintJSON(report.Workloads[0])
 	default:
-		return a.printJSON(report)
+		return a.PrintJSON(report)
 	}
 }
 
 // benchPartitions returns the number of partitions of the cluster of cfg.Nodes.
 func (a *app) benchPartitions(ctx context.Context, cfg *bench.Config) (int, error) {
-	c, err := client.New(client.Config{Nodes: cfg.Nodes, Direct: true, MaxAttempts: cliAttempts, TLS: cfg.TLS, Token: cfg.Token})
+	c, err := client.New(client.Config{Nodes: cfg.Nodes, Direct: true, MaxAttempts: Attempts, TLS: cfg.TLS, Token: cfg.Token})
 	if err != nil {
 		return 0, err
 	}
@@ -200,5 +200,5 @@ func (a *app) benchPartitions(ctx context.Context, cfg *bench.Config) (int, erro
 // countPartitions returns the number of partitions of a cluster. If no node responds, the error says what to do.
 func (a *app) countPartitions(ctx context.Context, c *client.Client, nodes []string) (int, error) {
 	cluster, err := c.Cluster(ctx)
-	return cluster.Partitions, a.explain(err, nodes)
+	return cluster.Partitions, a.Explain(err, nodes)
 }

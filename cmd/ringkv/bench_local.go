@@ -24,7 +24,7 @@ const (
 
 // benchLocal starts the clusters that f names, runs the workloads against them, and stops them.
 func (a *app) benchLocal(ctx context.Context, f *benchFlags) error {
-	if err := checkPlatform(); err != nil {
+	if err := CheckPlatform(); err != nil {
 		return err
 	}
 	dir, cleanup, err := dataDir(f.dir, "ringkv-bench-")
@@ -63,16 +63,16 @@ func (a *app) benchCompared(ctx context.Context, f *benchFlags, dir string) erro
 		if cfg.Partitions, err = a.benchPartitions(ctx, cfg); err != nil {
 			return err
 		}
-		cfg.Progress = output.Progress(a.stderr)
+		cfg.Progress = output.Progress(a.Stderr)
 	}
 	results, err := bench.Compare(ctx, plain, secured, f.rounds)
 	if err != nil {
 		return err
 	}
-	if a.asJSON {
-		return a.printJSON(results)
+	if a.AsJSON {
+		return a.PrintJSON(results)
 	}
-	return bench.PrintCostOfTLS(a.stdout, results)
+	return bench.PrintCostOfTLS(a.Stdout, results)
 }
 
 // startBenchCluster starts three nodes with data directories below dir, and returns cfg for them. They run until stop is called,
@@ -103,7 +103,7 @@ func (a *app) startBenchCluster(ctx context.Context, f *benchFlags, dir string, 
 	for i := range nodes {
 		cfg.Nodes, cfg.Dirs = append(cfg.Nodes, nodes[i].HTTP), append(cfg.Dirs, nodes[i].Dir)
 	}
-	cluster, added := a.localCluster(nodes, cfg.TLS, a.stderr, false), a.localCluster(spare, cfg.TLS, a.stderr, false)
+	cluster, added := a.localCluster(nodes, cfg.TLS, a.Stderr, false), a.localCluster(spare, cfg.TLS, a.Stderr, false)
 	ctx, cancel := context.WithCancel(ctx)
 	stop = func() {
 		cancel()

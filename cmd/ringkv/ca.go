@@ -15,23 +15,23 @@ func (a *app) caCommand() *cobra.Command {
 		Long: `Print, in PEM, the certificate authority that signs the HTTPS certificates of
 the nodes. It is derived from the cluster's secret. It is not secret itself:
 give it to all programs that use the cluster.`,
-		Example: examples("ringkv ca --secret-file cluster.secret > ca.pem",
+		Example: Examples("ringkv ca --secret-file cluster.secret > ca.pem",
 			`curl --cacert ca.pem --connect-to ::db1:8080 -H @<(echo "Authorization: Bearer $TOKEN") https://ringkv.internal/v1/kv/greeting`),
-		Args: usageArgs(cobra.NoArgs),
+		Args: UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			path := a.secretPath()
+			path := a.SecretPath()
 			if path == "" {
-				return usageError(cmd, errors.New("--secret-file is missing"))
+				return UsageError(cmd, errors.New("--secret-file is missing"))
 			}
 			secrets, err := secret.Read(path)
 			if err != nil {
 				return err
 			}
-			_, err = a.stdout.Write(secret.CA(secrets))
+			_, err = a.Stdout.Write(secret.CA(secrets))
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&a.secretFile, "secret-file", "", "file with the cluster's secret (env RINGKV_SECRET_FILE)")
-	fileFlags(cmd, "secret-file")
+	cmd.Flags().StringVar(&a.SecretFile, "secret-file", "", "file with the cluster's secret (env RINGKV_SECRET_FILE)")
+	FileFlags(cmd, "secret-file")
 	return cmd
 }

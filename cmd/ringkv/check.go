@@ -16,9 +16,9 @@ output says what to do.
 
 Nothing is written to the directory. The command works on a copy, which needs as
 much free space as the data. Running nodes verify their data every day.`,
-		Example:           examples("ringkv check /var/lib/ringkv"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv check /var/lib/ringkv"),
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.check(cmd.Context(), args[0], temp) },
 	}
 	tempFlag(cmd, &temp)

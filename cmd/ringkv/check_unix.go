@@ -34,7 +34,7 @@ func (a *app) check(ctx context.Context, dir, temp string) error {
 	if f.Damaged() {
 		return a.damaged(dir, f)
 	}
-	return a.printf("%s: no damage in %d partitions with %d keys, and %d log entries\n", n.Name, f.Partitions, f.Keys, f.Entries)
+	return a.Printf("%s: no damage in %d partitions with %d keys, and %d log entries\n", n.Name, f.Partitions, f.Keys, f.Entries)
 }
 
 // damaged prints what is damaged and what to do.
@@ -44,10 +44,10 @@ func (a *app) damaged(dir string, f *offline.Findings) error {
 		remedy string
 	}{{f.Node, replaceNode}, {f.Replicas, startNodeAgain}} {
 		for _, err := range part.found {
-			_, _ = fmt.Fprintln(a.stdout, err) // the exit code says it as well
+			_, _ = fmt.Fprintln(a.Stdout, err) // the exit code says it as well
 		}
 		if len(part.found) > 0 {
-			_, _ = fmt.Fprintln(a.stdout, part.remedy)
+			_, _ = fmt.Fprintln(a.Stdout, part.remedy)
 		}
 	}
 	return fmt.Errorf("%s is damaged", dir)

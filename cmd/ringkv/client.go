@@ -17,64 +17,64 @@ import (
 )
 
 const (
-	// nodesVariable is the environment variable of --node, a comma-separated list.
-	nodesVariable = "RINGKV_NODES"
-	// cliAttempts is enough to wait for the election of a leader, and few enough to fail soon if there is no cluster.
-	cliAttempts = 6
+	// NodesVariable is the environment variable of --node, a comma-separated list.
+	NodesVariable = "RINGKV_NODES"
+	// Attempts is enough to wait for the election of a leader, and few enough to fail soon if there is no cluster.
+	Attempts = 6
 )
 
-// defaultTimeout is the time limit of most client commands.
-const defaultTimeout = 15 * time.Second
+// DefaultTimeout is the time limit of most client commands.
+const DefaultTimeout = 15 * time.Second
 
-// clientCommand adds the flags of a command that sends requests: the nodes, the credentials and a time limit.
-func (a *App) clientCommand(cmd *cobra.Command) *cobra.Command {
-	a.streamCommand(cmd).Flags().Duration("timeout", defaultTimeout, "time limit")
+// ClientCommand adds the flags of a command that sends requests: the nodes, the credentials and a time limit.
+func (a *App) ClientCommand(cmd *cobra.Command) *cobra.Command {
+	a.StreamCommand(cmd).Flags().Duration("timeout", DefaultTimeout, "time limit")
 	return cmd
 }
 
-// streamCommand is clientCommand without a time limit.
-func (a *App) streamCommand(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().VarP(&a.nodes, "node", "n", "HTTP host:port of any node; repeatable, tried in this order (env "+nodesVariable+")")
-	a.accessFlags(cmd)
+// StreamCommand is ClientCommand without a time limit.
+func (a *App) StreamCommand(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().VarP(&a.Nodes, "node", "n", "HTTP host:port of any node; repeatable, tried in this order (env "+NodesVariable+")")
+	a.AccessFlags(cmd)
 	return cmd
 }
 
-// timeoutOf returns the value of --timeout, and 0 if cmd does not have that flag.
-func timeoutOf(cmd *cobra.Command) (time.Duration, error) {
+// TimeoutOf returns the value of --timeout, and 0 if cmd does not have that flag.
+func TimeoutOf(cmd *cobra.Command) (time.Duration, error) {
 	timeout, err := cmd.Flags().GetDuration("timeout")
 	if err == nil && timeout <= 0 {
-		return 0, usageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", timeout))
+		return 0, UsageError(cmd, fmt.Errorf("--timeout %v: must be more than 0", timeout))
 	}
 	return timeout, nil
 }
 
-// listingTimeout is the usage of --timeout in a command that calls givenTimeout.
-const listingTimeout = "time limit; a listing of keys has none unless this flag is given"
+// ListingTimeout is the usage of --timeout in a command that calls GivenTimeout.
+const ListingTimeout = "time limit; a listing of keys has none unless this flag is given"
 
-// givenTimeout is timeoutOf for work that grows with the number of keys: 0 unless the flag is given. Each request has its own limit.
-func givenTimeout(cmd *cobra.Command) (time.Duration, error) {
+// GivenTimeout is TimeoutOf for work that grows with the number of keys: 0 unless the flag is given. Each request has its own limit.
+func GivenTimeout(cmd *cobra.Command) (time.Duration, error) {
 	if !cmd.Flags().Changed("timeout") {
 		return 0, nil
 	}
-	return timeoutOf(cmd)
+	return TimeoutOf(cmd)
 }
 
-// withGivenTimeout is withClient with the time limit of givenTimeout.
-func (a *App) withGivenTimeout(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
-	timeout, err := givenTimeout(cmd)
+// WithGivenTimeout is WithClient with the time limit of GivenTimeout.
+func (a *App) WithGivenTimeout(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+	timeout, err := GivenTimeout(cmd)
 	if err != nil {
 		return err
 	}
-	return a.withTimeout(cmd, timeout, fn)
+	return a.WithTimeout(cmd, timeout, fn)
 }
 
-// nodeList is the value of --node. It must not be empty: if a script passes an unset variable, the command would otherwise use
+// NodeList is the value of --node. It must not be empty: if a script passes an unset variable, the command would otherwise use
 // the cluster at the default addresses.
-type nodeList []string
+type NodeList []string
 
 // Set implements pflag.Value: it adds the nodes of a comma-separated list.
-func (l *nodeList) Set(s string) error {
-	nodes := splitList(s)
+func (l *NodeList) Set(s string) error {
+	nodes := SplitList(s)
 	if len(nodes) == 0 {
 		return errors.New("must be host:port")
 	}
@@ -82,26 +82,26 @@ func (l *nodeList) Set(s string) error {
 	return nil
 }
 
-func (l *nodeList) String() string { return strings.Join(*l, ",") }
+func (l *NodeList) String() string { return strings.Join(*l, ",") }
 
 // Type implements pflag.Value, for the help.
-func (l *nodeList) Type() string { return "strings" }
+func (l *NodeList) Type() string { return "strings" }
 
-// addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev. The client
+// Addrs returns the nodes of the flag, or else of the environment, or else the default addresses of serve and dev. The client
 // skips an address at which another program listens.
-func (a *App) addrs() []string {
-	if len(a.nodes) > 0 {
-		return a.nodes
+func (a *App) Addrs() []string {
+	if len(a.Nodes) > 0 {
+		return a.Nodes
 	}
-	if nodes := splitList(a.getenv(nodesVariable)); len(nodes) > 0 {
+	if nodes := SplitList(a.Getenv(NodesVariable)); len(nodes) > 0 {
 		return nodes
 	}
 	return []string{"127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083"}
 }
 
-// getenv returns the value of an environment variable, "" if it is not set.
-func (a *App) getenv(name string) string {
-	for _, v := range a.env {
+// Getenv returns the value of an environment variable, "" if it is not set.
+func (a *App) Getenv(name string) string {
+	for _, v := range a.Env {
 		if value, ok := strings.CutPrefix(v, name+"="); ok {
 			return value
 		}
@@ -109,8 +109,8 @@ func (a *App) getenv(name string) string {
 	return ""
 }
 
-// splitList splits s at commas, trims the parts, and drops empty ones.
-func splitList(s string) []string {
+// SplitList splits s at commas, trims the parts, and drops empty ones.
+func SplitList(s string) []string {
 	var list []string
 	for part := range strings.SplitSeq(s, ",") {
 		if part = strings.TrimSpace(part); part != "" {
@@ -120,34 +120,34 @@ func splitList(s string) []string {
 	return list
 }
 
-// directClient returns a client that uses only the nodes of a.addrs, in this order.
-func (a *App) directClient() (*client.Client, error) {
-	cfg := a.timeouts
-	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, cliAttempts
-	return a.newClient(cfg)
+// DirectClient returns a client that uses only the nodes of a.addrs, in this order.
+func (a *App) DirectClient() (*client.Client, error) {
+	cfg := a.Timeouts
+	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.Addrs(), true, Attempts
+	return a.NewClient(cfg)
 }
 
-// run returns the RunE of a client command that has nothing to check before it calls fn.
-func (a *App) run(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+// Run returns the RunE of a client command that has nothing to check before it calls fn.
+func (a *App) Run(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
 }
 
-// withClient calls fn with a direct client, and with the time limit of cmd's --timeout if it has that flag.
-func (a *App) withClient(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
-	timeout, err := timeoutOf(cmd)
+// WithClient calls fn with a direct client, and with the time limit of cmd's --timeout if it has that flag.
+func (a *App) WithClient(cmd *cobra.Command, fn func(context.Context, *client.Client) error) error {
+	timeout, err := TimeoutOf(cmd)
 	if err != nil {
 		return err
 	}
-	return a.withTimeout(cmd, timeout, fn)
+	return a.WithTimeout(cmd, timeout, fn)
 }
 
-// withTimeout is withClient with another time limit; 0 means none.
-func (a *App) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
-	c, err := a.directClient()
+// WithTimeout is WithClient with another time limit; 0 means none.
+func (a *App) WithTimeout(cmd *cobra.Command, timeout time.Duration, fn func(context.Context, *client.Client) error) error {
+	c, err := a.DirectClient()
 	if err != nil {
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	}
 	defer func() { _ = c.Close() }()
 	ctx := cmd.Context()
@@ -156,14 +156,14 @@ func (a *App) withTimeout(cmd *cobra.Command, timeout time.Duration, fn func(con
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	return a.explain(fn(ctx, c), a.addrs())
+	return a.Explain(fn(ctx, c), a.Addrs())
 }
 
-// explainTLS adds advice to an error of a node that uses TLS when the client does not, or the other way round, or that has another
+// ExplainTLS adds advice to an error of a node that uses TLS when the client does not, or the other way round, or that has another
 // secret. It returns nil for other errors.
-func (a *App) explainTLS(err error) error {
+func (a *App) ExplainTLS(err error) error {
 	switch {
-	case errors.As(err, new(x509.UnknownAuthorityError)) && a.secretPath() == "" && a.orEnv(a.ca, "ca") == "":
+	case errors.As(err, new(x509.UnknownAuthorityError)) && a.SecretPath() == "" && a.OrEnv(a.CA, "ca") == "":
 		return fmt.Errorf("%w\nAdd --ca with the cluster's certificates. \"ringkv ca --secret-file FILE\" prints them", err)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w\nThe node has another secret than the file given with --secret-file or --ca: copy the cluster's current one", err)
@@ -175,8 +175,8 @@ func (a *App) explainTLS(err error) error {
 	return nil
 }
 
-// explain adds advice to an error if no node responded, or not in time, or if the response is not from ringkv.
-func (a *App) explain(err error, addrs []string) error {
+// Explain adds advice to an error if no node responded, or not in time, or if the response is not from ringkv.
+func (a *App) Explain(err error, addrs []string) error {
 	switch {
 	case errors.Is(err, api.ErrUnauthorized):
 		return fmt.Errorf("%w\nName a file with a valid token with --token-file, or one with the cluster's secret with --secret-file", err)
@@ -191,7 +191,7 @@ func (a *App) explain(err error, addrs []string) error {
 	if !ok || errors.As(err, new(*api.Problem)) {
 		return err
 	}
-	if explained := a.explainTLS(err); explained != nil {
+	if explained := a.ExplainTLS(err); explained != nil {
 		return explained
 	}
 	switch {
@@ -208,8 +208,8 @@ func (a *App) explain(err error, addrs []string) error {
 	return err
 }
 
-// protocolOption returns the client option for the named commit protocol, and none if name is empty.
-func protocolOption(name string) ([]client.TxnOption, error) {
+// ProtocolOption returns the client option for the named commit protocol, and none if name is empty.
+func ProtocolOption(name string) ([]client.TxnOption, error) {
 	switch p := api.TxnProtocol(strings.ToLower(name)); p {
 	case "":
 		return nil, nil

@@ -7,9 +7,9 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// lacksRoute reports whether a node's build is older than the route of a request. Routes do not wait for a feature level, so a command
+// LacksRoute reports whether a node's build is older than the route of a request. Routes do not wait for a feature level, so a command
 // learns that only by asking.
-func lacksRoute(err error) bool { return errors.Is(err, api.ErrNoRoute) }
+func LacksRoute(err error) bool { return errors.Is(err, api.ErrNoRoute) }
 
-// upgradeOf returns the feature level of a cluster, and when it rises. A build of level 0 does not report it.
-func upgradeOf(c *api.Cluster) *api.Upgrade { return cmp.Or(c.Upgrade, &api.Upgrade{}) }
+// UpgradeOf returns the feature level of a cluster, and when it rises. A build of level 0 does not report it.
+func UpgradeOf(c *api.Cluster) *api.Upgrade { return cmp.Or(c.Upgrade, &api.Upgrade{}) }

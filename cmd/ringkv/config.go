@@ -15,13 +15,13 @@ import (
 
 // The default addresses of a node.
 const (
-	defaultHTTP   = "127.0.0.1:8080"
+	DefaultHTTP   = "127.0.0.1:8080"
 	defaultPeer   = "127.0.0.1:7947"
 	defaultGossip = "127.0.0.1:7946"
 )
 
-// serveConfig is the configuration of a node. The flags of the fields describe their units and defaults.
-type serveConfig struct {
+// Config is the configuration of a node. The flags of the fields describe their units and defaults.
+type Config struct {
 	Name          string
 	DataDir       string
 	HTTP          string   // host:port to listen on for clients
@@ -53,7 +53,7 @@ type serveConfig struct {
 	httpsConfig
 	redisConfig
 
-	Build    buildVersion      // of this program
+	Build    BuildVersion      // of this program
 	Settings map[string]string // all flags with their values, for bug reports
 	Tail     *logTail          // the end of the log, for bug reports
 
@@ -61,11 +61,11 @@ type serveConfig struct {
 	LogDropped func() uint64 // returns the number of dropped log lines; nil if none can be dropped
 }
 
-// flags declares c's flags, with their defaults, on fs.
-func (c *serveConfig) flags(fs *pflag.FlagSet) {
+// Flags declares c's flags, with their defaults, on fs.
+func (c *Config) Flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Name, "name", hostname(), "name of the node, unique in the cluster; if not given, a member uses the name stored in its data directory")
 	fs.StringVar(&c.DataDir, "data-dir", "ringkv-data", "data directory")
-	fs.StringVar(&c.HTTP, "http", defaultHTTP, "host:port to listen on for clients")
+	fs.StringVar(&c.HTTP, "http", DefaultHTTP, "host:port to listen on for clients")
 	fs.StringVar(&c.Peer, "peer", defaultPeer, "host:port to listen on for other nodes")
 	fs.StringVar(&c.Gossip, "gossip", defaultGossip, "host:port to listen on for gossip, TCP and UDP")
 	fs.StringVar(&c.Advertise, "advertise", "", "host name or IP under which others reach this node (default: the hosts it listens on)")
@@ -90,11 +90,11 @@ func (c *serveConfig) flags(fs *pflag.FlagSet) {
 	c.redisConfig.flags(fs)
 }
 
-// flagNames returns the names of the flags of serve. Each has an environment variable.
-func flagNames() []string {
+// FlagNames returns the names of the flags of serve. Each has an environment variable.
+func FlagNames() []string {
 	names := []string{configFlag}
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	(&serveConfig{}).flags(fs)
+	(&Config{}).Flags(fs)
 	fs.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return names
 }
@@ -107,10 +107,10 @@ func hostname() string {
 	return name
 }
 
-func (c *serveConfig) logsJSON() bool { return strings.EqualFold(c.LogFormat, "json") }
+func (c *Config) logsJSON() bool { return strings.EqualFold(c.LogFormat, "json") }
 
 // logger returns a logger that writes to w with the configured level and format. Invalid ones count as the defaults.
-func (c *serveConfig) logger(w io.Writer) *slog.Logger {
+func (c *Config) logger(w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: logLevels[strings.ToLower(c.LogLevel)]}
 	if c.logsJSON() {
 		return slog.New(slog.NewJSONHandler(w, opts))
@@ -119,7 +119,7 @@ func (c *serveConfig) logger(w io.Writer) *slog.Logger {
 }
 
 // droppedLines returns a log line that reports how many lines were dropped.
-func (c *serveConfig) droppedLines(lines uint64) []byte {
+func (c *Config) droppedLines(lines uint64) []byte {
 	var b bytes.Buffer
 	c.logger(&b).Warn("log lines were dropped here, because standard error was not read in time", "lines", lines)
 	return b.Bytes()

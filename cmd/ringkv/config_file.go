@@ -136,7 +136,7 @@ func withoutAlias(node *yaml.Node) *yaml.Node {
 // that is a number. 1.000 is not, because it may mean a thousand.
 func scalarText(node *yaml.Node, flag *pflag.Flag) string {
 	_, fraction, _ := strings.Cut(node.Value, ".")
-	if !isInteger(flag) || node.ShortTag() != "!!float" || fraction == "000" {
+	if !IsInteger(flag) || node.ShortTag() != "!!float" || fraction == "000" {
 		return node.Value
 	}
 	if n, err := strconv.ParseFloat(node.Value, 64); err == nil {

@@ -52,7 +52,7 @@ func (c *httpsConfig) check() error {
 }
 
 // checkCertificate requires all that --tls-cert needs.
-func (c *serveConfig) checkCertificate() error {
+func (c *Config) checkCertificate() error {
 	switch {
 	case c.TLSCert == "" && c.TLSKey == "":
 		return nil

@@ -43,11 +43,11 @@ func fillFlags(fs *pflag.FlagSet, path string, environ []string) error {
 	return first
 }
 
-// loadEnv reads the variables of fs's flags. It ignores empty ones, and unknown ones, which warnUnknownVariables reports.
+// loadEnv reads the variables of fs's flags. It ignores empty ones, and unknown ones, which WarnUnknownVariables reports.
 func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
 	vars := make(map[string]setting)
 	fs.VisitAll(func(f *pflag.Flag) {
-		name := variable(f.Name)
+		name := Variable(f.Name)
 		for _, entry := range environ {
 			if text, ok := strings.CutPrefix(entry, name+"="); ok && text != "" && f.Name != "help" {
 				vars[f.Name] = setting{text, name}
@@ -61,8 +61,8 @@ func loadEnv(fs *pflag.FlagSet, environ []string) map[string]setting {
 func parseAsTyped(fs *pflag.FlagSet) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		switch {
-		case isInteger(f):
-			f.Value = integerValue{Value: f.Value}
+		case IsInteger(f):
+			f.Value = IntegerValue{Value: f.Value}
 		case f.Value.Type() == "bool":
 			f.Value = switchValue{f.Value}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/internal/budget"
 )
 
-func (c *serveConfig) checkMemory() error {
+func (c *Config) checkMemory() error {
 	if c.MemoryBytes != 0 && c.MemoryBytes < budget.MinBytes {
 		return fmt.Errorf("--memory-bytes %d: want %d or more, or 0 for the default", c.MemoryBytes, budget.MinBytes)
 	}
@@ -20,7 +20,7 @@ func (c *serveConfig) checkMemory() error {
 }
 
 // settleMemory replaces a MemoryBytes of 0 by the default. root is the file system, in which it finds the limit of the cgroup.
-func (c *serveConfig) settleMemory(root fs.FS, log *slog.Logger) {
+func (c *Config) settleMemory(root fs.FS, log *slog.Logger) {
 	machine, limit := syslimit.Machine(root), syslimit.CgroupLimit(root)
 	if machine > 0 && limit >= machine {
 		limit = 0 // it limits nothing

@@ -22,7 +22,7 @@ func TestMemoryOfANode(t *testing.T) {
 		{"a flag above the limit", "536870912", 600 << 20, 600 << 20, true},
 	} {
 		var log bytes.Buffer
-		c := serveConfig{MemoryBytes: tc.flag}
+		c := Config{MemoryBytes: tc.flag}
 		c.settleMemory(fstest.MapFS{
 			"proc/meminfo":        {Data: []byte("MemTotal:        2097152 kB\n")},
 			"proc/self/cgroup":    {Data: []byte("0::/\n")},
@@ -34,7 +34,7 @@ func TestMemoryOfANode(t *testing.T) {
 		}
 	}
 	for _, n := range []int64{-1, 512} {
-		if err := (&serveConfig{MemoryBytes: n}).checkMemory(); err == nil || !strings.Contains(err.Error(), "--memory-bytes") {
+		if err := (&Config{MemoryBytes: n}).checkMemory(); err == nil || !strings.Contains(err.Error(), "--memory-bytes") {
 			t.Errorf("%d bytes: %v", n, err)
 		}
 	}

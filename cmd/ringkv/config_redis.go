@@ -10,7 +10,7 @@ import (
 // exampleRedis is the usual address of a Redis server.
 const exampleRedis = "127.0.0.1:6379"
 
-// redisConfig is the part of serveConfig for the Redis port.
+// redisConfig is the part of Config for the Redis port.
 type redisConfig struct {
 	Redis      string // host:port to listen on; empty: the port is closed
 	RedisFlush bool
@@ -22,7 +22,7 @@ func (c *redisConfig) flags(fs *pflag.FlagSet) {
 }
 
 // checkRedis checks the address like those of listens. Nobody is told this one, so it needs no --advertise.
-func (c *serveConfig) checkRedis() error {
+func (c *Config) checkRedis() error {
 	if c.Redis == "" {
 		if c.RedisFlush {
 			return errors.New("--redis-flush is for the Redis port: open that with --redis, or leave the flag out")

@@ -11,19 +11,19 @@ import (
 type secretConfig struct {
 	Insecure   bool
 	SecretFile string // secures the cluster; empty: no TLS, and no tokens
-	Transition string // transitionAccept or transitionSend while the cluster turns its security on or off, else empty
+	Transition string // TransitionAccept or TransitionSend while the cluster turns its security on or off, else empty
 }
 
 // The values of --transition. In both steps a node accepts connections with and without encryption.
 const (
-	transitionAccept = "accept" // the node sends without encryption
-	transitionSend   = "send"   // the node encrypts what it sends
+	TransitionAccept = "accept" // the node sends without encryption
+	TransitionSend   = "send"   // the node encrypts what it sends
 )
 
 // api.Node.Security begins with one of these, or with a value of --transition.
 const (
-	securityOff = "off"
-	securityOn  = "on"
+	SecurityOff = "off"
+	SecurityOn  = "on"
 )
 
 func (c *secretConfig) flags(fs *pflag.FlagSet) {
@@ -37,7 +37,7 @@ func (c *secretConfig) check() error {
 	switch {
 	case c.Transition == "":
 		return nil
-	case c.Transition != transitionAccept && c.Transition != transitionSend:
+	case c.Transition != TransitionAccept && c.Transition != TransitionSend:
 		return fmt.Errorf("--transition %q: want accept or send; leave it out when all nodes have run with send", c.Transition)
 	case c.SecretFile == "":
 		return errors.New("--transition needs --secret-file: it turns the use of that file on or off")

@@ -23,12 +23,12 @@ const (
 )
 
 // validate checks c, and splits and cleans c.Join. The error names the flag and says what is valid.
-func (c *serveConfig) validate() error {
+func (c *Config) validate() error {
 	return cmp.Or(c.checkIdentity(), c.checkAddresses(), c.checkRedis(), c.checkJoin(), c.checkNumbers(), c.checkMemory(),
-		c.secretConfig.check(), c.httpsConfig.check(), c.checkCertificate(), checkLogLevel(c.LogLevel), c.checkLogFormat())
+		c.secretConfig.check(), c.httpsConfig.check(), c.checkCertificate(), CheckLogLevel(c.LogLevel), c.checkLogFormat())
 }
 
-func (c *serveConfig) checkIdentity() error {
+func (c *Config) checkIdentity() error {
 	if err := checkLabel("--name", c.Name); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func checkLabel(flag, s string) error {
 	return nil
 }
 
-func (c *serveConfig) checkAddresses() error {
+func (c *Config) checkAddresses() error {
 	if err := checkHost("--advertise", c.Advertise); c.Advertise != "" && err != nil {
 		return err
 	}
@@ -74,12 +74,12 @@ func (c *serveConfig) checkAddresses() error {
 // listener is an address that a node listens on, and its flag.
 type listener struct{ flag, addr string }
 
-func (c *serveConfig) listens() []listener {
+func (c *Config) listens() []listener {
 	return []listener{{"--http", c.HTTP}, {"--peer", c.Peer}, {"--gossip", c.Gossip}}
 }
 
 // checkExposed requires a secret or --insecure for addresses other than loopback. It returns the host.
-func (c *serveConfig) checkExposed(flag, addr string) (host string, err error) {
+func (c *Config) checkExposed(flag, addr string) (host string, err error) {
 	host, err = checkHostPort(flag, addr)
 	if err == nil && !isLoopback(host) && !c.Insecure && c.SecretFile == "" {
 		err = fmt.Errorf("%s %s is not a loopback address: everybody who can reach the port could read and write all data. "+
@@ -89,7 +89,7 @@ func (c *serveConfig) checkExposed(flag, addr string) (host string, err error) {
 }
 
 // checkListen checks an address that others are told.
-func (c *serveConfig) checkListen(flag, addr string) error {
+func (c *Config) checkListen(flag, addr string) error {
 	host, err := c.checkExposed(flag, addr)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (c *serveConfig) checkListen(flag, addr string) error {
 
 // exampleAddrs has the default address for each flag, as an example.
 var exampleAddrs = map[string]string{
-	"--http": defaultHTTP, "--peer": defaultPeer, "--gossip": defaultGossip, "--join": defaultGossip, "--redis": exampleRedis,
+	"--http": DefaultHTTP, "--peer": defaultPeer, "--gossip": defaultGossip, "--join": defaultGossip, "--redis": exampleRedis,
 }
 
 // checkHostPort returns the host of addr, which must have a numeric port.
@@ -145,8 +145,8 @@ func isUnspecified(host string) bool {
 	return host == "" || err == nil && ip.Unmap().IsUnspecified()
 }
 
-// localAddr returns the address under which this machine reaches a listener on addr.
-func localAddr(addr string) string {
+// LocalAddr returns the address under which this machine reaches a listener on addr.
+func LocalAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || !isUnspecified(host) {
 		return addr
@@ -154,8 +154,8 @@ func localAddr(addr string) string {
 	return net.JoinHostPort("127.0.0.1", port)
 }
 
-func (c *serveConfig) checkJoin() error {
-	c.Join = splitList(strings.Join(c.Join, ","))
+func (c *Config) checkJoin() error {
+	c.Join = SplitList(strings.Join(c.Join, ","))
 	for _, addr := range c.Join {
 		host, err := checkHostPort("--join", addr)
 		if err != nil {
@@ -169,7 +169,7 @@ func (c *serveConfig) checkJoin() error {
 }
 
 // ownGossip returns the address under which others reach this node's gossip.
-func (c *serveConfig) ownGossip() string {
+func (c *Config) ownGossip() string {
 	_, port, err := net.SplitHostPort(c.Gossip)
 	if err != nil || c.Advertise == "" {
 		return c.Gossip
@@ -177,7 +177,7 @@ func (c *serveConfig) ownGossip() string {
 	return net.JoinHostPort(c.Advertise, port)
 }
 
-func (c *serveConfig) checkNumbers() error {
+func (c *Config) checkNumbers() error {
 	switch {
 	case c.Partitions < 1 || c.Partitions > maxPartitions || c.Partitions&(c.Partitions-1) != 0:
 		return fmt.Errorf("--partitions %d: want a power of two, 1 to %d", c.Partitions, maxPartitions)
@@ -201,14 +201,15 @@ func (c *serveConfig) checkNumbers() error {
 	return nil
 }
 
-func checkLogLevel(name string) error {
+// CheckLogLevel returns an error if --log-level does not accept the value.
+func CheckLogLevel(name string) error {
 	if _, ok := logLevels[strings.ToLower(name)]; !ok {
 		return fmt.Errorf("--log-level %q: want debug, info, warn or error", name)
 	}
 	return nil
 }
 
-func (c *serveConfig) checkLogFormat() error {
+func (c *Config) checkLogFormat() error {
 	if !strings.EqualFold(c.LogFormat, "text") && !strings.EqualFold(c.LogFormat, "json") {
 		return fmt.Errorf("--log-format %q: want text or json", c.LogFormat)
 	}

@@ -22,7 +22,7 @@ func (a *app) deleteCommand() *cobra.Command {
 		prefix string
 		yes    bool
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "delete KEY | --prefix PREFIX",
 		Aliases: []string{"del", "rm"},
 		Short:   "Delete a key, or all keys with a prefix",
@@ -36,23 +36,23 @@ time limit, unless --timeout is given.
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the key was
 deleted.`,
-		Example: examples("ringkv delete greeting", "ringkv delete greeting --if-match 17", "ringkv delete --prefix session/"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Example: Examples("ringkv delete greeting", "ringkv delete greeting --if-match 17", "ringkv delete --prefix session/"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			condition, err := cond.option()
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			switch all := cmd.Flags().Changed("prefix"); {
 			case all == (len(args) == 1):
-				return usageError(cmd, errors.New("want either KEY or --prefix PREFIX"))
+				return UsageError(cmd, errors.New("want either KEY or --prefix PREFIX"))
 			case all && condition != nil:
-				return usageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
+				return UsageError(cmd, errors.New("--prefix excludes --if-match and --if-exists"))
 			case all:
-				a.notePattern(prefix)
-				return a.withGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) })
+				a.NotePattern(prefix)
+				return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.deletePrefix(ctx, c, prefix, yes) })
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.delete(ctx, c, args[0], condition)
 			})
 		},
@@ -60,22 +60,22 @@ deleted.`,
 	cond.flags(cmd)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "delete all keys that begin with this prefix")
 	cmd.Flags().BoolVar(&yes, "yes", false, "with --prefix: do not ask for confirmation")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
 // confirmDelete asks whether to delete the keys with a prefix, if somebody can answer and has not said yes already.
 func (a *app) confirmDelete(ctx context.Context, c *client.Client, prefix string, yes bool) error {
-	if yes || !output.IsTerminal(a.stdin) || !output.IsTerminal(a.stderr) {
+	if yes || !output.IsTerminal(a.Stdin) || !output.IsTerminal(a.Stderr) {
 		return nil
 	}
 	n, err := c.Count(ctx, prefix)
 	if err != nil || n == 0 {
 		return err
 	}
-	_, _ = fmt.Fprintf(a.stderr, "Delete %d keys that begin with %q? [y/N] ", n, prefix)
+	_, _ = fmt.Fprintf(a.Stderr, "Delete %d keys that begin with %q? [y/N] ", n, prefix)
 	said, err := routine.Await(ctx, func() (string, error) {
-		line, _ := bufio.NewReader(a.stdin).ReadString('\n') // at the end of the input, the answer is no
+		line, _ := bufio.NewReader(a.Stdin).ReadString('\n') // at the end of the input, the answer is no
 		return strings.ToLower(strings.TrimSpace(line)), nil
 	})
 	if err != nil || said == "y" || said == "yes" {
@@ -88,15 +88,15 @@ func (a *app) deletePrefix(ctx context.Context, c *client.Client, prefix string,
 	if err := a.confirmDelete(ctx, c, prefix, yes); err != nil {
 		return err
 	}
-	p := a.newKeyProgress("deleted")
-	defer p.end()
+	p := a.NewKeyProgress("deleted")
+	defer p.End()
 	items := c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit})
-	n, err := c.DeleteItems(ctx, items, func(deleted int) { p.set(int64(deleted), 0) })
-	p.end()
+	n, err := c.DeleteItems(ctx, items, func(deleted int) { p.Set(int64(deleted), 0) })
+	p.End()
 	if err != nil {
 		return fmt.Errorf("%d keys were deleted, then: %w", n, err)
 	}
-	return a.printResult(map[string]int{"deleted": n}, "deleted %d keys\n", n)
+	return a.PrintResult(map[string]int{"deleted": n}, "deleted %d keys\n", n)
 }
 
 func (a *app) delete(ctx context.Context, c *client.Client, key string, cond *client.Condition) error {
@@ -106,15 +106,15 @@ func (a *app) delete(ctx context.Context, c *client.Client, key string, cond *cl
 		opts = append(opts, *cond)
 	}
 	err := c.Delete(ctx, key, opts...)
-	if err == nil && !a.asJSON && absent {
-		_, err = fmt.Fprintf(a.stderr, "ringkv: key %s did not exist\n", strconv.Quote(key))
+	if err == nil && !a.AsJSON && absent {
+		_, err = fmt.Fprintf(a.Stderr, "ringkv: key %s did not exist\n", strconv.Quote(key))
 	}
-	if err != nil || !a.asJSON {
+	if err != nil || !a.AsJSON {
 		return err
 	}
-	return a.printJSON(struct {
-		keyField
+	return a.PrintJSON(struct {
+		KeyField
 		Exists  bool `json:"exists"`  // always false
 		Existed bool `json:"existed"` // true too if the node did not report it
-	}{keyOf(key), false, !absent})
+	}{KeyOf(key), false, !absent})
 }

@@ -41,8 +41,8 @@ func (a *app) demoCommand() *cobra.Command {
 		Use:     "demo",
 		Short:   "Run example transactions and check their results",
 		Long:    demoLong,
-		Example: examples("ringkv demo bank", "ringkv demo shop --clients 64", "ringkv demo delivery --count 5000 --keep --json"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv demo bank", "ringkv demo shop --clients 64", "ringkv demo delivery --count 5000 --keep --json"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
@@ -75,19 +75,19 @@ counts and the histories are correct; and each move was applied exactly once.`),
 
 func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 	f := demoFlags{cfg: demo.Config{Business: name}}
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:     name,
 		Short:   short,
 		Long:    long,
-		Example: examples("ringkv demo "+name, "ringkv demo "+name+" --node 10.0.0.7:8080 --clients 32 --duration 1m"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv demo "+name, "ringkv demo "+name+" --node 10.0.0.7:8080 --clients 32 --duration 1m"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opts, err := protocolOption(f.protocol)
+			opts, err := ProtocolOption(f.protocol)
 			if err == nil {
 				err = f.check(cmd)
 			}
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			f.cfg.Options = opts
 			return a.demo(cmd.Context(), &f)
@@ -100,7 +100,7 @@ func (a *app) businessCommand(name, short, size, long string) *cobra.Command {
 	fs.IntVar(&f.cfg.Size, "size", 20, size)
 	fs.StringVar(&f.protocol, "protocol", "", "commit protocol: auto, 2pc or 3pc (default auto)")
 	fs.BoolVar(&f.cfg.Keep, "keep", false, "keep the keys at the end")
-	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	fs.BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -117,20 +117,20 @@ func (f *demoFlags) check(cmd *cobra.Command) error {
 }
 
 func (a *app) demo(ctx context.Context, f *demoFlags) error {
-	direct, err := a.directClient()
+	direct, err := a.DirectClient()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = direct.Close() }()
-	if _, err := a.countPartitions(ctx, direct, a.addrs()); err != nil {
+	if _, err := a.countPartitions(ctx, direct, a.Addrs()); err != nil {
 		return err
 	}
-	c, err := a.newClient(client.Config{Nodes: a.addrs()})
+	c, err := a.NewClient(client.Config{Nodes: a.Addrs()})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	show := output.Progress(a.stderr)
+	show := output.Progress(a.Stderr)
 	f.cfg.Progress = func(part float64, now demo.Tally) { show(demoLine(f.cfg.Business, part, now)) }
 	report, err := demo.Run(ctx, c, f.cfg)
 	show("")
@@ -162,37 +162,37 @@ func demoLine(name string, part float64, now demo.Tally) string {
 }
 
 func (a *app) printDemo(r *demo.Report, f *demoFlags) error {
-	if a.asJSON {
-		return a.printJSON(r)
+	if a.AsJSON {
+		return a.PrintJSON(r)
 	}
 	what := "transactions"
 	if r.Business == "shop" {
 		what = "orders"
 	}
-	_, _ = fmt.Fprintf(a.stdout, "%s: %d %s committed in %.1f s, %.0f a second, by %d clients\n",
+	_, _ = fmt.Fprintf(a.Stdout, "%s: %d %s committed in %.1f s, %.0f a second, by %d clients\n",
 		r.Business, r.Committed, what, r.Seconds, r.PerSecond, r.Clients)
-	_, _ = fmt.Fprintf(a.stdout, "  refused %d, retried after conflicts %d, responses replayed %d\n",
+	_, _ = fmt.Fprintf(a.Stdout, "  refused %d, retried after conflicts %d, responses replayed %d\n",
 		r.Refused, r.Conflicts, r.Replayed)
-	_, _ = fmt.Fprintf(a.stdout, "  aborted by conflicts %d, failed %d, unknown outcome %d\n", r.GivenUp, r.Failed, r.Unknown)
-	_, _ = fmt.Fprintf(a.stdout, "  latency ms: p50 %.1f, p99 %.1f, max %.1f\n", r.P50Ms, r.P99Ms, r.MaxMs)
+	_, _ = fmt.Fprintf(a.Stdout, "  aborted by conflicts %d, failed %d, unknown outcome %d\n", r.GivenUp, r.Failed, r.Unknown)
+	_, _ = fmt.Fprintf(a.Stdout, "  latency ms: p50 %.1f, p99 %.1f, max %.1f\n", r.P50Ms, r.P99Ms, r.MaxMs)
 	if r.LastError != "" {
-		_, _ = fmt.Fprintln(a.stdout, output.Fold("  last error: "+r.LastError))
+		_, _ = fmt.Fprintln(a.Stdout, output.Fold("  last error: "+r.LastError))
 	}
 	if r.Note != "" {
-		_, _ = fmt.Fprintln(a.stdout, output.Fold("  note: "+r.Note))
+		_, _ = fmt.Fprintln(a.Stdout, output.Fold("  note: "+r.Note))
 	}
 	if len(r.Checks) > 0 {
-		_, _ = fmt.Fprintln(a.stdout, output.Fold(fmt.Sprintf("checked %d keys in %s", r.Keys, r.ReadIn)))
+		_, _ = fmt.Fprintln(a.Stdout, output.Fold(fmt.Sprintf("checked %d keys in %s", r.Keys, r.ReadIn)))
 	}
 	for _, c := range r.Checks {
 		verdict := "kept  "
 		if !c.Kept {
 			verdict = "BROKEN"
 		}
-		_, _ = fmt.Fprintln(a.stdout, output.Fold(fmt.Sprintf("  %s  %s: %s", verdict, c.Name, c.Detail)))
+		_, _ = fmt.Fprintln(a.Stdout, output.Fold(fmt.Sprintf("  %s  %s: %s", verdict, c.Name, c.Detail)))
 	}
 	if !f.cfg.Keep {
 		return nil
 	}
-	return a.printf("the keys are kept: ringkv list %s --values\n", r.Prefix)
+	return a.Printf("the keys are kept: ringkv list %s --values\n", r.Prefix)
 }

@@ -50,18 +50,18 @@ their logs.
 
 With --secure, the cluster uses TLS and requires credentials, as it should on a
 network. Both are derived from a new secret. dev prints commands that use them.`,
-		Example: examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv dev", "ringkv dev --secure", "ringkv dev --nodes 5 --dir ./dev-data"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			return a.dev(cmd.Context(), &f)
 		},
 	}
 	cmd.Flags().IntVar(&f.nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().StringVar(&f.dir, "dir", "", "data directory, which is kept (default: a temporary directory)")
-	fileFlags(cmd, "dir")
+	FileFlags(cmd, "dir")
 	cmd.Flags().BoolVar(&f.secure, "secure", false, "create a secret, and run the nodes with --secret-file")
 	cmd.Flags().BoolVar(&f.restart, "restart", true, "restart nodes that exit")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 8081, "HTTP port of the first node; the others use the next ports")
@@ -86,7 +86,7 @@ func (f *devFlags) check() error {
 			return fmt.Errorf("%s %d: want 1 to %d, because each further node uses the next port", flag, port, most)
 		}
 	}
-	return checkLogLevel(f.logLevel)
+	return CheckLogLevel(f.logLevel)
 }
 
 // localCluster returns a cluster of these nodes, whose output goes to out. tlsConfig is nil unless they have a secret.
@@ -95,16 +95,16 @@ func (a *app) localCluster(nodes []localcluster.Node, tlsConfig *tls.Config, out
 	for i, n := range nodes {
 		names[i] = n.Name
 	}
-	console := output.NewConsole(out, a.useColour(out), names...)
+	console := output.NewConsole(out, a.UseColour(out), names...)
 	return localcluster.New(localcluster.Config{
-		Nodes: nodes, Console: console, Env: withoutSettings(a.env), TLS: tlsConfig, Restart: restart,
-		StopTimeout: stopGrace + 5*time.Second, LeftCode: exitLeft,
+		Nodes: nodes, Console: console, Env: WithoutSettings(a.Env), TLS: tlsConfig, Restart: restart,
+		StopTimeout: StopGrace + 5*time.Second, LeftCode: ExitLeft,
 	})
 }
 
 // dev runs a cluster until ctx ends.
 func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
-	if err := checkPlatform(); err != nil {
+	if err := CheckPlatform(); err != nil {
 		return err
 	}
 	dir, cleanup, err := dataDir(f.dir, "ringkv-dev-")
@@ -126,7 +126,7 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 		}
 	}
 	redis, taken := openRedisPorts(ctx, nodes, f.redisPort)
-	cluster := a.localCluster(nodes, access.tls, a.stdout, f.restart)
+	cluster := a.localCluster(nodes, access.tls, a.Stdout, f.restart)
 	if taken != nil {
 		cluster.Print("ringkv: warning: " + taken.Error() + "\n")
 	}
@@ -136,7 +136,7 @@ func (a *app) dev(ctx context.Context, f *devFlags) (err error) {
 	readyCtx, cancelReady := context.WithTimeout(ctx, f.readyWithin)
 	defer cancelReady()
 	if err := cluster.Start(ctx, readyCtx); err != nil {
-		if interrupted(ctx, ctx.Err()) {
+		if Interrupted(ctx, ctx.Err()) {
 			return nil
 		}
 		return err

@@ -41,7 +41,7 @@ lines a placeholder like #3f9a1c2b stands for a key or another quoted text.
 
 func (a *app) doctorCommand() *cobra.Command {
 	var profile time.Duration
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "doctor [FILE]",
 		Short: "Collect what a bug report needs into one file",
 		Long: `Collect the versions, settings, recent log lines, metrics, problems and
@@ -55,8 +55,8 @@ If the cluster is slow, run the command with --profile during the slowdown. The
 file then shows where the nodes spend CPU time.
 
 In a secured cluster this needs the permission "admin".`,
-		Example: examples("ringkv doctor", "ringkv doctor --profile 10s", "ringkv doctor report.tar.gz --node 10.0.0.7:8080 --secret-file cluster.secret"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Example: Examples("ringkv doctor", "ringkv doctor --profile 10s", "ringkv doctor report.tar.gz --node 10.0.0.7:8080 --secret-file cluster.secret"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "ringkv-doctor-" + time.Now().Format("20060102-150405") + ".tar.gz"
 			if len(args) > 0 {
@@ -66,47 +66,47 @@ In a secured cluster this needs the permission "admin".`,
 		},
 	})
 	cmd.Flags().DurationVar(&profile, "profile", 0, fmt.Sprintf("also profile the CPU time of all nodes for this long, 1s to %ds", api.MaxProfileSeconds))
-	cmd.ValidArgsFunction = completeFiles
+	cmd.ValidArgsFunction = CompleteFiles
 	return cmd
 }
 
 func (a *app) doctor(cmd *cobra.Command, path string, profile time.Duration) error {
-	timeout, err := timeoutOf(cmd)
+	timeout, err := TimeoutOf(cmd)
 	if err != nil {
 		return err
 	}
 	if profile != 0 && (profile < time.Second || profile > api.MaxProfileSeconds*time.Second) {
-		return usageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
+		return UsageError(cmd, fmt.Errorf("--profile %v: must be from 1s to %ds", profile, api.MaxProfileSeconds))
 	}
 	if _, err := os.Lstat(path); err == nil && path != "-" {
-		return usageError(cmd, fmt.Errorf("%s exists: name a new file", path))
+		return UsageError(cmd, fmt.Errorf("%s exists: name a new file", path))
 	}
-	tlsConfig, token, err := a.credentials()
+	tlsConfig, token, err := a.Credentials()
 	if err != nil {
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), timeout+profile)
 	defer cancel()
-	r := newReport(tlsConfig, token, cmp.Or(a.timeouts.ReadTimeout, timeout/3), profile)
+	r := newReport(tlsConfig, token, cmp.Or(a.Timeouts.ReadTimeout, timeout/3), profile)
 	defer r.close()
-	nodes, err := r.members(ctx, a.addrs())
+	nodes, err := r.members(ctx, a.Addrs())
 	if err != nil {
-		return a.explain(err, a.addrs())
+		return a.Explain(err, a.Addrs())
 	}
 	if r.collect(ctx, nodes); !slices.ContainsFunc(nodes, func(n reportNode) bool { return len(n.has) > 0 }) {
 		return fmt.Errorf("%w: %s: %s\nName a running node with --node. Secured ones need --secret-file, or --ca and --token-file",
 			client.ErrUnavailable, nodes[0].addr, strings.Join(nodes[0].missing, "; "))
 	}
 	if path == "-" {
-		if err := r.write(a.stdout); err != nil {
+		if err := r.write(a.Stdout); err != nil {
 			return err
 		}
-		return printReport(a.stderr, r, "The file")
+		return printReport(a.Stderr, r, "The file")
 	}
-	if err := replaceFile(path, r.write); err != nil {
+	if err := ReplaceFile(path, r.write); err != nil {
 		return err
 	}
-	return printReport(a.stdout, r, path)
+	return printReport(a.Stdout, r, path)
 }
 
 // reportNode is a node that a report asks.
@@ -146,7 +146,7 @@ func (r *report) members(ctx context.Context, addrs []string) ([]reportNode, err
 
 // printReport says what a file has, so that people can decide whether to send it.
 func printReport(out io.Writer, r *report, file string) error {
-	collected := table("NODE\tCOLLECTED\n", r.nodes, func(n *reportNode) string {
+	collected := Table("NODE\tCOLLECTED\n", r.nodes, func(n *reportNode) string {
 		return orDash(n.name) + "\t" + output.Escape(strings.Join(slices.Concat(n.has, n.missing), ", "))
 	})
 	_, err := fmt.Fprintf(out, `%s

@@ -20,7 +20,7 @@ func settingsOf(fs *pflag.FlagSet) map[string]string {
 }
 
 // diagnostics returns a function that describes this node for a bug report. The server adds the rest.
-func (c *serveConfig) diagnostics() func() api.Diagnostics {
+func (c *Config) diagnostics() func() api.Diagnostics {
 	started := time.Now()
 	return func() api.Diagnostics {
 		return api.Diagnostics{

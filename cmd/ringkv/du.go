@@ -14,7 +14,7 @@ import (
 
 func (a *app) duCommand() *cobra.Command {
 	var limit int
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "du [PREFIX]",
 		Short: "Show which prefixes hold the most data",
 		Long: `Group the keys with a prefix, or all keys, by the next part of their names. Show
@@ -27,20 +27,20 @@ disk also holds logs, idempotency keys and deleted values.
 The command lists all keys with the prefix, so the nodes read all data under it.
 The token needs the permission to read the prefix. The result may omit keys that
 are written while the command runs.`,
-		Example: examples("ringkv du", "ringkv du shop/ --limit 50", "ringkv du session: --json"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Example: Examples("ringkv du", "ringkv du shop/ --limit 50", "ringkv du session: --json"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
-				return usageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
+				return UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.du(ctx, c, &partCounter{prefix: strings.Join(args, ""), limit: limit})
 			})
 		},
 	})
 	cmd.Flags().IntVar(&limit, "limit", 20, "number of parts to show; the others are summed in one line")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
-	a.acceptPrefix(cmd, true)
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
+	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
@@ -49,16 +49,16 @@ func (a *app) du(ctx context.Context, c *client.Client, counter *partCounter) er
 		return err
 	}
 	parts, others := counter.result()
-	if a.asJSON {
-		return a.printJSON(duJSON(parts, others, counter.total))
+	if a.AsJSON {
+		return a.PrintJSON(duJSON(parts, others, counter.total))
 	}
-	return a.printf("%s", duTable(parts, others, counter.total))
+	return a.Printf("%s", duTable(parts, others, counter.total))
 }
 
 // countParts passes all keys of the prefix to counter.
 func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCounter) error {
-	p := a.newKeyProgress("counted")
-	defer p.end()
+	p := a.NewKeyProgress("counted")
+	defer p.End()
 	for item, err := range c.List(ctx, client.ListOptions{Prefix: counter.prefix, KeysOnly: true, Sizes: true, PageSize: api.MaxListLimit}) {
 		if err != nil {
 			return err
@@ -67,7 +67,7 @@ func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCou
 			return fmt.Errorf("a node of an older release does not tell the size of key %q: upgrade all nodes (ringkv upgrade)", item.Key)
 		}
 		counter.add(item.Key, item.Size)
-		p.set(counter.total.Keys, 0)
+		p.Set(counter.total.Keys, 0)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCou
 func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 	var rows []keyPart
 	for _, p := range parts {
-		rows = append(rows, keyPart{string(appendPlain(nil, p.name)), p.keyUsage})
+		rows = append(rows, keyPart{string(AppendPlain(nil, p.name)), p.keyUsage})
 	}
 	if others.Parts == 1 {
 		rows = append(rows, keyPart{"(1 other part)", others.keyUsage})
@@ -83,8 +83,8 @@ func duTable(parts []keyPart, others otherParts, total keyUsage) string {
 		rows = append(rows, keyPart{fmt.Sprintf("(%d other parts)", others.Parts), others.keyUsage})
 	}
 	rows = append(rows, keyPart{"(total)", total})
-	return table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
-		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
+	return Table("SIZE\tSHARE\tKEYS\tPREFIX\n", rows, func(p *keyPart) string {
+		return fmt.Sprintf("%s\t%.0f%%\t%d\t%s", Size(p.Bytes), 100*float64(p.Bytes)/float64(max(total.Bytes, 1)), p.Keys, p.name)
 	})
 }
 

@@ -29,7 +29,7 @@ var mayBeEmpty = map[string]string{
 	"backup": "--prefix --secret-file --token-file --ca",
 	"doctor": "--secret-file --token-file --ca",
 
-	// An empty setting turns off what a variable or the configuration file has set. serveConfig.validate has the exceptions.
+	// An empty setting turns off what a variable or the configuration file has set. Config.validate has the exceptions.
 	"serve": anything,
 
 	"put":           "VALUE --content-type --content-encoding",
@@ -71,13 +71,13 @@ func refuseEmpty(cmd *cobra.Command) {
 	}
 	check := &emptyCheck{cmd: cmd, name: name, harmless: strings.Fields(mayBeEmpty[name])}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.NoOptDefVal == "" && !isInteger(f) && f.Value.Type() != "duration" { // switches and numbers cannot parse an empty value
+		if f.NoOptDefVal == "" && !IsInteger(f) && f.Value.Type() != "duration" { // switches and numbers cannot parse an empty value
 			f.Value = checkedValue{f.Value, "--" + f.Name, check}
 		}
 	})
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if err := cmp.Or(check.refusal, check.arguments(args)); err != nil {
-			return usageError(cmd, err)
+			return UsageError(cmd, err)
 		}
 		return nil
 	}

@@ -16,82 +16,83 @@ import (
 
 // The exit codes, documented in the help of the root command.
 const (
-	exitOK        = 0
-	exitError     = 1
-	exitUsage     = 2
-	exitNotFound  = 3
-	exitCondition = 4
-	exitUnknown   = 5
-	exitConflict  = 6
-	exitLock      = 7
-	exitLeft      = 8
-	exitDiverged  = 9
-	// exitSignal is the shell's exit code for a command ended by a signal, whose number is added.
-	exitSignal = 128
-	// exitInterrupted is the shell's code for Ctrl-C.
-	exitInterrupted = exitSignal + int(syscall.SIGINT)
+	ExitOK        = 0
+	ExitError     = 1
+	ExitUsage     = 2
+	ExitNotFound  = 3
+	ExitCondition = 4
+	ExitUnknown   = 5
+	ExitConflict  = 6
+	ExitLock      = 7
+	ExitLeft      = 8
+	ExitDiverged  = 9
+	// ExitSignal is the shell's exit code for a command ended by a signal, whose number is added.
+	ExitSignal = 128
+	// ExitInterrupted is the shell's code for Ctrl-C.
+	ExitInterrupted = ExitSignal + int(syscall.SIGINT)
 )
 
-// codedError is an error with its own exit code.
-type codedError struct {
-	code int
-	err  error
+// CodedError is an error with its own exit code.
+type CodedError struct {
+	Code int
+	Err  error
 }
 
-func (e *codedError) Error() string { return e.err.Error() }
-func (e *codedError) Unwrap() error { return e.err }
+func (e *CodedError) Error() string { return e.Err.Error() }
+func (e *CodedError) Unwrap() error { return e.Err }
 
-// report prints err, unless it is nil, as text or JSON, and returns its exit code.
-func (a *App) report(err error, asJSON bool) int {
-	var command commandExit
+// Report prints err, unless it is nil, as text or JSON, and returns its exit code.
+func (a *App) Report(err error, asJSON bool) int {
+	var command CommandExit
 	switch {
 	case err == nil:
-		return exitOK
+		return ExitOK
 	case errors.As(err, &command):
 		return int(command)
 	case asJSON:
-		_ = writeJSON(a.stderr, problemOf(err)) // a failed write to standard error cannot be reported
+		_ = WriteJSON(a.Stderr, problemOf(err)) // a failed write to standard error cannot be reported
 	default:
-		_, _ = fmt.Fprintln(a.stderr, "ringkv:", err)
+		_, _ = fmt.Fprintln(a.Stderr, "ringkv:", err)
 	}
-	return exitCode(err)
+	return ExitCode(err)
 }
 
-func exitCode(err error) int {
-	var coded *codedError
+// ExitCode returns the exit code for err, which is not nil.
+func ExitCode(err error) int {
+	var coded *CodedError
 	switch {
 	case errors.As(err, &coded):
-		return coded.code
+		return coded.Code
 	case errors.Is(err, client.ErrUnknownOutcome): // must come first: the error may also match a later case
-		return exitUnknown
+		return ExitUnknown
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, api.ErrTxnNotFound), errors.Is(err, api.ErrLockNotFound),
 		errors.Is(err, api.ErrNodeNotFound):
-		return exitNotFound
+		return ExitNotFound
 	case errors.Is(err, client.ErrConditionFailed):
-		return exitCondition
+		return ExitCondition
 	case errors.Is(err, client.ErrConflict):
-		return exitConflict
+		return ExitConflict
 	case errors.Is(err, api.ErrLockHeld), errors.Is(err, api.ErrLockLost):
-		return exitLock
+		return ExitLock
 	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge), isUsage(err):
-		return exitUsage
+		return ExitUsage
 	case errors.Is(err, context.Canceled):
-		return exitInterrupted
+		return ExitInterrupted
 	default:
-		return exitError
+		return ExitError
 	}
 }
 
 // isUsage recognises cobra's error for an unknown command, which has no type.
 func isUsage(err error) bool { return strings.HasPrefix(err.Error(), "unknown command") }
 
-// interrupted reports whether err was caused by the end of ctx.
-func interrupted(ctx context.Context, err error) bool {
+// Interrupted reports whether err was caused by the end of ctx.
+func Interrupted(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && errors.Is(err, context.Canceled)
 }
 
-// wantsJSON reports whether --json was given. It also checks args, because parsing may have failed before it reached --json.
-func wantsJSON(cmd *cobra.Command, args []string) bool {
+// WantsJSON reports whether --json was given. It also checks args, because parsing may have failed before it reached --json.
+func WantsJSON(cmd *cobra.Command, args []string) bool {
 	if cmd == nil || cmd.Flags().Lookup("json") == nil {
 		return false
 	}
@@ -116,7 +117,7 @@ func problemOf(err error) *api.Problem {
 	} else {
 		write := isClient && failed.Outcome != ""
 		problem = api.NewProblem(err, write)
-		if problem.Code == api.CodeInternal && exitCode(err) == exitUsage {
+		if problem.Code == api.CodeInternal && ExitCode(err) == ExitUsage {
 			problem = api.NewProblem(&api.InvalidError{Where: "command line"}, false)
 		}
 		problem.Detail = text
@@ -129,7 +130,7 @@ func problemOf(err error) *api.Problem {
 	return problem
 }
 
-// commandExit is an exit code for which no error message is printed, such as that of COMMAND.
-type commandExit int
+// CommandExit is an exit code for which no error message is printed, such as that of COMMAND.
+type CommandExit int
 
-func (e commandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+func (e CommandExit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }

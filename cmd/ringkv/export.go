@@ -15,7 +15,7 @@ import (
 
 func (a *app) exportCommand() *cobra.Command {
 	var opts client.ExportOptions
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "export [PREFIX]",
 		Short: "Write keys and values as JSON lines",
 		Long: `Write all keys with a prefix, or all keys, to standard output in byte order: one
@@ -29,28 +29,28 @@ A key that is written during the export may appear with its old or its new
 value. With --snapshot, all keys are exported as of one point in time. A
 snapshot may delay writes to its keys by 200 ms, and fails if a node fails. For
 a slow reader, the snapshot is buffered in TMPDIR.`,
-		Example: examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv export > data.ndjson", "ringkv export user/ | gzip > users.ndjson.gz"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			opts.Prefix = strings.Join(args, "")
 			if !opts.Snapshot { // the client continues a stream that the node has cut
-				return a.export(ctx, c, opts, a.stdout)
+				return a.export(ctx, c, opts, a.Stdout)
 			}
-			return withBacklog(ctx, a.stdout, 0, func(out io.Writer) error { return a.export(ctx, c, opts, out) })
+			return WithBacklog(ctx, a.Stdout, 0, func(out io.Writer) error { return a.export(ctx, c, opts, out) })
 		}),
 	})
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "export all keys as of one point in time")
-	a.acceptPrefix(cmd, true)
+	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
 func (a *app) export(ctx context.Context, c *client.Client, opts client.ExportOptions, out io.Writer) error {
-	p := a.newKeyProgress("exported")
-	if output.IsTerminal(a.stdout) {
-		p.show = nil // it would stand in front of the keys
+	p := a.NewKeyProgress("exported")
+	if output.IsTerminal(a.Stdout) {
+		p.Show = nil // it would stand in front of the keys
 	}
-	defer p.end()
-	opts.Progress = func(keys int) { p.set(int64(keys), 0) }
+	defer p.End()
+	opts.Progress = func(keys int) { p.Set(int64(keys), 0) }
 	n, err := c.Export(ctx, out, opts)
 	if failed := (*client.Error)(nil); err != nil && !errors.As(err, &failed) {
 		return fmt.Errorf("standard output after %d keys: %w", n, err)

@@ -28,8 +28,8 @@ func (p *prefixFlag) String() string { return "false" }
 // Type implements pflag.Value, for the help.
 func (p *prefixFlag) Type() string { return "bool" }
 
-// acceptPrefix adds --prefix to cmd, which has its Args and RunE. isDefault says that the argument is a prefix without the flag too.
-func (a *App) acceptPrefix(cmd *cobra.Command, isDefault bool) {
+// AcceptPrefix adds --prefix to cmd, which has its Args and RunE. isDefault says that the argument is a prefix without the flag too.
+func (a *App) AcceptPrefix(cmd *cobra.Command, isDefault bool) {
 	usage := "the argument is a prefix"
 	if isDefault {
 		usage += ", as it is without this flag"
@@ -39,29 +39,29 @@ func (a *App) acceptPrefix(cmd *cobra.Command, isDefault bool) {
 	check, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if args = append(args, p.args...); p.given && len(args) != 1 {
-			return usageError(cmd, errors.New("--prefix needs one prefix, as in --prefix acct/"))
+			return UsageError(cmd, errors.New("--prefix needs one prefix, as in --prefix acct/"))
 		}
 		return check(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		args = append(args, p.args...)
 		if len(args) == 1 && (p.given || isDefault && !cmd.Flags().Changed("key")) {
-			a.notePattern(args[0])
+			a.NotePattern(args[0])
 		}
 		return run(cmd, args)
 	}
 }
 
-// notePattern tells users of Redis and of shells that a prefix has no wildcards.
-func (a *App) notePattern(prefix string) {
+// NotePattern tells users of Redis and of shells that a prefix has no wildcards.
+func (a *App) NotePattern(prefix string) {
 	if before, _, found := strings.Cut(prefix, "*"); found {
-		a.note("* is no wildcard: for all keys that begin with %[1]q, give the prefix %[1]q", before)
+		a.Note("* is no wildcard: for all keys that begin with %[1]q, give the prefix %[1]q", before)
 	}
 }
 
-// note prints a remark on standard error, unless that is for errors in JSON.
-func (a *App) note(format string, args ...any) {
-	if !a.asJSON {
-		_, _ = fmt.Fprintf(a.stderr, "ringkv: %s\n", fmt.Sprintf(format, args...))
+// Note prints a remark on standard error, unless that is for errors in JSON.
+func (a *App) Note(format string, args ...any) {
+	if !a.AsJSON {
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", fmt.Sprintf(format, args...))
 	}
 }

@@ -20,7 +20,7 @@ func acceptUnits(cmd *cobra.Command) {
 		switch {
 		case f.Value.Type() == "duration":
 			f.Value = durationValue{f.Value}
-		case isInteger(f) && (strings.Contains(f.Name, "bytes") || f.Name == "value-size"):
+		case IsInteger(f) && (strings.Contains(f.Name, "bytes") || f.Name == "value-size"):
 			f.Value = sizeValue{f.Value, strings.HasSuffix(f.Name, "per-second")}
 		}
 	})
@@ -84,12 +84,14 @@ func showUnits(root *cobra.Command) {
 	})
 }
 
-func isInteger(f *pflag.Flag) bool { return f.Value.Type() == "int" || f.Value.Type() == "int64" }
+// IsInteger reports whether the value of f is a whole number.
+func IsInteger(f *pflag.Flag) bool { return f.Value.Type() == "int" || f.Value.Type() == "int64" }
 
-type integerValue struct{ pflag.Value }
+// IntegerValue makes a flag read decimal numbers: 010 is ten and not octal.
+type IntegerValue struct{ pflag.Value }
 
 // Set implements pflag.Value.
-func (v integerValue) Set(text string) error {
+func (v IntegerValue) Set(text string) error {
 	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64); err == nil {
 		text = strconv.FormatInt(n, 10)
 	}

@@ -36,31 +36,31 @@ var asked = []struct {
 	{command: "export", args: "export"},
 	{command: "import", args: "import importfile/testdata/plain.csv"},
 	{command: "watch", args: "watch --limit 1"},
-	{command: "tail", args: "tail none/{0}", code: exitNotFound},
+	{command: "tail", args: "tail none/{0}", code: ExitNotFound},
 	{command: "txn", args: "txn --put k=w", unsafe: true},
 	{command: "txn", args: "txn --exactly-once --put k=w"},
-	{command: "txn status", args: "txn status none", code: exitNotFound},
-	{command: "lock", args: "lock free", code: exitNotFound},
+	{command: "txn status", args: "txn status none", code: ExitNotFound},
+	{command: "lock", args: "lock free", code: ExitNotFound},
 	{command: "lock", args: "lock free -- true"},
 	{command: "lock", args: "lock free --wait 0s -- true"},
 	{command: "status", args: "status"},
 	{command: "top", args: "top"},
 	{command: "doctor", args: "doctor -"},
-	{command: "plan", args: "plan --drain n1", code: exitError}, // a clienttest.Node can't be drained, but it answers
+	{command: "plan", args: "plan --drain n1", code: ExitError}, // a clienttest.Node can't be drained, but it answers
 	{command: "ring", args: "ring"},
-	{command: "drain", args: "drain none", code: exitNotFound},
-	{command: "remove", args: "remove none", code: exitNotFound},
+	{command: "drain", args: "drain none", code: ExitNotFound},
+	{command: "remove", args: "remove none", code: ExitNotFound},
 	{command: "lost", args: "lost"},
-	{command: "lost", args: "lost 0-0 --yes", code: exitError},
+	{command: "lost", args: "lost 0-0 --yes", code: ExitError},
 	{command: "replicas", args: "replicas"},
-	{command: "replicas", args: "replicas 9", code: exitError},
+	{command: "replicas", args: "replicas 9", code: ExitError},
 	{command: "upgrade", args: "upgrade"},
 	{command: "upgrade hold", args: "upgrade hold"},
 	{command: "upgrade finish", args: "upgrade finish"},
-	{command: "backup", args: "backup -", code: exitError}, // a clienttest.Node has no backups, but it answers
-	{command: "restore", args: "restore -", code: exitError, unsafe: true},
-	{command: "archive run", args: "archive run never-created", code: exitError}, // it repeats all but the refusal of the second node
-	{command: "archive forget", args: "archive forget none", code: exitError, unsafe: true},
+	{command: "backup", args: "backup -", code: ExitError}, // a clienttest.Node has no backups, but it answers
+	{command: "restore", args: "restore -", code: ExitError, unsafe: true},
+	{command: "archive run", args: "archive run never-created", code: ExitError}, // it repeats all but the refusal of the second node
+	{command: "archive forget", args: "archive forget none", code: ExitError, unsafe: true},
 	{command: "token create", args: "token create x --admin", unsafe: true},
 	{command: "token list", args: "token list"},
 	{command: "token revoke", args: "token revoke 0000000000000001"},
@@ -115,14 +115,14 @@ func TestFrozenFirstNode(t *testing.T) {
 				}
 				var out bytes.Buffer
 				a := &app{App: &App{
-					stdin: strings.NewReader(""), stdout: &out, stderr: &out,
-					env:      []string{nodesVariable + "=" + first + "," + cluster.Nodes[1].Addr()},
-					timeouts: client.Config{DialTimeout: 200 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, WriteTimeout: 2 * time.Second},
+					Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out,
+					Env:      []string{NodesVariable + "=" + first + "," + cluster.Nodes[1].Addr()},
+					Timeouts: client.Config{DialTimeout: 200 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, WriteTimeout: 2 * time.Second},
 				}}
 				writeUntil(t, cluster.Nodes[1].Addr())
 				want := c.code
 				if c.unsafe && midway {
-					want = exitUnknown
+					want = ExitUnknown
 				}
 				if got := a.main(strings.Fields(c.args)); got != want {
 					t.Errorf("exit code %d, want %d:\n%s", got, want, &out)
@@ -145,7 +145,7 @@ func forbidArchives(n *clienttest.Node) {
 		if forbidden {
 			w.Header().Set(api.HeaderContentType, api.TypeProblem)
 			w.WriteHeader(http.StatusForbidden)
-			_ = writeJSON(w, api.NewProblem(api.ErrForbidden, false))
+			_ = WriteJSON(w, api.NewProblem(api.ErrForbidden, false))
 		}
 		return forbidden
 	})

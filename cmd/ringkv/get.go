@@ -20,7 +20,7 @@ import (
 
 func (a *app) getCommand() *cobra.Command {
 	var stale bool
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "get KEY…",
 		Short: "Print the values of keys",
 		Long: `Print the value of a key without changes. On a terminal, a newline is added, and
@@ -34,13 +34,13 @@ With --prefix, print all keys that begin with the argument, as list --values
 does.
 
 Exit code 3 if a key does not exist.`,
-		Example: examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
-		Args:    usageArgs(cobra.MinimumNArgs(1)),
+		Example: Examples("ringkv get greeting", "ringkv get photo > photo.jpg", "ringkv get greeting --json", "ringkv get acct/1 acct/2"),
+		Args:    UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var opts []client.GetOption
 			isPrefix := cmd.Flags().Changed("prefix")
 			if stale && isPrefix {
-				return usageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
+				return UsageError(cmd, errors.New("--stale is only for single keys: leave it out with --prefix"))
 			}
 			if isPrefix {
 				return a.list(cmd, client.ListOptions{Prefix: args[0]})
@@ -48,7 +48,7 @@ Exit code 3 if a key does not exist.`,
 			if stale {
 				opts = append(opts, client.Stale())
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if len(args) > 1 {
 					return a.getMany(ctx, c, args, opts)
 				}
@@ -56,10 +56,10 @@ Exit code 3 if a key does not exist.`,
 			})
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = listingTimeout
+	cmd.Flags().Lookup("timeout").Usage = ListingTimeout
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from any replica; the value may be outdated")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print value and metadata as JSON")
-	a.acceptPrefix(cmd, false)
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print value and metadata as JSON")
+	a.AcceptPrefix(cmd, false)
 	return cmd
 }
 
@@ -68,14 +68,14 @@ func (a *app) get(ctx context.Context, c *client.Client, key string, opts []clie
 	if err != nil {
 		return err
 	}
-	if a.asJSON {
-		return a.printJSON(detail(item))
+	if a.AsJSON {
+		return a.PrintJSON(detail(item))
 	}
-	if _, err := a.stdout.Write(item.Value); err != nil {
+	if _, err := a.Stdout.Write(item.Value); err != nil {
 		return err
 	}
-	if output.IsTerminal(a.stdout) {
-		_, err = io.WriteString(a.stdout, "\n")
+	if output.IsTerminal(a.Stdout) {
+		_, err = io.WriteString(a.Stdout, "\n")
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (a *app) get(ctx context.Context, c *client.Client, key string, opts []clie
 // getMany prints the keys that it can read. Its error is the first one that is worse than an absent key, or else names all absent keys.
 func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts []client.GetOption) error {
 	results, failure := c.GetMany(ctx, keys, opts...)
-	out := bufio.NewWriter(a.stdout)
+	out := bufio.NewWriter(a.Stdout)
 	var absent []string
 	for i, r := range results {
 		var line []byte
@@ -93,10 +93,10 @@ func (a *app) getMany(ctx context.Context, c *client.Client, keys []string, opts
 			continue
 		case r.Err != nil:
 			continue
-		case a.asJSON:
+		case a.AsJSON:
 			line = detail(r.Item)
 		default:
-			line = appendPlain(append(appendPlain(nil, r.Key), '\t'), string(r.Value))
+			line = AppendPlain(append(AppendPlain(nil, r.Key), '\t'), string(r.Value))
 		}
 		_, _ = out.Write(append(line, '\n')) // Flush returns the error
 	}

@@ -86,10 +86,10 @@ func (a *app) refresh(ctx context.Context, timeout time.Duration, look func(cont
 func (a *app) showStatus(text, last string) (err error) {
 	switch {
 	case text == "":
-	case output.IsTerminal(a.stdout):
-		_, err = fmt.Fprintf(output.Unguarded(a.stdout), "\x1b[H\x1b[2J%s", text)
+	case output.IsTerminal(a.Stdout):
+		_, err = fmt.Fprintf(output.Unguarded(a.Stdout), "\x1b[H\x1b[2J%s", text)
 	case text != last:
-		_, err = fmt.Fprintf(a.stdout, "%s\n", text)
+		_, err = fmt.Fprintf(a.Stdout, "%s\n", text)
 	}
 	return err
 }
@@ -102,7 +102,7 @@ func statusText(ctx context.Context, c *client.Client) (string, error) {
 	}
 	text := healthText(&h)
 	if moves, err := c.Moves(ctx); err == nil && len(moves) > 0 { // without a majority of the metadata group nothing moves
-		text += fmt.Sprintf("\n%s to move\n%s", counted(len(moves), "partition"), table("", moves[:min(len(moves), maxShownMoves)], moveText))
+		text += fmt.Sprintf("\n%s to move\n%s", Counted(len(moves), "partition"), Table("", moves[:min(len(moves), maxShownMoves)], moveText))
 	}
 	return text, nil
 }

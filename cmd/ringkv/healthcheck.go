@@ -24,16 +24,16 @@ node responds with status 200, else 1.
 
 The node's address is --http, or else the variable RINGKV_HTTP, which serve uses
 too, or else 127.0.0.1:8080.`,
-		Example: examples("ringkv healthcheck", "ringkv healthcheck --http 127.0.0.1:8081 --ready"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv healthcheck", "ringkv healthcheck --http 127.0.0.1:8081 --ready"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			timeout, err := timeoutOf(cmd)
+			timeout, err := TimeoutOf(cmd)
 			if err != nil {
 				return err
 			}
-			tlsConfig, _, err := a.credentials()
+			tlsConfig, _, err := a.Credentials()
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			path := api.PathHealth
 			if ready {
@@ -41,12 +41,12 @@ too, or else 127.0.0.1:8080.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			err = localcluster.Probe(ctx, tlsConfig, localAddr(cmp.Or(a.orEnv(addr, "http"), defaultHTTP)), path)
-			return cmp.Or(a.explainTLS(err), err)
+			err = localcluster.Probe(ctx, tlsConfig, LocalAddr(cmp.Or(a.OrEnv(addr, "http"), DefaultHTTP)), path)
+			return cmp.Or(a.ExplainTLS(err), err)
 		},
 	}
-	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+defaultHTTP+")")
-	a.accessFlags(cmd)
+	cmd.Flags().StringVar(&addr, "http", "", "host:port of the node (env RINGKV_HTTP, default "+DefaultHTTP+")")
+	a.AccessFlags(cmd)
 	cmd.Flags().BoolVar(&ready, "ready", false, "check whether the node is ready for requests")
 	cmd.Flags().Duration("timeout", 3*time.Second, "time limit")
 	return cmd

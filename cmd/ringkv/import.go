@@ -30,7 +30,7 @@ type importFlags struct {
 
 func (a *app) importCommand() *cobra.Command {
 	var f importFlags
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "import FILE|-|URL",
 		Short: "Import keys from a file or from a running Redis",
 		Long: `Import the keys and values of a file, or with - of standard input. The command
@@ -64,17 +64,17 @@ redis-server.
 
 The import is not atomic. If it fails midway, you can safely run it again. If a
 key occurs more than once, its last row wins, or with --if-absent its first.`,
-		Example: examples(
+		Example: Examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
 			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
 			"ringkv import redis://127.0.0.1:6379 --dry-run"),
-		Args: usageArgs(cobra.ExactArgs(1)),
+		Args: UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if redissource.IsURL(args[0]) {
 				return a.importRedis(cmd, &f, args[0])
 			}
 			if err := f.check(); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
 			if err != nil {
@@ -83,7 +83,7 @@ key occurs more than once, its last row wins, or with --if-absent its first.`,
 			defer in.close()
 			return a.runImport(cmd, &f, args[0], in)
 		},
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: CompleteFiles,
 	})
 	cmd.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8 or UTF-16, such as windows-1252")
 	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: detected)")
@@ -94,7 +94,7 @@ key occurs more than once, its last row wins, or with --if-absent its first.`,
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip and report rows that cannot be imported")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -124,31 +124,31 @@ func (f *importFlags) reader(file io.Reader) *importfile.Reader {
 // runImport checks a file, and then writes its keys.
 func (a *app) runImport(cmd *cobra.Command, f *importFlags, name string, in *importInput) error {
 	found, err := a.checkImport(cmd.Context(), f, in.first)
-	if interrupted(cmd.Context(), err) {
+	if Interrupted(cmd.Context(), err) {
 		return err
 	}
 	if failed := (*spoolError)(nil); errors.As(err, &failed) {
 		return failed
 	}
 	if err != nil {
-		return &codedError{code: exitUsage, err: fmt.Errorf("%s: nothing was written: %w", name, err)}
+		return &CodedError{Code: ExitUsage, Err: fmt.Errorf("%s: nothing was written: %w", name, err)}
 	}
 	if f.dryRun {
 		return a.printImported(f, "would import", client.ImportResult{Written: found.keys}, found)
 	}
-	return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 		if err := found.need.check(ctx, c); err != nil {
 			return err
 		}
 		if err := a.checkRights(ctx, c, f, f.items(in.again, found.keys)); err != nil {
 			return err
 		}
-		p := a.newKeyProgress("imported")
-		defer p.end()
+		p := a.NewKeyProgress("imported")
+		defer p.End()
 		result, err := c.Import(ctx, f.items(in.again, found.keys), client.ImportOptions{
-			IfAbsent: f.ifAbsent, Progress: func(r client.ImportResult) { p.set(int64(r.Written+r.Existed), int64(found.keys)) },
+			IfAbsent: f.ifAbsent, Progress: func(r client.ImportResult) { p.Set(int64(r.Written+r.Existed), int64(found.keys)) },
 		})
-		p.end()
+		p.End()
 		if err != nil {
 			return found.interrupted(result, err)
 		}
@@ -184,8 +184,8 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 	found := fileCheck{unit: "rows"}
 	var counter keyCounter
 	r := f.reader(file)
-	p := a.newKeyProgress("checked")
-	defer p.end()
+	p := a.NewKeyProgress("checked")
+	defer p.End()
 	for row, err := range r.Rows() {
 		if err == nil {
 			err = ctx.Err()
@@ -203,16 +203,16 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 			found.keys++
 			counter.add(row.Item.Key)
 			found.need.add(&row.Item)
-			p.set(int64(found.keys), 0)
+			p.Set(int64(found.keys), 0)
 			continue
 		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
-			p.end()
-			_, _ = fmt.Fprintf(a.stderr, "ringkv: line %d: %v\n", row.Line, err)
+			p.End()
+			_, _ = fmt.Fprintf(a.Stderr, "ringkv: line %d: %v\n", row.Line, err)
 		}
 	}
-	p.end()
+	p.End()
 	for _, note := range r.Notes() {
-		_, _ = fmt.Fprintf(a.stderr, "ringkv: %s\n", note)
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", note)
 	}
 	repeated, known := counter.repeated()
 	found.format, found.repeated, found.uncounted = r.Format(), repeated, !known
@@ -281,7 +281,7 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	if found.expired > 0 {
 		parts = append(parts, strconv.Itoa(found.expired)+" expired meanwhile")
 	}
-	return a.printResult(struct {
+	return a.PrintResult(struct {
 		Imported int    `json:"imported"`
 		Existed  int    `json:"existed"`
 		Skipped  int    `json:"skipped"`

@@ -13,8 +13,8 @@ func TestImportOfBackupNamesRestore(t *testing.T) {
 	if _, err := backupfile.NewWriter(&backup, backupfile.Header{}); err != nil {
 		t.Fatal(err)
 	}
-	a := &app{App: &App{stdin: &backup, stdout: &out, stderr: &out}}
-	if code := a.main([]string{"import", "-", "--dry-run"}); code != exitUsage || !strings.Contains(out.String(), "this is a backup: use ringkv restore") {
+	a := &app{App: &App{Stdin: &backup, Stdout: &out, Stderr: &out}}
+	if code := a.main([]string{"import", "-", "--dry-run"}); code != ExitUsage || !strings.Contains(out.String(), "this is a backup: use ringkv restore") {
 		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

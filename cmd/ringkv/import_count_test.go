@@ -18,7 +18,7 @@ func TestVeryLongImportIsCountedInRows(t *testing.T) {
 		}
 		repeated, known := c.repeated()
 		var out strings.Builder
-		err := (&app{App: &App{stdout: &out}}).printImported(new(importFlags), "imported", client.ImportResult{Written: 9}, fileCheck{repeated: repeated, uncounted: !known})
+		err := (&app{App: &App{Stdout: &out}}).printImported(new(importFlags), "imported", client.ImportResult{Written: 9}, fileCheck{repeated: repeated, uncounted: !known})
 		if err != nil || !strings.HasPrefix(out.String(), want) {
 			t.Errorf("%s: %q, %v", keys, &out, err)
 		}

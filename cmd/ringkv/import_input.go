@@ -16,17 +16,17 @@ type importInput struct {
 
 // openImport opens a file, or standard input. The caller must call close.
 func (a *app) openImport(ctx context.Context, name string, dryRun bool) (*importInput, error) {
-	if name == stream {
-		if stdin, ok := a.stdin.(*os.File); ok && isWholeFile(stdin) {
+	if name == Stream {
+		if stdin, ok := a.Stdin.(*os.File); ok && IsWholeFile(stdin) {
 			return &importInput{stdin, stdin, func() {}}, nil
 		}
-		return spool(ctx, io.NopCloser(a.stdin), dryRun)
+		return spool(ctx, io.NopCloser(a.Stdin), dryRun)
 	}
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	if isRegular(file) {
+	if IsRegular(file) {
 		return &importInput{file, file, func() { _ = file.Close() }}, nil
 	}
 	return spool(ctx, file, dryRun)
@@ -66,7 +66,7 @@ func createSpool() (file *os.File, remove func(), err error) {
 	if file, err = os.CreateTemp("", "ringkv-import-"); err != nil {
 		return nil, nil, &spoolError{err}
 	}
-	return file, unlinkEarly(file), nil
+	return file, UnlinkEarly(file), nil
 }
 
 // spoolError is a failure of the temporary file, and not of the input.

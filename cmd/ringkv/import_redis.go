@@ -24,16 +24,16 @@ import (
 func (a *app) importRedis(cmd *cobra.Command, f *importFlags, url string) error {
 	for _, name := range []string{"encoding", "format", "key-column", "value-column"} {
 		if cmd.Flags().Changed(name) {
-			return usageError(cmd, fmt.Errorf("--%s applies only to files: leave it out", name))
+			return UsageError(cmd, fmt.Errorf("--%s applies only to files: leave it out", name))
 		}
 	}
-	server, err := redissource.New(url, a.getenv("REDISCLI_AUTH"))
+	server, err := redissource.New(url, a.Getenv("REDISCLI_AUTH"))
 	if err != nil {
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	}
 	defer server.Close()
 	if !f.dryRun {
-		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return a.copyRedis(ctx, f, server, c) })
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.copyRedis(ctx, f, server, c) })
 	}
 	found, err := a.checkRedis(cmd.Context(), f, server, io.Discard)
 	if err != nil {
@@ -63,16 +63,16 @@ func (a *app) copyRedis(ctx context.Context, f *importFlags, server *redissource
 		return err
 	}
 	records := newRedisRecords(file, found.keys)
-	p := a.newKeyProgress("imported")
+	p := a.NewKeyProgress("imported")
 	var all client.ImportResult
 	for err == nil && records.left > 0 {
 		var round client.ImportResult
 		round, err = c.Import(ctx, records.round, client.ImportOptions{IfAbsent: f.ifAbsent})
 		all.Written += round.Written
 		all.Existed += round.Existed
-		p.set(int64(found.keys-records.left), int64(found.keys))
+		p.Set(int64(found.keys-records.left), int64(found.keys))
 	}
-	if p.end(); err != nil {
+	if p.End(); err != nil {
 		return found.interrupted(all, err)
 	}
 	found.expired = records.expired
@@ -86,11 +86,11 @@ func (a *app) checkRedis(ctx context.Context, f *importFlags, server *redissourc
 	if failed, ok := errors.AsType[*spoolError](err); ok {
 		return found, failed
 	}
-	code := exitUsage
+	code := ExitUsage
 	switch {
 	case err != nil:
 		err = cmp.Or(ctx.Err(), err)
-		code = exitCode(err)
+		code = ExitCode(err)
 	case found.bad > 0 && !f.skipBad:
 		err = fmt.Errorf("%d of %d keys cannot be imported: change them in Redis, or leave them out with --skip-bad", found.bad, found.bad+found.keys)
 	case server.Written() && !f.partial:
@@ -100,28 +100,28 @@ func (a *app) checkRedis(ctx context.Context, f *importFlags, server *redissourc
 	default:
 		return found, nil
 	}
-	// The cause is not wrapped: withClient would take a failure of the network for one of a node.
-	return found, &codedError{code: code, err: fmt.Errorf("%v: nothing was written: %s", server, err.Error())}
+	// The cause is not wrapped: WithClient would take a failure of the network for one of a node.
+	return found, &CodedError{Code: code, Err: fmt.Errorf("%v: nothing was written: %s", server, err.Error())}
 }
 
 func (a *app) readRedis(ctx context.Context, f *importFlags, server *redissource.Server, out io.Writer) (fileCheck, error) {
 	found := fileCheck{format: "Redis", unit: "keys"}
-	p := a.newKeyProgress("checked")
-	defer p.end()
+	p := a.NewKeyProgress("checked")
+	defer p.End()
 	say := func(format string, args ...any) {
-		p.end()
-		_, _ = fmt.Fprintf(a.stderr, "ringkv: "+format+"\n", args...)
+		p.End()
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: "+format+"\n", args...)
 	}
 	if err := server.Connect(ctx, func() { say("waiting until Redis has loaded its data") }); err != nil {
 		return found, err
 	}
 	if why := server.Partial(); why != "" && !f.partial {
-		return found, &codedError{code: exitUsage, err: errors.New(why)}
+		return found, &CodedError{Code: ExitUsage, Err: errors.New(why)}
 	}
 	buffer := bufio.NewWriter(out)
 	records, total, refused := gob.NewEncoder(buffer), server.Size(), make(map[string]int)
 	err := server.Read(ctx, f.prefix, func(k *redissource.Key) error {
-		p.set(int64(found.keys+found.bad), total)
+		p.Set(int64(found.keys+found.bad), total)
 		if k.Refusal == "" {
 			found.keys++
 			found.need.add(&client.Item{Key: k.Record.Key, ContentType: k.Record.ContentType})

@@ -15,7 +15,7 @@ import (
 // checkRights returns an error unless the token may import all items. Nodes see one batch at a time, so they would refuse midway.
 // It reads the items only for a token with limited rights.
 func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error]) error {
-	if a.tokenPath() == "" && a.getenv(tokenVariable) == "" {
+	if a.TokenPath() == "" && a.Getenv(TokenVariable) == "" {
 		return nil
 	}
 	token, err := c.OwnToken(ctx)

@@ -12,41 +12,41 @@ import (
 	"github.com/ringkv/ringkv/internal/textfile"
 )
 
-// isWholeFile reports whether stream is a regular file at its beginning. It is also true for streams that are not an *os.File.
-func isWholeFile(stream any) bool {
+// IsWholeFile reports whether stream is a regular file at its beginning. It is also true for streams that are not an *os.File.
+func IsWholeFile(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
 		return true
 	}
 	at, err := f.Seek(0, io.SeekCurrent)
-	return err == nil && at == 0 && isRegular(f)
+	return err == nil && at == 0 && IsRegular(f)
 }
 
-// input reads standard input to its end. If ctx ends first, it returns the cause and leaves the read running, because a read
+// Input reads standard input to its end. If ctx ends first, it returns the cause and leaves the read running, because a read
 // cannot be cancelled. If there are more than limit bytes, the error is an *api.LimitError.
-func (a *App) input(ctx context.Context, limit int64) ([]byte, error) {
+func (a *App) Input(ctx context.Context, limit int64) ([]byte, error) {
 	return routine.Await(ctx, func() ([]byte, error) {
-		b, err := textfile.ReadAll(a.stdin, limit)
+		b, err := textfile.ReadAll(a.Stdin, limit)
 		if err != nil {
-			return nil, asLimitError("standard input", fmt.Errorf("standard input: %w", err))
+			return nil, AsLimitError("standard input", fmt.Errorf("standard input: %w", err))
 		}
 		return b, nil
 	})
 }
 
-// asLimitError returns an *api.LimitError if err says that an input is too long, and otherwise err.
-func asLimitError(what string, err error) error {
+// AsLimitError returns an *api.LimitError if err says that an input is too long, and otherwise err.
+func AsLimitError(what string, err error) error {
 	if long := (*textfile.TooLongError)(nil); errors.As(err, &long) {
 		return &api.LimitError{What: what, Limit: long.Limit, Actual: long.Size}
 	}
 	return err
 }
 
-// stream is the argument that names standard input or output.
-const stream = "-"
+// Stream is the argument that names standard input or output.
+const Stream = "-"
 
-// isRegular reports whether a file can be read twice.
-func isRegular(f *os.File) bool {
+// IsRegular reports whether a file can be read twice.
+func IsRegular(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode().IsRegular()
 }

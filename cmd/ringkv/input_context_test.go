@@ -11,10 +11,10 @@ import (
 func TestInputEndsWithItsContext(t *testing.T) {
 	stdin, typed := io.Pipe()
 	defer func() { _ = typed.Close() }()
-	a := &App{stdin: stdin}
+	a := &App{Stdin: stdin}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := a.input(ctx, 1); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
+	if _, err := a.Input(ctx, 1); !errors.Is(err, context.Canceled) || ExitCode(err) != ExitInterrupted {
 		t.Fatalf("%v", err)
 	}
 }

@@ -21,9 +21,9 @@ func TestImportEndsWithItsContext(t *testing.T) {
 		_, _ = io.WriteString(typed, "key,value\na,")
 		cancel()
 	}()
-	root := (&app{App: &App{stdin: stdin, stdout: io.Discard, stderr: io.Discard}}).rootCommand()
+	root := (&app{App: &App{Stdin: stdin, Stdout: io.Discard, Stderr: io.Discard}}).rootCommand()
 	root.SetArgs([]string{"import", "-"})
-	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || exitCode(err) != exitInterrupted {
+	if err := root.ExecuteContext(ctx); !errors.Is(err, context.Canceled) || ExitCode(err) != ExitInterrupted {
 		t.Fatalf("%v", err)
 	}
 }
@@ -41,7 +41,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func failureOf(t *testing.T, stdin io.Reader, args string) string {
 	t.Helper()
 	var stderr strings.Builder
-	if code := (&app{App: &App{stdin: stdin, stdout: io.Discard, stderr: &stderr}}).main(strings.Fields(args)); code == exitOK {
+	if code := (&app{App: &App{Stdin: stdin, Stdout: io.Discard, Stderr: &stderr}}).main(strings.Fields(args)); code == ExitOK {
 		t.Errorf("%s succeeded", args)
 	}
 	return stderr.String()

@@ -23,7 +23,7 @@ const stalledRounds = 10
 
 // moveCommand adds the flags of drain, remove and replicas.
 func (a *app) moveCommand(noWait *bool, cmd *cobra.Command) *cobra.Command {
-	a.streamCommand(cmd).Flags().Duration("timeout", 24*time.Hour, "how long to wait; the operation continues afterwards")
+	a.StreamCommand(cmd).Flags().Duration("timeout", 24*time.Hour, "how long to wait; the operation continues afterwards")
 	cmd.Flags().BoolVar(noWait, "no-wait", false, "do not wait; see ringkv status for the progress")
 	return cmd
 }
@@ -41,9 +41,9 @@ To move replicas back to it, use --undo.
 In a cluster of three nodes, start a fourth node first. Otherwise only two
 replicas of each partition remain, and both nodes must run. The command is
 refused if too few other nodes run to take the replicas.`,
-		Example: examples("ringkv drain n2", "ringkv drain n2 --undo"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv drain n2", "ringkv drain n2 --undo"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			change := nodeCommand{c.DrainNode, func(n api.Node, left int) bool { return left == 0 && n.Replicas == 0 }, "is drained", &api.PlanRequest{Drain: args}}
 			if undo {
 				change = nodeCommand{c.RefillNode, func(n api.Node, _ int) bool { return n.State == api.NodeActive }, "has its replicas again", nil}
@@ -69,9 +69,9 @@ drain NODE --undo".
 In a cluster of three nodes, start a fourth node first. Otherwise only two
 replicas of each partition remain, and both nodes must run. The command is
 refused if the node runs, and too few others run to take its replicas.`,
-		Example: examples("ringkv remove n4"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv remove n4"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			change := nodeCommand{c.RemoveNode, func(n api.Node, _ int) bool { return n.State == api.NodeLeft }, "has left the cluster", &api.PlanRequest{Remove: args}}
 			return a.runNodeCommand(ctx, c, args[0], change, noWait)
 		}),
@@ -105,7 +105,7 @@ func (a *app) runNodeCommand(ctx context.Context, c *client.Client, name string,
 		return err
 	}
 	if noWait {
-		return a.printf("%s is %s\n", name, node.State)
+		return a.Printf("%s is %s\n", name, node.State)
 	}
 	return a.awaitMoves(ctx, cluster.Nodes, name, cmd.message, func(c *client.Client) (progressOf, error) {
 		now, err := updateNode(ctx, c, &node)
@@ -122,7 +122,7 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	show := output.Progress(a.stderr)
+	show := output.Progress(a.Stderr)
 	defer show("")
 	var last progressOf
 	for rounds := 0; ; rounds++ {
@@ -137,13 +137,13 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 			show(fmt.Sprintf("%s: %v", subject, err))
 		case now.done:
 			show("")
-			return a.printf("%s %s\n", subject, message)
+			return a.Printf("%s %s\n", subject, message)
 		default:
-			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, counted(now.left, "partition")))
+			show(fmt.Sprintf("%s is %s: %s to move", subject, now.state, Counted(now.left, "partition")))
 		}
 		if rounds == stalledRounds && now.waitsFor != "" {
 			show("")
-			_, _ = fmt.Fprintf(a.stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, counted(now.left, "partition"), output.Escape(now.waitsFor))
+			_, _ = fmt.Fprintf(a.Stderr, "%s is still %s: %s to move, waiting for %s\n", subject, now.state, Counted(now.left, "partition"), output.Escape(now.waitsFor))
 		}
 		routine.Sleep(ctx, movesInterval)
 	}
@@ -151,13 +151,13 @@ func (a *app) awaitMoves(ctx context.Context, nodes []api.Node, subject, message
 
 // clientForAll returns a client that uses the given nodes and, if those have left, the rest of the cluster.
 func (a *app) clientForAll(nodes []api.Node) (*client.Client, error) {
-	addrs := slices.Clone(a.addrs())
+	addrs := slices.Clone(a.Addrs())
 	for _, n := range nodes {
 		if n.Alive && !slices.Contains(addrs, n.HTTP) {
 			addrs = append(addrs, n.HTTP)
 		}
 	}
-	return a.newClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + cliAttempts})
+	return a.NewClient(client.Config{Nodes: addrs, Direct: true, MaxAttempts: len(addrs) + Attempts})
 }
 
 // progressOf is how far a change is.

@@ -22,7 +22,7 @@ func (a *app) listCommand() *cobra.Command {
 		opts   client.ListOptions
 		values bool
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list [PREFIX]",
 		Aliases: []string{"ls"},
 		Short:   "List keys in byte order",
@@ -40,19 +40,19 @@ and possibly some later ones. It may show only a part of a transaction. With
 --snapshot, it shows all keys as of one point in time. A snapshot may delay
 writes to its keys by 200 ms. For a slow reader, the snapshot is buffered in
 TMPDIR.`,
-		Example: examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
+		Example: Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
 			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json"),
-		Args: usageArgs(cobra.MaximumNArgs(1)),
+		Args: UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
 			if err := a.checkList(&opts); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
-			opts.KeysOnly = !values && !a.asJSON
+			opts.KeysOnly = !values && !a.AsJSON
 			return a.list(cmd, opts)
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = listingTimeout
+	cmd.Flags().Lookup("timeout").Usage = ListingTimeout
 	cmd.Flags().StringVar(&opts.Start, "start", "", "start at this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.End, "end", "", "stop before this key; a whole key, with the prefix")
 	cmd.Flags().StringVar(&opts.Delimiter, "delimiter", "", "group keys into folders at this delimiter")
@@ -60,8 +60,8 @@ TMPDIR.`,
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one point in time")
 	cmd.Flags().BoolVar(&values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and versions")
-	a.acceptPrefix(cmd, true)
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines, with values and versions")
+	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
@@ -73,7 +73,7 @@ func (a *app) checkList(o *client.ListOptions) error {
 	case o.Snapshot && o.Delimiter != "":
 		return errors.New("want either --snapshot or --delimiter")
 	case o.End != "" && o.Start > o.End:
-		a.note("--start %q sorts after --end %q: the lower bound is --start, even with --reverse", o.Start, o.End)
+		a.Note("--start %q sorts after --end %q: the lower bound is --start, even with --reverse", o.Start, o.End)
 	}
 	a.noteBound("--start", o.Start, o.Prefix, o.Start > o.Prefix)
 	a.noteBound("--end", o.End, o.Prefix, o.End < o.Prefix)
@@ -89,25 +89,25 @@ func (a *app) noteBound(flag, bound, prefix string, excludesAll bool) {
 	if excludesAll {
 		excluded = "every"
 	}
-	a.note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
+	a.Note("%s %q excludes %s key with the prefix: a bound is a whole key, as in %[1]s %[4]q", flag, bound, excluded, prefix+bound)
 }
 
 // list prints a listing. Pages can wait for the reader; a snapshot and a time limit cannot.
 func (a *app) list(cmd *cobra.Command, opts client.ListOptions) error {
-	timeout, err := givenTimeout(cmd)
+	timeout, err := GivenTimeout(cmd)
 	if err != nil {
 		return err
 	}
 	write := func(w io.Writer) error {
-		return a.withTimeout(cmd, timeout, func(ctx context.Context, c *client.Client) error {
+		return a.WithTimeout(cmd, timeout, func(ctx context.Context, c *client.Client) error {
 			out := bufio.NewWriter(w)
-			return cmp.Or(printItems(ctx, c, opts, a.asJSON, out), out.Flush())
+			return cmp.Or(printItems(ctx, c, opts, a.AsJSON, out), out.Flush())
 		})
 	}
 	if opts.Snapshot || timeout > 0 {
-		return withBacklog(cmd.Context(), a.stdout, timeout, write)
+		return WithBacklog(cmd.Context(), a.Stdout, timeout, write)
 	}
-	return write(a.stdout)
+	return write(a.Stdout)
 }
 
 func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, asJSON bool, out io.Writer) error {
@@ -123,9 +123,9 @@ func printItems(ctx context.Context, c *client.Client, opts client.ListOptions, 
 			it := api.Item{Key: []byte(item.Key), Value: item.Value, Version: item.Version, TTL: item.TTL}
 			line = it.AppendJSON(nil)
 		case opts.KeysOnly, item.Folded:
-			line = appendPlain(nil, item.Key)
+			line = AppendPlain(nil, item.Key)
 		default:
-			line = appendPlain(append(appendPlain(nil, item.Key), '\t'), string(item.Value))
+			line = AppendPlain(append(AppendPlain(nil, item.Key), '\t'), string(item.Value))
 		}
 		if _, err := out.Write(append(line, '\n')); err != nil {
 			return err

@@ -37,7 +37,7 @@ type lockFlags struct {
 
 func (a *app) lockCommand() *cobra.Command {
 	var f lockFlags
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "lock NAME [-- COMMAND [ARG…]]",
 		Short: "Run a command while holding a lock, or show its holder",
 		Long: `Acquire a lock, run COMMAND, and release the lock. Without COMMAND, show who
@@ -71,14 +71,14 @@ stopped. On Windows only COMMAND itself is killed, and only while ringkv runs.
 The exit code is that of COMMAND, 128 plus the signal that ended it, or 127 if
 it could not be started. It is 7 if the lock was not acquired within --wait, or
 was lost. Without COMMAND, it is 3 if nobody holds the lock.`,
-		Example: examples("ringkv lock backup -- ./backup.sh", "ringkv lock backup --wait 0s -- ./backup.sh", "ringkv lock backup"),
-		Args:    usageArgs(cobra.MinimumNArgs(1)),
+		Example: Examples("ringkv lock backup -- ./backup.sh", "ringkv lock backup --wait 0s -- ./backup.sh", "ringkv lock backup"),
+		Args:    UsageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			if len(args) == 1 {
-				return a.withTimeout(cmd, unlockTimeout, func(ctx context.Context, c *client.Client) error {
+				return a.WithTimeout(cmd, unlockTimeout, func(ctx context.Context, c *client.Client) error {
 					return a.showLock(ctx, c, args[0])
 				})
 			}
@@ -88,7 +88,7 @@ was lost. Without COMMAND, it is 3 if nobody holds the lock.`,
 	cmd.Flags().DurationVar(&f.ttl, "ttl", api.DefaultLockTTL, "lock TTL, renewed while COMMAND runs; 100ms to 24h")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "how long to wait for the lock; 0s: do not wait (default: no limit)")
 	cmd.Flags().StringVar(&f.owner, "owner", "", "name of the holder, shown to others (default: host name and process id)")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "without COMMAND: print the holder as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "without COMMAND: print the holder as JSON")
 	return cmd
 }
 
@@ -116,30 +116,30 @@ func (a *app) showLock(ctx context.Context, c *client.Client, name string) error
 	if err != nil {
 		return err
 	}
-	if a.asJSON {
-		return a.printJSON(l)
+	if a.AsJSON {
+		return a.PrintJSON(l)
 	}
-	return a.printf("held by %s, token %d, for another %v unless it is renewed; %d waiting\n", appendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
+	return a.Printf("held by %s, token %d, for another %v unless it is renewed; %d waiting\n", AppendPlain(nil, l.Owner), l.Token, l.TTL, *l.Waiters)
 }
 
 // lock runs argv while holding the named lock.
 func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string) error {
 	if _, err := exec.LookPath(argv[0]); err != nil { // before waiting for the lock
-		return &codedError{code: exitNotStarted, err: err}
+		return &CodedError{Code: exitNotStarted, Err: err}
 	}
-	c, err := a.directClient()
+	c, err := a.DirectClient()
 	if err != nil {
-		return usageError(cmd, err)
+		return UsageError(cmd, err)
 	}
 	defer func() { _ = c.Close() }()
 	l, err := acquireLock(cmd, c, f, name)
 	if err != nil {
-		return a.explain(err, a.addrs())
+		return a.Explain(err, a.Addrs())
 	}
 	result, err := a.runLocked(l, cmp.Or(f.ttl, api.DefaultLockTTL), argv)
 	ended := exitOf(name, result, err)
 	if result.Survivors {
-		_, _ = fmt.Fprintln(a.stderr, "ringkv: processes of the command may still run. End them: the lock is not released, but expires after its TTL")
+		_, _ = fmt.Fprintln(a.Stderr, "ringkv: processes of the command may still run. End them: the lock is not released, but expires after its TTL")
 		return ended
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
@@ -149,9 +149,9 @@ func (a *app) lock(cmd *cobra.Command, f *lockFlags, name string, argv []string)
 	case result.Lost:
 		return ended
 	case errors.Is(err, api.ErrLockLost):
-		return &codedError{code: exitLock, err: err}
+		return &CodedError{Code: ExitLock, Err: err}
 	case err != nil:
-		_, _ = fmt.Fprintf(a.stderr, "ringkv: %v\nUnlock failed; the lock expires after its TTL\n", err)
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %v\nUnlock failed; the lock expires after its TTL\n", err)
 	}
 	return ended
 }
@@ -169,8 +169,8 @@ func acquireLock(cmd *cobra.Command, c *client.Client, f *lockFlags, name string
 		opts = append(opts, client.LockWait(f.wait))
 	}
 	l, err := c.Lock(ctx, name, opts...)
-	if interrupted(cmd.Context(), err) {
-		return nil, &codedError{code: exitInterrupted, err: err}
+	if Interrupted(cmd.Context(), err) {
+		return nil, &CodedError{Code: ExitInterrupted, Err: err}
 	}
 	return l, err
 }
@@ -182,23 +182,23 @@ func (a *app) runLocked(l *client.Lock, ttl time.Duration, argv []string) (watch
 	if cmd.Err != nil {
 		return watchdog.Result{}, cmd.Err
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, output.Unguarded(a.stdout), output.Unguarded(a.stderr)
-	cmd.Env = append(slices.Clone(a.env), lockNameVariable+"="+l.Name(), lockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.Stdin, output.Unguarded(a.Stdout), output.Unguarded(a.Stderr)
+	cmd.Env = append(slices.Clone(a.Env), LockNameVariable+"="+l.Name(), LockTokenVariable+"="+strconv.FormatUint(uint64(l.Token()), 10))
 	return watchdog.Run(cmd, l, min(ttl/10, watchdog.MaxGrace))
 }
 
-// exitOf converts the results of runLocked to a commandExit, or to a *codedError if the command could not be started or the lock was
+// exitOf converts the results of runLocked to a CommandExit, or to a *CodedError if the command could not be started or the lock was
 // lost. It returns nil for success.
 func exitOf(name string, r watchdog.Result, err error) error {
 	switch {
 	case err != nil:
-		return &codedError{code: exitNotStarted, err: err}
+		return &CodedError{Code: exitNotStarted, Err: err}
 	case r.Lost:
-		return &codedError{code: exitLock, err: fmt.Errorf("lock %q was lost or not renewed in time, so the command was ended: %w", name, api.ErrLockLost)}
+		return &CodedError{Code: ExitLock, Err: fmt.Errorf("lock %q was lost or not renewed in time, so the command was ended: %w", name, api.ErrLockLost)}
 	case r.Signal != 0:
-		return commandExit(exitSignal + r.Signal)
+		return CommandExit(ExitSignal + r.Signal)
 	case r.Code != 0:
-		return commandExit(r.Code)
+		return CommandExit(r.Code)
 	}
 	return nil
 }

@@ -150,14 +150,14 @@ func TestGroupEndsBeforeItsLockExpires(t *testing.T) {
 		fault func(*lockedScript) error
 		code  int
 	}{
-		"no connection":      {func(s *lockedScript) error { s.cut.Store(true); return nil }, exitLock},
-		"taken away":         {func(s *lockedScript) error { s.cluster.BreakLock("m"); return nil }, exitLock},
+		"no connection":      {func(s *lockedScript) error { s.cut.Store(true); return nil }, ExitLock},
+		"taken away":         {func(s *lockedScript) error { s.cluster.BreakLock("m"); return nil }, ExitLock},
 		"its job is killed":  {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGKILL) }, -1},
-		"its job is stopped": {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGSTOP) }, exitLock},
+		"its job is stopped": {func(s *lockedScript) error { return syscall.Kill(-s.ringkv.Process.Pid, syscall.SIGSTOP) }, ExitLock},
 		"no connection, and a stopped watchdog": {func(s *lockedScript) error {
 			s.cut.Store(true)
 			return syscall.Kill(s.watchdog, syscall.SIGSTOP)
-		}, exitLock},
+		}, ExitLock},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -199,7 +199,7 @@ func TestGroupEndsWithItsWatchdog(t *testing.T) {
 	_, err := fmt.Fscan(s.stdout, new(string))
 	s.must(err)
 	s.must(syscall.Kill(s.watchdog, syscall.SIGKILL))
-	s.wantExit(exitSignal + int(syscall.SIGKILL))
+	s.wantExit(ExitSignal + int(syscall.SIGKILL))
 }
 
 func TestLockedCommandInheritsFromRingkv(t *testing.T) {

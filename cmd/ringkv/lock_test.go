@@ -21,7 +21,7 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			defer cluster.Close()
 			out, in := io.Pipe()
 			var said strings.Builder
-			a := &app{App: &App{stdin: strings.NewReader(""), stdout: in, stderr: &said, env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}}
+			a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: in, Stderr: &said, Env: []string{"RINGKV_NODES=" + cluster.Addrs()[0]}}}
 			code := make(chan int, 1)
 			go func() {
 				code <- a.main([]string{"lock", "m", "--ttl", "6s", "--", "sh", "-c", script})
@@ -33,7 +33,7 @@ func TestLostLockEndsTheCommand(t *testing.T) {
 			cluster.BreakLock("m")
 			select {
 			case got := <-code:
-				if got != exitLock || !strings.Contains(said.String(), "lost") {
+				if got != ExitLock || !strings.Contains(said.String(), "lost") {
 					t.Fatalf("exit code %d: %s", got, said.String())
 				}
 			case <-time.After(20 * time.Second):

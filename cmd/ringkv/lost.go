@@ -15,7 +15,7 @@ import (
 
 func (a *app) lostCommand() *cobra.Command {
 	var yes bool
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "lost [ID...]",
 		Short: "Show the keys that all replicas have lost, and accept their loss",
 		Long: `Show the keys that damaged partitions have lost on all their replicas. Requests
@@ -34,14 +34,14 @@ option, first stop the node and copy its data directory.
 
 The command refuses a partition if one of its replicas is healthy or does not
 answer. If the command fails midway, run it again.`,
-		Example: examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
+		Example: Examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) > 0 && !yes {
-				return usageError(cmd, errors.New("an ID names a loss to accept: add --yes"))
+				return UsageError(cmd, errors.New("an ID names a loss to accept: add --yes"))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				err := a.lost(ctx, c, ids, yes)
-				if lacksRoute(err) {
+				if LacksRoute(err) {
 					return fmt.Errorf("the node's build cannot accept the loss of keys; upgrade all nodes first: %w", err)
 				}
 				return err
@@ -59,32 +59,32 @@ func (a *app) lost(ctx context.Context, c *client.Client, ids []string, yes bool
 	}
 	if len(ids) > 0 {
 		named := slices.DeleteFunc(losses, func(l api.Loss) bool { return !slices.Contains(ids, l.ID) })
-		if err := a.printf("%s", salvageAdvice(named)); err != nil {
+		if err := a.Printf("%s", salvageAdvice(named)); err != nil {
 			return err
 		}
 		return a.giveUpLosses(ctx, c, ids)
 	}
 	if len(losses) == 0 {
-		return a.printf("no node that answers has a damaged replica\n")
+		return a.Printf("no node that answers has a damaged replica\n")
 	}
 	for i := range losses {
-		if err := a.printf("%s", describeLoss(&losses[i], "would drop")); err != nil {
+		if err := a.Printf("%s", describeLoss(&losses[i], "would drop")); err != nil {
 			return err
 		}
 		if losses[i].Refusal == "" {
 			ids = append(ids, losses[i].ID)
 		}
 	}
-	if err := a.printf("%s", salvageAdvice(losses)); err != nil {
+	if err := a.Printf("%s", salvageAdvice(losses)); err != nil {
 		return err
 	}
 	switch refused := len(losses) - len(ids); {
 	case !yes && len(ids) > 0:
-		return a.printf("Nothing was changed. To accept this loss permanently: ringkv lost %s --yes\n", strings.Join(ids, " "))
+		return a.Printf("Nothing was changed. To accept this loss permanently: ringkv lost %s --yes\n", strings.Join(ids, " "))
 	case !yes:
 		return nil
 	case refused > 0:
-		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("no loss was accepted in %s; see above", counted(refused, "partition")))
+		return errors.Join(a.giveUpLosses(ctx, c, ids), fmt.Errorf("no loss was accepted in %s; see above", Counted(refused, "partition")))
 	}
 	return a.giveUpLosses(ctx, c, ids)
 }
@@ -117,7 +117,7 @@ func (a *app) giveUpLosses(ctx context.Context, c *client.Client, ids []string) 
 	for _, id := range ids {
 		loss, err := c.GiveUpLoss(ctx, id)
 		if err == nil {
-			err = a.printf("%s", describeLoss(&loss, "dropped"))
+			err = a.Printf("%s", describeLoss(&loss, "dropped"))
 		}
 		if refusals = errors.Join(refusals, err); err != nil && !errors.Is(err, client.ErrGiveUpRefused) {
 			break
@@ -137,7 +137,7 @@ func describeLoss(l *api.Loss, verb string) string {
 	if l.Refusal != "" {
 		return fmt.Sprintf("%s: %s\n", name, l.Refusal)
 	}
-	lines := []string{fmt.Sprintf("%s: %s %s, keeping %d", name, verb, counted(int(l.Keys), "key"), l.KeptKeys)}
+	lines := []string{fmt.Sprintf("%s: %s %s, keeping %d", name, verb, Counted(int(l.Keys), "key"), l.KeptKeys)}
 	for _, r := range l.Ranges {
 		lines = append(lines, describeLostRange(r))
 	}

@@ -23,32 +23,32 @@ var revision string //nolint:gochecknoglobals // only the linker writes it
 
 func main() {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "bench") { // the commands that use much CPU time
-		relaxTimers()
+		RelaxTimers()
 	}
-	a := &app{App: &App{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ()}, start: startNode}
+	a := &app{App: &App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: StartNode}
 	os.Exit(a.main(os.Args[1:]))
 }
 
 // app is the whole command line.
 type app struct {
 	*App
-	start startFunc // starts a node
+	start StartFunc // starts a node
 
-	build         buildVersion
-	serveSettings *serveConfig // nil until serve has read them
+	build         BuildVersion
+	serveSettings *Config // nil until serve has read them
 }
 
 // main runs the command line args, and returns the exit code. The first SIGINT or SIGTERM cancels the command; the second one
 // ends the process immediately.
 func (a *app) main(args []string) int {
 	if len(args) > 0 && args[0] == watchdog.Command {
-		return a.report(watchdog.Main(args[1:]), false)
+		return a.Report(watchdog.Main(args[1:]), false)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // restores the default effect of the next signal
 	if len(args) > 0 {
-		defer a.queueOutput(args[0])()
+		defer a.QueueOutput(args[0])()
 	}
 	root := a.rootCommand()
 	root.SetArgs(args)
@@ -56,5 +56,5 @@ func (a *app) main(args []string) int {
 	if err != nil && cmd != nil && cmd.Name() == "serve" {
 		return a.reportServe(err, args)
 	}
-	return a.report(err, wantsJSON(cmd, args))
+	return a.Report(err, WantsJSON(cmd, args))
 }

@@ -48,7 +48,7 @@ func (m leakChecked) Run() int {
 
 // testApp is the real app with a node that keeps its keys in memory.
 func testApp() *app {
-	return &app{App: &App{stdin: os.Stdin, stdout: output.Guard(os.Stdout), stderr: output.Guard(os.Stderr), env: os.Environ()}, start: startFake}
+	return &app{App: &App{Stdin: os.Stdin, Stdout: output.Guard(os.Stdout), Stderr: output.Guard(os.Stderr), Env: os.Environ()}, start: startFake}
 }
 
 // fakeNode is a node without a cluster. It ends immediately if the path of its data directory contains "dies", and does not
@@ -59,7 +59,7 @@ type fakeNode struct {
 	hangs  bool
 }
 
-func startFake(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, error) {
+func startFake(ctx context.Context, cfg Config, log *slog.Logger) (Node, error) {
 	if strings.Contains(cfg.DataDir, "left") {
 		return nil, cluster.ErrLeft
 	}
@@ -184,12 +184,12 @@ func scriptExits(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) > 0 && strings.HasPrefix(args[0], "<") {
 		stdin, args = ts.ReadFile(args[0][1:]), args[1:]
 	}
-	a := &app{App: &App{stdin: strings.NewReader(stdin), stdout: ts.Stdout(), stderr: ts.Stderr()}, start: startFake}
+	a := &app{App: &App{Stdin: strings.NewReader(stdin), Stdout: ts.Stdout(), Stderr: ts.Stderr()}, start: startFake}
 	for _, name := range []string{
 		"RINGKV_NODES", "RINGKV_HTTP", "RINGKV_WEIGHT", "RINGKV_CONFIG", "RINGKV_WIEGHT", "RINGKV_SERVICE_HOST",
 		"RINGKV_CLUSTER",
 	} {
-		a.env = append(a.env, name+"="+ts.Getenv(name))
+		a.Env = append(a.Env, name+"="+ts.Getenv(name))
 	}
 	if code := strconv.Itoa(a.main(args)); code != want {
 		ts.Fatalf("exit code %s, want %s", code, want)

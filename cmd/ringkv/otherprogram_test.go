@@ -24,18 +24,18 @@ func TestAnotherProgramAtTheFirstAddress(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{"put k hello --node " + both, exitOK, ""},
-		{"get k --node " + both, exitOK, "hello"},
-		{"count --node " + both, exitOK, "1"},
-		{"doctor - --node " + both, exitOK, "\nn1 "},
-		{"delete k --node " + other, exitError, other + refusal},
-		{"list --node " + other, exitError, other + refusal},
-		{"healthcheck --http " + other, exitError, other + refusal},
-		{"delete k --node " + both, exitOK, ""},
-		{"get k --node " + both, exitNotFound, ""},
+		{"put k hello --node " + both, ExitOK, ""},
+		{"get k --node " + both, ExitOK, "hello"},
+		{"count --node " + both, ExitOK, "1"},
+		{"doctor - --node " + both, ExitOK, "\nn1 "},
+		{"delete k --node " + other, ExitError, other + refusal},
+		{"list --node " + other, ExitError, other + refusal},
+		{"healthcheck --http " + other, ExitError, other + refusal},
+		{"delete k --node " + both, ExitOK, ""},
+		{"get k --node " + both, ExitNotFound, ""},
 	} {
 		var out strings.Builder
-		a := &app{App: &App{stdout: &out, stderr: &out}}
+		a := &app{App: &App{Stdout: &out, Stderr: &out}}
 		if code := a.main(strings.Fields(step.command)); code != step.code || !strings.Contains(out.String(), step.says) {
 			t.Errorf("%s: exit code %d, want %d: %.500q", step.command, code, step.code, &out)
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// isStdout reports whether a file name leads to standard output, as /dev/stdout does.
-func (a *App) isStdout(name string) bool {
-	stdout, ok := output.Unguarded(a.stdout).(*os.File)
+// IsStdout reports whether a file name leads to standard output, as /dev/stdout does.
+func (a *App) IsStdout(name string) bool {
+	stdout, ok := output.Unguarded(a.Stdout).(*os.File)
 	if !ok {
 		return false
 	}
@@ -28,8 +28,8 @@ func isFile(name string, want fs.FileInfo) bool {
 	return err == nil && os.SameFile(info, want)
 }
 
-// isInside reports whether toFile would write a name in a directory, or below it.
-func isInside(name, dir string) bool {
+// IsInside reports whether ToFile would write a name in a directory, or below it.
+func IsInside(name, dir string) bool {
 	want, err := os.Stat(dir)
 	if err != nil {
 		return false
@@ -43,19 +43,19 @@ func isInside(name, dir string) bool {
 	return true
 }
 
-// toFile has write fill the file with a name. It follows symbolic links. A regular file is replaced only once the new one is
+// ToFile has write fill the file with a name. It follows symbolic links. A regular file is replaced only once the new one is
 // complete and durable; a pipe or a device gets the bytes as they come.
-func toFile(ctx context.Context, name string, write func(io.Writer) error) error {
+func ToFile(ctx context.Context, name string, write func(io.Writer) error) error {
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return replaceFile(followLinks(name), write)
+		return ReplaceFile(followLinks(name), write)
 	case err != nil:
 		return err
 	}
 	// A link in /proc may lead to a regular file that has no path.
 	if path := followLinks(name); info.Mode().IsRegular() && isFile(path, info) {
-		return replaceFile(path, write)
+		return ReplaceFile(path, write)
 	}
 	return writeInPlace(ctx, name, info.Mode(), write)
 }
@@ -77,9 +77,9 @@ func followLinks(path string) string {
 	return path
 }
 
-// replaceFile writes a temporary file that only its owner can read, and renames it. Its name is unique, so of several jobs with one
+// ReplaceFile writes a temporary file that only its owner can read, and renames it. Its name is unique, so of several jobs with one
 // path each leaves a complete file.
-func replaceFile(path string, write func(io.Writer) error) error {
+func ReplaceFile(path string, write func(io.Writer) error) error {
 	dir, base := filepath.Split(path)
 	dir = cmp.Or(dir, ".")
 	f, err := os.CreateTemp(dir, base+".*.incomplete")
@@ -120,9 +120,9 @@ func writeInPlace(ctx context.Context, name string, mode fs.FileMode, write func
 	return errors.Join(err, f.Close())
 }
 
-// unlinkEarly returns the function that closes and deletes a temporary file. Where an open file can lose its name, it does so now, so that
+// UnlinkEarly returns the function that closes and deletes a temporary file. Where an open file can lose its name, it does so now, so that
 // a killed process leaves no data behind.
-func unlinkEarly(file *os.File) (remove func()) {
+func UnlinkEarly(file *os.File) (remove func()) {
 	if os.Remove(file.Name()) == nil {
 		return func() { _ = file.Close() }
 	}

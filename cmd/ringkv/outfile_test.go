@@ -49,8 +49,8 @@ func newBackupJob(t *testing.T) *backupJob {
 func (j *backupJob) run(target string) {
 	j.t.Helper()
 	var stderr strings.Builder
-	a := &app{App: &App{stdout: j.stdout, stderr: &stderr}}
-	if code := a.main([]string{"backup", "--node", j.node, target}); code != exitOK {
+	a := &app{App: &App{Stdout: j.stdout, Stderr: &stderr}}
+	if code := a.main([]string{"backup", "--node", j.node, target}); code != ExitOK {
 		j.t.Fatalf("exit code %d: %s", code, &stderr)
 	}
 }
@@ -131,9 +131,9 @@ func TestTwoJobsWithOneFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			path := filepath.Join(dir, "file")
-			err := toFile(t.Context(), path, func(w io.Writer) error {
+			err := ToFile(t.Context(), path, func(w io.Writer) error {
 				_, before := io.WriteString(w, "first")
-				second := toFile(t.Context(), path, func(w io.Writer) error {
+				second := ToFile(t.Context(), path, func(w io.Writer) error {
 					_, err := io.WriteString(w, "the job that began later")
 					return errors.Join(err, failure)
 				})
@@ -158,7 +158,7 @@ func TestInterruptEndsWaitForPipe(t *testing.T) {
 	pipe := newPipe(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := toFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
+	if err := ToFile(ctx, pipe, func(io.Writer) error { return nil }); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	reader, err := os.Open(pipe) // ends the goroutine that opens the pipe

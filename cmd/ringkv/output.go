@@ -17,31 +17,32 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
-// writeJSON writes v as one line of JSON.
-func writeJSON(w io.Writer, v any) error {
+// WriteJSON writes v as one line of JSON.
+func WriteJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
 }
 
-func (a *App) printJSON(v any) error { return writeJSON(a.stdout, v) }
+// PrintJSON prints v on standard output, as one line of JSON.
+func (a *App) PrintJSON(v any) error { return WriteJSON(a.Stdout, v) }
 
-// printf prints text on standard output.
-func (a *App) printf(format string, args ...any) error {
-	_, err := fmt.Fprintf(a.stdout, format, args...)
+// Printf prints text on standard output.
+func (a *App) Printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(a.Stdout, format, args...)
 	return err
 }
 
-// printResult prints v with --json, and otherwise the text.
-func (a *App) printResult(v any, format string, args ...any) error {
-	if a.asJSON {
-		return a.printJSON(v)
+// PrintResult prints v with --json, and otherwise the text.
+func (a *App) PrintResult(v any, format string, args ...any) error {
+	if a.AsJSON {
+		return a.PrintJSON(v)
 	}
-	return a.printf(format, args...)
+	return a.Printf(format, args...)
 }
 
-// table returns a header and a line for each row, with their tab-separated columns aligned.
-func table[T any](header string, rows []T, line func(*T) string) string {
+// Table returns a header and a line for each row, with their tab-separated columns aligned.
+func Table[T any](header string, rows []T, line func(*T) string) string {
 	var text strings.Builder
 	w := output.Table(&text)
 	_, _ = io.WriteString(w, header) // writes to memory do not fail
@@ -52,64 +53,66 @@ func table[T any](header string, rows []T, line func(*T) string) string {
 	return text.String()
 }
 
-// useColour reports whether output to w should have colours: w is a terminal, and NO_COLOR is not set.
-func (a *App) useColour(w io.Writer) bool { return output.IsTerminal(w) && a.getenv("NO_COLOR") == "" }
+// UseColour reports whether output to w should have colours: w is a terminal, and NO_COLOR is not set.
+func (a *App) UseColour(w io.Writer) bool { return output.IsTerminal(w) && a.Getenv("NO_COLOR") == "" }
 
-// keyField is a key in JSON output: as text, or in base64 if it is not UTF-8.
-type keyField struct {
+// KeyField is a key in JSON output: as text, or in base64 if it is not UTF-8.
+type KeyField struct {
 	Key    string `json:"key,omitempty"`
 	KeyB64 []byte `json:"key_b64,omitempty"`
 }
 
-func keyOf(key string) keyField {
+// KeyOf returns key in the form for JSON output.
+func KeyOf(key string) KeyField {
 	if utf8.ValidString(key) {
-		return keyField{Key: key}
+		return KeyField{Key: key}
 	}
-	return keyField{KeyB64: []byte(key)}
+	return KeyField{KeyB64: []byte(key)}
 }
 
-// flushTimeout is how long the process waits at its end until the last lines are written.
-const flushTimeout = time.Second
+// FlushTimeout is how long the process waits at its end until the last lines are written.
+const FlushTimeout = time.Second
 
-// queueOutput puts a queue in front of the standard streams of a command that runs nodes, so that a reader that hangs or has
+// QueueOutput puts a queue in front of the standard streams of a command that runs nodes, so that a reader that hangs or has
 // ended does not stop the nodes. The caller must call flush at the end.
-func (a *App) queueOutput(command string) (flush func()) {
+func (a *App) QueueOutput(command string) (flush func()) {
 	report := func(lines uint64) []byte {
 		return fmt.Appendf(nil, "ringkv: %d lines were dropped here, because they were not read in time\n", lines)
 	}
 	switch command {
 	case "serve":
 		signal.Ignore(syscall.SIGPIPE) // otherwise the node ends when the reader of its log does
-		q := output.NewQueue(a.stderr, report)
-		a.stderr, a.logQueue = q, q
-		log.SetOutput(flushingWriter{q}) // some libraries log their reason there before they end the process
+		q := output.NewQueue(a.Stderr, report)
+		a.Stderr, a.LogQueue = q, q
+		log.SetOutput(FlushingWriter{q}) // some libraries log their reason there before they end the process
 		return func() {
-			q.Close(flushTimeout)
+			q.Close(FlushTimeout)
 			log.SetOutput(os.Stderr)
 			signal.Reset(syscall.SIGPIPE)
 		}
 	case "dev":
-		out, errs := output.NewQueue(output.Unguarded(a.stdout), report), output.NewQueue(a.stderr, report)
-		a.stdout, a.stderr = out, errs
+		out, errs := output.NewQueue(output.Unguarded(a.Stdout), report), output.NewQueue(a.Stderr, report)
+		a.Stdout, a.Stderr = out, errs
 		return func() {
-			out.Close(flushTimeout)
-			errs.Close(flushTimeout)
+			out.Close(FlushTimeout)
+			errs.Close(FlushTimeout)
 		}
 	}
 	return func() {}
 }
 
-// flushingWriter flushes the queue after each write, because the process may end directly afterwards.
-type flushingWriter struct{ queue *output.Queue }
+// FlushingWriter flushes the queue after each write, because the process may end directly afterwards.
+type FlushingWriter struct{ Queue *output.Queue }
 
 // Write implements io.Writer.
-func (w flushingWriter) Write(p []byte) (int, error) {
-	n, err := w.queue.Write(p)
-	w.queue.Flush(flushTimeout)
+func (w FlushingWriter) Write(p []byte) (int, error) {
+	n, err := w.Queue.Write(p)
+	w.Queue.Flush(FlushTimeout)
 	return n, err
 }
 
-func size(bytes int64) string {
+// Size returns a number of bytes as text, rounded down to a unit that leaves at least two digits.
+func Size(bytes int64) string {
 	switch {
 	case bytes >= 10<<30:
 		return fmt.Sprintf("%d GiB", bytes>>30)
@@ -121,15 +124,16 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%d bytes", bytes)
 }
 
-func counted(n int, what string) string {
+// Counted returns n and the noun what, in the plural unless n is 1.
+func Counted(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// appendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.
-func appendPlain(dst []byte, s string) []byte {
+// AppendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.
+func AppendPlain(dst []byte, s string) []byte {
 	plain := utf8.ValidString(s) && s != "" && s[0] != '"' &&
 		!strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 	if plain {

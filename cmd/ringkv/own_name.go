@@ -28,7 +28,7 @@ type nameWaiter struct {
 	log    *slog.Logger
 }
 
-func awaitOwnNames(ctx context.Context, cfg *serveConfig, log *slog.Logger) error {
+func awaitOwnNames(ctx context.Context, cfg *Config, log *slog.Logger) error {
 	w := nameWaiter{lookup: net.DefaultResolver.LookupHost, local: net.InterfaceAddrs, log: log}
 	for _, name := range cfg.ownNames() {
 		if err := w.await(ctx, name); err != nil {
@@ -42,7 +42,7 @@ func awaitOwnNames(ctx context.Context, cfg *serveConfig, log *slog.Logger) erro
 type ownName struct{ flag, host string }
 
 // ownNames returns the host names, not IP addresses, that the node listens on or advertises.
-func (c *serveConfig) ownNames() []ownName {
+func (c *Config) ownNames() []ownName {
 	var names []ownName
 	add := func(flag, host string) {
 		_, err := netip.ParseAddr(host)

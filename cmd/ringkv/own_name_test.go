@@ -74,12 +74,12 @@ func TestStopWhileWaitingForName(t *testing.T) {
 
 func TestOwnNames(t *testing.T) {
 	for name, test := range map[string]struct {
-		cfg  serveConfig
+		cfg  Config
 		want []ownName
 	}{
-		"addresses":     {cfg: serveConfig{HTTP: "127.0.0.1:1", Peer: "[::1]:2", Gossip: ":3", Advertise: "10.0.0.1"}},
-		"a pod":         {cfg: serveConfig{HTTP: "0.0.0.0:1", Peer: "0.0.0.0:2", Gossip: "0.0.0.0:3", Advertise: "n1"}, want: []ownName{{"--advertise", "n1"}}},
-		"listens on it": {cfg: serveConfig{HTTP: "db1:1", Peer: "db1:2", Gossip: "db2:3"}, want: []ownName{{"--http", "db1"}, {"--gossip", "db2"}}},
+		"addresses":     {cfg: Config{HTTP: "127.0.0.1:1", Peer: "[::1]:2", Gossip: ":3", Advertise: "10.0.0.1"}},
+		"a pod":         {cfg: Config{HTTP: "0.0.0.0:1", Peer: "0.0.0.0:2", Gossip: "0.0.0.0:3", Advertise: "n1"}, want: []ownName{{"--advertise", "n1"}}},
+		"listens on it": {cfg: Config{HTTP: "db1:1", Peer: "db1:2", Gossip: "db2:3"}, want: []ownName{{"--http", "db1"}, {"--gossip", "db2"}}},
 	} {
 		if got := test.cfg.ownNames(); !slices.Equal(got, test.want) {
 			t.Errorf("%s: %v, want %v", name, got, test.want)

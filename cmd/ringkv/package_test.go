@@ -24,9 +24,9 @@ func TestPackageSettings(t *testing.T) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var cfg serveConfig
+		var cfg Config
 		fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-		cfg.flags(fs)
+		cfg.Flags(fs)
 		if err := fillFlags(fs, path, nil); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

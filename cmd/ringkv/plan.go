@@ -20,7 +20,7 @@ func (a *app) planCommand() *cobra.Command {
 		add      []string
 		replicas string
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "plan",
 		Short: "Show what a change of nodes or replicas would move",
 		Long: `Show which replicas would move if the nodes or the number of replicas changed.
@@ -28,8 +28,8 @@ The command changes nothing. An impossible plan fails with the same error as the
 change itself.
 
 A new node is given as NAME or NAME=ZONE.`,
-		Example: examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv plan --add n4", "ringkv plan --add n4=zone-a --drain n2", "ringkv plan --remove n3", "ringkv plan --add n4,n5 --replicas 5"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, n := range add {
 				name, zone, _ := strings.Cut(n, "=")
@@ -38,18 +38,18 @@ A new node is given as NAME or NAME=ZONE.`,
 			if cmd.Flags().Changed("replicas") {
 				var err error
 				if r.Replicas, err = parseReplicas(replicas); err != nil {
-					return usageError(cmd, fmt.Errorf("--replicas: %w", err))
+					return UsageError(cmd, fmt.Errorf("--replicas: %w", err))
 				}
 			}
 			if len(r.Add)+len(r.Drain)+len(r.Remove)+r.Replicas == 0 {
-				return usageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
+				return UsageError(cmd, errors.New("name a change: --add, --drain, --remove or --replicas"))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				p, err := c.Plan(ctx, r)
 				if err != nil {
 					return err
 				}
-				return a.printResult(p, "%s\n\n%s", planText(&r, &p), planDetails(&p))
+				return a.PrintResult(p, "%s\n\n%s", planText(&r, &p), planDetails(&p))
 			})
 		},
 	})
@@ -57,13 +57,13 @@ A new node is given as NAME or NAME=ZONE.`,
 	cmd.Flags().StringSliceVar(&r.Drain, "drain", nil, "node to drain; repeatable")
 	cmd.Flags().StringSliceVar(&r.Remove, "remove", nil, "node to remove; repeatable")
 	cmd.Flags().StringVar(&replicas, "replicas", "", "new `number` of replicas of each partition")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }
 
 // planDetails returns what each node would hold, and the warnings.
 func planDetails(p *api.Plan) string {
-	text := table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
+	text := Table("NAME\tREPLICAS\tLEADERS\n", p.Nodes, func(n *api.PlannedNode) string {
 		return fmt.Sprintf("%s\t%d\t%d", output.Escape(n.Name), n.Replicas, n.Leaders)
 	})
 	for _, warning := range p.Warnings {
@@ -74,7 +74,7 @@ func planDetails(p *api.Plan) string {
 
 // planText is a plan in a sentence.
 func planText(r *api.PlanRequest, p *api.Plan) string {
-	text := fmt.Sprintf("%s, %s, to copy", counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
+	text := fmt.Sprintf("%s, %s, to copy", Counted(p.ReplicasMoved, "replica"), byteText(p.Bytes))
 	if deleted := len(p.Moves) - p.ReplicasMoved; r.Replicas != 0 && deleted > 0 {
 		text += fmt.Sprintf("; %d to delete", deleted)
 	}
@@ -90,8 +90,8 @@ func (a *app) showPlan(ctx context.Context, c *client.Client, r api.PlanRequest)
 	if err != nil {
 		return // the change itself says why it can't be made
 	}
-	_, _ = fmt.Fprintln(a.stderr, planText(&r, &p))
+	_, _ = fmt.Fprintln(a.Stderr, planText(&r, &p))
 	for _, warning := range p.Warnings {
-		_, _ = fmt.Fprintln(a.stderr, "warning: "+output.Escape(warning))
+		_, _ = fmt.Fprintln(a.Stderr, "warning: "+output.Escape(warning))
 	}
 }

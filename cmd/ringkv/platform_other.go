@@ -4,6 +4,6 @@ package main
 
 import "errors"
 
-// errPlatform is the error of the commands that run nodes.
-var errPlatform = errors.New("nodes run only on Linux and macOS; on Windows, use WSL. " +
+// ErrPlatform is the error of the commands that run nodes.
+var ErrPlatform = errors.New("nodes run only on Linux and macOS; on Windows, use WSL. " +
 	"The client commands work here; name a node with --node")

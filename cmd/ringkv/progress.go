@@ -7,40 +7,40 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
-// progress shows on a terminal how far a long transfer is. Elsewhere it prints nothing.
-type progress struct {
-	show    output.ProgressFunc // nil: no terminal
+// Progress shows on a terminal how far a long transfer is. Elsewhere it prints nothing.
+type Progress struct {
+	Show    output.ProgressFunc // nil: no terminal
 	what    string
 	text    func(int64) string // for an amount
 	started time.Time
 	shown   time.Time
 	done    int64
-	total   int64 // for Write: about how many bytes there will be, 0 if that is not known
+	Total   int64 // for Write: about how many bytes there will be, 0 if that is not known
 }
 
-// newProgress returns a progress that counts bytes.
-func (a *App) newProgress(what string) *progress {
-	p := &progress{what: what, text: size, started: time.Now()}
-	if output.IsTerminal(a.stderr) {
-		p.show = output.Progress(a.stderr)
+// NewProgress returns a progress that counts bytes.
+func (a *App) NewProgress(what string) *Progress {
+	p := &Progress{what: what, text: Size, started: time.Now()}
+	if output.IsTerminal(a.Stderr) {
+		p.Show = output.Progress(a.Stderr)
 	}
 	return p
 }
 
-// newKeyProgress returns a progress that counts keys.
-func (a *App) newKeyProgress(what string) *progress {
-	p := a.newProgress(what)
+// NewKeyProgress returns a progress that counts keys.
+func (a *App) NewKeyProgress(what string) *Progress {
+	p := a.NewProgress(what)
 	p.text = func(keys int64) string { return fmt.Sprintf("%d keys", keys) }
 	return p
 }
 
-// add counts bytes. total is about how many there will be, 0 if that is not known.
-func (p *progress) add(bytes int, total int64) { p.set(p.done+int64(bytes), total) }
+// Add counts bytes. total is about how many there will be, 0 if that is not known.
+func (p *Progress) Add(bytes int, total int64) { p.Set(p.done+int64(bytes), total) }
 
-// set shows how much is done, at most twice a second.
-func (p *progress) set(done, total int64) {
+// Set shows how much is done, at most twice a second.
+func (p *Progress) Set(done, total int64) {
 	p.done = done
-	if p.show == nil || time.Since(p.shown) < time.Second/2 {
+	if p.Show == nil || time.Since(p.shown) < time.Second/2 {
 		return
 	}
 	p.shown = time.Now()
@@ -50,18 +50,18 @@ func (p *progress) set(done, total int64) {
 	if total > p.done && rate > 0 {
 		left = fmt.Sprintf(", %v left", (time.Duration((total-p.done)/rate) * time.Second))
 	}
-	p.show(fmt.Sprintf("%s %s, %s/s%s", p.what, p.text(p.done), p.text(rate), left))
+	p.Show(fmt.Sprintf("%s %s, %s/s%s", p.what, p.text(p.done), p.text(rate), left))
 }
 
-// end removes the line.
-func (p *progress) end() {
-	if p.show != nil && !p.shown.IsZero() {
-		p.show("")
+// End removes the line.
+func (p *Progress) End() {
+	if p.Show != nil && !p.shown.IsZero() {
+		p.Show("")
 	}
 }
 
 // Write implements io.Writer: it counts the bytes.
-func (p *progress) Write(b []byte) (int, error) {
-	p.add(len(b), p.total)
+func (p *Progress) Write(b []byte) (int, error) {
+	p.Add(len(b), p.Total)
 	return len(b), nil
 }

@@ -69,9 +69,9 @@ func (r *terminalRun) record(t *testing.T, nodes string) string {
 			}
 		}
 	}()
-	a := &app{App: &App{stdin: strings.NewReader(r.stdin), stdout: output.Guard(tty), stderr: output.Guard(tty), env: []string{"RINGKV_NODES=" + nodes}}}
+	a := &app{App: &App{Stdin: strings.NewReader(r.stdin), Stdout: output.Guard(tty), Stderr: output.Guard(tty), Env: []string{"RINGKV_NODES=" + nodes}}}
 	if r.redirect {
-		a.stdout = io.Discard
+		a.Stdout = io.Discard
 	}
 	root := a.rootCommand()
 	root.SetArgs(r.args)
@@ -144,16 +144,16 @@ func TestProgressOnTerminalWithRealNode(t *testing.T) {
 	tier.Search(t)
 	t.Parallel()
 	dir, file := filepath.Join(t.TempDir(), strings.Repeat("d", output.Width)), filepath.Join(t.TempDir(), "backup")
-	var cfg serveConfig
+	var cfg Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	cfg.flags(fs)
+	cfg.Flags(fs)
 	if err := fs.Parse([]string{
 		"--name=n1", "--partitions=2", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()),
 	}); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Stderr = io.Discard
-	n, err := startNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ type putFlags struct {
 
 func (a *app) putCommand() *cobra.Command {
 	var f putFlags
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "put KEY [VALUE]",
 		Short: "Store a value under a key",
 		Long: `Store a value under a key. Without VALUE, or if VALUE is -, the value is read
@@ -39,31 +39,31 @@ error. There is no message if VALUE is -, or if the input is a whole file, as in
 
 Exit code 4 if a condition fails, 5 if it is unknown whether the value was
 stored.`,
-		Example: examples(
+		Example: Examples(
 			"ringkv put greeting hello",
 			"ringkv put photo --content-type image/jpeg < photo.jpg",
 			"ringkv put lease me --if-absent --ttl 30s",
 			"ringkv put greeting goodbye --if-match 17"),
-		Args: usageArgs(cobra.RangeArgs(1, 2)),
+		Args: UsageArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("ttl") && f.ttl == 0 {
-				return usageError(cmd, errors.New("--ttl 0: want 1ms to 87600h; without --ttl, the key does not expire"))
+				return UsageError(cmd, errors.New("--ttl 0: want 1ms to 87600h; without --ttl, the key does not expire"))
 			}
 			opts, err := f.options()
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
-			if len(args) == 1 && !a.asJSON {
+			if len(args) == 1 && !a.AsJSON {
 				a.noteInput()
 			}
 			value, err := a.value(cmd.Context(), args[1:])
-			if interrupted(cmd.Context(), err) {
+			if Interrupted(cmd.Context(), err) {
 				return err
 			}
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return a.put(ctx, c, args[0], value, opts)
 			})
 		},
@@ -74,7 +74,7 @@ stored.`,
 	cmd.Flags().BoolVar(&f.keepTTL, "keep-ttl", false, "keep the key's current TTL")
 	cmd.Flags().StringVar(&f.contentType, "content-type", "", "media type of the value, stored with it")
 	cmd.Flags().StringVar(&f.coding, "content-encoding", "", "compression of the value, for example gzip, stored with it")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -111,8 +111,8 @@ func (f *putFlags) options() ([]client.PutOption, error) {
 
 // noteInput prints that standard input will be read, unless that is a terminal or a whole file.
 func (a *app) noteInput() {
-	if !output.IsTerminal(a.stdin) && !isWholeFile(a.stdin) {
-		_, _ = fmt.Fprintln(a.stderr, `ringkv: no VALUE given, reading it from standard input (to avoid this message, give - as VALUE)`)
+	if !output.IsTerminal(a.Stdin) && !IsWholeFile(a.Stdin) {
+		_, _ = fmt.Fprintln(a.Stderr, `ringkv: no VALUE given, reading it from standard input (to avoid this message, give - as VALUE)`)
 	}
 }
 
@@ -121,11 +121,11 @@ func (a *app) value(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 1 && args[0] != "-" {
 		return []byte(args[0]), nil
 	}
-	if len(args) == 0 && output.IsTerminal(a.stdin) {
+	if len(args) == 0 && output.IsTerminal(a.Stdin) {
 		return nil, errors.New("no value: give one, or pipe it to standard input, or use - to type it")
 	}
-	value, err := a.input(ctx, api.DefaultMaxValueBytes) // no node takes more
-	if err == nil && len(value) == 0 && len(args) == 0 && !isWholeFile(a.stdin) {
+	value, err := a.Input(ctx, api.DefaultMaxValueBytes) // no node takes more
+	if err == nil && len(value) == 0 && len(args) == 0 && !IsWholeFile(a.Stdin) {
 		return nil, errors.New(`VALUE is missing, and standard input is empty: give a value. To store an empty one, give "" or - as VALUE`)
 	}
 	return value, err
@@ -140,9 +140,9 @@ func (a *app) put(ctx context.Context, c *client.Client, key string, value []byt
 	if res.Created {
 		verb = "created"
 	}
-	return a.printResult(struct {
-		keyField
+	return a.PrintResult(struct {
+		KeyField
 		Version api.Version `json:"version"`
 		Created bool        `json:"created"`
-	}{keyOf(key), res.Version, res.Created}, "%s version %d\n", verb, res.Version)
+	}{KeyOf(key), res.Version, res.Created}, "%s version %d\n", verb, res.Version)
 }

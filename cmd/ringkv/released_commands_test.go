@@ -36,13 +36,13 @@ func TestWriteReleasedCommands(t *testing.T) {
 // commandFacts returns the parts of the command line that scripts may use, with their meanings.
 func commandFacts() map[string]string {
 	facts := map[string]string{
-		"exit code done": fmt.Sprint(exitOK), "exit code error": fmt.Sprint(exitError), "exit code wrong usage": fmt.Sprint(exitUsage),
-		"exit code unknown outcome": fmt.Sprint(exitUnknown), "exit code node left": fmt.Sprint(exitLeft), "exit code interrupted": fmt.Sprint(exitInterrupted),
+		"exit code done": fmt.Sprint(ExitOK), "exit code error": fmt.Sprint(ExitError), "exit code wrong usage": fmt.Sprint(ExitUsage),
+		"exit code unknown outcome": fmt.Sprint(ExitUnknown), "exit code node left": fmt.Sprint(ExitLeft), "exit code interrupted": fmt.Sprint(ExitInterrupted),
 	}
 	for _, code := range api.Codes() {
-		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), exitCode(code.Sentinel()))
+		facts["error "+string(code)] = fmt.Sprintf("HTTP status %d, exit code %d", code.Status(), ExitCode(code.Sentinel()))
 	}
-	for _, name := range knownVariables(flagNames()) {
+	for _, name := range KnownVariables(FlagNames()) {
 		facts["variable "+name] = ""
 	}
 	addCommand(facts, (&app{App: &App{}}).rootCommand())

@@ -31,20 +31,20 @@ The change is refused in these cases:
 While replicas move, the number can only be lowered. Use that to revert a change
 that has stalled. If the command is interrupted, the change continues; run it
 again to wait for the end.`,
-		Example: examples("ringkv replicas", "ringkv replicas 5"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Example: Examples("ringkv replicas", "ringkv replicas 5"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !cmd.Flags().Changed("timeout") { // its default is meant for a change
-				return a.withTimeout(cmd, defaultTimeout, a.showReplicas)
+				return a.WithTimeout(cmd, DefaultTimeout, a.showReplicas)
 			}
 			if len(args) == 0 {
-				return a.withClient(cmd, a.showReplicas)
+				return a.WithClient(cmd, a.showReplicas)
 			}
 			n, err := parseReplicas(args[0])
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, noWait) })
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return a.setReplicas(ctx, c, n, noWait) })
 		},
 	})
 }
@@ -62,9 +62,9 @@ func (a *app) showReplicas(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "%s of each partition\n", counted(cluster.Replication, "replica"))
+	_, err = fmt.Fprintf(a.Stdout, "%s of each partition\n", Counted(cluster.Replication, "replica"))
 	if held, _ := countReplicas(&cluster); held != cluster.Partitions*cluster.Replication {
-		_, _ = fmt.Fprintf(a.stderr, "the nodes hold %s now, not %d; see ringkv status\n", counted(held, "replica"), cluster.Partitions*cluster.Replication)
+		_, _ = fmt.Fprintf(a.Stderr, "the nodes hold %s now, not %d; see ringkv status\n", Counted(held, "replica"), cluster.Partitions*cluster.Replication)
 	}
 	return err
 }
@@ -91,18 +91,18 @@ func (a *app) setReplicas(ctx context.Context, c *client.Client, n int, noWait b
 		a.showPlan(ctx, c, api.PlanRequest{Replicas: n})
 	}
 	switch err := c.SetReplicas(ctx, n); {
-	case lacksRoute(err):
+	case LacksRoute(err):
 		return fmt.Errorf("the node's build cannot change the number of replicas; upgrade all nodes first: %w", err)
 	case err != nil:
 		return err
 	}
-	number := counted(n, "replica")
+	number := Counted(n, "replica")
 	if held, placed := countReplicas(&before); before.Replication == n && held == placed { // other moves are not waited for
-		return a.printf("the cluster is set to %s already\n", number)
+		return a.Printf("the cluster is set to %s already\n", number)
 	}
 	state := "changing to " + number
 	if noWait {
-		return a.printf("the cluster is %s\n", state)
+		return a.Printf("the cluster is %s\n", state)
 	}
 	return a.awaitMoves(ctx, before.Nodes, "the cluster", "has changed to "+number, func(c *client.Client) (progressOf, error) {
 		now, err := replicasProgress(ctx, c)

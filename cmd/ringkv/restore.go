@@ -50,33 +50,33 @@ func (a *app) restoreCommand() *cobra.Command {
 		move     move
 		from     archiveFlags
 	)
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "restore FILE|-|TARGET",
 		Short: "Restore a backup, or a restore point of an archive",
 		Long:  restoreLong,
-		Example: examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
+		Example: Examples("ringkv restore ringkv.backup", "ssh safe 'cat ringkv.backup' | ringkv restore -", "ringkv restore ringkv.backup --prefix shop/ --into old-shop/",
 			"ringkv restore /mnt/safe/ringkv --at latest", "ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --prefix shop/",
 			"ringkv restore /mnt/safe/ringkv --at 2030-01-31T14:05:00Z --database 0", "ringkv restore --undo"),
-		Args: usageArgs(func(cmd *cobra.Command, args []string) error {
+		Args: UsageArgs(func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return cobra.NoArgs(cmd, args)
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		}),
-		ValidArgsFunction: completeFiles,
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if move.allKeys && cmd.Flags().Changed("prefix") {
-				return usageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
+				return UsageError(cmd, errors.New("--all-keys and --prefix exclude each other: leave one out"))
 			}
 			if cmd.Flags().Changed("database") {
 				if err := move.selectDatabase(database); err != nil {
-					return usageError(cmd, err)
+					return UsageError(cmd, err)
 				}
 			}
 			if move.overwrite && !move.isPartial() {
-				return usageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
+				return UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
 				case undo:
 					return c.GiveUpRestore(ctx)
@@ -97,7 +97,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	from.addAt(cmd)
 	from.addKeyFile(cmd)
 	number := cmd.Flags().Lookup("database")
-	number.Value = integerValue{Value: number.Value} // 010 is database 10, not 8
+	number.Value = IntegerValue{Value: number.Value} // 010 is database 10, not 8
 	for _, other := range []string{"prefix", "into", "at", "database", "all-keys", "keep-ttl"} {
 		cmd.MarkFlagsMutuallyExclusive("undo", other)
 	}
@@ -110,13 +110,13 @@ func isArchive(name string) bool {
 	if err != nil {
 		return target.IsURL(name)
 	}
-	return info.IsDir() && name != stream
+	return info.IsDir() && name != Stream
 }
 
 // openBackup opens a file, or standard input. length is 0 if it is not known.
 func (a *app) openBackup(name string) (in io.ReadCloser, length int64, err error) {
-	if name == stream {
-		return io.NopCloser(a.stdin), 0, nil
+	if name == Stream {
+		return io.NopCloser(a.Stdin), 0, nil
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -172,7 +172,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	if file, ok := in.(*os.File); ok && isRegular(file) {
+	if file, ok := in.(*os.File); ok && IsRegular(file) {
 		if _, _, err := a.checkBackup(file, "verified"); err != nil {
 			return fmt.Errorf("%s: %w\nNothing was restored", name, err)
 		}
@@ -180,40 +180,40 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 			return err
 		}
 	} else if m.writesItems() {
-		return &codedError{code: exitUsage, err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
+		return &CodedError{Code: ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
 	backup, release, err := m.admitBackup(ctx, c, in)
 	defer release()
 	if err != nil {
 		return err
 	}
-	p := a.newProgress("restored")
-	p.total = length
+	p := a.NewProgress("restored")
+	p.Total = length
 	report, err := m.send(ctx, c, io.TeeReader(backup, p))
-	if p.end(); err != nil {
+	if p.End(); err != nil {
 		return err
 	}
-	return a.printf("%s\n", report)
+	return a.Printf("%s\n", report)
 }
 
 // restoreArchive merges a moment once to check it, and again to send it.
 func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, f *archiveFlags, m move) error {
 	ctx := cmd.Context()
-	moment, err := a.openMoment(cmd, name, f, a.stdout)
+	moment, err := a.openMoment(cmd, name, f, a.Stdout)
 	if err != nil {
 		return err
 	}
 	if err := m.askFirst(ctx, c); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
-	if err := a.checkMoment(ctx, moment, a.stdout); err != nil {
+	if err := a.checkMoment(ctx, moment, a.Stdout); err != nil {
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
 	moment.Select(m.selects)
 	if m.shortensTTLs() {
 		moment.ShortenTTLs(time.Now)
 		if ahead := time.Until(moment.Time); ahead > time.Second {
-			_, _ = fmt.Fprintf(a.stderr, "the restore point is %v ahead of this machine's clock, so TTLs are not shortened\n",
+			_, _ = fmt.Fprintf(a.Stderr, "the restore point is %v ahead of this machine's clock, so TTLs are not shortened\n",
 				ahead.Round(time.Second))
 		}
 	}
@@ -239,7 +239,7 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		if written.Expired > 0 {
 			report += fmt.Sprintf("\nskipped %d keys that have expired since the restore point; --keep-ttl restores them", written.Expired)
 		}
-		return a.printf("%s\n", report)
+		return a.Printf("%s\n", report)
 	}
 	if failed != nil && !errors.Is(failed, io.ErrClosedPipe) && !errors.Is(failed, context.Canceled) && !errors.Is(err, failed) {
 		err = fmt.Errorf("%w\n%w", failed, err)

@@ -14,19 +14,19 @@ import (
 )
 
 func (a *app) ringCommand() *cobra.Command {
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "ring [KEY]",
 		Short:   "Show the nodes of the partitions, or of one key",
-		Example: examples("ringkv ring", "ringkv ring user/42", "ringkv ring --json"),
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv ring", "ringkv ring user/42", "ringkv ring --json"),
+		Args:    UsageArgs(cobra.MaximumNArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) == 1 {
 				return a.locate(ctx, c, args[0])
 			}
 			return a.ring(ctx, c)
 		}),
 	})
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -35,7 +35,7 @@ func (a *app) locate(ctx context.Context, c *client.Client, key string) error {
 	if err != nil {
 		return err
 	}
-	return a.printResult(loc, "partition %d, leader %s, replicas %s\n", loc.Partition, cmp.Or(loc.Leader, "none"), strings.Join(loc.Replicas, " "))
+	return a.PrintResult(loc, "partition %d, leader %s, replicas %s\n", loc.Partition, cmp.Or(loc.Leader, "none"), strings.Join(loc.Replicas, " "))
 }
 
 func (a *app) ring(ctx context.Context, c *client.Client) error {
@@ -43,10 +43,10 @@ func (a *app) ring(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	runs := table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
+	runs := Table("PARTITIONS\tLEADER\tREPLICAS\n", runsOf(r.Partitions), func(r *partitionRun) string {
 		return fmt.Sprintf("%s\t%s\t%s", span(r.ID, r.last), cmp.Or(r.Leader, "none"), strings.Join(r.Replicas, " "))
 	})
-	return a.printResult(r, "epoch %d, %d partitions by %s\n\n%s", r.Epoch, len(r.Partitions), r.Hash, runs)
+	return a.PrintResult(r, "epoch %d, %d partitions by %s\n\n%s", r.Epoch, len(r.Partitions), r.Hash, runs)
 }
 
 // partitionRun is a partition, and those after it up to last, which have the same leader and replicas.

@@ -42,27 +42,27 @@ Exit codes:
        tail --follow and archive changes --follow then return 0`
 
 func (a *app) rootCommand() *cobra.Command {
-	a.build = readVersion(version, revision)
+	a.build = ReadVersion(version, revision)
 	root := &cobra.Command{
 		Use:           "ringkv",
 		Short:         "A sharded, replicated key-value store",
 		Long:          rootLong,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		Args:          usageArgs(cobra.NoArgs),
+		Args:          UsageArgs(cobra.NoArgs),
 		Version:       a.build.String(),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, args []string) {
-			if !wantsJSON(cmd, args) {
-				a.warnUnknownVariables(flagNames())
+			if !WantsJSON(cmd, args) {
+				a.WarnUnknownVariables(FlagNames())
 			}
 		},
 	}
-	a.prepareRoot(root)
-	addTo(root, groupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
-	addTo(root, groupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
-	addTo(root, groupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
-	finishRoot(root)
+	a.PrepareRoot(root)
+	AddTo(root, GroupCluster, a.serveCommand(), a.secretCommand(), a.caCommand(), a.tokenCommand(), a.backupCommand(), a.archiveCommand(), a.restoreCommand(), a.salvageCommand(), a.lostCommand(), a.drainCommand(), a.removeCommand(), a.replicasCommand(), a.upgradeCommand(), a.checkCommand(), a.devCommand(), a.demoCommand(), a.benchCommand())
+	AddTo(root, GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(), a.countCommand(), a.exportCommand(), a.importCommand(), a.watchCommand(), a.tailCommand(), a.txnCommand(), a.lockCommand())
+	AddTo(root, GroupLook, a.statusCommand(), a.topCommand(), a.duCommand(), a.planCommand(), a.ringCommand(), a.doctorCommand(), a.healthcheckCommand(), a.versionCommand())
+	FinishRoot(root)
 	return root
 }
 
@@ -70,12 +70,12 @@ func (a *app) versionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this program",
-		Args:  usageArgs(cobra.NoArgs),
+		Args:  UsageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			v := readVersion(version, revision)
-			return a.printResult(v, "%v\n", v)
+			v := ReadVersion(version, revision)
+			return a.PrintResult(v, "%v\n", v)
 		},
 	}
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }

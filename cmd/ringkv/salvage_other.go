@@ -7,6 +7,6 @@ import (
 	"io"
 )
 
-func (a *app) salvage(context.Context, []string, string, io.Writer) error { return errPlatform }
+func (a *app) salvage(context.Context, []string, string, io.Writer) error { return ErrPlatform }
 
-func (a *app) check(context.Context, string, string) error { return errPlatform }
+func (a *app) check(context.Context, string, string) error { return ErrPlatform }

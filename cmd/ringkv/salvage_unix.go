@@ -30,19 +30,19 @@ func (a *app) salvage(ctx context.Context, dirs []string, temp string, w io.Writ
 		}
 		nodes = append(nodes, n)
 	}
-	p := a.newProgress("written")
+	p := a.NewProgress("written")
 	r, err := offline.Salvage(ctx, nodes, io.MultiWriter(w, p))
-	p.end()
+	p.End()
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(a.stderr, "Salvaged %s.\n%s", contents(r.Keys, r.Bytes), r.Text(nodes, time.Now())) // the backup is complete without it
+	_, _ = fmt.Fprintf(a.Stderr, "Salvaged %s.\n%s", contents(r.Keys, r.Bytes), r.Text(nodes, time.Now())) // the backup is complete without it
 	return nil
 }
 
 // openStopped copies the directory of a stopped node and opens the copy.
 func (a *app) openStopped(ctx context.Context, dir, temp string) (*offline.Node, error) {
-	p := a.newProgress(dir + ": copied")
-	defer p.end()
-	return offline.Open(ctx, dir, offline.Options{Temp: temp, Copied: func(bytes int) { p.add(bytes, 0) }})
+	p := a.NewProgress(dir + ": copied")
+	defer p.End()
+	return offline.Open(ctx, dir, offline.Options{Temp: temp, Copied: func(bytes int) { p.Add(bytes, 0) }})
 }

@@ -20,15 +20,15 @@ func (a *app) secretCommand() *cobra.Command {
 each machine of the cluster, and name it with "serve --secret-file".
 
 Keep a copy in a safe place. The file grants all permissions in the cluster.`,
-		Example:           examples("ringkv secret cluster.secret", "ringkv serve --secret-file cluster.secret", "ringkv secret status --secret-file cluster.secret"),
-		Args:              usageArgs(cobra.ExactArgs(1)),
-		ValidArgsFunction: completeFiles,
+		Example:           Examples("ringkv secret cluster.secret", "ringkv serve --secret-file cluster.secret", "ringkv secret status --secret-file cluster.secret"),
+		Args:              UsageArgs(cobra.ExactArgs(1)),
+		ValidArgsFunction: CompleteFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			s, err := secret.Create(args[0])
 			if err != nil {
 				return err
 			}
-			return a.printf("%s has the new secret %s\n", args[0], s.ID())
+			return a.Printf("%s has the new secret %s\n", args[0], s.ID())
 		},
 	}
 	cmd.AddCommand(a.secretStatusCommand())
@@ -36,7 +36,7 @@ Keep a copy in a safe place. The file grants all permissions in the cluster.`,
 }
 
 func (a *app) secretStatusCommand() *cobra.Command {
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show which node has which secret, and the next step",
 		Long: `Show the IDs of the secrets that each node accepts and signs with. Also show the
@@ -44,8 +44,8 @@ next step to replace a secret, or to turn security on or off.
 
 With --secret-file, the command works at every step of such a change. It tries
 each secret in the file, and then a connection without TLS.`,
-		Example: examples("ringkv secret status --secret-file cluster.secret"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv secret status --secret-file cluster.secret"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cluster, err := a.clusterAtAnyStep(cmd)
 			if err != nil {
@@ -53,11 +53,11 @@ each secret in the file, and then a connection without TLS.`,
 			}
 			nodes := securityOf(&cluster)
 			next := nextStep(nodes)
-			return a.printResult(map[string]any{"nodes": nodes, "next": next}, "%s\n%s\n",
-				table("NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS\n", nodes, (*nodeSecurity).line), strings.Join(next, "\n"))
+			return a.PrintResult(map[string]any{"nodes": nodes, "next": next}, "%s\n%s\n",
+				Table("NAME\tSECURITY\tSIGNS WITH\tALSO ACCEPTS\n", nodes, (*nodeSecurity).line), strings.Join(next, "\n"))
 		},
 	})
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -68,12 +68,12 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command) (api.Cluster, error) {
 		cluster, err = c.Cluster(ctx)
 		return err
 	}
-	timeout, err := timeoutOf(cmd)
+	timeout, err := TimeoutOf(cmd)
 	if err != nil {
 		return cluster, err
 	}
-	first := a.withTimeout(cmd, timeout, ask)
-	path := a.secretPath()
+	first := a.WithTimeout(cmd, timeout, ask)
+	path := a.SecretPath()
 	if first == nil || path == "" {
 		return cluster, first
 	}
@@ -81,8 +81,8 @@ func (a *app) clusterAtAnyStep(cmd *cobra.Command) (api.Cluster, error) {
 	if err != nil {
 		return cluster, first
 	}
-	cfg := a.timeouts
-	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.addrs(), true, len(a.addrs())
+	cfg := a.Timeouts
+	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.Addrs(), true, len(a.Addrs())
 	for i := range len(secrets) + 1 {
 		cfg.TLS, cfg.Token = nil, ""
 		if i < len(secrets) {

@@ -12,7 +12,7 @@ import (
 // nodeSecurity is what a node tells about its secrets.
 type nodeSecurity struct {
 	Name    string   `json:"name"`
-	Mode    string   `json:"mode"`              // securityOff, a value of --transition, or securityOn; "" if the node does not tell it
+	Mode    string   `json:"mode"`              // SecurityOff, a value of --transition, or SecurityOn; "" if the node does not tell it
 	Secrets []string `json:"secrets,omitempty"` // IDs; the first one signs
 	Alive   bool     `json:"alive"`
 }
@@ -36,7 +36,7 @@ func (n *nodeSecurity) line() string {
 		mode = "does not answer"
 	case mode == "":
 		mode = "unknown: older build"
-	case mode == transitionAccept || mode == transitionSend:
+	case mode == TransitionAccept || mode == TransitionSend:
 		mode = "--transition " + mode
 	}
 	signs, accepts := "-", "-"
@@ -60,14 +60,14 @@ func nextStep(nodes []nodeSecurity) []string {
 }
 
 // modes are the steps from an open to a secured cluster. Nodes understand those of the step before and after.
-var modes = []string{securityOff, transitionAccept, transitionSend, securityOn}
+var modes = []string{SecurityOff, TransitionAccept, TransitionSend, SecurityOn}
 
 // flagsOf returns how to start a node in a mode.
 func flagsOf(mode int) string {
 	switch modes[mode] {
-	case securityOff:
+	case SecurityOff:
 		return "without --secret-file"
-	case securityOn:
+	case SecurityOn:
 		return "with --secret-file, without --transition"
 	}
 	return "with --secret-file and --transition " + modes[mode]
@@ -104,7 +104,7 @@ func transitionSteps(nodes []nodeSecurity) []string {
 
 // clientsFirst reminds of the clients before the last step.
 func clientsFirst(mode int) string {
-	if modes[mode] == transitionSend {
+	if modes[mode] == TransitionSend {
 		return " Before that, all clients must use HTTPS with a token."
 	}
 	return ""

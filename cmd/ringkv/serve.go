@@ -17,11 +17,11 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// stopGrace is how long a stopping node may take to transfer its leaderships and to finish requests.
-const stopGrace = 20 * time.Second
+// StopGrace is how long a stopping node may take to transfer its leaderships and to finish requests.
+const StopGrace = 20 * time.Second
 
-// node is a running node with its HTTP server.
-type node interface {
+// Node is a running node with its HTTP server.
+type Node interface {
 	// Done is closed when the node has stopped because of a fault.
 	Done() <-chan struct{}
 	// Err returns the reason after Done is closed.
@@ -30,12 +30,12 @@ type node interface {
 	Stop(ctx context.Context) error
 }
 
-// startFunc starts a node, and returns when the node responds on its HTTP address. ctx limits only the start.
-type startFunc func(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, error)
+// StartFunc starts a node, and returns when the node responds on its HTTP address. ctx limits only the start.
+type StartFunc func(ctx context.Context, cfg Config, log *slog.Logger) (Node, error)
 
 func (a *app) serveCommand() *cobra.Command {
 	var (
-		cfg  serveConfig
+		cfg  Config
 		file string
 	)
 	cmd := &cobra.Command{
@@ -54,23 +54,23 @@ You can also set each flag as an environment variable, for example --data-dir as
 RINGKV_DATA_DIR, or in a YAML file, for example as "data-dir: …". Separate the
 values of a list with commas. --config or RINGKV_CONFIG names the file. Flags
 override variables, and variables override the file.`,
-		Example: examples(
+		Example: Examples(
 			"ringkv serve --name n1 --data-dir /var/lib/ringkv",
 			"ringkv serve --name n2 --http 127.0.0.1:8082 --peer 127.0.0.1:7957 --gossip 127.0.0.1:7956 "+
 				"--data-dir n2 --join 127.0.0.1:7946",
 			"ringkv serve --name db1 --insecure --http db1:8080 --peer db1:7947 --gossip db1:7946 "+
 				"--expect 3 --join db1:7946,db2:7946,db3:7946"),
-		Args: usageArgs(cobra.NoArgs),
+		Args: UsageArgs(cobra.NoArgs),
 		// This replaces the root's warning of unknown variables, which comes before the format of the log is known.
 		PersistentPreRun: func(*cobra.Command, []string) {},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkPlatform(); err != nil {
+			if err := CheckPlatform(); err != nil {
 				return err
 			}
-			err := fillFlags(cmd.Flags(), file, a.env)
+			err := fillFlags(cmd.Flags(), file, a.Env)
 			a.beginServeLog(&cfg)
 			if err != nil {
-				return usageError(cmd, nameUser(err))
+				return UsageError(cmd, nameUser(err))
 			}
 			if !cmd.Flags().Changed("name") { // a container has another host name each time it is created
 				cfg.Name = cmp.Or(storedName(cfg.DataDir), cfg.Name)
@@ -79,7 +79,7 @@ override variables, and variables override the file.`,
 				cfg.SecretFile = a.secretFromUnit()
 			}
 			if err := cfg.validate(); err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
 			cfg.Settings = settingsOf(cmd.Flags())
 			cfg.DefaultPartitions, cfg.DefaultReplicas = !cmd.Flags().Changed("partitions"), !cmd.Flags().Changed("replicas")
@@ -89,10 +89,10 @@ override variables, and variables override the file.`,
 			return withExitCode(nameUser(a.serve(cmd.Context(), cfg)))
 		},
 	}
-	cfg.flags(cmd.Flags())
+	cfg.Flags(cmd.Flags())
 	parseAsTyped(cmd.Flags())
 	cmd.Flags().StringVar(&file, configFlag, "", "YAML file with these settings (env RINGKV_CONFIG)")
-	fileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
+	FileFlags(cmd, configFlag, "data-dir", "tls-cert", "tls-key", "audit-log")
 	return cmd
 }
 
@@ -110,33 +110,33 @@ func nameUser(err error) error {
 func withExitCode(err error) error {
 	switch {
 	case hasLeft(err):
-		return &codedError{code: exitLeft, err: err}
+		return &CodedError{Code: ExitLeft, Err: err}
 	case hasDiverged(err):
-		return &codedError{code: exitDiverged, err: err}
+		return &CodedError{Code: ExitDiverged, Err: err}
 	}
 	return err
 }
 
 // serve runs a node until ctx ends or the node fails.
-func (a *app) serve(ctx context.Context, cfg serveConfig) error {
-	tail, log := newLogTail(cfg.logger(a.stderr), logLevels[strings.ToLower(cfg.LogLevel)])
+func (a *app) serve(ctx context.Context, cfg Config) error {
+	tail, log := newLogTail(cfg.logger(a.Stderr), logLevels[strings.ToLower(cfg.LogLevel)])
 	cfg.Build = a.build
 	cfg.Tail = tail
-	cfg.Stderr = a.stderr
-	if a.logQueue != nil {
-		a.logQueue.SetReport(cfg.droppedLines)
-		cfg.LogDropped = a.logQueue.Dropped
+	cfg.Stderr = a.Stderr
+	if a.LogQueue != nil {
+		a.LogQueue.SetReport(cfg.droppedLines)
+		cfg.LogDropped = a.LogQueue.Dropped
 	}
 	cfg.settleMemory(os.DirFS("/"), log)
-	defer limitHeap(cfg.MemoryBytes, a.env)()
+	defer limitHeap(cfg.MemoryBytes, a.Env)()
 	n, err := a.start(ctx, cfg, log)
 	if err != nil {
-		if interrupted(ctx, err) {
+		if Interrupted(ctx, err) {
 			return nil
 		}
 		return fmt.Errorf("serve: %w", err)
 	}
-	if !gcPercentIsSet(a.env) {
+	if !gcPercentIsSet(a.Env) {
 		defer routine.Start(ctx, tuneGC)()
 	}
 	log.Info("node is up", "name", cfg.Name, "http", cfg.HTTP, "data_dir", cfg.DataDir, "memory_bytes", cfg.MemoryBytes)
@@ -148,7 +148,7 @@ func (a *app) serve(ctx context.Context, cfg serveConfig) error {
 		err = n.Err()
 	}
 	a.notify(log, "STOPPING=1\nSTATUS="+cfg.Name+" stops")
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StopGrace)
 	defer cancel()
 	if err := cmp.Or(err, n.Stop(stopCtx)); err != nil {
 		return fmt.Errorf("serve: %w", err)

@@ -17,13 +17,13 @@ func TestConflictingDataEndsServeForGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	a := &app{App: &App{stdin: strings.NewReader(""), stdout: &said, stderr: &said}, start: startNode}
+	a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said}, start: StartNode}
 	code := a.main([]string{"serve", "--data-dir", dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair())})
-	if code != exitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
+	if code != ExitDiverged || !strings.Contains(said.String(), "partition 7: the reason") {
 		t.Errorf("exit code %d: %s", code, &said)
 	}
 	unit, err := os.ReadFile("../../deploy/systemd/ringkv.service")
-	if !regexp.MustCompile(fmt.Sprintf(`(?m)^RestartPreventExitStatus=.*\b%d\b`, exitDiverged)).Match(unit) {
+	if !regexp.MustCompile(fmt.Sprintf(`(?m)^RestartPreventExitStatus=.*\b%d\b`, ExitDiverged)).Match(unit) {
 		t.Errorf("systemd would restart the node: %v", err)
 	}
 }

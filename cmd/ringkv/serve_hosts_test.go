@@ -20,7 +20,7 @@ func TestHostNamesThatANodeAnswersTo(t *testing.T) {
 		"a container":                  {"0.0.0.0:8080", "n1", []string{"localhost"}, []string{"localhost", "n1"}},
 		"a network, with no name list": {"0.0.0.0:8080", "n1", nil, nil},
 	} {
-		cfg := serveConfig{HTTP: c.http, Advertise: c.advertise}
+		cfg := Config{HTTP: c.http, Advertise: c.advertise}
 		cfg.AllowHost = c.allow
 		var s server.Config
 		if _, err := secureNode(cfg, &cluster.Config{}, &s); err != nil {

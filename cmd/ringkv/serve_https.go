@@ -17,7 +17,7 @@ import (
 )
 
 // useCertificate adds the certificate of --tls-cert to s, which has what follows from the secret, and follows changes of its files.
-func (c *clusterNode) useCertificate(cfg serveConfig, s *server.Config, log *slog.Logger) error {
+func (c *clusterNode) useCertificate(cfg Config, s *server.Config, log *slog.Logger) error {
 	if cfg.TLSCert == "" {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (c *clusterNode) useCertificate(cfg serveConfig, s *server.Config, log *slo
 	return nil
 }
 
-func (c *clusterNode) openAuditLog(cfg serveConfig, s *server.Config) error {
+func (c *clusterNode) openAuditLog(cfg Config, s *server.Config) error {
 	switch {
 	case cfg.AuditLog == "-", cfg.AuditLog == "" && cfg.SecretFile != "":
 		s.AuditLog = cfg.Stderr
@@ -49,7 +49,7 @@ func (c *clusterNode) openAuditLog(cfg serveConfig, s *server.Config) error {
 	s.AuditLog, s.AuditDropped = queue, queue.Dropped
 	c.jobs[jobs.AuditLog] = func() error { return cmp.Or(queue.Err(), file.Err()) }
 	c.stops = append(c.stops, func() {
-		queue.Close(flushTimeout)
+		queue.Close(FlushTimeout)
 		_ = file.Close()
 	})
 	return nil

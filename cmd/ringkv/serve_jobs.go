@@ -18,7 +18,7 @@ const jobPoll = 2 * time.Second
 type outsideJobs map[jobs.Name]func() error
 
 // newOutsideJobs returns the jobs that run before the node starts.
-func newOutsideJobs(cfg *serveConfig) outsideJobs {
+func newOutsideJobs(cfg *Config) outsideJobs {
 	if log, ok := cfg.Stderr.(*output.Queue); ok {
 		return outsideJobs{jobs.Log: log.Err}
 	}

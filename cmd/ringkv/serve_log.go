@@ -12,17 +12,17 @@ import (
 // With --log-format json every line of serve is JSON. This file has the lines that do not come from the node.
 
 // beginServeLog is called once serve has read its settings, which may be invalid. It warns of unknown variables.
-func (a *app) beginServeLog(cfg *serveConfig) {
+func (a *app) beginServeLog(cfg *Config) {
 	a.serveSettings = cfg
 	if !cfg.logsJSON() {
-		a.warnUnknownVariables(flagNames())
+		a.WarnUnknownVariables(FlagNames())
 		return
 	}
-	if a.logQueue != nil { // as in queueOutput, which undoes it
-		log.SetOutput(slog.NewLogLogger(cfg.logger(flushingWriter{queue: a.logQueue}).Handler(), slog.LevelError).Writer())
+	if a.LogQueue != nil { // as in QueueOutput, which undoes it
+		log.SetOutput(slog.NewLogLogger(cfg.logger(FlushingWriter{Queue: a.LogQueue}).Handler(), slog.LevelError).Writer())
 	}
-	logger := cfg.logger(a.stderr)
-	for name, meant := range a.unknownVariables(flagNames()) {
+	logger := cfg.logger(a.Stderr)
+	for name, meant := range a.UnknownVariables(FlagNames()) {
 		if meant == "" {
 			logger.Warn("unknown variable", "variable", name)
 		} else {
@@ -35,19 +35,19 @@ func (a *app) beginServeLog(cfg *serveConfig) {
 func (a *app) reportServe(err error, args []string) int {
 	cfg := a.serveSettings
 	if cfg == nil {
-		cfg = logSettings(args, a.env)
+		cfg = logSettings(args, a.Env)
 	}
 	if !cfg.logsJSON() {
-		return a.report(err, false)
+		return a.Report(err, false)
 	}
 	text, _, _ := strings.Cut(err.Error(), "\nTry: ")
-	cfg.logger(a.stderr).Error("serve has ended", "err", text, "exit_code", exitCode(err))
-	return exitCode(err)
+	cfg.logger(a.Stderr).Error("serve has ended", "err", text, "exit_code", ExitCode(err))
+	return ExitCode(err)
 }
 
 // logSettings finds the format of the log for a command line that serve could not parse. It ignores all errors.
-func logSettings(args, env []string) *serveConfig {
-	var cfg serveConfig
+func logSettings(args, env []string) *Config {
+	var cfg Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.ParseErrorsAllowlist.UnknownFlags = true
 	fs.SetOutput(io.Discard)

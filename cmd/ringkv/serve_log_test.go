@@ -19,15 +19,15 @@ import (
 )
 
 // serveWith runs serve until it ends by itself, and returns its exit code and its output.
-func serveWith(start startFunc, env []string, args ...string) (int, string) {
+func serveWith(start StartFunc, env []string, args ...string) (int, string) {
 	var said strings.Builder
-	a := &app{App: &App{stdin: strings.NewReader(""), stdout: &said, stderr: &said, env: env}, start: start}
+	a := &app{App: &App{Stdin: strings.NewReader(""), Stdout: &said, Stderr: &said, Env: env}, start: start}
 	code := a.main(append([]string{"serve"}, args...))
 	return code, said.String()
 }
 
-func failsWith(err error) startFunc {
-	return func(context.Context, serveConfig, *slog.Logger) (node, error) { return nil, err }
+func failsWith(err error) StartFunc {
+	return func(context.Context, Config, *slog.Logger) (Node, error) { return nil, err }
 }
 
 func TestEveryLineOfServeIsJSON(t *testing.T) {
@@ -38,7 +38,7 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 		}
 		return path
 	}
-	start := func(context.Context, serveConfig, *slog.Logger) (node, error) {
+	start := func(context.Context, Config, *slog.Logger) (Node, error) {
 		log.Print("a library speaks")
 		return nil, errors.Join(errors.New("port in use"), errors.New("second line"))
 	}
@@ -48,17 +48,17 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 		code      int
 		want      string
 	}{
-		"failed start":          {nil, []string{flag}, exitError, `"err":"serve: port in use\nsecond line","exit_code":1`},
-		"line of a library":     {nil, []string{flag}, exitError, "a library speaks"},
-		"unknown variable":      {[]string{"RINGKV_DATADIR=x"}, []string{flag}, exitError, `"variable":"RINGKV_DATADIR","did_you_mean":"RINGKV_DATA_DIR"`},
-		"format from a file":    {[]string{"RINGKV_DATADIR=x"}, []string{"--config", file("log-format: json")}, exitError, "RINGKV_DATADIR"},
-		"invalid setting":       {[]string{variable}, []string{"--log-level=loud"}, exitUsage, "want debug"},
-		"invalid variable":      {[]string{"RINGKV_EXPECT=x", variable}, nil, exitUsage, "RINGKV_EXPECT"},
-		"unknown key":           {nil, []string{"--config", file("a: 1\nlog-format: json")}, exitUsage, "unknown key"},
-		"missing file":          {[]string{variable}, []string{"--config", "missing.yaml"}, exitUsage, "missing.yaml"},
-		"unknown flag":          {nil, []string{"--nmae", "n1", "--log-format", "JSON"}, exitUsage, "--nmae"},
-		"invalid flag and file": {nil, []string{"--weight=x", "--config", file("log-format: json")}, exitUsage, "--weight"},
-		"argument":              {[]string{variable}, []string{"extra"}, exitUsage, "extra"},
+		"failed start":          {nil, []string{flag}, ExitError, `"err":"serve: port in use\nsecond line","exit_code":1`},
+		"line of a library":     {nil, []string{flag}, ExitError, "a library speaks"},
+		"unknown variable":      {[]string{"RINGKV_DATADIR=x"}, []string{flag}, ExitError, `"variable":"RINGKV_DATADIR","did_you_mean":"RINGKV_DATA_DIR"`},
+		"format from a file":    {[]string{"RINGKV_DATADIR=x"}, []string{"--config", file("log-format: json")}, ExitError, "RINGKV_DATADIR"},
+		"invalid setting":       {[]string{variable}, []string{"--log-level=loud"}, ExitUsage, "want debug"},
+		"invalid variable":      {[]string{"RINGKV_EXPECT=x", variable}, nil, ExitUsage, "RINGKV_EXPECT"},
+		"unknown key":           {nil, []string{"--config", file("a: 1\nlog-format: json")}, ExitUsage, "unknown key"},
+		"missing file":          {[]string{variable}, []string{"--config", "missing.yaml"}, ExitUsage, "missing.yaml"},
+		"unknown flag":          {nil, []string{"--nmae", "n1", "--log-format", "JSON"}, ExitUsage, "--nmae"},
+		"invalid flag and file": {nil, []string{"--weight=x", "--config", file("log-format: json")}, ExitUsage, "--weight"},
+		"argument":              {[]string{variable}, []string{"extra"}, ExitUsage, "extra"},
 	} {
 		code, said := serveWith(start, c.env, c.args...)
 		if code != c.code || !strings.Contains(said, c.want) {
@@ -81,7 +81,7 @@ func TestEveryLineOfServeIsJSON(t *testing.T) {
 func TestPermissionErrorNamesTheUser(t *testing.T) {
 	user := fmt.Sprintf("user id %d: ", os.Geteuid())
 	file := fmt.Errorf("write node identity: %w", &fs.PathError{Op: "open", Path: "/data/node.json.tmp", Err: syscall.EACCES})
-	if code, said := serveWith(failsWith(file), nil); code != exitError || !strings.Contains(said, user) || !strings.Contains(said, "/data/") {
+	if code, said := serveWith(failsWith(file), nil); code != ExitError || !strings.Contains(said, user) || !strings.Contains(said, "/data/") {
 		t.Errorf("exit code %d: %s", code, said)
 	}
 	if _, said := serveWith(failsWith(&net.OpError{Op: "listen", Err: syscall.EACCES}), nil); strings.Contains(said, "chown") {

@@ -11,7 +11,7 @@ import (
 )
 
 // endedNode is a node that tells serve to stop it at once.
-type endedNode struct{ node }
+type endedNode struct{ Node }
 
 func (endedNode) Err() error { return nil }
 
@@ -23,8 +23,8 @@ func (endedNode) Done() <-chan struct{} {
 
 // The default of --name is the host name, which is another one in each container. The first start here stands for an earlier container.
 func TestServeKeepsTheStoredName(t *testing.T) {
-	start := func(ctx context.Context, cfg serveConfig, log *slog.Logger) (node, error) {
-		n, err := startNode(ctx, cfg, log)
+	start := func(ctx context.Context, cfg Config, log *slog.Logger) (Node, error) {
+		n, err := StartNode(ctx, cfg, log)
 		return endedNode{n}, err
 	}
 	host, err := os.Hostname()
@@ -37,10 +37,10 @@ func TestServeKeepsTheStoredName(t *testing.T) {
 		code      int
 		want      string
 	}{
-		{used, "39c3ada098cc", exitOK, `"node is up" name=39c3ada098cc `},
-		{used, "", exitOK, `"node is up" name=39c3ada098cc `},
-		{used, host, exitError, `belongs to node "39c3ada098cc"`},
-		{empty, "", exitOK, `"node is up" name=` + host + " "},
+		{used, "39c3ada098cc", ExitOK, `"node is up" name=39c3ada098cc `},
+		{used, "", ExitOK, `"node is up" name=39c3ada098cc `},
+		{used, host, ExitError, `belongs to node "39c3ada098cc"`},
+		{empty, "", ExitOK, `"node is up" name=` + host + " "},
 	} {
 		code, said := serveWith(start, []string{"RINGKV_NAME=" + c.name},
 			"--partitions=1", "--data-dir", c.dir, "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()))

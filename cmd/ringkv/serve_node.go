@@ -30,8 +30,8 @@ const (
 	defaultIdleTimeout = server.DefaultIdleTimeout
 )
 
-// checkPlatform returns an error if this system cannot run nodes.
-func checkPlatform() error { return nil }
+// CheckPlatform returns an error if this system cannot run nodes.
+func CheckPlatform() error { return nil }
 
 // hasLeft reports whether err means that the node has left its cluster.
 func hasLeft(err error) bool { return errors.Is(err, cluster.ErrLeft) }
@@ -56,9 +56,9 @@ func checkExpect(expect int, join []string, own string) error {
 	return cluster.CheckExpect(expect, join, own)
 }
 
-// startNode starts the cluster node and the HTTP server. It opens the listener first, so that it fails before it
+// StartNode starts the cluster node and the HTTP server. It opens the listener first, so that it fails before it
 // writes any data if the port is in use.
-func startNode(ctx context.Context, cfg serveConfig, log *slog.Logger) (_ node, err error) {
+func StartNode(ctx context.Context, cfg Config, log *slog.Logger) (_ Node, err error) {
 	if err := awaitOwnNames(ctx, &cfg, log); err != nil {
 		return nil, err
 	}
@@ -152,7 +152,7 @@ func (c *clusterNode) start(fn func(context.Context)) {
 	c.stops = append(c.stops, routine.Start(context.Background(), fn))
 }
 
-// requestGrace is the part of stopGrace that running requests get: more than the time limit of a request. The rest is for the transfer of
+// requestGrace is the part of StopGrace that running requests get: more than the time limit of a request. The rest is for the transfer of
 // the leaderships and for the engine.
 const requestGrace = 12 * time.Second
 

@@ -7,18 +7,18 @@ import (
 	"log/slog"
 )
 
-// These limits are not used: checkPlatform fails before.
+// These limits are not used: CheckPlatform fails before.
 const maxNameBytes, maxPartitions, maxReplicas, defaultIdleTimeout = 0, 0, 0, 0
 
-// checkPlatform returns an error if this system cannot run nodes.
-func checkPlatform() error { return errPlatform }
+// CheckPlatform returns an error if this system cannot run nodes.
+func CheckPlatform() error { return ErrPlatform }
 
 func checkExpect(int, []string, string) error { return nil }
 
 func storedName(string) string { return "" }
 
-// startNode always fails.
-func startNode(context.Context, serveConfig, *slog.Logger) (node, error) { return nil, errPlatform }
+// StartNode always fails.
+func StartNode(context.Context, Config, *slog.Logger) (Node, error) { return nil, ErrPlatform }
 
 // hasLeft reports whether err means that the node has left its cluster.
 func hasLeft(error) bool { return false }

@@ -19,10 +19,10 @@ import (
 // secureNode configures what follows from the cluster's secret: encrypted gossip, TLS with certificates on both sides between nodes,
 // and HTTPS with credentials for clients. Without credentials, it limits the host names that requests may be for.
 // It returns nil without a secret.
-func secureNode(cfg serveConfig, c *cluster.Config, s *server.Config) (*secret.Keys, error) {
+func secureNode(cfg Config, c *cluster.Config, s *server.Config) (*secret.Keys, error) {
 	s.Local, s.AllowedHosts = isLocal(cfg.HTTP) || len(cfg.AllowHost) > 0, cfg.hostNames()
 	if cfg.SecretFile == "" {
-		c.Security = func() string { return securityOff }
+		c.Security = func() string { return SecurityOff }
 		return nil, nil //nolint:nilnil // no secret is no error
 	}
 	secrets, err := secret.Read(cfg.SecretFile)
@@ -31,7 +31,7 @@ func secureNode(cfg serveConfig, c *cluster.Config, s *server.Config) (*secret.K
 	}
 	keys := secret.NewKeys(secrets, cfg.certificateNames(), time.Now)
 	c.Security = func() string {
-		return cmp.Or(cfg.Transition, securityOn) + " " + strings.Join(secret.IDs(keys.Secrets()), " ")
+		return cmp.Or(cfg.Transition, SecurityOn) + " " + strings.Join(secret.IDs(keys.Secrets()), " ")
 	}
 	c.PeerTLS, c.GossipKeys = keys.Peers, gossipKeys(secrets)
 	s.TLS, s.Authenticate, s.ShouldEnd = keys.HTTPS(), keys.IsOperator, keys.ShouldEnd
@@ -39,7 +39,7 @@ func secureNode(cfg serveConfig, c *cluster.Config, s *server.Config) (*secret.K
 		s.Local = false // a credential protects from host names that a web page points to this address
 		return keys, nil
 	}
-	c.AcceptPlain, c.SendPlain, s.AcceptPlain = true, cfg.Transition == transitionAccept, true
+	c.AcceptPlain, c.SendPlain, s.AcceptPlain = true, cfg.Transition == TransitionAccept, true
 	s.AllowedHosts = append([]string{secret.ServerName}, append(cfg.TLSNames, s.AllowedHosts...)...)
 	c.Logger.Warn("connections without TLS are accepted, and need no token, until this node runs without --transition",
 		"transition", cfg.Transition)
@@ -64,7 +64,7 @@ func followSecrets(ctx context.Context, keys *secret.Keys, path string, n *clust
 }
 
 // hostNames returns the names that requests may be for, besides localhost and IP addresses.
-func (c *serveConfig) hostNames() []string {
+func (c *Config) hostNames() []string {
 	names := slices.Clone(c.AllowHost)
 	for _, own := range c.ownNames() {
 		names = append(names, own.host)
@@ -73,7 +73,7 @@ func (c *serveConfig) hostNames() []string {
 }
 
 // certificateNames returns the names and addresses under which clients may reach this node.
-func (c *serveConfig) certificateNames() []string {
+func (c *Config) certificateNames() []string {
 	names := append([]string{"localhost", "127.0.0.1", "::1", hostname(), c.Advertise}, c.TLSNames...)
 	for _, addr := range []string{c.HTTP, c.Redis} {
 		if host, _, err := net.SplitHostPort(addr); err == nil && !isUnspecified(host) {

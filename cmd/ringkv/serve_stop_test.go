@@ -17,16 +17,16 @@ import (
 // A client never sends the body of its request. The node must not report that as its own failure, which would be exit code 1.
 func TestStopSucceedsIfOnlyRequestsAreCutOff(t *testing.T) {
 	t.Parallel()
-	var cfg serveConfig
+	var cfg Config
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	cfg.flags(fs)
+	cfg.Flags(fs)
 	if err := fs.Parse([]string{
 		"--name=n1", "--partitions=1", "--data-dir", t.TempDir(), "--http", at(freePair()), "--peer", at(freePair()), "--gossip", at(freePair()),
 	}); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Stderr = io.Discard
-	n, err := startNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := StartNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

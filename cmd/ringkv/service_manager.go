@@ -18,7 +18,7 @@ const (
 
 // notify sends state to the service manager, if one waits for it. Its absence does not stop a node.
 func (a *app) notify(log *slog.Logger, state string) {
-	path := a.getenv(notifyVariable)
+	path := a.Getenv(notifyVariable)
 	if path == "" {
 		return
 	}
@@ -34,7 +34,7 @@ func (a *app) notify(log *slog.Logger, state string) {
 
 // secretFromUnit returns the path of the secret file that a systemd unit passes with LoadCredential=, "" if there is none.
 func (a *app) secretFromUnit() string {
-	dir := a.getenv(credentialsVariable)
+	dir := a.Getenv(credentialsVariable)
 	if dir == "" {
 		return ""
 	}

@@ -110,7 +110,7 @@ func TestSlowReaderGetsAllOutput(t *testing.T) {
 				}
 				return nil
 			}
-			a := &app{App: &App{stdout: out, stderr: io.Discard, env: []string{nodesVariable + "=" + addr}, timeouts: client.Config{HTTPClient: httpClient, ReadTimeout: 10 * time.Second}}}
+			a := &app{App: &App{Stdout: out, Stderr: io.Discard, Env: []string{NodesVariable + "=" + addr}, Timeouts: client.Config{HTTPClient: httpClient, ReadTimeout: 10 * time.Second}}}
 			root := a.rootCommand()
 			root.SetArgs(strings.Fields(args))
 			if err := root.ExecuteContext(ctx); err != nil {

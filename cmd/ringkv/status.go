@@ -19,7 +19,7 @@ import (
 
 func (a *app) statusCommand() *cobra.Command {
 	var watch, check bool
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them. Below them follows the
@@ -32,25 +32,25 @@ in an outage or if the health is unknown. Warnings do not change the exit code.
 
 With --watch, show the problems and the moving replicas every second, until
 interrupted.`,
-		Example: examples("ringkv status", "ringkv status --watch", "ringkv status --check --node 10.0.0.7:8080 --json"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv status", "ringkv status --watch", "ringkv status --check --node 10.0.0.7:8080 --json"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case watch && a.asJSON:
-				return usageError(cmd, errors.New("--watch prints text: omit --json"))
+			case watch && a.AsJSON:
+				return UsageError(cmd, errors.New("--watch prints text: omit --json"))
 			case watch && check:
-				return usageError(cmd, errors.New("--watch does not end by itself: omit --check"))
+				return UsageError(cmd, errors.New("--watch does not end by itself: omit --check"))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if watch {
-					timeout, _ := timeoutOf(cmd) // withClient has checked it
+					timeout, _ := TimeoutOf(cmd) // WithClient has checked it
 					return a.watchStatus(cmd.Context(), c, timeout)
 				}
 				return a.status(ctx, c, check)
 			})
 		},
 	})
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show problems and moving replicas until interrupted")
 	cmd.Flags().BoolVar(&check, "check", false, "exit with 1 in an outage")
 	return cmd
@@ -71,17 +71,17 @@ func (a *app) status(ctx context.Context, c *client.Client, check bool) error {
 	if healthErr == nil {
 		all.Health, text = &health, text+archivesText(&health)+"\n"+healthText(&health)
 	}
-	if err := a.printResult(all, "%s", text); err != nil {
+	if err := a.PrintResult(all, "%s", text); err != nil {
 		return err
 	}
 	switch {
 	case healthErr == nil && check && health.State == api.HealthOutage:
-		return commandExit(exitError) // the output has the reason
+		return CommandExit(ExitError) // the output has the reason
 	case healthErr == nil:
 		return nil
 	case check:
-		return &codedError{code: exitError, err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
-	case a.asJSON, lacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
+		return &CodedError{Code: ExitError, Err: fmt.Errorf("--check: the health is not known: %w", healthErr)}
+	case a.AsJSON, LacksRoute(healthErr), errors.Is(healthErr, api.ErrForbidden), errors.Is(healthErr, api.ErrNotReady):
 		return nil
 	}
 	return healthErr
@@ -106,8 +106,8 @@ func members(c *api.Cluster) []api.Node {
 func clusterText(c *api.Cluster) string {
 	nodes := members(c)
 	text := fmt.Sprintf("cluster %s, epoch %d: %d partitions, up to %d replicas of each, %s\n\n",
-		c.ClusterID, c.Epoch, c.Partitions, c.Replication, counted(len(nodes), "node"))
-	text += table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
+		c.ClusterID, c.Epoch, c.Partitions, c.Replication, Counted(len(nodes), "node"))
+	text += Table("NAME\tSTATE\tALIVE\tHTTP\tZONE\tWEIGHT\tREPLICAS\tLEADERS\n", nodes, func(n *api.Node) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.Name, n.State, yesNo(n.Alive), n.HTTP, orDash(n.Zone), n.Weight, n.Replicas, n.Leaders)
 	})
 	builds := versionText(nodes)

@@ -19,13 +19,13 @@ func TestStatusTellsTheHealth(t *testing.T) {
 		code         int
 		want         string
 	}{
-		{"outage", "", exitOK, "It is outage."},
-		{"outage", "--json", exitOK, `"health":{"state":"outage"`},
-		{"outage", "--check", exitError, "It is outage."},
-		{"outage", "--check --json", exitError, `"cluster_id":"c0ffee"`},
-		{"warning", "--check", exitOK, "It is warning."},
-		{"", "--json", exitOK, `"cluster_id":"c0ffee"`},
-		{"", "--check", exitError, "the health is not known"},
+		{"outage", "", ExitOK, "It is outage."},
+		{"outage", "--json", ExitOK, `"health":{"state":"outage"`},
+		{"outage", "--check", ExitError, "It is outage."},
+		{"outage", "--check --json", ExitError, `"cluster_id":"c0ffee"`},
+		{"warning", "--check", ExitOK, "It is warning."},
+		{"", "--json", ExitOK, `"cluster_id":"c0ffee"`},
+		{"", "--check", ExitError, "the health is not known"},
 	} {
 		cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 			switch {
@@ -39,7 +39,7 @@ func TestStatusTellsTheHealth(t *testing.T) {
 			return true
 		})
 		var out bytes.Buffer
-		a := &app{App: &App{stdout: &out, stderr: &out}}
+		a := &app{App: &App{Stdout: &out, Stderr: &out}}
 		code := a.main(append([]string{"status", "-n", cluster.Addrs()[0]}, strings.Fields(tt.flags)...))
 		if code != tt.code || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("status %s in state %q: exit code %d\n%s", tt.flags, tt.state, code, &out)

@@ -35,20 +35,20 @@ func (a *app) tailCommand() *cobra.Command {
 		after  client.JournalPosition
 		follow bool
 	)
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:     "tail KEY",
 		Short:   "Print the entries of a journal",
 		Long:    tailLong,
-		Example: examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv tail 'ledger/{7}'", "ringkv tail 'ledger/{7}' --after 42.311 --follow --json"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.tail(ctx, c, args[0], after, follow)
 		}),
 	})
 	setAfter := func(text string) error { return after.UnmarshalText([]byte(text)) }
 	cmd.Flags().Var(&stepFlag{form: "POSITION", set: setAfter}, "after", "begin after the entry at this position, such as 42.311")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	return cmd
 }
 
@@ -59,7 +59,7 @@ func (a *app) tail(ctx context.Context, c *client.Client, key string, after clie
 	}
 	found := false
 	for entry, err := range read(ctx, key, after) {
-		if follow && interrupted(ctx, err) {
+		if follow && Interrupted(ctx, err) {
 			return nil
 		}
 		if err != nil {
@@ -90,11 +90,11 @@ func requireJournal(ctx context.Context, c *client.Client, key string) error {
 
 // printEntry prints an entry immediately.
 func (a *app) printEntry(key string, e client.Entry) error {
-	if !a.asJSON {
-		return a.printf("%v\t%s\n", e.Position, appendPlain(nil, string(e.Value)))
+	if !a.AsJSON {
+		return a.Printf("%v\t%s\n", e.Position, AppendPlain(nil, string(e.Value)))
 	}
 	item := api.Item{Key: []byte(client.EntryKey(key, e.Position.Number)), Value: e.Value, Version: e.Position.Version}
-	return a.printf(`{"position":"%v","number":%d,%s`+"\n", e.Position, e.Position.Number, item.AppendJSON(nil)[1:])
+	return a.Printf(`{"position":"%v","number":%d,%s`+"\n", e.Position, e.Position.Number, item.AppendJSON(nil)[1:])
 }
 
 // explainJournal adds the remedy to the errors of a journal that does not continue at the position.

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRelaxTimers runs the test program as another process, because relaxTimers replaces the process that calls it.
+// TestRelaxTimers runs the test program as another process, because RelaxTimers replaces the process that calls it.
 func TestRelaxTimers(t *testing.T) {
 	const asked = "RELAX_TIMERS_TEST"
 	if os.Getenv(asked) != "" {
-		relaxTimers()
+		RelaxTimers()
 		slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 		fmt.Printf("slack %v, error %v, pid %d\n", time.Duration(slack), err, os.Getpid())
 		return

@@ -2,5 +2,5 @@
 
 package main
 
-// relaxTimers does nothing: only Linux has timer slack.
-func relaxTimers() {}
+// RelaxTimers does nothing: only Linux has timer slack.
+func RelaxTimers() {}

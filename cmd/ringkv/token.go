@@ -21,9 +21,9 @@ func (a *app) tokenCommand() *cobra.Command {
 --secret-file. Give each program its own token, with only the permissions that
 it needs. These commands need --secret-file, or a token with the permission
 "admin".`,
-		Example: examples("ringkv token create shop --read shop/ --write shop/ > shop.token",
+		Example: Examples("ringkv token create shop --read shop/ --write shop/ > shop.token",
 			"ringkv token create prometheus --monitor > prometheus.token", "ringkv token list", "ringkv token revoke 3f1c9a6b2d7e8054"),
-		Args: usageArgs(cobra.NoArgs),
+		Args: UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.tokenCreateCommand(), a.tokenListCommand(), a.tokenRevokeCommand())
@@ -35,33 +35,33 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		r   api.TokenRequest
 		ttl time.Duration
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an access token and print it",
 		Long: `Create an access token and print it. The token is shown only once, because the
 cluster stores only its hash. A prefix of "" permits all keys.`,
-		Example: examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
+		Example: Examples("ringkv token create shop --read shop/ --write shop/ --ttl 720h > shop.token"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(r.Read)+len(r.Write) == 0 && !r.Monitor && !r.Admin {
-				return usageError(cmd, errors.New("the token would have no permission: add --read, --write, --monitor or --admin"))
+				return UsageError(cmd, errors.New("the token would have no permission: add --read, --write, --monitor or --admin"))
 			}
 			if slices.Contains(r.Read, "") {
-				a.note("--read is empty, so the token may read every key")
+				a.Note("--read is empty, so the token may read every key")
 			}
 			if slices.Contains(r.Write, "") {
-				a.note("--write is empty, so the token may write every key")
+				a.Note("--write is empty, so the token may write every key")
 			}
 			r.Name = args[0]
 			if ttl != 0 {
 				r.TTL = ttl.String()
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				token, err := c.CreateToken(ctx, r)
 				if err != nil {
 					return err
 				}
-				return a.printResult(&token, "%s\n", token.Token)
+				return a.PrintResult(&token, "%s\n", token.Token)
 			})
 		},
 	})
@@ -70,25 +70,25 @@ cluster stores only its hash. A prefix of "" permits all keys.`,
 	cmd.Flags().BoolVar(&r.Monitor, "monitor", false, "allow the token to read metrics and health")
 	cmd.Flags().BoolVar(&r.Admin, "admin", false, "grant all permissions")
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the token expires (default: never)")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON, with the token's id")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON, with the token's id")
 	return cmd
 }
 
 func (a *app) tokenListCommand() *cobra.Command {
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "list",
 		Short:   "List the access tokens",
-		Example: examples("ringkv token list"),
-		Args:    usageArgs(cobra.NoArgs),
-		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: Examples("ringkv token list"),
+		Args:    UsageArgs(cobra.NoArgs),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			tokens, err := c.Tokens(ctx)
 			if err != nil {
 				return err
 			}
-			return a.printResult(&api.Tokens{Tokens: tokens}, "%s", table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
+			return a.PrintResult(&api.Tokens{Tokens: tokens}, "%s", Table("ID\tNAME\tREAD\tWRITE\tRIGHTS\tEXPIRES IN\n", tokens, tokenLine))
 		}),
 	})
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }
 
@@ -114,12 +114,12 @@ func tokenLine(t *api.Token) string {
 }
 
 func (a *app) tokenRevokeCommand() *cobra.Command {
-	return a.clientCommand(&cobra.Command{
+	return a.ClientCommand(&cobra.Command{
 		Use:     "revoke ID",
 		Short:   "Revoke an access token",
 		Long:    "Revoke an access token. Nodes that reach the metadata majority refuse it within 5 s. ringkv token list shows the ids.",
-		Example: examples("ringkv token revoke 3f1c9a6b2d7e8054"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE:    a.run(func(ctx context.Context, c *client.Client, args []string) error { return c.RevokeToken(ctx, args[0]) }),
+		Example: Examples("ringkv token revoke 3f1c9a6b2d7e8054"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE:    a.Run(func(ctx context.Context, c *client.Client, args []string) error { return c.RevokeToken(ctx, args[0]) }),
 	})
 }

@@ -20,7 +20,7 @@ func (a *app) topCommand() *cobra.Command {
 		limit int
 		once  bool
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "top",
 		Short: "Show the busiest clients and keys",
 		Long: `Show the busiest clients and keys of the last 10 s. Also show the contended
@@ -36,24 +36,24 @@ approximate. A key is listed as busy from about 20 requests a second.
 
 The token needs the permission "monitor". The output contains only keys that the
 token may read.`,
-		Example: examples("ringkv top", "ringkv top --once --limit 20", "ringkv top --json"),
-		Args:    usageArgs(cobra.NoArgs),
+		Example: Examples("ringkv top", "ringkv top --once --limit 20", "ringkv top --json"),
+		Args:    UsageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
-				return usageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
+				return UsageError(cmd, fmt.Errorf("--limit %d: want 1 or more", limit))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				if once || a.asJSON || !output.IsTerminal(a.stdout) {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+				if once || a.AsJSON || !output.IsTerminal(a.Stdout) {
 					return a.printTop(ctx, c, limit)
 				}
-				timeout, _ := timeoutOf(cmd) // withClient has checked it
+				timeout, _ := TimeoutOf(cmd) // WithClient has checked it
 				return a.refresh(cmd.Context(), timeout, func(ctx context.Context) (string, error) { return a.topScreen(ctx, c, limit) })
 			})
 		},
 	})
 	cmd.Flags().IntVar(&limit, "limit", 10, "maximum number of rows in each table")
 	cmd.Flags().BoolVar(&once, "once", false, "print once, even on a terminal")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print once, as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print once, as JSON")
 	return cmd
 }
 
@@ -63,7 +63,7 @@ func (a *app) printTop(ctx context.Context, c *client.Client, limit int) error {
 		return err
 	}
 	top := newTopLists(&hot, limit)
-	return a.printResult(top, "%s", top.text())
+	return a.PrintResult(top, "%s", top.text())
 }
 
 // topScreen returns the tables, cut to the terminal: otherwise the busiest client would scroll away.
@@ -72,7 +72,7 @@ func (a *app) topScreen(ctx context.Context, c *client.Client, limit int) (strin
 	if err != nil {
 		return "", err
 	}
-	width, height := output.Size(a.stdout)
+	width, height := output.Size(a.Stdout)
 	return cutLines(topTextWithin(&hot, limit, height), width), nil
 }
 
@@ -131,7 +131,7 @@ func (t *topLists) text() string {
 	parts := []string{
 		tableOr(noClients, "SHARE\tREQUESTS/S\tKEYS/S\tDATA/S\tCLIENT\n", t.Clients, func(c *api.ClientLoad) string {
 			return fmt.Sprintf("%.0f%%\t%s\t%s\t%s\t%s",
-				100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), size(int64(c.BytesPerSecond)), appendPlain(nil, c.Name))
+				100*c.Share, rateText(c.RequestsPerSecond), rateText(c.KeysPerSecond), Size(int64(c.BytesPerSecond)), AppendPlain(nil, c.Name))
 		}),
 		tableOr("No key that you may read is busy.", "REQUESTS/S\tBUSY KEY\n", t.Keys, func(k *api.ContendedKey) string {
 			return fmt.Sprintf("%s\t%s", rateText(k.RequestsPerSecond), hotKeyText(k))
@@ -141,7 +141,7 @@ func (t *topLists) text() string {
 		}),
 	}
 	if len(t.SilentNodes) > 0 {
-		parts = append(parts, fmt.Sprintf("Not included, because they do not answer: %s\n", appendPlain(nil, strings.Join(t.SilentNodes, ", "))))
+		parts = append(parts, fmt.Sprintf("Not included, because they do not answer: %s\n", AppendPlain(nil, strings.Join(t.SilentNodes, ", "))))
 	}
 	return strings.Join(parts, "\n")
 }
@@ -151,7 +151,7 @@ func tableOr[T any](none, header string, rows []T, line func(*T) string) string 
 	if len(rows) == 0 {
 		return none + "\n"
 	}
-	return table(header, rows, line)
+	return Table(header, rows, line)
 }
 
 func rateText(perSecond float64) string {
@@ -163,5 +163,5 @@ func rateText(perSecond float64) string {
 
 func hotKeyText(k *api.ContendedKey) []byte {
 	binary, _ := base64.StdEncoding.DecodeString(k.KeyB64) // a node has encoded it
-	return appendPlain(nil, k.Key+string(binary))
+	return AppendPlain(nil, k.Key+string(binary))
 }

@@ -17,36 +17,36 @@ func (a *app) touchCommand() *cobra.Command {
 		ttl    time.Duration
 		forget bool
 	)
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "touch KEY (--ttl DURATION | --no-ttl)",
 		Short: "Change when a key expires",
 		Long: `Change or remove the time to live of a key, without changing its value.
 
 Exit code 3 if the key does not exist, 5 if it is unknown whether it was
 changed.`,
-		Example: examples("ringkv touch session/7 --ttl 30m", "ringkv touch session/7 --no-ttl"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
+		Example: Examples("ringkv touch session/7 --ttl 30m", "ringkv touch session/7 --no-ttl"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case forget == cmd.Flags().Changed("ttl"):
-				return usageError(cmd, errors.New("want either --ttl or --no-ttl"))
+				return UsageError(cmd, errors.New("want either --ttl or --no-ttl"))
 			case !forget && (ttl < api.MinTTL || ttl > api.MaxTTL):
-				return usageError(cmd, fmt.Errorf("--ttl %v: want 1ms to 87600h", ttl))
+				return UsageError(cmd, fmt.Errorf("--ttl %v: want 1ms to 87600h", ttl))
 			}
-			return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				version, err := c.Touch(ctx, args[0], ttl)
 				if err != nil {
 					return err
 				}
-				return a.printResult(struct {
-					keyField
+				return a.PrintResult(struct {
+					KeyField
 					Version api.Version `json:"version"`
-				}{keyOf(args[0]), version}, "touched version %d\n", version)
+				}{KeyOf(args[0]), version}, "touched version %d\n", version)
 			})
 		},
 	})
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time until the key expires, 1ms to 87600h")
 	cmd.Flags().BoolVar(&forget, "no-ttl", false, "remove the TTL, so that the key never expires")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print the result as JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }

@@ -87,11 +87,11 @@ transactions lasted until the timeout, and 5 if the outcome is unknown; then try
 
 func (a *app) txnCommand() *cobra.Command {
 	var f txnFlags
-	cmd := a.streamCommand(&cobra.Command{
+	cmd := a.StreamCommand(&cobra.Command{
 		Use:   "txn [FILE | --if … --put … --add …]",
 		Short: "Run a transaction on several keys",
 		Long:  txnLong,
-		Example: examples(
+		Example: Examples(
 			"ringkv txn --add acct/1=-100,min=0 --add acct/2=100",
 			"ringkv txn --if '!tx/9' --add acct/1=-100,min=0 --add acct/2=100 --put tx/9=paid --ttl 24h --get acct/2",
 			"ringkv txn --if sku/7@17 --put sku/7=red --else-get sku/7 --json",
@@ -101,16 +101,16 @@ func (a *app) txnCommand() *cobra.Command {
 			"ringkv txn transfer.json --idempotency-key 'rent of May'",
 			`echo '{"then":[{"op":"get","key":"a"},{"op":"get","key":"b"}]}' | ringkv txn`,
 			"ringkv txn status ID"),
-		Args: usageArgs(cobra.MaximumNArgs(1)),
+		Args: UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := a.transaction(cmd, &f, args)
-			if interrupted(cmd.Context(), err) {
+			if Interrupted(cmd.Context(), err) {
 				return err
 			}
 			if err != nil {
-				return usageError(cmd, err)
+				return UsageError(cmd, err)
 			}
-			return a.withTimeout(cmd, f.timeout, func(ctx context.Context, c *client.Client) error {
+			return a.WithTimeout(cmd, f.timeout, func(ctx context.Context, c *client.Client) error {
 				return a.transact(ctx, c, t)
 			})
 		},
@@ -121,8 +121,8 @@ func (a *app) txnCommand() *cobra.Command {
 	fs.StringVar(&f.protocol, "protocol", "", "commit protocol: auto, 2pc or 3pc (default auto)")
 	fs.StringVar(&f.key, "idempotency-key", "", "apply transactions with this key at most once in 24 hours")
 	fs.BoolVar(&f.once, "exactly-once", false, "generate an idempotency key; retry until answered")
-	fs.BoolVar(&a.asJSON, "json", false, "print the result as JSON, even if a condition failed")
-	cmd.ValidArgsFunction = completeFiles
+	fs.BoolVar(&a.AsJSON, "json", false, "print the result as JSON, even if a condition failed")
+	cmd.ValidArgsFunction = CompleteFiles
 	cmd.AddCommand(a.txnStatusCommand())
 	return cmd
 }
@@ -140,7 +140,7 @@ func (a *app) transaction(cmd *cobra.Command, f *txnFlags, args []string) (*clie
 			return nil, errors.New("give the transaction either in a file or as flags")
 		}
 		for _, note := range f.short.notes {
-			a.note("%s", note)
+			a.Note("%s", note)
 		}
 		t = f.short.txn(opts...)
 		f.timeout += slack
@@ -166,7 +166,7 @@ func (a *app) transaction(cmd *cobra.Command, f *txnFlags, args []string) (*clie
 
 // options returns the client options of the flags.
 func (f *txnFlags) options(cmd *cobra.Command) ([]client.TxnOption, error) {
-	opts, err := protocolOption(f.protocol)
+	opts, err := ProtocolOption(f.protocol)
 	if err != nil {
 		return nil, err
 	}
@@ -190,14 +190,14 @@ const maxTxnInput = 6*api.MaxTxnBytes + api.MaxTxnItems*(2<<10)
 
 // txnBody returns the JSON of the named file or of standard input, as UTF-8.
 func (a *app) txnBody(ctx context.Context, args []string) ([]byte, error) {
-	if len(args) == 1 && args[0] != stream {
+	if len(args) == 1 && args[0] != Stream {
 		body, err := textfile.Read(args[0], maxTxnInput)
-		return body, asLimitError(args[0], err)
+		return body, AsLimitError(args[0], err)
 	}
-	if len(args) == 0 && output.IsTerminal(a.stdin) {
+	if len(args) == 0 && output.IsTerminal(a.Stdin) {
 		return nil, errors.New("no transaction: give it as flags, or its JSON in a file or on standard input")
 	}
-	body, err := a.input(ctx, maxTxnInput)
+	body, err := a.Input(ctx, maxTxnInput)
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (a *app) transact(ctx context.Context, c *client.Client, t *client.Txn) err
 	switch {
 	case err != nil:
 		return a.txnFailed(ctx, c, err)
-	case a.asJSON:
+	case a.AsJSON:
 		return a.printTxnJSON(r)
 	default:
 		return a.printTxn(r)
@@ -246,8 +246,8 @@ func (a *app) txnFailed(ctx context.Context, c *client.Client, err error) error 
 	if !ok {
 		return err
 	}
-	if a.asJSON {
-		return cmp.Or(a.printJSON(txnRefusal{Txn: failed.Txn, Failed: refused.Failed}), err)
+	if a.AsJSON {
+		return cmp.Or(a.PrintJSON(txnRefusal{Txn: failed.Txn, Failed: refused.Failed}), err)
 	}
 	text := "nothing was written"
 	for i := range refused.Failed {
@@ -258,7 +258,7 @@ func (a *app) txnFailed(ctx context.Context, c *client.Client, err error) error 
 		}
 		text += "\n  " + line + foundValue(ctx, c, f)
 	}
-	return &codedError{code: exitCondition, err: errors.New(text)}
+	return &CodedError{Code: ExitCondition, Err: errors.New(text)}
 }
 
 // foundValue names the value to which an add has failed. It returns "" for other failures, and if the key has changed since.

@@ -14,7 +14,7 @@ import (
 // printTxn prints r as text: a summary, and a line for each operation and each listed key.
 func (a *app) printTxn(r *client.TxnResult) error {
 	if r.Lost {
-		return a.printf("committed %s (the response with the results was lost)\n", r.ID)
+		return a.Printf("committed %s (the response with the results was lost)\n", r.ID)
 	}
 	again := ""
 	switch {
@@ -23,35 +23,35 @@ func (a *app) printTxn(r *client.TxnResult) error {
 	case r.Replayed:
 		again = ", already applied earlier with this idempotency key"
 	}
-	return a.printf("committed %s: branch %s, %s, %s, %s%s\n%s", r.ID, r.Branch, r.Protocol,
-		counted(len(r.Partitions), "partition"), counted(r.Attempts, "attempt"), again, table("", r.Results, resultLine))
+	return a.Printf("committed %s: branch %s, %s, %s, %s%s\n%s", r.ID, r.Branch, r.Protocol,
+		Counted(len(r.Partitions), "partition"), Counted(r.Attempts, "attempt"), again, Table("", r.Results, resultLine))
 }
 
 // resultLine returns the key, the value if there is one, and the version, separated by tabs. A list has a line for each key too.
 func resultLine(r *client.OpResult) string {
-	line := appendPlain([]byte("  "), r.Key)
+	line := AppendPlain([]byte("  "), r.Key)
 	switch {
 	case r.Items != nil:
-		lines := []string{"  listed " + counted(len(r.Items), "key")}
+		lines := []string{"  listed " + Counted(len(r.Items), "key")}
 		for _, it := range r.Items {
 			lines = append(lines, "  "+resultLine(&client.OpResult{Key: it.Key, Exists: true, Value: it.Value, Version: it.Version}))
 		}
 		return strings.Join(lines, "\n")
 	case r.Key == "":
-		return "  deleted " + counted(r.Deleted, "key")
+		return "  deleted " + Counted(r.Deleted, "key")
 	case !r.Exists:
 		return string(line) + "\t\tabsent"
 	case r.Value == nil:
 		return fmt.Sprintf("%s\t\tversion %d", line, r.Version)
 	default:
-		return fmt.Sprintf("%s\t= %s\tversion %d", line, appendPlain(nil, string(r.Value)), r.Version)
+		return fmt.Sprintf("%s\t= %s\tversion %d", line, AppendPlain(nil, string(r.Value)), r.Version)
 	}
 }
 
 // printTxnJSON prints r as in the HTTP API, with the additional fields lost and replayed.
 func (a *app) printTxnJSON(r *client.TxnResult) error {
 	if r.Lost {
-		return a.printJSON(struct {
+		return a.PrintJSON(struct {
 			Txn       string `json:"txn"`
 			Committed bool   `json:"committed"`
 			Lost      bool   `json:"lost"`
@@ -68,7 +68,7 @@ func (a *app) printTxnJSON(r *client.TxnResult) error {
 	if r.Replayed {
 		text = append(text[:len(text)-1], `,"replayed":true}`...)
 	}
-	return a.printf("%s\n", text)
+	return a.Printf("%s\n", text)
 }
 
 // wireResult converts the result of an operation back to that of the HTTP API. Only results of ranges have no key.
@@ -87,7 +87,7 @@ func wireResult(r *client.OpResult) api.TxnOpResult {
 }
 
 func (a *app) txnStatusCommand() *cobra.Command {
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "status ID",
 		Short: "Show the outcome of a transaction",
 		Long: `Show the outcome of a transaction: committed, aborted (it has written nothing,
@@ -96,17 +96,17 @@ for read-only transactions.
 
 The exit code is 0 for each of these outcomes, and 3 if the transaction is not
 known.`,
-		Example: examples("ringkv txn status 1A2b…"),
-		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: a.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: Examples("ringkv txn status 1A2b…"),
+		Args:    UsageArgs(cobra.ExactArgs(1)),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, args []string) error {
 			id := strings.TrimSpace(args[0])
 			state, err := c.TxnStatus(ctx, id)
 			if err != nil {
 				return err
 			}
-			return a.printResult(api.TxnStatus{Txn: id, Status: state}, "%s\n", state)
+			return a.PrintResult(api.TxnStatus{Txn: id, Status: state}, "%s\n", state)
 		}),
 	})
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) upgradeCommand() *cobra.Command {
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "upgrade",
 		Short: "Show or control the feature level of the cluster",
 		Long: `Show the build of each node, and the feature level of the cluster.
@@ -25,9 +25,9 @@ One hour after the last node has started the new build, the feature level rises
 and the new features become available. This is irreversible: the old build does
 not start afterwards. Until then, you can roll back to the old build. "ringkv
 upgrade hold" keeps that option open.`,
-		Example: examples("ringkv upgrade", "ringkv upgrade hold", "ringkv upgrade finish"),
-		Args:    usageArgs(cobra.NoArgs),
-		RunE:    a.run(a.printUpgrade),
+		Example: Examples("ringkv upgrade", "ringkv upgrade hold", "ringkv upgrade finish"),
+		Args:    UsageArgs(cobra.NoArgs),
+		RunE:    a.Run(a.printUpgrade),
 	})
 	cmd.AddCommand(a.holdCommand(), a.finishCommand())
 	return cmd
@@ -35,13 +35,13 @@ upgrade hold" keeps that option open.`,
 
 func (a *app) holdCommand() *cobra.Command {
 	var undo bool
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:     "hold",
 		Short:   "Prevent the feature level from rising",
 		Long:    "Prevent the feature level from rising, so that you can roll back to the old build at any time. --undo lifts the hold.",
-		Example: examples("ringkv upgrade hold", "ringkv upgrade hold --undo"),
-		Args:    usageArgs(cobra.NoArgs),
-		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: Examples("ringkv upgrade hold", "ringkv upgrade hold --undo"),
+		Args:    UsageArgs(cobra.NoArgs),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			return c.HoldUpgrade(ctx, !undo)
 		}),
 	})
@@ -50,13 +50,13 @@ func (a *app) holdCommand() *cobra.Command {
 }
 
 func (a *app) finishCommand() *cobra.Command {
-	return a.clientCommand(&cobra.Command{
+	return a.ClientCommand(&cobra.Command{
 		Use:     "finish",
 		Short:   "Raise the feature level now",
 		Long:    "Raise the feature level now, without waiting for an hour. Afterwards you cannot roll back to an older build.",
-		Example: examples("ringkv upgrade finish"),
-		Args:    usageArgs(cobra.NoArgs),
-		RunE: a.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: Examples("ringkv upgrade finish"),
+		Args:    UsageArgs(cobra.NoArgs),
+		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
 			return c.FinishUpgrade(ctx)
 		}),
 	})
@@ -67,8 +67,8 @@ func (a *app) printUpgrade(ctx context.Context, c *client.Client, _ []string) er
 	if err != nil {
 		return err
 	}
-	builds := table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
-	return a.printf("%s\n%s\n", builds, upgradeText(upgradeOf(&cluster)))
+	builds := Table("NAME\tBUILD\n", members(&cluster), func(n *api.Node) string { return n.Name + "\t" + orDash(n.Build) })
+	return a.Printf("%s\n%s\n", builds, upgradeText(UpgradeOf(&cluster)))
 }
 
 // upgradeText describes the feature level of the cluster and when it rises.

@@ -13,44 +13,44 @@ import (
 
 // The groups of commands in the help of the root command.
 const (
-	groupCluster = "cluster"
-	groupKeys    = "keys"
-	groupLook    = "look"
+	GroupCluster = "cluster"
+	GroupKeys    = "keys"
+	GroupLook    = "look"
 )
 
-// prepareRoot gives the root command its streams, its groups, and the form of its help and errors.
-func (a *App) prepareRoot(root *cobra.Command) {
+// PrepareRoot gives the root command its streams, its groups, and the form of its help and errors.
+func (a *App) PrepareRoot(root *cobra.Command) {
 	root.SuggestionsMinimumDistance = 2 // changed letters
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", output.Width)))
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetIn(a.stdin)
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, flagError(cmd, err)) })
+	root.SetIn(a.Stdin)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return UsageError(cmd, flagError(cmd, err)) })
 	root.AddGroup(
-		&cobra.Group{ID: groupCluster, Title: "Run a cluster:"},
-		&cobra.Group{ID: groupKeys, Title: "Read and write keys:"},
-		&cobra.Group{ID: groupLook, Title: "Inspect a cluster:"},
+		&cobra.Group{ID: GroupCluster, Title: "Run a cluster:"},
+		&cobra.Group{ID: GroupKeys, Title: "Read and write keys:"},
+		&cobra.Group{ID: GroupLook, Title: "Inspect a cluster:"},
 	)
 }
 
-// addTo adds commands to a group of the root command.
-func addTo(root *cobra.Command, group string, commands ...*cobra.Command) {
+// AddTo adds commands to a group of the root command.
+func AddTo(root *cobra.Command, group string, commands ...*cobra.Command) {
 	for _, c := range commands {
 		c.GroupID = group
 		root.AddCommand(c)
 	}
 }
 
-// finishRoot applies the rules for all flags and arguments. Call it when root has all its commands.
-func finishRoot(root *cobra.Command) {
+// FinishRoot applies the rules for all flags and arguments. Call it when root has all its commands.
+func FinishRoot(root *cobra.Command) {
 	completeNoFiles(root)
 	refuseEmpty(root)
 	acceptUnits(root)
 	showUnits(root)
 }
 
-// completeNoFiles turns off the shells' completion of file names for all arguments and flags that completeFiles is not set for.
+// completeNoFiles turns off the shells' completion of file names for all arguments and flags that CompleteFiles is not set for.
 func completeNoFiles(cmd *cobra.Command) {
 	if cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -65,20 +65,20 @@ func completeNoFiles(cmd *cobra.Command) {
 	}
 }
 
-// completeFiles makes shells complete file names.
-func completeFiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+// CompleteFiles makes shells complete file names.
+func CompleteFiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
-// fileFlags makes shells complete file names for the named flags.
-func fileFlags(cmd *cobra.Command, names ...string) {
+// FileFlags makes shells complete file names for the named flags.
+func FileFlags(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
-		_ = cmd.RegisterFlagCompletionFunc(name, completeFiles) // fails only for an unknown flag
+		_ = cmd.RegisterFlagCompletionFunc(name, CompleteFiles) // fails only for an unknown flag
 	}
 }
 
-// usageArgs returns a check of the arguments whose errors are usage errors and show the form of the command.
-func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
+// UsageArgs returns a check of the arguments whose errors are usage errors and show the form of the command.
+func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
 		form := strings.TrimSuffix(cmd.UseLine(), " [flags]")
@@ -86,11 +86,11 @@ func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		case err == nil:
 			return nil
 		case len(args) == 0:
-			return usageError(cmd, fmt.Errorf("arguments are missing: want %s", form))
+			return UsageError(cmd, fmt.Errorf("arguments are missing: want %s", form))
 		case cmd.HasSubCommands():
-			return usageError(cmd, withSuggestions(cmd, args[0], err))
+			return UsageError(cmd, withSuggestions(cmd, args[0], err))
 		default:
-			return usageError(cmd, fmt.Errorf("unexpected argument %q: want %s", args[len(args)-1], form))
+			return UsageError(cmd, fmt.Errorf("unexpected argument %q: want %s", args[len(args)-1], form))
 		}
 	}
 }
@@ -138,10 +138,10 @@ func flagError(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// usageError returns err with the exit code for wrong usage and a reference to the help.
-func usageError(cmd *cobra.Command, err error) error {
-	return &codedError{code: exitUsage, err: fmt.Errorf("%w\nTry: %s --help", err, cmd.CommandPath())}
+// UsageError returns err with the exit code for wrong usage and a reference to the help.
+func UsageError(cmd *cobra.Command, err error) error {
+	return &CodedError{Code: ExitUsage, Err: fmt.Errorf("%w\nTry: %s --help", err, cmd.CommandPath())}
 }
 
-// examples indents lines for cobra's help.
-func examples(lines ...string) string { return "  " + strings.Join(lines, "\n  ") }
+// Examples indents lines for cobra's help.
+func Examples(lines ...string) string { return "  " + strings.Join(lines, "\n  ") }

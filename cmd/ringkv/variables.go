@@ -12,32 +12,32 @@ const envPrefix = "RINGKV_"
 
 // Environment variables that lock sets for COMMAND.
 const (
-	lockNameVariable  = "RINGKV_LOCK_NAME"
-	lockTokenVariable = "RINGKV_LOCK_TOKEN"
+	LockNameVariable  = "RINGKV_LOCK_NAME"
+	LockTokenVariable = "RINGKV_LOCK_TOKEN"
 )
 
-// variable returns the name of the environment variable of a flag.
-func variable(name string) string {
+// Variable returns the name of the environment variable of a flag.
+func Variable(name string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// warnUnknownVariables warns of unknownVariables, so that a misspelt setting does not go unnoticed.
-func (a *App) warnUnknownVariables(serveFlags []string) {
-	for name, meant := range a.unknownVariables(serveFlags) {
+// WarnUnknownVariables warns of UnknownVariables, so that a misspelt setting does not go unnoticed.
+func (a *App) WarnUnknownVariables(serveFlags []string) {
+	for name, meant := range a.UnknownVariables(serveFlags) {
 		hint := ""
 		if meant != "" {
 			hint = "; did you mean " + meant + "?"
 		}
-		_, _ = fmt.Fprintf(a.stderr, "ringkv: warning: unknown variable %s%s\n", name, hint)
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: warning: unknown variable %s%s\n", name, hint)
 	}
 }
 
-// unknownVariables yields the environment variables that begin with envPrefix but are unknown, each with a known one of a similar name,
+// UnknownVariables yields the environment variables that begin with envPrefix but are unknown, each with a known one of a similar name,
 // or "".
-func (a *App) unknownVariables(serveFlags []string) iter.Seq2[string, string] {
+func (a *App) UnknownVariables(serveFlags []string) iter.Seq2[string, string] {
 	return func(yield func(name, meant string) bool) {
-		known := knownVariables(serveFlags)
-		for _, v := range a.env {
+		known := KnownVariables(serveFlags)
+		for _, v := range a.Env {
 			name, value, _ := strings.Cut(v, "=")
 			if !strings.HasPrefix(name, envPrefix) || value == "" || slices.Contains(known, name) || isFromKubernetes(name) {
 				continue
@@ -53,22 +53,22 @@ func (a *App) unknownVariables(serveFlags []string) iter.Seq2[string, string] {
 	}
 }
 
-// knownVariables returns the variables of the flags of serve and of --node, those that lock sets for its command, and those of the
+// KnownVariables returns the variables of the flags of serve and of --node, those that lock sets for its command, and those of the
 // Compose files, to which users may add nodes.
-func knownVariables(serveFlags []string) []string {
-	names := []string{nodesVariable, tokenVariable, variable("token-file"), variable("ca"), lockNameVariable, lockTokenVariable}
+func KnownVariables(serveFlags []string) []string {
+	names := []string{NodesVariable, TokenVariable, Variable("token-file"), Variable("ca"), LockNameVariable, LockTokenVariable}
 	for _, flag := range serveFlags {
-		names = append(names, variable(flag))
+		names = append(names, Variable(flag))
 	}
-	names = append(names, variable("image"))
+	names = append(names, Variable("image"))
 	for node := 1; node <= 9; node++ {
-		names = append(names, variable(fmt.Sprint("port", node)), variable(fmt.Sprint("redis-port", node)))
+		names = append(names, Variable(fmt.Sprint("port", node)), Variable(fmt.Sprint("redis-port", node)))
 	}
 	return names
 }
 
-// withoutSettings returns env without the variables that set flags of serve: the nodes of a local cluster get theirs as flags.
-func withoutSettings(env []string) []string {
+// WithoutSettings returns env without the variables that set flags of serve: the nodes of a local cluster get theirs as flags.
+func WithoutSettings(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, envPrefix) })
 }
 

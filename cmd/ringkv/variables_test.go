@@ -21,10 +21,10 @@ func TestVariablesOfComposeAreKnown(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, name := range regexp.MustCompile(`RINGKV_\w+`).FindAllString(string(text), -1) {
-			a.env = append(a.env, name+"=x")
+			a.Env = append(a.Env, name+"=x")
 		}
 	}
-	for name := range a.unknownVariables(flagNames()) {
+	for name := range a.UnknownVariables(FlagNames()) {
 		t.Errorf("%s is unknown", name)
 	}
 }
@@ -37,8 +37,8 @@ func TestNearestVariable(t *testing.T) {
 		"RINGKV_MAX_VALUE_BYTE":  "RINGKV_MAX_VALUE_BYTES",
 		"RINGKV_PARTITION_COUNT": "RINGKV_PARTITIONS",
 	} {
-		a := App{env: []string{name + "=x"}}
-		if got := maps.Collect(a.unknownVariables(flagNames()))[name]; got != want {
+		a := App{Env: []string{name + "=x"}}
+		if got := maps.Collect(a.UnknownVariables(FlagNames()))[name]; got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}

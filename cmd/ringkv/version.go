@@ -12,8 +12,8 @@ import (
 // nextRelease is the number of the release that this source will become. CHANGELOG.md lists the releases.
 const nextRelease = "0.7.0"
 
-// buildVersion describes how this program was built.
-type buildVersion struct {
+// BuildVersion describes how this program was built.
+type BuildVersion struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`
 	Modified bool   `json:"modified,omitempty"` // built from a working tree with uncommitted changes
@@ -21,12 +21,12 @@ type buildVersion struct {
 	Platform string `json:"platform"`
 }
 
-func (v buildVersion) String() string {
+func (v BuildVersion) String() string {
 	return fmt.Sprintf("ringkv %s (%s, %s)", v.Version, v.Go, v.Platform)
 }
 
-// readVersion describes this program. The linker sets release and commit; either may be empty.
-func readVersion(release, commit string) buildVersion {
+// ReadVersion describes this program. The linker sets release and commit; either may be empty.
+func ReadVersion(release, commit string) BuildVersion {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		info = &debug.BuildInfo{}
@@ -36,8 +36,8 @@ func readVersion(release, commit string) buildVersion {
 
 // versionOf describes a build by what the toolchain and the linker have stored in it. A build that is no release is named after the next
 // release and its commit, such as 0.4.0-dev+45134f35c0de, so that health can tell two such builds apart.
-func versionOf(info *debug.BuildInfo, release, commit string) buildVersion {
-	v := buildVersion{Version: release, Revision: commit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+func versionOf(info *debug.BuildInfo, release, commit string) BuildVersion {
+	v := BuildVersion{Version: release, Revision: commit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":

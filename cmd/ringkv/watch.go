@@ -17,7 +17,7 @@ import (
 
 func (a *app) watchCommand() *cobra.Command {
 	var o watchFlags
-	cmd := a.clientCommand(&cobra.Command{
+	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "watch [PREFIX]",
 		Short: "Print changes as they happen",
 		Long: `Print the changes of all keys with a prefix until interrupted. Each line has
@@ -40,28 +40,28 @@ that change: to continue there later, at any node, pass it to --cursor. Before
 If a node fails, the watch continues at another one. No change is missing or
 printed twice. While no node can serve the watch, the command waits and prints
 nothing. Output for a slow reader is buffered in TMPDIR.`,
-		Example: examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
+		Example: Examples("ringkv watch", "ringkv watch user/ --values", "ringkv watch acct/ --json --limit 10",
 			"ringkv watch config --key --initial --values"),
-		Args: usageArgs(cobra.MaximumNArgs(1)),
+		Args: UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.limit < 0 {
-				return usageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
+				return UsageError(cmd, fmt.Errorf("--limit %d: want 0 or more", o.limit))
 			}
 			if o.key && cmd.Flags().Changed("prefix") {
-				return usageError(cmd, errors.New("want either --key or --prefix"))
+				return UsageError(cmd, errors.New("want either --key or --prefix"))
 			}
 			if o.key && len(args) == 0 {
-				return usageError(cmd, errors.New("--key needs the key as an argument"))
+				return UsageError(cmd, errors.New("--key needs the key as an argument"))
 			}
 			// Without a backlog, a pause of the reader would restart the state of --initial, and could outlast the nodes' changes.
-			err := withBacklog(cmd.Context(), a.stdout, 0, func(out io.Writer) error {
+			err := WithBacklog(cmd.Context(), a.Stdout, 0, func(out io.Writer) error {
 				printing := *a
-				printing.stdout = out
-				return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				printing.Stdout = out
+				return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 					return printing.watch(ctx, cmd.Context(), c, strings.Join(args, ""), o)
 				})
 			})
-			if interrupted(cmd.Context(), err) {
+			if Interrupted(cmd.Context(), err) {
 				return nil
 			}
 			return err
@@ -72,8 +72,8 @@ nothing. Output for a slow reader is buffered in TMPDIR.`,
 	cmd.Flags().BoolVar(&o.key, "key", false, "watch exactly one key: the argument is not a prefix")
 	cmd.Flags().BoolVar(&o.initial, "initial", false, "print the current keys first; with --cursor, only if the cursor is too old")
 	cmd.Flags().BoolVar(&o.values, "values", false, "also print the values")
-	cmd.Flags().BoolVar(&a.asJSON, "json", false, "print JSON lines, with values and cursors")
-	a.acceptPrefix(cmd, true)
+	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines, with values and cursors")
+	a.AcceptPrefix(cmd, true)
 	return cmd
 }
 
@@ -106,7 +106,7 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 	for n := 0; o.limit == 0 || n < o.limit; {
 		e, err := w.Next(ctx)
 		switch {
-		case err != nil && interrupted(ctx, err):
+		case err != nil && Interrupted(ctx, err):
 			return nil
 		case err != nil:
 			return err
@@ -125,19 +125,19 @@ func (a *app) watch(startCtx, ctx context.Context, c *client.Client, prefix stri
 func (a *app) printEvent(e *client.Event, values bool) error {
 	var line []byte
 	switch {
-	case a.asJSON:
+	case a.AsJSON:
 		line = appendWatchJSON(nil, e)
 	case e.Key == "": // reset, ready
 		line = []byte(e.Kind)
 	default:
 		line = append(append(line, e.Kind...), '\t')
 		line = strconv.AppendUint(line, uint64(e.Version), 10)
-		line = appendPlain(append(line, '\t'), e.Key)
+		line = AppendPlain(append(line, '\t'), e.Key)
 		if values && e.Value != nil {
-			line = appendPlain(append(line, '\t'), string(e.Value))
+			line = AppendPlain(append(line, '\t'), string(e.Value))
 		}
 	}
-	_, err := a.stdout.Write(append(line, '\n'))
+	_, err := a.Stdout.Write(append(line, '\n'))
 	return err
 }
 

@@ -44,7 +44,7 @@ func TestWatchPrintsState(t *testing.T) {
 			}
 		}}
 		out.then()
-		a := &app{App: &App{stdout: out, asJSON: asJSON}}
+		a := &app{App: &App{Stdout: out, AsJSON: asJSON}}
 		if err := a.watch(t.Context(), t.Context(), c, "", watchFlags{initial: true, limit: 1}); err != nil || out.String() != want {
 			t.Errorf("got %v and\n%s", err, out)
 		}
